@@ -15,6 +15,7 @@
 
 #include "fs/store/disk.h"
 #include "fs/store/disk_format.h"
+#include "fs/wire/flat_codec.h"
 #include "fs/wire/format.h"
 #include "lockfs.pb.h"
 
@@ -141,11 +142,19 @@ static bool makes_sense(const struct cluster *cluster)
            settings->heartbeat_ms < settings->election_ms && settings->max_drift_permille <= 1000;
 }
 
+static bool addresses_fit(const lockfs_Cluster *message)
+{
+    for (size_t i = 0; i < message->members_count; i++)
+        if (!FLAT_BYTES_FIT(message->members[i].address))
+            return false;
+    return FLAT_BYTES_FIT(message->address) && FLAT_BYTES_FIT(message->listen);
+}
+
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
 {
     lockfs_Cluster message;
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data, bytes.len);
-    if (!pb_decode(&stream, lockfs_Cluster_fields, &message))
+    if (!pb_decode(&stream, lockfs_Cluster_fields, &message) || !addresses_fit(&message))
         return false;
     struct cluster cluster = {
         .id = message.id,

@@ -8,6 +8,7 @@
 #include <pb_decode.h>
 #include <pb_encode.h>
 
+#include "fs/wire/flat_codec.h"
 #include "lockfs.pb.h"
 #include "replica_internal.h"
 
@@ -146,7 +147,8 @@ static bool restore_lost_process(struct replica *replica, struct node_restoring 
                                  const lockfs_SnapshotLostProcess *message)
 {
     struct process process = {.pid = message->pid, .start = message->start};
-    if (!restoring->has_node || !restoring->lost_processes || !message->pid)
+    if (!restoring->has_node || !restoring->lost_processes || !message->pid ||
+        !FLAT_BYTES_FIT(message->comm))
         return false;
     restoring->lost_processes--;
     memcpy(process.comm, message->comm.bytes, message->comm.size);

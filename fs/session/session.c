@@ -407,8 +407,7 @@ static void propose_incarnation(struct session *session)
     };
     memcpy(command.boot_id, session->step->config.boot_id, BOOT_ID_BYTES);
     char buffer[LIMIT_COMMAND_BYTES];
-    size_t len = codec_encode_command(&command, buffer, sizeof buffer);
-    assert(len);
+    size_t len = codec_encode_command(&command, buffer);
     struct session_message message = {.type = SESSION_COMMAND,
                                       .from = session->step->config.id,
                                       .incarnation = session->incarnation,

@@ -404,6 +404,27 @@ static bool is_next_number(struct lock_table_restoring *restoring, uint64_t numb
     return is_larger;
 }
 
+static bool bytes_fit(const lockfs_SnapshotRecord *record)
+{
+    switch (record->which_record) {
+    case PART_LOCKS:
+        return FLAT_BYTES_FIT(record->record.lock.name);
+    case PART_FILES:
+        return FLAT_BYTES_FIT(record->record.file.name);
+    case PART_CLAIMS:
+        return FLAT_BYTES_FIT(record->record.claim.comm);
+    case PART_WAITERS:
+        return FLAT_BYTES_FIT(record->record.waiter.comm);
+    case PART_MEMBERS:
+        return FLAT_BYTES_FIT(record->record.member.address) &&
+               FLAT_BYTES_FIT(record->record.member.version);
+    case PART_DENTRIES:
+        return FLAT_BYTES_FIT(record->record.dentry.name);
+    default:
+        return true;
+    }
+}
+
 /* Callers wait while a server that takes over reads a snapshot (rule C18), so the records of which
  * there are many go to the faster codec. */
 static bool decode_record(struct span bytes, lockfs_SnapshotRecord *ret_record)
@@ -421,7 +442,7 @@ static bool decode_record(struct span bytes, lockfs_SnapshotRecord *ret_record)
         return flat_decode_delimited(flat[tag], &at, end, &ret_record->record) && at == end;
     }
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data, bytes.len);
-    return pb_decode(&stream, lockfs_SnapshotRecord_fields, ret_record);
+    return pb_decode(&stream, lockfs_SnapshotRecord_fields, ret_record) && bytes_fit(ret_record);
 }
 
 bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *restoring,

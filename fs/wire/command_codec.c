@@ -1,4 +1,4 @@
-/* Commands as bytes, by nanopb. */
+/* Commands as bytes. */
 #include "command_codec.h"
 
 #include <assert.h>
@@ -16,7 +16,7 @@ static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) >= LIMIT_COMM_BYTES, "lo
 static_assert(sizeof(((lockfs_Command *)0)->boot_id.bytes) == BOOT_ID_BYTES, "lockfs.options");
 static_assert(lockfs_Command_size <= LIMIT_COMMAND_BYTES, "every command fits");
 
-size_t codec_encode_command(const struct command *command, char *buffer, size_t size)
+size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COMMAND_BYTES])
 {
     lockfs_Command message;
     message.type = command->type;
@@ -93,8 +93,7 @@ size_t codec_encode_command(const struct command *command, char *buffer, size_t 
         message.comm.size++;
     memcpy(message.comm.bytes, command->process.comm, message.comm.size);
 
-    const size_t len = flat_encode(&command_message, &message, buffer, size);
-    return len == SIZE_MAX ? 0 : len;
+    return command_message.encode(&message, buffer);
 }
 
 /* What each type of command must have for the lock table's assertions to hold. */
@@ -147,7 +146,7 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
                           struct command *ret_command)
 {
     lockfs_Command message;
-    if (!flat_decode(&command_message, bytes.data, bytes.len, &message) || !is_sound(&message))
+    if (!command_message.decode(bytes.data, bytes.len, &message) || !is_sound(&message))
         return false;
 
     struct command command = {

@@ -4,9 +4,8 @@
 
 #include "command.h"
 
-/* Encodes into `buffer` and returns the length; 0 if it does not fit. LIMIT_COMMAND_BYTES always
- * suffice. */
-size_t codec_encode_command(const struct command *command, char *buffer, size_t size);
+/* Returns the length. */
+size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COMMAND_BYTES]);
 
 /* Memory for those parts of a decoded command that it points to. */
 struct codec_storage {

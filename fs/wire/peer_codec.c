@@ -181,15 +181,13 @@ uint64_t codec_sender(struct span bytes)
 size_t codec_encode_change(const struct raft_change *change, char buffer[CODEC_CHANGE_BYTES])
 {
     lockfs_Change out = {.type = change->type, .id = change->id};
-    const size_t len = flat_encode(&change_message, &out, buffer, CODEC_CHANGE_BYTES);
-    assert(len != SIZE_MAX);
-    return len;
+    return change_message.encode(&out, buffer);
 }
 
 bool codec_decode_change(struct span bytes, struct raft_change *ret_change)
 {
     lockfs_Change in;
-    if (!flat_decode(&change_message, bytes.data, bytes.len, &in) || in.id == 0 ||
+    if (!change_message.decode(bytes.data, bytes.len, &in) || in.id == 0 ||
         in.type < RAFT_CHANGE_ADD_LEARNER || in.type > RAFT_CHANGE_REMOVE)
         return false;
     *ret_change = (struct raft_change){.type = in.type, .id = in.id};

@@ -432,22 +432,22 @@ static void test_codec(void)
     struct command command = request(1, CLAIM_SHARED, 0, END);
     struct command back;
     command.name = (struct span){"f", 1};
-    size_t whole = codec_encode_command(&command, buffer, sizeof buffer);
+    size_t whole = codec_encode_command(&command, buffer);
     tap_ok(codec_decode_command((struct span){buffer, whole}, &storage, &back) &&
                back.range_start == 0 && back.range_end == END,
            "a whole file comes back");
     command.range_end = 0;
-    size_t len = codec_encode_command(&command, buffer, sizeof buffer);
+    size_t len = codec_encode_command(&command, buffer);
     tap_ok(len > whole && codec_decode_command((struct span){buffer, len}, &storage, &back) &&
                back.range_start == 0 && back.range_end == 0,
            "and so does its first byte, which takes more room");
     command.range_start = command.range_end = END;
-    len = codec_encode_command(&command, buffer, sizeof buffer);
+    len = codec_encode_command(&command, buffer);
     tap_ok(codec_decode_command((struct span){buffer, len}, &storage, &back) &&
                back.range_start == END && back.range_end == END,
            "and its last one");
     command.range_end = END - 1;
-    len = codec_encode_command(&command, buffer, sizeof buffer);
+    len = codec_encode_command(&command, buffer);
     tap_ok(!codec_decode_command((struct span){buffer, len}, &storage, &back),
            "a range that ends before it begins is no command");
 }

@@ -9,6 +9,7 @@
 
 #include "fs/net/cluster.h"
 #include "fs/net/invitation.h"
+#include "lockfs.pb.h"
 #include "tests/lib/tap.h"
 
 static char message[512];
@@ -79,6 +80,24 @@ static void test_file(void)
     unlink(name);
     rmdir(path);
     close(directory);
+}
+
+/* Of two fields with one number the later one counts. */
+static void test_longest_address(void)
+{
+    static char bytes[CLUSTER_BYTES];
+    const struct cluster before = make(2);
+    struct cluster after;
+
+    for (size_t len = LIMIT_ADDRESS_BYTES; len <= LIMIT_ADDRESS_BYTES + 1; len++) {
+        char *end = bytes + cluster_encode(&before, bytes, sizeof bytes);
+        *end++ = lockfs_Cluster_listen_tag << 3 | PB_WT_STRING;
+        *end++ = (char)(len | 0x80);
+        *end++ = (char)(len >> 7);
+        memset(end, 'x', len);
+        tap_equal(cluster_decode((struct span){bytes, (size_t)(end - bytes) + len}, &after),
+                  len == LIMIT_ADDRESS_BYTES, "an address of %zu bytes", len);
+    }
 }
 
 /* Hellos */
@@ -156,6 +175,7 @@ static void test_invitation(void)
 int main(void)
 {
     test_file();
+    test_longest_address();
     test_hellos();
     test_keys();
     test_invitation();

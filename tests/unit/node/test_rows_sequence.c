@@ -263,7 +263,7 @@ static void speaks_for_another(void)
             .from = N,
             .incarnation = own.incarnation,
             .number = seq,
-            .command = {bytes, codec_encode_command(&command, bytes, sizeof bytes)}};
+            .command = {bytes, codec_encode_command(&command, bytes)}};
         nodes_send(nodes, N, A, (struct span){sent, codec_encode_session(&message, sent)});
         nodes_run(nodes, 300);
         tap_equal(nodes_logged(nodes, A, command.type, 0), logged, "command %zu is not logged", i);

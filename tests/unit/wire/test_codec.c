@@ -111,14 +111,13 @@ int main(void)
     struct command command = full_command(name, data);
     struct command back;
 
-    size_t len = codec_encode_command(&command, bytes, sizeof bytes);
+    size_t len = codec_encode_command(&command, bytes);
     tap_ok(len > 0, "the largest command fits");
     tap_ok(codec_decode_command((struct span){bytes, len}, &storage, &back) &&
                is_same(&command, &back),
            "and comes back as it was");
-    tap_equal(codec_encode_command(&command, bytes, len - 1), 0, "too small a buffer is refused");
 
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     bool in_range = true;
     for (size_t cut = 0; cut < len; cut++)
         in_range = in_range && takes_only_what_is_in_range(bytes, cut);
@@ -134,39 +133,39 @@ int main(void)
     tap_ok(taken > 0 && taken < len * 8, "some of these are commands, and some are not");
 
     command = (struct command){.type = COMMAND_RELEASE, .node = 1, .seq = 1, .handle = 1};
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(len > 0 &&
                len <= LIMIT_RELEASE_BYTES / LIMIT_RELEASE_COMMANDS - LIMIT_RECORD_OVERHEAD_BYTES,
            "a release fits into the room that is reserved for it");
     tap_ok(codec_decode_command((struct span){bytes, len}, &storage, &back), "and is a command");
     command.type = COMMAND_ACQUIRE;
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(!codec_decode_command((struct span){bytes, len}, &storage, &back),
            "an acquire without a name, kind and mode is none");
     command = (struct command){.type = COMMAND_ACQUIRE,
                                .name = {"f", 1},
                                .kind = CLAIM_CREATE,
                                .claim_mode = CLAIM_SHARED};
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(!codec_decode_command((struct span){bytes, len}, &storage, &back),
            "nor is a shared claim by creating");
     tap_ok(!codec_decode_command((struct span){"", 0}, &storage, &back), "nor is nothing");
 
     command = (struct command){.type = COMMAND_INCARNATION, .node = 1, .incarnation = 1};
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(codec_decode_command((struct span){bytes, len}, &storage, &back),
            "an incarnation of a node is a command");
     command.node = 0;
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(!codec_decode_command((struct span){bytes, len}, &storage, &back),
            "one of nobody is none");
     command = (struct command){.type = COMMAND_REFUSED, .node = 1, .error = -ENOLCK};
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(codec_decode_command((struct span){bytes, len}, &storage, &back) &&
                back.error == -ENOLCK,
            "a refusal has a reason");
     command.error = 0;
-    len = codec_encode_command(&command, bytes, sizeof bytes);
+    len = codec_encode_command(&command, bytes);
     tap_ok(!codec_decode_command((struct span){bytes, len}, &storage, &back),
            "without one it is none");
 
@@ -190,7 +189,7 @@ int main(void)
         command = wholes[i].command;
         command.node = command.incarnation = command.seq = 1;
         command.range_end = UINT64_MAX;
-        len = codec_encode_command(&command, bytes, sizeof bytes);
+        len = codec_encode_command(&command, bytes);
         bool whole = codec_decode_command((struct span){bytes, len}, &storage, &back) &&
                      is_same(&command, &back);
         enum { PARTS = 3 };
@@ -199,7 +198,7 @@ int main(void)
         for (size_t j = 0; j < PARTS; j++) {
             struct span part = *parts[j];
             parts[j]->len = 0;
-            len = codec_encode_command(&command, bytes, sizeof bytes);
+            len = codec_encode_command(&command, bytes);
             less = less ||
                    (part.len && codec_decode_command((struct span){bytes, len}, &storage, &back));
             *parts[j] = part;

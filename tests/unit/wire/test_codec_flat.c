@@ -16,15 +16,29 @@ FLAT_MESSAGE(command, lockfs_Command);
 FLAT_MESSAGE(peer, lockfs_PeerMessage);
 FLAT_MESSAGE(entry, lockfs_Entry);
 
+/* A list of these ends with a size of 0. */
+struct field {
+    size_t offset;
+    size_t size;
+    bool is_bytes;
+    uint64_t max; /* value, or length of bytes */
+};
+
+#define FIELD(message, allocation, rule, type, name, number)                                       \
+    {offsetof(message, name), sizeof(((message *)0)->name),                                        \
+     FLAT__WIRE_##rule##_##type == FLAT__BYTES, FLAT__MAX_##type(((message *)0)->name)},
+#define FIELDS(message)                                                                            \
+    ((const struct field[]){message##_FIELDLIST(FIELD, message){0, 0, false, 0}})
+
 static const struct kind {
     const char *name;
     const struct flat_message *flat;
     const pb_msgdesc_t *nanopb;
-    size_t size;
+    const struct field *fields;
 } kinds[] = {
-    {"Command", &command, lockfs_Command_fields, sizeof(lockfs_Command)},
-    {"PeerMessage", &peer, lockfs_PeerMessage_fields, sizeof(lockfs_PeerMessage)},
-    {"Entry", &entry, lockfs_Entry_fields, sizeof(lockfs_Entry)},
+    {"Command", &command, lockfs_Command_fields, FIELDS(lockfs_Command)},
+    {"PeerMessage", &peer, lockfs_PeerMessage_fields, FIELDS(lockfs_PeerMessage)},
+    {"Entry", &entry, lockfs_Entry_fields, FIELDS(lockfs_Entry)},
 };
 
 enum { BYTES_MAX = lockfs_Command_size + 16, MESSAGES = 20000, DAMAGES = 20 };
@@ -44,19 +58,18 @@ static uint64_t random_number(void)
 static void make_message(const struct kind *kind, union message *ret_message)
 {
     memset(ret_message, 0, sizeof *ret_message);
-    for (size_t i = 1; i < kind->flat->count; i++) {
-        const struct flat_field *field = &kind->flat->fields[i];
+    for (const struct field *field = kind->fields; field->size; field++) {
         char *to = (char *)ret_message + field->offset;
         uint64_t number = random_number();
-        if (!field->size || random_below(2) == 0)
+        if (random_below(2) == 0)
             continue;
-        if (field->kind != FLAT_BYTES) {
+        if (!field->is_bytes) {
             number = field->size == 1 ? 1 : number;
             memcpy(to, &number, field->size);
             continue;
         }
         pb_bytes_array_t *bytes = (void *)to;
-        bytes->size = (pb_size_t)random_below(field->size - offsetof(pb_bytes_array_t, bytes) + 1);
+        bytes->size = (pb_size_t)random_below(field->max + 1);
         if (random_below(4) != 0)
             bytes->size %= 8;
         for (size_t n = 0; n < bytes->size; n++)
@@ -123,15 +136,15 @@ static void test_beside_nanopb(const struct kind *kind)
     for (int i = 0; i < MESSAGES; i++) {
         make_message(kind, &sent);
         memset(&got, 0xaa, sizeof got);
-        size_t len = flat_encode(kind->flat, &sent, bytes, BYTES_MAX);
+        size_t len = kind->flat->encode(&sent, bytes);
         different += len != encode_nanopb(kind, &sent, others) || memcmp(bytes, others, len) != 0;
-        lost += !flat_decode(kind->flat, bytes, len, &got) || !is_same(kind, &sent, &got);
-        overruns += len > 0 && flat_encode(kind->flat, &sent, others, len - 1) != SIZE_MAX;
+        lost += !kind->flat->decode(bytes, len, &got) || !is_same(kind, &sent, &got);
+        overruns += len > kind->flat->bytes_max;
         for (int n = 0; n < DAMAGES; n++) {
             size_t damaged = len;
             memcpy(others, bytes, len);
             damage(others, &damaged);
-            if (!flat_decode(kind->flat, others, damaged, &got)) {
+            if (!kind->flat->decode(others, damaged, &got)) {
                 refused++;
                 continue;
             }
@@ -142,7 +155,7 @@ static void test_beside_nanopb(const struct kind *kind)
     }
     tap_equal(different, 0, "%s: the bytes are nanopb's", kind->name);
     tap_equal(lost, 0, "they come back as they went");
-    tap_equal(overruns, 0, "a buffer that is a byte too small is refused");
+    tap_equal(overruns, 0, "none is longer than the buffer must be");
     tap_ok(taken > MESSAGES / 10 && refused > MESSAGES / 10 && wrong == 0,
            "damaged: %zu refused; %zu taken, %zu of them not as nanopb does", refused, taken,
            wrong);
@@ -170,13 +183,28 @@ static void test_numbers(void)
 {
     lockfs_Entry got;
 
-    tap_ok(flat_decode(&entry, "\x10\x01", 2, &got) && got.type == 1, "a number");
-    tap_ok(!flat_decode(&entry, "\x10\x81\x00", 3, &got), "longer than it need be: refused");
-    tap_ok(!flat_decode(&entry, "\x10\x80\x80\x80\x80\x10", 6, &got), "2^32 in 32 bits: refused");
-    tap_ok(!flat_decode(&entry, "\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x03", 11, &got),
+    tap_ok(entry.decode("\x10\x01", 2, &got) && got.type == 1, "a number");
+    tap_ok(!entry.decode("\x10\x81\x00", 3, &got), "longer than it need be: refused");
+    tap_ok(!entry.decode("\x10\x80\x80\x80\x80\x10", 6, &got), "2^32 in 32 bits: refused");
+    tap_ok(!entry.decode("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x03", 11, &got),
            "more than 64 bits: refused");
-    tap_ok(flat_decode(&entry, "\xfa\x7f\x02xy\x10\x02", 7, &got) && got.type == 2,
+    tap_ok(entry.decode("\xfa\x7f\x02xy\x10\x02", 7, &got) && got.type == 2,
            "a field that it does not know is passed over");
+}
+
+/* The structure has a byte of padding behind an array of odd length. */
+static void test_longest_name(void)
+{
+    static lockfs_Command got;
+    char bytes[4 + sizeof got.name.bytes] = {lockfs_Command_name_tag << 3 | PB_WT_STRING};
+
+    for (size_t more = 0; more <= 1; more++) {
+        const size_t len = sizeof got.name.bytes + more;
+        bytes[1] = (char)(len | 0x80);
+        bytes[2] = (char)(len >> 7);
+        tap_equal(command.decode(bytes, 3 + len, &got), !more, "a name of %zu bytes is %s", len,
+                  more ? "refused" : "taken");
+    }
 }
 
 static double measure(const struct kind *kind, const union message *message, bool flat)
@@ -188,8 +216,7 @@ static double measure(const struct kind *kind, const union message *message, boo
 
     for (int i = 0; i < count; i++) {
         if (flat)
-            flat_decode(kind->flat, bytes, flat_encode(kind->flat, message, bytes, BYTES_MAX),
-                        &got);
+            kind->flat->decode(bytes, kind->flat->encode(message, bytes), &got);
         else
             decode_nanopb(kind, bytes, encode_nanopb(kind, message, bytes), &got);
     }
@@ -215,6 +242,7 @@ int main(void)
         test_beside_nanopb(&kinds[i]);
     test_delimited();
     test_numbers();
+    test_longest_name();
     tap_note("a command to bytes and back: %.0f ns, by nanopb %.0f ns",
              measure(&kinds[0], &acquire, true), measure(&kinds[0], &acquire, false));
     return tap_done();
