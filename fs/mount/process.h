@@ -34,8 +34,12 @@ struct process_cache {
     struct process_known {
         uint32_t tid; /* 0: nobody */
         uint32_t pid;
-        int file; /* /proc/PID/comm */
         uint64_t start;
+        int file;  /* /proc/PID/comm */
+        int pidfd; /* -1 until the thread has asked often */
+        char comm[LIMIT_COMM_BYTES + 1];
+        uint32_t same_names;                /* how often in a row `comm` was read */
+        uint64_t read_ms;                   /* when it was read last */
         struct pid_namespace pid_namespace; /* pid 0: not looked up yet */
     } known[LIMIT_PROCESSES_KNOWN];
     struct namespace_known {
@@ -45,15 +49,17 @@ struct process_cache {
 };
 
 /* The same as process_identify(). For a thread of an earlier request it takes a tenth of the time.
- */
-int process_cache_identify(struct process_cache *cache, uint32_t tid, struct process *ret_process);
+ * The name may be LIMIT_BUSY_NAME_MS old if the thread has asked LIMIT_BUSY_REQUESTS times under
+ * it. */
+int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t now_ms,
+                           struct process *ret_process);
 void process_cache_close(struct process_cache *cache);
 
 /* Returns the inode of the process's pid namespace, or 0 if it is unknown. The kernel reuses the
  * inodes of namespaces that have ended. */
 uint64_t process_namespace_inode(uint32_t pid);
-/* The pid namespace of a process that process_cache_identify() has found. */
-struct pid_namespace process_cache_namespace(struct process_cache *cache,
+/* The pid namespace of the process that process_cache_identify() has found for `tid`. */
+struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32_t tid,
                                              const struct process *process);
 
 /* Writes the process `pid`, its parent, and so on, up to the first process of the namespace, or

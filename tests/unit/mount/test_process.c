@@ -400,8 +400,8 @@ static bool agrees(struct process_cache *cache, uint32_t tid)
 
     memset(&first, 0xff, sizeof first);
     memset(&second, 0xff, sizeof second);
-    return process_cache_identify(cache, tid, &first) == error && is_same(&first, &expected) &&
-           process_cache_identify(cache, tid, &second) == error && is_same(&second, &expected);
+    return process_cache_identify(cache, tid, 0, &first) == error && is_same(&first, &expected) &&
+           process_cache_identify(cache, tid, 0, &second) == error && is_same(&second, &expected);
 }
 
 static bool is_known(const struct process_cache *cache, uint32_t pid)
@@ -438,16 +438,53 @@ static void test_cache_rename(struct process_cache *cache)
     tap_ok(agrees(cache, (uint32_t)child.pid), "a process is known again");
     kill(child.pid, SIGUSR1);
     child_hear(&child, &byte, 1);
-    process_cache_identify(cache, (uint32_t)child.pid, &process);
+    process_cache_identify(cache, (uint32_t)child.pid, 0, &process);
     tap_ok(strcmp(process.comm, "renamed") == 0, "under its new name: %s", process.comm);
     kill(child.pid, SIGUSR1);
     child_hear(&child, &byte, 1);
-    process_cache_identify(cache, (uint32_t)child.pid, &process);
+    process_cache_identify(cache, (uint32_t)child.pid, 0, &process);
     tap_ok(strcmp(process.comm, "sh") == 0, "also after exec: %s", process.comm);
     tap_ok(agrees(cache, (uint32_t)child.pid) && is_known(cache, (uint32_t)child.pid),
            "with the same start time");
     child_stop(&child);
     tap_ok(agrees(cache, (uint32_t)child.pid), "it is gone when it was reaped");
+}
+
+static bool agrees_often(struct process_cache *cache, uint32_t tid)
+{
+    bool all = true;
+
+    for (int i = 0; i < LIMIT_BUSY_REQUESTS; i++)
+        all = all && agrees(cache, tid);
+    return all;
+}
+
+static bool has_name(struct process_cache *cache, pid_t pid, uint64_t now_ms, const char *name)
+{
+    struct process process;
+
+    process_cache_identify(cache, (uint32_t)pid, now_ms, &process);
+    return strcmp(process.comm, name) == 0;
+}
+
+static void test_cache_busy(struct process_cache *cache)
+{
+    char byte;
+    struct child child = child_start(body_renames);
+
+    child_hear(&child, &byte, 1);
+    tap_ok(agrees_often(cache, (uint32_t)child.pid), "a busy process is known again");
+    kill(child.pid, SIGUSR1);
+    child_hear(&child, &byte, 1);
+    tap_ok(!has_name(cache, child.pid, LIMIT_BUSY_NAME_MS - 1, "renamed"),
+           "its name is not read each time");
+    tap_ok(has_name(cache, child.pid, LIMIT_BUSY_NAME_MS, "renamed"), "but soon");
+    kill(child.pid, SIGUSR1);
+    child_hear(&child, &byte, 1);
+    tap_ok(has_name(cache, child.pid, LIMIT_BUSY_NAME_MS, "sh"), "and after a change each time");
+    agrees_often(cache, (uint32_t)child.pid);
+    child_stop(&child);
+    tap_ok(agrees(cache, (uint32_t)child.pid), "its end is noticed at once");
 }
 
 static void test_cache_odd_names(struct process_cache *cache)
@@ -490,7 +527,7 @@ static void *thread_300_agrees(void *cache)
 {
     uint32_t tid = (uint32_t)syscall(SYS_gettid);
 
-    return tid == 300 && agrees(cache, tid) && is_known(cache, tid) ? cache : NULL;
+    return tid == 300 && agrees_often(cache, tid) && is_known(cache, tid) ? cache : NULL;
 }
 
 /* The first process of a new pid namespace makes a thread, has it end, and makes a process with the
@@ -510,8 +547,8 @@ static bool reuses_number(struct process_cache *cache)
     for (int i = 0; i < 2; i++) {
         struct child child = child_300();
         struct process *process = i == 0 ? &first : &second;
-        bool ok = agrees(cache, 300) && is_known(cache, 300);
-        process_cache_identify(cache, 300, process);
+        bool ok = agrees_often(cache, 300) && is_known(cache, 300);
+        process_cache_identify(cache, 300, 0, process);
         nanosleep(&(struct timespec){.tv_nsec = 30 * 1000 * 1000}, NULL); /* ticks of start times */
         child_stop(&child);
         if (!ok)
@@ -583,8 +620,8 @@ static uint32_t namespace_of(struct process_cache *cache, uint32_t pid)
 {
     struct process process;
 
-    process_cache_identify(cache, pid, &process);
-    return process_cache_namespace(cache, &process).pid;
+    process_cache_identify(cache, pid, 0, &process);
+    return process_cache_namespace(cache, pid, &process).pid;
 }
 
 /* See the Makefile. */
@@ -672,6 +709,7 @@ static void test_cache(void)
         abort();
     pthread_join(thread, NULL);
     test_cache_rename(&cache);
+    test_cache_busy(&cache);
     test_cache_odd_names(&cache);
 
     struct child zombie = child_start(body_ready);
@@ -720,7 +758,7 @@ static void *thread_cost(void *unused)
         uint32_t tid = i % 2 == 1 ? (uint32_t)syscall(SYS_gettid) : (uint32_t)getpid();
         clock_gettime(CLOCK_MONOTONIC, &before);
         for (int n = 0; n < count; n++)
-            i >= 2 ? process_cache_identify(&cache, tid, &process)
+            i >= 2 ? process_cache_identify(&cache, tid, 0, &process)
                    : process_identify(tid, &process);
         clock_gettime(CLOCK_MONOTONIC, &after);
         tap_note("%s: %.1f us", names[i],
