@@ -32,11 +32,10 @@ void session__comparison_begin(struct session *session)
 
 void session__comparison_tick(struct session *session)
 {
-    struct command command = {.type = COMMAND_COMPARE};
     if (session->leader.compare_ms && session->step->now_ms >= session->leader.compare_ms) {
         session->leader.compare_ms = session->step->now_ms + session->step->config.compare_ms;
         if (count_members(session) > 1)
-            session__log(session, &command);
+            session__log(session, &(struct command){.type = COMMAND_COMPARE});
     }
     step_arm_timer(session->step, session->leader.compare_ms);
 }

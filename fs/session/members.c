@@ -235,13 +235,13 @@ void session__describe(struct session *session)
 {
     const struct node_config *config = &session->step->config;
     const uint64_t changes = lock_table_member_changes(session->table) + 1;
-    struct command command = {.type = COMMAND_DESCRIBE,
-                              .name = {config->host, strlen(config->host)},
-                              .data = {config->version, strlen(config->version)}};
     struct member_view member;
     if (session->own.described == changes || !config->host[0] || !session_has_begun(session) ||
         !session_is_covered(session))
         return;
+    struct command command = {.type = COMMAND_DESCRIBE,
+                              .name = {config->host, strlen(config->host)},
+                              .data = {config->version, strlen(config->version)}};
     const bool lacks = lock_table_get_member(session->table, config->id, &member) &&
                        (!member.name[0] || !text_equals(command.data, member.version));
     if (!lacks || session_propose(session, &command, false, true) == 0)

@@ -16,6 +16,13 @@ static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) >= LIMIT_COMM_BYTES, "lo
 static_assert(sizeof(((lockfs_Command *)0)->boot_id.bytes) == BOOT_ID_BYTES, "lockfs.options");
 static_assert(lockfs_Command_size <= LIMIT_COMMAND_BYTES, "every command fits");
 
+/* Most arrays of a command are empty, and may then be NULL. */
+static void copy(void *to, const void *from, size_t len)
+{
+    if (len)
+        memcpy(to, from, len);
+}
+
 size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COMMAND_BYTES])
 {
     lockfs_Command message;
@@ -78,16 +85,13 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
     assert(command->name.len <= LIMIT_NAME_BYTES && command->data.len <= LIMIT_CONTENT_BYTES);
     assert(command->from.len <= LIMIT_NAME_BYTES);
     message.from.size = (pb_size_t)command->from.len;
-    if (command->from.len)
-        memcpy(message.from.bytes, command->from.data, command->from.len);
+    copy(message.from.bytes, command->from.data, command->from.len);
     message.name.size = (pb_size_t)command->name.len;
-    if (command->name.len)
-        memcpy(message.name.bytes, command->name.data, command->name.len);
+    copy(message.name.bytes, command->name.data, command->name.len);
     message.data.size = (pb_size_t)command->data.len;
-    if (command->data.len)
-        memcpy(message.data.bytes, command->data.data, command->data.len);
+    copy(message.data.bytes, command->data.data, command->data.len);
     message.boot_id.size = command->type == COMMAND_INCARNATION ? BOOT_ID_BYTES : 0;
-    memcpy(message.boot_id.bytes, command->boot_id, message.boot_id.size);
+    copy(message.boot_id.bytes, command->boot_id, message.boot_id.size);
     message.comm.size = 0;
     while (message.comm.size < LIMIT_COMM_BYTES && command->process.comm[message.comm.size])
         message.comm.size++;
@@ -149,7 +153,7 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
     if (!command_message.decode(bytes.data, bytes.len, &message) || !is_sound(&message))
         return false;
 
-    struct command command = {
+    *ret_command = (struct command){
         .type = message.type,
         .node = message.node,
         .incarnation = message.incarnation,
@@ -204,11 +208,10 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
         .data = {storage->data, message.data.size},
         .from = {storage->from, message.from.size},
     };
-    memcpy(command.boot_id, message.boot_id.bytes, message.boot_id.size);
-    memcpy(command.process.comm, message.comm.bytes, message.comm.size);
-    memcpy(storage->name, message.name.bytes, message.name.size);
-    memcpy(storage->data, message.data.bytes, message.data.size);
-    memcpy(storage->from, message.from.bytes, message.from.size);
-    *ret_command = command;
+    copy(ret_command->boot_id, message.boot_id.bytes, message.boot_id.size);
+    copy(ret_command->process.comm, message.comm.bytes, message.comm.size);
+    copy(storage->name, message.name.bytes, message.name.size);
+    copy(storage->data, message.data.bytes, message.data.size);
+    copy(storage->from, message.from.bytes, message.from.size);
     return true;
 }
