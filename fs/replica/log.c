@@ -27,6 +27,7 @@ struct proposal {
     struct span data;
     uint32_t growth; /* the most bytes that it can add to a snapshot */
     bool urgent;     /* somebody waits for it */
+    bool ends_message;
 };
 
 static void forget(struct replica *replica, uint64_t index)
@@ -231,7 +232,8 @@ static void persist_entry(struct replica *replica, uint64_t write, uint64_t inde
                                                 .index = index,
                                                 .term = entry->term,
                                                 .entry_type = entry->type,
-                                                .urgent = proposal->urgent}};
+                                                .urgent = proposal->urgent,
+                                                .ends_message = proposal->ends_message}};
     out.persist_entry.data = data;
     remember(replica, index, entry, proposal);
     uint64_t cost = data.len + LIMIT_RECORD_OVERHEAD_BYTES;
@@ -264,8 +266,10 @@ static void persist_entries(struct replica *replica, const struct raft_action *a
         size_t at = (size_t)(index - message->message.append.prev_index - 1);
         /* Only the last entry carries the number of the write, so that Raft is told when all of
          * them are durable. */
-        const struct proposal theirs = {
-            .data = message->data[at], .growth = LIMIT_SNAPSHOT_GROWTH_BYTES, .urgent = true};
+        const struct proposal theirs = {.data = message->data[at],
+                                        .growth = LIMIT_SNAPSHOT_GROWTH_BYTES,
+                                        .urgent = true,
+                                        .ends_message = index == last};
         persist_entry(replica, index == last ? write : write - 1, index, &message->entries[at],
                       &theirs);
     }
