@@ -165,8 +165,13 @@ bool node_is_leader(const struct node *node);
 
 /* Adds to a mirror what the log does not have: open files, requests, this node's session. Call it
  * before the first step. The edges commit between steps. No reply, signal, message or entry of a
- * step may leave the process before that step is committed. */
+ * step may leave the process before that step is committed, except the entries of another leader.
+ */
 void node_mirror(struct node *node, struct mirror *mirror);
+
+/* Before the first step: lets the node write the text of `.lockfs/events` where the next server
+ * finds it. In the mirror, that text would cost as much as all the rest. */
+void node_keep_events(struct node *node, struct node_event_lines *lines);
 
 /* Before the first step: continues the work of the last server, from its recovered image. That
  * server had the same data directory, and no other daemon has used that since. The node applies the

@@ -1,5 +1,4 @@
-/* Writes JSON. See json.h. Each grant and release is written, so room is checked once for a value.
- */
+/* Writes JSON. See json.h. */
 #include "json.h"
 
 #include <assert.h>
@@ -107,40 +106,8 @@ void json_number(struct json *json, const char *key, uint64_t number)
     text_number(&json->text, number);
 }
 
-void json_seconds(struct json *json, const char *key, uint64_t ms)
-{
-    begin_value(json, key, 0);
-    text_seconds(&json->text, ms);
-    if (ms % 1000 == 0)
-        put(json, ".000", 4);
-}
-
 void json_string(struct json *json, const char *key, const char *value)
 {
     begin_value(json, key, 0);
     put_string(json, value);
-}
-
-void json_word(struct json *json, const char *key, const char *word)
-{
-    const size_t len = strlen(word);
-    begin_value(json, key, len);
-    put(json, "\"", 1);
-    put(json, word, len);
-    put(json, "\"", 1);
-}
-
-void json_field(struct json *json, const char *key, struct span name)
-{
-    begin_value(json, key, name.len * strlen("\\\\ooo"));
-    put(json, "\"", 1);
-    for (const char *at = name.data; at < name.data + name.len; at++) {
-        if (*at > ' ' && *at < 0x7f && *at != '\\' && *at != '"') {
-            put(json, at, 1);
-        } else {
-            put(json, "\\", 1);
-            text_field(&json->text, (struct span){at, 1});
-        }
-    }
-    put(json, "\"", 1);
 }

@@ -21,13 +21,7 @@ void json_close(struct json *json, char bracket);
 /* A value that is JSON already, such as true or null. */
 void json_literal(struct json *json, const char *key, const char *value);
 void json_number(struct json *json, const char *key, uint64_t number);
-/* Milliseconds as seconds, with three decimal places. */
-void json_seconds(struct json *json, const char *key, uint64_t ms);
 /* A byte that is no UTF-8 becomes U+FFFD. */
 void json_string(struct json *json, const char *key, const char *value);
-/* Faster, for a string that needs no escaping. */
-void json_word(struct json *json, const char *key, const char *word);
-/* A name as a string in the form of text_field(), so that no byte is lost. */
-void json_field(struct json *json, const char *key, struct span name);
 
 #endif

@@ -22,15 +22,27 @@ void text_string(struct text *text, const char *string)
     text_add(text, (struct span){string, strlen(string)});
 }
 
+/* Each event has several numbers, so this divides once for two digits. */
+char *text_put_number(char *to, uint64_t number)
+{
+    static const char pairs[] = "00010203040506070809101112131415161718192021222324"
+                                "25262728293031323334353637383940414243444546474849"
+                                "50515253545556575859606162636465666768697071727374"
+                                "75767778798081828384858687888990919293949596979899";
+    size_t len = 1;
+    for (uint64_t least = 10; len < TEXT_NUMBER_BYTES && number >= least; least *= 10)
+        len++;
+    for (size_t at = len; at >= 2; at -= 2, number /= 100)
+        memcpy(to + at - 2, pairs + 2 * (number % 100), 2);
+    if (len % 2)
+        *to = (char)('0' + number);
+    return to + len;
+}
+
 void text_number(struct text *text, uint64_t number)
 {
-    char digits[20];
-    size_t at = sizeof digits;
-    do {
-        digits[--at] = (char)('0' + number % 10);
-        number /= 10;
-    } while (number);
-    text_add(text, (struct span){digits + at, sizeof digits - at});
+    char digits[TEXT_NUMBER_BYTES];
+    text_add(text, (struct span){digits, (size_t)(text_put_number(digits, number) - digits)});
 }
 
 void text_seconds(struct text *text, uint64_t ms)

@@ -18,6 +18,10 @@ void text_add(struct text *text, struct span span);
 void text_string(struct text *text, const char *string);
 void text_number(struct text *text, uint64_t number);
 
+/* The same where there is room for TEXT_NUMBER_BYTES. Returns the end of the digits. */
+enum { TEXT_NUMBER_BYTES = 20 };
+char *text_put_number(char *to, uint64_t number);
+
 /* The ending of a noun behind this number. */
 static inline const char *text_plural(uint64_t count)
 {

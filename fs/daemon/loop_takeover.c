@@ -27,13 +27,19 @@ static int refuse(int error)
     return error;
 }
 
+static void mirror_node(struct daemon *daemon)
+{
+    node_mirror(daemon->node, daemon->shared.mirror);
+    node_keep_events(daemon->node, &daemon->shared.header->events);
+}
+
 static int inherit(struct daemon *daemon)
 {
     struct fuse_edge_options options = loop__mount_options(daemon);
     int error = shared_file_open(&daemon->shared, daemon->inherited.shared);
     if (error)
         return refuse(error);
-    node_mirror(daemon->node, daemon->shared.mirror);
+    mirror_node(daemon);
     options.inherited = &daemon->shared;
     options.inherited_fd = daemon->inherited.fuse;
     error = fuse_edge_mount(&daemon->fuse, &daemon->loop, &options, &loop__fuse_handler, daemon,
@@ -56,7 +62,7 @@ int loop__open_shared(struct daemon *daemon)
         do_without("cannot make a file in memory", error);
         shared_file_close(&daemon->shared);
     } else {
-        node_mirror(daemon->node, daemon->shared.mirror);
+        mirror_node(daemon);
     }
     return 0;
 }

@@ -10,6 +10,7 @@
 
 #include "fs/base/limits.h"
 #include "fs/base/mirror.h"
+#include "fs/step/events.h"
 
 enum { SHARED_REQUEST_BYTES = 136 << 10 };
 
@@ -36,6 +37,7 @@ struct shared_header {
     volatile uint64_t batch_sent;
     uint64_t request[SHARED_REQUEST_BYTES / 8];
     char batch[LIMIT_HELD_REPLIES_BYTES];
+    struct node_event_lines events;
 };
 
 struct shared_file {

@@ -354,8 +354,8 @@ static void put_json(char *buffer, size_t size, enum report_level level, const c
     put_time(time, sizeof time);
     report_escape(shown, sizeof shown, message);
     json_open(&json, NULL, '{');
-    json_word(&json, "time", time);
-    json_word(&json, "level", levels[level].name);
+    json_string(&json, "time", time);
+    json_string(&json, "level", levels[level].name);
     json_number(&json, "priority", levels[level].priority);
     json_number(&json, "pid", getpid());
     json_string(&json, "message", shown);

@@ -4,73 +4,112 @@
 #include <assert.h>
 #include <string.h>
 
-#include "fs/base/json.h"
+#include "fs/base/text.h"
 
 void events_layout(struct events *events, struct arena *arena)
 {
-    events->ring = arena_take(arena, LIMIT_EVENTS_BYTES);
+    events->lines = arena_take(arena, sizeof *events->lines);
     events->line = arena_take(arena, LIMIT_CONTROL_LINE_BYTES);
 }
 
-/* The ring is mirrored in blocks of this size. */
-enum { BLOCK_BYTES = 128 };
-
 void events_mirror(struct events *events, struct mirror *mirror)
 {
-    events->mirrored = mirror_add_array(mirror, "events", events->ring, BLOCK_BYTES,
-                                        LIMIT_EVENTS_BYTES / BLOCK_BYTES, NULL);
     mirror_add_constant(mirror, LIMIT_EVENTS_BYTES);
     MIRROR_VALUE(mirror, "events", events, begin);
     MIRROR_VALUE(mirror, "events", events, end);
     MIRROR_VALUE(mirror, "events", events, last_ms);
 }
 
-/* The name of a process is missing if only its pid is known. */
-static void put_actor(struct json *json, const struct event_actor *actor, const char *pid,
-                      const char *uid, const char *comm)
+/* Every node writes two lines for each lock that is taken anywhere, and with base/json.h that was a
+ * quarter of a follower's work. These functions check no room, since the longest line fits into
+ * LIMIT_CONTROL_LINE_BYTES. Each returns the end of what it has written. */
+
+#define PUT(end, literal) ((char *)memcpy(end, literal, sizeof literal - 1) + sizeof literal - 1)
+#define KEY(end, key)     PUT(end, ",\"" key "\":")
+
+/* For a string that needs no escaping. */
+static char *put_word(char *end, const char *word)
 {
-    const struct process *process = actor->process;
-    json_number(json, pid, process->pid);
-    json_number(json, uid, actor->uid);
-    if (process->comm[0])
-        json_field(json, comm, (struct span){process->comm, strlen(process->comm)});
+    *end++ = '"';
+    while (*word)
+        *end++ = *word++;
+    return PUT(end, "\"");
 }
 
-static void put_event(struct json *json, const struct event *event)
+/* A name in the form of text_field(), so that no byte is lost. */
+static char *put_name(char *end, struct span name)
+{
+    *end++ = '"';
+    for (const char *byte = name.data; byte < name.data + name.len; byte++) {
+        if (*byte > ' ' && *byte < 0x7f && *byte != '\\' && *byte != '"') {
+            *end++ = *byte;
+            continue;
+        }
+        *end++ = '\\';
+        struct text escaped = {end, strlen("\\ooo"), 0};
+        text_field(&escaped, (struct span){byte, 1});
+        end += escaped.len;
+    }
+    return PUT(end, "\"");
+}
+
+static char *put_seconds(char *end, uint64_t ms)
+{
+    char *point = text_put_number(end, ms / 1000);
+    end = text_put_number(point, 1000 + ms % 1000);
+    *point = '.'; /* in place of that 1 */
+    return end;
+}
+
+/* The name of a process is missing if only its pid is known. */
+static char *put_actors(char *end, const struct event *event)
+{
+    const struct process *actor = event->actor.process;
+    const struct process *by = event->by.process;
+    if (actor) {
+        end = text_put_number(KEY(end, "pid"), actor->pid);
+        end = text_put_number(KEY(end, "uid"), event->actor.uid);
+    }
+    if (actor && actor->comm[0])
+        end = put_name(KEY(end, "comm"), (struct span){actor->comm, strlen(actor->comm)});
+    if (by) {
+        end = text_put_number(KEY(end, "by_pid"), by->pid);
+        end = text_put_number(KEY(end, "by_uid"), event->by.uid);
+    }
+    if (by && by->comm[0])
+        end = put_name(KEY(end, "by_comm"), (struct span){by->comm, strlen(by->comm)});
+    return end;
+}
+
+static char *put_event(char *end, const struct event *event)
 {
     static const char *const kinds[] = {
         [CLAIM_CREATE] = "create", [CLAIM_FLOCK] = "flock", [CLAIM_FCNTL] = "fcntl"};
-    json_open(json, NULL, '{');
-    json_seconds(json, "time", event->time_ms > 0 ? (uint64_t)event->time_ms : 0);
-    json_number(json, "index", event->index);
-    json_word(json, "event", event->what);
+    end = put_seconds(PUT(end, "{\"time\":"), event->time_ms > 0 ? (uint64_t)event->time_ms : 0);
+    end = text_put_number(KEY(end, "index"), event->index);
+    end = put_word(KEY(end, "event"), event->what);
     if (event->lock.len)
-        json_field(json, "lock", event->lock);
+        end = put_name(KEY(end, "lock"), event->lock);
     if (event->file.len)
-        json_field(json, "file", event->file);
+        end = put_name(KEY(end, "file"), event->file);
     if (event->token)
-        json_number(json, "token", event->token);
+        end = text_put_number(KEY(end, "token"), event->token);
     if (event->kind && event->kind <= CLAIM_FCNTL) {
-        json_word(json, "kind", kinds[event->kind]);
-        json_word(json, "mode", event->claim_mode == CLAIM_SHARED ? "shared" : "exclusive");
+        end = KEY(put_word(KEY(end, "kind"), kinds[event->kind]), "mode");
+        end =
+            event->claim_mode == CLAIM_SHARED ? PUT(end, "\"shared\"") : PUT(end, "\"exclusive\"");
     }
     if (event->cause)
-        json_word(json, "cause", event->cause);
+        end = put_word(KEY(end, "cause"), event->cause);
     if (event->setting)
-        json_word(json, "setting", event->setting);
+        end = put_word(KEY(end, "setting"), event->setting);
     if (event->value.len)
-        json_field(json, "value", event->value);
-    if (event->node) {
-        char number[21] = "";
-        if (!event->node_name)
-            text_number(&(struct text){number, sizeof number - 1, 0}, event->node);
-        json_word(json, "node", event->node_name ? event->node_name : number);
-    }
-    if (event->actor.process)
-        put_actor(json, &event->actor, "pid", "uid", "comm");
-    if (event->by.process)
-        put_actor(json, &event->by, "by_pid", "by_uid", "by_comm");
-    json_close(json, '}');
+        end = put_name(KEY(end, "value"), event->value);
+    if (event->node && event->node_name)
+        end = put_word(KEY(end, "node"), event->node_name);
+    else if (event->node)
+        end = PUT(text_put_number(PUT(KEY(end, "node"), "\""), event->node), "\"");
+    return PUT(put_actors(end, event), "}\n");
 }
 
 /* The ring */
@@ -86,7 +125,7 @@ static uint64_t end_of_line(const struct events *events, uint64_t position)
     while (position < events->end) {
         uint64_t left = events->end - position;
         size_t run = LIMIT_EVENTS_BYTES - at(position);
-        const char *from = events->ring + at(position);
+        const char *from = events->lines->ring + at(position);
         const char *newline = memchr(from, '\n', left < run ? (size_t)left : run);
         if (newline)
             return position + (uint64_t)(newline - from) + 1;
@@ -99,21 +138,29 @@ void events_add(struct events *events, const struct event *event)
 {
     assert(event->lock.len + event->file.len <= LIMIT_PATH_BYTES &&
            event->value.len <= EVENT_VALUE_BYTES);
-    struct json json = {.text = {events->line, LIMIT_CONTROL_LINE_BYTES, 0}};
-    put_event(&json, event);
-    const size_t len = json.text.len;
+    const size_t len = (size_t)(put_event(events->line, event) - events->line);
     while (events->end + len - events->begin > LIMIT_EVENTS_BYTES)
         events->begin = end_of_line(events, events->begin);
 
+    if (events->lines->reached < events->end + len)
+        events->lines->reached = events->end + len;
+    __atomic_signal_fence(__ATOMIC_SEQ_CST); /* the process may die at any byte */
     size_t from = at(events->end);
     size_t run = LIMIT_EVENTS_BYTES - from < len ? LIMIT_EVENTS_BYTES - from : len;
-    memcpy(events->ring + from, events->line, run);
-    memcpy(events->ring, events->line + run, len - run);
-    for (size_t block = from / BLOCK_BYTES; block * BLOCK_BYTES < from + len; block++)
-        mirror_mark(events->mirrored, block % (LIMIT_EVENTS_BYTES / BLOCK_BYTES));
+    memcpy(events->lines->ring + from, events->line, run);
+    memcpy(events->lines->ring, events->line + run, len - run);
     events->end += len;
     events->count++;
     events->last_ms = event->time_ms;
+}
+
+void events_take_over(struct events *events)
+{
+    const uint64_t reached = events->lines->reached;
+    if (reached < events->end)
+        events->begin = events->end;
+    else if (reached - events->begin > LIMIT_EVENTS_BYTES)
+        events->begin = end_of_line(events, reached - LIMIT_EVENTS_BYTES);
 }
 
 static size_t copy(const struct events *events, uint64_t *position, uint64_t end, char *buffer)
@@ -124,7 +171,7 @@ static size_t copy(const struct events *events, uint64_t *position, uint64_t end
         size_t run = LIMIT_EVENTS_BYTES - at(*position);
         if (run > left)
             run = (size_t)left;
-        memcpy(buffer + copied, events->ring + at(*position), run);
+        memcpy(buffer + copied, events->lines->ring + at(*position), run);
         copied += run;
         *position += run;
     }
@@ -144,6 +191,8 @@ size_t events_read(const struct events *events, uint64_t *position, char *buffer
 size_t events_read_rest(const struct events *events, uint64_t *position, char *buffer)
 {
     bool inside = *position > events->begin && *position < events->end &&
-                  events->ring[at(*position - 1)] != '\n';
-    return inside ? copy(events, position, end_of_line(events, *position), buffer) : 0;
+                  events->lines->ring[at(*position - 1)] != '\n';
+    const uint64_t end = inside ? end_of_line(events, *position) : *position;
+    /* No checksum covers the lines that another server has left. */
+    return end - *position <= LIMIT_CONTROL_LINE_BYTES ? copy(events, position, end, buffer) : 0;
 }

@@ -9,12 +9,11 @@
 #define FS_REQUESTS_EVENT_RING_H
 
 #include "fs/base/mirror.h"
-#include "fs/wire/command.h"
+#include "fs/step/events.h"
 
 struct events {
-    char *ring; /* LIMIT_EVENTS_BYTES */
-    char *line; /* LIMIT_CONTROL_LINE_BYTES, for the line that is being written */
-    struct mirror_array *mirrored;
+    struct node_event_lines *lines;
+    char *line;     /* LIMIT_CONTROL_LINE_BYTES, for the line that is being written */
     uint64_t begin; /* position of the oldest whole line */
     uint64_t end;
     uint64_t count;  /* lines ever written */
@@ -50,7 +49,12 @@ struct event {
 
 void events_layout(struct events *events, struct arena *arena);
 
+/* Mirrors the positions only. The lines are the next server's if they lie in shared memory. */
 void events_mirror(struct events *events, struct mirror *mirror);
+/* After the mirror was loaded: gives up the lines that are not there, or that the last server has
+ * overwritten in a step that was not committed. */
+void events_take_over(struct events *events);
+
 void events_add(struct events *events, const struct event *event);
 
 /* Copies at most `size` bytes from `*position` on, and advances the position. If the position is

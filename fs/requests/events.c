@@ -42,6 +42,8 @@ static void add(struct requests *requests, const struct event *event)
 {
     char path[LIMIT_PATH_BYTES];
     struct event shown = *event;
+    if (requests->step->catches_up)
+        return; /* the last server has written this line */
     shown.node_name = lock_table_member_name(requests->table, event->node);
     shown.file = lock_table_shown_name(requests->table, event->file, path);
     events_add(&requests->events, &shown);

@@ -131,7 +131,7 @@ static struct events *make_events(void)
 
 static void free_events(struct events *events)
 {
-    free(events->ring);
+    free(events->lines);
     free(events);
 }
 
@@ -228,6 +228,42 @@ static void test_wrap(void)
     tap_equal(events->count, index, "they are counted");
     tap_ok(events->end - events->begin > LIMIT_EVENTS_BYTES - LIMIT_CONTROL_LINE_BYTES,
            "and it is full but for a line");
+    free_events(events);
+}
+
+/* The mirror brings back the positions of the last commit. */
+static void test_take_over(void)
+{
+    struct events *events = make_events();
+    uint64_t index = 0;
+    int bad = 0;
+    for (int i = 0; i < 100; i++) {
+        add_some(events, &index, 200);
+        const struct events committed = *events;
+        const size_t len = all_of(events);
+        char *before = memcpy(malloc(len), text, len);
+        add_some(events, &(uint64_t){0}, (int)below(20));
+        *events = committed;
+        events_take_over(events);
+        const size_t left = all_of(events);
+        bad += left > len || left + 30 * 1400 < len ||
+               memcmp(text, before + len - left, left) != 0 || text[0] != '{';
+        free(before);
+    }
+    tap_ok(events->begin > 0 && !bad, "a step that was not committed costs the oldest lines only");
+    const struct events committed = *events;
+    add_some(events, &index, 20000);
+    *events = committed;
+    events_take_over(events);
+    tap_equal(all_of(events), 0, "or all, if it has gone round the ring");
+
+    add_some(events, &index, 20000);
+    memset(events->lines->ring, 'x', sizeof events->lines->ring);
+    uint64_t position = events->begin + 1;
+    tap_equal(events_read_rest(events, &position, text), 0, "a damaged ring has no endless line");
+    events->lines->reached = 0;
+    events_take_over(events);
+    tap_equal(all_of(events), 0, "a ring that was not kept has no lines");
     free_events(events);
 }
 
@@ -540,6 +576,7 @@ int main(void)
     seed = seed * 2654435761u | 1;
     test_names();
     test_wrap();
+    test_take_over();
     test_follower();
     test_half_line();
     test_told();
