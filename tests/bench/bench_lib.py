@@ -220,9 +220,10 @@ def lockfsd(name, *wrapper, **named):
     return Server([*argv, *(["--alone"] if wrapper else []), mount], mount, wrapper).wait_mounted(**named)
 
 
-def noop_server():
+def noop_server(syncs=False):
     mount = base() + "/noop.mnt"
-    return Server([program("noop_fuse"), mount], mount).wait_mounted()
+    log = [base() + "/noop.log"] if syncs else []
+    return Server([program("noop_fuse"), mount, *log], mount).wait_mounted()
 
 
 def filesystem_of(path):

@@ -1,13 +1,16 @@
 /*
  * The floor of a request: a FUSE server that answers as lockfsd does, and does nothing.
  *
- *     noop_fuse MOUNT
+ *     noop_fuse MOUNT [LOG]
  *
  * It takes the same requests in the same way: libfuse's low-level interface, one thread, a
  * descriptor that is read until EAGAIN at each wake-up. Its replies carry the same flags and
  * validities, so that the kernel sends the same requests: a file is there from its exclusive
  * create, or its flock, to its close. It never waits, and so excludes nobody: each client needs
  * files of its own. Serves until it is unmounted or gets SIGTERM.
+ *
+ * With LOG it answers flock, unlock and exclusive create only after a write to that file is synced,
+ * one for all that it has read in a turn. That is the floor of a durable lock without any replica.
  */
 #define FUSE_USE_VERSION 314
 
@@ -36,6 +39,9 @@
 enum {
     ITEMS = 1 << 14,
     NAME_BYTES = 64,
+    LOG_BYTES = 4 << 20,
+    RECORD_BYTES = 128,
+    HELD_MAX = 1024,
 };
 
 /* A directory or file. Its inode number is its place, and stays its own for good. */
@@ -51,7 +57,17 @@ struct item {
 struct server {
     struct item items[ITEMS];
     bool init_answered;
+    int log; /* -1: there is none */
+    size_t log_at;
+    bool holds_next; /* the next reply waits for the log */
+    size_t held_count;
+    struct {
+        size_t len;
+        char bytes[256];
+    } held[HELD_MAX];
 };
+
+static const char zeros[HELD_MAX * RECORD_BYTES];
 
 static volatile sig_atomic_t stopped;
 
@@ -184,7 +200,9 @@ static void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, m
     file->direct_io = 1;
     file->noflush = exclusive;
     struct fuse_entry_param entry = entry_of(server, inode);
-    entry.attr_timeout = exclusive ? NODE_CREATE_ATTR_VALID_MS / 1000.0 : 0;
+    entry.attr_timeout = (exclusive ? NODE_CREATE_ATTR_VALID_MS : NODE_NAME_CACHED_MS) / 1000.0;
+    entry.entry_timeout = exclusive ? 0 : entry.attr_timeout;
+    server->holds_next = exclusive;
     fuse_reply_create(request, &entry, file);
 }
 
@@ -212,8 +230,11 @@ static void op_release(fuse_req_t request, fuse_ino_t inode, struct fuse_file_in
 
 static void op_flock(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file, int how)
 {
+    struct server *server = fuse_req_userdata(request);
+
     (void)file;
-    item_at(fuse_req_userdata(request), inode)->held = (how & ~LOCK_NB) != LOCK_UN;
+    item_at(server, inode)->held = (how & ~LOCK_NB) != LOCK_UN;
+    server->holds_next = true;
     fuse_reply_err(request, 0);
 }
 
@@ -259,10 +280,42 @@ static ssize_t write_reply(int fd, struct iovec *parts, int count, void *userdat
         answer->flags |= FUSE_PARALLEL_DIROPS;
         server->init_answered = true;
     }
-    return writev(fd, parts, count);
+    const bool holds = server->holds_next && server->log >= 0;
+    server->holds_next = false;
+    if (!holds)
+        return writev(fd, parts, count);
+    size_t len = 0;
+    for (int i = 0; i < count; len += parts[i++].iov_len) {
+        assert(len + parts[i].iov_len <= sizeof server->held[0].bytes);
+        memcpy(server->held[server->held_count].bytes + len, parts[i].iov_base, parts[i].iov_len);
+    }
+    server->held[server->held_count++].len = len;
+    return (ssize_t)len;
 }
 
-static void serve(struct fuse_session *session)
+static void write_log(struct server *server, size_t len)
+{
+    if (server->log_at + len > LOG_BYTES)
+        server->log_at = 0;
+    if (pwrite(server->log, zeros, len, (off_t)server->log_at) != (ssize_t)len ||
+        fdatasync(server->log) != 0) {
+        perror("noop_fuse: the log");
+        stopped = 1;
+    }
+    server->log_at += len;
+}
+
+static void send_held(struct server *server, int fd)
+{
+    if (server->held_count)
+        write_log(server, server->held_count * RECORD_BYTES);
+    for (size_t i = 0; i < server->held_count; i++)
+        if (write(fd, server->held[i].bytes, server->held[i].len) < 0 && errno != ENOENT)
+            stopped = 1;
+    server->held_count = 0;
+}
+
+static void serve(struct server *server, struct fuse_session *session)
 {
     struct fuse_buf buffer = {0};
     int fd = fuse_session_fd(session);
@@ -274,10 +327,12 @@ static void serve(struct fuse_session *session)
     while (!stopped && !fuse_session_exited(session)) {
         if (epoll_wait(poller, &event, 1, -1) < 0)
             continue;
-        int size;
-        while ((size = fuse_session_receive_buf(session, &buffer)) > 0)
+        int size = -EAGAIN;
+        while (server->held_count < HELD_MAX &&
+               (size = fuse_session_receive_buf(session, &buffer)) > 0)
             fuse_session_process_buf(session, &buffer);
-        if (size != -EAGAIN && size != -EINTR)
+        send_held(server, fd);
+        if (size <= 0 && size != -EAGAIN && size != -EINTR)
             break;
     }
     close(poller);
@@ -285,7 +340,7 @@ static void serve(struct fuse_session *session)
 }
 
 /* Mounts and serves. Returns an exit status. */
-static int run(struct fuse_session *session, const char *mount)
+static int run(struct server *server, struct fuse_session *session, const char *mount)
 {
     static const struct fuse_custom_io io = {.read = read_request, .writev = write_reply};
 
@@ -295,7 +350,7 @@ static int run(struct fuse_session *session, const char *mount)
     int status = 1;
     if (fcntl(fd, F_SETFL, O_RDWR | O_NONBLOCK) == 0 &&
         fuse_session_custom_io(session, &io, fd) == 0) {
-        serve(session);
+        serve(server, session);
         status = 0;
     }
     fuse_session_unmount(session);
@@ -313,17 +368,23 @@ int main(int argc, char **argv)
     struct fuse_args args = FUSE_ARGS_INIT(3, args_list);
     struct sigaction action = {.sa_handler = on_signal};
 
-    if (argc != 2) {
-        fprintf(stderr, "Usage: noop_fuse MOUNT\n");
+    if (argc != 2 && argc != 3) {
+        fprintf(stderr, "Usage: noop_fuse MOUNT [LOG]\n");
         return 2;
     }
+    server.log = argc == 3 ? open(argv[2], O_WRONLY | O_CREAT | O_CLOEXEC, 0600) : -1;
+    /* Once round the log, so that later writes allocate nothing. */
+    for (size_t len = 0; argc == 3 && len < LOG_BYTES && !stopped; len += sizeof zeros)
+        write_log(&server, sizeof zeros);
+    if (stopped)
+        return 1;
     server.items[FUSE_ROOT_ID] = (struct item){.used = true, .is_directory = true};
     sigaction(SIGTERM, &action, NULL);
     sigaction(SIGINT, &action, NULL);
     struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, &server);
     int status = 1;
     if (session) {
-        status = run(session, argv[1]);
+        status = run(&server, session, argv[1]);
         fuse_session_destroy(session);
     }
     fuse_opt_free_args(&args);
