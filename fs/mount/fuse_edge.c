@@ -427,6 +427,16 @@ static void on_readable(uv_poll_t *readable, int status, int events)
     }
 }
 
+void fuse_edge_finish_turn(struct fuse_edge *edge)
+{
+    if (!edge)
+        return;
+    const bool is_busy = edge->late_replies >= LIMIT_BATCH_COMMANDS;
+    edge->late_replies = 0;
+    if (is_busy && uv_is_active((uv_handle_t *)&edge->readable))
+        on_readable(&edge->readable, 0, UV_READABLE);
+}
+
 uint64_t fuse_edge_requests(const struct fuse_edge *edge)
 {
     return edge->requests_read;
@@ -712,6 +722,7 @@ void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply)
     assert(slot->state == FUSE_SLOT_ASKED);
 
     count_grant(edge, slot, reply);
+    edge->late_replies += !edge->working;
     mirror_mark(edge->slots_mirrored, reply->slot);
     edge->answering = reply->slot;
     int error = fuse_edge__send(edge, slot, reply);

@@ -100,6 +100,7 @@ struct fuse_edge {
     bool in_step;        /* in the handler's `event` */
     bool unmount_wanted; /* as soon as `working` ends */
     uint64_t requests_read;
+    uint32_t late_replies; /* in this turn, to requests that had to wait */
     struct histogram *acquire_times;
 
     struct fuse_slot *slots;
