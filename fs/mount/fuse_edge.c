@@ -373,11 +373,15 @@ static void unmount(struct fuse_edge *edge);
 
 static void handle_request(struct fuse_edge *edge)
 {
-    edge->in_request = true;
+    edge->in_group = true;
     edge->requests_handled++;
     fuse_session_process_buf(edge->session, &edge->buffer);
     serve_due_slots(edge);
-    edge->in_request = false;
+}
+
+static void end_group(struct fuse_edge *edge)
+{
+    edge->in_group = false;
     fuse_edge_commit(edge);
     serve_due_slots(edge); /* for replies that have just reached nobody */
 }
@@ -387,8 +391,10 @@ void fuse_edge_resume(struct fuse_edge *edge)
     const int error = uv_poll_start(&edge->readable, UV_READABLE, on_readable);
 
     assert(error == 0);
-    if (fuse_edge__find_unhandled(edge))
+    while (fuse_edge__find_unhandled(edge)) {
         handle_request(edge);
+        end_group(edge);
+    }
     fuse_edge_commit(edge);
     edge->handler->turn_end(edge->context);
 }
@@ -407,13 +413,20 @@ static void on_readable(uv_poll_t *readable, int status, int events)
     (void)events;
     edge->working = true;
     serve_due_slots(edge);
-    while (requests < TURN_REQUESTS && !edge->unmount_wanted) {
-        size = receive(edge);
-        if (size < 0)
+    for (bool goes_on = true; goes_on && requests < TURN_REQUESTS;) {
+        const unsigned before = requests;
+        while (!edge->unmount_wanted && (size = receive(edge)) >= 0) {
+            handle_request(edge);
+            requests++;
+            if (!fuse_edge__group_has_room(edge))
+                break;
+        }
+        if (requests == before)
             break;
-        handle_request(edge);
-        requests++;
-        edge->requests_read++;
+        /* Callers who are answered now may ask again at once. */
+        goes_on = size >= 0 || (size == -EAGAIN && edge->holds_batch);
+        end_group(edge);
+        edge->requests_read += requests - before;
     }
     if (requests > 0 && !edge->unmount_wanted)
         edge->handler->turn_end(edge->context);

@@ -122,11 +122,12 @@ struct fuse_edge {
     struct mirror_array *pollers_mirrored;
     void *own_buffer; /* libfuse's, while `buffer` is in the shared file */
     uint64_t requests_handled;
+    size_t group_words; /* that the requests of this group take in the shared file */
     uint64_t batches;
     uint32_t answering; /* the slot whose reply libfuse is about to write, or FUSE_NO_SLOT */
     struct fuse_slot *reviving;
     bool holds_batch;
-    bool in_request; /* all steps of one request are committed together */
+    bool in_group;   /* requests were handled that are not committed yet */
     bool catches_up; /* the mirror is not loaded yet */
 
     char dirents[FUSE_EDGE_DIRENTS_BYTES];
@@ -179,6 +180,8 @@ void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared);
 void fuse_edge__end_sharing(struct fuse_edge *edge);
 /* As read(2), into the shared file. */
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd);
+/* Whether one more request may be read before the next commit. */
+bool fuse_edge__group_has_room(const struct fuse_edge *edge);
 /* As writev(2) to the kernel. With a shared file, the bytes are held until the next commit. */
 ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count);
 /* Tells libfuse and the edge what the first server has agreed on with the kernel. */

@@ -1,8 +1,10 @@
 /*
  * No request and no reply is lost when the server dies (rule C18).
  *
- * The kernel writes each request straight into the shared file. The mirror counts the requests that
- * are handled, so the next server knows whether it must handle the one that it finds there.
+ * The kernel writes each request straight into the shared file. Requests that are waiting together
+ * form a group: they lie there one behind the other, and are committed at once. The mirror counts
+ * the requests that are handled, so the next server knows which of those that it finds there it
+ * must handle. It commits each of them alone, to find out which one makes servers die.
  *
  * Replies, notifications and signals are held in the shared file, as a batch, until the step that
  * made them is committed. The mirror counts the batches, too. The next server sends the rest of a
@@ -20,8 +22,8 @@
 
 static_assert((int)SHARED_REQUEST_BYTES >= FUSE_EDGE_WRITE_BYTES + 4096, "the longest write fits");
 
-/* A request fails with EIO when so many servers have died while they handled it. */
-enum { DEATHS_OF_REQUEST = 2 };
+/* The first reply of a group waits until so many requests are handled. */
+enum { GROUP_REQUESTS = 32 };
 
 /* An item of a batch. Unless it is a signal, `len` bytes for the kernel follow. */
 struct held {
@@ -53,7 +55,7 @@ void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared)
 {
     edge->shared = shared;
     edge->own_buffer = edge->buffer.mem;
-    edge->buffer.mem = shared->header->request;
+    edge->buffer.mem = shared->header->requests;
 }
 
 void fuse_edge__end_sharing(struct fuse_edge *edge)
@@ -95,14 +97,32 @@ int fuse_edge_share(struct fuse_edge *edge, struct shared_file *shared)
 
 /* Requests */
 
+static size_t words_of(size_t request_bytes)
+{
+    return (request_bytes + 7) / 8;
+}
+
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd)
 {
     struct shared_header *header = edge->shared->header;
+    if (!edge->in_group)
+        edge->group_words = 0;
+    edge->buffer.mem = &header->requests[edge->group_words];
     /* The first word has the request's length, so it is not 0 once the kernel has written. */
-    *(volatile uint64_t *)header->request = 0;
-    header->request_deaths = 0;
-    header->request_number = edge->requests_handled + 1;
-    return read(fd, header->request, sizeof header->request);
+    *(volatile uint64_t *)edge->buffer.mem = 0;
+    if (!edge->in_group)
+        header->first_request = edge->requests_handled + 1;
+    header->last_request = edge->requests_handled + 1;
+    const ssize_t got = read(fd, edge->buffer.mem, SHARED_REQUEST_BYTES);
+    if (got > 0)
+        edge->group_words += words_of((size_t)got);
+    return got;
+}
+
+bool fuse_edge__group_has_room(const struct fuse_edge *edge)
+{
+    return edge->shared && edge->group_words <= SHARED_GROUP_BYTES / 8 &&
+           edge->requests_handled + 1 - edge->shared->header->first_request < GROUP_REQUESTS;
 }
 
 /* Without such a request a claim or a wait would never end. */
@@ -111,24 +131,48 @@ static bool must_be_handled(uint32_t opcode)
     return opcode == FUSE_RELEASE || opcode == FUSE_FLUSH || opcode == FUSE_INTERRUPT;
 }
 
+/* Points the buffer to the request behind the last one that is handled, if the last server has read
+ * one. */
+static bool find_next(struct fuse_edge *edge, struct fuse_in_header *ret_request)
+{
+    struct shared_header *header = edge->shared->header;
+    const uint64_t wanted = edge->requests_handled + 1;
+    size_t at = 0;
+    if (wanted > header->last_request)
+        return false;
+    for (uint64_t number = header->first_request; number <= wanted; number++) {
+        if (at > SHARED_GROUP_BYTES / 8)
+            return false;
+        edge->buffer.mem = &header->requests[at];
+        memcpy(ret_request, edge->buffer.mem, sizeof *ret_request);
+        if (ret_request->len < sizeof *ret_request || ret_request->len > SHARED_REQUEST_BYTES)
+            return false;
+        edge->buffer.size = ret_request->len;
+        if (number == wanted)
+            return true;
+        at += words_of(ret_request->len);
+    }
+    return false;
+}
+
 bool fuse_edge__find_unhandled(struct fuse_edge *edge)
 {
     struct shared_header *header = edge->shared->header;
     struct fuse_in_header request;
-    memcpy(&request, header->request, sizeof request);
-    if (header->request_number != edge->requests_handled + 1 || request.len < sizeof request ||
-        request.len > sizeof header->request)
-        return false;
-    edge->buffer.size = request.len;
-    if (++header->request_deaths < DEATHS_OF_REQUEST || must_be_handled(request.opcode))
-        return true;
+    while (find_next(edge, &request)) {
+        const bool was_repeated = header->repeated_request == edge->requests_handled + 1;
+        header->repeated_request = edge->requests_handled + 1;
+        if (!was_repeated || must_be_handled(request.opcode))
+            return true;
 
-    struct fuse_out_header reply = {sizeof reply, -EIO, request.unique};
-    report_error(
-        "two servers have died of one request of process %u (FUSE opcode %u): it fails with EIO",
-        request.pid, request.opcode);
-    edge->requests_handled++;
-    fuse_edge__write(edge, &(struct iovec){&reply, sizeof reply}, 1);
+        struct fuse_out_header reply = {sizeof reply, -EIO, request.unique};
+        report_error("two servers have died of one request of process %u (FUSE opcode %u): it "
+                     "fails with EIO",
+                     request.pid, request.opcode);
+        edge->requests_handled++;
+        fuse_edge__write(edge, &(struct iovec){&reply, sizeof reply}, 1);
+        fuse_edge_commit(edge);
+    }
     return false;
 }
 
@@ -202,7 +246,7 @@ void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int
 
 void fuse_edge_commit(struct fuse_edge *edge)
 {
-    if (!edge || !edge->shared || edge->catches_up || edge->in_request)
+    if (!edge || !edge->shared || edge->catches_up || edge->in_group)
         return;
     shared_file_commit(edge->shared);
     if (edge->holds_batch)

@@ -12,7 +12,8 @@
 #include "fs/base/mirror.h"
 #include "fs/step/events.h"
 
-enum { SHARED_REQUEST_BYTES = 136 << 10 };
+/* The room that the kernel demands for one request, and that of the earlier ones of its group. */
+enum { SHARED_REQUEST_BYTES = 136 << 10, SHARED_GROUP_BYTES = 16 << 10 };
 
 /* What never changes while a mount exists. */
 struct shared_mount {
@@ -23,19 +24,21 @@ struct shared_mount {
     char timeout_sysctl[64];
 };
 
-/* Any change of it needs another `version`. fuse_takeover.c describes the request and the batch. */
+/* Any change of it needs another `version`. fuse_takeover.c describes the requests and the batch.
+ */
 struct shared_header {
     uint64_t version;
     volatile uint64_t current; /* the valid image, 1 or 2; 0: none */
     uint64_t image_bytes[2];
     struct shared_mount mount;
     uint64_t mount_sum;
-    volatile uint64_t request_number;
-    volatile uint64_t request_deaths;
+    volatile uint64_t first_request;    /* the number of the first one in `requests` */
+    volatile uint64_t last_request;     /* that of the one that was read last, or is being read */
+    volatile uint64_t repeated_request; /* that of the last one that was handled once more */
     volatile uint64_t batch_number;
     volatile uint64_t batch_len;
     volatile uint64_t batch_sent;
-    uint64_t request[SHARED_REQUEST_BYTES / 8];
+    uint64_t requests[(SHARED_GROUP_BYTES + SHARED_REQUEST_BYTES) / 8];
     char batch[LIMIT_HELD_REPLIES_BYTES];
     struct node_event_lines events;
 };
