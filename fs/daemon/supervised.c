@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/pidfd.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -18,6 +19,7 @@
 
 static struct supervision supervision; /* its record is NULL with --alone */
 static int to_supervisor;
+static bool is_ready;
 static uv_poll_t watch;
 static int watched;       /* the pidfd of the supervisor, or the lifeline */
 static pid_t replacement; /* the supervisor that this server has started last; 0: none */
@@ -64,6 +66,14 @@ static void note_mount(struct supervision_record *record)
     strcpy(record->mount_source, mounts_top(&stack)->source);
 }
 
+/* The mount comes first, since the store of systemd may have no room for both. If the supervisor is
+ * dead, the one that this server starts inherits the socket. */
+static void send_listener(void)
+{
+    if (supervision.files[KEPT_FUSE] >= 0 && supervision.files[KEPT_LISTENER] >= 0)
+        datagram_send(to_supervisor, SERVER_LISTENS, &supervision.files[KEPT_LISTENER], 1);
+}
+
 void supervised_keep(int fuse, int shared, int data_lock)
 {
     if (!supervision.record)
@@ -78,6 +88,21 @@ void supervised_keep(int fuse, int shared, int data_lock)
         report_warning("a restart will end the locks of this machine: the supervisor cannot be "
                        "reached: %s",
                        strerror(-error));
+    send_listener();
+}
+
+int supervised_listener(void)
+{
+    return supervision.record ? supervision.files[KEPT_LISTENER] : -1;
+}
+
+void supervised_keep_listener(int listener)
+{
+    if (!supervision.record)
+        return;
+    close(supervision.files[KEPT_LISTENER]);
+    supervision.files[KEPT_LISTENER] = listener;
+    send_listener();
 }
 
 static void on_supervisor_ended(uv_poll_t *handle, int status, int events);
@@ -92,6 +117,24 @@ static void start_watch(uv_loop_t *loop, uv_poll_cb on_event)
     uv_unref((uv_handle_t *)&watch);
 }
 
+/* A server that is ready stays, and needs a channel because it may begin to listen later. */
+static pid_t start_supervisor(void)
+{
+    struct supervision next = supervision;
+    int ends[2] = {-1, -1};
+    const int program = open("/proc/self/exe", O_PATH | O_CLOEXEC);
+
+    close(to_supervisor);
+    if (is_ready)
+        socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends);
+    to_supervisor = ends[0];
+    next.channel = ends[1];
+    const pid_t pid = supervision_hand_over(&next, program, ORIGIN_SERVER);
+    close(next.channel);
+    close(program);
+    return pid;
+}
+
 /* The new one runs this very program. If the last one could not start, the next would not either,
  * unless it was killed. */
 static void replace_supervisor(uv_handle_t *handle)
@@ -104,9 +147,7 @@ static void replace_supervisor(uv_handle_t *handle)
         waitpid(replacement, &status, WNOHANG);
     if (!replacement || supervision.record->supervisor_pid == replacement ||
         (WIFSIGNALED(status) && WTERMSIG(status) == SIGKILL)) {
-        const int program = open("/proc/self/exe", O_PATH | O_CLOEXEC);
-        replacement = supervision_hand_over(&supervision, program, ORIGIN_SERVER);
-        close(program);
+        replacement = start_supervisor();
         watched = pidfd_open(replacement, 0);
     }
     if (watched >= 0)
@@ -153,7 +194,7 @@ void supervised_ready(uv_loop_t *loop)
         return;
     note_mount(supervision.record);
     datagram_send(to_supervisor, SERVER_READY, NULL, 0); /* fails if it is dead: the watch tells */
-    close(to_supervisor);
+    is_ready = true;
     supervised_watch(loop);
 }
 

@@ -21,6 +21,14 @@ bool supervised_inherited(int *ret_fuse, int *ret_shared, int *ret_data_lock);
  * this call the next server starts over. */
 void supervised_keep(int fuse, int shared, int data_lock);
 
+/* The listening socket that the last server has left, or -1. The caller does not own it. */
+int supervised_listener(void);
+
+/* This server listens for other nodes on `listener`, which must stay open while the loop runs. The
+ * supervisor gets a copy, and the socket of supervised_listener() is closed. Call this only once.
+ */
+void supervised_keep_listener(int listener);
+
 /* From now on the server replaces a supervisor that dies. One that inherits a mount must do so
  * before it is ready: it may wait for a leader, and only a supervisor tells holders meanwhile. */
 void supervised_watch(uv_loop_t *loop);

@@ -20,11 +20,11 @@
 #include "fs/os/service.h"
 #include "loop.h"
 
-/* The variable has the origin, and the number of each descriptor. */
+/* The variable has the origin, the number of each kept descriptor, and that of the channel. */
 #define HANDOVER "LOCKFSD_HANDOVER"
 
-static const char *const store_names[KEPT_COUNT] = {"record", "lifeline", "fuse", "shared",
-                                                    "data-lock"};
+static const char *const store_names[KEPT_COUNT] = {"record", "lifeline",  "fuse",
+                                                    "shared", "data-lock", "listener"};
 
 /* The file only grows: another version may have more handles, or fewer. */
 static int map_record(struct supervision *supervision)
@@ -58,6 +58,12 @@ static int exchange_for_reading_end(int writing_end)
     return reading_end;
 }
 
+/* Another version may hand fewer descriptors over. */
+static int next_handed_over(char **handover)
+{
+    return *handover && **handover ? (int)strtol(*handover, handover, 10) : -1;
+}
+
 int supervision_inherit(char **argv, struct supervision *ret_supervision)
 {
     char *handover = getenv(HANDOVER);
@@ -69,9 +75,11 @@ int supervision_inherit(char **argv, struct supervision *ret_supervision)
         prctl(PR_SET_NAME, "lockfsd"); /* fexecve(3) names a process after the descriptor */
     }
     for (int i = 0; i < KEPT_COUNT; i++) {
-        files[i] = handover ? (int)strtol(handover, &handover, 10) : service_stored(store_names[i]);
+        files[i] = handover ? next_handed_over(&handover) : service_stored(store_names[i]);
         fcntl(files[i], F_SETFD, FD_CLOEXEC);
     }
+    ret_supervision->channel = next_handed_over(&handover);
+    fcntl(ret_supervision->channel, F_SETFD, FD_CLOEXEC);
     unsetenv(HANDOVER);
     if (files[KEPT_RECORD] < 0)
         return 0;
@@ -149,6 +157,7 @@ static int execute(const struct supervision *supervision, int program, char **en
 {
     for (int i = 0; i < KEPT_COUNT; i++)
         fcntl(supervision->files[i], F_SETFD, 0);
+    fcntl(supervision->channel, F_SETFD, 0);
     /* The directory may be gone, which matters only if the options have relative paths. */
     if (chdir(supervision->record->directory) == 0 || chdir("/") == 0)
         fexecve(program, supervision->argv, environment);
@@ -168,9 +177,9 @@ int supervision_hand_over(const struct supervision *supervision, int program,
     if (!environment)
         return -ENOMEM;
     memcpy(environment, environ, count * sizeof *environment);
-    snprintf(handover, sizeof handover, HANDOVER "=%d %d %d %d %d %d", (int)origin,
+    snprintf(handover, sizeof handover, HANDOVER "=%d %d %d %d %d %d %d %d", (int)origin,
              files[KEPT_RECORD], files[KEPT_LIFELINE], files[KEPT_FUSE], files[KEPT_SHARED],
-             files[KEPT_DATA_LOCK]);
+             files[KEPT_DATA_LOCK], files[KEPT_LISTENER], supervision->channel);
     environment[count] = handover;
     int result = origin == ORIGIN_RELOAD ? 0 : fork();
     if (result < 0) {
@@ -233,6 +242,8 @@ void supervision_let_go(struct supervision *supervision)
     if (is_mounted(record) &&
         umount2(record->mount_point, MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW) < 0)
         unmount_without_privilege(record->mount_point);
+    /* The next daemon waits for the data directory, and then expects the port to be free. */
+    supervision_keep(supervision, KEPT_LISTENER, -1);
     supervision_keep(supervision, KEPT_DATA_LOCK, -1);
     record->mount_source[0] = '\0';
     record->lease_end_ms = 0;

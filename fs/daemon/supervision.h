@@ -20,6 +20,7 @@ enum kept_file {
     KEPT_FUSE,      /* /dev/fuse */
     KEPT_SHARED,    /* what a server notes for its successor */
     KEPT_DATA_LOCK, /* keeps other daemons out of the data directory (rule C5) */
+    KEPT_LISTENER,  /* keeps other programs from the port for other nodes */
     KEPT_COUNT,
 };
 
@@ -40,9 +41,10 @@ enum server_end {
     END_FINAL,       /* it chose to, and wants no successor */
 };
 
-/* The messages of a starting server to its supervisor. */
-#define SERVER_KEEP  "keep" /* with KEPT_FUSE, KEPT_SHARED and KEPT_DATA_LOCK */
-#define SERVER_READY "ready"
+/* The messages of a server to its supervisor. */
+#define SERVER_KEEP    "keep" /* with KEPT_FUSE, KEPT_SHARED and KEPT_DATA_LOCK */
+#define SERVER_READY   "ready"
+#define SERVER_LISTENS "listens" /* with KEPT_LISTENER, at any time after SERVER_KEEP */
 
 enum { LOSS_SIGNAL_SENT = -1 };
 
@@ -83,6 +85,7 @@ struct supervision_record {
 struct supervision {
     enum supervision_origin origin;
     int files[KEPT_COUNT]; /* -1: missing */
+    int channel;           /* for the messages of a server that starts this supervisor; else -1 */
     struct supervision_record *record;
     char **argv;
 };

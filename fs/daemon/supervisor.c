@@ -40,7 +40,7 @@ struct supervisor {
     const struct supervisor_handler *handler;
     int signals;
     int server;  /* a pidfd; -1: none runs */
-    int channel; /* from a server that starts; else -1 */
+    int channel; /* from the server; -1: none */
     int program; /* the one that `checker` runs */
     pid_t checker;
     /* By clock_ms(); 0: not set. */
@@ -172,9 +172,14 @@ static void on_message(struct supervisor *self)
         supervision_keep(self->supervision, KEPT_FUSE, files[0]);
         return;
     }
-    close_channel(self);
-    if (count < 0 || strcmp(text, SERVER_READY) != 0)
+    if (count == 1 && strcmp(text, SERVER_LISTENS) == 0) {
+        supervision_keep(self->supervision, KEPT_LISTENER, files[0]);
         return;
+    }
+    if (count < 0 || strcmp(text, SERVER_READY) != 0) {
+        close_channel(self);
+        return;
+    }
     self->ready_ms = clock_ms();
     self->handler->ready();
     if (!self->checker)
@@ -451,7 +456,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
                               .handler = handler,
                               .signals = open_signals(),
                               .server = -1,
-                              .channel = -1};
+                              .channel = supervision->channel};
     int error = self.signals < 0 ? -errno : supervision_begin(supervision, config);
 
     if (!error && chdir("/") < 0)
@@ -460,6 +465,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
         report_answer("cannot start: %s", strerror(-error));
         return EXIT_UNAVAILABLE;
     }
+    supervision->channel = -1; /* it is not for the next supervisor */
     self.record = supervision->record;
     self.has_store = supervision->files[KEPT_LIFELINE] >= 0;
     process_correct_start_times(); /* if it fails, the server says so */

@@ -49,7 +49,7 @@ int peers_open(uv_loop_t *loop, const struct peers_options *options,
 static int open_all(struct peers *peers, const struct peers_options *options, char *message,
                     size_t size)
 {
-    int error = peer__accept_open(peers, &options->listen, message, size);
+    int error = peer__accept_open(peers, options, message, size);
     for (size_t i = 0; !error && i < options->peers_count; i++) {
         const struct peer_option *option = &options->peers[i];
         error = peers_connect(peers, option);
@@ -302,6 +302,13 @@ void peers_set_format(struct peers *peers, uint32_t format)
 uint16_t peers_port(const struct peers *peers)
 {
     return peers->port;
+}
+
+int peers_listener(const struct peers *peers)
+{
+    int file = -1;
+    uv_fileno((const uv_handle_t *)&peers->listener, &file);
+    return file;
 }
 
 static uint32_t round_trip_us(const struct peer *peer)

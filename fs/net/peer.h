@@ -41,6 +41,9 @@ struct peers_options {
      * which is any member. */
     uint64_t id;
     struct peer_address listen;
+    /* If positive, the listening socket of an earlier process, which the caller still owns. A copy
+     * of it is used if it is bound to `listen`. Otherwise it is shut down, in all processes. */
+    int inherited_listener;
     /* The other nodes, copied. No id is that of this node, 0, or there twice. */
     const struct peer_option *peers;
     size_t peers_count; /* up to LIMIT_PEERS */
@@ -117,6 +120,8 @@ bool peers_close(struct peers *peers);
 
 /* The port on which this node listens. */
 uint16_t peers_port(const struct peers *peers);
+/* The socket on which it does so. It is open until peers_close(). */
+int peers_listener(const struct peers *peers);
 
 /* Sends one message, made of these parts, to a node. At most LIMIT_PEER_FRAME_BYTES. Dropped if
  * there is no connection. */

@@ -4,6 +4,7 @@
  * of strangers is allowed.
  */
 #include <errno.h>
+#include <fcntl.h>
 #include <ifaddrs.h>
 #include <netdb.h>
 #include <stdarg.h>
@@ -83,11 +84,40 @@ static uint16_t port_of(const struct sockaddr_storage *address)
                      : ((const struct sockaddr_in *)(const void *)address)->sin_port);
 }
 
-static int listen_on(struct peers *peers, const struct addrinfo *address)
+static bool is_bound_to(int file, const struct addrinfo *address)
+{
+    struct sockaddr_storage bound;
+    socklen_t size = sizeof bound;
+    return getsockname(file, (struct sockaddr *)&bound, &size) == 0 &&
+           size == address->ai_addrlen && memcmp(&bound, address->ai_addr, size) == 0;
+}
+
+static int open_copy(uv_tcp_t *tcp, int file)
+{
+    const int copy = fcntl(file, F_DUPFD_CLOEXEC, 0);
+    if (copy < 0)
+        return -errno;
+    const int error = uv_tcp_open(tcp, copy);
+    if (error)
+        close(copy);
+    return error;
+}
+
+static int bind_listener(struct peers *peers, const struct addrinfo *address, int inherited)
+{
+    if (inherited > 0 && is_bound_to(inherited, address))
+        return open_copy(&peers->listener, inherited);
+    /* The two addresses may overlap, and close(2) frees no port while another process has it. */
+    if (inherited > 0)
+        shutdown(inherited, SHUT_RDWR);
+    return uv_tcp_bind(&peers->listener, address->ai_addr, 0);
+}
+
+static int listen_on(struct peers *peers, const struct addrinfo *address, int inherited)
 {
     struct sockaddr_storage bound;
     int size = sizeof bound;
-    int error = uv_tcp_bind(&peers->listener, address->ai_addr, 0);
+    int error = bind_listener(peers, address, inherited);
     if (!error)
         error = uv_listen((uv_stream_t *)&peers->listener, BACKLOG, on_connection);
     if (!error)
@@ -98,9 +128,10 @@ static int listen_on(struct peers *peers, const struct addrinfo *address)
     return 0;
 }
 
-int peer__accept_open(struct peers *peers, const struct peer_address *address, char *message,
+int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,
                       size_t size)
 {
+    const struct peer_address *address = &options->listen;
     const struct addrinfo hints = {.ai_family = AF_UNSPEC,
                                    .ai_socktype = SOCK_STREAM,
                                    .ai_flags = AI_PASSIVE | AI_NUMERICSERV};
@@ -123,7 +154,7 @@ int peer__accept_open(struct peers *peers, const struct peer_address *address, c
         snprintf(message, size, "%s cannot be resolved: %s", text, uv_strerror(error));
         return -EADDRNOTAVAIL;
     }
-    error = listen_on(peers, request.addrinfo);
+    error = listen_on(peers, request.addrinfo, options->inherited_listener);
     uv_freeaddrinfo(request.addrinfo);
     if (error)
         snprintf(message, size, "cannot listen on %s: %s", text, uv_strerror(error));

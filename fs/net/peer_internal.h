@@ -219,7 +219,7 @@ __attribute__((format(printf, 2, 3))) void
 peer__tell_of_stranger(const struct peer__connection *connection, const char *format, ...);
 /* Refuses a stranger without the key: `why` says what it does. */
 void peer__refuse_handshake(struct peer__connection *connection, const char *why);
-int peer__accept_open(struct peers *peers, const struct peer_address *address, char *message,
+int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,
                       size_t size);
 void peer__accept_close(struct peers *peers);
 void peer__stranger_remove(struct peer__connection *connection);

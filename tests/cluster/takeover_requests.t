@@ -8,7 +8,6 @@ import fcntl
 import os
 import select
 import signal
-import socket
 import time
 
 import cluster_test as c
@@ -34,7 +33,7 @@ def work(lock):
     return text, grants
 
 
-t.ACTS.update(work=work, listen=lambda port: socket.create_server(("127.0.0.1", port)).detach())
+t.ACTS.update(work=work)
 
 
 def every_point():
@@ -164,18 +163,6 @@ def touch_on_a_single_node():
          "where nobody else can have ended a claim, a takeover counts as a touch")
 
 
-def port_still_in_use():
-    node = s.Lone("--listen", "127.0.0.1:7199", environment=s.stallable("port")).start()
-    agent = node.agent()
-    fd = agent.acquire(node.path("held"))
-    s.stall(node)()
-    listener = agent.listen(7199)
-    os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    node.says("cannot listen")
-    agent.close(listener)
-    t.ok(isinstance(c.held(agent, fd), int), "the next server waits for its port")
-
-
 def without_majority():
     cluster = c.Cluster("--ttl", "120s", always=("--op-timeout", "2s"))
     for node in cluster:
@@ -199,7 +186,7 @@ def without_majority():
 
 def test():
     for part in (every_point, what_callers_wait_for, cannot_take_over, shared_file_in_use,
-                 touch_on_a_single_node, port_still_in_use, without_majority):
+                 touch_on_a_single_node, without_majority):
         t.note(part.__name__)
         part()
 
