@@ -6,6 +6,7 @@ still happens under the next server. Where that one cannot take over, it says wh
 
 import fcntl
 import os
+import re
 import select
 import signal
 import time
@@ -60,6 +61,42 @@ def every_point():
 
 def is_in(agent, function):
     return t.wait_until(lambda: function in t.cat("/proc/%d/wchan" % agent.pid_here))
+
+
+def together(node, calls, points=None, count=0):
+    """Makes the calls while the server stands still, so that it reads them as one group. Returns
+    their outcomes. The server dies at the point with the number `count`."""
+    server = node.server()
+    s.send(node, server, signal.SIGSTOP)
+    for agent, *call in calls:
+        agent.begin(*call)
+        t.wait_until(lambda: re.search("fuse|request", t.cat("/proc/%d/wchan" % agent.pid_here)))
+    if points:
+        t.put(points, "x" * count, t.PLAIN | os.O_TRUNC)
+    s.send(node, server, signal.SIGCONT)
+    return [t.outcome(agent.finish) for agent, *_ in calls]
+
+
+def groups():
+    points = t.base() + "/group_points"
+    node = s.Lone("--op-timeout", "60s", "--ttl", "600s",
+                  environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
+    agents = [node.agent() for _ in range(4)]
+    flags = os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_APPEND
+    fds = [agent.open(node.path("held-%d" % i), flags) for i, agent in enumerate(agents)]
+    appends = [(agent, "write", fd, b"x") for agent, fd in zip(agents, fds)]
+    rounds = []
+    while not rounds or os.path.getsize(points) == 0:
+        if rounds:
+            agents[0].token_of(fds[0])  # the next server has taken over, and is of use
+        rounds.append(together(node, appends, points, len(rounds) + 1))
+    os.unlink(points)
+    t.ok(s.starts(node) > 3 * len(agents), "servers have died at %d points of a group" % (len(rounds) - 1))
+    t.same({result for results in rounds for result in results}, {1}, "each call has got its answer")
+    t.same({len(node.cat("held-%d" % i)) for i in range(len(agents))}, {len(rounds)}, "and has taken effect once")
+
+    appends[2] = (agents[2], "write", fds[2], b"poison")
+    t.same(together(node, appends), [1, 1, "EIO", 1], "of a group, only the request that makes servers die fails")
 
 
 def what_callers_wait_for():
@@ -185,7 +222,7 @@ def without_majority():
 
 
 def test():
-    for part in (every_point, what_callers_wait_for, cannot_take_over, shared_file_in_use,
+    for part in (every_point, groups, what_callers_wait_for, cannot_take_over, shared_file_in_use,
                  touch_on_a_single_node, without_majority):
         t.note(part.__name__)
         part()

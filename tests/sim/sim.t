@@ -77,7 +77,7 @@ def test_nodes():
     one = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
     two = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
     ok(digest(one.stdout) == digest(two.stdout), "a seed is one run of nodes")
-    result = run(SIM, "--kind", "node", "--seed", "3", "--total-events", str(NODE_EVENTS), "--jobs",
+    result = run(SIM, "--kind", "node", "--seed", "7", "--total-events", str(NODE_EVENTS), "--jobs",
                  "2", "--want-all")
     ok(result.returncode == 0, "nothing is left untried by callers of nodes", result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "restore", "--seed", "1", "--total-events", "100000")

@@ -323,7 +323,7 @@ static void row_20_election_revokes_nothing(void)
 /* There is always an unapplied entry that ends something of this session. */
 static void row_33_releases_without_end(void)
 {
-    enum { FILES = 8 };
+    enum { FILES = LIMIT_BATCH_COMMANDS - 1 }; /* more would go in batches, with pauses between */
     struct nodes *nodes = rows_begin(10 * NODES_ELECTION_MS);
     struct nodes_file held;
     struct nodes_file files[FILES];
