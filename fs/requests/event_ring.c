@@ -24,7 +24,7 @@ void events_mirror(struct events *events, struct mirror *mirror)
  * quarter of a follower's work. These functions check no room, since the longest line fits into
  * LIMIT_CONTROL_LINE_BYTES. Each returns the end of what it has written. */
 
-#define PUT(end, literal) ((char *)memcpy(end, literal, sizeof literal - 1) + sizeof literal - 1)
+#define PUT(end, literal) ((char *)memcpy(end, literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 #define KEY(end, key)     PUT(end, ",\"" key "\":")
 
 /* For a string that needs no escaping. */

@@ -48,7 +48,7 @@ bool flat_decode_delimited(const struct flat_message *type, const char **cursor,
     }                                                                                              \
     static bool name##_decode(const char *bytes, size_t len, void *fields)                         \
     {                                                                                              \
-        type *message = fields;                                                                    \
+        type(*message) = fields;                                                                   \
         struct flat__field field;                                                                  \
         type##_FIELDLIST(FLAT__CLEAR, message);                                                    \
         for (const char *const end = bytes + len; bytes < end;) {                                  \
