@@ -31,7 +31,9 @@ static struct callers begin(uint32_t at, uint32_t count)
     struct callers callers = {.nodes = rows_begin(NODES_TTL_MS), .at = at};
     for (uint32_t i = 0; i < FILES; i++)
         nodes_open_file(callers.nodes, at, "", (char[]){(char)('a' + i), 0}, 10, &callers.files[i]);
-    nodes_run(callers.nodes, NODES_HEARTBEAT_MS);
+    for (uint32_t other = B; other <= C; other++) /* too little to take over from a full leader */
+        nodes_at(callers.nodes, other)->log_room = LIMIT_HANDOVER_BYTES;
+    nodes_run(callers.nodes, NODES_TTL_MS / 2);
     callers.first = logged(&callers);
     rows_hold_disks(callers.nodes);
     ask(&callers, count);
@@ -84,6 +86,22 @@ static void test_leader_dies(void)
     nodes_close(callers.nodes);
 }
 
+/* A refusal in the log would take of the room that is reserved for releases (rule C10). */
+static void test_full_leader(void)
+{
+    struct callers callers = begin(A, LIMIT_BATCH_COMMANDS);
+    ask(&callers, 1);
+    nodes_at(callers.nodes, A)->log_room = LIMIT_LOG_RESERVE_BYTES;
+    ask(&callers, 1);
+    tap_equal(nodes_answer(callers.nodes, A, callers.slots[FILES - 1]), -ENOSPC,
+              "a full leader refuses its own callers at once");
+    rows_let_disks_go(callers.nodes);
+    nodes_settle(callers.nodes);
+    tap_equal(nodes_logged(callers.nodes, A, COMMAND_REFUSED, 0), 1,
+              "and logs a refusal only for what was waiting when it became full");
+    nodes_close(callers.nodes);
+}
+
 int main(void)
 {
     static const uint32_t places[] = {A, N};
@@ -93,5 +111,6 @@ int main(void)
         test_slow_batch(places[i]);
     }
     test_leader_dies();
+    test_full_leader();
     return tap_done();
 }
