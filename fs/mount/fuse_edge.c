@@ -444,7 +444,7 @@ void fuse_edge_finish_turn(struct fuse_edge *edge)
 {
     if (!edge)
         return;
-    const bool is_busy = edge->late_replies >= LIMIT_BATCH_COMMANDS;
+    const bool is_busy = edge->late_replies > 1;
     edge->late_replies = 0;
     if (is_busy && uv_is_active((uv_handle_t *)&edge->readable))
         on_readable(&edge->readable, 0, UV_READABLE);

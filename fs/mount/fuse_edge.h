@@ -67,7 +67,7 @@ struct fuse_request_timeout {
 
 struct fuse_request_timeout fuse_edge_request_timeout(const struct fuse_edge *edge);
 
-/* Call this before a turn ends. If many callers were answered in it, this reads their next
+/* Call this before a turn ends. If several callers were answered in it, this reads their next
  * requests, so that those go into the same batch as what has waited meanwhile. `edge` may be NULL.
  */
 void fuse_edge_finish_turn(struct fuse_edge *edge);
