@@ -114,6 +114,8 @@ def dashboard(cluster):
         holder.close(held)
         agent.finish()
         agent.close(fd)
+        # Other nodes learn of a release by close(2) a little later (rule B6).
+        t.wait_until(lambda: not cluster.nodes[2].cat("holders"))
 
     with open(os.path.join(EXAMPLES, "dashboard.json")) as file:
         panels = json.load(file)["panels"]

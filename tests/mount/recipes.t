@@ -127,9 +127,10 @@ def fenced_postgres(node):
     write = (" ".join(server.psql) + " -c 'BEGIN' -c \"SELECT fence('report', $LOCKFS_TOKEN)\""
              " -c \"INSERT INTO report VALUES ('$0')\" -c COMMIT")
     go, log = t.base() + "/go", t.base() + "/late"
-    # In a session of its own: as a machine that stands still, it is not ended with its lock.
-    late = ("setsid sh -c 'until [ -e %s ]; do sleep 0.05; done; %s; echo $? >>%s' \"$0\" 2>%s.err & "
-            "echo begun; sleep 1000" % (go, write.replace("'", "'\\''"), log, log))
+    # In a session of its own: as a machine that stands still, it is not ended with its lock. It says
+    # "begun" only from there, since until setsid(2) it would be ended with the command's group.
+    late = ("setsid sh -c 'echo begun; until [ -e %s ]; do sleep 0.05; done; %s; echo $? >>%s' \"$0\" 2>%s.err & "
+            "sleep 1000" % (go, write.replace("'", "'\\''"), log, log))
     holder = subprocess.Popen([LOCKFS, "run", lock, "--", "sh", "-c", late, "late"],
                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
     holder.stdout.readline()
