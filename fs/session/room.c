@@ -64,6 +64,15 @@ bool session_is_full(const struct session *session)
 void session_note_room(struct session *session, const struct session_message *renewed)
 {
     session->full_leader = renewed->full ? renewed->from : 0;
+    session->leader_refuses = renewed->refuses;
+}
+
+bool session__refuses_all(const struct session *session)
+{
+    if (!replica_is_leader(session->replica))
+        return session->leader_refuses && session_is_full(session);
+    return !log_takes_new_work(session) && session_disk_is_full(session) &&
+           session->step->now_ms >= session->room_end_ms;
 }
 
 int session__check_room(struct session *session, size_t len, uint64_t growth, bool is_release)

@@ -342,7 +342,7 @@ void session_renewed(struct session *session, uint64_t incarnation, uint64_t num
 
 /* The lease is renewed every tenth of the shortest TTL that is held or waited for. So most of it is
  * left whenever the network fails, and `lockfs run` need not end its command before half a TTL has
- * passed. */
+ * passed. A node that refuses new work asks more often, to learn soon that there is room again. */
 static uint64_t renewal_due_ms(const struct session *session)
 {
     const struct own_session *own = &session->own;
@@ -351,6 +351,8 @@ static uint64_t renewal_due_ms(const struct session *session)
         return 0;
     if (own->shortest_ms && own->shortest_ms < ttl_ms)
         ttl_ms = own->shortest_ms;
+    if (session__refuses_all(session) && step_election_ms(session->step) < ttl_ms / 10)
+        return own->renewed_ms + step_election_ms(session->step);
     return own->renewed_ms + ttl_ms / 10;
 }
 
@@ -532,6 +534,9 @@ void session_take_result(struct session *session, const struct command *command,
         session_note_ttl(session, command->ttl_ms);
     if (own)
         session_command_applied(session, own);
+    /* The answer tells whether the leader refuses all new work. */
+    if (own && command->type == COMMAND_REFUSED && command->error == -ENOSPC)
+        session_renew_soon(session);
     if (command->type != COMMAND_INCARNATION || command->node != session->step->config.id)
         return;
     /* An incarnation of this node's id: the one that was asked for, or that of another daemon. */

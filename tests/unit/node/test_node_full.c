@@ -170,8 +170,39 @@ static void test_room_is_being_made(bool comes)
     nodes_close(nodes);
 }
 
+/* A refusal in the log takes of the room that is reserved for releases (rule C10). */
+static void test_callers_try_again(uint32_t at)
+{
+    enum { CALLERS = 2 * LIMIT_BATCH_COMMANDS, ROUNDS = 50 };
+    struct nodes *nodes = nodes_open(3, 1, 100 * NODES_TTL_MS); /* renewals are rare */
+    nodes_lead(nodes, A);
+    tap_equal(nodes_mkdir(nodes, A, "work"), 0, "there is work");
+    fill(nodes, B);
+    fill(nodes, C);
+    nodes_run(nodes, 200);
+    fill(nodes, A);
+    uint32_t refused = 0;
+    for (int round = 0; round < ROUNDS; round++) {
+        uint32_t slots[CALLERS];
+        for (int i = 0; i < CALLERS; i++)
+            slots[i] =
+                nodes_ask_create(nodes, at, NODE_ROOT_INODE, (char[]){(char)('a' + i), 0}, true, 7);
+        for (int i = 0; i < CALLERS; i++)
+            refused += nodes_wait(nodes, at, slots[i], NODES_PATIENCE_MS) == -ENOSPC;
+    }
+    tap_equal(refused, CALLERS * ROUNDS, "callers on %u are refused again and again", (unsigned)at);
+    tap_ok(nodes_logged(nodes, A, COMMAND_REFUSED, 0) <= CALLERS, "only their first try is logged");
+    empty(nodes, A);
+    nodes_run(nodes, 2 * NODES_ELECTION_MS);
+    tap_equal(claim(nodes, at, "again"), 0, "their node soon learns that there is room again");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    test_callers_try_again(A);
+    test_callers_try_again(C);
+    test_callers_try_again(N);
     test_room_is_being_made(true);
     test_room_is_being_made(false);
     test_hands_over();

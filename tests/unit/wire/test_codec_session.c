@@ -8,7 +8,8 @@
 static bool is_same(const struct session_message *a, const struct session_message *b)
 {
     return a->type == b->type && a->from == b->from && a->incarnation == b->incarnation &&
-           a->number == b->number && a->index == b->index && a->command.len == b->command.len &&
+           a->number == b->number && a->index == b->index && a->full == b->full &&
+           a->refuses == b->refuses && a->command.len == b->command.len &&
            (!a->command.len || memcmp(a->command.data, b->command.data, a->command.len) == 0);
 }
 
@@ -18,6 +19,7 @@ static struct session_message example(enum session_message_type type)
     memset(command, 7, sizeof command);
     struct session_message message = {
         .type = type, .from = UINT64_MAX, .incarnation = 5, .number = UINT64_MAX, .index = 9};
+    message.full = message.refuses = type == SESSION_RENEWED;
     if (type == SESSION_COMMAND)
         message.command = (struct span){command, sizeof command};
     return message;
