@@ -89,11 +89,15 @@ static void judge(struct session *session)
         return;
     }
     for (size_t i = 0; i < comparison->count; i++) {
-        if (comparison->said[i].digest == digest || comparison->said[i].differs)
+        if (comparison->said[i].digest == digest || comparison->said[i].differs ||
+            comparison->said[i].node == session->step->config.id)
             continue;
         comparison->said[i].differs = true;
         tell(session, comparison->said[i].node);
     }
+    /* A wrong node discards its state at once, perhaps before its own digest is applied. */
+    if (comparison->digest != digest && !comparison->is_wrong)
+        tell(session, session->step->config.id);
     comparison->is_wrong = comparison->digest != digest;
 }
 
