@@ -474,6 +474,10 @@ void requests__retry(struct requests *requests, uint32_t slot)
     struct handle *handle = requests__handle(requests, given_up.handle);
     requests->step->account = 0; /* the request was counted in its user's share before */
     requests__finish(requests, slot);
+    if (handle->closed) { /* nobody would give the claim back */
+        requests__reply_error(requests, slot, -EBADF);
+        return;
+    }
     struct node_request request = {.slot = slot,
                                    .op = given_up.op,
                                    .process = given_up.process,
