@@ -52,7 +52,8 @@ struct node *node_init(void *memory, const struct node_limits *limits,
 /* Handles one event. Emits actions to `sink`, in the order in which they must happen. */
 void node_step(struct node *node, const struct node_event *event, node_sink *sink, void *context);
 
-/* Whether NODE_EVENT_TURN_END would send something. */
+/* Whether NODE_EVENT_TURN_END would send something, or must follow an event that
+ * `is_followed`. */
 bool node_wants_turn_end(const struct node *node);
 
 /* Copies an entry of the log into `buffer`, which has LIMIT_COMMAND_BYTES. Returns false if the

@@ -404,29 +404,59 @@ int fuse_edge_fd(const struct fuse_edge *edge)
     return fuse_session_fd(edge->session);
 }
 
+/* Requests that were waiting together. All are read before the first is handled, so that one system
+ * call checks all their callers, and the node's code stays in the processor's cache. */
+struct group {
+    struct fuse_buf requests[LIMIT_GROUP_REQUESTS];
+    uint32_t callers[LIMIT_GROUP_REQUESTS];
+    unsigned count;
+};
+
+/* Returns what the last receive() has returned. */
+static int read_group(struct fuse_edge *edge, struct group *ret_group)
+{
+    int size;
+
+    ret_group->count = 0;
+    fuse_edge__begin_group(edge);
+    while ((size = receive(edge)) >= 0) {
+        ret_group->callers[ret_group->count] = ((struct fuse_in_header *)edge->buffer.mem)->pid;
+        ret_group->requests[ret_group->count++] = edge->buffer;
+        if (ret_group->count == LIMIT_GROUP_REQUESTS || !fuse_edge__group_has_room(edge))
+            break;
+    }
+    return size;
+}
+
+static void handle_group(struct fuse_edge *edge, const struct group *group)
+{
+    process_cache_check(&edge->processes, group->callers, group->count);
+    for (unsigned i = 0; i < group->count; i++) {
+        edge->buffer = group->requests[i];
+        handle_request(edge);
+    }
+}
+
 static void on_readable(uv_poll_t *readable, int status, int events)
 {
     struct fuse_edge *edge = readable->data;
+    struct group group;
     unsigned requests = 0;
     int size = 0;
 
     (void)events;
     edge->working = true;
     serve_due_slots(edge);
-    for (bool goes_on = true; goes_on && requests < TURN_REQUESTS;) {
-        const unsigned before = requests;
-        while (!edge->unmount_wanted && (size = receive(edge)) >= 0) {
-            handle_request(edge);
-            requests++;
-            if (!fuse_edge__group_has_room(edge))
-                break;
-        }
-        if (requests == before)
+    for (bool goes_on = true; goes_on && requests < TURN_REQUESTS && !edge->unmount_wanted;) {
+        size = read_group(edge, &group);
+        if (group.count == 0)
             break;
+        handle_group(edge, &group);
         /* Callers who are answered now may ask again at once. */
-        goes_on = size >= 0 || (size == -EAGAIN && edge->holds_batch);
+        goes_on = size >= 0 || (size == -EAGAIN && edge->holds_output);
         end_group(edge);
-        edge->requests_read += requests - before;
+        requests += group.count;
+        edge->requests_read += group.count;
     }
     if (requests > 0 && !edge->unmount_wanted)
         edge->handler->turn_end(edge->context);
@@ -440,7 +470,7 @@ static void on_readable(uv_poll_t *readable, int status, int events)
     }
 }
 
-void fuse_edge_finish_turn(struct fuse_edge *edge)
+void fuse_edge_read_next_requests(struct fuse_edge *edge)
 {
     if (!edge)
         return;

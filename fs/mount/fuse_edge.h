@@ -70,7 +70,7 @@ struct fuse_request_timeout fuse_edge_request_timeout(const struct fuse_edge *ed
 /* Call this before a turn ends. If several callers were answered in it, this reads their next
  * requests, so that those go into the same batch as what has waited meanwhile. `edge` may be NULL.
  */
-void fuse_edge_finish_turn(struct fuse_edge *edge);
+void fuse_edge_read_next_requests(struct fuse_edge *edge);
 
 /* The number of requests that were read since the mount was made. */
 uint64_t fuse_edge_requests(const struct fuse_edge *edge);

@@ -122,11 +122,12 @@ struct fuse_edge {
     struct mirror_array *pollers_mirrored;
     void *own_buffer; /* libfuse's, while `buffer` is in the shared file */
     uint64_t requests_handled;
-    size_t group_words; /* that the requests of this group take in the shared file */
-    uint64_t batches;
+    uint32_t group_requests; /* that were read of this group */
+    size_t group_words;      /* that they take in the shared file */
+    uint64_t outputs;
     uint32_t answering; /* the slot whose reply libfuse is about to write, or FUSE_NO_SLOT */
     struct fuse_slot *reviving;
-    bool holds_batch;
+    bool holds_output;
     bool in_group;   /* requests were handled that are not committed yet */
     bool catches_up; /* the mirror is not loaded yet */
 
@@ -178,6 +179,8 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror);
 void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared);
 /* Sends what is held. From now on replies go straight to the kernel, and nobody can take over. */
 void fuse_edge__end_sharing(struct fuse_edge *edge);
+/* The next request is read to the beginning of the shared file. All earlier ones are committed. */
+void fuse_edge__begin_group(struct fuse_edge *edge);
 /* As read(2), into the shared file. */
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd);
 /* Whether one more request may be read before the next commit. */

@@ -6,10 +6,10 @@
  * the requests that are handled, so the next server knows which of those that it finds there it
  * must handle. It commits each of them alone, to find out which one makes servers die.
  *
- * Replies, notifications and signals are held in the shared file, as a batch, until the step that
- * made them is committed. The mirror counts the batches, too. The next server sends the rest of a
- * committed batch, and ignores any other. It may repeat one item of it: the kernel refuses a second
- * reply with ENOENT, and never uses the number of a request again.
+ * Replies, notifications and signals are the output of the steps that made them, and are held in
+ * the shared file until those are committed. The mirror counts the outputs, too. The next server
+ * sends the rest of a committed output, and ignores any other. It may repeat one item of it: the
+ * kernel refuses a second reply with ENOENT, and never uses the number of a request again.
  */
 #include <errno.h>
 #include <linux/fuse.h>
@@ -22,10 +22,7 @@
 
 static_assert((int)SHARED_REQUEST_BYTES >= FUSE_EDGE_WRITE_BYTES + 4096, "the longest write fits");
 
-/* The first reply of a group waits until so many requests are handled. */
-enum { GROUP_REQUESTS = 32 };
-
-/* An item of a batch. Unless it is a signal, `len` bytes for the kernel follow. */
+/* An item of an output. Unless it is a signal, `len` bytes for the kernel follow. */
 struct held {
     uint32_t len;
     uint32_t slot; /* that it answers, or FUSE_NO_SLOT */
@@ -48,7 +45,7 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
                                               sizeof *edge->pollers, edge->handle_slots + 1, NULL);
     MIRROR_VALUE(mirror, "fuse", edge, slots_touched);
     MIRROR_VALUE(mirror, "fuse", edge, requests_handled);
-    MIRROR_VALUE(mirror, "fuse", edge, batches);
+    MIRROR_VALUE(mirror, "fuse", edge, outputs);
 }
 
 void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared)
@@ -102,27 +99,31 @@ static size_t words_of(size_t request_bytes)
     return (request_bytes + 7) / 8;
 }
 
+void fuse_edge__begin_group(struct fuse_edge *edge)
+{
+    edge->group_words = 0;
+    edge->group_requests = 0;
+}
+
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd)
 {
     struct shared_header *header = edge->shared->header;
-    if (!edge->in_group)
-        edge->group_words = 0;
     edge->buffer.mem = &header->requests[edge->group_words];
     /* The first word has the request's length, so it is not 0 once the kernel has written. */
     *(volatile uint64_t *)edge->buffer.mem = 0;
-    if (!edge->in_group)
-        header->first_request = edge->requests_handled + 1;
-    header->last_request = edge->requests_handled + 1;
+    header->first_request = edge->requests_handled + 1;
+    header->last_request = edge->requests_handled + 1 + edge->group_requests;
     const ssize_t got = read(fd, edge->buffer.mem, SHARED_REQUEST_BYTES);
-    if (got > 0)
+    if (got > 0) {
         edge->group_words += words_of((size_t)got);
+        edge->group_requests++;
+    }
     return got;
 }
 
 bool fuse_edge__group_has_room(const struct fuse_edge *edge)
 {
-    return edge->shared && edge->group_words <= SHARED_GROUP_BYTES / 8 &&
-           edge->requests_handled + 1 - edge->shared->header->first_request < GROUP_REQUESTS;
+    return edge->shared && edge->group_words <= SHARED_GROUP_BYTES / 8;
 }
 
 /* Without such a request a claim or a wait would never end. */
@@ -176,18 +177,18 @@ bool fuse_edge__find_unhandled(struct fuse_edge *edge)
     return false;
 }
 
-/* Batches */
+/* Output */
 
-/* `own`: the slots that the batch names are those of this server. */
-static void send_batch(struct fuse_edge *edge, bool own)
+/* `own`: the slots that the output names are those of this server. */
+static void send_output(struct fuse_edge *edge, bool own)
 {
     struct shared_header *header = edge->shared->header;
-    const uint64_t end = header->batch_len <= sizeof header->batch ? header->batch_len : 0;
+    const uint64_t end = header->output_len <= sizeof header->output ? header->output_len : 0;
     struct held held;
-    for (uint64_t at = header->batch_sent; at < end && end - at >= sizeof held;
-         header->batch_sent = at) {
-        memcpy(&held, header->batch + at, sizeof held);
-        const struct iovec bytes = {header->batch + at + sizeof held, held.len};
+    for (uint64_t at = header->output_sent; at < end && end - at >= sizeof held;
+         header->output_sent = at) {
+        memcpy(&held, header->output + at, sizeof held);
+        const struct iovec bytes = {header->output + at + sizeof held, held.len};
         at += sizeof held + held.len;
         if (held.signal) {
             process_signal(&(struct process){.pid = held.pid, .start = held.start}, held.signal);
@@ -197,28 +198,29 @@ static void send_batch(struct fuse_edge *edge, bool own)
         if (own && held.slot != FUSE_NO_SLOT)
             fuse_edge__answered(edge, &edge->slots[held.slot], arrived);
     }
-    edge->holds_batch = false;
+    edge->holds_output = false;
 }
 
 static void hold(struct fuse_edge *edge, const struct held *held, const struct iovec *parts,
                  int count)
 {
     struct shared_header *header = edge->shared->header;
-    if (edge->holds_batch && header->batch_len + sizeof *held + held->len > sizeof header->batch) {
+    if (edge->holds_output &&
+        header->output_len + sizeof *held + held->len > sizeof header->output) {
         shared_file_invalidate(edge->shared);
-        send_batch(edge, true);
+        send_output(edge, true);
     }
-    if (!edge->holds_batch) {
-        header->batch_len = 0;
-        header->batch_sent = 0;
-        header->batch_number = ++edge->batches;
-        edge->holds_batch = true;
+    if (!edge->holds_output) {
+        header->output_len = 0;
+        header->output_sent = 0;
+        header->output_number = ++edge->outputs;
+        edge->holds_output = true;
     }
-    char *at = mempcpy(header->batch + header->batch_len, held, sizeof *held);
+    char *at = mempcpy(header->output + header->output_len, held, sizeof *held);
     for (int i = 0; i < count; i++)
         if (parts[i].iov_len)
             at = mempcpy(at, parts[i].iov_base, parts[i].iov_len);
-    header->batch_len = (uint64_t)(at - header->batch);
+    header->output_len = (uint64_t)(at - header->output);
 }
 
 ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count)
@@ -249,8 +251,8 @@ void fuse_edge_commit(struct fuse_edge *edge)
     if (!edge || !edge->shared || edge->catches_up || edge->in_group)
         return;
     shared_file_commit(edge->shared);
-    if (edge->holds_batch)
-        send_batch(edge, true);
+    if (edge->holds_output)
+        send_output(edge, true);
 }
 
 /* Taking over */
@@ -286,8 +288,8 @@ static void revive(struct fuse_edge *edge, struct fuse_slot *slot)
 
 void fuse_edge_took_over(struct fuse_edge *edge)
 {
-    if (edge->shared->header->batch_number == edge->batches)
-        send_batch(edge, false);
+    if (edge->shared->header->output_number == edge->outputs)
+        send_output(edge, false);
     for (uint32_t i = edge->slots_touched; i-- > 0;) {
         struct fuse_slot *slot = &edge->slots[i];
         if (slot->state == FUSE_SLOT_ASKED) {

@@ -35,8 +35,10 @@ struct process_cache {
         uint32_t tid; /* 0: nobody */
         uint32_t pid;
         uint64_t start;
-        int file;  /* /proc/PID/comm */
-        int pidfd; /* -1 until the thread has asked often */
+        int file;          /* /proc/PID/comm */
+        int pidfd;         /* -1 until the thread has asked often */
+        bool is_own_pidfd; /* it is of this thread, and not just of its process */
+        uint64_t check;    /* the last one that has found the thread alive; 0: none */
         char comm[LIMIT_COMM_BYTES + 1];
         uint32_t same_names;                /* how often in a row `comm` was read */
         uint64_t read_ms;                   /* when it was read last */
@@ -46,6 +48,7 @@ struct process_cache {
         uint64_t inode; /* of /proc/PID/ns/pid; 0: nothing is known */
         struct pid_namespace pid_namespace;
     } namespaces[LIMIT_NAMESPACES_KNOWN];
+    uint64_t checks; /* calls of process_cache_check() */
 };
 
 /* The same as process_identify(). For a thread of an earlier request it takes a tenth of the time.
@@ -53,6 +56,11 @@ struct process_cache {
  * it. */
 int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t now_ms,
                            struct process *ret_process);
+/* Checks with one system call that busy threads are still the same, so that
+ * process_cache_identify() needs none for them until the next check. That is exact if their
+ * requests were read before this call: a thread cannot end before its answer. At most
+ * LIMIT_GROUP_REQUESTS. */
+void process_cache_check(struct process_cache *cache, const uint32_t *tids, size_t count);
 void process_cache_close(struct process_cache *cache);
 
 /* Returns the inode of the process's pid namespace, or 0 if it is unknown. The kernel reuses the

@@ -24,7 +24,7 @@ struct shared_mount {
     char timeout_sysctl[64];
 };
 
-/* Any change of it needs another `version`. fuse_takeover.c describes the requests and the batch.
+/* Any change of it needs another `version`. fuse_takeover.c describes the requests and the output.
  */
 struct shared_header {
     uint64_t version;
@@ -35,11 +35,11 @@ struct shared_header {
     volatile uint64_t first_request;    /* the number of the first one in `requests` */
     volatile uint64_t last_request;     /* that of the one that was read last, or is being read */
     volatile uint64_t repeated_request; /* that of the last one that was handled once more */
-    volatile uint64_t batch_number;
-    volatile uint64_t batch_len;
-    volatile uint64_t batch_sent;
+    volatile uint64_t output_number;
+    volatile uint64_t output_len;
+    volatile uint64_t output_sent;
     uint64_t requests[(SHARED_GROUP_BYTES + SHARED_REQUEST_BYTES) / 8];
-    char batch[LIMIT_HELD_REPLIES_BYTES];
+    char output[LIMIT_HELD_REPLIES_BYTES];
     struct node_event_lines events;
 };
 

@@ -102,6 +102,7 @@ uint32_t desk_send(struct server *server, const struct desk_ask *ask,
     uint32_t slot = 1;
 
     event.request.account = from->process.pid % USERS; /* 0 is root */
+    event.is_followed = server->in_turn && rng_below(&sim->rng, 2) == 0;
 
     while (slot < DESK_SLOTS && desk->asks[slot].used)
         slot++;

@@ -407,7 +407,7 @@ static void test_held_replies(struct fuse_edge *edge, const struct shared_file *
     for (int beyond = 0; beyond < 2; beyond++) {
         signals = 0;
         fuse_edge_signal(edge, &self, SIGUSR1);
-        const size_t len = sizeof reply - 3 * file->header->batch_len + (size_t)beyond;
+        const size_t len = sizeof reply - 3 * file->header->output_len + (size_t)beyond;
         fuse_edge__write(edge, &(struct iovec){reply, len}, 1);
         fuse_edge_signal(edge, &self, SIGUSR1);
         tap_equal(signals, beyond, "%s",

@@ -557,7 +557,48 @@ static bool reuses_number(struct process_cache *cache)
     return first.pid == second.pid && first.start != second.start;
 }
 
-static void test_cache_reuse(void)
+/* Asks for the thread 300 and for this process as the edge does for a group of requests. */
+static bool agrees_in_group(struct process_cache *cache)
+{
+    const uint32_t tids[] = {300, (uint32_t)getpid()};
+
+    process_cache_check(cache, tids, 2);
+    return agrees(cache, tids[0]) && agrees(cache, tids[1]);
+}
+
+static void *thread_300_is_checked(void *context)
+{
+    struct process_cache *cache = context;
+
+    if (!thread_300_agrees(cache) || !agrees_often(cache, (uint32_t)getpid()) ||
+        !agrees_in_group(cache))
+        return NULL;
+    /* Kernels before 6.9 have no pidfd for a thread. */
+    const struct process_known *known = &cache->known[300 % LIMIT_PROCESSES_KNOWN];
+    return !known->is_own_pidfd || known->check == cache->checks ? cache : NULL;
+}
+
+/* The same for callers that are checked together. */
+static bool reuses_number_in_group(struct process_cache *cache)
+{
+    pthread_t thread;
+    void *agreed;
+
+    if (mount("proc", "/proc", "proc", 0, NULL) != 0 || !next_is_300() ||
+        pthread_create(&thread, NULL, thread_300_is_checked, cache) != 0)
+        return false;
+    pthread_join(thread, &agreed);
+    bool all = agreed != NULL;
+    for (int i = 0; i < 2; i++) {
+        struct child child = child_300();
+        all = all && agrees_in_group(cache) && agrees_often(cache, 300) && agrees_in_group(cache);
+        nanosleep(&(struct timespec){.tv_nsec = 30 * 1000 * 1000}, NULL); /* ticks of start times */
+        child_stop(&child);
+    }
+    return all;
+}
+
+static int in_pid_namespace(bool (*body)(struct process_cache *cache))
 {
     int status = 0;
     pid_t outer = fork();
@@ -569,12 +610,19 @@ static void test_cache_reuse(void)
             _exit(2);
         pid_t inner = fork();
         if (inner == 0)
-            _exit(reuses_number(&cache) ? 0 : 1);
+            _exit(body(&cache) ? 0 : 1);
         waitpid(inner, &status, 0);
         _exit(WIFEXITED(status) ? WEXITSTATUS(status) : 3);
     }
     waitpid(outer, &status, 0);
-    tap_equal(status, 0, "who gets the number of a known thread or process is another one");
+    return status;
+}
+
+static void test_cache_reuse(void)
+{
+    tap_equal(in_pid_namespace(reuses_number), 0,
+              "who gets the number of a known thread or process is another one");
+    tap_equal(in_pid_namespace(reuses_number_in_group), 0, "also in a group of requests");
 }
 
 /* Two processes of a new pid namespace: its first one, which makes one more, and one whose parent
