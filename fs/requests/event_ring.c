@@ -20,9 +20,9 @@ void events_mirror(struct events *events, struct mirror *mirror)
     MIRROR_VALUE(mirror, "events", events, last_ms);
 }
 
-/* Every node writes two lines for each lock that is taken anywhere, and with base/json.h that was a
- * quarter of a follower's work. These functions check no room, since the longest line fits into
- * LIMIT_CONTROL_LINE_BYTES. Each returns the end of what it has written. */
+/* Every node writes two lines for each lock that is taken anywhere, so base/json.h is too slow
+ * here. These functions check no room, since the longest line fits into LIMIT_CONTROL_LINE_BYTES.
+ * Each returns the end of what it has written. */
 
 #define PUT(end, literal) ((char *)memcpy(end, literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 #define KEY(end, key)     PUT(end, ",\"" key "\":")
