@@ -26,6 +26,7 @@ static void row_15_refusal_is_no_gap(void)
     nodes_run(nodes, 200);
     tap_equal(nodes_claims(nodes, A, "l", N), 0, "the release behind it is applied");
     leader->log_room = UINT64_MAX / 2;
+    nodes_run(nodes, NODES_ELECTION_MS); /* N learns of the room */
     tap_equal(nodes_claim(nodes, N, "l", "web", 7, &other), 0, "and the session goes on");
     nodes_close(nodes);
 }
