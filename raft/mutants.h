@@ -22,6 +22,8 @@
     X(LEASE_READ_AFTER_TRANSFER, "a leader reads by lease after the go-ahead of a transfer")       \
     X(VOTE_DESPITE_LEADER, "a voter that has just heard the leader votes (4.2.3)")                 \
     X(PROMOTED_TOO_EARLY, "a learner gets its vote before it has caught up (4.2.1, C15)")          \
+    X(EARLY_COMMIT_OF_OLD_TERM, "a follower commits early before the term's no-op is committed")   \
+    X(EARLY_COMMIT_NOT_READ, "reads do not wait for what a follower has committed early")          \
     X(READ_BEFORE_NOOP, "reads are answered before the term's no-op is committed (6.4)")
 
 #ifdef RAFT_MUTANTS

@@ -22,6 +22,13 @@ bool raft__has_majority(const struct raft *raft, bool (*has)(const struct raft *
 uint64_t raft__majority_reached(const struct raft *raft,
                                 uint64_t (*get)(const struct raft *, size_t))
 {
+    return raft__majority_reached_with(raft, get, NULL);
+}
+
+uint64_t raft__majority_reached_with(const struct raft *raft,
+                                     uint64_t (*get)(const struct raft *, size_t),
+                                     const struct raft__peer *ahead)
+{
     uint64_t sorted[RAFT_VOTERS_MAX] = {0}; /* descending */
     size_t count = 0;
 
@@ -30,7 +37,7 @@ uint64_t raft__majority_reached(const struct raft *raft,
             continue;
         assert(count < RAFT_VOTERS_MAX);
         size_t at = count++;
-        const uint64_t number = get(raft, i);
+        const uint64_t number = &raft->peers[i] == ahead ? UINT64_MAX : get(raft, i);
         for (; at > 0 && sorted[at - 1] < number; at--)
             sorted[at] = sorted[at - 1];
         sorted[at] = number;

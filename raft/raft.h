@@ -176,7 +176,7 @@ struct raft_message {
         struct {
             uint64_t prev_index;
             uint64_t prev_term;
-            uint64_t commit;
+            uint64_t commit; /* it may count on the receiver's disk: see early_commit.c */
             /* Number of the round of heartbeats, from 1 in each term, never used twice. 0 in a
              * message without entries: no answer is expected. */
             uint64_t round;
@@ -243,7 +243,9 @@ enum raft_event_type {
     RAFT_EVENT_SEND_DEFERRED,
     /* Send the present commit index to server `to` soon, because a caller waits there; 0: to each
      * server. Without this event, the commit index of quiet commands goes with the next entries or
-     * heartbeat. For `thrift_ms` that server also gets all entries at once. Only for a leader. */
+     * heartbeat. For `thrift_ms` that server also gets all entries at once. `last`: the caller
+     * waits for the last entry, which that server may then commit early: see early_commit.c. Only
+     * for a leader. */
     RAFT_EVENT_TELL,
     /* Change the configuration. Only a leader accepts it. RAFT_ERR_BUSY while another change is not
      * committed, and until an entry of the leader's own term is (thesis 4.1, and its correction of
@@ -315,7 +317,11 @@ struct raft_event {
         struct raft_change change;
         struct {
             uint64_t to;
-        } transfer, tell, connected;
+        } transfer, connected;
+        struct {
+            uint64_t to;
+            bool last;
+        } tell;
         struct {
             uint64_t id;
             bool by_round;
@@ -448,6 +454,8 @@ uint64_t raft_get_term(const struct raft *raft);
 /* The leader of the term; 0 if this server knows none. */
 uint64_t raft_get_leader(const struct raft *raft);
 uint64_t raft_get_commit(const struct raft *raft);
+/* On a leader: the last entry that any server may have applied. A read must wait for it. */
+uint64_t raft_get_read_index(const struct raft *raft);
 /* Whether this server is the only voter, so that its disk alone decides what is committed. */
 bool raft_is_only_voter(const struct raft *raft);
 /* Whether this server is the only member. */

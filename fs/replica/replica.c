@@ -67,11 +67,6 @@ uint64_t replica_applied_ms(const struct replica *replica)
     return replica->applied_ms;
 }
 
-uint64_t replica_committed(const struct replica *replica)
-{
-    return replica->commit;
-}
-
 uint64_t replica_pending_last(const struct replica *replica)
 {
     return replica->pending_last;

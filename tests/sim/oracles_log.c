@@ -73,17 +73,20 @@ static bool is_on_majority(struct server *server, uint64_t index, uint64_t term,
     return having * 2 > voters;
 }
 
-/* Thesis 3.6.2: an entry of the leader's own term, durable on a majority of the voters. */
+/* Thesis 3.6.2: an entry of the leader's own term, durable on a majority of the voters. A follower
+ * may be the first to commit it: see raft/early_commit.c. */
 static void check_first_commit(struct server *server, uint64_t to, uint64_t term)
 {
     struct sim *sim = server->sim;
     const struct raft *raft = sim->kind->get_raft(server);
     const struct known_leader *leader = oracle_leader(sim, raft_get_term(raft));
+    const bool leads = leader->id == server->id && leader->boot == server->boot;
 
-    if (leader->id != server->id || leader->boot != server->boot) {
-        sim_broken(sim, server, "commits entry %" PRIu64 " before any leader", to);
+    if (!leads && (leader->id == 0 || raft_get_leader(raft) != leader->id)) {
+        sim_broken(sim, server, "commits entry %" PRIu64 " without a leader", to);
         return;
     }
+    sim->stats->early_commits += !leads;
     if (term != raft_get_term(raft))
         sim_broken(sim, server, "commits entry %" PRIu64 " of term %" PRIu64 " by counting", to,
                    term);
@@ -173,8 +176,8 @@ static void check_append(struct server *server, const struct message *message,
     if (message->raft.append.prev_term != entries_term_at(log, message->raft.append.prev_index) &&
         message->raft.append.prev_index >= log->base)
         sim_broken(sim, server, "sends a previous term that its log does not have");
-    if (message->raft.append.commit > raft_get_commit(raft))
-        sim_broken(sim, server, "sends a commit index beyond its own");
+    if (message->raft.append.commit > raft_get_read_index(raft))
+        sim_broken(sim, server, "sends a commit index for which reads do not wait");
     if (message->raft.append.count > RAFT_APPEND_ENTRIES_MAX)
         sim_broken(sim, server, "sends too many entries");
     for (uint32_t i = 1; i < message->raft.append.count; i++)

@@ -375,6 +375,19 @@ static void on_snapshot_received(struct server *server, struct blob *blob,
     ret_event->snapshot_durable.members_count = count;
 }
 
+/* Now and then a caller waits on some server, which may then commit before its leader. */
+static void maybe_tell(struct server *server, uint64_t now_ms)
+{
+    struct sim *sim = server->sim;
+    struct raft_server *own = kind_of(server);
+    const struct server *other = &sim->servers[rng_below(&sim->rng, SIM_SERVERS_MAX)];
+    const struct raft_event event = {
+        .type = RAFT_EVENT_TELL, .now_ms = now_ms, .tell = {.to = other->id, .last = true}};
+
+    if (other->state != SERVER_UNUSED)
+        trace_step(server, &event, raft_step(own->raft, &event, &own->actions));
+}
+
 static void step(struct server *server, const struct item *item, uint64_t now_ms)
 {
     struct raft_server *own = kind_of(server);
@@ -426,6 +439,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_PROBE:
         return;
     case ITEM_TURN_END:
+        maybe_tell(server, now_ms);
         event.type = RAFT_EVENT_TURN_END;
         break;
     }

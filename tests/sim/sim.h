@@ -62,6 +62,7 @@ enum sim_exit {
 #define SIM_COUNTERS(X)                                                                            \
     X(elections, 1)                                                                                \
     X(entries_committed, 1)                                                                        \
+    X(early_commits, 1)                                                                            \
     X(proposals_done, 1)                                                                           \
     X(proposals_refused, 1)                                                                        \
     X(proposals_lost, 1)                                                                           \

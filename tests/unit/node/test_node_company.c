@@ -130,7 +130,11 @@ static void test_commit_index(void)
     struct nodes_file file = open_there(nodes, B, "f");
     nodes_run(nodes, 200);
     nodes_hold(nodes, A, 0, NODES_HEARTBEAT);
+    nodes_at(nodes, A)->holds_writes = true; /* or the commit index would go with the entry */
     uint32_t slot = nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);
+    nodes_settle(nodes);
+    nodes_at(nodes, A)->holds_writes = false;
+    nodes_persist(nodes, A);
     nodes_settle(nodes);
     tap_equal(nodes_count(nodes, A, B, NODES_HEARTBEAT), 1, "who asked is told of the commitment");
     tap_equal(nodes_count(nodes, A, C, NODES_HEARTBEAT), 0, "others are not");

@@ -131,9 +131,12 @@ static void test_durable_while_leading(void)
     uint64_t lock = nodes_lock(nodes, C, "l");
     nodes_run(nodes, 300);
     nodes_hold(nodes, A, C, NODES_APPEND);
+    nodes_at(nodes, A)->holds_writes = true; /* or the late message would commit its entry */
     uint32_t slot = nodes_ask_create(nodes, C, lock, "web", true, 8);
     nodes_settle(nodes);
     struct nodes_message *late = nodes_take(nodes, A, C, NODES_APPEND);
+    nodes_at(nodes, A)->holds_writes = false;
+    nodes_persist(nodes, A);
     tap_ok(nodes_run_until(nodes, is_applied, &b, 1000), "a claim is granted, as A and B know");
     for (uint32_t at = A; at <= B; at++)
         nodes_make_snapshot(nodes, at);

@@ -1,0 +1,115 @@
+/* Which commit index a leader sends ahead of its own: raft/early_commit.c. */
+#include "tests/lib/raft_lone.h"
+#include "tests/lib/tap.h"
+
+enum { WAITING = 2, OTHER = 3 };
+
+/* Its no-op, entry 1, is committed. */
+static struct lone *new_leader(size_t voters, size_t count)
+{
+    struct lone *lone = lone_new_of(voters, count);
+    lone_start(lone);
+    lone_lead(lone);
+    lone_turn_end(lone);
+    lone_all_match(lone, 1);
+    for (uint64_t id = voters + 1; id <= count; id++)
+        lone_reply(lone, id, 1, 1);
+    lone_turn_end(lone);
+    return lone;
+}
+
+static void propose_for(struct lone *lone, uint64_t waiting)
+{
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_PROPOSE,
+                                        .propose = {.count = 1, .bytes = 8, .quiet = true}});
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_TELL, .tell = {waiting, true}});
+}
+
+/* Ends the turn. Returns the commit index that goes to a server, or 0 if nothing does. */
+static uint64_t commit_sent(struct lone *lone, uint64_t to)
+{
+    lone_turn_end(lone);
+    const struct raft_message *message = lone_sent(lone, RAFT_MESSAGE_APPEND, to);
+    return message ? message->append.commit : 0;
+}
+
+static uint64_t read_index(struct lone *lone, uint64_t id)
+{
+    lone_read(lone, id);
+    const struct raft_action *action = lone_action(lone, RAFT_ACTION_READ_READY);
+    return action ? action->read_ready.index : 0;
+}
+
+static void test_three_voters(void)
+{
+    struct lone *lone = new_leader(3, 3);
+    propose_for(lone, WAITING);
+    tap_equal(commit_sent(lone, WAITING), 1, "nothing is early before the leader's write is durable");
+    tap_equal(read_index(lone, 1), 1, "and reads do not wait");
+    lone_persisted(lone);
+    tap_equal(commit_sent(lone, WAITING), 2, "then the follower's disk makes the majority");
+    tap_ok(!lone_sent(lone, RAFT_MESSAGE_APPEND, OTHER), "nobody else is told");
+    tap_equal(raft_get_commit(lone->raft), 1, "the leader has not committed");
+    tap_equal(read_index(lone, 2), 2, "but reads wait for the entry");
+    lone_reply(lone, WAITING, 2, 1);
+    tap_equal(commit_sent(lone, WAITING), 0, "its commit needs no further message");
+    lone_free(lone);
+}
+
+static void test_five_voters(void)
+{
+    struct lone *lone = new_leader(5, 5);
+    propose_for(lone, WAITING);
+    lone_persisted(lone);
+    tap_equal(commit_sent(lone, WAITING), 1, "two of five disks are not enough");
+    lone_reply(lone, WAITING, 2, 1);
+    tap_equal(commit_sent(lone, WAITING), 0, "the follower's own does not count twice");
+    propose_for(lone, WAITING);
+    lone_persisted(lone);
+    lone_turn_end(lone);
+    lone_reply(lone, OTHER, 3, 1);
+    tap_equal(commit_sent(lone, WAITING), 3, "three are");
+    lone_free(lone);
+}
+
+static void test_learner(void)
+{
+    struct lone *lone = new_leader(3, 4);
+    propose_for(lone, 4);
+    lone_persisted(lone);
+    tap_equal(commit_sent(lone, 4), 1, "the disk of a learner makes no majority");
+    lone_free(lone);
+}
+
+static void test_new_term(void)
+{
+    struct lone *lone = lone_new_of(3, 3);
+    lone_start(lone);
+    lone_lead(lone);
+    propose_for(lone, WAITING);
+    lone_persisted(lone);
+    lone_turn_end(lone);
+    const struct raft_message *message = lone_sent(lone, RAFT_MESSAGE_APPEND, WAITING);
+    tap_ok(message && message->append.commit == 0, "nothing is early before the no-op is committed");
+    lone_free(lone);
+}
+
+static void test_change(void)
+{
+    struct lone *lone = new_leader(2, 2);
+    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, 1), RAFT_OK, "the leader removes itself");
+    propose_for(lone, WAITING);
+    lone_persisted(lone);
+    tap_equal(commit_sent(lone, WAITING), 1, "which nobody commits before it");
+    lone_free(lone);
+}
+
+int main(void)
+{
+    test_three_voters();
+    test_five_voters();
+    test_learner();
+    test_new_term();
+    test_change();
+    return tap_done();
+}
