@@ -44,11 +44,13 @@ static void free_worker(uv_handle_t *async)
 
 int worker_thread(uv_thread_t *ret_thread, void (*run_thread)(void *argument), void *argument)
 {
+    /* The usual 8 MiB would be charged in full under strict overcommit. */
+    const uv_thread_options_t options = {.flags = UV_THREAD_HAS_STACK_SIZE, .stack_size = 1 << 20};
     sigset_t all, before;
 
     sigfillset(&all);
     pthread_sigmask(SIG_SETMASK, &all, &before);
-    int error = uv_thread_create(ret_thread, run_thread, argument);
+    int error = uv_thread_create_ex(ret_thread, &options, run_thread, argument);
     pthread_sigmask(SIG_SETMASK, &before, NULL);
     return error;
 }
