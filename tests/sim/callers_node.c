@@ -301,7 +301,8 @@ void desk_notice(struct server *server, const struct node_notice *notice)
     struct sim *sim = server->sim;
     const uint64_t calm_us = 1000 * (3 * (uint64_t)sim->plan.ttl_ms + 20 * sim->plan.election_ms);
     /* A removal that waits for claims may end long after the faults. */
-    const bool calm = sim->plan.profile == PROFILE_CALM || sim->plan.profile == PROFILE_STORM ||
+    const bool calm = sim->plan.profile == PROFILE_CALM ||
+                      (sim->plan.profile == PROFILE_STORM && !sim->options.takeovers) ||
                       (sim->recovering && sim->now_us > sim->recovering_us + calm_us &&
                        !members_has_left(server));
 
