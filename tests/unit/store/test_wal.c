@@ -4,9 +4,9 @@
 #include "tests/lib/wal_rig.h"
 
 #include <assert.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -501,17 +501,25 @@ static void test_close(void)
     finish(&rig, "a log is closed in flight");
 }
 
-/* A stack larger than the address space cannot be made. */
+static bool refuses_threads;
+
+/* Takes the place of libuv's function. */
+int uv_thread_create_ex(uv_thread_t *thread, const uv_thread_options_t *options, uv_thread_cb run,
+                        void *argument)
+{
+    __typeof__(uv_thread_create_ex) *real;
+    const void *symbol = dlsym(RTLD_NEXT, "uv_thread_create_ex");
+    memcpy(&real, &symbol, sizeof real);
+    return refuses_threads ? UV_EAGAIN : real(thread, options, run, argument);
+}
+
 static void test_no_thread(void)
 {
     struct rig rig;
-    struct rlimit before;
     rig_init(&rig, seed, SEGMENT_BYTES);
-    getrlimit(RLIMIT_STACK, &before);
-    const struct rlimit huge = {.rlim_cur = (rlim_t)1 << 60, .rlim_max = before.rlim_max};
-    tap_ok(setrlimit(RLIMIT_STACK, &huge) == 0, "no thread can be made");
+    refuses_threads = true;
     int error = rig_open(&rig);
-    setrlimit(RLIMIT_STACK, &before);
+    refuses_threads = false;
     tap_ok(error < 0 && strstr(rig.message, "thread"), "the log says so: %s", rig.message);
     tap_equal(rig_open(&rig), 0, "and opens when one can");
     rig_batch(&rig, 1, 50);
