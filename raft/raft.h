@@ -358,7 +358,8 @@ enum raft_action_type {
     /* Replace the state by that of the snapshot that was reported durable. It includes all entries
      * up to `index`. */
     RAFT_ACTION_RESTORE,
-    /* Reads up to `id` may be answered once `index` is applied (thesis 6.4). */
+    /* Reads up to `id` may be answered once `index` is applied (thesis 6.4). That entry may not be
+     * committed yet (early_commit.c). If the leader changes before it is, ask the next one. */
     RAFT_ACTION_READ_READY,
     /* Reads up to `id` get no answer, because this server has lost leadership. */
     RAFT_ACTION_READ_FAILED,

@@ -741,10 +741,26 @@ static bool restore(struct server *server, uint64_t index)
     return true;
 }
 
+/* A read may wait for an entry that only a follower was told to commit, and that is now lost. */
+static void drop_uncommitted_reads(struct server *server)
+{
+    struct raft_server *own = kind_of(server);
+    size_t kept = 0;
+
+    for (size_t i = 0; i < own->reads_count; i++) {
+        if (own->reads[i].ready_index == UINT64_MAX || own->reads[i].ready_index <= own->commit)
+            own->reads[kept++] = own->reads[i];
+        else
+            server->sim->stats->reads_failed++;
+    }
+    own->reads_count = kept;
+}
+
 static void on_role(struct server *server, enum raft_role role, uint64_t term)
 {
     struct sim *sim = server->sim;
 
+    drop_uncommitted_reads(server);
     if (role == RAFT_LEADER) {
         oracle_leader_complete(server, &kind_of(server)->log, term);
     } else if (role == RAFT_FAILED) {
