@@ -69,7 +69,7 @@ static void test_exceptions(void)
         uint32_t count;
     } cases[] = {
         {"after a pause", {.type = RAFT_EVENT_TICK}, LONE_THRIFT_MS, 1},
-        {"while a caller waits there", {.type = RAFT_EVENT_TELL, .tell = {SPARED}}, 0, 1},
+        {"while a caller waits there", {.type = RAFT_EVENT_TELL, .tell = {.to = SPARED}}, 0, 1},
         {"when it is to lead", {.type = RAFT_EVENT_TRANSFER, .transfer = {SPARED}}, 0, 1},
         {"if they fill a message", {.type = RAFT_EVENT_TICK}, 0, RAFT_APPEND_ENTRIES_MAX},
     };
