@@ -633,6 +633,22 @@ def slots(node):
     t.same(lockfs("run", "--slots", "1", node.mount, "true").returncode, 66, "the root is no such lock")
 
 
+def directory_goes(node):
+    """A claim by mkdir may end at any moment at which `run` looks at it."""
+    claimed = node.path("lockfiles", "fleeting")
+    script = ("import os, sys\n"
+              "while True:\n"
+              "    try: os.mkdir(sys.argv[1]); os.rmdir(sys.argv[1])\n"
+              "    except OSError: pass\n")
+    maker = subprocess.Popen([sys.executable, "-c", script, claimed])
+    results = [lockfs("run", "-n", claimed, "true") for _ in range(200 // t.SLOW)]
+    maker.kill()
+    maker.wait()
+    t.outcome(os.rmdir, claimed)
+    t.same({result.stderr for result in results if result.returncode not in (0, 75)}, set(),
+           "a name whose directory comes and goes is free or held, and nothing else")
+
+
 def retries(node):
     """--retry-every outlives a restart of the daemon, and what nobody can wait for."""
     claimed = node.path("lockfiles", "claimed")
@@ -750,7 +766,7 @@ def terminal(node):
 def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
-                 terminal, left_behind, cut_short, once_per, slots, retries, killed_runner,
+                 terminal, left_behind, cut_short, once_per, slots, directory_goes, retries, killed_runner,
                  killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)
         part(node)
