@@ -44,7 +44,8 @@ static void test_three_voters(void)
 {
     struct lone *lone = new_leader(3, 3);
     propose_for(lone, WAITING);
-    tap_equal(commit_sent(lone, WAITING), 1, "nothing is early before the leader's write is durable");
+    tap_equal(commit_sent(lone, WAITING), 1,
+              "nothing is early before the leader's write is durable");
     tap_equal(read_index(lone, 1), 1, "and reads do not wait");
     lone_persisted(lone);
     tap_equal(commit_sent(lone, WAITING), 2, "then the follower's disk makes the majority");
@@ -90,7 +91,8 @@ static void test_new_term(void)
     lone_persisted(lone);
     lone_turn_end(lone);
     const struct raft_message *message = lone_sent(lone, RAFT_MESSAGE_APPEND, WAITING);
-    tap_ok(message && message->append.commit == 0, "nothing is early before the no-op is committed");
+    tap_ok(message && message->append.commit == 0,
+           "nothing is early before the no-op is committed");
     lone_free(lone);
 }
 
