@@ -174,9 +174,8 @@ def stops(one, two):
     """ENOLCK on a node that drains, and on no other."""
     a, b = one.agent(), one.agent()
     fd, _ = c.acquires_within(a, one.path("job", "x"), 10)  # the last holder died a moment ago
-    one.process.terminate()
-    t.ok(t.wait_until(lambda: c.tries(b, one.path("new")) == "ENOLCK", 3),
-         "a node that drains: ENOLCK")
+    one.begin_drain()
+    t.same(c.tries(b, one.path("new")), "ENOLCK", "a node that drains: ENOLCK")
     t.ok(isinstance(c.tries(two.eye(), two.path("new")), int), "the others grant")
     t.ok(a.token_of(fd) > 0, "and what is held is held")
     a.kill()
@@ -200,7 +199,7 @@ def unknown(cluster):
 
 
 def test():
-    cluster = c.Cluster()
+    cluster = c.Cluster(always=("--drain-timeout", "60"))
     one, two, _ = cluster
     # As if this were the setting of its kernel, which the test leaves alone.
     with open(t.base() + "/timeout", "w") as file:
