@@ -431,6 +431,8 @@ enum raft_error raft_step(struct raft *raft, const struct raft_event *event,
 /* Whether the server has failed because its disk lacks entries that it has acknowledged: the disk
  * is an older copy, or loses writes. The server's votes may be lost as well (thesis 3.8). */
 bool raft_has_forgotten(const struct raft *raft);
+/* True from RAFT_EVENT_DISCARD until a snapshot has replaced the caller's state. */
+bool raft_is_discarding(const struct raft *raft);
 
 /* The time of the next RAFT_EVENT_TICK; UINT64_MAX if none is needed. */
 uint64_t raft_get_deadline_ms(const struct raft *raft);

@@ -96,18 +96,30 @@ static void judge(struct session *session)
         tell(session, comparison->said[i].node);
     }
     /* A wrong node discards its state at once, perhaps before its own digest is applied. */
-    if (comparison->digest != digest && !comparison->is_wrong)
+    if (comparison->digest != digest && comparison->state == STATE_SOUND) {
+        comparison->state = STATE_WRONG;
         tell(session, session->step->config.id);
-    comparison->is_wrong = comparison->digest != digest;
+    }
+}
+
+bool session_state_is_wrong(const struct session *session)
+{
+    return session->comparison.state == STATE_WRONG ||
+           raft_is_discarding(replica_raft(session->replica));
 }
 
 void session_discard_wrong_state(struct session *session)
 {
     struct raft_event event = {.type = RAFT_EVENT_DISCARD};
-    if (!session->comparison.is_wrong)
-        return;
-    session->comparison = (struct comparison){.index = 0};
-    replica_step(session->replica, &event);
+    const struct node_action notice = {.type = NODE_ACTION_NOTICE,
+                                       .notice = {.type = NODE_NOTICE_STATE_REPLACED}};
+    if (session->comparison.state == STATE_WRONG) {
+        session->comparison = (struct comparison){.state = STATE_DISCARDED};
+        replica_step(session->replica, &event);
+    } else if (session->comparison.state == STATE_DISCARDED && !session_state_is_wrong(session)) {
+        session->comparison.state = STATE_SOUND;
+        step_emit(session->step, &notice);
+    }
 }
 
 void session__compare(struct session *session, const struct command *command)
@@ -116,7 +128,8 @@ void session__compare(struct session *session, const struct command *command)
     if (command->type == COMMAND_COMPARE) {
         conclude(session);
         *comparison = (struct comparison){.index = replica_applied(session->replica),
-                                          .digest = lock_table_digest(session->table)};
+                                          .digest = lock_table_digest(session->table),
+                                          .state = comparison->state};
         struct command digest = {
             .type = COMMAND_DIGEST, .target = comparison->index, .owner = comparison->digest};
         if (session_has_begun(session))

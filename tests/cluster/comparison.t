@@ -87,8 +87,10 @@ def test():
         t.ok(t.wait_until(lambda: "node %s %s" % (victim.name, DIFFERS) in node.log()),
              "the log of %s names the damaged node" % node.name)
         t.ok(differences(node) > 0, "and its metric counts the difference")
+    t.ok(contents([victim]) != [WRONG], "a node that knows of its damage shows it to nobody")
     t.ok(t.wait_until(lambda: SNAPSHOT in victim.said(before[victim])),
          "the damaged node gets a snapshot from the leader")
+    t.ok(t.wait_until(lambda: "is repaired" in victim.log()), "and says that it is repaired")
     t.same(contents(cluster), [RIGHT] * 3, "all nodes return the right data again")
 
     t.same(c.held(holder, fd), token, "the claim is still held, with the same token")

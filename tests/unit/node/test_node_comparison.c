@@ -74,7 +74,14 @@ static void test_one_differs(uint32_t wrong, const char *who)
     for (uint32_t at = A; at <= C; at++)
         tap_ok(nodes_run_until(nodes, has_noticed, &at, 2 * PERIOD_MS), "%s: server %u notices it",
                who, (unsigned)at);
+    const uint32_t slot = nodes_ask_lookup(nodes, wrong, NODE_ROOT_INODE, "l");
+    nodes_settle(nodes);
+    tap_equal(nodes_answer(nodes, wrong, slot), -EINPROGRESS, "%s: it shows its state to nobody",
+              who);
+    tap_ok(!nodes_noticed(nodes, wrong, NODE_NOTICE_STATE_REPLACED), "%s: nor calls it sound", who);
     tap_ok(nodes_run_until(nodes, is_replaced, NULL, PERIOD_MS / 10), "%s: it is replaced", who);
+    tap_ok(nodes_noticed(nodes, wrong, NODE_NOTICE_STATE_REPLACED), "%s: as the log says", who);
+    tap_equal(nodes_wait(nodes, wrong, slot, 1000), 0, "%s: and the question is answered", who);
     nodes_lead(nodes, nodes_leader(nodes));
     tap_ok(nodes_claims(nodes, wrong, "l", wrong) == 1 && rows_token(nodes, &file) == 0,
            "%s: its claim is held", who);
