@@ -30,8 +30,8 @@ uint64_t raft__commit_for(const struct raft *raft, const struct raft__peer *peer
 
 uint64_t raft_get_read_index(const struct raft *raft)
 {
-    return raft->role == RAFT_LEADER && raft->told > raft->commit &&
+    return raft->role == RAFT_LEADER && raft->told_max > raft->commit &&
                    !RAFT_MUTANT(EARLY_COMMIT_NOT_READ)
-               ? raft->told
+               ? raft->told_max
                : raft->commit;
 }

@@ -35,10 +35,10 @@ struct process_cache {
         uint32_t tid; /* 0: nobody */
         uint32_t pid;
         uint64_t start;
-        int file;          /* /proc/PID/comm */
-        int pidfd;         /* -1 until the thread has asked often */
-        bool is_own_pidfd; /* it is of this thread, and not just of its process */
-        uint64_t check;    /* the last one that has found the thread alive; 0: none */
+        int file;                 /* /proc/PID/comm */
+        int pidfd;                /* -1 until the thread has asked often */
+        bool pidfd_tracks_thread; /* it is of this thread, and not just of its process */
+        uint64_t check;           /* the last one that has found the thread alive; 0: none */
         char comm[LIMIT_COMM_BYTES + 1];
         uint32_t same_names;                /* how often in a row `comm` was read */
         uint64_t read_ms;                   /* when it was read last */

@@ -741,14 +741,16 @@ static bool restore(struct server *server, uint64_t index)
     return true;
 }
 
-/* A read may wait for an entry that only a follower was told to commit, and that is now lost. */
-static void drop_uncommitted_reads(struct server *server)
+/* Gives up the unconfirmed reads up to `last_id`, and the confirmed ones that wait for an entry
+ * behind `last_index`. */
+static void drop_reads(struct server *server, uint64_t last_id, uint64_t last_index)
 {
     struct raft_server *own = kind_of(server);
     size_t kept = 0;
 
     for (size_t i = 0; i < own->reads_count; i++) {
-        if (own->reads[i].ready_index == UINT64_MAX || own->reads[i].ready_index <= own->commit)
+        if (own->reads[i].ready_index == UINT64_MAX ? own->reads[i].call.first > last_id
+                                                    : own->reads[i].ready_index <= last_index)
             own->reads[kept++] = own->reads[i];
         else
             server->sim->stats->reads_failed++;
@@ -760,7 +762,9 @@ static void on_role(struct server *server, enum raft_role role, uint64_t term)
 {
     struct sim *sim = server->sim;
 
-    drop_uncommitted_reads(server);
+    /* A read may wait for an entry that only a follower was told to commit, and that is now lost.
+     */
+    drop_reads(server, 0, kind_of(server)->commit);
     if (role == RAFT_LEADER) {
         oracle_leader_complete(server, &kind_of(server)->log, term);
     } else if (role == RAFT_FAILED) {
@@ -785,20 +789,6 @@ static void on_read_ready(struct server *server, uint64_t id, uint64_t index)
             server->sim->stats->reads_answered_at_once++;
     }
     answer_reads(server);
-}
-
-static void on_read_failed(struct server *server, uint64_t id)
-{
-    struct raft_server *own = kind_of(server);
-    size_t kept = 0;
-
-    for (size_t i = 0; i < own->reads_count; i++) {
-        if (own->reads[i].call.first > id || own->reads[i].ready_index != UINT64_MAX)
-            own->reads[kept++] = own->reads[i];
-        else
-            server->sim->stats->reads_failed++;
-    }
-    own->reads_count = kept;
 }
 
 /* False: it cannot be carried out. */
@@ -846,7 +836,7 @@ static bool carry(struct server *server, const struct raft_action *action)
         on_read_ready(server, action->read_ready.id, action->read_ready.index);
         return true;
     case RAFT_ACTION_READ_FAILED:
-        on_read_failed(server, action->read_failed.id);
+        drop_reads(server, action->read_failed.id, UINT64_MAX);
         return true;
     }
     return false;

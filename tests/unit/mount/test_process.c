@@ -575,7 +575,7 @@ static void *thread_300_is_checked(void *context)
         return NULL;
     /* Kernels before 6.9 have no pidfd for a thread. */
     const struct process_known *known = &cache->known[300 % LIMIT_PROCESSES_KNOWN];
-    return !known->is_own_pidfd || known->check == cache->checks ? cache : NULL;
+    return !known->pidfd_tracks_thread || known->check == cache->checks ? cache : NULL;
 }
 
 /* The same for callers that are checked together. */
