@@ -618,11 +618,28 @@ static int in_pid_namespace(bool (*body)(struct process_cache *cache))
     return status;
 }
 
+/* See the Makefile. */
+static bool has_no_thread_pidfds;
+int __real_pidfd_open(pid_t pid, unsigned flags);
+int __wrap_pidfd_open(pid_t pid, unsigned flags);
+
+int __wrap_pidfd_open(pid_t pid, unsigned flags)
+{
+    if (!has_no_thread_pidfds || flags == 0)
+        return __real_pidfd_open(pid, flags);
+    errno = EINVAL;
+    return -1;
+}
+
 static void test_cache_reuse(void)
 {
     tap_equal(in_pid_namespace(reuses_number), 0,
               "who gets the number of a known thread or process is another one");
     tap_equal(in_pid_namespace(reuses_number_in_group), 0, "also in a group of requests");
+    has_no_thread_pidfds = true;
+    tap_equal(in_pid_namespace(reuses_number), 0, "also without pidfds for threads");
+    tap_equal(in_pid_namespace(reuses_number_in_group), 0, "and in a group without them");
+    has_no_thread_pidfds = false;
 }
 
 /* Two processes of a new pid namespace: its first one, which makes one more, and one whose parent
