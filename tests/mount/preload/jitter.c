@@ -1,0 +1,82 @@
+/*
+ * LD_PRELOAD: a thread that wakes up is often late, by up to $JITTER milliseconds, as on a busy
+ * machine. A test that counts on who of two processes is faster then fails in a few runs, instead
+ * of once in a thousand. A short wait gets only a short delay, so that busy programs still finish.
+ */
+#include <dlfcn.h>
+#include <errno.h>
+#include <poll.h>
+#include <pthread.h>
+#include <semaphore.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/epoll.h>
+#include <sys/socket.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
+enum { SLEPT_MIN_NS = NS_PER_MS / 2, LATE_ONE_IN = 3, LATE_PER_SLEPT = 4 };
+
+static uint64_t late_max_ns;
+
+__attribute__((constructor)) static void begin(void)
+{
+    const char *const ms = getenv("JITTER");
+    late_max_ns = ms ? strtoull(ms, NULL, 10) * NS_PER_MS : 0;
+}
+
+static uint64_t now_ns(void)
+{
+    struct timespec now;
+    clock_gettime(CLOCK_MONOTONIC, &now);
+    return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
+}
+
+/* The dice are the low bits of the clock, which need no state that fork(2) would copy. */
+static void maybe_late(uint64_t slept_ns)
+{
+    const uint64_t dice = (now_ns() * UINT64_C(0x9e3779b97f4a7c15)) >> 24;
+    const uint64_t max_ns =
+        slept_ns * LATE_PER_SLEPT < late_max_ns ? slept_ns * LATE_PER_SLEPT : late_max_ns;
+    if (slept_ns < SLEPT_MIN_NS || !max_ns || dice % LATE_ONE_IN)
+        return;
+    const uint64_t ns = (dice >> 8) % max_ns;
+    const int error = errno;
+    nanosleep(&(struct timespec){(time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S)}, NULL);
+    errno = error;
+}
+
+#define LATE_AFTER(type, name, parameters, arguments)                                              \
+    type name parameters                                                                           \
+    {                                                                                              \
+        static __typeof__(name) *real;                                                             \
+        if (!real)                                                                                 \
+            *(void **)&real = dlsym(RTLD_NEXT, #name);                                             \
+        const uint64_t began_ns = now_ns();                                                        \
+        const type result = real arguments;                                                        \
+        maybe_late(now_ns() - began_ns);                                                           \
+        return result;                                                                             \
+    }
+
+LATE_AFTER(int, epoll_wait, (int fd, struct epoll_event *events, int count, int ms),
+           (fd, events, count, ms))
+LATE_AFTER(int, epoll_pwait,
+           (int fd, struct epoll_event *events, int count, int ms, const sigset_t *mask),
+           (fd, events, count, ms, mask))
+LATE_AFTER(int, poll, (struct pollfd * fds, nfds_t count, int ms), (fds, count, ms))
+/* With _FORTIFY_SOURCE, programs call this for poll(2). */
+int __poll_chk(struct pollfd *fds, nfds_t count, int ms, size_t size); /* NOLINT */
+LATE_AFTER(int, __poll_chk, (struct pollfd * fds, nfds_t count, int ms, size_t size),
+           (fds, count, ms, size))
+LATE_AFTER(int, ppoll,
+           (struct pollfd * fds, nfds_t count, const struct timespec *time, const sigset_t *mask),
+           (fds, count, time, mask))
+LATE_AFTER(ssize_t, read, (int fd, void *bytes, size_t size), (fd, bytes, size))
+LATE_AFTER(ssize_t, recv, (int fd, void *bytes, size_t size, int flags), (fd, bytes, size, flags))
+LATE_AFTER(pid_t, waitpid, (pid_t pid, int *status, int options), (pid, status, options))
+LATE_AFTER(int, sem_wait, (sem_t * semaphore), (semaphore))
+LATE_AFTER(int, pthread_cond_wait, (pthread_cond_t * condition, pthread_mutex_t *mutex),
+           (condition, mutex))
+LATE_AFTER(pid_t, fork, (void), ())
