@@ -33,6 +33,7 @@ struct contact {
     char refused_by_them[REFUSAL_BYTES];
     char said_address[CLUSTER_ADDRESS_BYTES]; /* in its last hello; empty once it is used */
     uint64_t newest_key;                      /* by its last ping */
+    bool leads_to_original;                   /* the connection that this node has dialled last */
     /* `to` is set until it has heard of this start, and this is what it is told then. */
     struct raft_message late;
 };

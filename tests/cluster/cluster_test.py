@@ -10,6 +10,7 @@ Programs "on a node" are agents (lockfs_test), which the node makes. What a test
 looks at through such agents: their answers are what the node says.
 """
 
+import contextlib
 import ctypes
 import functools
 import os
@@ -182,6 +183,7 @@ class ClusterNode(t.Node):
         self.name = "node%d" % number
         self.init = Init(self.name)
         self.program = t.LOCKFSD
+        self.foreground = ["-f"]
         self._eye = None
 
     # programs here
@@ -239,8 +241,15 @@ class ClusterNode(t.Node):
         return [] if self.number == 1 else ["--join", self.cluster.invitation()]
 
     def argv(self, *options):
-        return [self.program, "-f", *self.alone, "--data", self.data,
+        return [self.program, *self.foreground, *self.alone, "--data", self.data,
                 "--drain-timeout", "3", *options, self.mount]
+
+    @contextlib.contextmanager
+    def without_f(self):
+        """Meanwhile its process is the one that waits for the daemon to go to the background."""
+        self.foreground = []
+        yield
+        self.foreground = ["-f"]
 
     def spawn(self, *options):
         """Without options: as a new member the first time, and with nothing said later."""

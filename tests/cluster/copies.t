@@ -3,7 +3,6 @@
 
 import os
 import shutil
-import time
 
 import cluster_test as c
 import lockfs_test as t
@@ -32,7 +31,12 @@ def with_a_later_start(cluster, leader, victim):
     victim.start()
     cluster.wait_ready(victim)
     victim.stop()
-    shutil.copytree(victim.data, last)
+    shutil.move(victim.data, last)
+    shutil.copytree(copy, victim.data)
+    with victim.without_f():
+        code, said = victim.refused()
+    t.same((code, "older copy" in said), (t.EXIT_REFUSED, True),
+           "a start without -f is told of a refusal before it goes to the background")
     refused(cluster, victim, copy, "a copy from before the last start", "older copy")
     t.ok(t.wait_until(lambda: any("older copy" in node.log() for node in cluster.others(victim))),
          "the others tell, too")
@@ -83,12 +87,16 @@ def beside_the_node(cluster, victim):
             "--listen", "%s:%d" % (victim.address(), c.PORT + 1), mount]
     other = c.Process(victim.init, argv, copy + ".log", victim.environment)
     t.list_process(other.pid)
-    time.sleep(2 * c.TTL_S)
+    t.wait_until(lambda: other.poll() is not None)
+    t.same((other.poll(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
+           "a copy of a node that runs is refused")
+    t.ok(t.wait_until(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
+         "as another node logs")
     other.kill()
     other.wait()
     victim.init.run_program(["umount", "-l", mount])
     shutil.rmtree(copy)
-    t.ok(victim.lives(), "a copy that runs elsewhere does not end the node")
+    t.ok(victim.lives(), "it does not end the node")
     victim.stop()
     victim.start()
     cluster.wait_ready(victim)
@@ -128,11 +136,11 @@ def with_a_stale_voter(cluster, victim, away, witness):
 
 def test():
     cluster = c.Cluster(*c.QUICK).start()
+    beside_the_node(cluster, cluster.followers()[0])
     with_a_stale_voter(cluster, *cluster)
     leader = cluster.leader()
     victim = cluster.others(leader)[0]
     with_a_later_start(cluster, leader, victim)
-    beside_the_node(cluster, victim)
     with_later_entries(cluster, cluster.leader(), victim)
 
 

@@ -4,6 +4,7 @@
 import contextlib
 import os
 import shutil
+import signal
 
 import cluster_test as c
 import lockfs_test as t
@@ -32,6 +33,15 @@ def standard_input(node, line):
     node.argv = argv
 
 
+def given_up(node, invitation):
+    with node.without_f():
+        node.spawn("--join", invitation)
+    t.wait_until(lambda: "cannot be reached" in node.log())
+    node.process.terminate()
+    t.same((node.wait(), listens(node)), (-signal.SIGTERM, False),
+           "who ends a start that waits, ends the daemon behind it")
+
+
 def second_node(cluster):
     one, two, _ = cluster
     one.start()
@@ -43,8 +53,11 @@ def second_node(cluster):
            (0, "lockfsd", "--join", "%s:%d" % (one.address(), c.PORT), one.mount, True),
            "lockfs member add opens it, and prints what to type")
     one.stop()
+    given_up(two, invitation)
+    before = len(two.log())
     two.spawn("--join", invitation)
-    t.ok(t.wait_until(lambda: "cannot be reached" in two.log()), "a new node waits for the first")
+    t.ok(t.wait_until(lambda: "cannot be reached" in two.said(before)),
+         "a new node waits for the first")
     t.ok(invitation[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
          "the secret is not in its command line")
     one.start()
@@ -145,7 +158,9 @@ def was_away():
     three.stop()
     cluster.wait_ready(one, two)
     four.name = two.name
-    four.start("--join", one.invite("replace", two.name))
+    refused(four, "a wrong option, after the invitation is used,", "has joined the cluster all the same",
+            "--join", one.invite("replace", two.name), "--ttl", "20")
+    four.start()
     t.same(two.wait(), t.EXIT_REMOVED, "a voter is replaced while another one is away")
     cluster.wait_ready(four)
     one.kill()
