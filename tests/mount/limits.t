@@ -108,7 +108,7 @@ def handles(node):
     agents[0].flock(fds[0], t.UNLOCK)
     t.same(agents[1].finish(), None, "an unlock lets the next one in")
     agents[0].close(fds[1])
-    fd = t.wait_until(lambda: t.outcome(t.acquire, node.path("claim")))
+    fd = t.eventually(t.acquire, node.path("claim"))
     t.ok(isinstance(fd, int), "when one is closed, a claim is possible")
     os.close(fd)
     for agent in agents:
@@ -126,7 +126,7 @@ def control_files(node):
     t.ok(t.token_of(fd) > 0, "claims go on")
     os.close(fd)
     os.close(fds.pop())
-    fd = t.wait_until(lambda: t.outcome(os.open, path, os.O_RDONLY))
+    fd = t.eventually(os.open, path, os.O_RDONLY)
     t.ok(isinstance(fd, int), "when one is closed, another can be opened")
     for fd in [fd] + fds:
         os.close(fd)

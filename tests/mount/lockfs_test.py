@@ -102,6 +102,18 @@ def outcome(call, *args, **named):
         return _ALIASES.get(error.errno, errno.errorcode[error.errno])
 
 
+def eventually(call, *args):
+    """Like outcome(), but a call that fails is repeated for as long as wait_until() waits."""
+    last = None
+
+    def succeeds():
+        nonlocal last
+        last = outcome(call, *args)
+        return not isinstance(last, str)
+    wait_until(succeeds)
+    return last
+
+
 def fails(errnos, name, call, *args, **named):
     """The call fails with this errno (or one of these), given by name."""
     errnos = (errnos,) if isinstance(errnos, str) else errnos

@@ -67,7 +67,7 @@ def files(node, root, other):
     greedy[0].flock(first[0], t.EXCLUSIVE)
     greedy[0].flock(first[0], t.UNLOCK)
     greedy[0].close(first[0])
-    t.ok(isinstance(t.wait_until(lambda: t.outcome(greedy[0].acquire, node.path("one"))), int),
+    t.ok(isinstance(t.eventually(greedy[0].acquire, node.path("one")), int),
          "when he closes one he gets one")
     t.ok(metric(node, "lockfs_quota_refusals_total", "open_handles") > 0, "a metric counts")
     for agent in greedy:
