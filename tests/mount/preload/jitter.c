@@ -1,7 +1,8 @@
 /*
- * LD_PRELOAD: a thread that wakes up is often late, by up to $JITTER milliseconds, as on a busy
- * machine. A test that counts on who of two processes is faster then fails in a few runs, instead
- * of once in a thousand. A short wait gets only a short delay, so that busy programs still finish.
+ * LD_PRELOAD: a thread that wakes up, or wakes another one, is often late, by up to $JITTER
+ * milliseconds, as on a busy machine. A test that counts on who of two processes is faster then
+ * fails far more often. After each delay a thread is left alone for a
+ * while, so that it gets on.
  */
 #include <dlfcn.h>
 #include <errno.h>
@@ -12,12 +13,13 @@
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/socket.h>
+#include <sys/uio.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 enum { NS_PER_MS = 1000000, NS_PER_S = 1000000000 };
-enum { SLEPT_MIN_NS = NS_PER_MS / 2, LATE_ONE_IN = 3, LATE_PER_SLEPT = 4 };
+enum { LATE_ONE_IN = 3, HALVINGS = 8, REST_PER_DELAY = 2 };
 
 static uint64_t late_max_ns;
 
@@ -34,15 +36,16 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-/* The dice are the low bits of the clock, which need no state that fork(2) would copy. */
-static void maybe_late(uint64_t slept_ns)
+/* The dice are the low bits of the clock. Short delays are as likely as long ones, and cheaper. */
+static void maybe_late(void)
 {
-    const uint64_t dice = (now_ns() * UINT64_C(0x9e3779b97f4a7c15)) >> 24;
-    const uint64_t max_ns =
-        slept_ns * LATE_PER_SLEPT < late_max_ns ? slept_ns * LATE_PER_SLEPT : late_max_ns;
-    if (slept_ns < SLEPT_MIN_NS || !max_ns || dice % LATE_ONE_IN)
+    static _Thread_local uint64_t rests_until_ns;
+    const uint64_t woke_ns = now_ns();
+    const uint64_t dice = (woke_ns * UINT64_C(0x9e3779b97f4a7c15)) >> 32;
+    if (woke_ns < rests_until_ns || dice % LATE_ONE_IN)
         return;
-    const uint64_t ns = (dice >> 8) % max_ns;
+    const uint64_t ns = late_max_ns >> (dice >> 16) % HALVINGS;
+    rests_until_ns = woke_ns + ns + ns * REST_PER_DELAY;
     const int error = errno;
     nanosleep(&(struct timespec){(time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S)}, NULL);
     errno = error;
@@ -54,9 +57,8 @@ static void maybe_late(uint64_t slept_ns)
         static __typeof__(name) *real;                                                             \
         if (!real)                                                                                 \
             *(void **)&real = dlsym(RTLD_NEXT, #name);                                             \
-        const uint64_t began_ns = now_ns();                                                        \
         const type result = real arguments;                                                        \
-        maybe_late(now_ns() - began_ns);                                                           \
+        maybe_late();                                                                              \
         return result;                                                                             \
     }
 
@@ -79,4 +81,6 @@ LATE_AFTER(pid_t, waitpid, (pid_t pid, int *status, int options), (pid, status, 
 LATE_AFTER(int, sem_wait, (sem_t * semaphore), (semaphore))
 LATE_AFTER(int, pthread_cond_wait, (pthread_cond_t * condition, pthread_mutex_t *mutex),
            (condition, mutex))
+LATE_AFTER(ssize_t, write, (int fd, const void *bytes, size_t size), (fd, bytes, size))
+LATE_AFTER(ssize_t, writev, (int fd, const struct iovec *parts, int count), (fd, parts, count))
 LATE_AFTER(pid_t, fork, (void), ())
