@@ -308,6 +308,8 @@ static void print_advice(const struct members *members)
     const char *away = NULL;
     size_t voters = 0;
     size_t up = 0;
+    bool has_leaving = false;
+    bool has_learner = false;
 
     for (size_t i = 0; i < members->count; i++) {
         const char *const *row = members->rows[i];
@@ -316,6 +318,8 @@ static void print_advice(const struct members *members)
         if (strstr(row[STATE], "-clock") != NULL)
             printf("The clock of %s differs from the leader's by %+.1f %%.\n", row[NAME],
                    strtod(row[CLOCK], NULL) / 10);
+        has_leaving = has_leaving || has(row, ROLE, "leaving");
+        has_learner = has_learner || has(row, ROLE, "learner");
         if (!has(row, ROLE, "voter"))
             continue;
         voters++;
@@ -327,7 +331,7 @@ static void print_advice(const struct members *members)
     else if (away != NULL)
         printf("%sTo replace %s: lockfs member replace %s\n",
                up == voters / 2 + 1 ? "One more loss stops all grants. " : "", away, away);
-    else if (voters == 2)
+    else if (voters == 2 && !(has_leaving && has_learner)) /* A successor may await its vote. */
         puts("Two voters can lose none. To add a third: lockfs member add");
 }
 

@@ -59,8 +59,13 @@ def comes_back(four, data):
 def is_replaced_alive(cluster, one, two, three, four):
     invitation = one.invite("replace", "node2")
     t.ok(t.wait_until(two.serves), "a member serves until its successor has come")
+    holder = two.agent()
+    fd = holder.acquire(two.path("waited-for"))
     four.name = "node2"
     four.start("--join", invitation)
+    t.ok(t.wait_until(lambda: "leaving" in one.member()[1]), "and while it holds a lock")
+    t.ok("add a third" not in one.member()[1], "meanwhile nobody is told to add a third voter")
+    holder.close(fd)
     ends_removed(two, "then it ends")
     cluster.wait_ready(four)
     wait_for(three, one, three, four)
