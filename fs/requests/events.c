@@ -38,13 +38,29 @@ static struct event event_of(const struct requests *requests, const char *what)
                           .what = what};
 }
 
+static void keep_name(struct requests *requests, uint64_t id)
+{
+    struct former_member *former = &requests->former_members[id % LIMIT_MEMBERS];
+    const char *name = lock_table_member_name(requests->table, id);
+    if (!name)
+        return;
+    former->id = id;
+    memcpy(former->name, name, strlen(name) + 1);
+}
+
+static const char *name_of(const struct requests *requests, uint64_t id)
+{
+    const struct former_member *former = &requests->former_members[id % LIMIT_MEMBERS];
+    return id && former->id == id ? former->name : lock_table_member_name(requests->table, id);
+}
+
 static void add(struct requests *requests, const struct event *event)
 {
     char path[LIMIT_PATH_BYTES];
     struct event shown = *event;
     if (requests->step->catches_up)
         return; /* the last server has written this line */
-    shown.node_name = lock_table_member_name(requests->table, event->node);
+    shown.node_name = name_of(requests, event->node);
     shown.file = lock_table_shown_name(requests->table, event->file, path);
     events_add(&requests->events, &shown);
 }
@@ -324,6 +340,8 @@ static void tell_end_of_delay(struct requests *requests, const struct command *c
 
 void requests__tell_command(struct requests *requests, const struct command *command)
 {
+    if (command->type == COMMAND_LEFT)
+        keep_name(requests, command->target);
     if (!is_news(requests))
         return;
     requests->counts.commands++;

@@ -2,6 +2,7 @@
 """One node grows to three, members hang, die, and are replaced and removed, and a lock is held all
 the while: nobody else gets it, and numbers only grow."""
 
+import json
 import shutil
 
 import cluster_test as c
@@ -102,6 +103,9 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
     other, _ = c.acquires_within(four.eye(), four.path("held"), 30)
     t.same(c.held(holder, fd), "ESTALE", "nobody gets its lock before it has lost it")
     t.ok(isinstance(other, int) and four.eye().token_of(other) > number, "then with a larger number")
+    events = [json.loads(line) for line in four.cat(".lockfs", "events").splitlines()]
+    t.same([event["node"] for event in events if (event["event"], event.get("token")) == ("lost", number)],
+           ["node1"], "the event of the loss has the name of the member that was removed")
     four.eye().close(other)
     cluster.heal()
     ends_removed(one, "its daemon ends when it reaches a member")
