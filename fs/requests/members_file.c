@@ -228,6 +228,27 @@ static bool can_do_without(const struct requests *requests, uint64_t id)
            up + (has_spare && voters % 2 == 0) > voters / 2;
 }
 
+/* Goes by the configuration, since the records may not be applied while there is no majority. */
+static const char *why_not_removed(const struct requests *requests)
+{
+    const struct raft *raft = replica_raft(requests->replica);
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    const size_t count = raft_get_members_at(raft, raft_get_last_index(raft), members);
+    size_t voters = 0;
+    size_t up = 0;
+    for (size_t i = 0; i < count; i++) {
+        voters += members[i].voter;
+        up += members[i].voter && step_peer_is_up(requests->step, members[i].id);
+    }
+    if (count == 1)
+        return "this is the only member of the cluster, so it cannot be removed";
+    if (up <= voters / 2)
+        return "no majority of the voters is up, so no member can be removed: start the others, "
+               "or, if they are lost for good, see 'lockfsd --recover' in lockfs(7)";
+    return "without that member, the voters that are up would be no majority: first remove or "
+           "replace those that are not up, or add a member";
+}
+
 static bool is_somebody_leaving(const struct requests *requests)
 {
     struct member_view record = {.id = 0};
@@ -253,9 +274,7 @@ static int check_order(const struct requests *requests, struct order *order, str
         return refuse(requests, reader, -ENOENT,
                       "there is no member of that name: 'lockfs member' lists them");
     if (order->verb == VERB_REMOVE && !can_do_without(requests, order->member))
-        return refuse(requests, reader, -EBUSY,
-                      "without that member, the voters that are up would be no majority: first "
-                      "remove or replace those that are not up, or add a member");
+        return refuse(requests, reader, -EBUSY, why_not_removed(requests));
     if (order->verb == VERB_REKEY && is_somebody_leaving(requests))
         return refuse(requests, reader, -EBUSY,
                       "a member is still leaving, and would need the new key: wait until it has "

@@ -84,6 +84,30 @@ def not_on_the_disk():
     stop_all([one, two])
 
 
+def not_removed():
+    """A removal that would leave no majority is refused, with advice that can be followed."""
+    def refusal(name):
+        code, said = nodes[0].member("remove", "--force", name)
+        return said if code == t.EXIT_REFUSED else ""
+
+    def names():
+        return [line.split()[0] for line in t.cat(nodes[0].path(".lockfs", "members")).splitlines()]
+
+    nodes = voters()
+    nodes[0].start()
+    t.ok(t.wait_until(lambda: "the only member" in refusal(names()[0])), "the only member is not removed")
+    stop_all(nodes[:1])
+    begin(nodes)
+    nodes[2].kill()
+    t.wait_until(lambda: "One more loss" in nodes[0].member()[1])
+    t.ok(t.wait_until(lambda: "first remove or replace" in refusal(names()[0])),
+         "nor is one of the last two that are up")
+    nodes[1].kill()
+    t.wait_until(lambda: "No majority" in nodes[0].member()[1])
+    t.ok("lockfsd --recover" in refusal(names()[1]), "without a majority, the advice is to recover")
+    nodes[0].kill()
+
+
 def fill(directory):
     fd = os.open(os.path.join(directory, "junk"), os.O_CREAT | os.O_WRONLY)
     t.outcome(lambda: [os.write(fd, b"x" * 4096) for _ in range(1 << 20)])
@@ -132,6 +156,7 @@ def test():
     emptied()
     not_on_the_disk()
     tries_again()
+    not_removed()
 
 
 t.main(test)
