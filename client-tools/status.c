@@ -54,8 +54,15 @@ int status_main(int argc, char *argv[])
         return failure_tell(&failure);
     const char *given = optind < argc ? argv[optind] : mount;
     int length = snprintf(path, sizeof path, "%s/.lockfs/status", given);
-    char *text;
-    if (length < (int)sizeof path && read_whole_file(path, &text) >= 0) {
+    char *text = NULL;
+    ssize_t got = length < (int)sizeof path ? read_whole_file(path, &text) : -ENAMETOOLONG;
+    if (got == -ENOLCK) {
+        tell("%s: too many control files are open: this user has his share of them, or lockfsd has "
+             "reached a limit",
+             given);
+        return EXIT_UNAVAILABLE;
+    }
+    if (got >= 0) {
         int code = show_node(given, text, as_json);
         free(text);
         return code;

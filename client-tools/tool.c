@@ -92,7 +92,8 @@ const char *explain(int error)
         return "no majority of the nodes, or no disk, has answered in time; nothing was done "
                "(lockfs status and lockfs member tell why)";
     case ENOLCK:
-        return "lockfsd is being stopped, or has reached a limit (lockfs status tells)";
+        return "this node is being stopped or removed (lockfs status tells), or lockfsd or this "
+               "user has reached a limit";
     case ESTALE:
         return "the claim was lost, or the lock was removed";
     case ENODATA:
@@ -130,7 +131,7 @@ const char *explain_state(const char *state)
         {"full", "the leader's disk is full: make room for its data directory"},
         {"disk_full", "this node's disk is full: make room for its data directory"},
         {"quarantined", "the cluster was restored, and waits: see lockfs(7)"},
-        {"draining", "lockfsd is being stopped, and waits for its holders"},
+        {"draining", "this node is being stopped or removed, and waits for holders"},
         {"failed", "lockfsd has failed: its log tells why"},
     };
 

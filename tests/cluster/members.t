@@ -82,6 +82,8 @@ def leader_is_removed(cluster, one, three, four):
     operator.begin("code_and_output", one.member_argv("remove", "node3"))
     t.ok(waiter.finish()[0] != 0, "on a member that is to leave, waits end")
     t.same(c.tries(three.eye(), three.path("new")), "ENOLCK", "and new claims are refused")
+    code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
+    t.same((code, "removed" in said), (69, True), "lockfs run says that this may be the reason")
     t.ok(not t.wait_until(operator.ready, 2) and isinstance(c.held(holder, fd), int),
          "what is held there is waited for")
     holder.close(fd)

@@ -83,6 +83,9 @@ def control_files(node, root, other):
     works(node, root, "root")
     works(node, other, "another user")
     t.fails("ENOLCK", "he is told each time", greedy.cat, path)
+    said = greedy.shell("'%s' status '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
+    t.same((said.returncode, "share" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
+           "lockfs status speaks of his share, and does not refer to itself")
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
     t.same(node.log().count(line), 1, "and the log once a minute")
     greedy.kill()
