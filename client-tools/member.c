@@ -401,6 +401,10 @@ static int change(const struct options *options)
              LIMIT_INVITATIONS);
         return EXIT_UNAVAILABLE;
     }
+    if (error == EACCES || error == EPERM) {
+        tell("only root may change the members");
+        return EXIT_NO_PERMISSION;
+    }
     if (error != 0) {
         tell("%s: %s", path_of(options, "members"), explain_change(error));
         return exit_code_of(error);

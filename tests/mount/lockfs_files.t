@@ -59,6 +59,9 @@ def modes(node):
             t.fails("EACCES", "a user does not write it", user.put, file(node, name), "ttl 20\n")
         else:
             t.fails("EPERM", "root does not write " + name, t.put, file(node, name), "x")
+    said = user.shell("'%s' member --mount '%s' add" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
+    t.same((said.returncode, said.stderr), (77, "lockfs: only root may change the members\n"),
+           "lockfs member tells a user why he cannot add one")
     user.kill()
     before = {name: t.cat(file(node, name)) for name in ("locks", "events")}
     result = t.run(["rm", "-rf", node.path(".lockfs")])
