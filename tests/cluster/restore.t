@@ -39,6 +39,8 @@ def is_refused(node, why, what, *options):
 def quarantine(node):
     t.same(node.state()["state"], "quarantined", "the new cluster is in quarantine")
     t.same(c.tries(node.eye(), node.path("free")), "EEXIST", "every lock counts as held")
+    code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--try", node.path("free"), "true"])
+    t.same((code, "restored" in said), (69, True), "but lockfs run --try names the reason, and exits with 69")
     node.stop()
     node.start("--recover", "--others-stopped")
     t.ok("--recover does nothing" in node.log(), "the options do nothing a second time")

@@ -550,6 +550,9 @@ def installs(_):
     options = [word.strip(",)") for word in t.run([t.LOCKFSD, "--help"]).stdout.split()
                if word.startswith("--")]
     t.same([word for word in options if word not in text], [], "lockfsd(8) that of lockfsd")
+    synopsis = text[text.index("SYNOPSIS"):text.index("DESCRIPTION")]
+    t.same({word for word in options if word not in synopsis} - {"--foreground", "--help", "--version"},
+           set(), "and so has its synopsis")
 
 
 def test():
