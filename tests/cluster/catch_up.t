@@ -43,7 +43,8 @@ def segments(node):
 
 
 def log_bytes(node):
-    return sum(os.stat(os.path.join(node.data, name)).st_blocks * 512 for name in segments(node))
+    found = [t.outcome(os.stat, os.path.join(node.data, name)) for name in segments(node)]
+    return sum(status.st_blocks * 512 for status in found if status != "ENOENT")
 
 
 def snapshot_index(node):

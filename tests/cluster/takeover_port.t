@@ -19,7 +19,7 @@ def stop_listening(pid):
     """Makes the listening sockets of another process give their ports up."""
     process = os.pidfd_open(pid)
     for name in os.listdir("/proc/%d/fd" % pid):
-        if os.readlink("/proc/%d/fd/%s" % (pid, name)).startswith("socket:"):
+        if t.outcome(os.readlink, "/proc/%d/fd/%s" % (pid, name)).startswith("socket:"):
             with socket.socket(fileno=ctypes.CDLL(None).syscall(SYS_PIDFD_GETFD, process, int(name), 0)) as copy:
                 if copy.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN):
                     copy.shutdown(socket.SHUT_RDWR)
