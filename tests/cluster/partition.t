@@ -98,9 +98,9 @@ def minority(cluster, alone, name):
     began = time.monotonic()
     t.same([c.tries(alone.eye(), alone.path("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
            name + ": without a majority: ETIMEDOUT")
-    t.ok("no majority" in alone.log(), name + ": and the log says that it is missing")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
          name + ": after the first one at once: five in %.3f s" % (time.monotonic() - began))
+    t.ok(alone.says("no majority"), name + ": and the log says that it is missing")
     t.fails("ETIMEDOUT", name + ": mkdir", alone.eye().mkdir, alone.path("new"))
     t.fails("ESTALE", name + ": who lost reads so from `token`, by its path",
             holder.agent.cat, alone.path("job", "token"))
@@ -116,8 +116,8 @@ def minority(cluster, alone, name):
          name + ": it misses the others")
     cluster.heal()
     t.ok(t.wait_until(alone.serves, 30), name + ": when it is healed, it serves again")
-    log = alone.log()
-    t.ok("answered again" in log[log.rindex("no majority"):], name + ": and the log says so")
+    t.ok(t.wait_until(lambda: "answered again" in alone.log().rpartition("no majority")[2]),
+         name + ": and the log says so")
     t.ok(t.wait_until(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
          name + ": as all do of each that they missed")
     t.same(holder.says(), "ESTALE", name + ": what was lost stays lost")

@@ -43,7 +43,7 @@ def quarantine(node):
     t.same((code, "restored" in said), (69, True), "but lockfs run --try names the reason, and exits with 69")
     node.stop()
     node.start("--recover", "--others-stopped")
-    t.ok("--recover does nothing" in node.log(), "the options do nothing a second time")
+    t.ok(node.says("--recover does nothing"), "the options do nothing a second time")
     t.ok(3000000 < int(node.state()["quarantine_ms"]) <= 3600000, "and the hour outlasts a restart")
     waiter = node.agent()
     call = waiter.begin("flock_file", node.path("free"), t.EXCLUSIVE)
@@ -98,7 +98,7 @@ def old_copies(cluster):
         node.stop()
         copy_data(node)
         cluster.start(node)
-    t.ok(all("is a copy" in node.log() for node in cluster), "all nodes are moved, one at a time")
+    t.ok(all(node.says("is a copy") for node in cluster), "all nodes are moved, one at a time")
     for node in cluster:
         node.kill()
     for node in cluster:

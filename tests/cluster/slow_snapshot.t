@@ -72,7 +72,8 @@ def test():
     cluster.heal()
     longest, whole = watcher.finish(60)
     os.unlink(flag(follower.number))
-    t.ok("a snapshot up to entry" in follower.said(before), "a follower is sent a snapshot")
+    t.ok(t.wait_until(lambda: "a snapshot up to entry" in follower.said(before)),
+         "a follower is sent a snapshot")
     t.ok(longest < whole / 4, "it answers meanwhile: the longest wait took %.2f of %.2f s" %
          (longest, whole))
     t.ok(isinstance(c.held(mine, fd), int), "what is held there still is")

@@ -47,9 +47,6 @@ class Lone(c.ClusterNode):
             raise RuntimeError("lockfsd does not serve")
         return self
 
-    def says(self, text):
-        return t.wait_until(lambda: text in self.log(), 60)
-
     def processes(self):
         """Those of its daemon that live, by their numbers on its machine."""
         proc = "/proc/%d/root/proc/" % self.init.pid_here

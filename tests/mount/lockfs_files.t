@@ -455,7 +455,8 @@ def delays(node):
         agent.acquire(node.path(name, "fi le"))
     node.kill()
     node.start()
-    t.ok(re.search(r"warning: one/fi.*le: the claim \d+ of process %d " % agent.pid, node.log()),
+    t.ok(t.wait_until(lambda: re.search(r"warning: one/fi.*le: the claim \d+ of process %d " % agent.pid,
+                                        node.log())),
          "the log names the claims that a restart has ended")
     agent.kill()
     wanted = [("one", "-"), ("ma\\040ny", "fi\\040le")]

@@ -330,6 +330,10 @@ class Node:
         with open(self.log_path, errors="replace") as file:
             return file.read()
 
+    def says(self, text):
+        """Waits for the text in its log, which a thread writes after the caller is answered."""
+        return wait_until(lambda: text in self.log(), 60)
+
     def argv(self, *options):
         return [LOCKFSD, "-f", *self.alone, "--data", self.data, *self.options, *options, self.mount]
 

@@ -87,7 +87,7 @@ def control_files(node, root, other):
     t.same((said.returncode, "share" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
            "lockfs status speaks of his share, and does not refer to itself")
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
-    t.same(node.log().count(line), 1, "and the log once a minute")
+    t.same(node.says(line) and node.log().count(line), 1, "and the log once a minute")
     greedy.kill()
     t.ok(t.wait_until(lambda: used(node, "control_readers") == 1), "all are closed")
 

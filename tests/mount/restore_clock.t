@@ -49,7 +49,7 @@ def test():
     oldest, _ = live(node)
     node = machine()
     early, first = restored(oldest, node=node)
-    t.ok("with 1 lock of" in node.log(), "a restore counts the locks")
+    t.ok(node.says("with 1 lock of"), "a restore counts the locks")
     set_clock(HOUR_S)
     _, second = restored(early)
     early, third = restored(oldest)
@@ -58,7 +58,7 @@ def test():
     is_refused(early, "Wait until", "a restore within 17 minutes of the last one")
     node = machine()
     _, fourth = restored(early, "--ignore-clock", node=node)
-    t.ok(fourth >= third + 10**9 and "ahead of the clock" in node.log(), "which leaps by 10^9, and warns")
+    t.ok(fourth >= third + 10**9 and node.says("ahead of the clock"), "which leaps by 10^9, and warns")
 
     set_clock(-HOUR_S)
     is_refused(oldest, "set the clock", "a backup from the future")
