@@ -91,7 +91,8 @@ int main(void)
     record_names();
     snprintf(path, sizeof path, "%s/unit/mount/mirror_names.txt", tests ? tests : "tests");
     FILE *file = fopen(path, rewrites ? "w+e" : "re");
-    if (!tap_ok(file != NULL, "%s is opened", path))
+    tap_ok(file != NULL, "%s is opened", path);
+    if (!file)
         return tap_done();
     for (size_t i = 0; rewrites && i < built.count; i++)
         fputs(built.lines[i], file);
