@@ -51,7 +51,8 @@ static void keep_name(struct requests *requests, uint64_t id)
 static const char *name_of(const struct requests *requests, uint64_t id)
 {
     const struct former_member *former = &requests->former_members[id % LIMIT_MEMBERS];
-    return id && former->id == id ? former->name : lock_table_member_name(requests->table, id);
+    const char *name = lock_table_member_name(requests->table, id);
+    return !name && id && former->id == id ? former->name : name;
 }
 
 static void add(struct requests *requests, const struct event *event)
