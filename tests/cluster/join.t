@@ -100,6 +100,18 @@ def third_node(cluster, used):
     cluster.wait_ready()
 
 
+def stopped_as_it_starts(node):
+    """It waits for the others, or has just given that up."""
+    before = len(node.log())
+    with node.without_f():
+        node.spawn()
+    t.wait_until(lambda: listens(node))
+    node.init.run("sh", "-c", "kill %d" % node.server())
+    code = node.wait()
+    t.ok(code == t.EXIT_REFUSED or " serves " in node.said(before), "a start that never served does not exit with 0")
+    t.wait_until(lambda: not listens(node))
+
+
 def starts_again(cluster):
     """None needs an option, and what was is there."""
     one, two, three = cluster
@@ -108,6 +120,7 @@ def starts_again(cluster):
     number = a.token_of(a.acquire(two.path("kept", "x")))
     a.kill()
     t.same(stop_all(cluster), [0, 0, 0], "all are stopped")
+    stopped_as_it_starts(one)
     for node in cluster:
         node.start()
     cluster.wait_ready()
