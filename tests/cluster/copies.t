@@ -87,11 +87,10 @@ def beside_the_node(cluster, victim):
             "--listen", "%s:%d" % (victim.address(), c.PORT + 1), mount]
     other = c.Process(victim.init, argv, copy + ".log", victim.environment)
     t.list_process(other.pid)
-    t.wait_until(lambda: other.poll() is not None)
-    t.same((other.poll(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
-           "a copy of a node that runs is refused")
+    t.ok(t.wait_until(lambda: "still runs" in t.cat(copy + ".log")), "a copy of a node that runs is refused")
     t.ok(t.wait_until(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
          "as another node logs")
+    t.same(other.poll(), None, "but not for good, since a node that was moved may look the same for a moment")
     other.kill()
     other.wait()
     victim.init.run_program(["umount", "-l", mount])
