@@ -1,8 +1,7 @@
 /*
  * LD_PRELOAD: a thread that wakes up, or wakes another one, is often late, by up to $JITTER
  * milliseconds, as on a busy machine. A test that counts on who of two processes is faster then
- * fails far more often. After each delay a thread is left alone for a
- * while, so that it gets on.
+ * fails far more often. After each delay a thread is left alone for a while, so that it gets on.
  */
 #include <dlfcn.h>
 #include <errno.h>
