@@ -292,7 +292,7 @@ const struct profile random_profiles[] = {
         .name = "wide",
         .limits = {.locks = 100,
                    .claims = 2000,
-                   .waiters = 1000,
+                   .waiters = 100, /* with many more, the model takes minutes */
                    .sessions = 12,
                    .results = 120,
                    .names_bytes = 50000,
