@@ -76,7 +76,7 @@ def leaps(cluster, dice):
     name = "kept-%d" % victim.number
     got, took = c.acquires_within(b, other.path(name), c.FAILOVER_S)
     said = c.held(agents[victim.number - 1], fds[victim.number - 1])
-    t.ok(isinstance(got, int) and took >= c.LEASE_LEFT_S,
+    t.ok(isinstance(got, int) and took >= c.TTL_S / 2,
          "a lease runs out as ever while clocks leap: %.2f s" % took)
     t.same(said, "ESTALE", "and its holder knows by then")
     cluster.heal()

@@ -29,8 +29,6 @@ PORT = 7101
 # What tests use where time matters: losses after 3 s, elections after 0.2 s.
 QUICK = ("--ttl", "3", "--election-ms", "200", "--heartbeat-ms", "40")
 TTL_S = 3
-# A lease is renewed at a third of it, so two thirds are left at a fault. One is for a busy machine.
-LEASE_LEFT_S = TTL_S / 3
 # What nobody waits for longer than: the promise is twice the TTL, the rest is for a busy machine.
 FAILOVER_S = 2 * TTL_S + 10
 

@@ -3,6 +3,7 @@
 
 import os
 import shutil
+import time
 
 import cluster_test as c
 import lockfs_test as t
@@ -90,6 +91,7 @@ def beside_the_node(cluster, victim):
     t.ok(t.wait_until(lambda: "still runs" in t.cat(copy + ".log")), "a copy of a node that runs is refused")
     t.ok(t.wait_until(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
          "as another node logs")
+    time.sleep(2 * c.TTL_S)  # for any harm to show
     t.same(other.poll(), None, "but not for good, since a node that was moved may look the same for a moment")
     other.kill()
     other.wait()

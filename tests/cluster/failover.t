@@ -22,7 +22,8 @@ def holder_killed(cluster):
     got, took = c.acquires_within(b, other.path("job", "x"), c.FAILOVER_S)
     t.ok(isinstance(got, int), "the holder's daemon is killed: another node gets the lock")
     t.ok(took <= c.FAILOVER_S * t.SLOW, "after %.2f s, at most %g" % (took, c.FAILOVER_S))
-    t.ok(took >= c.LEASE_LEFT_S, "and not before the lease ran out")
+    # A lease is renewed at a third of it.
+    t.ok(took >= c.TTL_S / 2, "and not before the lease ran out")
     t.ok(b.token_of(got) > number, "with a larger number")
     t.same(t.outcome(waiter.finish), None, "who waits by flock gets it, too")
     t.ok(waiter.token_of(fw) > number2, "with a larger number")
@@ -91,7 +92,7 @@ def holder_stopped(cluster):
         agent.begin(*call)
     got, took = c.acquires_within(b, other.path(*path), c.FAILOVER_S)
     t.ok(isinstance(got, int), "the holder's daemon sleeps: another node gets it")
-    t.ok(took >= c.LEASE_LEFT_S, "not before the lease ran out: %.2f s" % took)
+    t.ok(took >= c.TTL_S / 2, "not before the lease ran out: %.2f s" % took)
     t.ok(b.token_of(got) > number, "with a larger number")
     t.ok(not any(agent.ready() for agent, *_ in asking), "nobody has an answer from who sleeps")
     victim.go_on()
@@ -129,7 +130,7 @@ def leader_stopped(cluster):
     got, _ = c.acquires_within(b, nodes[0].path("job", "x"), c.FAILOVER_S)
     took = time.monotonic() - began
     t.ok(isinstance(got, int), "what the sleeper's node held is granted after its lease")
-    t.ok(took >= c.LEASE_LEFT_S, "not before: %.2f s" % took)
+    t.ok(took >= c.TTL_S / 2, "not before: %.2f s" % took)
     t.same(c.held(keeper, kept), kept_number, "others have lost nothing")
     leader.go_on()
     t.same(t.outcome(asks.finish), "ESTALE", "it wakes: its holder is told")

@@ -88,7 +88,7 @@ def minority(cluster, alone, name):
     said = holder.says()  # asked when the other had its answer
     t.ok(isinstance(got, int), name + ": the others get the lock")
     t.same(said, "ESTALE", name + ": and by then the one that was cut off knows")
-    t.ok(took >= c.LEASE_LEFT_S, name + ": after its lease: %.2f s" % took)
+    t.ok(took >= c.TTL_S / 2, name + ": after its lease: %.2f s" % took)
     holder.check_loss(name)
     t.ok(b.token_of(got) > holder.number, name + ": numbers grow")
     t.same(far.says(), far.number, name + ": the others have lost nothing")
