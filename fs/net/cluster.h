@@ -104,7 +104,7 @@ size_t cluster_say(const struct cluster *cluster, uint64_t to,
 enum cluster_verdict {
     CLUSTER_FINE = 1,
     /* The other node belongs to another cluster, or one of the two has another data directory than
-     * the member whose id it uses. */
+     * the member whose id it uses, or it is a copy that must not take part now. */
     CLUSTER_REFUSED,
     /* Its data directory is an older copy. It must be told, because it may have no other way to
      * find out. */
@@ -114,9 +114,17 @@ enum cluster_verdict {
     CLUSTER_OUTDATED,
 };
 
-/* Judges what the node `from` says, which need not be among the members yet. If the verdict is
- * FINE, `ret_member` is how it describes itself; else `message` has a sentence. */
-enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, struct span said,
-                                  struct cluster_member *ret_member, char *message, size_t size);
+/* How a node describes itself in a hello. */
+struct cluster_speaker {
+    struct cluster_member member;
+    bool is_copy;
+};
+
+/* Judges what the node `from` says, which need not be among the members yet. `original_runs`:
+ * another connection leads to a running node with that id, whose data directory is no copy. Fills
+ * in `ret_speaker` if the verdict is FINE; else `message` has a sentence. */
+enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, bool original_runs,
+                                  struct span said, struct cluster_speaker *ret_speaker,
+                                  char *message, size_t size);
 
 #endif

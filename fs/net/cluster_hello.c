@@ -38,8 +38,9 @@ static bool is_older(const struct cluster_member *speaks, const struct cluster_m
                      (speaks->starts == known->starts && speaks->last_start != known->last_start));
 }
 
-enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, struct span said,
-                                  struct cluster_member *ret_member, char *message, size_t size)
+enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, bool original_runs,
+                                  struct span said, struct cluster_speaker *ret_speaker,
+                                  char *message, size_t size)
 {
     const struct cluster_name own = cluster_name(cluster, cluster->id);
     const struct cluster_name its = cluster_name(cluster, from);
@@ -80,6 +81,12 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
-    *ret_member = *other;
+    /* The two have counted the same starts, and would take each other's connections away. The
+     * refusal is not for good: a moved node may have become the original since it said this. */
+    if (theirs.is_copy && original_runs) {
+        snprintf(message, size, "node %s still runs, so a copy of its data is refused", its.text);
+        return CLUSTER_REFUSED;
+    }
+    *ret_speaker = (struct cluster_speaker){*other, theirs.is_copy};
     return CLUSTER_FINE;
 }

@@ -47,12 +47,13 @@ static void judge(const struct peer_hello *hello)
         .number = 1,
         .members = {{.id = 1, .identity = 1}, {.id = 2, .identity = 2, .starts = 1}},
         .members_count = 2};
-    struct cluster_member member;
+    struct cluster_speaker speaker;
+    const struct cluster_member *member = &speaker.member;
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
-    if (cluster_hear(&cluster, hello->from, hello->carried, &member, sentence, sizeof sentence) ==
-        CLUSTER_FINE)
-        assert(member.id == hello->from &&
-               (member.id != 2 || (member.identity == 2 && member.starts)));
+    if (cluster_hear(&cluster, hello->from, true, hello->carried, &speaker, sentence,
+                     sizeof sentence) == CLUSTER_FINE)
+        assert(member->id == hello->from && !speaker.is_copy &&
+               (member->id != 2 || (member->identity == 2 && member->starts)));
 }
 
 void fuzz_hello(const uint8_t *data, size_t size)

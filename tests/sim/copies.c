@@ -28,14 +28,14 @@ static void describe(const struct server *server, struct cluster *ret_cluster)
 static bool accepts(const struct server *to, const struct server *from)
 {
     static struct cluster cluster;
-    struct cluster_member member;
+    struct cluster_speaker speaker;
     char hello[LIMIT_PEER_CARRIED_BYTES];
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
 
     describe(from, &cluster);
     const struct span said = {hello, cluster_say(&cluster, to->id, hello)};
     describe(to, &cluster);
-    return cluster_hear(&cluster, from->id, said, &member, sentence, sizeof(sentence)) ==
+    return cluster_hear(&cluster, from->id, false, said, &speaker, sentence, sizeof(sentence)) ==
            CLUSTER_FINE;
 }
 

@@ -102,14 +102,21 @@ static void test_longest_address(void)
 
 /* Hellos */
 
-static enum cluster_verdict hear(const struct cluster *hearer, const struct cluster *speaker)
+static struct cluster_speaker heard;
+
+static enum cluster_verdict hear_beside(const struct cluster *hearer, const struct cluster *speaker,
+                                        bool original_runs)
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
-    struct cluster_member member;
     const struct span bytes = {said, cluster_say(speaker, hearer->id, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
-    return cluster_hear(hearer, speaker->id, bytes, &member, message, sizeof message);
+    return cluster_hear(hearer, speaker->id, original_runs, bytes, &heard, message, sizeof message);
+}
+
+static enum cluster_verdict hear(const struct cluster *hearer, const struct cluster *speaker)
+{
+    return hear_beside(hearer, speaker, false);
 }
 
 static void test_hellos(void)
@@ -134,6 +141,23 @@ static void test_hellos(void)
     tap_equal(hear(&two, &one), CLUSTER_REFUSED, "in both directions");
     one.members_count = 1;
     tap_equal(hear(&one, &two), CLUSTER_FINE, "a member that is not known yet");
+}
+
+static void test_copies(void)
+{
+    struct cluster one = make(1);
+    struct cluster two = make(2);
+    one.is_copy = two.is_copy = false;
+    tap_ok(hear_beside(&one, &two, true) == CLUSTER_FINE && !heard.is_copy,
+           "an original that connects a second time");
+    two.is_copy = true;
+    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy, "a node that was moved");
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED, "a copy beside its original");
+    two.members[1].starts--;
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED, "an older one, for good");
+    two.members[1].starts++;
+    one.is_copy = true;
+    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "two copies");
 }
 
 static void test_keys(void)
@@ -177,6 +201,7 @@ int main(void)
     test_file();
     test_longest_address();
     test_hellos();
+    test_copies();
     test_keys();
     test_invitation();
     return tap_done();
