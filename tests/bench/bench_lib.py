@@ -204,6 +204,7 @@ class Server:
 
 servers = []
 _base = None
+_first_ticks = None
 
 
 def base():
@@ -256,10 +257,21 @@ class Series:
         return statistics.median(values) if values else None
 
 
+def ratios(above, below):
+    return sorted(a / b for a, b in zip(above, below) if a is not None and b)
+
+
 def ratio(above, below):
     """The median of the ratios of the turns."""
-    found = [a / b for a, b in zip(above, below) if a is not None and b]
+    found = ratios(above, below)
     return statistics.median(found) if found else None
+
+
+def spread(above, below):
+    """Where the middle half of the ratios of the turns lies, as text."""
+    found = ratios(above, below)
+    outer = len(found) // 4
+    return "%s to %s" % (number(found[outer]), number(found[-1 - outer])) if found else ""
 
 
 def plus(left, right):
@@ -311,7 +323,8 @@ def number(value, unit=""):
 
 
 def table(title, header, rows):
-    rows = [[cell if isinstance(cell, str) else number(cell) for cell in row] for row in rows]
+    rows = [[cell if isinstance(cell, str) else number(cell) for cell in row] +
+            [""] * (len(header) - len(row)) for row in rows]
     widths = [max(len(row[i]) for row in [header, *rows]) for i in range(len(header))]
     print("\n" + title)
     for row in [header, *rows]:
@@ -343,6 +356,13 @@ def load():
     return " ".join("%.1f" % value for value in os.getloadavg())
 
 
+def processor_ticks():
+    """Since boot: all, and those in which a hypervisor ran something else (steal time)."""
+    with open("/proc/stat") as file:
+        ticks = [int(word) for word in file.readline().split()[1:9]]
+    return sum(ticks), ticks[-1]
+
+
 # ---- the course of a part
 
 def unmount_below(directory):
@@ -358,11 +378,15 @@ def head(what):
     """What was measured, and on what."""
     print("%s, %d CPUs, Linux %s, data on %s; %.2g s for each measurement, in %d turns" %
           (what, os.cpu_count(), os.uname().release, filesystem_of(base()), SECONDS, TURNS))
+    total, stolen = (now - then for now, then in zip(processor_ticks(), _first_ticks))
+    if stolen * 100 > total:
+        print("The hypervisor kept the processors waiting for %d %% of the time (steal time)." %
+              (100 * stolen // total))
 
 
 def main(measure):
     """Runs measure(), in a directory that goes with it. Returns an exit status."""
-    global _base
+    global _base, _first_ticks
     if sys.argv[1:] and not SMOKE:
         print("Usage: %s [--smoke]" % os.path.basename(sys.argv[0]), file=sys.stderr)
         return 2
@@ -378,6 +402,7 @@ def main(measure):
     for number_of_signal in (signal.SIGTERM, signal.SIGINT, signal.SIGHUP):
         signal.signal(number_of_signal, lambda *_: sys.exit(1))
     _base = tempfile.mkdtemp(prefix="lockfs-bench.", dir=where)
+    _first_ticks = processor_ticks()
     try:
         measure()
     except RuntimeError as error:
