@@ -16,20 +16,51 @@
  */
 #include "requests_internal.h"
 
-/* Counts an open of a name without a claim. Returns whether there have been several, each soon
- * after the last one. Two names with the same place in the table replace each other, and then
- * neither is found to be opened often. */
+/* Finds an entry, or makes it in a place that has not been used for NODE_NAME_CACHED_MS. Returns
+ * NULL if there is none: names that replaced each other would never be found to be opened often. */
+static struct opened_name *find_opened(struct requests *requests, uint64_t hash)
+{
+    struct opened_name *unused = NULL;
+
+    for (uint32_t i = 0; i < NODE_OPENED_PLACES; i++) {
+        struct opened_name *opened = &requests->opened_names[(hash + i) % NODE_OPENED_NAMES];
+        if (!opened->opens || requests->step->now_ms >= opened->last_ms + NODE_NAME_CACHED_MS)
+            unused = opened;
+        else if (opened->hash == hash)
+            return opened;
+    }
+    if (unused)
+        *unused = (struct opened_name){.hash = hash};
+    return unused;
+}
+
+static void count_open(struct opened_name *opened, bool after_pause, uint64_t now_ms)
+{
+    if (after_pause || !opened->opens)
+        *opened = (struct opened_name){.hash = opened->hash, .first_ms = now_ms};
+    opened->last_ms = now_ms;
+    opened->opens += opened->opens < NODE_OPENED_OFTEN;
+}
+
+/* Counts an open of a name without a claim. Returns whether there have been several, without a
+ * pause between them. Only a pause of the whole directory counts: the more callers wait for the
+ * kernel's lock on it, the longer each of them takes from one open to the next. */
 static bool is_opened_often(struct requests *requests, const struct inode *name)
 {
     char buffer[LIMIT_NAME_BYTES];
     const struct span text = tree_name(&requests->tree, name, buffer);
-    const uint64_t hash = hash_bytes(hash_number(name->lock), text.data, text.len);
-    struct opened_name *opened = &requests->opened_names[hash % NODE_OPENED_NAMES];
+    const uint64_t now_ms = requests->step->now_ms;
+    struct opened_name *directory = find_opened(requests, hash_number(name->lock));
 
-    if (opened->hash != hash || requests->step->now_ms >= opened->last_ms + NODE_OPENED_AGAIN_MS)
-        *opened = (struct opened_name){.hash = hash};
-    opened->last_ms = requests->step->now_ms;
-    return ++opened->opens >= NODE_OPENED_OFTEN;
+    if (!directory)
+        return false;
+    count_open(directory, now_ms >= directory->last_ms + NODE_OPENED_AGAIN_MS, now_ms);
+    struct opened_name *opened =
+        find_opened(requests, hash_bytes(directory->hash, text.data, text.len));
+    if (!opened)
+        return false;
+    count_open(opened, opened->last_ms < directory->first_ms, now_ms);
+    return opened->opens == NODE_OPENED_OFTEN;
 }
 
 uint32_t requests__cache_name(struct requests *requests, const struct handle *handle)
