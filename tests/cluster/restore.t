@@ -48,8 +48,13 @@ def quarantine(node):
     waiter = node.agent()
     call = waiter.begin("flock_file", node.path("free"), t.EXCLUSIVE)
     t.ok(t.wait_until(lambda: node.state()["waiters"] == "1"), "a request can wait")
+    said = t.base() + "/run.log"
+    run = c.Process(node.init, [t.BUILD + "/lockfs", "run", node.path("other"), "true"], said, {})
+    why = "lockfs: waiting for %s: the cluster was restored, and waits: see lockfs(7)\n" % node.path("other")
+    t.ok(t.wait_until(lambda: why in t.cat(said)), "lockfs run says why it waits, without a terminal too")
     node.put("quarantine 0\n", ".lockfs", "settings")
-    t.ok(waiter.token_of(call.finish(30)) > max(numbers), "and is granted when the operator says so")
+    t.ok(waiter.token_of(call.finish(30)) > max(numbers), "the request is granted when the operator says so")
+    t.same((run.wait(), t.cat(said)), (0, why), "and lockfs run runs its command, and says no more")
     waiter.kill()
 
 
