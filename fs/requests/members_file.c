@@ -281,6 +281,9 @@ static int check_order(const struct requests *requests, struct order *order, str
                       "left, or use 'lockfs member remove --force'");
     if (order->verb == VERB_LEAD && !session_is_voter(requests->session, order->member))
         return refuse(requests, reader, -EBUSY, "that member does not vote, so it cannot lead");
+    if (order->verb == VERB_LEAD && step_silent_ms(requests->step, order->member))
+        return refuse(requests, reader, -EBUSY,
+                      "that member is silent, so it cannot lead: 'lockfs member' shows who is up");
     return 0;
 }
 

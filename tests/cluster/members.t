@@ -34,6 +34,8 @@ def hangs(one, three):
     t.same((metrics["lockfs_failures_tolerated"],
             float(metrics['lockfs_peer_silent_seconds{peer="node3"}']) >= 3,
             'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "and in the metrics")
+    code, said = one.member("lead", "node3")
+    t.same((code, "is silent" in said), (t.EXIT_REFUSED, True), "it is refused as a leader, and not waited for")
     code, said = one.member("remove", "node2")
     t.same((code, "no majority" in said), (t.EXIT_REFUSED, True), "another voter cannot be removed")
     t.same(one.member("remove", "node9")[0], 66, "nor can one that there is not")
