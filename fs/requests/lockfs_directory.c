@@ -647,10 +647,11 @@ const char *requests_log_problem(const struct requests *requests)
     const struct session *session = requests->session;
     if (requests->step->failed)
         return "This node has failed and stops.";
-    if (requests->draining)
-        return "This node is being stopped.";
+    /* A removal comes first, because the daemon of a removed member drains, too. */
     if (requests->leaving)
         return "This node is being removed from the cluster.";
+    if (requests->draining)
+        return "This node is being stopped.";
     if (!raft_get_leader(replica_raft(requests->replica)))
         return "No leader is known: a majority of the nodes cannot be reached, or an election is "
                "under way.";

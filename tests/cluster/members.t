@@ -2,6 +2,7 @@
 """One node grows to three, members hang, die, and are replaced and removed, and a lock is held all
 the while: nobody else gets it, and numbers only grow."""
 
+import http.client
 import json
 import shutil
 
@@ -10,6 +11,18 @@ import lockfs_test as t
 
 # A lock must outlast elections on a busy machine.
 OPTIONS = ("--ttl", "6", *c.QUICK[2:])
+METRICS_PORT = 9101
+
+
+def health():
+    """The answer of /healthz on the machine of the agent that calls this."""
+    connection = http.client.HTTPConnection("127.0.0.1", METRICS_PORT, timeout=30)
+    connection.request("GET", "/healthz")
+    with connection.getresponse() as answer:
+        return answer.status, answer.read().decode()
+
+
+t.ACTS.update(health=health)
 
 
 def wait_for(node, *expected):
@@ -86,6 +99,8 @@ def leader_is_removed(cluster, one, three, four):
     t.same(c.tries(three.eye(), three.path("new")), "ENOLCK", "and new claims are refused")
     code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
     t.same((code, "removed" in said), (69, True), "lockfs run says that this may be the reason")
+    t.ok(t.wait_until(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
+         "/healthz says that it is")
     t.ok(not t.wait_until(operator.ready, 2) and isinstance(c.held(holder, fd), int),
          "what is held there is waited for")
     holder.close(fd)
@@ -116,7 +131,7 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
 
 
 def test():
-    cluster = c.Cluster(*OPTIONS, count=5)
+    cluster = c.Cluster(*OPTIONS, count=5, always=("--metrics-listen", str(METRICS_PORT)))
     one, two, three, four, five = cluster
     cluster.start(one)
     holder = one.agent()

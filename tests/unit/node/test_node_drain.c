@@ -1,5 +1,7 @@
 /* A leader that is stopped hands leadership over before it says that it has drained (rule C13).
  */
+#include <string.h>
+
 #include "rows.h"
 
 enum { OFFERS_MS = 2 * NODES_ELECTION_MS };
@@ -199,6 +201,38 @@ static void test_election(void)
     nodes_close(nodes);
 }
 
+static bool has_problem(const struct nodes *nodes, uint32_t at, const char *words)
+{
+    const char *problem = node_problem(nodes_at(nodes, at)->node);
+    return problem && strstr(problem, words);
+}
+
+/* A removal ends with the same drain as a stop, and /healthz must tell the two apart. */
+static void test_removed(void)
+{
+    const struct command leave = {.type = COMMAND_LEAVE, .target = B, .wait = true};
+    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
+    struct nodes_file file;
+    /* The leader logs a record of each member whose identity it knows. */
+    for (uint32_t at = A; at <= C; at++) {
+        nodes_at(nodes, A)->peers[at - 1].identity = at;
+        nodes_at(nodes, A)->peers[at - 1].address = "192.0.2.1:7101";
+    }
+    nodes_lead(nodes, A);
+    nodes_mkdir(nodes, A, "l");
+    nodes_run(nodes, 300);
+    rows_claim(nodes, B, "web", 7, &file);
+    nodes_event(nodes, A,
+                &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &leave});
+    nodes_run(nodes, 300);
+    tap_ok(has_problem(nodes, B, "being removed"), "a member that is to leave says so");
+    drain(nodes, B);
+    tap_ok(has_problem(nodes, B, "being removed"), "and still does when its daemon drains");
+    drain(nodes, C);
+    tap_ok(has_problem(nodes, C, "being stopped"), "one that stays a member is being stopped");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     test_given_back_in_vain();
@@ -211,5 +245,6 @@ int main(void)
     test_next();
     test_nobody();
     test_cut_off();
+    test_removed();
     return tap_done();
 }
