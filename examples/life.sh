@@ -7,6 +7,7 @@
 #
 # A "machine" here is a mount point and a data directory in a temporary folder, and a port on a loopback
 # address. On real machines the commands are the ones that this script prints. Nothing is left behind.
+# Members are named after their host, so here they are HOST, HOST-2 and HOST-3.
 #
 # Exit status: 0 the numbers have only grown, 1 something has failed, 64 wrong usage.
 set -u
@@ -28,17 +29,30 @@ await()
     fail "this has not come true: $*"
 }
 
+# Whether the cluster has given machine $1 a name, which it records together with its version.
+is_named()
+{
+    awk '$4 == "self" && $8 != "-" { named = 1 } END { exit !named }' "$dir/$1/.lockfs/members"
+}
+
+# Prints the name that machine $1 has in the cluster now.
+name()
+{
+    sed -n 's/^node //p' "$dir/$1/.lockfs/status"
+}
+
 # Starts the daemon of machine $1, with further options.
 start()
 {
     machine=$1
     shift
-    echo "web$machine# lockfsd" "$@" /locks
+    echo "(new machine)# lockfsd" "$@" /locks
     mkdir "$dir/$machine" || exit 1
     lockfsd -f --alone --unguarded --data "$dir/$machine.data" --listen "$address:710$machine" "$@" \
         "$dir/$machine" </dev/null >"$dir/$machine.log" 2>&1 &
     echo $! >"$dir/$machine.pid"
     await grep -qs '^lockfs_serving 1' "$dir/$machine/.lockfs/metrics"
+    await is_named "$machine"
 }
 
 # Machine $2 joins, with an invitation that machine $1 prints for the remaining words.
@@ -46,7 +60,7 @@ join()
 {
     member=$1 newcomer=$2
     shift 2
-    echo "web$member# lockfs member $*"
+    echo "$(name "$member")# lockfs member $*"
     invitation=$(lockfs member --mount "$dir/$member" --print-only "$@") || fail "no invitation"
     start "$newcomer" --join "$invitation"
 }
@@ -80,7 +94,7 @@ job()
 {
     before=$number
     await take_number "$1"
-    echo "the job on web$1 has number $number"
+    echo "the job on $(name "$1") has number $number"
     [ "$number" -gt "$before" ] || fail "that is not above $before"
 }
 
@@ -105,7 +119,7 @@ lockfs member --mount "$dir/1"
 job 3
 
 echo "== The first machine dies for good, and is replaced"
-dead=$(sed -n 's/^node //p' "$dir/1/.lockfs/status")
+dead=$(name 1)
 lose 1
 job 2
 join 2 4 replace "$dead"
@@ -114,7 +128,7 @@ lockfs member --mount "$dir/2"
 job 4
 
 echo "== A backup, which does not have the number that comes next"
-echo "web3# lockfs backup $dir/backup"
+echo "$(name 3)# lockfs backup $dir/backup"
 lockfs backup --mount "$dir/3" "$dir/backup" || fail "no backup"
 job 2
 
@@ -126,6 +140,7 @@ job 5
 join 5 6 add
 join 5 7 add
 await is_complete 5
+lockfs member --mount "$dir/5"
 job 7
 
 echo "The numbers have only grown."

@@ -17,6 +17,9 @@ def test():
     t.same((result.returncode, result.stderr), (0, ""), "it runs to its end")
     numbers = [int(number) for number in re.findall(r"has number (\d+)", result.stdout)]
     t.same((len(numbers), numbers), (7, sorted(set(numbers))), "each job has a larger number than the last")
+    listed = set(re.findall(r"^(\S+) +voter ", result.stdout, re.M))
+    narrated = set(re.findall(r"^(?:the job on )?(\S+)(?:# | has number)", result.stdout, re.M))
+    t.same((len(narrated) >= 3, narrated - listed), (True, set()), "machines have the names that lockfs member lists")
     t.same((os.listdir(directory), directory in t.cat("/proc/self/mountinfo")), ([], False), "nothing is left")
 
 
