@@ -33,13 +33,14 @@ def standard_input(node, line):
     node.argv = argv
 
 
-def given_up(node, invitation):
+def given_up(node, invitation, number):
+    before = len(node.log())
     with node.without_f():
         node.spawn("--join", invitation)
-    t.wait_until(lambda: "cannot be reached" in node.log())
-    node.process.terminate()
-    t.same((node.wait(), listens(node)), (-signal.SIGTERM, False),
-           "who ends a start that waits, ends the daemon behind it")
+    t.wait_until(lambda: "cannot be reached" in node.said(before))
+    node.process.send_signal(number)
+    t.same((node.wait(), listens(node)), (-number, False),
+           "%s to a start that waits also ends the daemon behind it" % number.name)
 
 
 def second_node(cluster):
@@ -53,7 +54,8 @@ def second_node(cluster):
            (0, "lockfsd", "--join", "%s:%d" % (one.address(), c.PORT), one.mount, True),
            "lockfs member add opens it, and prints what to type")
     one.stop()
-    given_up(two, invitation)
+    given_up(two, invitation, signal.SIGTERM)
+    given_up(two, invitation, signal.SIGINT)
     before = len(two.log())
     two.spawn("--join", invitation)
     t.ok(t.wait_until(lambda: "cannot be reached" in two.said(before)),
