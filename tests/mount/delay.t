@@ -165,16 +165,11 @@ def counted_anew(node):
     a.acquire(path + "/x")
     down = time.monotonic()
     crash(node)
-    fd = t.wait_until(lambda: _granted(b, path + "/x"), 20)
-    t.ok(fd is not None and time.monotonic() - down >= 2, "O_EXCL is granted when it is over")
+    fd = t.eventually(b.acquire, path + "/x", timeout_s=20)
+    t.ok(isinstance(fd, int) and time.monotonic() - down >= 2, "O_EXCL is granted when it is over")
     a.kill()
     b.kill()
     t.same(t.outcome(os.rmdir, path), None, "rmdir")
-
-
-def _granted(agent, path):
-    got = t.outcome(agent.acquire, path)
-    return got if isinstance(got, int) else None
 
 
 def by_name(node):
@@ -209,8 +204,8 @@ def semaphore(node):
     t.fails("EEXIST", "and no place is given while it lasts", b.acquire, path + "/y")
     t.same(t.outcome(t.put, path + "/.limit", "5\n"), 2, "the limit can be raised")
     t.fails("EEXIST", "which lets nobody in", b.acquire, path + "/y")
-    fd = t.wait_until(lambda: _granted(b, path + "/y"), 20)
-    t.ok(fd is not None, "then it is")
+    fd = t.eventually(b.acquire, path + "/y", timeout_s=20)
+    t.ok(isinstance(fd, int), "then it is")
     a.kill()
     b.kill()
 

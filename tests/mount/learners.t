@@ -37,7 +37,7 @@ def join(nodes, invitation):
 def take_turns(nodes, what):
     tokens = []
     for node in nodes:
-        fd = t.wait_until(lambda: isinstance(got := t.outcome(t.acquire, node.path("x")), int) and got, 120)
+        fd = t.eventually(t.acquire, node.path("x"), timeout_s=120)
         tokens.append(t.token_of(fd))
         os.unlink(node.path("x"))
         os.close(fd)

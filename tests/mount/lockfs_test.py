@@ -102,7 +102,7 @@ def outcome(call, *args, **named):
         return _ALIASES.get(error.errno, errno.errorcode[error.errno])
 
 
-def eventually(call, *args):
+def eventually(call, *args, timeout_s=30):
     """Like outcome(), but a call that fails is repeated for as long as wait_until() waits."""
     last = None
 
@@ -110,7 +110,7 @@ def eventually(call, *args):
         nonlocal last
         last = outcome(call, *args)
         return not isinstance(last, str)
-    wait_until(succeeds)
+    wait_until(succeeds, timeout_s)
     return last
 
 
