@@ -17,7 +17,8 @@ def stop_all(cluster):
 
 
 def listens(node):
-    return ":%04X " % c.PORT in t.cat("/proc/%d/net/tcp" % node.init.pid_here)
+    """Whether the port is in the state LISTEN. Connections of an earlier daemon stay listed for a minute."""
+    return ":%04X 00000000:0000 0A " % c.PORT in t.cat("/proc/%d/net/tcp" % node.init.pid_here)
 
 
 def refused(node, what, words, *options):
