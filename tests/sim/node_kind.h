@@ -14,6 +14,7 @@
  *     oracles_table.c  what must hold of the lock tables
  *     oracles_ledger.c no lease ends before its time, and grants that are told are durable
  *     oracles_waits.c  who waits for nothing is granted it, and no table has claims in conflict
+ *     oracles_shortcuts.c commands that are kept back, and refusals without a log entry
  *     oracles_left.c   nothing is left of what was given back
  *     files.h          programs in a file directory, and their oracles
  *     linear.h         a checker for looks
@@ -451,11 +452,18 @@ void oracle_claims(struct server *server);
 void oracle_entry(struct server *server, uint64_t index, const struct entry *entry);
 /* A caller is told of a grant. */
 void oracle_durable(struct server *server, uint64_t token);
+/* The lock table after the last entry that any server has applied. */
+const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* NULL is fine */
 
 /* oracles_left.c */
 /* Whether nothing is left where callers have given back all that they had. */
 bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size);
+
+/* oracles_shortcuts.c */
+/* Both are called after a step, whose actions begin at `first_action`. */
+void oracle_kept_back(struct server *server);
+void oracle_refusals(struct server *server, const struct node_event *event, size_t first_action);
 
 /* oracles_waits.c */
 void oracle_no_conflict(struct server *server);

@@ -60,3 +60,36 @@ bool node_look_adds_up(const struct node *node)
 {
     return requests__quotas_are_sound(node->requests);
 }
+
+uint64_t node_look_incarnation(const struct node *node)
+{
+    return session_incarnation(node->session);
+}
+
+bool node_look_keeps_back(const struct node *node, uint64_t *ret_queued_ms)
+{
+    const struct session *session = node->session;
+    const struct own_session *own = &session->own;
+    const uint64_t seq = 1 + (own->due > own->applied ? own->due : own->applied);
+
+    if (seq > session->seq)
+        return false;
+    *ret_queued_ms =
+        session->outbox[(seq - NODE_NUMBERS_BEGIN) % node->step.limits.pending_entries].queued_ms;
+    return true;
+}
+
+bool node_look_has_batch(const struct node *node)
+{
+    return node->session->batch.last > node->session->own.applied;
+}
+
+uint64_t node_look_file_of(const struct node *node, uint64_t handle, char *buffer,
+                           struct span *ret_name)
+{
+    const struct tree *tree = &node->requests->tree;
+    const struct inode *inode = tree_at(tree, requests__handle(node->requests, handle)->inode);
+
+    *ret_name = tree_name(tree, inode, buffer);
+    return inode->lock;
+}

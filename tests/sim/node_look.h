@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fs/base/span.h"
+
 struct node;
 struct raft;
 
@@ -20,5 +22,13 @@ uint64_t node_look_touched_ms(const struct node *node);
 uint32_t node_look_files(const struct node *node);
 /* Whether what users have adds up to what there is. */
 bool node_look_adds_up(const struct node *node);
+uint64_t node_look_incarnation(const struct node *node);
+/* Whether it has commands that it does not try to send yet, and when it numbered the first. */
+bool node_look_keeps_back(const struct node *node, uint64_t *ret_queued_ms);
+/* Whether a batch of its commands is under way. */
+bool node_look_has_batch(const struct node *node);
+/* Returns the lock of an open file. Its name is put into `buffer`, which has LIMIT_NAME_BYTES. */
+uint64_t node_look_file_of(const struct node *node, uint64_t handle, char *buffer,
+                           struct span *ret_name);
 
 #endif

@@ -38,7 +38,8 @@ struct node_server {
     uint64_t now_ms;
     uint64_t timer_at_ms; /* 0: none */
     bool failed;
-    bool restored; /* in this step, from the newest snapshot */
+    bool heard_of_full; /* the last answer to a renewal said that the leader has no room */
+    bool restored;      /* in this step, from the newest snapshot */
     uint64_t replay_first, replay_last;
     bool asking; /* somebody who is answered at once */
     bool answered_at_once;

@@ -191,6 +191,11 @@ enum sim_exit {
     X(closes, 2)                                                                                   \
     X(deaths, 2)                                                                                   \
     X(dirs_removed, 2)                                                                             \
+    X(steps_followed, 2)                                                                           \
+    X(turns_keeping_back, 2)                                                                       \
+    X(turns_behind_batch, 2)                                                                       \
+    X(refused_as_taken, 2)                                                                         \
+    X(refused_as_full, 0)                                                                          \
     X(tables_compared, 2)                                                                          \
     X(steps, 1)                                                                                    \
     X(virtual_ms, 1)
