@@ -55,7 +55,7 @@ static const char usage[] =
     "  --servers N       voters at the beginning, 1 to 7 (default: the seed's choice)\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond, of nodes\n"
     "                    also leases storm waits siege expiry names restore files operator\n"
-    "                    (default: the seed's choice)\n"
+    "                    busy (default: the seed's choice)\n"
     "  --all-profiles    even seeds take the profiles in turn, also those that no seed chooses\n"
     "  --kind KIND       of servers: raft, the consensus core (default), or node, with callers\n"
     "  --takeovers       of nodes: callers outlive a server, and the next one takes over\n"

@@ -11,6 +11,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",   [PROFILE_WAITS] = "waits",
     [PROFILE_SIEGE] = "siege",     [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
+    [PROFILE_BUSY] = "busy",
 };
 
 /* How often a seed has which profile. */
@@ -119,6 +120,17 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                        [FAULT_TRANSFER] = 3,
                        [FAULT_ONE_WAY_CUT] = 2,
                        [FAULT_SNAPSHOT] = 4},
+    [PROFILE_BUSY] = {[FAULT_LONG_PAUSE] = 1,
+                      [FAULT_LONG_CUT] = 1,
+                      [FAULT_RESTART_DAEMON] = 1,
+                      [FAULT_LAG] = 1,
+                      [FAULT_PAUSE] = 2,
+                      [FAULT_STALL] = 2,
+                      [FAULT_ISOLATE_LEADER] = 1,
+                      [FAULT_SLOW_DISK] = 2,
+                      [FAULT_FULL_DISK] = 3,
+                      [FAULT_TRANSFER] = 2,
+                      [FAULT_SNAPSHOT] = 1},
     [PROFILE_RESTORE] = {[FAULT_PAUSE] = 2,
                          [FAULT_PARTITION] = 2,
                          [FAULT_RESTART_DAEMON] = 1,
@@ -172,6 +184,26 @@ static void make_storm(struct plan *plan, struct rng *rng)
     plan->sync_min_us = 50;
     plan->sync_max_us = rng_between(rng, 100, 1000);
     plan->snapshot_entries = 2000;
+}
+
+/* Calls come faster than commits, and leases are so short that a run lasts for several. */
+static void make_busy(struct plan *plan, struct rng *rng)
+{
+    plan->election_ms = 50;
+    plan->heartbeat_ms = 10;
+    plan->ttl_ms = 500;
+    plan->call_us = rng_between(rng, 200, 2000);
+    plan->batch_max = 40;
+    plan->reads_percent = 10;
+    plan->fault_us = rng_between(rng, 100000, 400000);
+    plan->delay_min_us = 50;
+    plan->delay_max_us = rng_between(rng, 200, 3000);
+    plan->late_max_us = 4000 * plan->election_ms;
+    plan->sync_min_us = 100;
+    plan->sync_max_us = rng_between(rng, 500, 5000);
+    /* As in the daemon, sending a snapshot takes less time than there is until the next one. */
+    plan->snapshot_entries = rng_between(rng, 500, 2000);
+    plan->chunk_bytes = 4000;
 }
 
 /* Leases so long that much happens between the suspicion of a server and the end of its session,
@@ -236,6 +268,8 @@ static void choose_for_nodes(struct plan *plan, struct rng *rng)
         make_names(plan, rng);
     if (plan->profile == PROFILE_STORM)
         make_storm(plan, rng);
+    if (plan->profile == PROFILE_BUSY)
+        make_busy(plan, rng);
     if (plan->profile == PROFILE_WAITS)
         make_waits(plan, rng);
     if (plan->profile == PROFILE_EXPIRY)

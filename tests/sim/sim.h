@@ -483,6 +483,7 @@ enum profile {
     PROFILE_RESTORE, /* of nodes: the majority is lost, and a new cluster begins: disaster.c */
     PROFILE_FILES,   /* the faults of `names`, in a file directory: see files.h */
     PROFILE_OPERATOR, /* of nodes: members are invited, replaced and drained: members.c */
+    PROFILE_BUSY,     /* of nodes: callers are so many that commands go in batches, under faults */
     PROFILES_COUNT,
 };
 

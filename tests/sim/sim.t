@@ -90,6 +90,14 @@ def test_operator():
        "members are invited, replaced and removed", result.stdout)
 
 
+def test_busy():
+    for takeovers in ([], ["--takeovers"]):
+        result = run(SIM, "--kind", "node", "--profile", "busy", *takeovers, "--seed", "1",
+                     "--total-events", "150000")
+        ok(result.returncode == 0 and re.search(r"turns_behind_batch +[1-9]", result.stdout),
+           " ".join(["busy nodes send their commands in batches", *takeovers]), result.stdout)
+
+
 def test_takeovers():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
@@ -103,5 +111,6 @@ test_all_profiles()
 test_runs()
 test_nodes()
 test_operator()
+test_busy()
 test_takeovers()
 done()
