@@ -33,6 +33,10 @@
     X(SNAPSHOT_FORGETS_RESULTS, "a snapshot forgets results (C6)")                                 \
     X(SNAPSHOT_FORGETS_REVOCATIONS, "a snapshot forgets revocations (C6)")                         \
     X(SNAPSHOT_FORGETS_TOKEN, "a snapshot forgets the counter of tokens (C6)")                     \
+    X(BATCH_WAITS_UNBOUNDED, "a command waits for the batch before it without a deadline (B6)")    \
+    X(TURN_LEFT_UNFINISHED, "work that is left to the end of a turn does not ask for one (B6)")    \
+    X(REFUSED_FROM_OLD_TABLE, "a node refuses a lock by a table that may be out of date (B6)")     \
+    X(REFUSED_FOR_OWN_RELEASE, "a node refuses a lock for a claim that it has given back (C7)")    \
     X(RELEASE_OVERTAKEN, "a release is sent behind what was asked for later (C7)")                 \
     X(TIMEOUT_LEAVES_GHOST, "what timed out is not cancelled (C8)")                                \
     X(CANCEL_TAKES_OLDER, "a cancelled conversion takes the older lock along (C8)")                \
@@ -43,6 +47,7 @@
     X(SUSPECT_GRANTED, "who waits in a suspect's session is granted (C9)")                         \
     X(SUSPECT_BLOCKS, "who waits in a suspect's session blocks the queue (C9)")                    \
     X(RELEASE_REFUSED, "a release finds no room where new work does not (C10)")                    \
+    X(REFUSES_DESPITE_ROOM, "a node goes on refusing when its leader has room again (C10)")        \
     X(TOUCH_NOT_COUNTED, "the node does not count touch deadlines (C11)")                          \
     X(UNTOUCHED_NAMES_NOTHING, "a touch deadline counts whatever was touched since (C11)")         \
     X(COPIES_CONNECT, "old copies of a majority of the data directories form a cluster (C15)")     \

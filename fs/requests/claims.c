@@ -826,6 +826,8 @@ bool requests__is_taken(const struct requests *requests, uint64_t lock, struct s
 {
     /* The command has to decide if the lock table may be out of date, or may still have claims that
      * callers of this node have given back. */
-    return requests__is_fresh(requests) && lock_table_is_taken(requests->table, lock, name, mode) &&
-           !requests__may_hide(requests, lock, (struct span){0});
+    return (requests__is_fresh(requests) || FS_MUTANT(REFUSED_FROM_OLD_TABLE)) &&
+           lock_table_is_taken(requests->table, lock, name, mode) &&
+           (!requests__may_hide(requests, lock, (struct span){0}) ||
+            FS_MUTANT(REFUSED_FOR_OWN_RELEASE));
 }

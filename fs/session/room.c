@@ -63,6 +63,8 @@ bool session_is_full(const struct session *session)
 
 void session_note_room(struct session *session, const struct session_message *renewed)
 {
+    if (FS_MUTANT(REFUSES_DESPITE_ROOM) && !renewed->full)
+        return;
     session->full_leader = renewed->full ? renewed->from : 0;
     session->leader_refuses = renewed->refuses;
 }
