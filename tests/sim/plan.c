@@ -343,9 +343,10 @@ void plan_make(struct plan *plan, const struct options *options)
     plan->events = rng_between(&rng, 5000, 40000);
     if (options->nodes && rng_mix(options->seed * 8 + 6) % 4 == 0)
         plan->profile = PROFILE_NAMES;
-    if (options->all_profiles && options->seed % 2 == 0)
+    /* Two seeds in a row get the same profile, since some have one variant for each parity. */
+    if (options->all_profiles && options->seed % 4 < 2)
         plan->profile =
-            (enum profile)(options->seed / 2 % (options->nodes ? PROFILES_COUNT : PROFILE_LEASES));
+            (enum profile)(options->seed / 4 % (options->nodes ? PROFILES_COUNT : PROFILE_LEASES));
     if (options->servers != 0)
         plan->servers = options->servers;
     if (options->profile >= 0)

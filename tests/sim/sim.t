@@ -30,9 +30,11 @@ def test_usage():
 def test_all_profiles():
     named = re.search(r"--profile NAME(.*?)\(", run(SIM, "--help").stdout, re.S).group(1)
     wanted = set(re.findall(r"\w+", named)) - {"of", "nodes", "also"}
-    outputs = [run(SIM, "--kind", "node", "--all-profiles", "--seed", str(2 * i), "--events", "1").stdout
-               for i in range(len(wanted))]
-    ok(set(re.findall(r"--profile (\w+)", "".join(outputs))) == wanted, "--all-profiles leaves none out")
+    for first, parity in enumerate(("even", "odd")):
+        outputs = [run(SIM, "--kind", "node", "--all-profiles", "--seed", str(seed), "--events", "1").stdout
+                   for seed in range(first, 4 * len(wanted), 2)]
+        ok(set(re.findall(r"--profile (\w+)", "".join(outputs))) == wanted,
+           "--all-profiles leaves none out among the %s seeds" % parity)
 
 
 def test_seeds(kind, first, events):
