@@ -16,22 +16,27 @@
  */
 #include "requests_internal.h"
 
-/* Finds an entry, or makes it in a place that has not been used for NODE_NAME_CACHED_MS. Returns
- * NULL if there is none: names that replaced each other would never be found to be opened often. */
-static struct opened_name *find_opened(struct requests *requests, uint64_t hash)
-{
-    struct opened_name *unused = NULL;
+/* The table is set-associative. If a set is full, a new directory replaces its first entry and a
+ * new name its second, so nobody can keep a hot name out. The other entries stay as long as they
+ * are used: if all replaced each other, none would ever be found to be opened often. */
+enum spare_way { WAY_OF_DIRECTORIES, WAY_OF_NAMES };
 
-    for (uint32_t i = 0; i < NODE_OPENED_PLACES; i++) {
-        struct opened_name *opened = &requests->opened_names[(hash + i) % NODE_OPENED_NAMES];
-        if (!opened->opens || requests->step->now_ms >= opened->last_ms + NODE_NAME_CACHED_MS)
-            unused = opened;
-        else if (opened->hash == hash)
-            return opened;
+/* Finds or makes an entry. One that was not used for NODE_NAME_CACHED_MS is free. */
+static struct opened_name *find_opened(struct requests *requests, uint64_t hash,
+                                       enum spare_way spare)
+{
+    struct opened_name *set =
+        &requests->opened_names[hash % (NODE_OPENED_NAMES / NODE_OPENED_WAYS) * NODE_OPENED_WAYS];
+    uint32_t chosen = spare;
+
+    for (uint32_t way = 0; way < NODE_OPENED_WAYS; way++) {
+        if (!set[way].opens || requests->step->now_ms >= set[way].last_ms + NODE_NAME_CACHED_MS)
+            chosen = way;
+        else if (set[way].hash == hash)
+            return &set[way];
     }
-    if (unused)
-        *unused = (struct opened_name){.hash = hash};
-    return unused;
+    set[chosen] = (struct opened_name){.hash = hash};
+    return &set[chosen];
 }
 
 static void count_open(struct opened_name *opened, bool after_pause, uint64_t now_ms)
@@ -50,16 +55,14 @@ static bool is_opened_often(struct requests *requests, const struct inode *name)
     char buffer[LIMIT_NAME_BYTES];
     const struct span text = tree_name(&requests->tree, name, buffer);
     const uint64_t now_ms = requests->step->now_ms;
-    struct opened_name *directory = find_opened(requests, hash_number(name->lock));
+    struct opened_name *directory =
+        find_opened(requests, hash_number(name->lock), WAY_OF_DIRECTORIES);
 
-    if (!directory)
-        return false;
     count_open(directory, now_ms >= directory->last_ms + NODE_OPENED_AGAIN_MS, now_ms);
+    const uint64_t busy_since_ms = directory->first_ms;
     struct opened_name *opened =
-        find_opened(requests, hash_bytes(directory->hash, text.data, text.len));
-    if (!opened)
-        return false;
-    count_open(opened, opened->last_ms < directory->first_ms, now_ms);
+        find_opened(requests, hash_bytes(directory->hash, text.data, text.len), WAY_OF_NAMES);
+    count_open(opened, opened->last_ms < busy_since_ms, now_ms);
     return opened->opens == NODE_OPENED_OFTEN;
 }
 

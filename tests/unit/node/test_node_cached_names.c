@@ -48,6 +48,25 @@ static void test_busy_elsewhere(void)
             is_cached(bench, busy, 0);
     }
     tap_ok(!cached, "opens in another directory keep nobody waiting");
+    for (unsigned opens = 0; opens < NODE_OPENED_OFTEN; opens++)
+        is_cached(bench, busy, 1);
+    tap_ok(!is_cached(bench, NODE_ROOT_INODE, 1), "nor do they count for the same name here");
+    bench_close(bench);
+}
+
+static void test_full_table(void)
+{
+    enum { OTHERS = 4 * NODE_OPENED_NAMES, HOT = NODE_OPENED_NAMES };
+    struct bench *bench = bench_open(&bench_limits);
+    uint64_t busy;
+    unsigned cached = 0;
+    bench_mkdir(bench, NODE_ROOT_INODE, "busy", &busy);
+    for (unsigned number = 0; number < OTHERS; number++)
+        is_cached(bench, busy, number);
+    for (unsigned number = 0; number < HOT; number++)
+        for (unsigned opens = 0; opens < NODE_OPENED_OFTEN; opens++)
+            cached += is_cached(bench, NODE_ROOT_INODE, number);
+    tap_equal(cached, HOT, "a table that others have filled has room for any hot name");
     bench_close(bench);
 }
 
@@ -55,6 +74,7 @@ int main(void)
 {
     enum { OFTEN = NODE_OPENED_OFTEN, MANY = NODE_OPENED_NAMES / 4 };
     tap_equal(cached_after(OFTEN, 1, NODE_OPENED_AGAIN_MS - 1), 1, "a name that is opened often");
+    tap_equal(cached_after(2 * OFTEN, 1, 1), 1, "and from then on");
     tap_equal(cached_after(OFTEN - 1, 1, 1), 0, "not before that");
     tap_equal(cached_after(2 * OFTEN, 1, NODE_OPENED_AGAIN_MS), 0, "not with pauses");
     tap_equal(cached_after(OFTEN, 64, 5), 64, "callers who wait for each other make no pause");
@@ -64,5 +84,6 @@ int main(void)
     tap_ok(cached_after(OFTEN, 4 * NODE_OPENED_NAMES, 0) >= NODE_OPENED_NAMES / 2,
            "of more names than the table has places, the first ones keep theirs");
     test_busy_elsewhere();
+    test_full_table();
     return tap_done();
 }
