@@ -40,7 +40,7 @@ void fuzz_invitation(const uint8_t *data, size_t size)
     free(text);
 }
 
-static void judge(const struct peer_hello *hello)
+static void judge(const struct peer_hello *hello, bool original_runs)
 {
     static const struct cluster cluster = {
         .id = 1,
@@ -50,9 +50,9 @@ static void judge(const struct peer_hello *hello)
     struct cluster_speaker speaker;
     const struct cluster_member *member = &speaker.member;
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
-    if (cluster_hear(&cluster, hello->from, true, hello->carried, &speaker, sentence,
+    if (cluster_hear(&cluster, hello->from, original_runs, hello->carried, &speaker, sentence,
                      sizeof sentence) == CLUSTER_FINE)
-        assert(member->id == hello->from && !speaker.is_copy &&
+        assert(member->id == hello->from && !(original_runs && speaker.is_copy) &&
                (member->id != 2 || (member->identity == 2 && member->starts)));
 }
 
@@ -67,7 +67,8 @@ void fuzz_hello(const uint8_t *data, size_t size)
     /* What was understood can be said again. */
     if (peer_decode_hello(payload, FORMAT, &carried, &hello, &version) == PEER_DECODED) {
         (void)peer_encode_hello(&hello, buffer);
-        judge(&hello);
+        for (int runs = 0; runs <= 1; runs++)
+            judge(&hello, runs);
     }
     if (peer_decode_answer(payload, &carried, &answer))
         (void)peer_encode_answer(&answer, buffer);
