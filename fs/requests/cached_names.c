@@ -17,8 +17,8 @@
 #include "requests_internal.h"
 
 /* The table is set-associative. If a set is full, a new directory replaces its first entry and a
- * new name its second, so nobody can keep a hot name out. The other entries stay as long as they
- * are used: if all replaced each other, none would ever be found to be opened often. */
+ * new name its second, so a full table does not keep a hot name out. The other entries stay as long
+ * as they are used: if all replaced each other, none would ever be found to be opened often. */
 enum spare_way { WAY_OF_DIRECTORIES, WAY_OF_NAMES };
 
 /* Finds or makes an entry. One that was not used for NODE_NAME_CACHED_MS is free. */

@@ -201,7 +201,8 @@ static void make_busy(struct plan *plan, struct rng *rng)
     plan->late_max_us = 4000 * plan->election_ms;
     plan->sync_min_us = 100;
     plan->sync_max_us = rng_between(rng, 500, 5000);
-    /* As in the daemon, sending a snapshot takes less time than there is until the next one. */
+    /* A snapshot must be sent before the next one is made. The daemon waits for that, but a
+     * simulated server does not. */
     plan->snapshot_entries = rng_between(rng, 500, 2000);
     plan->chunk_bytes = 4000;
 }
