@@ -161,6 +161,7 @@ const char *node_problem(const struct node *node);
 const char *node_log_problem(const struct node *node);
 
 bool node_is_leader(const struct node *node);
+uint64_t node_term(const struct node *node);
 
 /* A restart that loses nothing (rule C18) */
 

@@ -99,6 +99,7 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .is_new = cluster->is_new,
         .outdated = cluster->outdated,
         .is_copy = cluster->is_copy,
+        .term = cluster->term,
         .number = cluster->number,
         .keys_count = (pb_size_t)cluster->keys.count,
     };
@@ -113,6 +114,7 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         message.members[i].identity = cluster->members[i].identity;
         message.members[i].starts = cluster->members[i].starts;
         message.members[i].last_start = cluster->members[i].last_start;
+        message.members[i].generation = cluster->members[i].generation;
         message.members[i].learner = cluster->members[i].learner;
         PUT_ADDRESS(message.members[i].address, cluster->members[i].address);
     }
@@ -166,6 +168,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
         .is_new = message.is_new,
         .outdated = message.outdated,
         .is_copy = message.is_copy,
+        .term = message.term,
         .number = message.number,
         .keys.count = message.keys_count,
     };
@@ -180,6 +183,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
         cluster.members[i].identity = message.members[i].identity;
         cluster.members[i].starts = message.members[i].starts;
         cluster.members[i].last_start = message.members[i].last_start;
+        cluster.members[i].generation = message.members[i].generation;
         cluster.members[i].learner = message.members[i].learner;
         GET_ADDRESS(cluster.members[i].address, message.members[i].address);
     }

@@ -38,6 +38,9 @@ struct cluster_member {
      * speaks with an older copy. */
     uint64_t starts;
     uint64_t last_start;
+    /* 0 for the directory that has joined. A copy that takes its place has a larger one, which
+     * counts before `starts`: the old original cannot catch up by starting again and again. */
+    uint64_t generation;
     bool learner; /* it never votes, so other learners do not connect to it */
     char address[CLUSTER_ADDRESS_BYTES];
     /* For messages, from its record; empty until that is applied. cluster_encode() leaves it out.
@@ -61,10 +64,10 @@ struct cluster {
     char address[CLUSTER_ADDRESS_BYTES]; /* where others reach that port; empty: as `listen` says */
     bool is_new;  /* this node has not made its log yet, so a missing one is no loss */
     bool removed; /* this node is no longer a member */
-    /* This data directory lacks entries that its node has acknowledged to a leader, and must not be
-     * used. */
+    /* This data directory lacks what its node has confirmed to others, and must not be used. */
     bool outdated;
-    bool is_copy; /* see store/data_dir.h; each start finds that out anew */
+    bool is_copy;  /* see store/data_dir.h; each start finds that out anew */
+    uint64_t term; /* only in hellos: the speaker's term of Raft */
 };
 
 /* Makes a cluster that has only settings and addresses a new one of this node, with a number and a
@@ -98,19 +101,19 @@ struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id);
 
 /* Encodes what this node tells the member `to` in a hello, or in the answer to one. Returns the
  * length. */
-size_t cluster_say(const struct cluster *cluster, uint64_t to,
+size_t cluster_say(const struct cluster *cluster, uint64_t term, uint64_t to,
                    char buffer[LIMIT_PEER_CARRIED_BYTES]);
 
 enum cluster_verdict {
     CLUSTER_FINE = 1,
     /* The other node belongs to another cluster, or one of the two has another data directory than
-     * the member whose id it uses, or it is a copy that must not take part now. */
+     * the member whose id it uses, or both are copies. */
     CLUSTER_REFUSED,
     /* Its data directory is an older copy. It must be told, because it may have no other way to
      * find out. */
     CLUSTER_REFUSED_OUTDATED,
-    /* It knows of a later start of this node, whose data directory is an older copy. Store that as
-     * `outdated`; otherwise the copy could catch up by starting several times. */
+    CLUSTER_REFUSED_COPY, /* it is a copy, and its original runs */
+    /* It claims to know of a later start of this node. standing.h says what follows from that. */
     CLUSTER_OUTDATED,
 };
 
@@ -118,6 +121,8 @@ enum cluster_verdict {
 struct cluster_speaker {
     struct cluster_member member;
     bool is_copy;
+    uint64_t term;
+    bool knows_generation; /* of the node that judges the hello */
 };
 
 /* Judges what the node `from` says, which need not be among the members yet. `original_runs`:

@@ -10,13 +10,14 @@
 #include "cluster.h"
 #include "fs/base/mutants.h"
 
-size_t cluster_say(const struct cluster *cluster, uint64_t to,
+size_t cluster_say(const struct cluster *cluster, uint64_t term, uint64_t to,
                    char buffer[LIMIT_PEER_CARRIED_BYTES])
 {
     struct cluster said = {.id = cluster->id,
                            .number = cluster->number,
                            .settings = cluster->settings,
-                           .is_copy = cluster->is_copy};
+                           .is_copy = cluster->is_copy,
+                           .term = term};
     for (size_t i = 0; i < cluster->members_count; i++)
         if (cluster->members[i].id == cluster->id || cluster->members[i].id == to)
             said.members[said.members_count++] = cluster->members[i];
@@ -34,6 +35,8 @@ static bool is_other(const struct cluster_member *speaks, const struct cluster_m
 
 static bool is_older(const struct cluster_member *speaks, const struct cluster_member *known)
 {
+    if (known && speaks->generation != known->generation)
+        return speaks->generation < known->generation;
     return known && (speaks->starts < known->starts ||
                      (speaks->starts == known->starts && speaks->last_start != known->last_start));
 }
@@ -55,16 +58,16 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
     }
     const struct cluster_member *self = cluster_member(cluster, cluster->id);
     const struct cluster_member *other = cluster_member(&theirs, from);
-    const bool self_is_other = is_other(self, cluster_member(&theirs, self->id));
+    const struct cluster_member *self_as_known = cluster_member(&theirs, self->id);
+    const bool self_is_other = is_other(self, self_as_known);
     if (self_is_other || is_other(other, cluster_member(cluster, from))) {
         snprintf(message, size,
                  "node %s has another data directory than the one that it joined with",
                  self_is_other ? own.text : its.text);
         return CLUSTER_REFUSED;
     }
-    if (is_older(self, cluster_member(&theirs, self->id))) {
-        snprintf(message, size,
-                 "node %s knows of a later start of node %s, whose data directory is an older copy",
+    if (is_older(self, self_as_known)) {
+        snprintf(message, size, "node %s takes the data directory of node %s for an older copy",
                  its.text, own.text);
         return CLUSTER_OUTDATED;
     }
@@ -81,12 +84,15 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
-    /* The two have counted the same starts, and would take each other's connections away. The
-     * refusal is not for good: a moved node may have become the original since it said this. */
+    /* The two have counted the same starts, and would take each other's connections away. */
     if (theirs.is_copy && original_runs) {
         snprintf(message, size, "node %s still runs, so a copy of its data is refused", its.text);
-        return CLUSTER_REFUSED;
+        return CLUSTER_REFUSED_COPY;
     }
-    *ret_speaker = (struct cluster_speaker){*other, theirs.is_copy};
+    *ret_speaker = (struct cluster_speaker){
+        .member = *other,
+        .is_copy = theirs.is_copy,
+        .term = theirs.term,
+        .knows_generation = self_as_known && self_as_known->generation == self->generation};
     return CLUSTER_FINE;
 }

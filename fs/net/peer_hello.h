@@ -34,6 +34,7 @@ enum peer_refusal {
     PEER_REFUSED_KEY = 7,        /* never sent: the TLS handshake has failed */
     PEER_REFUSED_REMOVED = 8,    /* by the owner: `from` was a member, and has left */
     PEER_REFUSED_YET = 9,        /* by the owner: it is being taken into the cluster */
+    PEER_REFUSED_COPY = 10,      /* by the owner: `from` is a copy, and its original runs */
 };
 
 struct peer_welcome {

@@ -3,7 +3,7 @@
 
 import os
 import shutil
-import time
+import struct
 
 import cluster_test as c
 import lockfs_test as t
@@ -79,29 +79,136 @@ def with_later_entries(cluster, leader, victim):
     leader.start()
 
 
+def start_copy(machine, copy):
+    """On the machine of a node, beside whatever runs there."""
+    os.makedirs(copy + ".mnt", exist_ok=True)
+    argv = [t.LOCKFSD, "-f", "--alone", "--data", copy,
+            "--listen", "%s:%d" % (machine.address(), c.PORT + 1), copy + ".mnt"]
+    process = c.Process(machine.init, argv, copy + ".log", machine.environment)
+    t.list_process(process.pid)
+    return process
+
+
+def remove_copy(machine, copy):
+    machine.init.run_program(["umount", "-l", copy + ".mnt"])
+    shutil.rmtree(copy)
+
+
 def beside_the_node(cluster, victim):
     """Somebody tries a backup, and it reaches the others."""
     copy = copy_of_running(cluster, victim)
-    mount = victim.data + ".copy.mnt"
-    os.mkdir(mount)
-    argv = [t.LOCKFSD, "-f", "--data", copy,
-            "--listen", "%s:%d" % (victim.address(), c.PORT + 1), mount]
-    other = c.Process(victim.init, argv, copy + ".log", victim.environment)
-    t.list_process(other.pid)
-    t.ok(t.wait_until(lambda: "still runs" in t.cat(copy + ".log")), "a copy of a node that runs is refused")
+    t.same((start_copy(victim, copy).wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
+           "a copy of a node that runs is refused, and stops")
     t.ok(t.wait_until(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
-         "as another node logs")
-    time.sleep(2 * c.TTL_S)  # for any harm to show
-    t.same(other.poll(), None, "but not for good, since a node that was moved may look the same for a moment")
-    other.kill()
-    other.wait()
-    victim.init.run_program(["umount", "-l", mount])
-    shutil.rmtree(copy)
-    t.ok(victim.lives(), "it does not end the node")
+         "another node logs that it has refused the copy")
+    t.ok(victim.lives(), "a refused copy does not end the original")
+    victim.stop()
+    t.same(start_copy(victim, copy).wait(), t.EXIT_REFUSED,
+           "a refused copy does not start while the original is down")
+    remove_copy(victim, copy)
+    victim.start()
+    cluster.wait_ready(victim)
+    t.ok(True, "a refused copy does not keep the original from starting again")
+
+
+def on_one_side_of_a_cut(cluster, machine, near, victim, far):
+    """The copy and `near` would be one majority, and the original and `far` another."""
+    victim.stop()
+    copy = victim.data + ".copy"
+    shutil.copytree(victim.data, copy)
+    t.wait_until(lambda: near.member("lead", near.name)[0] == 0)
+    cluster.cut(machine, far)
+    process = start_copy(machine, copy)
+    t.wait_until(lambda: "has moved" in near.log())
+    cluster.cut(near, far)
+    t.same(c.acquires_within(near.eye(), near.path("split"), c.TTL_S)[0], "ETIMEDOUT",
+           "a copy that only one of the other voters knows gives that one no majority")
+    process.kill()
+    process.wait()
+    remove_copy(machine, copy)
+    cluster.heal()
+    victim.start()
+    cluster.wait_ready()
+    t.ok(True, "the original comes back after a copy that was not accepted")
+
+
+def varint(data, at):
+    value = shift = 0
+    while True:
+        value, shift, at = value | (data[at] & 127) << shift, shift + 7, at + 1
+        if data[at - 1] < 128:
+            return value, at
+
+
+def fields(message):
+    """The number, the payload and all bytes of each field of a protobuf message."""
+    at = 0
+    while (begin := at) < len(message):
+        tag, at = varint(message, at)
+        value, behind = varint(message, at)
+        at, end = (behind, behind + value) if tag & 7 == 2 else (at, behind if tag & 7 == 0 else at + 8)
+        yield tag >> 3, message[at:end], message[begin:end]
+        at = end
+
+
+def crc32c(data):
+    crc = 0xFFFFFFFF
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ 0x82F63B78 * (crc & 1)
+    return crc ^ 0xFFFFFFFF
+
+
+def raise_starts_of_others(node):
+    """In the file `cluster`: see message ClusterMember in lockfs.proto."""
+    member, starts = 7, 4
+    with open(node.data + "/cluster", "r+b") as file:
+        old = file.read()
+        own_id = next(payload for number, payload, _ in fields(old[20:]) if number == 1)
+        body = b"".join(bytes([member << 3 | 2, len(payload) + 2]) + payload + bytes([starts << 3, 100])
+                        if number == member and next(fields(payload))[1] != own_id else whole
+                        for number, payload, whole in fields(old[20:]))
+        file.seek(0)
+        file.write(old[:12] + struct.pack("<II", len(body), crc32c(body)) + body)
+
+
+def one_member_is_wrong(cluster, liar, what):
+    """It says that all others run on older copies."""
+    others = [node for node in cluster.others(liar) if node.lives()]
+    liar.stop()
+    cluster.wait_ready(*others)
+    true = liar.data + "/cluster"
+    with open(true, "rb") as file:
+        content = file.read()
+    raise_starts_of_others(liar)
+    lengths = [len(node.log()) for node in others]
+    liar.start()
+    t.ok(t.wait_until(lambda: all("older copy" in node.said(since) for node, since in zip(others, lengths))),
+         "the voters log that %s calls their data outdated" % what)
+    t.ok(all(node.lives() and t.wait_until(node.serves) for node in others),
+         "the voters go on serving although %s calls their data outdated" % what)
+    liar.kill()
+    for node in others:
+        node.kill()
+        node.start()
+    cluster.wait_ready(*others)
+    t.ok(True, "the voters start again after %s has called their data outdated" % what)
+    with open(true, "wb") as file:
+        file.write(content)
+
+
+def rolled_back(cluster, victim):
+    """Files that are written back over their originals do not look like a copy."""
+    old = copy_of_running(cluster, victim)
     victim.stop()
     victim.start()
     cluster.wait_ready(victim)
-    t.ok(True, "nor keep it from starting again")
+    victim.stop()
+    shutil.copyfile(old + "/cluster", victim.data + "/cluster")
+    code, said = victim.refused()
+    t.same((code, "must not vote again" in said), (t.EXIT_REFUSED, True),
+           "an original stops when two voters know of a later start")
 
 
 def with_a_stale_voter(cluster, victim, away, witness):
@@ -121,8 +228,8 @@ def with_a_stale_voter(cluster, victim, away, witness):
     witness.kill()
     shutil.rmtree(victim.data)
     shutil.move(copy, victim.data)
-    away.start("--op-timeout", "2")
-    victim.start("--op-timeout", "2")
+    away.start()
+    victim.start()
     t.wait_until(lambda: away.members()[victim.name][2] == "up")
     t.same(c.tries(away.eye(), away.path("x")), "ETIMEDOUT", "a copy helps nobody to a majority")
     witness.start()
@@ -136,13 +243,24 @@ def with_a_stale_voter(cluster, victim, away, witness):
 
 
 def test():
-    cluster = c.Cluster(*c.QUICK).start()
+    cluster = c.Cluster(*c.QUICK, count=4, always=("--op-timeout", "2"))
+    learner = cluster.nodes.pop()
+    cluster.start()
+    learner.start("--join", cluster.leader().member("add", "--learner", "--print-only")[1].strip())
+    cluster.wait_ready(learner)
+    one_member_is_wrong(cluster, learner, "a learner")
+    voter = cluster.followers()[0]
+    one_member_is_wrong(cluster, voter, "one voter")
+    cluster.start(voter)
     beside_the_node(cluster, cluster.followers()[0])
+    on_one_side_of_a_cut(cluster, learner, *cluster)
     with_a_stale_voter(cluster, *cluster)
     leader = cluster.leader()
     victim = cluster.others(leader)[0]
     with_a_later_start(cluster, leader, victim)
     with_later_entries(cluster, cluster.leader(), victim)
+    cluster = c.Cluster(*c.QUICK).start()
+    rolled_back(cluster, cluster.followers()[0])
 
 
 t.main(test)

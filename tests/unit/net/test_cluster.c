@@ -108,7 +108,7 @@ static enum cluster_verdict hear_beside(const struct cluster *hearer, const stru
                                         bool original_runs)
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
-    const struct span bytes = {said, cluster_say(speaker, hearer->id, said)};
+    const struct span bytes = {said, cluster_say(speaker, 7, hearer->id, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
     return cluster_hear(hearer, speaker->id, original_runs, bytes, &heard, message, sizeof message);
@@ -152,12 +152,28 @@ static void test_copies(void)
            "an original that connects a second time");
     two.is_copy = true;
     tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy, "a node that was moved");
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED, "a copy beside its original");
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_COPY, "a copy beside its original");
     two.members[1].starts--;
     tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED, "an older one, for good");
     two.members[1].starts++;
     one.is_copy = true;
     tap_equal(hear(&one, &two), CLUSTER_REFUSED, "two copies");
+}
+
+static void test_generations(void)
+{
+    struct cluster one = make(1);
+    struct cluster copy = make(2);
+    struct cluster original = make(2);
+    copy.members[1].generation = 5;
+    tap_ok(hear(&copy, &one) == CLUSTER_FINE && !heard.knows_generation && heard.term == 7,
+           "a copy sees that a member has not stored its generation");
+    one.members[1].generation = 5;
+    tap_ok(hear(&copy, &one) == CLUSTER_FINE && heard.knows_generation,
+           "a copy sees that a member has stored its generation");
+    original.members[1].starts += 100;
+    tap_equal(hear(&one, &original), CLUSTER_REFUSED_OUTDATED,
+              "a replaced original is refused, however often it has started");
 }
 
 static void test_keys(void)
@@ -202,6 +218,7 @@ int main(void)
     test_longest_address();
     test_hellos();
     test_copies();
+    test_generations();
     test_keys();
     test_invitation();
     return tap_done();
