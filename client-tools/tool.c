@@ -130,6 +130,7 @@ const char *explain_state(const char *state)
         {"stalled", "no majority, or no disk, answers: check nodes, network, disks"},
         {"full", "the leader's disk is full: make room for its data directory"},
         {"disk_full", "this node's disk is full: make room for its data directory"},
+        {"voters_full", "the disks of too many voters are full: see lockfs member"},
         {"quarantined", "the cluster was restored, and waits: see lockfs(7)"},
         {"draining", "this node is being stopped or removed, and waits for holders"},
         {"failed", "lockfsd has failed: its log tells why"},

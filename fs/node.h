@@ -159,6 +159,7 @@ size_t node_write_metrics(const struct node *node, char *buffer);
 const char *node_problem(const struct node *node);
 /* The same for having a command committed, which works during a quarantine too. */
 const char *node_log_problem(const struct node *node);
+enum disk_health node_disk_health(const struct node *node);
 
 bool node_is_leader(const struct node *node);
 uint64_t node_term(const struct node *node);

@@ -29,6 +29,7 @@ void loop__ping(struct daemon *daemon, uint64_t to)
     const struct cluster *cluster = &daemon->cluster;
     struct peer_ping ping = {.applied = applied_index(daemon),
                              .newest_key = peer_keys_newest(&cluster->keys),
+                             .disk = node_disk_health(daemon->node),
                              .offer = daemon->rekey.key};
     char buffer[PEER_PING_BYTES];
     for (size_t i = 0; i < cluster->members_count; i++)
@@ -84,6 +85,7 @@ void loop__on_ping(void *context, uint64_t from, const struct peer_ping *ping)
         return;
     daemon->edge_peers[at].heard_ms = clock_ms();
     daemon->edge_peers[at].behind = applied > ping->applied ? applied - ping->applied : 0;
+    daemon->edge_peers[at].disk = ping->disk;
     contact->newest_key = ping->newest_key;
     /* While the member answers at its old address, the new one is that of a copy. */
     if (contact->said_address[0] && !peers_reach(daemon->peers, from)) {

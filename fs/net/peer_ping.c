@@ -22,6 +22,7 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
 {
     lockfs_Ping out = {.applied = ping->applied,
                        .newest_key = ping->newest_key,
+                       .disk = ping->disk,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
                        .contacts_count = (pb_size_t)ping->contacts_count};
@@ -45,10 +46,11 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
         return false;
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data + sizeof mark,
                                                  bytes.len - sizeof mark);
-    if (!pb_decode(&stream, lockfs_Ping_fields, &in))
+    if (!pb_decode(&stream, lockfs_Ping_fields, &in) || in.disk > DISK_HANGS)
         return false;
     *ret_ping = (struct peer_ping){.applied = in.applied,
                                    .newest_key = in.newest_key,
+                                   .disk = (enum disk_health)in.disk,
                                    .offer.number = in.offer.number,
                                    .contacts_count = in.contacts_count};
     memcpy(ret_ping->offer.bytes, in.offer.bytes, PEER_KEY_BYTES);

@@ -13,6 +13,7 @@ enum { PEER_PING_CONTACTS = 7, PEER_PING_BYTES = 2560 };
 struct peer_ping {
     uint64_t applied;      /* the last entry that the sender has applied */
     uint64_t newest_key;   /* the number of the newest key on its disk */
+    enum disk_health disk; /* of the sender */
     struct peer_key offer; /* the next key of the cluster; its number is 0 if there is none */
     /* The voters that the sender reaches, so that two members that have both moved find each other.
      */

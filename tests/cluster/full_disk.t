@@ -94,6 +94,28 @@ def full(cluster, victim, name):
     cluster.wait_ready()
 
 
+def all_followers_full(cluster):
+    """They answer heartbeats, so the leader keeps its lease although it can commit nothing."""
+    leader = cluster.leader()
+    followers = cluster.others(leader)
+    fillings = [node.agent().begin("fill", node.data + "/filler") for node in followers]
+    t.wait_until(lambda: all(node.eye().is_full(node.data) for node in followers))
+    error, _ = leader.agent().begin("write_all", leader.path("big"), WRITES).finish(200)
+    t.ok(error, "writes fail when the disks of both followers are full")
+    t.ok(t.wait_until(lambda: leader.state()["state"] == "voters_full"),
+         "the leader's status says that the voters' disks are full")
+    metrics = leader.cat(".lockfs", "metrics")
+    t.ok("\nlockfs_failures_tolerated 0\n" in metrics and "\nlockfs_serving 0\n" in metrics,
+         "the leader's metrics say that it does not serve, and tolerates no failure")
+    t.same([leader.members()[node.name][2] for node in followers], ["disk-full"] * 2,
+           "the list of members names the full disks")
+    for node, filling in zip(followers, fillings):
+        node.init.run("rm", node.data + "/filler")
+        filling.finish()
+    cluster.wait_ready()
+    t.ok(t.wait_until(lambda: leader.state()["state"] == "serving"), "with room again, the leader says serving")
+
+
 def test():
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2"))
     for node in cluster:
@@ -101,6 +123,7 @@ def test():
     cluster.start()
     full(cluster, cluster.followers()[0], "a follower")
     full(cluster, cluster.leader(), "the leader")
+    all_followers_full(cluster)
     c.check_equal(cluster)
 
 
