@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/base/mirror.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 #include "node_cluster_disk.h"
@@ -488,6 +489,18 @@ static void recover(struct nodes *nodes, struct nodes_server *server)
     step(nodes, server, &(struct node_event){.type = NODE_EVENT_START});
 }
 
+static void start_mirror(struct nodes_server *server)
+{
+    free(server->mirror);
+    server->mirror = mirror_init(calloc(1, mirror_size()));
+    node_mirror(server->node, server->mirror);
+    if (!server->inherited)
+        return;
+    const bool is_sound = mirror_recover(server->inherited, mirror_image_size(server->mirror));
+    assert(is_sound);
+    node_take_over(server->node, server->inherited);
+}
+
 void nodes_start(struct nodes *nodes, uint32_t at)
 {
     struct nodes_server *server = nodes_at(nodes, at);
@@ -524,11 +537,27 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     server->write = 0;
     server->node = node_init(server->memory, &nodes->limits, &config);
     assert(server->node);
+    if (server->is_mirrored)
+        start_mirror(server);
     recover(nodes, server);
     finish(nodes, server);
     for (uint32_t other = 1; other <= NODES_MAX; other++)
         if (nodes->servers[other] && nodes->servers[other]->id != server->id)
             nodes_connect(nodes, at, other);
+}
+
+void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms)
+{
+    struct nodes_server *server = nodes_at(nodes, at);
+    server->inherited = calloc(1, mirror_image_size(server->mirror));
+    assert(server->inherited);
+    mirror_commit(server->mirror, server->inherited);
+    nodes_crash(nodes, at, false);
+    nodes_run(nodes, pause_ms);
+    nodes_start(nodes, at);
+    /* Its own log has all that it needs, so the mirror is loaded by now. */
+    free(server->inherited);
+    server->inherited = NULL;
 }
 
 static struct nodes_server *add_server(struct nodes *nodes, uint32_t at, uint64_t id)
@@ -606,6 +635,7 @@ void nodes_close(struct nodes *nodes)
         nodes__log_free(&server->log);
         nodes__log_free(&server->durable);
         free(server->snapshot.bytes);
+        free(server->mirror);
         free(server);
     }
     free(nodes);

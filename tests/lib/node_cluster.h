@@ -107,6 +107,9 @@ struct nodes_server {
     struct node *node; /* NULL: it is down */
     void *memory;
     const char *failed;
+    bool is_mirrored; /* from its next start on, so that nodes_take_over() is possible */
+    struct mirror *mirror;
+    struct mirror_image *inherited;
 
     /* As clock_ms(): it runs while the daemon is stopped, and beside the true time by its rate. */
     uint64_t now_ms;
@@ -210,6 +213,9 @@ struct raft *nodes_raft(const struct nodes *nodes, uint32_t at);
  * another boot. */
 void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss);
 void nodes_start(struct nodes *nodes, uint32_t at);
+/* The server dies, and the next one takes over from its mirror after the cluster has run for
+ * `pause_ms` (rule C18). */
+void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms);
 /* The data directory of a server is copied, as it is on the disk: the copy has its id. It is down;
  * its boot id and file are the same until the test says otherwise. */
 void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy);

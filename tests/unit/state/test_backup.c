@@ -328,11 +328,72 @@ static void test_new_cluster(void)
               "unless all others are stopped");
 }
 
+static void test_quarantine(void)
+{
+    const struct span file = {"file", 4};
+    struct lock_table *table = table_new();
+    seq = 0;
+    apply(table, (struct command){.type = COMMAND_INCARNATION});
+    const uint64_t files = make(table, LOCK_TABLE_ROOT, "files");
+    const uint64_t lock = make(table, LOCK_TABLE_ROOT, "lock");
+    give_files(table, files);
+    const uint64_t inode =
+        on_file(table, (struct command){.type = COMMAND_FILE_CREATE}, "file").lock;
+    char buffer[INODE_LOCK_NAME_BYTES];
+    const struct span by_inode = inode_lock_name(inode, buffer);
+    const struct {
+        const char *what;
+        struct command command;
+    } ways[] = {
+        {"O_EXCL of a file",
+         {.type = COMMAND_FILE_CREATE, .inode = files, .name = {"a", 1}, .exclusive = true}},
+        {"link", {.type = COMMAND_FILE_LINK, .inode = files, .name = {"b", 1}, .target = inode}},
+        {"rename",
+         {.type = COMMAND_FILE_RENAME,
+          .inode = files,
+          .name = {"c", 1},
+          .target = files,
+          .from = file}},
+        {"flock of a file",
+         {.type = COMMAND_ACQUIRE,
+          .lock = files,
+          .name = by_inode,
+          .handle = 1,
+          .kind = CLAIM_FLOCK,
+          .claim_mode = CLAIM_EXCLUSIVE}},
+        {"fcntl of a file",
+         {.type = COMMAND_ACQUIRE,
+          .lock = files,
+          .name = by_inode,
+          .handle = 2,
+          .kind = CLAIM_FCNTL,
+          .claim_mode = CLAIM_SHARED}},
+        {"a claim by creating",
+         {.type = COMMAND_ACQUIRE,
+          .lock = lock,
+          .name = file,
+          .handle = 3,
+          .kind = CLAIM_CREATE,
+          .claim_mode = CLAIM_EXCLUSIVE}},
+    };
+    const size_t count = sizeof ways / sizeof *ways;
+    backup_begin_cluster(table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS, false,
+                         LIMIT_TTL_MS);
+    for (size_t i = 0; i < count; i++)
+        tap_ok(apply(table, ways[i].command).error != 0, "a quarantine refuses %s", ways[i].what);
+    apply(table, (struct command){.type = COMMAND_END_QUARANTINE});
+    for (size_t i = 0; i < count; i++)
+        tap_equal(apply(table, ways[i].command).error, 0, "after the quarantine, %s succeeds",
+                  ways[i].what);
+    free(table);
+}
+
 int main(void)
 {
     test_same();
     test_damage();
     test_changes_meanwhile();
     test_new_cluster();
+    test_quarantine();
     return tap_done();
 }
