@@ -24,7 +24,7 @@
 /* Send this signal to the calling process when the claim of this handle is lost; 0 cancels. EINVAL:
  * there is no such signal. EOPNOTSUPP: lockfsd runs in a pid namespace that does not contain the
  * process, which can poll for POLLERR instead. Each handle has one such signal; a later request
- * replaces it. */
+ * replaces it. It is sent only if the user who asked may then still send signals to the process. */
 #define LOCKFS_IOC_ON_LOSS _IOW('L', 3, __s32)
 
 /* Revoke every claim on this file, or the one with this number if it is not 0. Only for root and

@@ -241,10 +241,12 @@ void supervised_signal_on_loss(const struct node_action *action)
         record->loss_signals_used = slot + 1;
     struct loss_signal *wanted = &record->loss_signals[slot];
     /* A death between two stores must not send one process the signal of another. */
-    if (wanted->pid != holder->pid || wanted->start != holder->start) {
+    if (wanted->pid != holder->pid || wanted->start != holder->start ||
+        wanted->sender != action->signal.sender) {
         wanted->number = 0;
         wanted->pid = holder->pid;
         wanted->start = holder->start;
+        wanted->sender = action->signal.sender;
     }
     wanted->lease_ms = action->signal.lease_ms;
     wanted->touch_due_ms = action->signal.touch_due_ms;

@@ -56,6 +56,7 @@ struct loss_signal {
     _Atomic uint64_t lease_ms;
     _Atomic uint64_t touch_due_ms;
     bool is_withdrawn; /* only the server looks at it */
+    _Atomic uint32_t sender;
 };
 
 struct supervision_record {

@@ -91,7 +91,8 @@ void fuse_edge_lost(struct fuse_edge *edge, uint64_t handle);
 void fuse_edge_unmount(struct fuse_edge *edge);
 
 /* Carries out NODE_ACTION_SIGNAL. `edge` may be NULL. */
-void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int number);
+void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int number,
+                      uint32_t sender);
 
 /* Takeover: the next process of the daemon continues this one's work (rule C18) */
 

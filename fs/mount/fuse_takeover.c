@@ -29,6 +29,7 @@ struct held {
     int32_t signal;
     uint32_t pid;
     uint64_t start;
+    uint32_t sender;
 };
 
 void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
@@ -191,7 +192,8 @@ static void send_output(struct fuse_edge *edge, bool own)
         const struct iovec bytes = {header->output + at + sizeof held, held.len};
         at += sizeof held + held.len;
         if (held.signal) {
-            process_signal(&(struct process){.pid = held.pid, .start = held.start}, held.signal);
+            process_signal(&(struct process){.pid = held.pid, .start = held.start}, held.signal,
+                           held.sender);
             continue;
         }
         const bool arrived = writev(fuse_edge_fd(edge), &bytes, 1) != -1;
@@ -237,13 +239,15 @@ ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int 
     return held.len;
 }
 
-void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int number)
+void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int number,
+                      uint32_t sender)
 {
-    const struct held held = {.signal = number, .pid = process->pid, .start = process->start};
+    const struct held held = {
+        .signal = number, .pid = process->pid, .start = process->start, .sender = sender};
     if (edge && edge->shared)
         hold(edge, &held, NULL, 0);
     else
-        process_signal(process, number);
+        process_signal(process, number, sender);
 }
 
 void fuse_edge_commit(struct fuse_edge *edge)

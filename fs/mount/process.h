@@ -81,8 +81,14 @@ bool process_alive(uint32_t pid, uint64_t start);
 /* Whether this process is running and not about to end. */
 bool process_stays(uint32_t pid, uint64_t start);
 
-/* Sends a signal to this process. -ESRCH if it has ended, even if its number is in use again. */
-int process_signal(const struct process *process, int signal_number);
+/* The user with whose rights a process may have signals sent to itself later, if it asks for that
+ * as the user `asks_as`: root, or else its real user, which seteuid(2) does not change. */
+uint32_t process_sender(uint32_t pid, uint32_t asks_as);
+
+/* Sends a signal to this process. -ESRCH if it has ended, even if its number is in use again.
+ * -EPERM, with a warning, if kill(2) would refuse it to the user `sender`: the process may have
+ * executed a set-user-ID program. */
+int process_signal(const struct process *process, int signal_number, uint32_t sender);
 
 /* The id of the machine's present boot. With it, pid and start time are unique. */
 int process_boot_id(uint8_t ret_boot_id[BOOT_ID_BYTES]);

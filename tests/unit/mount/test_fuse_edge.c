@@ -406,10 +406,10 @@ static void test_held_replies(struct fuse_edge *edge, const struct shared_file *
     process_identify((uint32_t)getpid(), &self);
     for (int beyond = 0; beyond < 2; beyond++) {
         signals = 0;
-        fuse_edge_signal(edge, &self, SIGUSR1);
+        fuse_edge_signal(edge, &self, SIGUSR1, 0);
         const size_t len = sizeof reply - 3 * file->header->output_len + (size_t)beyond;
         fuse_edge__write(edge, &(struct iovec){reply, len}, 1);
-        fuse_edge_signal(edge, &self, SIGUSR1);
+        fuse_edge_signal(edge, &self, SIGUSR1, 0);
         tap_equal(signals, beyond, "%s",
                   beyond ? "one byte more: what was held leaves early"
                          : "replies up to the limit wait for the commit");

@@ -97,7 +97,7 @@ static void test_unknown(void)
     process = identify(unused_tid(), -ESRCH);
     tap_ok(process.pid == 0 && process.comm[0] == '\0', "a thread that is gone is unknown");
     tap_ok(!process_alive(0, 0), "nobody is not alive");
-    tap_equal(process_signal(&process, 0), -ESRCH, "nobody gets no signal");
+    tap_equal(process_signal(&process, 0, 0), -ESRCH, "nobody gets no signal");
 }
 
 static void *thread_identify(void *result)
@@ -274,10 +274,10 @@ static void test_alive(void)
     kill(child.pid, SIGKILL);
     wait_zombie(child.pid);
     tap_ok(!process_alive(process.pid, process.start), "a zombie does not");
-    tap_equal(process_signal(&process, 0), -ESRCH, "and gets no signal");
+    tap_equal(process_signal(&process, 0, 0), -ESRCH, "and gets no signal");
     child_stop(&child);
     tap_ok(!process_alive(process.pid, process.start), "nor does one that was reaped");
-    tap_equal(process_signal(&process, SIGTERM), -ESRCH, "which gets no signal either");
+    tap_equal(process_signal(&process, SIGTERM, 0), -ESRCH, "which gets no signal either");
 }
 
 /* The first thread ends, another goes on. */
@@ -335,10 +335,10 @@ static void test_signal(void)
     struct process process = identify((uint32_t)child.pid, 0);
     struct process other = process;
     other.start++;
-    tap_equal(process_signal(&other, SIGKILL), -ESRCH, "no signal to whoever has the pid now");
-    tap_equal(process_signal(&process, 0), 0, "it has not ended by that");
-    tap_equal(process_signal(&process, 1000), -EINVAL, "there is no signal 1000");
-    tap_equal(process_signal(&process, SIGTERM), 0, "a signal to the process itself");
+    tap_equal(process_signal(&other, SIGKILL, 0), -ESRCH, "no signal to whoever has the pid now");
+    tap_equal(process_signal(&process, 0, 0), 0, "it has not ended by that");
+    tap_equal(process_signal(&process, 1000, 0), -EINVAL, "there is no signal 1000");
+    tap_equal(process_signal(&process, SIGTERM, 0), 0, "a signal to the process itself");
     waitpid(child.pid, &status, 0);
     tap_ok(WIFSIGNALED(status) && WTERMSIG(status) == SIGTERM, "which arrives");
     close(child.pipe);
