@@ -182,10 +182,18 @@ void node_keep_events(struct node *node, struct node_event_lines *lines);
  * edges send no requests, commit nothing, and keep the image. */
 void node_take_over(struct node *node, const struct mirror_image *image);
 
-/* When the first claim that callers hold is lost if the node makes no more steps. Returns 0 if they
- * hold none, or if no other node could grant it. */
-uint64_t node_held_until_ms(const struct node *node);
-/* When the last renewal that is confirmed was sent. */
-uint64_t node_lease_from_ms(const struct node *node);
+/* What the supervisor must know in case the node makes no more steps. */
+struct node_lease {
+    uint64_t from_ms; /* when the last renewal that is confirmed was sent */
+    uint64_t
+        shortest_ms; /* the length of the session's lease, or of a held claim's if that is less */
+    /* The next two are 0 if callers hold no claim, or if no other node could grant one. */
+    uint64_t first_loss_ms; /* when the first claim is lost */
+    /* When the mount is to be given up unless a server has taken over. Any user can make a claim
+     * that is about to be lost, so this is not before the end of the session's lease. */
+    uint64_t takeover_due_ms;
+};
+
+struct node_lease node_lease(const struct node *node);
 
 #endif

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/os/lazy_memory.h"
@@ -98,8 +99,12 @@ int loop__take_over(struct daemon *daemon)
 void loop__commit(struct daemon *daemon)
 {
     /* Before the replies: nobody holds a claim whose lease the supervisor does not know. */
-    if (!daemon->inherits || daemon->shares)
-        supervised_lease(node_lease_from_ms(daemon->node), node_held_until_ms(daemon->node));
+    if (!daemon->inherits || daemon->shares) {
+        const struct node_lease lease = node_lease(daemon->node);
+        supervised_lease(&lease);
+    }
+    if (daemon->serves && !daemon->stopping)
+        supervised_next_step(MAX(daemon->step_ns / 1000000, daemon->timer_at_ms));
     fuse_edge_commit(daemon->fuse);
 }
 

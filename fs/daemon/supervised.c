@@ -198,17 +198,28 @@ void supervised_ready(uv_loop_t *loop)
     supervised_watch(loop);
 }
 
-void supervised_lease(uint64_t from_ms, uint64_t end_ms)
+void supervised_lease(const struct node_lease *lease)
 {
     struct supervision_record *record = supervision.record;
+    const uint64_t end_ms = lease->first_loss_ms;
 
     if (!record)
         return;
-    atomic_store_explicit(&record->lease_from_ms, from_ms, memory_order_release);
+    atomic_store_explicit(&record->lease_from_ms, lease->from_ms, memory_order_release);
+    atomic_store_explicit(&record->shortest_lease_ms, lease->shortest_ms, memory_order_relaxed);
     if (end_ms && (!record->lease_end_ms || end_ms < record->lease_end_ms))
         record->lease_end_ms = end_ms;
+    if (end_ms)
+        atomic_store_explicit(&record->takeover_due_ms, lease->takeover_due_ms,
+                              memory_order_release);
     deferred.has_lease = true;
     deferred.lease_end_ms = end_ms;
+}
+
+void supervised_next_step(uint64_t due_ms)
+{
+    if (supervision.record)
+        atomic_store_explicit(&supervision.record->step_due_ms, due_ms, memory_order_relaxed);
 }
 
 void supervised_answered(void)
@@ -250,8 +261,10 @@ void supervised_signal_on_loss(const struct node_action *action)
     }
     wanted->lease_ms = action->signal.lease_ms;
     wanted->touch_due_ms = action->signal.touch_due_ms;
+    /* A successor repeats each request, also one that the supervisor has served meanwhile. */
+    if (!wanted->is_withdrawn || wanted->number != LOSS_SIGNAL_SENT)
+        wanted->number = action->signal.number;
     wanted->is_withdrawn = false;
-    wanted->number = action->signal.number;
 }
 
 void supervised_withdraw_signals(void)

@@ -7,6 +7,7 @@
 #include <uv.h>
 
 struct node_action;
+struct node_lease;
 struct supervision;
 
 /* The supervisor calls this in its child. `channel` is a socket to it, `parent` its pidfd. */
@@ -36,9 +37,12 @@ void supervised_watch(uv_loop_t *loop);
 /* From now on the server itself tells holders of a loss, and watches the supervisor. */
 void supervised_ready(uv_loop_t *loop);
 
-/* From when leases count, and when the first one of a held claim ends (0: none can), by clock_ms().
- */
-void supervised_lease(uint64_t from_ms, uint64_t end_ms);
+/* After each step, and before its replies. */
+void supervised_lease(const struct node_lease *lease);
+
+/* The server makes its next step by this time of clock_ms(), or else it hangs. 0: it may make no
+ * more. The node always has a timer, so an idle server need not wake up for this. */
+void supervised_next_step(uint64_t due_ms);
 
 /* A request was answered, so this server is of use even if it dies soon. */
 void supervised_answered(void);

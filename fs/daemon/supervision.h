@@ -76,9 +76,12 @@ struct supervision_record {
     char mount_source[256];
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
-    char program[PATH_MAX];   /* where a newer version would be installed */
-    char directory[PATH_MAX]; /* the working directory of the command line */
-    char reserved[4096];      /* zeros, for later versions */
+    char program[PATH_MAX];           /* where a newer version would be installed */
+    char directory[PATH_MAX];         /* the working directory of the command line */
+    _Atomic uint64_t takeover_due_ms; /* see struct node_lease; valid while `lease_end_ms` is set */
+    _Atomic uint64_t shortest_lease_ms;
+    _Atomic uint64_t step_due_ms; /* see supervised_next_step() */
+    char reserved[4072];          /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
     struct loss_signal loss_signals[]; /* one for each slot of a handle */
 };

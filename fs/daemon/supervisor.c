@@ -47,8 +47,11 @@ struct supervisor {
     uint64_t ready_ms;
     uint64_t kill_at_ms; /* the checker, or else the server that was told to leave */
     uint64_t let_go_at_ms;
-    unsigned deaths; /* in a row, of servers that were of no use */
-    unsigned faults; /* of servers that have crashed by themselves, since one has lived long */
+    uint64_t watched_ms;  /* when the server's steps were last checked */
+    uint64_t step_due_ms; /* what the record said then */
+    uint64_t overdue_ms;  /* for how long this process has seen that step overdue */
+    unsigned deaths;      /* in a row, of servers that were of no use */
+    unsigned faults;      /* of servers that have crashed by themselves, since one has lived long */
     bool has_store;
     bool starts_over; /* when the present server has ended */
     bool stops;
@@ -131,6 +134,7 @@ static void start_server(struct supervisor *self)
     strcpy(record->data, self->config->data);
     record->end = END_CRASHED;
     record->has_answered = 0;
+    record->step_due_ms = 0;
     self->ready_ms = 0;
     self->starts_over = false;
     if (!self->stops)
@@ -189,7 +193,8 @@ static void on_message(struct supervisor *self)
     self->let_go_at_ms = 0;
 }
 
-/* Nobody serves from now on. Holders must learn of their loss before others get their locks. */
+/* Nobody serves from now on. A holder whose claim ends before the deadline gets its signal from
+ * check_deadlines(), and its calls wait. */
 static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
@@ -197,7 +202,8 @@ static void start_deadline(struct supervisor *self)
     if (!self->let_go_at_ms)
         self->let_go_at_ms = clock_ms() + LIMIT_TAKEOVER_MS;
     if (lease_end_ms)
-        self->let_go_at_ms = MIN(self->let_go_at_ms, lease_end_ms);
+        self->let_go_at_ms =
+            MIN(self->let_go_at_ms, MAX(lease_end_ms, self->record->takeover_due_ms));
 }
 
 /* Returns whether another server is worth a try. */
@@ -255,10 +261,44 @@ static bool lease_ends_by(const struct supervisor *self, uint64_t at_ms)
     return lease_end_ms && lease_end_ms <= at_ms;
 }
 
+/* A server that computes, or waits for a processor or a disk, may only be busy, and gets half of
+ * the shortest lease. One that is stopped or asleep gets a quarter. The rest is for its successor.
+ */
+static bool server_hangs(const struct supervisor *self)
+{
+    const uint64_t half_ms = MIN(self->record->shortest_lease_ms / 2, LIMIT_HANG_MS);
+
+    return self->overdue_ms > half_ms ||
+           (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->server_pid));
+}
+
+/* Only time in which the supervisor ran counts. If the machine has slept, or both processes were
+ * stopped, the server has had no chance to make its step. */
+static void watch_steps(struct supervisor *self, uint64_t now_ms)
+{
+    const uint64_t due_ms = self->record->step_due_ms;
+    const bool serves =
+        self->ready_ms && !self->let_go_at_ms && !self->starts_over && keeps_mount(self);
+
+    if (serves && due_ms && due_ms == self->step_due_ms && now_ms > due_ms)
+        self->overdue_ms += MIN(now_ms - MAX(self->watched_ms, due_ms), 2 * (uint64_t)IDLE_TICK_MS);
+    else
+        self->overdue_ms = 0;
+    self->step_due_ms = due_ms;
+    self->watched_ms = now_ms;
+    if (!server_hangs(self))
+        return;
+    report_error("the server, process %u, has hung for %.1f s, and is killed",
+                 self->record->server_pid, (double)self->overdue_ms / 1000);
+    signal_server(self, SIGKILL);
+    start_deadline(self);
+}
+
 static void check_deadlines(struct supervisor *self)
 {
     const uint64_t now_ms = clock_ms();
 
+    watch_steps(self, now_ms);
     /* A server may live and yet tell nobody: it hangs, is stopped, or dumps its core. */
     if (lease_ends_by(self, now_ms - TICK_MS))
         supervision_signal_losses(self->supervision, now_ms - TICK_MS);

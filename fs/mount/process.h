@@ -81,6 +81,9 @@ bool process_alive(uint32_t pid, uint64_t start);
 /* Whether this process is running and not about to end. */
 bool process_stays(uint32_t pid, uint64_t start);
 
+/* Whether the first thread of a process runs, or waits for a processor or a disk. */
+bool process_is_busy(uint32_t pid);
+
 /* The user with whose rights a process may have signals sent to itself later, if it asks for that
  * as the user `asks_as`: root, or else its real user, which seteuid(2) does not change. */
 uint32_t process_sender(uint32_t pid, uint32_t asks_as);

@@ -156,12 +156,17 @@ static bool is_due(const struct session *session, uint64_t at_ms)
     return at_ms && session->step->now_ms >= at_ms;
 }
 
+/* Both clock readings are rounded down, so the last millisecond does not count. */
+static uint64_t lease_end_ms(const struct session *session, uint32_t ttl_ms)
+{
+    return session->own.lease_from_ms + count_of(session, ttl_ms) - 1;
+}
+
 uint64_t session_lease_left_ms(const struct session *session, uint32_t ttl_ms)
 {
-    /* Both clock readings were rounded down, so the last millisecond does not count. */
-    uint64_t end_ms = session->own.lease_from_ms + count_of(session, ttl_ms);
-    return session->own.lease_from_ms && end_ms > session->step->now_ms + 1
-               ? end_ms - session->step->now_ms - 1
+    const uint64_t end_ms = lease_end_ms(session, ttl_ms);
+    return session->own.lease_from_ms && end_ms > session->step->now_ms
+               ? end_ms - session->step->now_ms
                : 0;
 }
 
@@ -227,7 +232,7 @@ static uint64_t loss_due_ms(const struct session *session)
     uint32_t ttl_ms = own->held_ms ? own->held_ms : own_ttl_ms(session);
     if (!own->begun || !own->lease_from_ms)
         return 0;
-    return own->lease_from_ms + count_of(session, ttl_ms) - 1;
+    return lease_end_ms(session, ttl_ms);
 }
 
 uint64_t session_lease_from_ms(const struct session *session)
@@ -241,6 +246,20 @@ uint64_t session_held_until_ms(const struct session *session)
     const uint64_t lease_ms = session->own.held_ms ? loss_due_ms(session) : 0;
     const uint64_t touch_ms = session->own.open_due_ms;
     return touch_ms && touch_ms < lease_ms ? touch_ms : lease_ms;
+}
+
+uint64_t session_takeover_due_ms(const struct session *session)
+{
+    const struct own_session *own = &session->own;
+    const uint32_t ttl_ms = own->held_ms > own_ttl_ms(session) ? own->held_ms : own_ttl_ms(session);
+    return session_held_until_ms(session) ? lease_end_ms(session, ttl_ms) : 0;
+}
+
+uint64_t session_shortest_lease_ms(const struct session *session)
+{
+    const uint32_t held_ms = session->own.held_ms;
+    const uint32_t ttl_ms = session_ttl_ms(session);
+    return count_of(session, held_ms && held_ms < ttl_ms ? held_ms : ttl_ms);
 }
 
 void session_note_told(struct session *session, uint64_t token)

@@ -217,14 +217,15 @@ def test():
     deserted = s.Lone(environment=s.stallable("deserted")).start()
     holder = Holder(deserted)
     s.stall(deserted)()
-    hung = s.Lone("--drain-timeout", "0").start()
+    hung = s.Lone("--drain-timeout", "0", environment=s.stallable("hung")).start()
+    s.stall(hung)
     s.send(hung, hung.server(), signal.SIGSTOP)
     hung.process.terminate()
     for part in (deaths, death_of_a_supervisor_at_work, death_after_a_failure, stops, reloads, between_servers,
                  third_death, no_successor, in_background, in_container, without_root):
         t.note(part.__name__)
         part()
-    t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose server hangs")
+    t.same((hung.wait(), hung.is_up()), (0, False), "SIGTERM also ends a daemon whose servers hang")
     t.ok(deserted.says("no server has taken over in time"), "a single node, whose lease cannot end, waits 30 seconds")
     holder.check_told()
     deserted.die()

@@ -52,13 +52,13 @@ def touch_that_is_not_needed(node):
 def stopped_server(node):
     make_short_lock(node, "short")
     (long, long_fd), (short, short_fd) = hold(node, "long"), hold(node, "short", "a")
-    server = node.server()
-    s.send(node, server, signal.SIGSTOP)
-    t.ok(t.wait_until(short.signals_seen), "a holder gets its signal while the server stands still")
-    s.send(node, server, signal.SIGCONT)
-    t.fails("ESTALE", "the server agrees", short.token_of, short_fd)
+    s.stall(node)
+    s.send(node, node.server(), signal.SIGSTOP)
+    t.ok(t.wait_until(short.signals_seen), "a holder gets its signal while no server makes a step")
+    os.unlink(node.environment["LOCKFS_TEST_FLAG"])
+    t.fails("ESTALE", "the next server agrees", short.token_of, short_fd)
     t.same(len(short.signals_seen()), 1, "and does not send the signal again")
-    t.ok(long.token_of(long_fd) and not long.signals_seen(), "a claim with a longer lease is still held")
+    t.ok(isinstance(c.held(long, long_fd), int) and not long.signals_seen(), "a claim with a longer lease is still held")
 
 
 def death_before_the_signal(node, other):
@@ -87,11 +87,13 @@ def new_key(node, other):
 
 def successor_without_supervisor(cluster, node):
     """The log lacks what the last server has applied, as that of a leader may, and no leader comes."""
-    make_short_lock(node, "orphan")
+    node.put("ttl %d\n" % SHORT_S, ".lockfs", "settings")
     logs = {path: node.data + "." + os.path.basename(path) for path in glob.glob(node.data + "/log-*")}
     for path, copy in logs.items():
         shutil.copyfile(path, copy)
-    agent, fd = hold(node, "orphan", "a")
+    agent, fd = hold(node, "orphan")
+    lease_end = time.monotonic() + agent.lease_of(fd) / 1000
+    t.wait_until(lambda: time.monotonic() + agent.lease_of(fd) / 1000 > lease_end + 0.1)  # renewed under the new TTL
     s.stall(node)()
     cluster.isolate(node)
     for path, copy in logs.items():

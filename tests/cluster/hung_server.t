@@ -1,0 +1,56 @@
+#!/usr/bin/python3 -B
+"""The supervisor replaces a server that hangs before a lock is lost, and leaves all others alone."""
+
+import re
+import signal
+import time
+
+import cluster_test as c
+import supervised_test as s
+from cluster_test import t
+
+TTL_S = 8 * t.SLOW
+LEASE_S = TTL_S / 1.05
+
+
+def hold(node):
+    agent = node.agent()
+    fd = agent.acquire(node.path("held-%d" % node.number))
+    agent.on_loss(fd, signal.SIGUSR1)
+    token = agent.token_of(fd)
+    return lambda: c.held(agent, fd) == token and not agent.signals_seen()
+
+
+def is_replaced(node):
+    return t.wait_until(lambda: s.starts(node) > 1, 20)
+
+
+def test():
+    cluster = s.cluster("--ttl", str(TTL_S), environment=lambda _: t.preload("spin"))
+    leader, (spinning, idle) = cluster.leader(), cluster.followers()
+    empty, frozen = s.Lone("--ttl", str(TTL_S)).start(), s.Lone("--ttl", str(TTL_S)).start()
+    holds = {node: hold(node) for node in cluster}
+
+    frozen_pids = sorted(frozen.processes())
+    for pid in frozen_pids:
+        s.send(frozen, pid, signal.SIGSTOP)
+    s.send(empty, empty.server(), signal.SIGSTOP)
+    df = empty.agent().begin("shell", "df " + empty.mount)
+    s.send(leader, leader.server(), signal.SIGSTOP)
+    t.ok(is_replaced(leader) and holds[leader](), "the stopped server of a leader is replaced, and its lock is held")
+    t.ok(is_replaced(empty) and df.finish().returncode == 0, "so is one without locks, and df returns")
+
+    s.send(spinning, spinning.server(), signal.SIGURG)
+    t.ok(is_replaced(spinning) and holds[spinning](), "a server in an endless loop is replaced, and its lock is held")
+    waited = re.search(r"has hung for ([\d.]+) s", spinning.log())
+    t.ok(waited and float(waited[1]) > min(LEASE_S / 2, 10) - 0.1, "a busy server is given half of the lease")
+
+    for pid in frozen_pids:
+        s.send(frozen, pid, signal.SIGCONT)
+        time.sleep(0.3)  # the supervisor runs first, and finds the server's step overdue
+    t.ok(frozen.eye().shell("df " + frozen.mount).returncode == 0 and s.starts(frozen) == 1,
+         "a server that was stopped together with its supervisor is not killed")
+    t.ok(s.starts(idle) == 1 and holds[idle](), "an idle server is not killed")
+
+
+t.main(test)

@@ -1,0 +1,13 @@
+/* LD_PRELOAD: the thread that gets SIGURG computes for ever. */
+#include <signal.h>
+
+static void spin(int number)
+{
+    for (volatile int runs = number; runs;)
+        ;
+}
+
+__attribute__((constructor)) static void catch_signal(void)
+{
+    signal(SIGURG, spin);
+}
