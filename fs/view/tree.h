@@ -37,6 +37,13 @@ enum { TREE_ROOT = 1 };
 
 /* With this bit, the rest of a number is the id of an ordinary file, which has no inode here. */
 #define TREE_ORDINARY (UINT64_C(1) << 63)
+/* Such a file has a second number, with this bit: see rename_lookups.c. */
+#define TREE_ALIAS (UINT64_C(1) << 62)
+
+static inline uint64_t tree_ordinary_id(uint64_t number)
+{
+    return number & ~(TREE_ORDINARY | TREE_ALIAS);
+}
 
 struct inode {
     uint32_t account; /* the user in whose share it counts */

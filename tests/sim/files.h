@@ -19,17 +19,22 @@ struct program {
         PROGRAM_LOCKS,
         PROGRAM_COMPARES, /* stat and fstat */
         PROGRAM_INSIDE,
-        PROGRAM_MAKES, /* a name that is its own */
-        PROGRAM_ENDS,  /* after its last request */
+        PROGRAM_MAKES,          /* a name that is its own */
+        PROGRAM_FINDS_OLD_NAME, /* the two lookups of a rename */
+        PROGRAM_FINDS_NEW_NAME,
+        PROGRAM_ENDS, /* after its last request */
     } step;
     bool asks;
     uint64_t asked_us;
-    uint64_t name;   /* its number */
-    uint64_t inode;  /* as the kernel knows it */
-    uint64_t handle; /* 0: nothing is open */
-    uint64_t marker; /* that it has written last while inside; 0: none, or not surely */
-    size_t since;    /* the version of the name when its last request began */
-    uint64_t epoch;  /* of the name when it last led to the inode */
+    uint64_t name;     /* its number */
+    uint64_t old_name; /* during a rename */
+    uint64_t renamed;  /* the inode that the old name had, as the kernel knows it */
+    uint64_t replaced; /* the same of the new name; 0: none */
+    uint64_t inode;    /* as the kernel knows it */
+    uint64_t handle;   /* 0: nothing is open */
+    uint64_t marker;   /* that it has written last while inside; 0: none, or not surely */
+    size_t since;      /* the version of the name when its last request began */
+    uint64_t epoch;    /* of the name when it last led to the inode */
 };
 
 struct desk_files {

@@ -1,0 +1,48 @@
+/*
+ * Makes the kernel send every rename of an ordinary file to the lock table (rule C19).
+ *
+ * For rename(2) the kernel looks up the old name and then the new one. If both have the same inode
+ * number, it takes them for two links to one file, and reports success without a request. But
+ * another node may have renamed the file between the two lookups, and then both callers would
+ * believe that they have moved it.
+ *
+ * So a thread that finds one file under two names in a row gets two different numbers for it. The
+ * numbers differ in the bit TREE_ALIAS, which programs never see. The kernel sends nothing else for
+ * the thread between the two lookups of a rename, so any other request ends the row.
+ */
+#include "view.h"
+
+/* Threads outside the daemon's pid namespace cannot be told apart. They share a row for each file,
+ * which only a rename on this node ends. */
+static uint64_t key_of(const struct node_request *request, uint64_t id)
+{
+    return request->thread ? request->thread : id | TREE_ORDINARY;
+}
+
+uint64_t requests__number_for_lookup(struct requests *requests, const struct node_request *request,
+                                     uint64_t id)
+{
+    if (FS_MUTANT(KERNEL_DECIDES_RENAME))
+        return id | TREE_ORDINARY;
+    struct lookup_row *row = recent_put(&requests->lookup_rows, key_of(request, id));
+    const uint64_t name = hash_bytes(requests__ordinary_inode(requests, request->inode),
+                                     request->name.data, request->name.len);
+    /* The kernel looks a name up twice if the first answer contradicts its cache. */
+    if (name != row->last_name)
+        row->number_before = row->last_number;
+    row->last_name = name;
+    row->last_number = tree_ordinary_id(row->number_before) == id ? row->number_before ^ TREE_ALIAS
+                                                                  : id | TREE_ORDINARY;
+    return row->last_number;
+}
+
+void requests__end_lookup_row(struct requests *requests, const struct node_request *request)
+{
+    uint64_t renamed = 0;
+    if (request->op == NODE_OP_LOOKUP)
+        return;
+    if (request->op == NODE_OP_RENAME && !request->thread)
+        renamed = lock_table_look_up(
+            requests->table, requests__ordinary_inode(requests, request->inode), request->name);
+    recent_forget(&requests->lookup_rows, key_of(request, renamed));
+}
