@@ -130,8 +130,6 @@ class World:
         if not self.handles:
             return
         handle = self.dice.choice(self.handles)
-        if handle.stale:
-            return
         self.expect("unlock", t.outcome(handle.agent.flock, handle.fd, t.UNLOCK), None)
         handle.claims.pop("flock", None)
         self.tidy(handle.lock, handle.name)

@@ -235,10 +235,10 @@ def removed(node):
     t.fails("ESTALE", "also when it was made anew", t.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
     t.same([t.outcome(call) for call in
             (lambda: os.read(fd, 1), lambda: os.write(fd, b"x"), lambda: os.ftruncate(fd, 0),
-             lambda: t.flock(fd, t.SHARED), lambda: t.flock(fd, t.UNLOCK),
+             lambda: t.flock(fd, t.SHARED),
              lambda: t.lock_range(fd, fcntl.F_SETLK, fcntl.F_WRLCK),
              lambda: t.lock_range(fd, fcntl.F_GETLK, fcntl.F_WRLCK), lambda: t.token_of(fd))],
-           ["ESTALE"] * 8, "and so says whatever is done with it")
+           ["ESTALE"] * 7, "and so says whatever is done with it, but for unlocking")
     t.same(os.fstat(fd).st_nlink, 0, "which has no name any more")
     os.close(fd)
     t.same(t.pids(node.path("old", "holders")), [a.pid], "which is a lock of its own")

@@ -45,6 +45,8 @@ uint32_t desk_passer_by(struct server *server)
 
 int desk_error(const struct node_reply *reply)
 {
+    if (reply->uncommitted)
+        return -ETIMEDOUT; /* for the oracles, the release takes effect at an unknown time */
     return reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }
 

@@ -652,6 +652,9 @@ void desk_file_told(struct server *server, const struct desk_ask *asked,
     const int error = desk_error(reply);
 
     file->slot = 0;
+    if (asked->how == NODE_FLOCK_UNLOCK && reply->error == -ESTALE)
+        sim_fail(server->sim, SIM_SAFETY, "an unlock on server %" PRIu64 " fails with ESTALE",
+                 server->id);
     if (asked->stat != 0)
         desk_stat_told(server, asked, reply);
     else if (error != 0)

@@ -368,6 +368,8 @@ static void answered(uint32_t slot)
     struct asked asked = slots[slot];
     const struct node_reply *reply = bench_reply(run.bench, slot);
     int error = reply->type == NODE_REPLY_ERROR ? reply->error : 0;
+    if (reply->uncommitted)
+        error = -ETIMEDOUT; /* like a command that timed out, the unlock is applied later */
     slots[slot].used = false;
     if (asked.file >= 0)
         files[asked.file].requests--;
