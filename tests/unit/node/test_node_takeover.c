@@ -40,7 +40,7 @@ static void test_only_voter(void)
 {
     struct nodes_file held;
     struct nodes *nodes = begin_alone(&held);
-    tap_equal(node_held_until_ms(nodes_at(nodes, A)->node), 0,
+    tap_equal(node_lease(nodes_at(nodes, A)->node).first_loss_ms, 0,
               "the supervisor of the only voter gets no deadline");
     for (int i = 1; i <= 2; i++) {
         nodes_take_over(nodes, A, 2 * NODES_TTL_MS);
@@ -56,7 +56,7 @@ static void test_former_only_voter(void)
     struct nodes *nodes = begin_alone(&held);
     give_votes(nodes);
     const struct nodes_server *server = nodes_at(nodes, A);
-    const uint64_t until_ms = node_held_until_ms(server->node);
+    const uint64_t until_ms = node_lease(server->node).first_loss_ms;
     tap_ok(until_ms > server->now_ms && until_ms < server->now_ms + NODES_TTL_MS,
            "once others vote, the supervisor gets a deadline within the TTL");
     nodes_take_over(nodes, A, NODES_TTL_MS / 4);
