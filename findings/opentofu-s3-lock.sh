@@ -15,7 +15,9 @@
 #     second: Apply complete! Resources: 1 added, 0 changed, 0 destroyed.
 #
 # Garage 2.2.0 ignores the header, too. Before locks are kept on a server that is compatible with
-# S3, write one object twice on that condition: the second write must fail with 412.
+# S3, let two clients write one new object on that condition at the same moment, for many rounds:
+# exactly one must succeed in each. Two writes in a row prove too little. SeaweedFS 4.09 refuses the
+# second of those with 412, and yet grants both of two simultaneous ones.
 # shellcheck source=findings/packages.sh
 . "$(dirname "$0")/packages.sh"
 conda rclone=1.73.3=h519d9b9_0 opentofu=1.11.5=ha770c72_0
