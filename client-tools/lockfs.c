@@ -1,4 +1,4 @@
-/* lockfs: the tool. It works through the mount alone; each subcommand has a file of its own. */
+/* lockfs: the tool. Except for init and join, it works through the mount alone. */
 #include <stdio.h>
 #include <string.h>
 
@@ -21,6 +21,8 @@ static const struct command {
     {"release", release_main, "the same, with --force"},
     {"create", create_main, "make a lock, with settings"},
     {"set", set_main, "change the settings of a lock"},
+    {"init", init_main, "begin a cluster with this machine"},
+    {"join", join_main, "let this machine join a cluster"},
     {"member", member_main, "show, add, replace or remove members of the cluster"},
     {"backup", backup_main, "save all locks, with their settings, in a file"},
 };
@@ -28,12 +30,10 @@ static const struct command {
 static int print_help(void)
 {
     printf("Usage: lockfs COMMAND [ARGUMENT...]\n"
-           "Works with the locks of a mounted lockfs, such as\n"
-           "  lockfs run --try /locks/nightly.lock -- ./nightly.sh\n\n");
+           "Example: lockfs run --try /locks/nightly.lock -- ./nightly.sh\n\n");
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
         printf("  %-10s %s\n", commands[i].name, commands[i].summary);
-    printf("\n"
-           "  -h, --help     print this, and exit; 'lockfs COMMAND --help' tells more\n"
+    printf("  -h, --help     print this, and exit; 'lockfs COMMAND --help' tells more\n"
            "      --version  print the version, and exit\n"
            "\n"
            "Exit status: 0 done, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"

@@ -21,8 +21,8 @@ static const char help[] =
     "       lockfs member [options] rekey               give the cluster a new key\n"
     "       lockfs member [options] move NAME ADDRESS   look for NAME at HOST:PORT\n"
     "Shows the members of the cluster, or changes them: as root, on a voter. A new\n"
-    "machine joins by 'lockfsd --join INVITATION DIR'. A member that has moved is\n"
-    "found by itself, unless all addresses have changed at once.\n"
+    "machine joins by 'lockfs join INVITATION'. A member that has moved is found by\n"
+    "itself, unless all addresses have changed at once.\n"
     "\n"
     "      --learner            add: the machine uses locks, and never votes\n"
     "      --uses N             add: so many machines may join (default 1)\n"
@@ -427,9 +427,9 @@ static int print_invitation(const struct options *options, const char *answer)
                options->valid, options->uses);
     /* To a shell, the brackets of an IPv6 address are a pattern. */
     const char *quote = answer[0] == '[' ? "'" : "";
-    printf("    lockfsd --join %s%s%s %s\n", quote, answer, quote, options->mount);
-    printf("or, where lockfsd already runs as a service:\n    lockfs-join %s%s%s\n", quote, answer,
-           quote);
+    printf("    lockfs join %s%s%s\n", quote, answer, quote);
+    printf("or, to start lockfsd by hand:\n    lockfsd --join %s%s%s %s\n", quote, answer, quote,
+           options->mount);
     if (options->name != NULL)
         printf(
             "Nothing changes until it has caught up. Then it gets the name and the role of %s.\n",

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "fs/base/json.h"
+#include "fs/base/no_cluster.h"
 #include "rows.h"
 #include "settings.h"
 #include "tool.h"
@@ -63,9 +64,14 @@ int status_main(int argc, char *argv[])
         return EXIT_UNAVAILABLE;
     }
     if (got >= 0) {
-        int code = show_node(given, text, as_json);
+        char state[32];
+        status_value(text, "state", state, sizeof state);
+        const int code = show_node(given, text, as_json);
         free(text);
-        return code;
+        if (strcmp(state, NO_CLUSTER_STATE) != 0)
+            return code;
+        tell(NO_CLUSTER_REASON);
+        return EXIT_UNAVAILABLE;
     }
     return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_tell(&failure);
 }

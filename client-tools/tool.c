@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/base/no_cluster.h"
 #include "fs/base/text.h"
 #include "fs/lockfs.h"
 
@@ -86,6 +87,8 @@ const char *explain(int error)
     case ECONNABORTED:
     case EROFS:
         return "lockfsd is not running there";
+    case NO_CLUSTER_ERROR:
+        return NO_CLUSTER_REASON;
     case ENOTTY:
         return "this is not on a lockfs";
     case ETIMEDOUT:
@@ -134,6 +137,7 @@ const char *explain_state(const char *state)
         {"quarantined", "the cluster was restored, and waits: see lockfs(7)"},
         {"draining", "this node is being stopped or removed, and waits for holders"},
         {"failed", "lockfsd has failed: its log tells why"},
+        {NO_CLUSTER_STATE, "there is no cluster yet: run 'lockfs init' or 'lockfs join'"},
     };
 
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {

@@ -29,6 +29,9 @@ static const char help[] =
     "                               $XDG_STATE_HOME/lockfs or ~/.local/state/lockfs)\n"
     "      --join INVITATION        join the cluster where 'lockfs member add' has\n"
     "                               printed this; '-' reads it from standard input\n"
+    "      --wait-for-cluster       begin no cluster: refuse every lock until\n"
+    "                               'lockfs init' or 'lockfs join' has succeeded\n"
+    "      --prepare STEP           do a step of those two commands, and exit\n"
     "      --listen ADDR:PORT       where other nodes connect (default: none while\n"
     "                               this node is alone, then 0.0.0.0:7101)\n"
     "      --address ADDR:PORT      where they reach that port, if NAT is in the way\n"
@@ -77,6 +80,8 @@ enum option_code {
     OPTION_LISTEN,
     OPTION_ADDRESS,
     OPTION_JOIN,
+    OPTION_WAIT_FOR_CLUSTER,
+    OPTION_PREPARE,
     OPTION_TTL,
     OPTION_ELECTION,
     OPTION_HEARTBEAT,
@@ -106,6 +111,8 @@ static const struct option options[] = {
     {"listen", required_argument, NULL, OPTION_LISTEN},
     {"address", required_argument, NULL, OPTION_ADDRESS},
     {"join", required_argument, NULL, OPTION_JOIN},
+    {"wait-for-cluster", no_argument, NULL, OPTION_WAIT_FOR_CLUSTER},
+    {"prepare", required_argument, NULL, OPTION_PREPARE},
     {"ttl", required_argument, NULL, OPTION_TTL},
     {"election-ms", required_argument, NULL, OPTION_ELECTION},
     {"heartbeat-ms", required_argument, NULL, OPTION_HEARTBEAT},
@@ -168,6 +175,7 @@ static bool set_max_drift(const char *text, uint32_t *ret_permille, const struct
 static bool set_node_address(const char *option, const char *text, char *ret_address,
                              const struct problem *problem);
 static bool set_join(char *text, struct config *config, const struct problem *problem);
+static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem);
 static bool set_metrics_listen(const char *text, char *ret_address, const struct problem *problem);
 static bool check_cluster(const struct config *config, const struct problem *problem);
 static bool set_mount_point(const char *const *arguments, int count, struct config *config,
@@ -207,6 +215,12 @@ enum config_action config_parse(int argc, char *argv[], struct config *ret_confi
             break;
         case OPTION_JOIN:
             fine = set_join(optarg, &config, &problem);
+            break;
+        case OPTION_WAIT_FOR_CLUSTER:
+            config.waits_for_cluster = true;
+            break;
+        case OPTION_PREPARE:
+            fine = set_step(optarg, &config.prepare, &problem);
             break;
         case OPTION_TTL:
             fine = set_duration("--ttl", optarg, CONFIG_TTL_MS_MIN, CONFIG_TTL_MS_MAX,
@@ -298,6 +312,10 @@ enum config_action config_parse(int argc, char *argv[], struct config *ret_confi
         fine = complain(&problem, "--restore and --recover do not go together");
     if (fine && config.joins && (config.restore[0] || config.recover))
         fine = complain(&problem, "--restore and --recover begin a new cluster: leave --join out");
+    if (fine && config.prepare && (config.joins || config.restore[0] || config.recover))
+        fine = complain(&problem, "'lockfs init' and 'lockfs join' are not for a lockfsd that has "
+                                  "the option --join, --restore or --recover");
+    config.joins |= config.prepare == CONFIG_STEP_LEAVE || config.prepare == CONFIG_STEP_JOIN;
     if (fine && (config.others_stopped || config.ignores_clock) && !config.restore[0] &&
         !config.recover)
         fine = complain(&problem,
@@ -374,6 +392,7 @@ static int next_line(struct source *source, const struct problem *problem)
     case OPTION_CONFIG:
     case OPTION_REMOVE_GUARD:
     case OPTION_RELOAD:
+    case OPTION_PREPARE:
     case OPTION_VERSION:
     case OPTION_RESTORE:
     case OPTION_RECOVER:
@@ -520,6 +539,15 @@ static bool set_join(char *text, struct config *config, const struct problem *pr
                                  "prints one on a machine of the cluster");
     invitation_wipe(text);
     return true;
+}
+
+static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem)
+{
+    *ret_step = strcmp(text, "init") == 0    ? CONFIG_STEP_INIT
+                : strcmp(text, "leave") == 0 ? CONFIG_STEP_LEAVE
+                : strcmp(text, "join") == 0  ? CONFIG_STEP_JOIN
+                                             : CONFIG_STEP_NONE;
+    return *ret_step || complain(problem, "--prepare: '%s' is not init, leave or join", text);
 }
 
 bool config_agrees(const struct cluster_settings *settings, char *message, size_t message_size)

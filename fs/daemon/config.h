@@ -61,6 +61,14 @@ enum config_named {
     CONFIG_NAMED_MAX_DRIFT = 8,
 };
 
+/* The steps of `lockfs init` and `lockfs join`. */
+enum config_step {
+    CONFIG_STEP_NONE,
+    CONFIG_STEP_INIT,  /* begin a cluster, or go on with the one that was to be left */
+    CONFIG_STEP_LEAVE, /* grant nothing from the next start on, until INIT or JOIN has succeeded */
+    CONFIG_STEP_JOIN,
+};
+
 struct config {
     /* Real paths. If a directory does not exist yet, its name follows the real path of its parent.
      */
@@ -72,6 +80,8 @@ struct config {
     struct invitation invitation; /* if its number is 0, it is to be read from standard input */
     char restore[PATH_MAX];       /* the backup that a new cluster begins with; "": none */
     bool recover;
+    bool waits_for_cluster; /* see waiting.h */
+    enum config_step prepare;
     bool others_stopped;
     bool ignores_clock;
     uint32_t op_timeout_ms;

@@ -10,6 +10,9 @@
  * every problem itself. Returns the exit status. */
 enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context);
 
+/* Does the step `config->prepare` in the data directory, and starts no node. */
+enum exit_code loop_prepare(const struct config *config);
+
 /* Whether this build can read the shared file of a server, which may still run. Not for a process
  * that has called loop_run(). */
 bool loop_can_take_over(int shared_fd);

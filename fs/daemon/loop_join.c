@@ -203,7 +203,9 @@ static bool on_welcomed(void *context, uint64_t peer, const struct peer_welcome 
     /* This address is known to work, even if the operator had to correct it. */
     if (cluster_member(cluster, welcome->from))
         strcpy(cluster->members[cluster_place(cluster, welcome->from)].address, joining->member);
-    joining->error = loop__store_cluster(daemon, cluster);
+    joining->error = data_dir_finish_join(&daemon->data_dir, daemon->config->data);
+    if (!joining->error)
+        joining->error = loop__store_cluster(daemon, cluster);
     if (joining->error)
         report_answer("%s/cluster cannot be written: %s. The cluster has counted this attempt: run "
                       "'lockfs member remove %" PRIu64 "' on a voter, and join with a new "
@@ -276,10 +278,11 @@ int loop__join(struct daemon *daemon)
         return error;
     }
     if (!joining.invitation.number) {
-        report_answer("--join: standard input has no invitation: 'lockfs member add --print-only' "
-                      "prints one");
+        report_answer("cannot join: there is no invitation, or not a whole one: 'lockfs member "
+                      "add' prints one on a machine of the cluster");
         return -EINVAL;
     }
+    memset(&daemon->cluster, 0, sizeof daemon->cluster); /* it may be the one that is left */
     peer_address_format(&joining.invitation.address, joining.member);
     strcpy(joining.listen, daemon->config->cluster.listen);
     struct peer_address reached = joining.invitation.address;

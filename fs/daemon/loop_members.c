@@ -16,8 +16,10 @@
 #include "fs/os/report.h"
 #include "loop_internal.h"
 
-const char loop__removed[] = "this node was removed from the cluster. To join it again, empty the "
-                             "data directory, and run 'lockfs member add' on a member";
+const char loop__removed[] =
+    "this node was removed from the cluster. To join it again, run 'lockfs "
+    "member add' on a member, and 'lockfs join' here; or empty the data "
+    "directory for --join";
 
 void loop__note_members(struct daemon *daemon)
 {

@@ -363,7 +363,7 @@ static int mount_guard(const char *path, char *message, size_t message_size)
                strerror(-error));
 }
 
-bool guard_is_there(const char *mount_point)
+static bool guard_is_there(const char *mount_point)
 {
     char path[PATH_MAX];
     struct mount_stack stack;
@@ -380,6 +380,72 @@ bool guard_is_there(const char *mount_point)
     const bool known = ioctl(directory, FS_IOC_GETFLAGS, &flags) == 0;
     close(directory);
     return known && (flags & FS_IMMUTABLE_FL);
+}
+
+/* The directory below an early guard has this bit in its mode. It survives a reboot, and Linux
+ * gives it no meaning for a directory. */
+#define MODE_EARLY S_ISUID
+
+/* Opens the directory below all mounts, and reads its mode. Returns -1 if that fails. */
+static int open_below(const char *mount_point, mode_t *ret_mode)
+{
+    char path[PATH_MAX];
+    struct mount_stack stack;
+    struct stat status;
+
+    if (mounts_resolve(mount_point, path) != 0 || mounts_on(path, &stack) != 0)
+        return -1;
+    const int directory = directory_below(path, stack.count > 0);
+    if (directory < 0)
+        return -1;
+    if (fstat(directory, &status) != 0) {
+        close(directory);
+        return -1;
+    }
+    *ret_mode = status.st_mode & ALLPERMS;
+    return directory;
+}
+
+static void mark_early(const char *mount_point, bool is_early)
+{
+    mode_t mode;
+    bool was_immutable = false;
+    const int directory = open_below(mount_point, &mode);
+
+    if (directory < 0)
+        return;
+    if (is_early != ((mode & MODE_EARLY) != 0)) {
+        set_immutable(directory, false, &was_immutable);
+        fchmod(directory, mode ^ MODE_EARLY);
+        if (was_immutable)
+            set_immutable(directory, true, &was_immutable);
+        fsync(directory);
+    }
+    close(directory);
+}
+
+int guard_lay_early(const char *mount_point, char *message, size_t message_size)
+{
+    bool immutable;
+
+    if (!guard_is_there(mount_point))
+        mark_early(mount_point, true);
+    return guard_lay(mount_point, &immutable, message, message_size);
+}
+
+void guard_note_serving(const char *mount_point)
+{
+    mark_early(mount_point, false);
+}
+
+bool guard_has_served(const char *mount_point)
+{
+    mode_t mode = 0;
+    const int directory = open_below(mount_point, &mode);
+
+    if (directory >= 0)
+        close(directory);
+    return !(mode & MODE_EARLY) && guard_is_there(mount_point);
 }
 
 static int refuse_removal(const char *path, const struct mount_stack *stack, char *message,
@@ -430,6 +496,7 @@ int guard_remove(const char *mount_point, char *message, size_t message_size)
         goto out;
     }
     error = 0; /* no such flag here */
+    mark_early(mount_point, false);
     if (unmounted || changed)
         say(message, message_size, 0,
             "%s: the guard is removed: without lockfsd, locks taken there are local ones", path);

@@ -31,8 +31,13 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
  * well. -EPERM without the privilege to mount; -EBUSY if anything else is mounted. */
 int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size);
 
-/* Whether an earlier start has left a part of the guard. */
-bool guard_is_there(const char *mount_point);
+/* The same for a machine that has no cluster yet. A guard that is new does not count for
+ * guard_has_served() before guard_note_serving(). */
+int guard_lay_early(const char *mount_point, char *message, size_t message_size);
+void guard_note_serving(const char *mount_point);
+
+/* Whether a node with a cluster has left a part of the guard. */
+bool guard_has_served(const char *mount_point);
 
 /* Removes the guard. -EBUSY while anything else is mounted there. Succeeds if there is no guard. */
 int guard_remove(const char *mount_point, char *message, size_t message_size);

@@ -122,6 +122,11 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
     return pb_encode(&stream, lockfs_Cluster_fields, &message) ? stream.bytes_written : 0;
 }
 
+bool cluster_can_be_left(const struct cluster *cluster)
+{
+    return cluster->removed || cluster->members_count == 1;
+}
+
 bool cluster_equal(const struct cluster *a, const struct cluster *b)
 {
     char bytes[2][CLUSTER_BYTES];

@@ -87,6 +87,9 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size);
  */
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster);
 
+/* Whether no other node depends on this one, so that it may join another cluster. */
+bool cluster_can_be_left(const struct cluster *cluster);
+
 /* Whether both are equal in everything. */
 bool cluster_equal(const struct cluster *a, const struct cluster *b);
 

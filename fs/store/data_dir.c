@@ -87,7 +87,7 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
     data_dir.has_log = has_log(opening.path);
     data_dir.claims_survive =
         faccessat(data_dir.directory, "resume", F_OK, AT_SYMLINK_NOFOLLOW) == 0;
-    data_dir.is_invited = faccessat(data_dir.directory, "invited", F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+    data_dir.is_invited = data_dir_is_invited(data_dir.directory);
     identify_lock(&data_dir);
     check_is_original(&data_dir);
     *ret_data_dir = data_dir;
@@ -393,19 +393,35 @@ static int check_is_new(const struct opening *opening, const char *missing)
     return 0;
 }
 
-static int make_identity(const struct opening *opening, uint64_t *ret_identity)
+static int draw_identity(const struct opening *opening, uint64_t *ret_identity)
 {
-    char text[IDENTITY_BYTES_MAX];
     uint64_t identity = 0;
 
     while (identity == 0) {
         if (getrandom(&identity, sizeof identity, 0) != sizeof identity)
             return refuse(opening, -EIO, "cannot get an identity: no random numbers");
     }
-    int len = format_identity(identity, text, sizeof text);
+    *ret_identity = identity;
+    return 0;
+}
+
+static int store_identity(int directory, uint64_t identity)
+{
+    char text[IDENTITY_BYTES_MAX];
+    const int len = format_identity(identity, text, sizeof text);
+
     assert(len > 0 && (size_t)len < sizeof text);
-    int error =
-        disk_replace_file(opening->directory, "identity", "identity.new", text, (size_t)len);
+    return disk_replace_file(directory, "identity", "identity.new", text, (size_t)len);
+}
+
+static int make_identity(const struct opening *opening, uint64_t *ret_identity)
+{
+    uint64_t identity = 0;
+
+    int error = draw_identity(opening, &identity);
+    if (error)
+        return error;
+    error = store_identity(opening->directory, identity);
     if (error)
         return refuse(opening, error, "cannot be written: %s", strerror(-error));
     *ret_identity = identity;
@@ -457,17 +473,48 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
         .path = path, .directory = data_dir->directory, .message = message, .size = size};
     unlinkat(data_dir->directory, "cluster.new", 0); /* an earlier attempt may have got so far */
     int error = check_is_new(&opening, "cluster");
-    if (error)
+    if (error && !data_dir->is_invited)
         return error;
-    error = disk_replace_file(data_dir->directory, "invited", "identity.new", "", 0);
+    data_dir->has_old_data = error != 0;
+    error = data_dir_set_invited(data_dir->directory, true);
     if (error)
         return refuse(&opening, error, "cannot be written: %s", strerror(-error));
-    if (data_dir->made)
-        return 0;
-    error = make_identity(&opening, &data_dir->identity);
+    data_dir->is_invited = true;
+    return draw_identity(&opening, &data_dir->identity);
+}
+
+int data_dir_finish_join(struct data_dir *data_dir, const char *path)
+{
+    const struct opening opening = {.path = path, .directory = data_dir->directory};
+    if (data_dir->has_old_data) {
+        const int error = set_aside(&opening, data_dir->identity, "invited");
+        if (error)
+            return error;
+        data_dir->has_old_data = data_dir->has_log = data_dir->claims_survive = false;
+    }
+    const int error = store_identity(data_dir->directory, data_dir->identity);
     if (!error)
         data_dir_mark_original(data_dir);
     return error;
+}
+
+bool data_dir_is_invited(int directory)
+{
+    return faccessat(directory, "invited", F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+int data_dir_set_invited(int directory, bool is_invited)
+{
+    if (is_invited) {
+        const int file =
+            openat(directory, "invited", O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        if (file < 0)
+            return -errno;
+        close(file);
+    } else if (unlinkat(directory, "invited", 0) < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    return fsync(directory) == 0 ? 0 : -errno;
 }
 
 static bool has_log(const char *path)

@@ -5,7 +5,8 @@
  *     lock      locked by the running daemon, like the directory itself; contains its pid
  *     identity  format version and identity, with a checksum
  *     original  when the file `identity` was created, which is another time in a copy
- *     invited   it was made for joining a cluster, and begins none of its own
+ *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
+ *               with one of this node alone
  *     cluster   see net/cluster.h
  *     resume    claims may survive the next restart: no daemon has told anybody that a claim is
  *               lost while the lock table still has it (rule C5)
@@ -26,7 +27,8 @@ struct data_dir {
     uint64_t identity; /* not 0 */
     bool made;         /* by this start, so tokens begin at 1 */
     bool has_log;
-    bool is_invited;     /* the file `invited` was there at this start */
+    bool is_invited;     /* the file `invited` is there */
+    bool has_old_data;   /* a join that succeeds must move them away */
     bool is_copy;        /* it was copied, or moved to another filesystem, and may be out of date */
     bool claims_survive; /* the file `resume` is there */
     /* The locked file, if it is on a local filesystem, where its lock keeps other daemons out; else
@@ -53,9 +55,18 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
                      struct data_dir *ret_data_dir);
 
 /* Before each attempt to join a cluster: makes the file `invited`, and draws a new identity, since
- * the machine may have been cloned after an earlier attempt. Refuses a directory with any data.
+ * the machine may have been cloned after an earlier attempt. Refuses a directory with any data,
+ * unless it has that file already. Changes nothing else, so a join that fails loses nothing.
  * Returns 0, or a negative errno with a sentence in `message`. */
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size);
+
+/* When the node is admitted: moves old data into a new folder "abandoned-...", and stores the new
+ * identity. Returns 0 or a negative errno. */
+int data_dir_finish_join(struct data_dir *data_dir, const char *path);
+
+/* The file `invited`. These two need no lock. The second returns 0 or a negative errno. */
+bool data_dir_is_invited(int directory);
+int data_dir_set_invited(int directory, bool is_invited);
 
 /* From now on the directory does not count as a copy. If that cannot be written, the next start
  * finds it as this one did. */

@@ -50,10 +50,11 @@ def second_node(cluster):
     t.ok(not listens(one), "a node that is alone opens no port")
     code, said = one.member("add")
     t.note(said)
-    program, option, invitation, mount = said.splitlines()[1].split()
+    program, option, invitation, mount = said.splitlines()[3].split()
     t.same((code, program, option, invitation.split("/")[0], mount, listens(one)),
            (0, "lockfsd", "--join", "%s:%d" % (one.address(), c.PORT), one.mount, True),
            "lockfs member add opens it, and prints what to type")
+    t.same(said.splitlines()[1].split(), ["lockfs", "join", invitation], "also for the service")
     one.stop()
     given_up(two, invitation, signal.SIGTERM)
     given_up(two, invitation, signal.SIGINT)

@@ -23,7 +23,7 @@ NEW_ROOT = r"""
         elif [ -d "$name" ]; then mkdir "$1/$name" && mount --rbind "/$name" "$1/$name"
         fi || exit 1
     done
-    mount -t tmpfs tmpfs "$1/var/lib" && cp -a "$2/etc/lockfs" "$1/etc/" &&
+    mount -t tmpfs tmpfs "$1/run" && mount -t tmpfs tmpfs "$1/var/lib" && cp -a "$2/etc/lockfs" "$1/etc/" &&
     mount --bind "$2/usr/local" "$1/usr/local"
 """
 # What systemd would do, as far as README asks for it.
@@ -89,6 +89,11 @@ class Machine:
         t.same(status, 0, "machine %d: %s" % (self.number, name))
         return output
 
+    def forget(self):
+        """Makes it a machine on which lockfsd has never run."""
+        self.run("kill $(cat /var/lib/lockfs/lock); flock /var/lib/lockfs/lock true; rm -r /var/lib/lockfs;"
+                 "lockfsd --remove-guard /locks; rmdir /locks", "lockfs is taken away")
+
     def serves(self):
         return self.agent.run_script(self.root, "flock -n /locks/serves%d true" % self.number)[0] == 0
 
@@ -109,10 +114,9 @@ def demonstration(blocks):
     t.ok(re.sub(r"\d+", "N", shown) in re.sub(r"\d+", "N", printed), "it prints what README shows")
 
 
-def installed(blocks):
+def installed():
     """The folder below which everything is installed."""
     root = t.base() + "/installed"
-    t.ok(blocks.take("Install").startswith("make deb"), "tests/system/package.t runs the block of the package")
     make(inline("make install"), DESTDIR=root)
     systemctl = root + "/usr/local/sbin/systemctl"
     with open(systemctl, "w") as file:
@@ -121,9 +125,28 @@ def installed(blocks):
     return root
 
 
+def as_installed(machines, blocks):
+    """The block of the package without systemd. tests/system/package.t runs all of it, with systemd."""
+    build, install, init, first_lock, invite, join = blocks.take("Install").splitlines()
+    t.ok(build.startswith("make deb") and install.startswith("apt install"), "the package is installed first")
+    first, second, third = machines
+    second.run("mkdir /locks; systemctl enable --now lockfsd", "the command of the unit")
+    third.run("! lockfs join nonsense", "a join with a wrong invitation fails")
+    t.ok(not any(machine.serves() for machine in machines), "no machine grants a lock by itself")
+    first.run(init, "lockfs init")
+    t.same(first.run(first_lock, "the first lock"), "I have the lock\n", "is granted")
+    invitation = re.search(r"lockfs join (\S+)", first.run(invite, "an invitation"))[1]
+    for machine in (second, third):
+        machine.run(join.replace("INVITATION", invitation) + "\n" + first_lock, "it joins, and gets a lock")
+    t.same(first.run("lockfs member", "the members").count("192.0.2."), 3, "all three are one cluster")
+    for machine in machines:
+        machine.forget()
+
+
 def one_machine(machine, blocks):
     output = machine.run(blocks.take("Quick start"), "one machine alone")
     t.same(output.splitlines()[-2:], ["I have the lock", "My number is 2"], "both commands run")
+    t.ok("begins a cluster of its own" in output, "lockfsd says that it begins a cluster")
 
 
 def three_machines(machines, blocks):
@@ -168,8 +191,9 @@ def crontab(machines, blocks):
 def test():
     blocks = Blocks()
     demonstration(blocks)
-    files = installed(blocks)
+    files = installed()
     machines = [Machine(node, files) for node in c.Cluster().nodes]
+    as_installed(machines, blocks)
     one_machine(machines[0], blocks)
     three_machines(machines, blocks)
     crontab(machines, blocks)

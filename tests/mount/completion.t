@@ -23,6 +23,8 @@ CASES = [
     ("lockfs run x -- sha256s", "um "),
     ("lockfs create --limit u", "nlimited "),
     ("lockfs member rem", "ove "),
+    ("lockfs in", "it "),
+    ("lockfs join --ti", "meout "),
     ("lockfs set x tt", "l="),
     ("lockfs set x release=c", "lose "),
     ("lockfsd --log-f", "ormat "),

@@ -76,8 +76,8 @@ def unit():
     result = t.run(["systemd-analyze", "verify", "--man=no", copy])
     t.same((result.returncode, result.stderr), (0, ""), "and systemd finds no fault with it")
     command = text.partition("ExecStart=lockfsd ")[2].split("\n")[0].split()
-    t.same(command, ["--config", "/etc/lockfs/lockfsd.conf", "--foreground", "/locks"],
-           "on /locks, with the options of /etc/lockfs/lockfsd.conf")
+    t.same(command, ["--config", "/etc/lockfs/lockfsd.conf", "--wait-for-cluster", "--foreground", "/locks"],
+           "on /locks, without beginning a cluster, with the options of /etc/lockfs/lockfsd.conf")
     lines = text.splitlines()
     t.ok("Restart=on-failure" in lines and "StartLimitIntervalSec=0" in lines,
          "after each failure systemd starts it again, and never gives up")

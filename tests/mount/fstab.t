@@ -56,6 +56,12 @@ def test():
     t.same(mount("-t", "fuse.lockfs", node.data, t.base() + "/sbin"), 32, "a start that fails is 32")
     t.same((mount("--fake", *by_hand), t.mounts(node.mount)), (0, []), "--fake mounts nothing")
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs")
+    t.fails("ENONET", "a mount begins no cluster", t.acquire, node.path("a"))
+    waiting = os.pidfd_open(int(t.status(node)["pid"]))
+    t.same(t.run(["umount", node.mount]).returncode, 0, "umount succeeds without a cluster")
+    t.ok(select.select([waiting], [], [], 60)[0], "and ends the daemon")
+    t.same(mount("-o", "ttl=20s", *by_hand), 0, "it is mounted again")
+    t.same(t.run([t.BUILD + "/lockfs", "init", "--mount", node.mount]).returncode, 0, "lockfs init --mount")
     use_and_unmount(node)
 
     fstab = t.base() + "/fstab"

@@ -202,7 +202,8 @@ def start_stands_still():
     t.ok(t.wait_until(node.is_up), "it starts, although nobody reads what it says meanwhile")
     t.ok(log.has("serves " + node.mount), "syslog gets it later")
     t.same([line for line in log.lines if "is new" in line and node.data in line],
-           [node.data + " is new: this node belongs to a new cluster, whose fencing numbers begin at 1"],
+           [node.data + " is new: this node begins a cluster of its own, whose fencing numbers begin at 1. "
+            "Its locks exclude only the machines that join it"],
            "also what was said before it went to the background")
     os.close(write)
     text = b""

@@ -8,7 +8,8 @@ import socket
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-COMMANDS = ("run", "wait", "ls", "status", "top", "token", "check", "break", "release", "create", "set")
+COMMANDS = ("run", "wait", "ls", "status", "top", "token", "check", "break", "release", "create", "set",
+            "init", "join")
 
 
 def lockfs(*args, **named):
@@ -52,6 +53,7 @@ def wrong_usage(node):
                  ("set", node.path("x"), "limit="), ("set", node.path("x"), "colour=blue"),
                  ("release", "--force", "--token", "0", node.path("x")), ("break",),
                  ("break", "a", "b"), ("ls", "a", "b"), ("ls", "--unknown"), ("wait",),
+                 ("init", "a"), ("init", "--timeout", "1"), ("join",), ("join", "a", "b"),
                  ("wait", "a", "b"), ("wait", "--timeout", "x", node.path("x"))):
         t.same(code(*args), 64, "64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
     t.same(os.listdir(node.mount), [".lockfs", "lockfiles", "files"], "and nothing was made")
@@ -528,7 +530,7 @@ def installs(_):
                               "lib/systemd/system/lockfsd.service",
                               "share/man/man1/lockfs.1", "share/man/man5/lockfs.5",
                               "share/man/man7/lockfs.7", "share/man/man8/lockfsd.8",
-                              "sbin/mount.fuse.lockfs", "sbin/lockfs-join", "share/zsh/site-functions/_lockfs",
+                              "sbin/mount.fuse.lockfs", "share/zsh/site-functions/_lockfs",
                               "share/bash-completion/completions/lockfs",
                               "share/bash-completion/completions/lockfsd",
                               "share/fish/vendor_completions.d/lockfs.fish",

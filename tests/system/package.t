@@ -13,29 +13,47 @@ def readme():
     return [line.partition("#")[0].strip() for line in block.splitlines()]
 
 
+def refuses(box, when, mount="/locks"):
+    box.soon("! flock -n %s/x true && lockfs status %s 2>&1 | grep 'lockfs init'" % (mount, mount),
+             "%s: %s refuses locks, and says why" % (when, mount))
+
+
 def three_nodes(boxes):
-    _, install, first_lock, invite, join = readme()
-    for box in boxes:
-        box.check(install)
-        box.check(first_lock)
+    _, install, init, first_lock, invite, join = readme()
     first, second, third = boxes
+    for box in boxes:
+        t.ok("lockfs init" in box.check(install), "the installation says what to do next")
+        refuses(box, "after the installation")
+    first.check(init)
+    first.check(first_lock)
     first.run("mkdir /locks/job; systemd-run -u holder lockfs run /locks/job -- sleep infinity")
     printed = first.check(invite)
     t.note(printed)
-    invitation = re.search(r"lockfs-join (\S+)", printed)[1]
+    invitation = re.search(r"lockfs join (\S+)", printed)[1]
     join = join.replace("INVITATION", invitation)
 
+    second.check(init + "; mkdir /locks/mine")
     t.note(second.check("! flock -o /locks/busy " + join, "a machine that holds a lock does not join"))
-    t.note(second.check("mkdir /locks/mine; ! lockfs-join nonsense", "a wrong invitation fails"))
-    second.check("test -d /locks/mine", "and the service runs with its old data")
     for box in (second, third):
-        t.note(box.check(join, "lockfs-join"))
+        t.note(box.check("! lockfs join nonsense", "a wrong invitation fails"))
+        refuses(box, "after a failed join")
+        box.shut_down()
+        box.boot()
+        refuses(box, "and after a boot")
+    second.check(init + "; test -d /locks/mine", "lockfs init goes on with the old data")
+    third.check("dpkg -i build/*.deb; systemctl restart lockfsd", "an upgrade and a restart without a cluster")
+    refuses(third, "after those")
+    for box in (second, third):
+        t.note(box.check(join, "lockfs join"))
         box.check("systemctl is-active lockfsd; lockfs run -n /locks/job -- false || [ $? = 75 ]",
                   "the lock of the first machine is held here, too")
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
     t.note(second.check("! " + join, "a member of a cluster does not join another one"))
     for box in boxes:
         box.check("systemctl restart lockfsd; flock /locks/x true")
+    first.check("lockfs member remove " + third.output("awk '/^node / { print $2 }' /locks/.lockfs/status"))
+    third.soon("systemctl is-failed lockfsd", "the service of a removed machine ends")
+    third.check("lockfs join " + first.output("lockfs member add --print-only"), "and it joins again")
     first.check("systemctl is-active holder; systemctl stop holder", "the job has run through all this")
 
 
@@ -44,9 +62,12 @@ def boot(box):
     box.check("systemd-analyze verify --man=no lockfsd.service 2>&1 | { ! grep .; }", "the unit is clean")
     box.check("""mkdir /mnt/locks; echo '/srv/lockfs /mnt/locks fuse.lockfs _netdev 0 0' >>/etc/fstab
         echo '@reboot root flock /locks/boot touch /root/locked' >/etc/cron.d/boot""", "fstab and crontab")
-    for _ in range(2):
+    for is_first in (True, False):
         box.shut_down()
         box.boot()
+        if is_first:
+            refuses(box, "a line in fstab begins no cluster", "/mnt/locks")
+            box.check("lockfs init --mount /mnt/locks")
         box.check("findmnt -t fuse.lockfs /mnt/locks; flock /mnt/locks/x true", "a boot mounts what fstab says")
     box.soon("test -e locked", "the first job of cron gets its lock")
     box.check("systemctl restart mnt-locks.mount; flock /mnt/locks/x test -d /mnt/locks/.lockfs")
@@ -67,6 +88,8 @@ def removal(box):
     said = box.check("echo yes | DEBIAN_FRONTEND=teletype dpkg --purge lockfs; ! ls -d /var/lib/lockfs*",
                      "one that is answered with yes deletes them")
     t.ok("Delete the data" in said, "after a question")
+    box.check("apt install ./build/*.deb; apt purge lockfs; ! pgrep lockfsd && test ! -e /locks",
+              "a package that never had a cluster leaves nothing")
 
 
 def test():

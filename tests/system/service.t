@@ -86,7 +86,7 @@ def without_store(box):
 
 def test():
     box, = s.containers(1)
-    box.check("apt install ./build/*.deb")
+    box.check("apt install ./build/*.deb; lockfs init")
     restarts(box)
     stops(box)
     without_store(box)

@@ -1,0 +1,246 @@
+/* See local_daemon.h. */
+#include "local_daemon.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/pidfd.h>
+#include <sys/prctl.h>
+#include <sys/stat.h>
+#include <sys/time.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/base/no_cluster.h"
+
+#define UNIT "lockfsd.service"
+
+void local_daemon_status(const struct local_daemon *daemon, const char *key, char *ret_value,
+                         size_t size)
+{
+    char path[PATH_MAX + 32];
+    char text[8192];
+
+    snprintf(path, sizeof path, "%s/.lockfs/status", daemon->mount);
+    status_value(read_file(path, text, sizeof text) < 0 ? "" : text, key, ret_value, size);
+}
+
+static const char *proc_path(const struct local_daemon *daemon, const char *name)
+{
+    static char path[64];
+
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)daemon->pid, name);
+    return path;
+}
+
+/* Whether this argument, which follows `previous`, names a file by a relative path. */
+static bool is_relative(const char *previous, const char *argument)
+{
+    static const char *const options[] = {"--data", "--config"};
+
+    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
+        const size_t len = strlen(options[i]);
+        if (strcmp(previous, options[i]) == 0)
+            return argument[0] != '/';
+        if (strncmp(argument, options[i], len) == 0 && argument[len] == '=')
+            return argument[len + 1] != '/';
+    }
+    return false;
+}
+
+static bool read_arguments(struct local_daemon *daemon)
+{
+    char *const line = daemon->command_line;
+    const ssize_t len = read_file(proc_path(daemon, "cmdline"), line, sizeof daemon->command_line);
+    const char *previous = "";
+    char real[PATH_MAX];
+    bool names_mount = false;
+    size_t count = 0;
+
+    if (len <= 0 || !strstr(basename(line), "lockfsd"))
+        return false;
+    for (char *word = line + strlen(line) + 1; word < line + len; word += strlen(word) + 1) {
+        if (count == DAEMON_ARGUMENTS_MAX - 1)
+            return false;
+        if (strcmp(word, "-f") != 0 && strcmp(word, "--foreground") != 0)
+            daemon->arguments[count++] = word;
+        daemon->has_relative_paths |= is_relative(previous, word);
+        names_mount |= word[0] == '/' && realpath(word, real) && strcmp(real, daemon->mount) == 0;
+        previous = word;
+    }
+    daemon->has_relative_paths |= !names_mount;
+    return true;
+}
+
+static int find_running(struct local_daemon *daemon, struct failure *ret_failure)
+{
+    char text[4096];
+    struct stat process;
+    uint64_t pid = 0;
+
+    local_daemon_status(daemon, "pid", text, sizeof text);
+    daemon->pid = parse_number(text, &pid) && pid <= INT_MAX ? (pid_t)pid : 0;
+    if (stat(proc_path(daemon, ""), &process) == 0 && process.st_uid != geteuid())
+        return fail(ret_failure, EXIT_NO_PERMISSION, "only %s may do this",
+                    process.st_uid == 0 ? "root" : "the user who runs lockfsd");
+    if (!read_arguments(daemon) || chdir(proc_path(daemon, "cwd")) != 0)
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "%s: its lockfsd is an older version, or runs outside this container",
+                    daemon->mount);
+    daemon->is_service = read_file(proc_path(daemon, "cgroup"), text, sizeof text) > 0 &&
+                         strstr(text, "/" UNIT "\n");
+    return 0;
+}
+
+static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
+{
+    struct statfs filesystem;
+
+    /* A daemon that only fails to show its status may have locks, which a stop would end. */
+    if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type == FUSE_SUPER_MAGIC)
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "%s is mounted, but its .lockfs/status cannot be read", daemon->mount);
+    if (strcmp(daemon->mount, SERVICE_MOUNT) != 0)
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "%s: no lockfsd runs there: first mount it, or start 'lockfsd "
+                    "--wait-for-cluster' on it",
+                    daemon->mount);
+    if (geteuid() != 0)
+        return fail(ret_failure, EXIT_NO_PERMISSION, "only root may do this");
+    daemon->is_service = access("/run/systemd/system", F_OK) == 0;
+    daemon->arguments[0] = "--config";
+    daemon->arguments[1] = SERVICE_CONFIG;
+    daemon->arguments[2] = SERVICE_MOUNT;
+    return 0;
+}
+
+int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure)
+{
+    char state[64];
+
+    if (!realpath(mount, daemon->mount))
+        snprintf(daemon->mount, sizeof daemon->mount, "%s", mount);
+    local_daemon_status(daemon, "state", state, sizeof state);
+    daemon->state = strcmp(state, "-") == 0                ? DAEMON_ABSENT
+                    : strcmp(state, NO_CLUSTER_STATE) == 0 ? DAEMON_WAITS
+                                                           : DAEMON_SERVES;
+    return daemon->state == DAEMON_ABSENT ? find_absent(daemon, ret_failure)
+                                          : find_running(daemon, ret_failure);
+}
+
+/* The child ends with this process, so that no join goes on after it has seemed to fail. */
+_Noreturn static void become(const char *const argv[], int input, int64_t timeout_ms, pid_t parent)
+{
+    const struct itimerval timer = {.it_value = {timeout_ms / 1000, timeout_ms % 1000 * 1000}};
+    char **arguments;
+
+    memcpy(&arguments, &argv, sizeof arguments); /* execvp(3) lacks const, but changes nothing */
+    signal(SIGALRM, SIG_DFL);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
+        dup2(input, STDIN_FILENO) >= 0 && setitimer(ITIMER_REAL, &timer, NULL) == 0)
+        execvp(argv[0], arguments);
+    tell("%s: %s", argv[0], strerror(errno));
+    _exit(EXIT_CANNOT_EXECUTE);
+}
+
+/* `input` must fit into a pipe. Returns the status as a shell would. */
+static int run_program(const char *const argv[], const char *input, int64_t timeout_ms)
+{
+    const pid_t parent = getpid();
+    int ends[2] = {-1, -1};
+    int status = 0;
+    pid_t child = -1;
+
+    signal(SIGCHLD, SIG_DFL); /* ignored, it would hide the status */
+    if (pipe2(ends, O_CLOEXEC) == 0 && write(ends[1], input, strlen(input)) >= 0)
+        child = fork();
+    if (child == 0)
+        become(argv, ends[0], timeout_ms, parent);
+    if (child < 0)
+        tell("%s: %s", argv[0], strerror(errno));
+    close(ends[0]);
+    close(ends[1]);
+    if (child < 0 || waitpid(child, &status, 0) < 0)
+        return EXIT_SYSTEM;
+    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_SIGNAL_BASE + WTERMSIG(status);
+}
+
+/* The lockfsd that was built or installed with this program. PATH often lacks its directory. */
+static const char *daemon_program(void)
+{
+    static const char *const places[] = {"lockfsd", "../sbin/lockfsd"};
+    static char path[PATH_MAX + 32];
+    char own[PATH_MAX] = "";
+
+    if (readlink("/proc/self/exe", own, sizeof own - 1) < 0)
+        return "lockfsd";
+    for (size_t i = 0; i < sizeof places / sizeof *places; i++) {
+        snprintf(path, sizeof path, "%.*s%s", (int)(basename(own) - own), own, places[i]);
+        if (access(path, X_OK) == 0)
+            return path;
+    }
+    return "lockfsd";
+}
+
+static int run_daemon(const struct local_daemon *daemon, const char *option, const char *input,
+                      int64_t timeout_ms)
+{
+    const char *argv[2 + DAEMON_ARGUMENTS_MAX] = {daemon_program(), option};
+
+    memcpy(argv + 2, daemon->arguments, sizeof daemon->arguments);
+    return run_program(argv, input, timeout_ms);
+}
+
+int local_daemon_prepare(const struct local_daemon *daemon, const char *step, const char *input,
+                         int64_t timeout_ms)
+{
+    char option[32];
+
+    snprintf(option, sizeof option, "--prepare=%s", step);
+    return run_daemon(daemon, option, input, timeout_ms);
+}
+
+bool local_daemon_stop(const struct local_daemon *daemon)
+{
+    /* A unit that keeps failing is stopped as well. */
+    if (daemon->is_service)
+        return run_program((const char *[]){"systemctl", "stop", UNIT, NULL}, "", 0) == 0;
+    if (daemon->state == DAEMON_ABSENT)
+        return true;
+    struct pollfd ended = {.fd = pidfd_open(daemon->pid, 0), .events = POLLIN};
+    const bool has_ended = ended.fd >= 0 && pidfd_send_signal(ended.fd, SIGTERM, NULL, 0) == 0 &&
+                           poll(&ended, 1, -1) == 1;
+    if (ended.fd >= 0)
+        close(ended.fd);
+    return has_ended;
+}
+
+bool local_daemon_start(const struct local_daemon *daemon)
+{
+    if (daemon->is_service)
+        return run_program((const char *[]){"systemctl", "enable", "--now", UNIT, NULL}, "", 0) ==
+               0;
+    const bool is_made = mkdir(daemon->mount, 0755) == 0;
+    if (run_daemon(daemon, "--wait-for-cluster", "", 0) == 0)
+        return true;
+    /* Without a guard, locks in it would be local ones. With one it cannot be removed. */
+    if (is_made)
+        rmdir(daemon->mount);
+    return false;
+}
+
+bool local_daemon_reload(const struct local_daemon *daemon)
+{
+    char text[32];
+    uint64_t pid;
+
+    local_daemon_status(daemon, "pid", text, sizeof text);
+    return parse_number(text, &pid) &&
+           run_program((const char *[]){daemon_program(), "--reload", text, NULL}, "", 0) == 0;
+}

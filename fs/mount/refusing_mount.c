@@ -1,0 +1,191 @@
+/* See refusing_mount.h. */
+#include "refusing_mount.h"
+
+#define FUSE_USE_VERSION 314
+#include <fcntl.h>
+#include <fuse_lowlevel.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/base/no_cluster.h"
+#include "fs/base/version.h"
+
+enum { ROOT = FUSE_ROOT_ID, REASON, NODE, STATUS, INODES_END };
+
+static char status_text[128];
+static time_t mounted_at;
+
+static const struct {
+    fuse_ino_t parent;
+    const char *name;
+    const char *text; /* NULL: a directory */
+} inodes[INODES_END] = {
+    [REASON] = {ROOT, "NO-CLUSTER-YET", "lockfs: " NO_CLUSTER_REASON "\n"},
+    [NODE] = {ROOT, ".lockfs", NULL},
+    [STATUS] = {NODE, "status", status_text},
+};
+
+static struct stat attributes(fuse_ino_t inode)
+{
+    const char *text = inodes[inode].text;
+
+    return (struct stat){.st_ino = inode,
+                         .st_mode = text ? S_IFREG | 0444 : S_IFDIR | 0555,
+                         .st_nlink = 1,
+                         .st_uid = geteuid(),
+                         .st_gid = getegid(),
+                         .st_mtim.tv_sec = mounted_at,
+                         .st_size = text ? (off_t)strlen(text) : 0};
+}
+
+/* ENOENT would say that a lock is free. The kernel looks a name up before it creates it, so this
+ * also refuses every way of making one. */
+static void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
+{
+    for (fuse_ino_t inode = ROOT; inode < INODES_END; inode++) {
+        if (inodes[inode].parent == parent && strcmp(inodes[inode].name, name) == 0) {
+            fuse_reply_entry(request,
+                             &(struct fuse_entry_param){.ino = inode, .attr = attributes(inode)});
+            return;
+        }
+    }
+    fuse_reply_err(request, NO_CLUSTER_ERROR);
+}
+
+static void op_getattr(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
+{
+    const struct stat status = attributes(inode);
+
+    (void)file;
+    fuse_reply_attr(request, &status, 0);
+}
+
+/* A file that is open for reading can be locked, too, but the kernel asks before it grants that. */
+static void op_open(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
+{
+    (void)inode;
+    if ((file->flags & O_ACCMODE) == O_RDONLY)
+        fuse_reply_open(request, file);
+    else
+        fuse_reply_err(request, NO_CLUSTER_ERROR);
+}
+
+static void op_read(fuse_req_t request, fuse_ino_t inode, size_t size, off_t offset,
+                    struct fuse_file_info *file)
+{
+    const size_t len = strlen(inodes[inode].text);
+    const size_t from = MIN((size_t)offset, len);
+
+    (void)file;
+    fuse_reply_buf(request, inodes[inode].text + from, MIN(size, len - from));
+}
+
+/* The kernel grants the flock of a directory by itself. A program that opens one for that purpose
+ * passes neither flag. */
+static void op_opendir(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
+{
+    (void)inode;
+    if (file->flags & (O_DIRECTORY | O_NOFOLLOW))
+        fuse_reply_open(request, file);
+    else
+        fuse_reply_err(request, NO_CLUSTER_ERROR);
+}
+
+/* Each reply has one name. The offset is the inode of the previous one. */
+static void op_readdir(fuse_req_t request, fuse_ino_t parent, size_t size, off_t offset,
+                       struct fuse_file_info *file)
+{
+    char entry[64];
+    size_t len = 0;
+
+    (void)file;
+    for (fuse_ino_t inode = (fuse_ino_t)offset + 1; inode < INODES_END && !len; inode++) {
+        const struct stat status = attributes(inode);
+        if (inodes[inode].parent == parent)
+            len = fuse_add_direntry(request, entry, sizeof entry, inodes[inode].name, &status,
+                                    (off_t)inode);
+    }
+    fuse_reply_buf(request, entry, len <= size ? len : 0);
+}
+
+static void op_flock(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file,
+                     int operation)
+{
+    (void)inode;
+    (void)file;
+    (void)operation;
+    fuse_reply_err(request, NO_CLUSTER_ERROR);
+}
+
+static void op_getlk(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file,
+                     struct flock *lock)
+{
+    (void)lock;
+    op_flock(request, inode, file, 0);
+}
+
+static void op_setlk(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file,
+                     struct flock *lock, int waits)
+{
+    (void)waits;
+    op_getlk(request, inode, file, lock);
+}
+
+struct fuse_session *refusing_mount_open(const char *mount_point)
+{
+    static const struct fuse_lowlevel_ops ops = {.lookup = op_lookup,
+                                                 .getattr = op_getattr,
+                                                 .open = op_open,
+                                                 .read = op_read,
+                                                 .opendir = op_opendir,
+                                                 .readdir = op_readdir,
+                                                 .flock = op_flock,
+                                                 .getlk = op_getlk,
+                                                 .setlk = op_setlk};
+    char program[] = "lockfsd";
+    char settings[128];
+    char *argv[] = {program, settings, NULL};
+    struct fuse_args args = FUSE_ARGS_INIT(2, argv);
+
+    mounted_at = time(NULL);
+    snprintf(status_text, sizeof status_text,
+             "version " LOCKFS_VERSION "\nstate " NO_CLUSTER_STATE "\npid %d\n", (int)getpid());
+    snprintf(settings, sizeof settings, "-ofsname=lockfs:%d,subtype=lockfs,nosuid,nodev%s",
+             (int)getpid(), geteuid() == 0 ? ",allow_other" : "");
+    struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, NULL);
+    fuse_opt_free_args(&args);
+    if (!session)
+        return NULL;
+    if (fuse_session_mount(session, mount_point) != 0) {
+        fuse_session_destroy(session);
+        return NULL;
+    }
+    /* A request can be withdrawn between poll(2) and read(2). */
+    fcntl(fuse_session_fd(session), F_SETFL, O_NONBLOCK);
+    return session;
+}
+
+int refusing_mount_fd(struct fuse_session *session)
+{
+    return fuse_session_fd(session);
+}
+
+bool refusing_mount_answer(struct fuse_session *session)
+{
+    static struct fuse_buf buffer; /* libfuse allocates its memory once */
+    const int len = fuse_session_receive_buf(session, &buffer);
+
+    if (len > 0)
+        fuse_session_process_buf(session, &buffer);
+    return len > 0 || len == -EAGAIN || len == -EINTR;
+}
+
+void refusing_mount_close(struct fuse_session *session)
+{
+    fuse_session_unmount(session);
+    fuse_session_destroy(session);
+}

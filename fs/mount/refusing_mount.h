@@ -1,0 +1,23 @@
+/*
+ * The mount of a machine that belongs to no cluster (rule B8). It has a file with the reason, and
+ * .lockfs/status. Every other name, and every lock, fails with NO_CLUSTER_ERROR.
+ */
+#ifndef FS_MOUNT_REFUSING_MOUNT_H
+#define FS_MOUNT_REFUSING_MOUNT_H
+
+#include <stdbool.h>
+
+struct fuse_session;
+
+/* Returns NULL if it cannot be mounted; libfuse has then said why on stderr. */
+struct fuse_session *refusing_mount_open(const char *mount_point);
+
+/* The descriptor that is readable when there is a request. */
+int refusing_mount_fd(struct fuse_session *session);
+
+/* Answers one request, if there is one. Returns false if the mount is gone. */
+bool refusing_mount_answer(struct fuse_session *session);
+
+void refusing_mount_close(struct fuse_session *session);
+
+#endif

@@ -1,0 +1,206 @@
+#!/usr/bin/python3 -B
+"""A daemon that waits for a cluster refuses every lock, also after a join that has failed, until
+`lockfs init` or `lockfs join` has succeeded."""
+
+import fcntl
+import glob
+import os
+import select
+import shutil
+import signal
+import subprocess
+
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+
+
+class Service(t.Node):
+    """A daemon as lockfsd.service starts it."""
+    alone = []
+
+    def __init__(self):
+        super().__init__("--wait-for-cluster", "--listen", free_address())
+        self.is_new = False  # the tests of old clusters would give it data
+        t.at_end(self.end)
+
+    def argv_of(self, command, *words):
+        return [LOCKFS, command, "--mount", self.mount, *words]
+
+    def lockfs(self, *words):
+        code, said = t.code_and_output(self.argv_of(*words))
+        t.note(said)
+        return code, said
+
+    def end(self):
+        """Also for a daemon that `lockfs join` has started."""
+        status = t.outcome(t.status, self)
+        if isinstance(status, dict):
+            server = os.pidfd_open(int(status["pid"]))
+            signal.pidfd_send_signal(server, signal.SIGTERM)
+            select.select([server], [], [], 60 * t.SLOW)
+        self.wait()
+
+
+ports = iter(range(7110, 7200))
+
+
+def free_address():
+    return "%s:%d" % (t.own_address(), next(ports))
+
+
+def refuses(node, when):
+    t.same([t.outcome(t.acquire, node.path("x")), t.outcome(t.plain, node.path("x")),
+            t.outcome(os.mkdir, node.path("d")), t.outcome(os.stat, node.path("lockfiles", "x"))],
+           ["ENONET"] * 4, when + ": no lock is granted, and none seems free")
+    code, said = t.code_and_output([LOCKFS, "run", node.path("x"), "true"])
+    t.same((code, "'lockfs init'" in said), (t.EXIT_REFUSED, True), when + ": lockfs run says why")
+
+
+def token(node):
+    fd = t.acquire(node.path("x"))
+    number = t.token_of(fd)
+    os.unlink(node.path("x"))
+    os.close(fd)
+    return number
+
+
+def excludes(one, other):
+    fd = t.acquire(one.path("both"))
+    t.fails("EEXIST", "a lock of the cluster is held on the new machine", t.acquire, other.path("both"))
+    os.unlink(one.path("both"))
+    os.close(fd)
+
+
+def without_cluster(node):
+    refuses(node.start(), "at the first start")
+    t.same(os.listdir(node.mount), ["NO-CLUSTER-YET", ".lockfs"], "ls shows that there is no cluster")
+    reason = node.path("NO-CLUSTER-YET")
+    user = t.Agent(uid=65534)
+    t.ok("'lockfs join INVITATION'" in user.shell("cat " + reason).stdout, "any user can read what to do")
+    t.same(user.shell("%s init --mount %s" % (t.for_all_users(LOCKFS), node.mount)).returncode, 77,
+           "but he cannot begin the cluster")
+    t.ok(node.says("belongs to no cluster"), "the log has the reason")
+    for command in (["status", node.mount], ["ls", node.mount], ["member", "--mount", node.mount]):
+        code, said = t.code_and_output([LOCKFS, *command])
+        t.same((code, "no cluster" in said), (t.EXIT_REFUSED, True), "so has lockfs " + command[0])
+    with open(reason) as file:
+        t.fails("ENONET", "flock of the file with the reason", fcntl.flock, file, fcntl.LOCK_EX)
+        t.fails("ENONET", "fcntl of the file with the reason", fcntl.lockf, file, fcntl.LOCK_SH)
+    t.ok(t.run(["flock", node.mount, "true"]).returncode != 0, "flock of the mount point fails")
+    t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0, "a reload succeeds")
+    t.wait_until(lambda: node.log().count("belongs to no cluster") == 2)
+    refuses(node, "after a reload")
+    t.same(node.stop(), 0, "SIGTERM ends the daemon with 0")
+    t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "and leaves the guard")
+    node.start().kill()
+    refuses(node.start(), "after SIGKILL and a new start")
+
+
+def init(node):
+    both = [subprocess.Popen(node.argv_of("init"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+            for _ in range(2)]
+    t.same(sorted(process.wait() for process in both), [0, t.EXIT_REFUSED], "one of two lockfs init succeeds")
+    t.same((token(node), node.process.poll()), (1, None), "the same daemon grants the first lock")
+    code, said = node.lockfs("init")
+    t.same((code, "already" in said), (t.EXIT_REFUSED, True), "a later lockfs init is refused")
+    code, said = node.lockfs("join", node.invite())
+    t.same((code, "has made the invitation" in said), (t.EXIT_REFUSED, True), "so is a join of itself")
+    t.same(token(node.restart()), 2, "a restart goes on with the cluster")
+
+
+def failed_joins(first, node):
+    node.start()
+    for name, invitation in (("an empty", ""), ("a mistyped", "nonsense"),
+                             ("an expired", first.invite("add", "--valid", "1ms"))):
+        t.same(node.lockfs("join", invitation)[0], t.EXIT_REFUSED, "a join with %s invitation fails" % name)
+        refuses(node, "after %s invitation" % name)
+
+    invitation = first.invite("add", "--learner")
+    first.stop()
+    code, said = node.lockfs("join", "--timeout", "200ms", invitation)
+    t.same((code, "in time" in said), (t.EXIT_REFUSED, True), "a join that nobody answers gives up")
+    for number in (signal.SIGINT, signal.SIGKILL):
+        join = subprocess.Popen(node.argv_of("join", invitation), stderr=subprocess.PIPE, text=True)
+        t.note(join.stderr.readline())
+        t.ok(invitation not in t.cat("/proc/%d/cmdline" % join.pid), "ps does not show the invitation")
+        refuses(node, "during a join")
+        join.send_signal(number)
+        join.communicate(timeout=60 * t.SLOW)
+        refuses(node, "after " + number.name)
+    refuses(node.restart(), "after a failed join and a restart")
+
+    first.start()
+    result = subprocess.run(node.argv_of("join", "-"), input=invitation + "\n", text=True, capture_output=True)
+    t.same(result.returncode, 0, "the join succeeds when the cluster is back")
+    excludes(first, node)
+    for one in (node, first):
+        code, said = one.lockfs("join", invitation)
+        t.same((code, "member of a cluster" in said), (t.EXIT_REFUSED, True), "a member does not join")
+    node.stop()
+
+
+def own_cluster(first, node):
+    """The machine has been a cluster by itself, as after an upgrade from an earlier package."""
+    node.options.remove("--wait-for-cluster")
+    node.start()
+    t.ok(node.says("begins a cluster of its own"), "lockfsd by hand begins a cluster, and says so")
+    invitation = first.invite("add", "--learner")
+    os.mkdir(node.path("mine"))
+    fd = t.acquire(node.path("x"))
+    t.same((node.lockfs("join", invitation)[0], t.token_of(fd)), (t.EXIT_REFUSED, 1),
+           "a machine on which a lock is held does not join, and keeps the lock")
+    os.unlink(node.path("x"))
+    os.close(fd)
+    t.same(node.lockfs("join", "nonsense")[0], t.EXIT_REFUSED, "its join fails")
+    refuses(node, "after the failed join of a cluster of one")
+    t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after that")
+    t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2), "with the old locks and numbers")
+    t.same(node.lockfs("join", invitation)[0], 0, "a cluster of one joins")
+    excludes(first, node)
+    t.same((os.path.isdir(node.path("mine")), len(glob.glob(node.data + "/abandoned-*/cluster"))), (False, 1),
+           "its old data are set aside")
+    node.end()
+    excludes(first, node.start())
+
+
+def removed(first, node):
+    name = t.status(node)["node"]
+    t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED), "a member is removed")
+    t.same(t.attempt(node, "--prepare", "init").returncode, t.EXIT_REFUSED, "it begins no cluster")
+    t.attempt(node, "--prepare", "leave")  # as `lockfs join` does where the service has ended
+    refuses(node.start("--wait-for-cluster"), "before it joins again")
+    t.same(node.lockfs("join", first.invite("add", "--learner"))[0], 0, "a removed member joins again")
+    excludes(first, node)
+    node.stop()
+
+
+def by_hand(first):
+    node = t.Node("--listen", free_address())
+    t.attempt(node, "--join", first.invite("add", "--valid", "1ms"))
+    t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "a failed lockfsd --join leaves the guard")
+
+    node = Service().start()
+    node.stop()
+    node.options.remove("--wait-for-cluster")
+    t.same(token(node.start()), 1, "lockfsd by hand begins a cluster where the service has only waited")
+    node.stop()
+    shutil.rmtree(node.data)
+    for options in (["--wait-for-cluster"], ["--prepare", "init"]):
+        result = t.attempt(node, *options)
+        t.same((result.returncode, "disk may be lost" in result.stderr), (t.EXIT_REFUSED, True),
+               "%s begins no cluster where data were lost" % options[0])
+
+
+def test():
+    first = Service()
+    without_cluster(first)
+    init(first)
+    failed_joins(first, Service())
+    node = Service()
+    own_cluster(first, node)
+    removed(first, node)
+    by_hand(first)
+
+
+t.main(test)
