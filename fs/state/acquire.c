@@ -108,17 +108,13 @@ static struct command_result find_held(struct applying *applying, uint32_t held,
     return result;
 }
 
-/* Whether an earlier waiter for bytes comes before a request. An fcntl request that does not wait
- * is refused only for bytes that somebody holds (POSIX). */
+/* Whether an earlier waiter for bytes comes before a request. */
 static bool is_before(const struct lock_table *table, const struct queue *queue,
-                      const struct claim *waiter, const struct claim *request, bool waits)
+                      const struct claim *waiter, const struct claim *request)
 {
-    uint64_t start = waiter->start > request->start ? waiter->start : request->start;
-    uint64_t end = waiter->end < request->end ? waiter->end : request->end;
-    return start <= end && (request->mode == CLAIM_EXCLUSIVE || waiter->mode == CLAIM_EXCLUSIVE) &&
-           !lock_table__owns_within(table, queue, request, waiter->start, waiter->end) &&
-           (waits || request->kind != CLAIM_FCNTL || FS_MUTANT(ORDER_REFUSES_FREE) ||
-            lock_table__others_within(table, queue, request, start, end));
+    return ranges_overlap(waiter->start, waiter->end, request->start, request->end) &&
+           (request->mode == CLAIM_EXCLUSIVE || waiter->mode == CLAIM_EXCLUSIVE) &&
+           !lock_table__owns_within(table, queue, request, waiter->start, waiter->end);
 }
 
 /* FIFO order for a new request: whether no waiter comes before it, apart from those who wait for
@@ -128,12 +124,15 @@ static bool is_in_turn(const struct lock_table *table, const struct queue *queue
 {
     if (request->kind == CLAIM_CREATE)
         return !may_bypass && !lock_table__is_waited_for(table, queue);
+    /* POSIX lets F_SETLK fail only for a lock that somebody holds. */
+    if (request->kind == CLAIM_FCNTL && !waits && !FS_MUTANT(ORDER_REFUSES_FREE))
+        return true;
     if (!has_ranges(queue, limit, request))
         return may_bypass || !lock_table__is_waited_for(table, queue);
     for (uint32_t slot = queue->waiters.head; slot; slot = waiter_at(table, slot)->in_queue.next) {
         const struct claim *waiter = waiter_at(table, slot);
         if ((!lock_table__is_passed_over(table, waiter) || FS_MUTANT(SUSPECT_BLOCKS)) &&
-            is_before(table, queue, waiter, request, waits))
+            is_before(table, queue, waiter, request))
             return false;
     }
     return true;

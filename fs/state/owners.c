@@ -313,18 +313,6 @@ bool lock_table__owns_within(const struct lock_table *table, const struct queue 
     return false;
 }
 
-bool lock_table__others_within(const struct lock_table *table, const struct queue *queue,
-                               const struct claim *request, uint64_t start, uint64_t end)
-{
-    uint32_t slot = 0;
-    while ((
-        slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, start, end, false)))
-        if (lock_table__is_other(table, queue, claim_at(table, piece_at(table, slot)->claim),
-                                 request))
-            return true;
-    return false;
-}
-
 /* Whether a request for bytes conflicts with nothing. */
 static bool are_bytes_free(const struct lock_table *table, const struct queue *queue,
                            const struct claim *request)

@@ -261,34 +261,17 @@ bool naive__is_behind(const struct naive_model *model, const struct naive_claim 
     return naive__meet(wanted, waiter) && !holds_some_of(model, wanted, waiter);
 }
 
-/* Whether somebody else holds a byte that both ask for. */
-static bool is_held_by_others(const struct naive_model *model, const struct naive_claim *wanted,
-                              const struct naive_claim *waiter)
-{
-    struct naive_list claims = naive__claims_on(model, wanted->lock, wanted->name);
-    bool held = false;
-    for (size_t i = 0; i < claims.count; i++) {
-        const struct naive_claim *claim = claims.items[i];
-        for (size_t b = 0; naive__is_other_owner(&claims, claim, wanted) && b < NAIVE_BYTES; b++)
-            held |= claim->bytes[b].mode && wanted->bytes[b].mode && waiter->bytes[b].mode;
-    }
-    free(claims.items);
-    return held;
-}
-
 /* Whether nobody is before a request: of all who wait, or of those before it. One by fcntl that
  * does not wait is refused what somebody holds, and nothing else. */
 static bool is_first_in_line(const struct naive_model *model, const struct naive_claim *wanted,
                              bool waits)
 {
-    if (wanted->bypasses)
+    if (wanted->bypasses || (wanted->kind == CLAIM_FCNTL && !waits))
         return true;
     for (size_t i = 0; i < model->waiters.count && naive_waiter_at(model, i) != wanted; i++) {
         const struct naive_claim *waiter = naive_waiter_at(model, i);
         if (naive__competes(model, waiter, wanted->lock, wanted->name) &&
-            !naive__is_passed_over(model, waiter) && naive__is_behind(model, wanted, waiter) &&
-            (waits || wanted->kind != CLAIM_FCNTL || limit_of(model, wanted->lock) > 1 ||
-             is_held_by_others(model, wanted, waiter)))
+            !naive__is_passed_over(model, waiter) && naive__is_behind(model, wanted, waiter))
             return false;
     }
     return true;

@@ -124,6 +124,34 @@ def exclusion(node):
     close_all(a, b)
 
 
+def places(node, name):
+    """A file of each kind of directory, and the lock whose `waiters` has those who wait for it."""
+    mutex, semaphore = Lock(node, name + "-mutex"), Lock(node, name + "-semaphore")
+    set_limit(semaphore, 2)
+    root, files = Lock(node, name + "-root"), Lock(node, name + "-files")
+    root.path, root.file = node.mount, node.path(name)
+    files.path, files.file = node.path("files"), node.path("files/" + name)
+    return {"a mutex": mutex, "a semaphore": semaphore, "the root": root, "`files`": files}
+
+
+def set_limit(lock_, limit):
+    with open(lock_.path + "/.limit", "w", encoding="ascii") as file:
+        file.write(str(limit))
+
+
+def reader_tries(node):
+    """F_SETLK agrees with F_GETLK, whoever waits."""
+    for where, lock_ in places(node, "tries").items():
+        agents = reader, other, writer, late = [t.Agent() for _ in range(4)]
+        fr, fo, fw, fl = [agent.plain(lock_.file) for agent in agents]
+        reader.lock(fr, TRY, READ)
+        other.lock(fo, TRY, WRITE if where == "a semaphore" else READ)
+        lock_.enqueue(writer, "lock", fw, WAIT, WRITE)
+        t.same((late.lock(fl, GET, READ)[0], t.outcome(late.lock, fl, TRY, READ)),
+               (FREE, (READ, 0, 0, 0)), "in %s F_SETLK for reading passes a waiting writer" % where)
+        close_all(*agents)
+
+
 def two_files(node):
     """The resource is the lock: one owner may have several files of it, others none."""
     lock_ = Lock(node, "several")
@@ -855,7 +883,8 @@ def test():
                   close_while_waiting=close_while_waiting)
     node = t.Node("--drain-timeout", "5").start()
     for part in (exclusion, two_files, closing, closed_while_waiting, conversion, never_free, queue,
-                 turns, interrupted_often, get, inheritance, forked_before, inherited_claim, across_exec, ofd, mixed,
+                 turns, reader_tries,
+                 interrupted_often, get, inheritance, forked_before, inherited_claim, across_exec, ofd, mixed,
                  ranges, databases, like_local, as_programs_do, permissions, limits):
         t.note(part.__name__)
         part(node)

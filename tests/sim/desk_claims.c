@@ -182,9 +182,8 @@ void desk_lock(struct server *server, int at, enum node_flock how, bool wait)
     asked.acquires = how != NODE_FLOCK_UNLOCK;
     asked.waits = wait && asked.acquires;
     asked.was = file->kind == CLAIM_FCNTL && asked.acquires ? file->mode : 0;
-    /* Who does not wait gets any byte that nobody holds. */
-    asked.passes =
-        asked.was != 0 || (file->kind == CLAIM_FCNTL && !wait && uses_ranges(server, &file->place));
+    /* F_SETLK is refused only for what somebody holds. */
+    asked.passes = asked.was != 0 || (file->kind == CLAIM_FCNTL && !wait);
     asked.has_more = file->kind == CLAIM_FCNTL && has_more(desk_of(server), file);
     asked.contended = oracle_is_held(server->sim, &file->place);
     file->wish = WISH_NOTHING;

@@ -248,8 +248,9 @@ static void test_waiters(void)
            "so does who does not wait, where nobody holds the byte");
     tap_equal(lock(&world, 8, CLAIM_SHARED, 6, 6).error, -EWOULDBLOCK, "that is refused if held");
     lock(&world, 4, CLAIM_SHARED, 6, 6);
-    tap_equal(lock(&world, 8, CLAIM_SHARED, 6, 6).error, -EWOULDBLOCK,
-              "also to a reader beside a reader, since a writer waits");
+    tap_ok(lock(&world, 8, CLAIM_SHARED, 6, 6).token != 0,
+           "but not to a reader beside a reader, although a writer waits");
+    unlock(&world, 8, 6, 6);
     unlock(&world, 4, 6, 6);
     tap_ok(wait_for(&world, 4, CLAIM_SHARED, 6, 6).queued &&
                wait_for(&world, 5, CLAIM_SHARED, 0, 0).queued,
