@@ -21,15 +21,11 @@ static const size_t in_claim = offsetof(struct piece, in_claim);
 
 /* Holdings */
 
-static uint64_t holding_hash(uint32_t session, uint64_t owner, uint32_t file)
-{
-    return hash_number(lock_table__owner_hash(session, owner) ^ hash_number(file));
-}
-
 uint32_t lock_table__holding(const struct lock_table *table, uint32_t session, uint64_t owner,
                              uint32_t file)
 {
-    uint32_t slot = index_first(&table->holdings_by_owner, holding_hash(session, owner, file));
+    uint32_t slot =
+        index_first(&table->holdings_by_owner, lock_table__fcntl_hash(session, owner, file));
     for (; slot; slot = index_next(&table->holdings_by_owner, slot)) {
         const struct holding *holding = holding_at(table, slot);
         if (holding->session == session && holding->owner == owner && holding->file == file)
@@ -51,7 +47,7 @@ uint32_t lock_table__enter_holding(struct lock_table *table, const struct claim 
         holding->session = claim->session;
         holding->file = claim->file;
         index_add(&table->holdings_by_owner,
-                  holding_hash(claim->session, claim->owner, claim->file), slot);
+                  lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
     }
     holding_at(table, slot)->claims_count++;
     return slot;
@@ -64,7 +60,7 @@ void lock_table__leave_holding(struct lock_table *table, uint32_t slot)
         return;
     assert(!holding->pieces);
     index_remove(&table->holdings_by_owner,
-                 holding_hash(holding->session, holding->owner, holding->file), slot);
+                 lock_table__fcntl_hash(holding->session, holding->owner, holding->file), slot);
     slab_give(&table->holdings, slot);
 }
 

@@ -125,7 +125,7 @@ uint32_t lock_table__put_claim(struct lock_table *table, const struct claim *fro
               lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
     if (claim->kind == CLAIM_FCNTL)
         index_add(&table->claims_by_owner,
-                  lock_table__fcntl_hash(table, claim->session, claim->owner, queue), slot);
+                  lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
     index_add(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
     lock_table__count_owner(queue, before, lock_table__counted(table, claim, claim->file));
     return slot;
@@ -265,7 +265,7 @@ static void end_claim(struct applying *applying, uint32_t slot, enum effect_caus
                  lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
     if (claim->kind == CLAIM_FCNTL)
         index_remove(&table->claims_by_owner,
-                     lock_table__fcntl_hash(table, claim->session, claim->owner, queue), slot);
+                     lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
     index_remove(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
     claim->kind = 0;
     slab_give(&table->claims, slot);

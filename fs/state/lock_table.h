@@ -5,8 +5,8 @@
  * Terms. A *lock* is a directory; lock 1 is the root of the mount. A *claim* is held by a *handle*
  * of a *node*, on a *file* of a lock. Requests compete for a *resource*: the whole lock if its
  * limit is a number, else a single file. The *owner* of a claim is its handle, or for fcntl
- * whatever the command names, as a rule a process. A *claim by creating* was made together with its
- * file, as by O_EXCL; the other kinds are made by flock and by fcntl.
+ * whatever the command names, as a rule a process, on one file. A *claim by creating* was made
+ * together with its file, as by O_EXCL; the other kinds are made by flock and by fcntl.
  *
  * Conflicts. Claims by creating and by flock cover all bytes of a file, those by fcntl a range. Two
  * claims conflict if they have a byte in common and are not both shared; if the limit of the lock
@@ -18,7 +18,8 @@
  * A request never conflicts with its *own* claims. These are the claims of its owner. To an fcntl
  * request, what its handle holds by creating and by flock is its own, too; to any other request,
  * the fcntl claims of an owner that holds nothing on the resource except through the request's
- * handle. Two fcntl owners that share a handle, such as parent and child, do conflict.
+ * handle. Two fcntl owners that share a handle, such as parent and child, do conflict. So do the
+ * fcntl claims of one process on two files of a resource.
  *
  * ACQUIRE takes these steps:
  *

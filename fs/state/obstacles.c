@@ -151,11 +151,10 @@ static bool is_marked(const struct lock_table *table, uint32_t slot)
     return table->marks[slot / 64] >> slot % 64 & 1;
 }
 
-/* As what the owner of a claim counts by those of its claims that count, `without` one. Marks them
+/* As what the owner of a claim counts by those of its claims that count. Marks them
  * all, so that each owner is looked at once, however many claims it has. */
 static uint8_t standing_by(const struct lock_table *table, const struct queue *queue,
-                           uint32_t of_slot, uint32_t without, claim_filter *counts,
-                           const void *context)
+                           uint32_t of_slot, claim_filter *counts, const void *context)
 {
     const struct claim *who = claim_at(table, of_slot);
     uint8_t mode = 0;
@@ -163,7 +162,7 @@ static uint8_t standing_by(const struct lock_table *table, const struct queue *q
         const struct claim *claim = claim_at(table, slot);
         struct claim_view view;
         mark(table, slot);
-        if (slot == without || claim->mode <= mode)
+        if (claim->mode <= mode)
             continue;
         lock_table__view_claim(table, claim, false, &view);
         if (counts(context, &view))
@@ -227,9 +226,8 @@ bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struc
     if (has_bytes(lock_at(table, lock_slot)->limit))
         return fits_bytes_beside(table, queue, &request, counts, context);
 
-    uint32_t replaced = lock_table__older_of(table, &request, file);
     struct queue others = {0};
-    bool exclusive = request.mode == CLAIM_EXCLUSIVE;
+    const bool exclusive = request.mode == CLAIM_EXCLUSIVE;
     request.mode = CLAIM_EXCLUSIVE; /* in a writer's way is who is not of its handle or owner */
     clear_marks(table);
     for (uint32_t slot = lock_at(table, lock_slot)->claims.head; slot;
@@ -237,11 +235,9 @@ bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struc
         if (is_marked(table, slot))
             continue;
         const struct claim *claim = claim_at(table, slot);
-        uint8_t standing = standing_by(table, queue, slot, replaced, counts, context);
+        uint8_t standing = standing_by(table, queue, slot, counts, context);
         if (lock_table__is_obstacle(claim, &request))
             lock_table__count_owner(&others, 0, standing);
-        else if (claim->kind == CLAIM_FCNTL)
-            exclusive = exclusive || standing == CLAIM_EXCLUSIVE;
     }
     uint32_t places = others.exclusive_owners + 1 + (exclusive && others.shared_owners);
     return places <= lock_at(table, lock_slot)->limit;

@@ -95,24 +95,21 @@ bool lock_table__is_same_actor(const struct claim *a, const struct claim *b)
            (a->pid ? a->process_start == b->process_start : a->handle == b->handle);
 }
 
-uint64_t lock_table__fcntl_hash(const struct lock_table *table, uint32_t session, uint64_t owner,
-                                const struct queue *queue)
+uint64_t lock_table__fcntl_hash(uint32_t session, uint64_t owner, uint32_t file)
 {
-    uint64_t place = (uint64_t)((uintptr_t)queue - (uintptr_t)table->locks.items);
-    return hash_number(lock_table__owner_hash(session, owner) ^ place);
+    return hash_number(lock_table__owner_hash(session, owner) ^ hash_number(file));
 }
 
-/* The next claim of an fcntl owner on a resource. */
+/* The next claim of an fcntl owner on a file. */
 static uint32_t fcntl_of(const struct lock_table *table, uint32_t session, uint64_t owner,
-                         const struct queue *queue, uint32_t slot)
+                         uint32_t file, uint32_t slot)
 {
     const struct index *index = &table->claims_by_owner;
     slot = slot ? index_next(index, slot)
-                : index_first(index, lock_table__fcntl_hash(table, session, owner, queue));
+                : index_first(index, lock_table__fcntl_hash(session, owner, file));
     for (; slot; slot = index_next(index, slot)) {
         const struct claim *claim = claim_at(table, slot);
-        if (claim->session == session && claim->owner == owner &&
-            lock_table__queue_of(table, claim->file, claim->kind) == queue)
+        if (claim->session == session && claim->owner == owner && claim->file == file)
             return slot;
     }
     return 0;
@@ -153,11 +150,13 @@ struct queue *lock_table__queue_of(const struct lock_table *table, uint32_t file
     return of->locks_inode && kind == CLAIM_FCNTL ? &of->fcntl_queue : &of->queue;
 }
 
+/* An fcntl owner counts once for each file, so that the limit of a lock binds it, too. */
 static bool is_same_owner(const struct claim *a, const struct claim *b)
 {
     if (a->session != b->session || (a->kind == CLAIM_FCNTL) != (b->kind == CLAIM_FCNTL))
         return false;
-    return a->kind == CLAIM_FCNTL ? a->owner == b->owner : a->handle == b->handle;
+    return a->kind == CLAIM_FCNTL ? a->owner == b->owner && a->file == b->file
+                                  : a->handle == b->handle;
 }
 
 uint32_t lock_table__next_of_owner(const struct lock_table *table, const struct claim *who,
@@ -165,7 +164,7 @@ uint32_t lock_table__next_of_owner(const struct lock_table *table, const struct 
 {
     do
         slot = who->kind == CLAIM_FCNTL
-                   ? fcntl_of(table, who->session, who->owner, queue, slot)
+                   ? fcntl_of(table, who->session, who->owner, who->file, slot)
                    : lock_table__claim_of(table, who->session, who->handle, slot);
     while (slot && (!is_same_owner(claim_at(table, slot), who) ||
                     lock_table__queue_of(table, claim_at(table, slot)->file,
@@ -297,20 +296,13 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
 bool lock_table__owns_within(const struct lock_table *table, const struct queue *queue,
                              const struct claim *request, uint64_t start, uint64_t end)
 {
-    uint32_t slot = 0;
     if (owns_by_handle(table, request, start, end))
         return true;
     if (request->kind != CLAIM_FCNTL)
         return lock_table__next_of_owner(table, request, queue, 0) != 0;
-    if (lock_table__holds_some(
-            table, lock_table__holding(table, request->session, request->owner, request->file),
-            start, end))
-        return true;
-    while ((slot = fcntl_of(table, request->session, request->owner, queue, slot)))
-        if (claim_at(table, slot)->file != request->file &&
-            lock_table__holds_some(table, claim_at(table, slot)->holding, start, end))
-            return true;
-    return false;
+    return lock_table__holds_some(
+        table, lock_table__holding(table, request->session, request->owner, request->file), start,
+        end);
 }
 
 /* Whether a request for bytes conflicts with nothing. */

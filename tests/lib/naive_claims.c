@@ -12,7 +12,8 @@ bool naive__same_owner(const struct naive_claim *a, const struct naive_claim *b)
     if ((a->kind == CLAIM_FCNTL) != (b->kind == CLAIM_FCNTL) ||
         !naive__is_of(a, b->node, b->incarnation))
         return false;
-    return a->kind == CLAIM_FCNTL ? a->owner == b->owner : a->handle == b->handle;
+    return a->kind == CLAIM_FCNTL ? a->owner == b->owner && naive__same_file(a, b->lock, b->name)
+                                  : a->handle == b->handle;
 }
 
 /* Whether a claim or waiter competes for the resource of file `name` of `lock`. */

@@ -6,10 +6,10 @@
 /* Who moves when a claim is given up. */
 static bool same_actor(const struct naive_claim *a, const struct naive_claim *b)
 {
-    if (a->kind == CLAIM_FCNTL || b->kind == CLAIM_FCNTL)
-        return naive__same_owner(a, b);
     if (!naive__is_of(a, b->node, b->incarnation))
         return false;
+    if (a->kind == CLAIM_FCNTL || b->kind == CLAIM_FCNTL)
+        return a->kind == b->kind && a->owner == b->owner;
     if (a->process.pid == 0 && b->process.pid == 0)
         return a->handle == b->handle;
     return a->process.pid == b->process.pid && a->process.start == b->process.start;

@@ -127,16 +127,11 @@ def exclusion(node):
 def places(node, name):
     """A file of each kind of directory, and the lock whose `waiters` has those who wait for it."""
     mutex, semaphore = Lock(node, name + "-mutex"), Lock(node, name + "-semaphore")
-    set_limit(semaphore, 2)
+    t.put(semaphore.path + "/.limit", "2")
     root, files = Lock(node, name + "-root"), Lock(node, name + "-files")
     root.path, root.file = node.mount, node.path(name)
     files.path, files.file = node.path("files"), node.path("files/" + name)
     return {"a mutex": mutex, "a semaphore": semaphore, "the root": root, "`files`": files}
-
-
-def set_limit(lock_, limit):
-    with open(lock_.path + "/.limit", "w", encoding="ascii") as file:
-        file.write(str(limit))
 
 
 def reader_tries(node):
@@ -153,19 +148,23 @@ def reader_tries(node):
 
 
 def two_files(node):
-    """The resource is the lock: one owner may have several files of it, others none."""
-    lock_ = Lock(node, "several")
-    a, b = t.Agent(), t.Agent()
-    fx, fy = a.plain(lock_.file), a.plain(lock_.path + "/y")
-    a.lock(fx, TRY, WRITE)
-    t.same(t.outcome(a.lock, fy, TRY, WRITE), (WRITE, 0, 0, 0),
-           "POSIX locks of one process do not block themselves, on two files of a mutex neither")
-    fb = b.plain(lock_.path + "/y")
-    a.close(fx)
-    t.fails("EAGAIN", "closing one file leaves the other one locked", b.lock, fb, TRY, READ)
-    a.close(fy)
-    t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0), "closing it, too, does not")
-    close_all(a, b)
+    """The resource is the lock, and its limit binds the files of one process, too."""
+    for limit in (1, 3):
+        lock_ = Lock(node, "several-%d" % limit)
+        t.put(lock_.path + "/.limit", str(limit))
+        a = t.Agent()
+        fds = [a.plain("%s/%d" % (lock_.path, n)) for n in range(5)]
+        how = "limit %d, one process: " % limit
+        t.same([t.outcome(a.lock, fd, TRY, WRITE) for fd in fds],
+               [(WRITE, 0, 0, 0)] * limit + ["EAGAIN"] * (5 - limit), how + "as many files are locked")
+        t.same(a.lock(fds[4], GET, WRITE)[:2], (WRITE, a.pid), how + "F_GETLK names the process")
+        t.fails("EDEADLK", how + "F_SETLKW does not wait for itself", a.lock, fds[4], WAIT, WRITE)
+        a.close(fds[0])
+        t.same([t.outcome(a.lock, fd, TRY, READ) for fd in fds[3:]], [(READ, 0, 0, 0)] * 2,
+               how + "a close makes room, and shared locks count as one")
+        a.close(fds[3])
+        t.same(len(lock_.holders()), limit, how + "closing one file leaves the others locked")
+        a.kill()
 
     root = [node.path("range-%s" % name) for name in "xy"]
     a, b = t.Agent(), t.Agent()
@@ -429,7 +428,7 @@ def get(node):
            "of what is held: its type, its holder's pid, the whole file")
     t.same(b.lock(fb, GET, READ), (WRITE, a.pid, 0, 0), "a reader meets it, too")
     t.same(a.lock(fa, GET, WRITE)[0], FREE, "the holder itself meets nothing")
-    t.same(a.lock(a.plain(lock_.path + "/other"), GET, WRITE)[0], FREE, "through any descriptor")
+    t.same(a.lock(a.plain(lock_.file), GET, WRITE)[0], FREE, "through any descriptor of the file")
     a.lock(fa, TRY, READ)
     t.same(b.lock(fb, GET, READ)[0], FREE, "a read lock is not in a reader's way")
     t.same(b.lock(fb, GET, WRITE), (READ, a.pid, 0, 0), "but in a writer's")

@@ -120,6 +120,7 @@ def bystanders(node):
 def largest(node):
     """The largest number since one last held nothing here, so that it never goes back."""
     lock = Lock(node, "largest")
+    t.put(lock.path + "/.limit", "2")
     a, b = t.Agent(), t.Agent()
     fx = a.plain(lock.file)
     fy = a.plain(lock.path + "/y")

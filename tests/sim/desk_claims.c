@@ -605,15 +605,21 @@ static void check_content(struct server *server, struct desk_file *file, struct 
                  server->id, file->marker);
 }
 
-static bool has_file_in(const struct desk *desk, uint64_t owner, uint64_t dir)
+/* Whether an owner may have this very file open already. Where the limit is a number, no file is
+ * renamed. */
+static bool may_have_file(const struct server *server, uint64_t owner, const struct place *place)
 {
-    for (int i = 0; i < DESK_FILES; i++)
-        if (desk->files[i].used && desk->files[i].owner == owner && desk->files[i].place.dir == dir)
+    for (int i = 0; i < DESK_FILES; i++) {
+        const struct desk_file *file = &desk_of(server)->files[i];
+        if (file->used && file->owner == owner && file->place.dir == place->dir &&
+            (file->place.name == place->name || world_limit(server->sim, place->dir) == 0))
             return true;
+    }
     return false;
 }
 
-/* A process locks files of several locks: in one it would not be in its own way. */
+/* A process locks several files, but each through one descriptor: there it is not in its own way.
+ */
 static uint64_t draw_owner(struct server *server, const struct desk_file *file)
 {
     struct desk *desk = desk_of(server);
@@ -621,7 +627,7 @@ static uint64_t draw_owner(struct server *server, const struct desk_file *file)
     for (int i = 0; i < DESK_FILES; i++) {
         const struct desk_file *other = &desk->files[i];
         if (other->used && other != file && other->owner != 0 && other->pid == file->pid &&
-            !has_file_in(desk, other->owner, file->place.dir))
+            !may_have_file(server, other->owner, &file->place))
             return other->owner;
     }
     return ++desk->owners;

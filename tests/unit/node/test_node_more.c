@@ -498,20 +498,18 @@ static void test_getlk_after_close(void)
     tap_equal(getlk(bench, inode, handles[5], 5, NODE_FLOCK_EXCLUSIVE, &pid), NODE_FLOCK_UNLOCK,
               "both have: nobody is in the way");
 
-    /* An owner with two claims keeps its place while it has one. */
+    /* A process has a place for each of its files. */
     bench->auto_persist = true;
     bench_persist(bench);
     uint64_t other, second;
     bench_create(bench, lock, "g", false, 2, &other, &second);
     setlk(bench, 2, other, second, NODE_FLOCK_EXCLUSIVE, false, 2, 0);
-    setlk(bench, 3, inode, handles[3], NODE_FLOCK_EXCLUSIVE, false, 3, 0);
+    tap_equal(getlk(bench, inode, handles[5], 5, NODE_FLOCK_EXCLUSIVE, &pid), NODE_FLOCK_EXCLUSIVE,
+              "a process has locked two files: it has both places");
     bench->auto_persist = false;
     flush(bench, other, second, 2);
-    tap_equal(getlk(bench, inode, handles[5], 5, NODE_FLOCK_EXCLUSIVE, &pid), NODE_FLOCK_EXCLUSIVE,
-              "a process has closed one of its two files: it holds its place");
-    flush(bench, inode, handles[2], 2);
     tap_equal(getlk(bench, inode, handles[5], 5, NODE_FLOCK_EXCLUSIVE, &pid), NODE_FLOCK_UNLOCK,
-              "both: it does not");
+              "it has just closed one of them: that place is free");
     bench_close(bench);
 }
 

@@ -5,7 +5,8 @@
  * A process is an owner. It uses its own descriptors and inherited ones, with several threads;
  * closing any descriptor of a file gives up what the process has on it. After each step:
  *
- *  - no more processes rely on a byte of a resource than its limit ever was;
+ *  - a byte of a resource is relied on, by a process on a file, no more often than its limit ever
+ * was;
  *  - where nobody can hold a lock, nobody is told that it is held;
  *  - what the node counts is what the table has.
  *
@@ -191,32 +192,25 @@ static bool is_at(int dir, int name, int other_name)
     return dir != 0 || name == other_name;
 }
 
-/* The mode in which a process relies on a byte. */
+/* The mode in which a process relies on a byte of a file. */
 static enum node_flock relies_on(int pid, int dir, int name, int byte)
 {
-    enum node_flock mode = 0;
-    for (int i = 0; i < NAMES; i++) {
-        if (!is_at(dir, name, i))
-            continue;
-        if (locks[pid][dir][i][byte].mode > mode)
-            mode = locks[pid][dir][i][byte].mode;
-        if (outlives[pid][dir][i])
-            mode = NODE_FLOCK_EXCLUSIVE;
-    }
     for (int i = 0; i < FILES; i++)
         if (files[i].used && files[i].created && files[i].pid == pid && files[i].dir == dir &&
-            is_at(dir, name, files[i].name))
-            mode = NODE_FLOCK_EXCLUSIVE;
-    return mode;
+            files[i].name == name)
+            return NODE_FLOCK_EXCLUSIVE;
+    return outlives[pid][dir][name] ? NODE_FLOCK_EXCLUSIVE : locks[pid][dir][name][byte].mode;
 }
 
 static void check_byte(int dir, int name, int byte)
 {
     uint32_t exclusive = 0, shared = 0;
     for (int pid = 0; pid < PIDS; pid++) {
-        enum node_flock mode = relies_on(pid, dir, name, byte);
-        exclusive += mode == NODE_FLOCK_EXCLUSIVE;
-        shared += mode == NODE_FLOCK_SHARED;
+        for (int i = 0; i < NAMES; i++) {
+            enum node_flock mode = is_at(dir, name, i) ? relies_on(pid, dir, i, byte) : 0;
+            exclusive += mode == NODE_FLOCK_EXCLUSIVE;
+            shared += mode == NODE_FLOCK_SHARED;
+        }
     }
     if (exclusive + (shared != 0) > limit_max[dir])
         fail("%u hold byte %d of %s/%s exclusively, %u share it", exclusive, byte, dir_names[dir],

@@ -52,7 +52,7 @@ static bool fits(const struct lock_table *table, uint64_t lock, bool all_count)
     return lock_table_fits_beside(table, lock, (struct span){"0", 1}, &request, filter, &all_count);
 }
 
-/* A process locks many files of a semaphore by fcntl: all of them are one owner's. */
+/* A process fills a semaphore by fcntl, with one file for each place. */
 static void test_one_owner(void)
 {
     void *memory = calloc(1, lock_table_size(&limits));
@@ -63,9 +63,10 @@ static void test_one_owner(void)
               (struct command){
                   .type = COMMAND_MKDIR, .lock = LOCK_TABLE_ROOT, .name = {"l", 1}, .limit = 1})
             .lock;
-    apply(table,
-          (struct command){
-              .type = COMMAND_SET_LOCK, .lock = lock, .attributes = ATTRIBUTE_LIMIT, .limit = 1});
+    apply(table, (struct command){.type = COMMAND_SET_LOCK,
+                                  .lock = lock,
+                                  .attributes = ATTRIBUTE_LIMIT,
+                                  .limit = FILES});
     int claims = 0;
     for (int i = 0; i < FILES; i++) {
         char name[3] = {(char)('0' + i % 10), (char)('0' + i / 10 % 10), (char)('0' + i / 100)};
@@ -80,7 +81,7 @@ static void test_one_owner(void)
                                   .ttl_ms = 1000};
         claims += apply(table, command).token != 0;
     }
-    tap_equal(claims, FILES, "one owner has many claims in one place");
+    tap_equal(claims, FILES, "one process has all places");
     tap_ok(!fits(table, lock, true), "nobody fits in beside it");
     tap_ok(asked <= FILES, "each claim was looked at once: %d looks", asked);
     tap_ok(fits(table, lock, false), "where none of them counts, one does");
