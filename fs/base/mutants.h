@@ -44,6 +44,7 @@
     X(RENAME_NOT_CANCELLED, "a rename that is given up is not cancelled (C8)")                     \
     X(RENAME_KEEPS_OLD, "a renamed claim is held under its old name, too (A3)")                    \
     X(ORDER_REFUSES_FREE, "who does not wait is refused what others only wait for (A2)")           \
+    X(DOWNGRADE_RELEASES, "a downgrade by flock releases the lock first (A2)")                     \
     X(SUSPECT_GRANTED, "who waits in a suspect's session is granted (C9)")                         \
     X(SUSPECT_BLOCKS, "who waits in a suspect's session blocks the queue (C9)")                    \
     X(RELEASE_REFUSED, "a release finds no room where new work does not (C10)")                    \

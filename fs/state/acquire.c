@@ -102,7 +102,7 @@ static struct command_result find_held(struct applying *applying, uint32_t held,
          (lock_table__new_edges(table, claim->holding, request->start, request->end) &&
           !lock_table__may_use(applying, POOL_CLAIMS, 1))))
         return (struct command_result){.error = -ENOLCK};
-    lock_table__confirm_held(table, held, request);
+    lock_table__confirm_held(applying, held, request);
     struct command_result result = result_of(claim);
     result.already_held = true;
     return result;

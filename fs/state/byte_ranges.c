@@ -261,6 +261,13 @@ void lock_table__remove_pieces(struct lock_table *table, struct claim *claim)
     table->edges -= edges - edges_within(table, claim->holding, start, end);
 }
 
+void lock_table__share_piece(struct lock_table *table, uint32_t slot)
+{
+    leave_trees(table, slot);
+    piece_at(table, slot)->range.exclusive = false;
+    enter_trees(table, slot);
+}
+
 void lock_table__judge_mode(struct lock_table *table, struct claim *claim)
 {
     bool modes[CLAIM_EXCLUSIVE + 1] = {false};

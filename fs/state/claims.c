@@ -397,15 +397,34 @@ uint32_t lock_table__held_already(const struct lock_table *table, const struct c
     if (request->kind != CLAIM_FLOCK)
         return 0;
     uint32_t slot = lock_table__flock_of(table, request->session, request->handle);
-    return slot && claim_at(table, slot)->mode == request->mode ? slot : 0;
+    if (FS_MUTANT(DOWNGRADE_RELEASES) && slot && claim_at(table, slot)->mode != request->mode)
+        return 0;
+    return slot && claim_at(table, slot)->mode >= request->mode ? slot : 0;
 }
 
-/* A second request has found that its owner holds the claim already. Cancelling the first request
- * no longer ends it. */
-void lock_table__confirm_held(struct lock_table *table, uint32_t held, const struct claim *request)
+/* The claim keeps its token, its lease and its content, so there is nothing that could fail or that
+ * a CANCEL would have to undo. */
+static void downgrade(struct applying *applying, struct claim *claim)
 {
-    if (request->kind == CLAIM_FCNTL)
-        lock_table__confirm(table, claim_at(table, held)->holding, request->start, request->end);
+    struct lock_table *table = applying->table;
+    const uint8_t before = lock_table__counted(table, claim, claim->file);
+    lock_table__share_piece(table, claim->pieces.head);
+    lock_table__judge_mode(table, claim);
+    lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
+                            lock_table__counted(table, claim, claim->file));
+    lock_table__unsettle(applying, claim->file);
+    emit(applying, EFFECT_DOWNGRADED, CAUSE_NONE, claim);
+}
+
+bool lock_table__confirm_held(struct applying *applying, uint32_t held, const struct claim *request)
+{
+    struct claim *claim = claim_at(applying->table, held);
+    const bool downgrades = request->kind == CLAIM_FLOCK && claim->mode != request->mode;
+    if (downgrades)
+        downgrade(applying, claim);
+    else if (request->kind == CLAIM_FCNTL)
+        lock_table__confirm(applying->table, claim->holding, request->start, request->end);
+    return downgrades;
 }
 
 static void drop_ownerless_content(struct lock_table *table, uint32_t file)
@@ -423,11 +442,11 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
     remove_waiter(applying, slot);
     uint32_t held = lock_table__held_already(table, &request, request.file);
     if (held) {
-        lock_table__confirm_held(table, held, &request);
+        const bool downgraded = lock_table__confirm_held(applying, held, &request);
         emit_already_held(applying, &request, claim_at(table, held));
-        return false;
+        return downgraded;
     }
-    /* A conversion by flock is a release and a new request. One by fcntl is not. */
+    /* An upgrade by flock is a release and a new request. One by fcntl is not. */
     if (request.kind == CLAIM_FLOCK) {
         uint32_t older = lock_table__flock_of(table, request.session, request.handle);
         replaces_flock = older != 0;

@@ -27,8 +27,9 @@
  *     if the handle has a claim or a wait on another file.
  *  2. If the handle already has a flock claim of the same mode, or a single fcntl claim of the
  *     owner covers the range in that mode, nothing changes, and the result has that claim's token.
- *     A flock claim of the other mode ends first, which may grant waiters, and the request
- *     continues like a new one. So a conversion by flock that fails has lost the lock, as flock(2)
+ *     So it is if a shared flock request finds an exclusive claim, which becomes shared. A shared
+ *     flock claim ends before an exclusive request, which may grant waiters, and the request
+ *     continues like a new one. So an upgrade by flock that fails has lost the lock, as flock(2)
  *     says. What the owner of an fcntl request holds in the range is replaced when the request is
  *     granted, and stays if it is refused or waits. What it holds beside the range keeps its token.
  *     A claim ends with its last byte.
@@ -49,7 +50,7 @@
  * ENOLCK means that there is no room. A claim needs one of `claims`, a wait one of `waiters`, and
  * together they stay below the sum of both, so that every waiter can become a claim. A wait also
  * needs fewer than LIMIT_RANGE_WAITERS waits on its resource if parts of files are locked there,
- * and a new file needs room for its name. A conversion by flock that finds no room has lost its
+ * and a new file needs room for its name. An upgrade by flock that finds no room has lost its
  * claim. Claims are stored in pieces (see byte_ranges.c), of which there are always enough to lock
  * and unlock whole files; some are kept for unlocks that leave a hole.
  *
@@ -57,9 +58,9 @@
  * claim, a part of one, a wait or a delay has ended, where the limit was raised, or where the
  * handle or owner of a waiter has got another claim. It grants the first waiter that conflicts with
  * nothing and has no other one before it, and repeats this until there is none. Two threads may
- * wait through one handle: if the waiter's handle meanwhile has a flock claim of the same mode, or
- * a single claim of its owner covers the request, that claim stays, and the effect says
- * `already_held`, with its token. A flock claim of the other mode ends first, as converted.
+ * wait through one handle: if the waiter then finds its lock held, as in step 2, that claim stays,
+ * and the effect says `already_held`, with its token. A shared flock claim ends before an exclusive
+ * one is granted, as converted.
  *
  * CANCEL ends the claim that its target was granted, if it was by creating or by flock. Of an fcntl
  * claim, it takes back those bytes that the owner has neither locked again nor unlocked since. They
@@ -186,6 +187,7 @@ enum effect_type {
     EFFECT_TOUCHED,  /* a claim with release mode touch was granted or touched; `target` is the
                         number of that touch */
     EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
+    EFFECT_DOWNGRADED, /* an exclusive flock claim has become shared */
 };
 
 enum effect_cause {

@@ -424,13 +424,24 @@ static struct naive_claim *next_in(struct naive_model *model, uint64_t lock, con
     return NULL;
 }
 
+static void find_held(struct naive_model *model, struct naive_claim *held,
+                      const struct naive_claim *wanted)
+{
+    if (held->kind == CLAIM_FCNTL) {
+        naive__confirm(held, wanted);
+    } else if (held->claim_mode != wanted->claim_mode) {
+        held->claim_mode = CLAIM_SHARED;
+        naive__set_range(held, 0, UINT64_MAX, CLAIM_SHARED);
+        emit(model, EFFECT_DOWNGRADED, CAUSE_NONE, held);
+    }
+}
+
 /* The waiter has what it waited for. A second request has found held what the first one was
  * granted: no CANCEL of that takes it away. */
 static void let_in_again(struct naive_model *model, struct naive_claim *waiter,
                          struct naive_claim *held)
 {
-    if (held->kind == CLAIM_FCNTL)
-        naive__confirm(held, waiter);
+    find_held(model, held, waiter);
     struct effect effect = {
         .type = EFFECT_GRANTED,
         .node = waiter->node,
@@ -460,7 +471,9 @@ static struct naive_claim *held_already(const struct naive_model *model,
     if (wanted->kind == CLAIM_FCNTL)
         return naive__held_by_one(model, wanted);
     struct naive_claim *held = replaced_by(model, wanted);
-    return held && held->claim_mode == wanted->claim_mode ? held : NULL;
+    return held && (held->claim_mode == CLAIM_EXCLUSIVE || wanted->claim_mode == CLAIM_SHARED)
+               ? held
+               : NULL;
 }
 
 /* What a grant replaces ends before it. */
@@ -861,11 +874,11 @@ struct command_result naive__request(struct naive_model *model, struct naive_cla
         if (held->kind == CLAIM_FCNTL && !naive__has_edges(model, wanted, false, false)) {
             result.error = -ENOLCK;
         } else {
-            if (held->kind == CLAIM_FCNTL)
-                naive__confirm(held, wanted);
+            find_held(model, held, wanted);
             result.token = held->token;
             result.ttl_ms = held->ttl_ms;
             result.already_held = true;
+            naive__let_in(model, wanted->lock, wanted->name, stamp_ms);
         }
         naive__free_claim(wanted);
         return result;

@@ -255,6 +255,30 @@ def crosswise(node):
     close_all(*agents)
 
 
+def downgrade(node):
+    for name, flags in (("waiting", 0), ("LOCK_NB", t.NONBLOCK)):
+        lock = Lock(node, "downgrade-" + name)
+        holder, reader, writer = agents = [t.Agent() for _ in range(3)]
+        fh, fr, fw = [agent.plain(lock.file) for agent in agents]
+        holder.flock(fh, t.EXCLUSIVE)
+        holder.write(fh, b"kept")
+        token = holder.token_of(fh)
+        lock.enqueue(reader, fr, t.SHARED)
+        lock.enqueue(writer, fw, t.EXCLUSIVE)
+        holder.begin("flock", fh, t.SHARED | flags)
+        reader.finish()
+        how = "a downgrade, %s, " % name
+        if t.same((lock.holders(), lock.waiters()), ([holder.pid, reader.pid], [writer.pid]),
+                  how + "lets the reader in, and not the writer"):
+            holder.finish()
+            t.same((holder.token_of(fh), t.cat(lock.file)), (token, "kept"),
+                   how + "keeps the token and the content")
+        events = map(json.loads, t.cat(node.path(".lockfs/events")).splitlines())
+        t.same([event["event"] for event in events if event.get("token") == token],
+               ["granted", "downgraded"], how + "is in `events`")
+        close_all(*agents)
+
+
 def conversion(node):
     lock = Lock(node, "conversion")
     a, b, c = agents = [t.Agent() for _ in range(3)]
@@ -264,7 +288,9 @@ def conversion(node):
     a.flock(fa, t.EXCLUSIVE)
     t.same(a.token_of(fa), first, "locking again in the same mode changes nothing")
     a.flock(fa, t.SHARED)
-    t.ok(a.token_of(fa) > first, "a conversion has a new number")
+    a.flock(fa, t.EXCLUSIVE)
+    t.ok(a.token_of(fa) > first, "an upgrade has a new number")
+    a.flock(fa, t.SHARED)
     b.flock(fb, t.SHARED | t.NONBLOCK)
     t.same(sorted(lock.holders()), sorted([a.pid, b.pid]), "exclusive to shared lets another in")
     t.fails("EAGAIN", "shared to exclusive without waiting is refused", a.flock, fa,
@@ -379,7 +405,7 @@ def test():
     t.ACTS["locks_again"] = locks_again
     node = t.Node("--drain-timeout", "5").start()
     for part in (fifo, sharing, never_queued, ends, interrupted_often, killed_often, crosswise,
-                 conversion, inheritance, with_create, unlimited):
+                 conversion, downgrade, inheritance, with_create, unlimited):
         t.note(part.__name__)
         part(node)
 

@@ -116,8 +116,10 @@ class World:
         operation = t.EXCLUSIVE if mode == "exclusive" else t.SHARED
         got = t.outcome(handle.agent.flock, handle.fd, operation | t.NONBLOCK)
         self.expect("flock " + mode, got, wanted)
-        if wanted is None and changes:
-            # A conversion lets go first, and takes the content along.
+        if wanted is None and handle.claims.get("flock") == "exclusive":
+            handle.claims["flock"] = mode  # a downgrade keeps the token and the content
+        elif wanted is None and changes:
+            # An upgrade lets go first, and takes the content along.
             handle.claims.pop("flock", None)
             self.tidy(handle.lock, handle.name)
             handle.claims["flock"] = mode

@@ -187,7 +187,11 @@ void desk_lock(struct server *server, int at, enum node_flock how, bool wait)
     asked.has_more = file->kind == CLAIM_FCNTL && has_more(desk_of(server), file);
     asked.contended = oracle_is_held(server->sim, &file->place);
     file->wish = WISH_NOTHING;
-    file->mode = 0; /* a conversion may lose it, and the content with it */
+    if (file->kind == CLAIM_FLOCK && file->mode == NODE_FLOCK_EXCLUSIVE && how == NODE_FLOCK_SHARED)
+        asked.downgrades = file->token;
+    /* The caller relies on its claim throughout a downgrade. Another conversion may lose the claim,
+     * and the content with it. */
+    file->mode = asked.downgrades != 0 ? NODE_FLOCK_SHARED : 0;
     file->marker = 0;
     if (file->owner == 0) {
         request.op = NODE_OP_FLOCK;
@@ -506,7 +510,12 @@ static void told_of_claim(struct server *server, const struct desk_ask *asked,
     file->lost = file->woken = file->doubtful = false;
     desk_find_place(server, file);
     server->sim->stats->claims_renamed += asked->op == NODE_OP_RENAME;
-    oracle_told(server, file, asked, number.number);
+    if (asked->downgrades == 0)
+        oracle_told(server, file, asked, number.number);
+    else if (number.number != asked->downgrades)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "server %" PRIu64 ": a downgrade has ended claim %" PRIu64, server->id,
+                 asked->downgrades);
     if (linear != NULL && asked->claim >= 0)
         desk_check_linear(server, asked, linear_granted(linear, asked->claim));
     if (asked->interrupted) /* its process may be no more */
@@ -566,6 +575,8 @@ static void refused(struct server *server, const struct desk_ask *asked, int err
         file->given_up = true;
     if (error == -EDEADLK)
         check_deadlock(server, asked);
+    if (asked->downgrades != 0)
+        file->unsure = true; /* it may still be exclusive */
     if (asked->was != 0 && !file->lost)
         keep_older(server, file, asked, error);
     /* Nobody could have told how it is with a claim that was given back late. */

@@ -192,6 +192,7 @@ struct desk_ask {
     unsigned within;          /* which of the files */
     unsigned within_to;       /* that it is renamed to */
     enum node_flock was;      /* fcntl: held meanwhile; 0: nothing */
+    uint64_t downgrades;      /* flock: the token of the claim that it keeps; 0: none */
     bool passes;              /* it need not wait for its turn */
     bool has_more;            /* its owner has something, or asks for it */
     bool contended;           /* somebody held it */

@@ -269,7 +269,7 @@ static void unlinked_while_log_lags(void)
     nodes_close(nodes);
 }
 
-/* The same where another process of its node unlocks or converts it, by a copy of its descriptor.
+/* The same where another process of its node unlocks or upgrades it, by a copy of its descriptor.
  */
 static void unlocked_while_log_lags(enum node_flock how)
 {
@@ -280,7 +280,7 @@ static void unlocked_while_log_lags(enum node_flock how)
     uint64_t left_ms;
     nodes_open_file(nodes, N, "l", "f", 7, &file);
     nodes_open_file(nodes, C, "l", "f", 8, &other);
-    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7), 0, "one holds by flock");
+    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_SHARED, true, 7), 0, "one holds by flock");
     const uint32_t waits = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8);
     nodes_run(nodes, 100);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
@@ -292,6 +292,31 @@ static void unlocked_while_log_lags(enum node_flock how)
     nodes_let_go_all(nodes);
     nodes_run(nodes, 100);
     tap_equal(nodes_token(nodes, &file, &token), -ENODATA, "then it knows");
+    nodes_close(nodes);
+}
+
+static void downgrade_times_out(void)
+{
+    struct nodes *nodes = rows_begin(3 * NODES_TTL_MS);
+    struct nodes_file file;
+    struct nodes_file other;
+    uint64_t before;
+    uint64_t after = 0;
+    nodes_open_file(nodes, N, "l", "f", 7, &file);
+    nodes_open_file(nodes, C, "l", "f", 8, &other);
+    nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);
+    nodes_token(nodes, &file, &before);
+    const uint32_t waits = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8);
+    nodes_run(nodes, 100);
+    nodes_hold(nodes, A, N, NODES_ENTRIES);
+    const uint32_t slot = nodes_ask_flock(nodes, &file, NODE_FLOCK_SHARED, false, 7);
+    tap_equal(nodes_wait(nodes, N, slot, 2 * (uint64_t)NODES_OP_TIMEOUT_MS), -ETIMEDOUT,
+              "a downgrade times out while its node's log lags");
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, 1000);
+    tap_ok(nodes_token(nodes, &file, &after) == 0 && after == before,
+           "the downgrade that was given up has kept the claim");
+    tap_equal(nodes_answer(nodes, C, waits), -EINPROGRESS, "and the writer still waits");
     nodes_close(nodes);
 }
 
@@ -410,7 +435,8 @@ int main(void)
     row_36_ended_with_its_process();
     unlinked_while_log_lags();
     unlocked_while_log_lags(NODE_FLOCK_UNLOCK);
-    unlocked_while_log_lags(NODE_FLOCK_SHARED);
+    unlocked_while_log_lags(NODE_FLOCK_EXCLUSIVE);
+    downgrade_times_out();
     counted_from_applied_start();
     two_touch_deadlines("5\n", "20\n");
     two_touch_deadlines("20\n", "5\n");
