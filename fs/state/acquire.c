@@ -78,6 +78,7 @@ static struct claim request_of(const struct applying *applying)
         .session = (uint16_t)applying->session,
         .kind = (uint8_t)command->kind,
         .mode = (uint8_t)command->claim_mode,
+        .bypasses_queue = command->bypasses_queue,
         .start = command->kind == CLAIM_FCNTL ? command->range_start : 0,
         .end = command->kind == CLAIM_FCNTL ? command->range_end : UINT64_MAX,
     };
@@ -124,6 +125,8 @@ static bool is_in_turn(const struct lock_table *table, const struct queue *queue
 {
     if (request->kind == CLAIM_CREATE)
         return !may_bypass && !lock_table__is_waited_for(table, queue);
+    if (request->bypasses_queue)
+        return true;
     /* POSIX lets F_SETLK fail only for a lock that somebody holds. */
     if (request->kind == CLAIM_FCNTL && !waits && !FS_MUTANT(ORDER_REFUSES_FREE))
         return true;
@@ -262,7 +265,7 @@ struct command_result lock_table__acquire(struct applying *applying)
     bool in_cycle = !free && request.kind != CLAIM_CREATE && (command->wait || check.compatible) &&
                     lock_table__closes_cycle(table, queue, lock, &request, CYCLE_BY_TURNS);
     free = free || (in_cycle && check.compatible && !is_delayed(table, queue));
-    request.may_bypass_queue = check.may_bypass_queue;
+    request.may_bypass_queue = check.may_bypass_queue || request.bypasses_queue;
     if (!free && command->wait && request.kind != CLAIM_CREATE)
         return wait_in_line(applying, &request, lock, queue, in_cycle);
     if (!free)

@@ -6,7 +6,8 @@
  * the process in POSIX, whichever of its threads waits. For flock and claims by creating it is the
  * process that asked; a handle belongs to one file and could never close a cycle, so it is the
  * actor only if the process is unknown. A process and its fcntl owner are two actors, so a cycle
- * that needs both is not found.
+ * that needs both is not found. Nor does the table know that a parent waits for its child: the
+ * child's node lets it bypass the queue, see pending/queues.c.
  *
  * Stuck. The claims of the request's actor are stuck. From there it follows that these are stuck as
  * well:

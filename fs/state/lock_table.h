@@ -43,9 +43,9 @@
  *     waits, and EWOULDBLOCK for the others. An fcntl request that would close a deadlock fails
  *     with EDEADLK. All others join the end of the resource's FIFO queue.
  *
- * No waiter comes before an fcntl request that does not wait. And no request by fcntl or flock
- * waits for a waiter that cannot be granted before the requester itself gives something up; see
- * Deadlocks.
+ * No waiter comes before an fcntl request that does not wait, nor before a request by fcntl or
+ * flock whose command says `bypasses_queue`. And no such request waits for a waiter that cannot be
+ * granted before the requester itself gives something up; see Deadlocks.
  *
  * ENOLCK means that there is no room. A claim needs one of `claims`, a wait one of `waiters`, and
  * together they stay below the sum of both, so that every waiter can become a claim. A wait also

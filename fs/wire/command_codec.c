@@ -40,6 +40,7 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
     message.kind = command->kind;
     message.claim_mode = command->claim_mode;
     message.wait = command->wait;
+    message.bypasses_queue = command->bypasses_queue;
     message.ttl_ms = command->ttl_ms;
     message.pid = command->process.pid;
     message.process_start = command->process.start;
@@ -169,6 +170,7 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
         .kind = message.kind,
         .claim_mode = message.claim_mode,
         .wait = message.wait,
+        .bypasses_queue = message.bypasses_queue,
         .ttl_ms = message.ttl_ms,
         .process = {.pid = message.pid, .start = message.process_start},
         .opener = {.pid = message.opener_pid, .start = message.opener_start},

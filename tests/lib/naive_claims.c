@@ -972,6 +972,7 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
     }
     struct naive_claim *wanted = naive__new_claim(command, command->name, command->kind);
     wanted->claim_mode = command->claim_mode;
+    wanted->bypasses = command->bypasses_queue;
     bool fcntl = command->kind == CLAIM_FCNTL;
     naive__set_range(wanted, fcntl ? command->range_start : 0,
                      fcntl ? command->range_end : UINT64_MAX, command->claim_mode);

@@ -61,7 +61,7 @@ struct naive_claim {
     struct naive_byte bytes[NAIVE_BYTES];
     uint64_t since; /* the first token of its owner since it held nothing of the file */
     bool deadlock;  /* of a waiter */
-    bool bypasses;  /* of a waiter: it waits for nobody's turn */
+    bool bypasses;  /* of a request or waiter: it waits for nobody's turn */
     bool stuck;     /* of the search that is going on */
     bool assumed;   /* likewise: to be stuck, which is still to be seen */
     bool excluded;  /* likewise: it is known not to be */

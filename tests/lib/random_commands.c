@@ -202,6 +202,7 @@ static void choose_acquire(struct random_commands *r, struct command *command)
                               ? CLAIM_SHARED
                               : CLAIM_EXCLUSIVE;
     command->wait = chance(r, profile->waits);
+    command->bypasses_queue = chance(r, 5);
     command->ttl_ms = 10000 + (uint32_t)below(r, 3);
     choose_range(r, command);
     /* Often one of a few processes. */

@@ -147,6 +147,59 @@ def reader_tries(node):
         close_all(*agents)
 
 
+def descendants(node):
+    """This process holds a lock, and its children pass a writer who waits for it."""
+    requests = {"flock": lambda fd: ("flock", fd, t.SHARED),
+                "flock with LOCK_NB": lambda fd: ("flock", fd, t.SHARED | t.NONBLOCK),
+                "F_SETLKW": lambda fd: ("lock", fd, WAIT, READ)}
+    for number, (name, request) in enumerate(requests.items()):
+        for where, lock_ in places(node, "descendants-%d" % number).items():
+            agents = other, writer, child = [t.Agent() for _ in range(3)]
+            fo, fw, fc = [agent.plain(lock_.file) for agent in agents]
+            own = t.plain(lock_.file)
+            if name == "F_SETLKW":
+                lock(own, TRY, READ)
+                write = "lock", fw, WAIT, WRITE
+            else:
+                fcntl.flock(own, fcntl.LOCK_SH)
+                write = "flock", fw, t.EXCLUSIVE
+            if where == "a semaphore":
+                other.flock(fo, t.EXCLUSIVE)
+            lock_.enqueue(writer, *write)
+            child.begin(*request(fc))
+            t.wait_until(lambda agent=child, at=lock_: agent.ready() or agent.pid in at.waiters())
+            t.ok(child.pid in lock_.holders(),
+                 "in %s a reader's child passes a waiting writer by %s" % (where, name))
+            close_all(*agents)
+            os.close(own)
+
+    lock_ = Lock(node, "nested")
+    outer = subprocess.Popen(["flock", "-s", lock_.file, "sh", "-c",
+                              'echo; read go; flock -s -w 10 "$0" true', lock_.file],
+                             stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    outer.stdout.readline()
+    writer, stranger = t.Agent(), t.Agent()
+    lock_.enqueue(writer, "flock", writer.plain(lock_.file), t.EXCLUSIVE)
+    t.fails("EAGAIN", "who is no descendant of the reader does not pass the writer",
+            stranger.flock, stranger.plain(lock_.file), t.SHARED | t.NONBLOCK)
+    outer.communicate(b"\n")
+    t.same(outer.returncode, 0, "`flock -s` inside `flock -s` passes the writer")
+    close_all(writer, stranger)
+
+
+def second_description(node):
+    lock_ = Lock(node, "descriptions")
+    reader, writer = t.Agent(), t.Agent()
+    first, second = reader.plain(lock_.file), reader.plain(lock_.file)
+    reader.lock(first, OFD_WAIT, READ)
+    lock_.enqueue(writer, "lock", writer.plain(lock_.file), WAIT, WRITE)
+    reader.begin("lock", second, OFD_WAIT, READ)
+    t.wait_until(lambda: reader.ready() or reader.pid in lock_.waiters())
+    t.same(lock_.holders(), [reader.pid] * 2,
+           "a second open file of a reader passes the writer who waits for the first")
+    close_all(reader, writer)
+
+
 def two_files(node):
     """The resource is the lock, and its limit binds the files of one process, too."""
     for limit in (1, 3):
@@ -882,7 +935,7 @@ def test():
                   close_while_waiting=close_while_waiting)
     node = t.Node("--drain-timeout", "5").start()
     for part in (exclusion, two_files, closing, closed_while_waiting, conversion, never_free, queue,
-                 turns, reader_tries,
+                 turns, reader_tries, descendants, second_description,
                  interrupted_often, get, inheritance, forked_before, inherited_claim, across_exec, ofd, mixed,
                  ranges, databases, like_local, as_programs_do, permissions, limits):
         t.note(part.__name__)

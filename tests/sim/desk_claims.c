@@ -184,6 +184,13 @@ void desk_lock(struct server *server, int at, enum node_flock how, bool wait)
     asked.was = file->kind == CLAIM_FCNTL && asked.acquires ? file->mode : 0;
     /* F_SETLK is refused only for what somebody holds. */
     asked.passes = asked.was != 0 || (file->kind == CLAIM_FCNTL && !wait);
+    /* Now and then the caller is a child of process 1, which may hold the lock. */
+    const struct process ancestors[] = {request.process, desk_process(server, 1)};
+    if (asked.acquires && desk_draw(server, 8) == 0) {
+        request.ancestors = ancestors;
+        request.ancestors_count = 2;
+        asked.passes = true;
+    }
     asked.has_more = file->kind == CLAIM_FCNTL && has_more(desk_of(server), file);
     asked.contended = oracle_is_held(server->sim, &file->place);
     file->wish = WISH_NOTHING;

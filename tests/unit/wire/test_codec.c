@@ -24,6 +24,7 @@ static struct command full_command(char *name, char *data)
         .kind = CLAIM_FCNTL,
         .claim_mode = CLAIM_SHARED,
         .wait = true,
+        .bypasses_queue = true,
         .owner = 12,
         .range_start = UINT64_MAX - 2,
         .range_end = UINT64_MAX - 1,
@@ -72,11 +73,11 @@ static bool is_same(const struct command *a, const struct command *b)
            a->seq == b->seq && a->stamp_ms == b->stamp_ms && a->lock == b->lock &&
            a->handle == b->handle && a->token == b->token && a->target == b->target &&
            a->replaces == b->replaces && a->kind == b->kind && a->claim_mode == b->claim_mode &&
-           a->wait == b->wait && a->owner == b->owner && a->range_start == b->range_start &&
-           a->range_end == b->range_end && a->ttl_ms == b->ttl_ms &&
-           a->process.pid == b->process.pid && a->process.start == b->process.start &&
-           a->opener.pid == b->opener.pid && a->opener.start == b->opener.start &&
-           a->pid_namespace.pid == b->pid_namespace.pid &&
+           a->wait == b->wait && a->bypasses_queue == b->bypasses_queue && a->owner == b->owner &&
+           a->range_start == b->range_start && a->range_end == b->range_end &&
+           a->ttl_ms == b->ttl_ms && a->process.pid == b->process.pid &&
+           a->process.start == b->process.start && a->opener.pid == b->opener.pid &&
+           a->opener.start == b->opener.start && a->pid_namespace.pid == b->pid_namespace.pid &&
            a->pid_namespace.start == b->pid_namespace.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->attributes == b->attributes &&
            a->mode == b->mode && a->uid == b->uid && a->gid == b->gid && a->limit == b->limit &&
