@@ -37,6 +37,7 @@
     X(TURN_LEFT_UNFINISHED, "work that is left to the end of a turn does not ask for one (B6)")    \
     X(REFUSED_FROM_OLD_TABLE, "a node refuses a lock by a table that may be out of date (B6)")     \
     X(REFUSED_FOR_OWN_RELEASE, "a node refuses a lock for a claim that it has given back (C7)")    \
+    X(CLOSED_BEFORE_COMMIT, "a close returns before its fcntl locks have ended for all (C7)")      \
     X(RELEASE_OVERTAKEN, "a release is sent behind what was asked for later (C7)")                 \
     X(TIMEOUT_LEAVES_GHOST, "what timed out is not cancelled (C8)")                                \
     X(CANCEL_TAKES_OLDER, "a cancelled conversion takes the older lock along (C8)")                \

@@ -502,6 +502,9 @@ void desk_lost(struct server *server, uint64_t handle)
     struct desk *desk = desk_of(server);
 
     assert(node_is_open_handle(handle));
+    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++)
+        if (desk->asks[slot].closed_handle == handle)
+            desk->asks[slot].closes = 0; /* a close does not wait for the end of a lost claim */
     for (int i = 0; i < DESK_FILES; i++) {
         struct desk_file *file = &desk->files[i];
         if (file->used && file->handle == handle) {

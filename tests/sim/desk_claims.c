@@ -46,6 +46,23 @@ static void file_ends(struct server *server, const struct desk_file *file, bool 
         linear_ends(linear, file->claim, closed);
 }
 
+static void flush(struct server *server, const struct desk_file *file)
+{
+    struct desk_ask asked = no_ask;
+    struct node_event event = {.type = NODE_EVENT_REQUEST,
+                               .request = {.slot = NODE_NO_SLOT,
+                                           .op = NODE_OP_FLUSH,
+                                           .process = desk_process(server, file->pid),
+                                           .inode = file->inode,
+                                           .handle = file->handle,
+                                           .fcntl = {.owner = file->owner}}};
+
+    asked.closes = file->kind == CLAIM_FCNTL && file->mode != 0 ? file->token : 0;
+    asked.closed_handle = file->handle;
+    if (desk_send(server, &asked, &event.request) == 0)
+        node_kind_step(server, &event);
+}
+
 void desk_close(struct server *server, struct desk_file *file)
 {
     const struct desk_file closed = *file;
@@ -57,14 +74,8 @@ void desk_close(struct server *server, struct desk_file *file)
         return;
     if (closed.outlives && (closed.mode != 0 || (closed.doubtful && desk_renames(server->sim))))
         desk_leave(server, &closed.place, false);
-    if (closed.owner != 0) {
-        struct node_request flush = {.op = NODE_OP_FLUSH,
-                                     .process = desk_process(server, closed.pid),
-                                     .inode = closed.inode,
-                                     .handle = closed.handle,
-                                     .fcntl = {.owner = closed.owner}};
-        node_kind_ask(server, &flush);
-    }
+    if (closed.owner != 0)
+        flush(server, &closed);
     desk_ask_handle(server, NODE_OP_RELEASE, closed.inode, closed.handle, closed.pid);
     desk_forget_inode(server, closed.inode);
     server->sim->stats->closes++;
@@ -699,7 +710,13 @@ void desk_file_told(struct server *server, const struct desk_ask *asked,
 void desk_give_back(struct server *server, const struct desk_ask *asked,
                     const struct node_reply *reply)
 {
-    (void)server;
-    (void)asked;
-    (void)reply; /* its handle is closed: what it was granted went with that */
+    struct claim_view claim;
+
+    /* Its handle is closed, and what any other request was granted went with that. */
+    if (asked->closes != 0 && desk_error(reply) == 0 && !reply->uncommitted &&
+        lock_table_find_token(ledger_table(server->sim), asked->closes, &claim))
+        sim_fail(server->sim, SIM_SAFETY,
+                 "a close on server %" PRIu64 " has returned, and fcntl claim %" PRIu64
+                 " is still held",
+                 server->id, asked->closes);
 }

@@ -193,12 +193,14 @@ struct desk_ask {
     unsigned within_to;       /* that it is renamed to */
     enum node_flock was;      /* fcntl: held meanwhile; 0: nothing */
     uint64_t downgrades;      /* flock: the token of the claim that it keeps; 0: none */
-    bool passes;              /* it need not wait for its turn */
-    bool has_more;            /* its owner has something, or asks for it */
-    bool contended;           /* somebody held it */
-    bool recovering;          /* asked when all faults were over */
-    uint64_t order;           /* of requests */
-    uint64_t token;           /* the largest one told before */
+    uint64_t closes;          /* FLUSH: the token of the claim that it ends; 0: none */
+    uint64_t closed_handle;
+    bool passes;     /* it need not wait for its turn */
+    bool has_more;   /* its owner has something, or asks for it */
+    bool contended;  /* somebody held it */
+    bool recovering; /* asked when all faults were over */
+    uint64_t order;  /* of requests */
+    uint64_t token;  /* the largest one told before */
     uint64_t began_us;
     uint64_t lapses; /* of the desk, before it */
     bool interrupted;

@@ -210,8 +210,12 @@ static void test_fcntl(void)
     fcntl_file(bench, 1, a, exclusive, 50);
     settle(bench);
     bench_request(bench, flush, 4, 50);
-    tap_ok(!take_urgent(bench), "nobody waits for what a close drops");
+    tap_ok(take_urgent(bench) && !bench_reply(bench, 4),
+           "a close waits for the end of its fcntl lock");
     settle(bench);
+    tap_ok(bench_reply(bench, 4) != NULL, "and is answered with the commit");
+    tap_ok(bench_request(bench, flush, 4, 50) != NULL,
+           "a close that ends nothing is answered at once");
     fcntl_file(bench, 1, a, shared, 50);
     settle(bench);
     fcntl_file(bench, 1, a, exclusive, 50);

@@ -42,9 +42,10 @@ static int result(struct bench *bench, uint32_t slot)
 
 static void flush(struct bench *bench, uint64_t inode, uint64_t handle, uint64_t owner)
 {
-    struct node_request request = {.op = NODE_OP_FLUSH, .inode = inode, .handle = handle};
+    struct node_request request = {
+        .slot = NODE_NO_SLOT, .op = NODE_OP_FLUSH, .inode = inode, .handle = handle};
     request.fcntl.owner = owner;
-    bench_request(bench, request, 60, (uint32_t)owner);
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
 }
 
 static void interrupt(struct bench *bench, uint32_t slot)

@@ -409,7 +409,7 @@ static void do_setlk(int slot)
 static void flush(const struct file *file, int pid)
 {
     struct node_request request = {
-        .op = NODE_OP_FLUSH, .inode = file->inode, .handle = file->number};
+        .slot = NODE_NO_SLOT, .op = NODE_OP_FLUSH, .inode = file->inode, .handle = file->number};
     request.fcntl.owner = pids[pid];
     order++;
     for (int byte = 0; byte < BYTES; byte++) {
@@ -418,7 +418,7 @@ static void flush(const struct file *file, int pid)
         lock->sent[NODE_FLOCK_UNLOCK] = order;
         lock->settled[NODE_FLOCK_UNLOCK] = run.bench->write + 1;
     }
-    bench_request(run.bench, request, 0, pids[pid]);
+    bench_step(run.bench, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
     check_counts();
 }
 
