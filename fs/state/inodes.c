@@ -335,18 +335,17 @@ int lock_table__write_file(struct applying *applying)
     return error;
 }
 
-bool lock_table__is_owner(const struct inode *inode, uint64_t uid, uint32_t account)
+bool lock_table__is_owner(uint32_t owner, uint32_t owner_account, uint64_t uid, uint32_t account)
 {
-    return uid == 0 || uid == inode->uid || (inode->account && account == inode->account);
+    return uid == 0 || uid == owner || (owner_account && account == owner_account);
 }
 
-/* The kernel checks fchmod(2) and fchown(2) against the owner that it saw last, whom another node
- * may have replaced long ago. It clears setuid and setgid in the name of any writer. */
-static bool may_set(const struct inode *inode, const struct command *command)
+/* The kernel clears setuid and setgid in the name of any writer. */
+bool lock_table__may_set(const struct inode *inode, const struct command *command)
 {
     const uint32_t cleared = inode->mode & ~command->mode & (MODE_SETUID | MODE_SETGID);
-    return lock_table__is_owner(inode, command->owner, command->account) ||
-           (!(command->attributes & (ATTRIBUTE_UID | ATTRIBUTE_GID)) &&
+    return lock_table__is_owner(inode->uid, inode->account, command->owner, command->account) ||
+           (!(command->attributes & (ATTRIBUTE_UID | ATTRIBUTE_GID | ATTRIBUTE_CHOSEN_MTIME)) &&
             (!(command->attributes & ATTRIBUTE_MODE) || command->mode == (inode->mode & ~cleared)));
 }
 
@@ -356,7 +355,7 @@ int lock_table__set_file(struct applying *applying)
     const struct command *command = applying->command;
     uint32_t slot;
     int error = find_writable(applying, &slot);
-    if (!error && !may_set(inode_at(table, slot), command))
+    if (!error && !lock_table__may_set(inode_at(table, slot), command))
         error = -EPERM;
     if (!error && command->attributes & ATTRIBUTE_SIZE)
         error = lock_table__truncate(applying, slot, command->offset);

@@ -1,0 +1,72 @@
+#!/usr/bin/python3 -B
+"""Descriptors from before a chown on another node give the former owner no power."""
+
+import os
+
+import cluster_test as c
+import lockfs_test as t
+
+NOBODY, DAEMON = 65534, 1
+
+
+def test():
+    cluster = c.Cluster(*c.QUICK, count=2).start()
+    one, two = cluster.nodes
+    root, user = one.agent(), two.agent()
+    user.setgroups([NOBODY, DAEMON])
+    user.setgid(NOBODY)
+    user.setuid(NOBODY)
+
+    def handed_over(fd, *names):
+        user.fstat(fd)  # the kernel of his node remembers that he is the owner
+        root.chown(one.path(*names), 0, 0)
+        root.chmod(one.path(*names), 0o755)
+        return fd
+
+    def lock(name):
+        user.mkdir(two.path(name))
+        return user.open(two.path(name), os.O_RDONLY | os.O_DIRECTORY)
+
+    def top(name):
+        fd = lock(name)
+        user.put(two.path(name, ".release"), "never")
+        return fd
+
+    def created(name):
+        return user.acquire(two.path(name))
+
+    for kind, make, folder in (("lock", lock, ""), ("directory for files", top, ""), ("claim", created, ""),
+                               ("file", created, "files/")):
+        for call, arguments in (("fchmod", (0o777,)), ("fchown", (NOBODY, DAEMON))):
+            name = folder + call + " " + kind
+            fd = make(name)
+            t.same(t.outcome(getattr(user, call), fd, *arguments), None, "the owner may %s his %s" % (call, kind))
+            t.fails("EPERM", "the former owner may not %s a %s" % (call, kind), getattr(user, call),
+                    handed_over(fd, name), *arguments)
+            status = root.stat(one.path(name))
+            t.same((status.st_mode & 0o777, status.st_uid, status.st_gid), (0o755, 0, 0),
+                   "the %s is unchanged after the refused %s" % (kind, call))
+            user.close(fd)
+
+    fd = created("files/times")
+    t.same(t.outcome(user.utime, fd, (1, 1)), None, "the owner may choose the times of his file")
+    t.fails("EPERM", "the former owner may not choose the times of a file", user.utime,
+            handed_over(fd, "files/times"), (2, 2))
+    user.close(fd)
+
+    for setting, value in ((".limit", "9"), (".ttl", "1h"), (".delay", "1d"), (".release", "unlink")):
+        name = "set" + setting
+        user.mkdir(two.path(name))
+        before = one.cat(name, setting)
+        fd = handed_over(user.open(two.path(name, setting), os.O_WRONLY), name)
+        t.same((t.outcome(user.write, fd, value.encode()), one.cat(name, setting)), ("EPERM", before),
+               "the former owner may not write " + setting)
+        user.close(fd)
+
+    root.chown(one.mount, NOBODY, NOBODY)
+    fd = handed_over(user.open(two.mount, os.O_RDONLY | os.O_DIRECTORY))
+    t.fails("EPERM", "the former owner may not fchmod the root of the mount", user.fchmod, fd, 0o777)
+    user.close(fd)
+
+
+t.main(test)
