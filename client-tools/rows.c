@@ -81,7 +81,9 @@ static bool is_on_file(const struct row *row, const char *file)
     if (name == NULL)
         return false;
     field_decode(name);
-    bool same = strcmp(name, file) == 0;
+    /* A delay that names no file covers the whole lock. */
+    bool same = strcmp(name, file) == 0 ||
+                (strcmp(name, "-") == 0 && strcmp(row->columns[COLUMN_MODE], "delay") == 0);
     free(name);
     return same;
 }

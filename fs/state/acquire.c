@@ -168,13 +168,14 @@ static struct command_result wait_in_line(struct applying *applying, struct clai
 }
 
 /* Whether a request is granted. `check` is that of lock_table__check_grant(). */
-static bool is_free(const struct lock_table *table, const struct queue *queue, uint32_t limit,
+static bool is_free(const struct lock_table *table, const struct queue *queue, uint32_t lock,
                     const struct claim *request, struct grant_check check, bool waits)
 {
+    const uint32_t limit = lock_at(table, lock)->limit;
     bool creates = request->kind == CLAIM_CREATE;
     /* A claimed file exists, so it cannot be created. */
     bool exists = creates && request->file && file_at(table, request->file)->claims_count;
-    return check.compatible && !exists && !is_delayed(table, queue) &&
+    return check.compatible && !exists && !is_delayed(table, lock, queue) &&
            is_in_turn(table, queue, limit, request, check.may_bypass_queue, waits);
 }
 
@@ -193,7 +194,7 @@ int lock_table__find_free(struct applying *applying, uint32_t lock, struct span 
     uint32_t limit = lock_at(table, lock)->limit;
     struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
     if (lock_table__child(table, lock, name) ||
-        !is_free(table, queue, limit, &request, check, false))
+        !is_free(table, queue, lock, &request, check, false))
         return -EEXIST;
     if (!(instead || can_grant(applying, &request, file)) ||
         !(file = find_or_make_file(applying, lock, name)))
@@ -259,12 +260,12 @@ struct command_result lock_table__acquire(struct applying *applying)
     const struct queue *queue = lock_table__queue_for(table, lock, file, request.kind);
     request.file = file;
     struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
-    bool free = is_free(table, queue, limit, &request, check, command->wait);
+    bool free = is_free(table, queue, lock, &request, check, command->wait);
     /* If only the order of the queue stands against the request, and those before it wait for its
      * owner, it is granted. */
     bool in_cycle = !free && request.kind != CLAIM_CREATE && (command->wait || check.compatible) &&
                     lock_table__closes_cycle(table, queue, lock, &request, CYCLE_BY_TURNS);
-    free = free || (in_cycle && check.compatible && !is_delayed(table, queue));
+    free = free || (in_cycle && check.compatible && !is_delayed(table, lock, queue));
     request.may_bypass_queue = check.may_bypass_queue || request.bypasses_queue;
     if (!free && command->wait && request.kind != CLAIM_CREATE)
         return wait_in_line(applying, &request, lock, queue, in_cycle);

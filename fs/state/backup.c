@@ -527,25 +527,12 @@ static uint64_t token_floor(uint64_t token, int64_t backup_ms, int64_t wall_ms, 
     return by_backup > by_clock ? by_backup : by_clock;
 }
 
-/* The old claims end unclean, so the delay of their lock follows their TTL. */
-static uint32_t quarantine_ms(const struct lock_table *table, uint32_t ttl_max_ms)
-{
-    uint32_t longest_ms = ttl_max_ms;
-    for (uint32_t slot = lock_table__lock(table, LOCK_TABLE_ROOT); slot;
-         slot = lock_table__walk(table, slot)) {
-        const struct lock *lock = lock_at(table, slot);
-        const uint32_t ms = (lock->ttl_ms ? lock->ttl_ms : table->settings.ttl_ms) + lock->delay_ms;
-        longest_ms = ms > longest_ms ? ms : longest_ms;
-    }
-    return longest_ms;
-}
-
 void backup_begin_cluster(struct lock_table *table, const struct backup_restoring *restoring,
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms)
 {
     if (!FS_MUTANT(RESTORE_WITHOUT_FLOOR))
         table->token = token_floor(table->token, restoring->time_ms, wall_ms, ignores_clock);
-    if (ttl_max_ms && !FS_MUTANT(RESTORE_GRANTS_AT_ONCE))
-        table->quarantine_ms = quarantine_ms(table, ttl_max_ms);
+    if (!FS_MUTANT(RESTORE_GRANTS_AT_ONCE))
+        table->quarantine_ms = ttl_max_ms;
     table->settings.ttl_ms = 0;
 }

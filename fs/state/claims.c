@@ -506,8 +506,10 @@ static bool advance_ranges(struct applying *applying, const struct queue *queue,
 static void advance(struct applying *applying, struct queue *queue)
 {
     struct lock_table *table = applying->table;
-    while (!is_delayed(table, queue) && queue->waiters.head) {
+    while (queue->waiters.head) {
         const struct claim *head = waiter_at(table, queue->waiters.head);
+        if (is_delayed(table, file_at(table, head->file)->lock, queue))
+            return;
         uint32_t limit = limit_of(table, head->file);
         if (has_ranges(queue, limit, head)) {
             if (!advance_ranges(applying, queue, limit))
@@ -719,6 +721,25 @@ static struct queue *remove_delay(struct lock_table *table, uint32_t slot)
     return queue;
 }
 
+/* Delays a file of a lock, or the whole lock if `file` is 0. Completes and reports `effect`. */
+static void add_delay(struct applying *applying, uint32_t lock, uint32_t file, struct effect effect)
+{
+    struct lock_table *table = applying->table;
+    const struct delay delay = {
+        .id = table->next_id++,
+        .stamp_ms = applying->command->stamp_ms,
+        .delay_ms = lock_at(table, lock)->delay_ms,
+        .lock = lock,
+        .file = file,
+    };
+    const uint32_t slot = lock_table__put_delay(table, &delay);
+    assert(slot); /* as many as resources */
+    effect.type = EFFECT_DELAYED;
+    effect.token = delay.id;
+    effect.lock = lock_at(table, lock)->id;
+    applying->sink(applying->context, &effect);
+}
+
 /* Begins the delay of a resource after a claim has ended unclean. */
 static void begin_delay(struct applying *applying, const struct claim *claim)
 {
@@ -733,23 +754,22 @@ static void begin_delay(struct applying *applying, const struct claim *claim)
     const uint64_t gives_way = queue->delay ? delay_at(table, queue->delay)->id : 0;
     if (queue->delay)
         remove_delay(table, queue->delay);
-    struct delay delay = {
-        .id = table->next_id++,
-        .stamp_ms = applying->command->stamp_ms,
-        .delay_ms = lock->delay_ms,
-        .lock = lock_slot,
-        .file = lock->limit ? 0 : claim->file,
-    };
-    uint32_t slot = lock_table__put_delay(table, &delay);
-    assert(slot); /* as many as resources */
     const struct session *session = session_at(table, claim->session);
-    struct effect effect = {.type = EFFECT_DELAYED,
-                            .node = session->node,
-                            .incarnation = session->incarnation,
-                            .token = delay.id,
-                            .target = gives_way,
-                            .lock = lock->id};
-    applying->sink(applying->context, &effect);
+    add_delay(applying, lock_slot, lock->limit ? 0 : claim->file,
+              (struct effect){
+                  .node = session->node, .incarnation = session->incarnation, .target = gives_way});
+}
+
+void lock_table__count_quarantine(struct applying *applying, uint32_t left_ms)
+{
+    struct lock_table *table = applying->table;
+    if (table->quarantine_ms && !left_ms) {
+        for (uint32_t slot = lock_table__lock(table, LOCK_TABLE_ROOT); slot;
+             slot = lock_table__walk(table, slot))
+            if (lock_at(table, slot)->delay_ms && !lock_at(table, slot)->queue.delay)
+                add_delay(applying, slot, 0, (struct effect){0});
+    }
+    lock_table__shorten_quarantine(applying, left_ms);
 }
 
 void lock_table__end_unclean(struct applying *applying, uint32_t slot, enum effect_cause cause,
@@ -768,8 +788,13 @@ void lock_table__end_delay(struct applying *applying, uint64_t id)
         return;
     struct delay delay = *delay_at(table, slot);
     struct queue *queue = remove_delay(table, slot);
-    if (delay.file)
+    const struct lock *lock = lock_at(table, delay.lock);
+    if (delay.file) {
         lock_table__unsettle(applying, delay.file);
-    else
+    } else if (lock->limit) {
         advance(applying, queue);
+    } else {
+        for (slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
+            lock_table__unsettle(applying, waiter_at(table, slot)->file);
+    }
 }

@@ -384,7 +384,7 @@ static bool restore_delay(struct lock_table *table, const lockfs_SnapshotDelay *
     uint32_t file = message->file ? lock_table__file_by_id(table, message->file) : 0;
 
     if (!lock || message->id >= table->next_id || !file != !message->file ||
-        !file != (lock_at(table, lock)->limit != 0) || (file && file_at(table, file)->lock != lock))
+        (file && (lock_at(table, lock)->limit || file_at(table, file)->lock != lock)))
         return false;
     struct queue *queue = file ? &file_at(table, file)->queue : &lock_at(table, lock)->queue;
     if (queue->delay)

@@ -511,13 +511,16 @@ uint64_t lock_table_snapshot_bytes(const struct lock_table *table)
     uint64_t more_pieces =
         table->edges - owners - table->claims.used + (uint64_t)table->waiters.used;
     const struct inode_list files = lock_table__all_inodes(table);
+    /* The end of a quarantine can begin a delay in each lock. */
+    const uint64_t delays =
+        (uint64_t)table->delays.used + (table->quarantine_ms ? table->locks.used : 0);
     return TABLE_BYTES + (uint64_t)table->members_count * MEMBER_BYTES +
            (uint64_t)table->sessions.capacity * SESSION_BYTES +
            (uint64_t)table->windows.used * lock_table__window(&table->limits) * RESULT_BYTES +
            (uint64_t)table->locks.used * LOCK_BYTES + (uint64_t)table->files.used * FILE_BYTES +
            ((uint64_t)table->claims.used + table->waiters.used) * CLAIM_BYTES +
-           more_pieces * PIECE_BYTES + (uint64_t)table->delays.used * DELAY_BYTES +
-           table->names_bytes + table->contents_bytes + ordinary_bytes(files.count, files.bytes) +
+           more_pieces * PIECE_BYTES + delays * DELAY_BYTES + table->names_bytes +
+           table->contents_bytes + ordinary_bytes(files.count, files.bytes) +
            (uint64_t)table->dentries.used * DENTRY_BYTES + table->dentry_names_bytes;
 }
 

@@ -8,6 +8,7 @@
 
 #include "fs/state/backup.h"
 #include "fs/state/inodes.h"
+#include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 
 static const struct lock_table_limits limits = {.locks = 32,
@@ -322,10 +323,58 @@ static void test_new_cluster(void)
               "once the clock is 10^9 above them, they leap to it and no further");
     tap_equal(begin_cluster(7, 0, 0, LIMIT_TTL_MS).quarantine_ms, LIMIT_TTL_MS,
               "the quarantine lasts for the longest TTL");
-    tap_equal(begin_cluster(7, LIMIT_DELAY_MS, 0, LIMIT_TTL_MS).quarantine_ms,
-              LIMIT_DELAY_MS + 5000, "or until a longer delay is over");
+    tap_equal(begin_cluster(7, LIMIT_DELAY_MS, 0, LIMIT_TTL_MS).quarantine_ms, LIMIT_TTL_MS,
+              "the delay of one lock does not prolong the quarantine of all");
     tap_equal(begin_cluster(7, LIMIT_DELAY_MS, 0, 0).quarantine_ms, 0,
-              "unless all others are stopped");
+              "there is no quarantine if all others are stopped");
+}
+
+static struct command_result ask_for(struct table_bench *bench, uint64_t lock, const char *name,
+                                     bool wait)
+{
+    const uint64_t handle = table_bench_seq(bench, 1) + 1;
+    return table_bench_say(
+        bench, 1, table_bench_acquire(lock, name, handle, CLAIM_FLOCK, CLAIM_EXCLUSIVE, wait));
+}
+
+static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
+{
+    struct table_bench *bench = table_bench_open();
+    struct delay_view delay = {.id = 0};
+    table_bench_start(bench, 1, 1, false);
+    const uint64_t lock = table_bench_mkdir(bench, "slow");
+    table_bench_say(bench, 1,
+                    (struct command){.type = COMMAND_SET_LOCK,
+                                     .lock = lock,
+                                     .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
+                                     .limit = limit,
+                                     .delay_ms = LIMIT_DELAY_MS});
+    backup_begin_cluster(bench->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
+                         false, LIMIT_TTL_MS);
+    ask_for(bench, lock, "waits", true);
+    table_bench_say(bench, command_is_leaders(end) ? 0 : 1, (struct command){.type = end});
+    const bool granted = table_bench_effect(bench, EFFECT_GRANTED);
+    const bool delayed =
+        table_bench_effect(bench, EFFECT_DELAYED) && lock_table_next_delay(bench->table, 0, &delay);
+    if (end == COMMAND_END_QUARANTINE) {
+        tap_ok(granted && !delayed, "no delay follows a quarantine that the operator ends");
+        table_bench_close(bench);
+        return;
+    }
+    tap_ok(!granted && delayed && delay.delay_ms == LIMIT_DELAY_MS,
+           "limit %u: the delay of a lock follows the quarantine", limit);
+    tap_ok(table_bench_restore(bench), "limit %u: a snapshot has that delay", limit);
+    tap_ok(ask_for(bench, lock, "new", false).error == -EWOULDBLOCK,
+           "limit %u: the delay covers every file", limit);
+    tap_ok(!ask_for(bench, LOCK_TABLE_ROOT, "other", false).error,
+           "limit %u: other locks are free meanwhile", limit);
+    table_bench_say(bench, 0, (struct command){.type = COMMAND_END_DELAY, .target = delay.id});
+    tap_ok(table_bench_effect(bench, EFFECT_GRANTED) != NULL,
+           "limit %u: the waiter is granted after the delay", limit);
+    table_bench_say(bench, 0, (struct command){.type = end});
+    tap_ok(!bench->effects_count, "limit %u: a repeated end of the quarantine begins no delay",
+           limit);
+    table_bench_close(bench);
 }
 
 static void test_quarantine(void)
@@ -395,5 +444,8 @@ int main(void)
     test_changes_meanwhile();
     test_new_cluster();
     test_quarantine();
+    test_delay_after_quarantine(1, COMMAND_QUARANTINE_LEFT);
+    test_delay_after_quarantine(0, COMMAND_QUARANTINE_LEFT);
+    test_delay_after_quarantine(1, COMMAND_END_QUARANTINE);
     return tap_done();
 }
