@@ -4,38 +4,76 @@
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "fs/base/text.h"
 #include "fs/lockfs.h"
 #include "rows.h"
+#include "settings.h"
 #include "tool.h"
 
 static const char help[] =
-    "Usage: %s [--token TOKEN] PATH\n"
+    "Usage: %s [options] PATH\n"
     "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
     "not notice at once: only a resource that compares fencing numbers is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
+    "If a holder's machine does not answer, the lock is free only after its TTL and\n"
+    "delay. This command waits if that is a minute at most, and says how long it is.\n"
     "'lockfs break' and 'lockfs release --force' are the same.\n"
     "\n"
-    "      --token TOKEN  only the claim with this number\n"
-    "  -h, --help         print this, and exit\n"
+    "      --token TOKEN   only the claim with this number\n"
+    "  -w, --timeout TIME  wait so long for the lock to be free, such as 2h\n"
+    "      --dead          the holder's machine is dead: free the lock at once. If it\n"
+    "                      lives, two hold the lock. For root on a machine that votes\n"
+    "  -h, --help          print this, and exit\n"
     "\n"
     "Exit status: 0 done, 64 wrong usage, 66 no such lock, or nothing is held, 69 no\n"
-    "lockfs or daemon gone, 77 permission denied (a lock's owner and root may).\n";
+    "lockfs or daemon gone, 75 not free yet, 77 permission denied (a lock's owner and\n"
+    "root may).\n";
+
+enum {
+    /* How long a holder's machine has to confirm a revocation before --dead applies to it. */
+    CONFIRM_MS = 1000,
+    /* After this time the user is told what the command waits for. */
+    TELL_MS = 2000,
+    /* Without --timeout the command waits for a TTL and a delay of up to WAIT_MS_MAX. It always
+     * adds SLACK_MS, for a machine that is merely slow. */
+    WAIT_MS_MAX = 60 * 1000,
+    SLACK_MS = 5000,
+    PAUSE_MS_MAX = 250,
+};
 
 struct options {
     const char *path;
-    uint64_t token; /* 0: all */
+    uint64_t token;  /* 0: all */
+    int64_t wait_ms; /* negative: it depends on the TTL */
     bool force;
+    bool dead;
+};
+
+/* The claims that are taken away. They are named by their tokens through `holders`, because those
+ * made by mkdir or symlink cannot be opened as files. */
+struct breaking {
+    const struct options *options;
+    struct place place;
+    int holders;
+    uint64_t *tokens; /* in ascending order, as `holders` lists them */
+    size_t count;
+    uint64_t ttl_ms; /* the longest of their TTLs */
+    bool is_delayed;
+    char node[80]; /* where one of them is still held; empty: all have ended */
 };
 
 static int take_away(int argc, char *argv[], bool force);
 static int parse(int argc, char *argv[], struct options *options);
-static int fail_to_release(const char *path, uint64_t token, int error, bool delayed,
-                           struct failure *ret_failure);
-static int release_claims(const struct place *place, uint64_t token, bool *ret_delayed);
+static int revoke_claims(struct breaking *breaking);
+static int end_as_dead(struct breaking *breaking);
+static int wait_for_end(struct breaking *breaking);
+static int tell_error(const struct breaking *breaking, int error);
 
 int release_main(int argc, char *argv[])
 {
@@ -49,53 +87,63 @@ int break_main(int argc, char *argv[])
 
 static int take_away(int argc, char *argv[], bool force)
 {
-    struct options options = {.path = "", .force = force};
+    struct options options = {.path = "", .wait_ms = -1, .force = force};
+    struct breaking breaking = {.options = &options, .holders = -1};
     struct failure failure = {.code = 0};
-    struct place place;
     int code = parse(argc, argv, &options);
 
     if (code >= 0)
         return code;
-    if (place_find(options.path, &place, &failure) != 0 ||
-        place_refuse_reserved(options.path, &place, &failure) != 0 ||
-        place_refuse_many(options.path, &place, &failure) != 0)
+    if (place_find(options.path, &breaking.place, &failure) != 0 ||
+        place_refuse_reserved(options.path, &breaking.place, &failure) != 0 ||
+        place_refuse_many(options.path, &breaking.place, &failure) != 0)
         return failure_tell(&failure);
-    bool delayed = false;
-    int error = release_claims(&place, options.token, &delayed);
-    if (error == 0)
-        return 0;
-    fail_to_release(options.path, options.token, error, delayed, &failure);
-    return failure_tell(&failure);
+    int error = revoke_claims(&breaking);
+    if (error == 0 && options.dead)
+        error = end_as_dead(&breaking);
+    code = error == 0 ? wait_for_end(&breaking) : tell_error(&breaking, error);
+    if (breaking.holders >= 0)
+        close(breaking.holders);
+    free(breaking.tokens);
+    return code;
 }
 
-static int fail_to_release(const char *path, uint64_t token, int error, bool delayed,
-                           struct failure *ret_failure)
+/* Prints the message for a negative errno, and returns the exit code. */
+static int tell_error(const struct breaking *breaking, int error)
 {
-    if (error == -ENODATA && token != 0)
-        return fail(ret_failure, EXIT_NO_LOCK, "%s: no claim with the number %" PRIu64, path,
-                    token);
-    if (error == -ENODATA && delayed)
-        return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: nothing is held; nobody gets it before its delay is over, which nothing "
-                    "shortens",
-                    path);
-    return fail(ret_failure, exit_code_of(-error), "%s: %s", path, explain_change(-error));
+    const struct options *options = breaking->options;
+
+    /* The place is known to be on a lockfs, so ENOTTY means that the daemon lacks an ioctl. */
+    if (error == -ENOTTY)
+        error = -EOPNOTSUPP;
+    if (error == -ENODATA && options->token != 0)
+        tell("%s: no claim with the number %" PRIu64, options->path, options->token);
+    else if (error == -ENODATA && breaking->is_delayed)
+        tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
+             options->path);
+    else if (error == -EPERM && options->dead)
+        tell("%s: only root on a machine that votes may declare a machine dead", options->path);
+    else
+        tell("%s: %s", options->path, explain_change(-error));
+    return exit_code_of(-error);
 }
 
 /* Returns the exit code, or -1 to go on. */
 static int parse(int argc, char *argv[], struct options *options)
 {
-    enum { OPTION_FORCE = 256, OPTION_TOKEN };
+    enum { OPTION_FORCE = 256, OPTION_TOKEN, OPTION_DEAD };
     static const struct option long_options[] = {
         {"force", no_argument, NULL, OPTION_FORCE},
         {"token", required_argument, NULL, OPTION_TOKEN},
+        {"timeout", required_argument, NULL, 'w'},
+        {"dead", no_argument, NULL, OPTION_DEAD},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
     };
     const bool is_break = options->force;
     int option;
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+    while ((option = getopt_long(argc, argv, "hw:", long_options, NULL)) != -1) {
         switch (option) {
         case OPTION_FORCE:
             options->force = true;
@@ -105,6 +153,13 @@ static int parse(int argc, char *argv[], struct options *options)
                 tell("--token: '%s' is not a fencing number", optarg);
                 return usage_error(argv[0]);
             }
+            break;
+        case 'w':
+            if (!parse_duration("--timeout", optarg, &options->wait_ms))
+                return usage_error(argv[0]);
+            break;
+        case OPTION_DEAD:
+            options->dead = true;
             break;
         case 'h':
             printf(help, is_break ? "lockfs break" : "lockfs release --force");
@@ -125,43 +180,189 @@ static int parse(int argc, char *argv[], struct options *options)
     return -1;
 }
 
-/* Revokes claims by token through `holders`, because those made by mkdir or symlink cannot be
- * opened as files. Returns 0 or a negative errno; -ENODATA if nothing was held. Sets `ret_delayed`
- * if a delay is in force. */
-static int release_claims(const struct place *place, uint64_t token, bool *ret_delayed)
+static bool is_delay(const struct row *row)
 {
+    return row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") == 0;
+}
+
+/* Returns 0 for a row that is no claim. */
+static uint64_t token_of(const struct row *row)
+{
+    uint64_t token;
+
+    return row->note == NULL && parse_number(row->columns[COLUMN_TOKEN], &token) ? token : 0;
+}
+
+/* Returns 0 or a negative errno; -ENODATA if the claim has been released meanwhile. */
+static int revoke_claim(struct breaking *breaking, uint64_t token)
+{
+    __u64 argument = token;
+
+    /* A caller who may not use --dead is refused here, before anything is revoked. */
+    if (breaking->options->dead && ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) == 0)
+        return 0;
+    if ((breaking->options->dead && errno != EBUSY) ||
+        ioctl(breaking->holders, LOCKFS_IOC_REVOKE, &argument) != 0)
+        return -errno;
+    if (argument > breaking->ttl_ms)
+        breaking->ttl_ms = argument;
+    return 0;
+}
+
+/* Returns 0 or a negative errno; -ENODATA if nothing was held. */
+static int revoke_claims(struct breaking *breaking)
+{
+    const uint64_t only = breaking->options->token;
     char path[PATH_MAX];
     struct rows rows;
-    size_t released = 0;
 
-    if (!place_join(place, "holders", path, sizeof path))
+    if (!place_join(&breaking->place, "holders", path, sizeof path))
         return -ENAMETOOLONG;
-    int error = rows_read(place, "holders", &rows);
+    int error = rows_read(&breaking->place, "holders", &rows);
     if (error != 0)
         return error;
-    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
-    if (fd < 0)
+    breaking->tokens = calloc(rows.count + 1, sizeof *breaking->tokens);
+    if (breaking->tokens == NULL)
+        error = -ENOMEM;
+    else if ((breaking->holders = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)) < 0)
         error = -errno;
     for (size_t i = 0; i < rows.count && error == 0; i++) {
-        const struct row *row = &rows.rows[i];
-        uint64_t number;
-        if (row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") == 0)
-            *ret_delayed = true;
-        /* A delay has no number. */
-        if (row->note != NULL || !parse_number(row->columns[COLUMN_TOKEN], &number) ||
-            (token != 0 && number != token))
+        const uint64_t token = token_of(&rows.rows[i]);
+        breaking->is_delayed = breaking->is_delayed || is_delay(&rows.rows[i]);
+        if (token == 0 || (only != 0 && token != only))
             continue;
-        __u64 argument = number;
-        if (ioctl(fd, LOCKFS_IOC_FORCE, &argument) == 0)
-            released++;
-        else if (errno != ENODATA) /* released meanwhile */
-            error = -errno;
+        error = revoke_claim(breaking, token);
+        if (error == 0)
+            breaking->tokens[breaking->count++] = token;
+        else if (error == -ENODATA)
+            error = 0;
     }
-    if (fd >= 0)
-        close(fd);
     rows_free(&rows);
-    if (error == 0 && released == 0)
-        error = -ENODATA;
-    /* The place is known to be on a lockfs, so ENOTTY means that the daemon lacks this ioctl. */
-    return error == -ENOTTY ? -EOPNOTSUPP : error;
+    return error == 0 && breaking->count == 0 ? -ENODATA : error;
+}
+
+static int compare_tokens(const void *a, const void *b)
+{
+    const uint64_t *first = a;
+    const uint64_t *second = b;
+
+    return (*first > *second) - (*first < *second);
+}
+
+/* Finds out whether a revoked claim or a delay is left. Returns 0 or a negative errno. */
+static int look(struct breaking *breaking)
+{
+    struct place lock = breaking->place;
+    struct rows rows;
+
+    lock.file[0] = '\0'; /* a locked file may have been renamed */
+    int error = rows_read(&lock, "holders", &rows);
+    if (error != 0)
+        return error;
+    breaking->node[0] = '\0';
+    breaking->is_delayed = false;
+    for (size_t i = 0; i < rows.count; i++) {
+        const struct row *row = &rows.rows[i];
+        const uint64_t token = token_of(row);
+        if (is_delay(row) && row_is_of(row, &breaking->place))
+            breaking->is_delayed = true;
+        if (bsearch(&token, breaking->tokens, breaking->count, sizeof token, compare_tokens) !=
+            NULL)
+            snprintf(breaking->node, sizeof breaking->node, "%s", row->columns[COLUMN_NODE]);
+    }
+    rows_free(&rows);
+    return 0;
+}
+
+/* Returns 0 when no revoked claim and no delay is left, -EBUSY at `end_ms`, or another negative
+ * errno. It looks at least once. */
+static int wait_until(struct breaking *breaking, int64_t end_ms)
+{
+    for (int64_t pause_ms = 1;;
+         pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX) {
+        const int error = look(breaking);
+        if (error == -ENOENT || error == -ESTALE)
+            return 0; /* only a free lock can be removed */
+        if (error == 0 && breaking->node[0] == '\0' && !breaking->is_delayed)
+            return 0;
+        /* The holder's machine may have been the leader, so an election is no reason to give up. */
+        if (error != 0 && error != -ETIMEDOUT)
+            return error;
+        if (now_ms() >= end_ms)
+            return error != 0 ? error : -EBUSY;
+        nanosleep(&(struct timespec){.tv_nsec = pause_ms * 1000000}, NULL);
+    }
+}
+
+/* A machine that answers tells its holders first, so that a mistaken --dead does no harm there. */
+static int end_as_dead(struct breaking *breaking)
+{
+    const int error = wait_until(breaking, now_ms() + CONFIRM_MS);
+
+    if (error != -EBUSY)
+        return error;
+    for (size_t i = 0; i < breaking->count; i++) {
+        __u64 argument = breaking->tokens[i];
+        if (ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) != 0 && errno != ENODATA)
+            return -errno;
+    }
+    return 0;
+}
+
+/* The longest time for which the lock stays closed, unless the leader changes or .delay has. */
+static uint64_t longest_wait_ms(const struct breaking *breaking)
+{
+    char text[32];
+    uint64_t delay_ms;
+
+    if (setting_read(&breaking->place, "delay", text, sizeof text) != 0 ||
+        !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))
+        delay_ms = 0;
+    return (breaking->is_delayed && breaking->node[0] == '\0' ? 0 : breaking->ttl_ms) + delay_ms;
+}
+
+static void tell_how_long(const struct breaking *breaking)
+{
+    const uint64_t s = (longest_wait_ms(breaking) + 999) / 1000;
+    const uint64_t minutes = (s + 59) / 60;
+    char duration[40];
+
+    if (s < 120)
+        snprintf(duration, sizeof duration, "%" PRIu64 " s", s);
+    else if (minutes % 60 != 0)
+        snprintf(duration, sizeof duration, "%" PRIu64 " min", minutes);
+    else
+        snprintf(duration, sizeof duration, "%" PRIu64 " h", minutes / 60);
+    if (breaking->node[0] != '\0')
+        tell("%s: not free for up to %s: the holder on %s has not confirmed its loss; if it is "
+             "surely dead, root can use --dead",
+             breaking->options->path, duration, breaking->node);
+    else
+        tell("%s: not free for up to %s: nobody gets it before its delay is over",
+             breaking->options->path, duration);
+}
+
+/* Returns the exit code. */
+static int wait_for_end(struct breaking *breaking)
+{
+    const int64_t start_ms = now_ms();
+    int64_t wait_ms = breaking->options->wait_ms;
+    int error =
+        wait_until(breaking, start_ms + (wait_ms >= 0 && wait_ms < TELL_MS ? wait_ms : TELL_MS));
+
+    have_answers();
+    const bool has_told = error == -EBUSY;
+    if (has_told)
+        tell_how_long(breaking);
+    if (error == -EBUSY || error == -ETIMEDOUT) {
+        const uint64_t longest_ms = longest_wait_ms(breaking);
+        if (wait_ms < 0)
+            wait_ms = SLACK_MS + (longest_ms <= WAIT_MS_MAX ? (int64_t)longest_ms : 0);
+        error = wait_until(breaking, start_ms + wait_ms);
+    }
+    if (error == -EBUSY && !has_told)
+        tell_how_long(breaking);
+    if (error == -EBUSY)
+        return EXIT_NOT_ACQUIRED;
+    return error == 0 ? 0 : tell_error(breaking, error);
 }

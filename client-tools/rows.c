@@ -14,8 +14,6 @@
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
 
-static bool is_on_file(const struct row *row, const char *file);
-
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
 {
     struct rows rows = {.text = NULL};
@@ -42,7 +40,7 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
             continue;
         if (!row_parse(line, row))
             *row = (struct row){.note = line};
-        else if (place->file[0] != '\0' && !is_on_file(row, place->file))
+        else if (!row_is_of(row, place))
             continue;
         rows.count++;
     }
@@ -74,15 +72,16 @@ bool row_parse(char *line, struct row *ret_row)
     return true;
 }
 
-static bool is_on_file(const struct row *row, const char *file)
+bool row_is_of(const struct row *row, const struct place *place)
 {
+    if (place->file[0] == '\0')
+        return true;
     char *name = strdup(row->columns[COLUMN_FILE]);
-
     if (name == NULL)
         return false;
     field_decode(name);
     /* A delay that names no file covers the whole lock. */
-    bool same = strcmp(name, file) == 0 ||
+    bool same = strcmp(name, place->file) == 0 ||
                 (strcmp(name, "-") == 0 && strcmp(row->columns[COLUMN_MODE], "delay") == 0);
     free(name);
     return same;

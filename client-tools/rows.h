@@ -41,6 +41,8 @@ struct rows {
  * are kept. Returns 0 or a negative errno. */
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows);
 void rows_free(struct rows *rows);
+/* Whether a row of the place's directory concerns the place. */
+bool row_is_of(const struct row *row, const struct place *place);
 
 /* The node whose processes this one can look at, and the latest answer, since a process may hold
  * many locks. */

@@ -225,7 +225,8 @@ static int break_claim(const char *path, const char *token, struct top_view *vie
     if (pid == 0) {
         dup2(ends[1], STDERR_FILENO);
         close(ends[0]);
-        execl("/proc/self/exe", "lockfs", "break", "--token", token, "--", path, (char *)NULL);
+        execl("/proc/self/exe", "lockfs", "break", "--timeout", "2s", "--token", token, "--", path,
+              (char *)NULL);
         _exit(EXIT_CANNOT_EXECUTE);
     }
     close(ends[1]);

@@ -30,8 +30,18 @@
 /* Revoke every claim on this file, or the one with this number if it is not 0. Only for root and
  * the owner of the lock, else EPERM. ENODATA: there is no such claim. On the file `holders` of a
  * lock: revoke the claim of that lock with this number, whatever its file, also a directory or a
- * symbolic link. */
+ * symbolic link. It returns when the claims have ended. EINPROGRESS: they are revoked, but a
+ * holder's node has not confirmed that in time, so its claim stays until its TTL has passed. */
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
+
+/* Like LOCKFS_IOC_FORCE for one number, but it does not wait for the end of the claim. The number
+ * is replaced by the claim's TTL in milliseconds, or by 0 if the claim has ended already. */
+#define LOCKFS_IOC_REVOKE _IOWR('L', 5, __u64)
+
+/* Declare the machine that holds the revoked claim with this number dead. The claim and all waits
+ * of that machine end at once, and no delay follows. If the machine lives, two may hold the lock.
+ * Only for root on a node that votes, else EPERM. EBUSY: the claim is not revoked. */
+#define LOCKFS_IOC_DEAD _IOW('L', 6, __u64)
 
 #ifdef CLOCK_BOOTTIME /* not where a program restricts <time.h> to the C standard */
 

@@ -198,7 +198,7 @@ enum effect_cause {
     CAUSE_CANCELLED,      /* its request was cancelled */
     CAUSE_INCARNATION,    /* its daemon was restarted */
     CAUSE_EXITED,         /* the process that made it has ended */
-    CAUSE_FORCED,         /* it was revoked, and its node has sent LOSE or its lease has run out */
+    CAUSE_FORCED,         /* it was revoked, and then came LOSE, an expiry or DECLARE_DEAD */
     CAUSE_LOST,           /* its lease ran out by its node's count: LOSE */
     CAUSE_EXPIRED,        /* its lease ran out by the leader's count */
     CAUSE_UNTOUCHED,      /* it was not touched in time, by the leader's count */

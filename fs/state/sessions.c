@@ -418,6 +418,21 @@ struct command_result lock_table__force(struct applying *applying)
     return result;
 }
 
+/* The claim must be revoked, so that a node that lives after all tells its holder as it does of any
+ * revocation. The waits end so that the lock does not pass to the same machine again. */
+int lock_table__declare_dead(struct applying *applying)
+{
+    const uint32_t slot = lock_table__claim(applying->table, applying->command->token);
+    const struct claim *claim = claim_at(applying->table, slot);
+    if (!slot)
+        return -ENODATA;
+    if (!claim->revoked)
+        return -EBUSY;
+    lock_table__drop_waits(applying, claim->session, CAUSE_FORCED);
+    lock_table__end_claim(applying, slot, CAUSE_FORCED);
+    return 0;
+}
+
 /* What a leader says */
 
 int lock_table__expire_claim(struct applying *applying)

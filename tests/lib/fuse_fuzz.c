@@ -276,9 +276,10 @@ static void add_lock(struct request *request, const struct record *record, uint6
 
 static void add_ioctl(struct request *request, const struct record *record, uint64_t handle)
 {
-    static const uint32_t commands[] = {LOCKFS_IOC_TOKEN, LOCKFS_IOC_LEASE, LOCKFS_IOC_ON_LOSS,
-                                        LOCKFS_IOC_FORCE, 0};
-    const uint32_t command = commands[record->flags % 5];
+    static const uint32_t commands[] = {
+        LOCKFS_IOC_TOKEN,  LOCKFS_IOC_LEASE, LOCKFS_IOC_ON_LOSS, LOCKFS_IOC_FORCE, 0,
+        LOCKFS_IOC_REVOKE, LOCKFS_IOC_DEAD};
+    const uint32_t command = commands[record->flags % (sizeof commands / sizeof *commands)];
     const uint64_t argument = number_of(record->first);
     ADD(request, fuse_ioctl_in, .fh = handle, .cmd = command,
         .in_size = _IOC_DIR(command) & _IOC_WRITE ? _IOC_SIZE(command) : 0,

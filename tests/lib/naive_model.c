@@ -746,6 +746,7 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_BACKED_UP:
     case COMMAND_QUARANTINE_LEFT:
     case COMMAND_END_QUARANTINE:
+    case COMMAND_DECLARE_DEAD:
         break;
     }
     return result;

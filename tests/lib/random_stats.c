@@ -562,6 +562,7 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
     case COMMAND_BACKED_UP:
     case COMMAND_QUARANTINE_LEFT:
     case COMMAND_END_QUARANTINE:
+    case COMMAND_DECLARE_DEAD:
     case COMMAND_TRUNCATE:
     case COMMAND_SET_CLAIM:
     case COMMAND_END:

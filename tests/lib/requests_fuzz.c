@@ -97,6 +97,8 @@ static bool is_on_handle(enum node_op op)
     case NODE_OP_IOC_LEASE:
     case NODE_OP_IOC_ON_LOSS:
     case NODE_OP_IOC_FORCE:
+    case NODE_OP_IOC_REVOKE:
+    case NODE_OP_IOC_DEAD:
     case NODE_OP_POLL:
         return true;
     default:
@@ -184,6 +186,8 @@ static void fill_in(struct run *run, uint32_t slot, struct node_request *request
         request->signal.number = choice % 65;
         break;
     case NODE_OP_IOC_FORCE:
+    case NODE_OP_IOC_REVOKE:
+    case NODE_OP_IOC_DEAD:
         request->force.token = choice;
         break;
     case NODE_OP_RENAME:

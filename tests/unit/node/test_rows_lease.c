@@ -494,7 +494,8 @@ static void row_17_renews_but_cannot_apply(void)
     uint64_t took_ms = rows_claim_at_last(nodes, C, "other", 8, 30000, &other);
     tap_ok(took_ms < 30000, "it ends by its lease after %llu ms", (unsigned long long)took_ms);
     tap_equal(rows_token(nodes, &file), -ESTALE, "and its node knew first");
-    tap_equal(nodes_answer(nodes, B, force), 0, "who forced it was told when it had ended");
+    tap_equal(nodes_answer(nodes, B, force), -EINPROGRESS,
+              "who forced it was told at his timeout that it had not ended yet");
     nodes_close(nodes);
 }
 
