@@ -41,6 +41,7 @@ struct keeper_request {
     int flock_operation; /* for flock(2) */
     uint64_t slots;      /* 0: any; else the lock is a directory with this limit, made if missing */
     const char *period;  /* NULL: any; else fails if the command has succeeded in it: see once.h */
+    bool any_owner;      /* the lock may belong to another user: see trust.h */
 };
 
 /* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */

@@ -15,7 +15,7 @@ bool once_is_record(const char *name)
     return strncmp(name, PREFIX, sizeof PREFIX - 1) == 0;
 }
 
-static bool path_of(const struct place *place, const char *period, char *ret_path, size_t size)
+bool once_path(const struct place *place, const char *period, char *ret_path, size_t size)
 {
     char name[NAME_MAX + 1];
 
@@ -70,7 +70,7 @@ int once_record(const struct place *place, const char *period)
 {
     char path[PATH_MAX];
 
-    if (!path_of(place, period, path, sizeof path))
+    if (!once_path(place, period, path, sizeof path))
         return -ENAMETOOLONG;
     if (mkdir(path, 0755) != 0 && errno != EEXIST)
         return -errno;

@@ -16,6 +16,8 @@
 
 /* Whether a directory has the name of such a record. */
 bool once_is_record(const char *name);
+/* Writes the path of the record for a period. Returns false if it is too long. */
+bool once_path(const struct place *place, const char *period, char *ret_path, size_t size);
 /* Returns 1 if the command has succeeded in this period, 0 if not, or a negative errno. The caller
  * holds the lock, so the answer stays valid. */
 int once_look(const struct place *place, const char *period);
