@@ -123,7 +123,7 @@ enum exit_code waiting_run(const struct config *config, char *argv[], void (*rea
     if (!mount)
         return EXIT_UNAVAILABLE;
     report_warning("%s: " NO_CLUSTER_REASON, config->mount_point);
-    service_notify("READY=1\nSTATUS=" NO_CLUSTER_REASON);
+    service_notify("READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
     ready(NULL);
 
     enum outcome outcome = WAITS;

@@ -8,6 +8,7 @@ import os
 import select
 import shutil
 import signal
+import socket
 import subprocess
 
 import lockfs_test as t
@@ -95,6 +96,19 @@ def without_cluster(node):
     t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "and leaves the guard")
     node.start().kill()
     refuses(node.start(), "after SIGKILL and a new start")
+
+
+def tells_systemd():
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(t.base() + "/notify")
+        manager.settimeout(30 * t.SLOW)
+        node = Service()
+        node.environment = {"NOTIFY_SOCKET": manager.getsockname()}
+        node.start()
+        said = manager.recv(4096).decode()
+        t.ok(said.startswith("READY=1\nSTATUS=") and "lockfs init" in said,
+             "systemd is told that the start is over, and why no lock is granted")
+        node.stop()
 
 
 def init(node):
@@ -195,6 +209,7 @@ def by_hand(first):
 def test():
     first = Service()
     without_cluster(first)
+    tells_systemd()
     init(first)
     failed_joins(first, Service())
     node = Service()

@@ -48,7 +48,7 @@ def three_nodes(boxes):
         box.check("systemctl is-active lockfsd; lockfs run -n /locks/job -- false || [ $? = 75 ]",
                   "the lock of the first machine is held here, too")
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
-    t.note(second.check("! " + join, "a member of a cluster does not join another one"))
+    t.note(second.check(join + " 2>&1 | grep already", "a member of a cluster does not join another one"))
     for box in boxes:
         box.check("systemctl restart lockfsd; flock /locks/x true")
     first.check("lockfs member remove " + third.output("awk '/^node / { print $2 }' /locks/.lockfs/status"))
