@@ -65,6 +65,9 @@ bool node_copy_entry(const struct node *node, uint64_t index, char *buffer, size
  * the claim and adds it to `.lockfs/events`. May be called while the notice is emitted. */
 void node_short_claim(struct node *node, const struct node_notice *notice);
 
+/* Whether a FLUSH ends fcntl claims. If it has a slot, its answer then waits for the commit. */
+bool node_flush_unlocks(const struct node *node, const struct node_request *request);
+
 /* Whether the caller's groups decide if the request is allowed. */
 bool node_wants_groups(const struct node *node, const struct node_request *request);
 

@@ -37,6 +37,7 @@ struct fuse_edge_handler {
      */
     void (*turn_end)(void *context);
     /* The functions of the node that have the same names. */
+    bool (*flush_unlocks)(void *context, const struct node_request *request);
     bool (*wants_groups)(void *context, const struct node_request *request);
     bool (*wants_ancestors)(void *context, const struct node_request *request);
     bool (*removes_of)(void *context, const struct node_request *request,

@@ -88,6 +88,9 @@ bool process_is_busy(uint32_t pid);
  * as the user `asks_as`: root, or else its real user, which seteuid(2) does not change. */
 uint32_t process_sender(uint32_t pid, uint32_t asks_as);
 
+/* Whether the thread is exiting because of a signal. False if that is unknown. */
+bool process_was_killed(uint32_t tid);
+
 /* Sends a signal to this process. -ESRCH if it has ended, even if its number is in use again.
  * -EPERM, with a warning, if kill(2) would refuse it to the user `sender`: the process may have
  * executed a set-user-ID program. */

@@ -25,13 +25,23 @@ def free_after_close(closing, looking, name, how):
     other.kill()
 
 
+def has_closed_all(agent):
+    stat = t.outcome(t.cat, "/proc/%d/stat" % agent.pid_here)
+    return stat in ("ENOENT", "ESRCH") or stat.rpartition(") ")[2].startswith("Z")
+
+
 def without_majority(cluster, node):
-    holder = node.agent()
+    holder, victim = node.agent(), node.agent()
+    victim.lock_range(victim.plain(node.path("killed")), *LOCK)
     fds = [holder.plain(node.path("cut-%d" % n)) for n in range(2)]
     for fd in fds:
         holder.lock_range(fd, *LOCK)
     cluster.isolate(node)
-    t.same([t.outcome(holder.close, fd) for fd in fds], [None, None],
+    holder.begin("close", fds.pop())
+    victim.kill()
+    t.ok(t.wait_until(lambda: has_closed_all(victim)) and not holder.ready(),
+         "a killed process does not wait for the commit, while close(2) does")
+    t.same([t.outcome(holder.finish), t.outcome(holder.close, fds.pop())], [None, None],
            "without a majority close(2) returns, and does not fail")
     cluster.heal()
     t.ok(t.wait_until(lambda: not cluster.leader().rows("holders")),

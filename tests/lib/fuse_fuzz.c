@@ -436,6 +436,7 @@ static void start(void)
 {
     static const struct fuse_edge_handler handler = {.event = on_event,
                                                      .turn_end = on_turn_end,
+                                                     .flush_unlocks = wants_nothing,
                                                      .wants_groups = wants_nothing,
                                                      .wants_ancestors = wants_nothing,
                                                      .wants_namespace = wants_namespace};

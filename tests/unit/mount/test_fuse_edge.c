@@ -151,6 +151,13 @@ static void on_turn_end(void *context)
     (void)context;
 }
 
+static bool on_flush_unlocks(void *context, const struct node_request *request)
+{
+    (void)context;
+    (void)request;
+    return true;
+}
+
 static bool on_wants_groups(void *context, const struct node_request *request)
 {
     (void)context;
@@ -426,6 +433,7 @@ int main(void)
     static const struct fuse_edge_handler handler = {
         .event = on_event,
         .turn_end = on_turn_end,
+        .flush_unlocks = on_flush_unlocks,
         .wants_groups = on_wants_groups,
         .wants_ancestors = on_wants_ancestors,
         .removes_of = on_removes_of,
