@@ -25,6 +25,7 @@
     X(FORCE_DOES_NOT_WAIT, "a forced claim ends at once (C4)")                                     \
     X(OLD_INCARNATION_NOT_FENCED, "commands of an older incarnation count (C5)")                   \
     X(LATE_INCARNATION, "an incarnation counts whatever it replaces (C5)")                         \
+    X(PROMISE_BROKEN, "an incarnation ends a claim whose lease was promised (C5)")                 \
     X(INCARNATION_ENDS_LIVE, "an incarnation ends the claims of a daemon that may live (C5)")      \
     X(TRUSTED_AFTER_LOSS, "a loss that was told of does not remove the file (C5)")                 \
     X(REFUSAL_LEAVES_GAP, "a command that is refused for lack of room has no entry (C6)")          \

@@ -426,6 +426,9 @@ static void propose_incarnation(struct session *session)
         .lapsed = own->predecessor && own->predecessor == view.incarnation,
         .token = own->told_before,
     };
+    if (!own->predecessor)
+        command.data =
+            (struct span){session->step->config.promised.bytes, session->step->config.promised.len};
     memcpy(command.boot_id, session->step->config.boot_id, BOOT_ID_BYTES);
     char buffer[LIMIT_COMMAND_BYTES];
     size_t len = codec_encode_command(&command, buffer);
@@ -488,6 +491,7 @@ void session_incarnation_applied(struct session *session, const struct command_r
     own->progress_ms = session->step->now_ms;
     if (!session->ready) {
         session->ready = true;
+        step_emit(session->step, &(struct node_action){.type = NODE_ACTION_FORGET_PROMISES});
         struct node_action action = {.type = NODE_ACTION_READY};
         step_emit(session->step, &action);
     }

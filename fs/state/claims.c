@@ -568,7 +568,8 @@ void lock_table__shorten_quarantine(struct applying *applying, uint32_t left_ms)
 
 /* Changes of a claim that continues */
 
-void lock_table__change_handle(struct lock_table *table, uint32_t slot, uint64_t handle)
+void lock_table__change_handle(struct lock_table *table, uint32_t slot, uint32_t session,
+                               uint64_t handle)
 {
     struct claim *claim = claim_at(table, slot);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
@@ -577,6 +578,13 @@ void lock_table__change_handle(struct lock_table *table, uint32_t slot, uint64_t
                  lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
     index_remove(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
     lock_table__count_owner(queue, before, lock_table__counted(table, claim, claim->file));
+    if (session != claim->session) {
+        session_at(table, claim->session)->claims_count--;
+        list_remove(&table->claims, in_session, &session_at(table, claim->session)->claims, slot);
+        session_at(table, session)->claims_count++;
+        list_append(&table->claims, in_session, &session_at(table, session)->claims, slot);
+    }
+    claim->session = (uint16_t)session;
     claim->handle = handle;
     before = lock_table__counted(table, claim, claim->file);
     index_add(&table->claims_by_handle,

@@ -222,49 +222,47 @@ static void take_over(struct lock_table *table, struct session *session,
     memset(slab_at(&table->windows, session->window), 0, table->windows.item_bytes);
 }
 
-static bool can_go_on(const struct claim *claim)
+/* These three are for the claims of an older incarnation that is dead or has lapsed. */
+
+static bool survives(const struct command *command, const struct claim *claim)
 {
-    return claim->kind == CLAIM_CREATE && claim->release != RELEASE_CLOSE && !claim->revoked;
+    return command->claims_survive && !command->lapsed && claim->kind == CLAIM_CREATE &&
+           claim->release != RELEASE_CLOSE && !claim->revoked;
+}
+
+/* Whether a claim stays with the older incarnation until its lease runs out. A claim by creating
+ * that survives keeps the promise for all claims on its file. */
+static bool stays(const struct applying *applying, const struct claim *claim)
+{
+    const struct command *command = applying->command;
+    const uint32_t created = file_at(applying->table, claim->file)->create_claim;
+    if (command->lapsed || FS_MUTANT(PROMISE_BROKEN) || !promised_has(command->data, claim->handle))
+        return false;
+    const struct claim *beside = claim_at(applying->table, created);
+    return !created || beside->session != claim->session || !survives(command, beside);
+}
+
+static bool any_stays(const struct applying *applying, const struct session *session)
+{
+    uint32_t slot = session->claims.head;
+    while (slot && !stays(applying, claim_at(applying->table, slot)))
+        slot = claim_at(applying->table, slot)->in_session.next;
+    return slot;
 }
 
 /* Replaces the `seq` of a claim that an older incarnation was granted and that perhaps nobody was
  * told of, however often the daemon is restarted. */
 #define SEQ_UNTOLD UINT64_MAX
 
-static void go_on(struct applying *applying, uint32_t slot, uint64_t acked)
+static void go_on(struct applying *applying, uint32_t slot, uint32_t session, uint64_t acked)
 {
     struct claim *claim = claim_at(applying->table, slot);
     bool unanswered = claim->seq > acked;
     claim->seq = unanswered ? SEQ_UNTOLD : 0;
-    lock_table__change_handle(applying->table, slot, lock_table_handle_of(claim->order));
+    lock_table__change_handle(applying->table, slot, session, lock_table_handle_of(claim->order));
     lock_table__tell(applying, EFFECT_SURVIVED, claim, unanswered);
     if (claim->touch)
         lock_table__touch_claim(applying, slot);
-}
-
-static void replace_dead(struct applying *applying, uint32_t slot, bool claims_survive)
-{
-    struct lock_table *table = applying->table;
-    struct session *session = session_at(table, slot);
-    uint64_t acked = session->acked;
-    bool same_boot = memcmp(session->boot_id, applying->command->boot_id, BOOT_ID_BYTES) == 0;
-    uint32_t next;
-    for (uint32_t claim = session->claims.head; claim; claim = next) {
-        next = claim_at(table, claim)->in_session.next;
-        if (claims_survive && can_go_on(claim_at(table, claim)))
-            continue;
-        /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
-         * by fcntl. */
-        if (applying->command->lapsed &&
-            lock_table__since_of(table, claim_at(table, claim)) > applying->command->token)
-            lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
-        else
-            lock_table__end_unclean(applying, claim, CAUSE_INCARNATION, same_boot);
-    }
-    take_over(table, session, applying->command);
-    for (uint32_t claim = session->claims.head; claim;
-         claim = claim_at(table, claim)->in_session.next)
-        go_on(applying, claim, acked);
 }
 
 /* From here on it is like that of an earlier incarnation: its claims stay until they expire. */
@@ -312,6 +310,41 @@ static int begin_session(struct applying *applying)
     return lock_table__put_session(table, &session) ? 0 : -EAGAIN;
 }
 
+/* `keeps_older`: some claims stay, so the new incarnation needs a record of its own. */
+static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_older)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    struct session *session = session_at(table, slot);
+    uint64_t acked = session->acked;
+    bool same_boot = memcmp(session->boot_id, command->boot_id, BOOT_ID_BYTES) == 0;
+    uint32_t next;
+    for (uint32_t claim = session->claims.head; claim; claim = next) {
+        next = claim_at(table, claim)->in_session.next;
+        if (survives(command, claim_at(table, claim)) || stays(applying, claim_at(table, claim)))
+            continue;
+        /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
+         * by fcntl. */
+        if (command->lapsed && lock_table__since_of(table, claim_at(table, claim)) > command->token)
+            lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
+        else
+            lock_table__end_unclean(applying, claim, CAUSE_INCARNATION, same_boot);
+    }
+    if (keeps_older) {
+        retire(applying, slot, CAUSE_INCARNATION);
+        const int error = begin_session(applying);
+        assert(!error);
+    } else {
+        take_over(table, session, command);
+    }
+    const uint32_t successor = lock_table__session(table, command->node);
+    for (uint32_t claim = session->claims.head; claim; claim = next) {
+        next = claim_at(table, claim)->in_session.next;
+        if (survives(command, claim_at(table, claim)))
+            go_on(applying, claim, successor, acked);
+    }
+}
+
 int lock_table__incarnation(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -327,14 +360,16 @@ int lock_table__incarnation(struct applying *applying)
 
     struct session *session = session_at(table, slot);
     bool dead = is_proof(session, command) || FS_MUTANT(INCARNATION_ENDS_LIVE);
-    if (session->claims_count && !dead && !command->lapsed) {
-        if (table->sessions.used == table->sessions.capacity)
-            return -EAGAIN;
+    const bool keeps_older =
+        dead ? any_stays(applying, session) : session->claims_count && !command->lapsed;
+    if (keeps_older && table->sessions.used == table->sessions.capacity)
+        return -EAGAIN;
+    if (keeps_older && !dead) {
         retire(applying, slot, CAUSE_INCARNATION);
         return begin_session(applying);
     }
     lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
-    replace_dead(applying, slot, dead && command->claims_survive && !command->lapsed);
+    replace_dead(applying, slot, keeps_older);
     return 0;
 }
 

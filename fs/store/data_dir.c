@@ -365,9 +365,9 @@ static bool is_one_of(const char *name, const char *const *names)
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
-    static const char *const expected[] = {".",       "..",       "lock",       "identity.new",
-                                           "resume",  "original", "lost+found", "identity",
-                                           "invited", NULL};
+    static const char *const expected[] = {".",        "..",      "lock",     "identity.new",
+                                           "promises", "resume",  "original", "lost+found",
+                                           "identity", "invited", NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;

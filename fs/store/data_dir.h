@@ -10,6 +10,7 @@
  *     cluster   see net/cluster.h
  *     resume    claims may survive the next restart: no daemon has told anybody that a claim is
  *               lost while the lock table still has it (rule C5)
+ *     promises  see daemon/promises.h
  *     restored, recovered   the backup with which the cluster began, see daemon/restore.c
  *     log-...   see wal.h
  *     snapshot-..., reserve   see snapshot_file.h

@@ -163,6 +163,34 @@ static bool claims_survive(const struct naive_claim *claim)
             claim->release == RELEASE_TOUCH);
 }
 
+static bool is_survivor(const struct naive_claim *claim, const struct command *command)
+{
+    return command->claims_survive && !command->lapsed && claims_survive(claim);
+}
+
+/* Its handle is listed, and no claim of its session on the same name survives. */
+static bool is_promised(const struct naive_model *model, const struct naive_claim *claim,
+                        const struct command *command)
+{
+    for (size_t i = 0; i < model->claims.count; i++) {
+        const struct naive_claim *other = naive_claim_at(model, i);
+        if (naive__is_of(other, claim->node, claim->incarnation) && other->lock == claim->lock &&
+            strcmp(other->name, claim->name) == 0 && is_survivor(other, command))
+            return false;
+    }
+    return promised_has(command->data, claim->handle);
+}
+
+static bool has_promised(const struct naive_model *model, const struct naive_session *older,
+                         const struct command *command)
+{
+    for (size_t i = 0; i < model->claims.count; i++)
+        if (naive__is_of(naive_claim_at(model, i), older->node, older->incarnation) &&
+            is_promised(model, naive_claim_at(model, i), command))
+            return true;
+    return false;
+}
+
 static void end_older(struct naive_model *model, struct naive_session *older,
                       const struct command *command)
 {
@@ -172,8 +200,8 @@ static void end_older(struct naive_model *model, struct naive_session *older,
         if (!naive__is_of(claim, older->node, older->incarnation))
             continue;
         claim->untold = command->lapsed && claim->since > command->token;
-        claim->doomed =
-            command->lapsed || (dead && !(command->claims_survive && claims_survive(claim)));
+        claim->doomed = command->lapsed || (dead && !is_survivor(claim, command) &&
+                                            !is_promised(model, claim, command));
     }
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
@@ -182,7 +210,7 @@ static void end_older(struct naive_model *model, struct naive_session *older,
     naive__sweep(model, CAUSE_INCARNATION, true, same_boot(older, command), command->stamp_ms);
     for (size_t i = 0; dead && i < model->claims.count; i++) {
         struct naive_claim *claim = naive_claim_at(model, i);
-        if (!naive__is_of(claim, older->node, older->incarnation))
+        if (!naive__is_of(claim, older->node, older->incarnation) || !is_survivor(claim, command))
             continue;
         bool unanswered = claim->seq > older->acked;
         claim->incarnation = command->incarnation;
@@ -203,7 +231,7 @@ int naive__incarnation(struct naive_model *model, const struct command *command)
     if (!older && count_current(model) == nodes_max(model))
         return -ENOSPC;
     bool older_stays = older && naive_count_of(&model->claims, older) != 0 && !command->lapsed &&
-                       !is_proved_dead(older, command);
+                       (!is_proved_dead(older, command) || has_promised(model, older, command));
     if ((!older || older_stays) && model->sessions.count == model->limits.sessions)
         return -EAGAIN;
     struct naive_session *session = naive__allocate(sizeof(*session));

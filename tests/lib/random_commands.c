@@ -522,6 +522,11 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
     command->file_inode = chance(r, 10) ? 0 : command->node + chance(r, 5);
     command->claims_survive = chance(r, 70);
     command->lapsed = chance(r, 10);
+    static struct promised_handles promised;
+    promised.len = 0;
+    for (size_t i = 0; r->incarnations % 2 && i < r->model->claims.count; i += 3)
+        promised_add(&promised, naive_claim_at(r->model, i)->handle);
+    command->data = (struct span){promised.bytes, promised.len};
     command->token =
         chance(r, 50) ? r->model->token : r->model->token - below(r, 1 + r->model->token);
     if (chance(r, 10))

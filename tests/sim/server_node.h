@@ -62,9 +62,10 @@ struct node_server {
 
     /* Of the machine: they outlive the node. */
     uint8_t boot_id[BOOT_ID_BYTES];
-    uint64_t file_inode; /* of the data directory's locked file */
-    bool trusted;        /* the file that DISTRUST removes is there */
-    uint32_t format;     /* that its daemon knows; 0: it says nothing of any */
+    uint64_t file_inode;              /* of the data directory's locked file */
+    bool trusted;                     /* the file that DISTRUST removes is there */
+    struct promised_handles promised; /* the file `promises` */
+    uint32_t format;                  /* that its daemon knows; 0: it says nothing of any */
 
     struct desk desk;
     struct takeover takeover;

@@ -351,6 +351,9 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_MAKE_RESUME:
         trust(server, action->type == NODE_ACTION_MAKE_RESUME);
         break;
+    case NODE_ACTION_FORGET_PROMISES:
+        node_kind_of(server)->promised.len = 0;
+        break;
     case NODE_ACTION_SNAPSHOT_CHUNK:
         take_chunk(server, kept);
         break;
@@ -380,6 +383,7 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_DRAINED:
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
+    case NODE_ACTION_PROMISE: /* see siege.c */
     case NODE_ACTION_OUTDATED:
         break;
     }

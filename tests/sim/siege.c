@@ -224,6 +224,9 @@ static void begin_moved(struct server *victim)
     struct siege *siege = siege__of(sim);
     struct desk *desk = desk_of(victim);
     struct node_server *own = node_kind_of(victim);
+    /* Otherwise the daemon starts again on its machine, and holders count on what it has promised.
+     */
+    const bool moves = sim->options.takeovers || sim->now_us % 2 == 0;
 
     siege->until_us = sim->now_us + 2 * siege__ttl_us(sim);
     for (int i = 0; i < DESK_FILES; i++) {
@@ -234,14 +237,18 @@ static void begin_moved(struct server *victim)
             !oracle_ask_held(victim, file, &known) || !known)
             continue;
         left_ms = node_look_held_ms(own->node, file->handle);
-        if (left_ms < 2)
+        if (left_ms < 2 || (!moves && file->outlives))
             continue;
+        if (!moves)
+            promised_add(&own->promised, file->handle);
         trace_say(sim, victim, "claim %llu counts for %llu ms elsewhere", file->token, left_ms, 0);
         siege->ghosts[siege->ghosts_next++ % SIEGE_GHOSTS] = (struct ghost){
             file->place, file->token, sim->now_us + (left_ms - 2) * 1000000000 / victim->rate};
     }
-    own->file_inode++;
-    victim->reboots = true; /* it is another machine */
+    if (moves) {
+        own->file_inode++;
+        victim->reboots = true; /* it is another machine */
+    }
     server_crash(victim, sim->now_us + siege__part(sim, siege__election_us(sim), 1, 50));
 }
 
