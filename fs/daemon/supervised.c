@@ -222,6 +222,13 @@ void supervised_next_step(uint64_t due_ms)
         atomic_store_explicit(&supervision.record->step_due_ms, due_ms, memory_order_relaxed);
 }
 
+struct rtc_watch *supervised_rtc(void)
+{
+    static struct rtc_watch without_supervisor;
+
+    return supervision.record ? &supervision.record->rtc : &without_supervisor;
+}
+
 void supervised_answered(void)
 {
     if (supervision.record)

@@ -8,6 +8,7 @@
 
 struct node_action;
 struct node_lease;
+struct rtc_watch;
 struct supervision;
 
 /* The supervisor calls this in its child. `channel` is a socket to it, `parent` its pidfd. */
@@ -43,6 +44,9 @@ void supervised_lease(const struct node_lease *lease);
 /* The server makes its next step by this time of clock_ms(), or else it hangs. 0: it may make no
  * more. The node always has a timer, so an idle server need not wake up for this. */
 void supervised_next_step(uint64_t due_ms);
+
+/* The last reading of the RTC, by this server or an earlier one. */
+struct rtc_watch *supervised_rtc(void);
 
 /* A request was answered, so this server is of use even if it dies soon. */
 void supervised_answered(void);

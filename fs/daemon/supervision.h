@@ -12,6 +12,7 @@
 #include <stdint.h>
 
 #include "config.h"
+#include "fs/os/rtc.h"
 
 /* The descriptors that outlive both processes. */
 enum kept_file {
@@ -81,7 +82,8 @@ struct supervision_record {
     _Atomic uint64_t takeover_due_ms; /* see struct node_lease; valid while `lease_end_ms` is set */
     _Atomic uint64_t shortest_lease_ms;
     _Atomic uint64_t step_due_ms; /* see supervised_next_step() */
-    char reserved[4072];          /* zeros, for later versions */
+    struct rtc_watch rtc;
+    char reserved[4032]; /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
     struct loss_signal loss_signals[]; /* one for each slot of a handle */
 };

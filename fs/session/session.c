@@ -159,7 +159,8 @@ static bool is_due(const struct session *session, uint64_t at_ms)
 /* Both clock readings are rounded down, so the last millisecond does not count. */
 static uint64_t lease_end_ms(const struct session *session, uint32_t ttl_ms)
 {
-    return session->own.lease_from_ms + count_of(session, ttl_ms) - 1;
+    const uint64_t end_ms = session->own.lease_from_ms + count_of(session, ttl_ms) - 1;
+    return end_ms > session->own.paused_ms ? end_ms - session->own.paused_ms : 1;
 }
 
 uint64_t session_lease_left_ms(const struct session *session, uint32_t ttl_ms)
@@ -237,7 +238,8 @@ static uint64_t loss_due_ms(const struct session *session)
 
 uint64_t session_lease_from_ms(const struct session *session)
 {
-    return session->own.lease_from_ms;
+    const struct own_session *own = &session->own;
+    return own->lease_from_ms > own->paused_ms ? own->lease_from_ms - own->paused_ms : 0;
 }
 
 /* The missing touch of a closed file is no reason to give up the mount, since that tells nobody. */
@@ -285,6 +287,21 @@ bool session_is_covered(const struct session *session)
     return session_lease_covers(session, own_ttl_ms(session));
 }
 
+void session_paused(struct session *session, uint64_t paused_ms)
+{
+    struct own_session *own = &session->own;
+    own->paused_ms += paused_ms;
+    /* Renewals that were sent before the pause extend nothing, and the next one is due now. */
+    memset(own->sent_ms, 0, sizeof own->sent_ms);
+    own->confirmations_count = 0;
+    own->renewed_ms = 0;
+}
+
+bool session_was_paused(const struct session *session)
+{
+    return session->own.paused_ms != 0;
+}
+
 /* Renewals */
 
 void session_renew(struct session *session)
@@ -330,6 +347,7 @@ void session_take_confirmations(struct session *session)
             FS_MUTANT(LEASE_FROM_REPLY) ? session->step->now_ms : own->confirmations[i].sent_ms;
         if (sent_ms > own->lease_from_ms) {
             own->lease_from_ms = sent_ms;
+            own->paused_ms = 0;
             own->lease_ttl_ms = session_ttl_ms(session);
             own->lease_grew = true;
         }
@@ -513,6 +531,7 @@ void session_next(struct session *session)
                                       .told_before = own->told,
                                       .applied = NODE_NUMBERS_BEGIN,
                                       .sent = NODE_NUMBERS_BEGIN,
+                                      .paused_ms = own->paused_ms,
                                       .renewal = own->renewal,
                                       .confirmed = own->renewal,
                                       .leader = own->leader,
