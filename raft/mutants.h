@@ -24,6 +24,7 @@
     X(PROMOTED_TOO_EARLY, "a learner gets its vote before it has caught up (4.2.1, C15)")          \
     X(EARLY_COMMIT_OF_OLD_TERM, "a follower commits early before the term's no-op is committed")   \
     X(EARLY_COMMIT_NOT_READ, "reads do not wait for what a follower has committed early")          \
+    X(VOTE_DESPITE_LOST_TAIL, "a server that has lost the end of its log votes as any other")      \
     X(READ_BEFORE_NOOP, "reads are answered before the term's no-op is committed (6.4)")
 
 #ifdef RAFT_MUTANTS

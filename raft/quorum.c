@@ -1,13 +1,18 @@
 /* Majorities of the voters of the latest configuration (thesis 3.4, 4.1). */
 #include "internal.h"
 
-static size_t majority(const struct raft *raft)
+size_t raft__count_voters(const struct raft *raft)
 {
     size_t voters = 0;
 
     for (size_t i = 0; i < raft->peers_count; i++)
         voters += raft->peers[i].member.voter;
-    return voters / 2 + 1;
+    return voters;
+}
+
+static size_t majority(const struct raft *raft)
+{
+    return raft__count_voters(raft) / 2 + 1;
 }
 
 bool raft__has_majority(const struct raft *raft, bool (*has)(const struct raft *, size_t))
@@ -17,6 +22,14 @@ bool raft__has_majority(const struct raft *raft, bool (*has)(const struct raft *
     for (size_t i = 0; i < raft->peers_count; i++)
         count += raft->peers[i].member.voter && has(raft, i);
     return count >= majority(raft);
+}
+
+bool raft__has_all(const struct raft *raft, bool (*has)(const struct raft *, size_t))
+{
+    for (size_t i = 0; i < raft->peers_count; i++)
+        if (raft->peers[i].member.voter && !has(raft, i))
+            return false;
+    return raft__has_majority(raft, has);
 }
 
 uint64_t raft__majority_reached(const struct raft *raft,

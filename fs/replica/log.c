@@ -336,8 +336,19 @@ static void carry_out(struct replica *replica, const struct raft_actions *action
 
 static const struct proposal no_proposal = {.urgent = true};
 
+static void notice_tail(struct replica *replica, bool lacked_tail)
+{
+    if (raft_lacks_tail(replica->raft) == lacked_tail)
+        return;
+    const struct node_action action = {
+        .type = NODE_ACTION_NOTICE,
+        .notice = {.type = lacked_tail ? NODE_NOTICE_TAIL_REPLACED : NODE_NOTICE_TAIL_LOST}};
+    step_emit(replica->step, &action);
+}
+
 void replica_step(struct replica *replica, struct raft_event *event)
 {
+    const bool lacked_tail = raft_lacks_tail(replica->raft);
     struct raft_actions actions;
     event->now_ms = replica->step->now_ms;
     enum raft_error error = raft_step(replica->raft, event, &actions);
@@ -346,6 +357,7 @@ void replica_step(struct replica *replica, struct raft_event *event)
         step_fail(replica->step, raft_error_text(error));
         return;
     }
+    notice_tail(replica, lacked_tail);
     carry_out(replica, &actions, &no_proposal);
 }
 

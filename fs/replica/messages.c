@@ -157,6 +157,11 @@ void replica_take_event(struct replica *replica, const struct node_event *event)
     case NODE_EVENT_RECOVERED_ENTRY:
         recovered_entry(replica, event);
         return;
+    case NODE_EVENT_RECOVERED_HIGH_WATER:
+        out.type = RAFT_EVENT_RECOVERED_HIGH_WATER;
+        out.recovered_high_water.index = event->recovered_high_water.index;
+        out.recovered_high_water.term = event->recovered_high_water.term;
+        break;
     case NODE_EVENT_START:
         out.type = RAFT_EVENT_START;
         break;

@@ -341,6 +341,8 @@ static void append(struct wal *wal, uint64_t write, struct wal__record *record)
     record->number = wal->number;
     record->batch = batch->first_number;
     wal__encode_record(record, wal->segments[wal->segment].mark, batch->bytes + batch->len);
+    wal__summarize(&wal->summary, record);
+    batch->summary = wal->summary;
     batch->last_index = wal->last_index;
     wal->written_bytes += bytes;
     batch->len += bytes;
@@ -354,9 +356,6 @@ static void append(struct wal *wal, uint64_t write, struct wal__record *record)
 
 void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t vote)
 {
-    wal->has_state = true;
-    wal->term = term;
-    wal->vote = vote;
     append(wal, write, &(struct wal__record){.kind = WAL__STATE, .term = term, .vote = vote});
 }
 
@@ -366,8 +365,8 @@ void wal__append_state_again(struct wal *wal)
 {
     struct wal__batch *before = wal->queue_tail;
 
-    assert(wal->has_state && wal->write);
-    wal_append_state(wal, wal->write, wal->term, wal->vote);
+    assert(wal->summary.term && wal->write);
+    wal_append_state(wal, wal->write, wal->summary.term, wal->summary.vote);
     if (before && before->next) {
         before->split = false;
         before->write = wal->write;
@@ -473,6 +472,9 @@ static void write_batch(void *context)
     if (!work->error)
         work->error =
             disk->write(disk->context, work->segment.file, batch->bytes, batch->len, batch->offset);
+    /* The summary is written second, so that it is never ahead after the process was killed. */
+    if (!work->error)
+        work->error = wal__write_summary(disk, &work->segment, &batch->summary);
     if (!work->error)
         work->error = disk->sync(disk->context, work->segment.file);
     work->ended_ns = uv_hrtime();

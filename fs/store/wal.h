@@ -4,13 +4,17 @@
  * A segment has LIMIT_SEGMENT_BYTES. It is filled with zeros before its first use, so an append
  * changes no metadata and costs one fdatasync. Each record has a length, a CRC32C, its number, and
  * the number of the first record of the batch with which it was written. Batches are written one
- * after another by a thread of the log's own, each with one write and one fdatasync. Records that
+ * after another by a thread of the log's own, each with one fdatasync. Records that
  * are appended meanwhile go into the next batch, which begins when somebody waits for it, or soon.
  *
- * Recovery reads record after record, and the first one that is not valid ends the log. If that
- * record belongs to the last batch, a crash interrupted the batch before any of it was reported
- * durable, and the rest is cut off. If a later batch follows, the record had been durable. The disk
- * has lost data, and the log is refused.
+ * The same fdatasync makes a summary durable in another block: the latest term and vote, and the
+ * high-water mark, which says how far the entries have ever reached.
+ *
+ * Recovery reads record after record, and the first one that is not valid ends the log. If a later
+ * batch follows, the disk has lost data, and the log is refused. Otherwise the rest is cut off. If
+ * the summary does not cover that rest, a crash interrupted the batch before it was reported
+ * durable. If it does, the disk may have damaged or lost what was reported. Term and vote are then
+ * taken from the summary, and wal_high_water() lies beyond the last entry, also after later starts.
  *
  * An entry replaces everything that the log has from its index on, and a reset replaces all
  * entries, when a follower takes over its leader's log. Replaced records stay in the files and are
@@ -74,6 +78,15 @@ struct wal_options {
 int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
              const struct wal_options *options, const struct wal_handler *handler, void *context,
              char *message, size_t message_size, struct wal **ret_wal);
+
+struct wal_position {
+    uint64_t index;
+    uint64_t term;
+};
+
+/* The latest term that any entry or reset has had, and the highest index that was written since
+ * that term first appeared. Zeros if the log was always empty. */
+struct wal_position wal_high_water(const struct wal *wal);
 
 /* Receives one entry. Returns false to stop. */
 typedef bool wal_visitor(void *context, uint64_t index, uint64_t term, uint32_t type,

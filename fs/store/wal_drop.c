@@ -31,7 +31,7 @@ static bool has_state_from(const struct wal *wal, size_t segment)
     for (size_t i = segment; i < wal->segments_count; i++)
         if (wal->segments[i].has_state)
             return true;
-    return !wal->has_state;
+    return !wal->summary.term;
 }
 
 void wal__drop(struct wal *wal)

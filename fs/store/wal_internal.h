@@ -6,6 +6,7 @@
  *     wal_read.c     reading entries back
  *     wal_drop.c     dropping what a snapshot covers
  *     wal_format.c   segments and records as bytes
+ *     wal_summary.c  what must be known even if the last records are lost
  *
  * A segment is a file "log-" and 16 decimal digits. All numbers are little-endian.
  *
@@ -19,6 +20,12 @@
  *     40  0                                state: term (8), vote (8)
  *                                          entry: index (8), term (8), data
  *                                          reset: index (8), term (8)
+ *
+ * The header's block also has two equal copies of the summary, from byte 976 on. They are zeros
+ * until the first batch of the segment is written.
+ *
+ *      0  CRC32C of bytes 4 to 47      16  term       32  index of the high-water mark
+ *      8  mark of the segment          24  vote       40  term of the high-water mark
  *
  * The mark is a random number. What a user writes is in the log as it is, and without the mark
  * could be made to pass for a record where recovery searches behind a damaged one.
@@ -68,6 +75,14 @@ struct wal__segment {
     int file;             /* open where it is or will be written, else -1 */
 };
 
+/* Neither term and vote nor the high-water mark ever go back, so of two summaries the later parts
+ * count. */
+struct wal__summary {
+    uint64_t term; /* 0: no term and vote yet */
+    uint64_t vote;
+    struct wal_position high_water;
+};
+
 /* Record `number` replaced the entries from `index` on; 0: it is a reset, which replaced all. */
 struct wal__cut {
     uint64_t number;
@@ -99,7 +114,7 @@ struct wal__work {
     size_t dropped;              /* how many were deleted */
 };
 
-/* Records that follow each other in one segment: one write and one fdatasync. */
+/* Records that follow each other in one segment, and share one fdatasync. */
 struct wal__batch {
     struct wal__batch *next;
     size_t segment; /* position in `segments` */
@@ -108,9 +123,10 @@ struct wal__batch {
     uint64_t write; /* the write number to report when it is durable */
     bool split;     /* the next batch has the rest of the last write */
     bool has_state;
-    uint64_t reset_index;  /* of its last reset, 0: none */
-    uint64_t lowest_index; /* of its entries, 1 where it has a reset; 0: none of either */
-    uint64_t last_index;   /* of the log when it ends */
+    uint64_t reset_index;        /* of its last reset, 0: none */
+    uint64_t lowest_index;       /* of its entries, 1 where it has a reset; 0: none of either */
+    uint64_t last_index;         /* of the log when it ends */
+    struct wal__summary summary; /* likewise */
     size_t len;
     size_t capacity;
     char *bytes;
@@ -161,16 +177,13 @@ struct wal {
     bool held;   /* see wal_hold() */
     bool snapshot_received;
     bool short_of_room; /* the last try to make a segment failed */
-    bool has_state;     /* a term and vote */
     bool state_queued;  /* wal__append_state_again() is not durable yet */
 
     uint64_t wanted_bytes;
     uint64_t retry_at_ms; /* no segment is made before this time, after a failure */
     uint64_t written_bytes;
 
-    /* The latest term and vote. */
-    uint64_t term;
-    uint64_t vote;
+    struct wal__summary summary; /* of all records, also the queued ones */
 
     uint64_t drop_index;       /* 0: there is nothing to drop */
     uint64_t drop_retry_at_ms; /* nothing is deleted before this time, after a failure */
@@ -275,5 +288,13 @@ enum wal__header wal__decode_header(char *bytes, struct wal__segment *ret_segmen
 
 __attribute__((format(printf, 3, 4))) void wal__say(char *message, size_t size, const char *format,
                                                     ...);
+
+/* wal_summary.c */
+void wal__summarize(struct wal__summary *summary, const struct wal__record *record);
+void wal__merge_summary(struct wal__summary *summary, const struct wal__summary *other);
+int wal__write_summary(const struct disk *disk, const struct wal__segment *segment,
+                       const struct wal__summary *summary);
+/* Merges the summary of a segment into `summary`. False if both of its copies are damaged. */
+bool wal__read_summary(char *header_block, uint64_t mark, struct wal__summary *summary);
 
 #endif

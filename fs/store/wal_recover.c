@@ -29,7 +29,8 @@ struct recovery {
     uint64_t batch_number;
     size_t batch_segment;
     uint64_t batch_offset;
-    uint64_t first_index; /* of the entries that count, 0: none */
+    uint64_t first_index;       /* of the entries that count, 0: none */
+    struct wal__summary stored; /* merged from all segments */
 };
 
 static int list_segments(struct recovery *recovery);
@@ -250,6 +251,8 @@ static int open_segment(struct recovery *recovery, uint64_t number)
     if (header.size != segment->size)
         return refuse_damage(recovery, at, segment->size,
                              "the file ends here, and its header says otherwise");
+    if (!wal__read_summary(bytes, header.mark, &recovery->stored))
+        return refuse_damage(recovery, at, 0, "the summary in the header is damaged");
     segment->mark = header.mark;
     return 0;
 }
@@ -282,6 +285,7 @@ static int scan(struct recovery *recovery)
     }
     if (found < 0)
         return refuse_read(recovery, wal->segment, found);
+    wal__merge_summary(&wal->summary, &recovery->stored);
     return check_tail(recovery);
 }
 
@@ -359,14 +363,12 @@ static int note(struct recovery *recovery, const struct wal__record *record)
 {
     struct wal *wal = recovery->wal;
 
+    wal__summarize(&wal->summary, record);
     if (record->kind == WAL__ENTRY)
         return note_entry(recovery, record);
     if (record->kind == WAL__RESET)
         return note_reset(recovery, record);
     wal->segments[wal->segment].has_state = true;
-    wal->has_state = true;
-    wal->term = record->term;
-    wal->vote = record->vote;
     return 0;
 }
 
@@ -561,6 +563,9 @@ static int repair_segment(struct recovery *recovery, size_t at)
         error = rewrite(recovery, segment->file, recovery->batch_offset, segment->end);
         changed = true;
     }
+    /* The summary, too, may be in the page cache only, or may lack the last batch. */
+    if (!error && at == wal->segment)
+        error = wal__write_summary(disk, segment, &wal->summary);
     if (!error && at >= wal->segment) {
         if (may_hide_torn_batch(recovery, at)) {
             error = wal__write_zeros(disk, segment->file, segment->end, segment->size);
@@ -616,8 +621,8 @@ static int hand_over(struct recovery *recovery)
     struct wal *wal = recovery->wal;
     struct wal__record record;
 
-    if (wal->has_state)
-        wal->handler->state(wal->context, wal->term, wal->vote);
+    if (wal->summary.term)
+        wal->handler->state(wal->context, wal->summary.term, wal->summary.vote);
     for (size_t i = 0; wal->segments_count && i <= wal->segment; i++) {
         int error = look_at(recovery, i);
         if (error)

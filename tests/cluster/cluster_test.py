@@ -424,6 +424,11 @@ class Cluster:
             self._cuts |= {(node.number, other.number), (other.number, node.number)}
         self._apply()
 
+    def mend(self, a, b):
+        """Ends the cut between these two only."""
+        self._cuts -= {(a.number, b.number), (b.number, a.number)}
+        self._apply()
+
     def heal(self):
         self._cuts.clear()
         self._apply()

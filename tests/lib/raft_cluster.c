@@ -223,6 +223,12 @@ static enum raft_error recover(struct cluster *cluster, struct cluster_server *s
             cluster_step(cluster, server,
                          (struct raft_event){.type = RAFT_EVENT_RECOVERED_ENTRY,
                                              .recovered_entry = {i, server->disk.entries[i].raft}});
+    if (error == RAFT_OK)
+        error =
+            cluster_step(cluster, server,
+                         (struct raft_event){.type = RAFT_EVENT_RECOVERED_HIGH_WATER,
+                                             .recovered_high_water = {server->high_water_index,
+                                                                      server->high_water_term}});
     return error;
 }
 

@@ -84,6 +84,8 @@ struct cluster_server {
 
     uint64_t disk_term;
     uint64_t disk_vote;
+    uint64_t high_water_index; /* where the log ended before its tail was lost */
+    uint64_t high_water_term;
     struct cluster_log disk;
     struct cluster_snapshot snapshot;
 

@@ -338,6 +338,20 @@ static bool command_disk(struct script *script, struct cluster_server *server, c
     return cluster_restart(script->cluster, server, 0);
 }
 
+static bool command_lose_tail(struct script *script, struct cluster_server *server, char **words,
+                              size_t count)
+{
+    uint64_t first;
+
+    if (count != 2 || !parse_number(words[1], &first) || first <= server->disk.base ||
+        first > server->disk.last)
+        return false;
+    server->high_water_index = server->disk.last;
+    server->high_water_term = server->disk.entries[server->disk.last].raft.term;
+    server->disk.last = first - 1;
+    return cluster_restart(script->cluster, server, 0);
+}
+
 static bool command_restart(struct script *script, struct cluster_server *server, char **words,
                             size_t count)
 {
@@ -449,6 +463,8 @@ static bool run_disk(struct script *script, struct cluster_server *server, char 
         step(script, server, (struct raft_event){.type = RAFT_EVENT_SNAPSHOT_REFUSED});
     } else if (strcmp(verb, "restart") == 0) {
         return command_restart(script, server, words, count);
+    } else if (strcmp(verb, "lose-tail") == 0) {
+        return command_lose_tail(script, server, words, count);
     } else if (strcmp(verb, "disk") == 0) {
         return command_disk(script, server, words + 1, count - 1);
     } else if (strncmp(verb, "recover-", 8) == 0) {

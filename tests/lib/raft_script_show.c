@@ -119,7 +119,10 @@ static void print_message(FILE *out, const struct cluster_message *message)
     case RAFT_MESSAGE_VOTE_REPLY:
         fprintf(out, "%s for term %" PRIu64 ": %s",
                 raft->type == RAFT_MESSAGE_VOTE_REPLY ? "vote" : "pre-vote",
-                raft->vote_reply.campaign_term, raft->vote_reply.granted ? "yes" : "no");
+                raft->vote_reply.campaign_term,
+                !raft->vote_reply.granted    ? "no"
+                : raft->vote_reply.lost_term ? "yes, if all vote"
+                                             : "yes");
         break;
     case RAFT_MESSAGE_APPEND:
         fprintf(out,
@@ -135,8 +138,9 @@ static void print_message(FILE *out, const struct cluster_message *message)
             fputs("no leader any more", out);
         else if (raft->append_reply.rejected)
             fprintf(out,
-                    "lacks %" PRIu64 ", try behind %" PRIu64 "/%" PRIu64 ", match %" PRIu64
+                    "%s %" PRIu64 ", try behind %" PRIu64 "/%" PRIu64 ", match %" PRIu64
                     ", round %" PRIu64,
+                    raft->append_reply.lost ? "has lost" : "lacks",
                     raft->append_reply.rejected_index, raft->append_reply.hint_index,
                     raft->append_reply.hint_term, raft->append_reply.match,
                     raft->append_reply.round);

@@ -154,6 +154,13 @@ static void compare(struct rig *rig)
         if (!rig->records[i].is_entry)
             state = &rig->records[i];
     }
+    for (size_t i = count; i < rig->records_count; i++) {
+        if (!rig->records[i].is_entry && rig->states_count &&
+            rig->records[i].term == rig->state_term && rig->records[i].vote == rig->state_vote)
+            rig->summarized = rig->records[i];
+    }
+    if (rig->summarized.term > (state ? state->term : 0))
+        state = &rig->summarized;
     rig_check(rig, rig->states_count == (state ? 1 : 0), "%zu states handed over",
               rig->states_count);
     if (state)

@@ -50,6 +50,7 @@ struct rig {
     size_t durable_count;
     uint64_t write;
     uint64_t term;
+    struct rig_record summarized; /* the last state that was handed over without its record */
 
     /* What wal_open() handed over. */
     size_t states_count;

@@ -7,7 +7,7 @@
  *     duel      keep back one candidate's requests for votes until another one leads in its term
  *     hand-over cut off a leader when its go-ahead to another has left
  *     strike    when a leader has just committed something, cut it off and crash whoever has writes
- *               under way
+ *               under way; in the profile `damage`, one who has it loses it
  *     deafen    cut only the way from the leader to one other server
  *     replay    deliver old acknowledgements again to a new leader
  */
@@ -97,6 +97,9 @@ void adversary_strike(struct sim *sim, const struct event *event)
         cut_off(server, sim->now_us + 2 * some_time_us(sim));
         for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
             struct server *other = &sim->servers[slot];
+            if (other != server && sim->plan.profile == PROFILE_DAMAGE &&
+                other->disk.log.last >= sim->oracles.committed_count)
+                damage_strike(other);
             if (other != server && other->disk.pending_count > 0)
                 crash_soon_back(other);
         }

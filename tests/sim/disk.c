@@ -54,10 +54,21 @@ void disk_go_on(struct server *server)
             .type = EVENT_SYNCED, .slot = server->slot, .boot = server->boot, .failed = failed});
 }
 
-static void make_durable(struct disk *disk, const struct disk_write *write)
+static void raise_high_water(struct disk *disk, uint64_t index, uint64_t term)
+{
+    if (term > disk->high_water.term || index > disk->high_water.index)
+        disk->high_water.index = index;
+    if (term > disk->high_water.term)
+        disk->high_water.term = term;
+}
+
+/* The part of a write that goes into the summary of fs/store/wal.h, which never goes back. */
+static void summarize(struct disk *disk, const struct disk_write *write)
 {
     switch (write->type) {
     case DISK_STATE:
+        if (write->term < disk->state.term || (write->term == disk->state.term && write->vote == 0))
+            break;
         disk->state.term = write->term;
         disk->state.vote = write->vote;
         disk->states = sim_grow(disk->states, &disk->states_capacity, disk->states_count + 1,
@@ -65,11 +76,33 @@ static void make_durable(struct disk *disk, const struct disk_write *write)
         disk->states[disk->states_count++] = disk->state;
         break;
     case DISK_ENTRIES:
-        entries_write(&disk->log, write->index, write->entries, write->count);
+        for (size_t i = 0; i < write->count; i++)
+            raise_high_water(disk, write->index + i, write->entries[i].raft.term);
         break;
     case DISK_RESET:
-        entries_reset(&disk->log, write->index, write->term);
+        raise_high_water(disk, write->index, write->term);
         break;
+    }
+}
+
+static void copy_entries(struct entries *to, const struct entries *from, uint64_t first)
+{
+    entries_reset(to, first - 1, entries_term_at(from, first - 1));
+    entries_write(to, first, entries_at(from, first), from->last + 1 - first);
+}
+
+static void make_durable(struct disk *disk, const struct disk_write *write)
+{
+    summarize(disk, write);
+    if (write->type == DISK_RESET) {
+        disk->batch_first = 0;
+        entries_reset(&disk->log, write->index, write->term);
+    } else if (write->type == DISK_ENTRIES) {
+        if (disk->batch_first == 0 || write->index < disk->batch_first) {
+            disk->batch_first = write->index;
+            copy_entries(&disk->replaced, &disk->log, write->index);
+        }
+        entries_write(&disk->log, write->index, write->entries, write->count);
     }
 }
 
@@ -120,6 +153,7 @@ void disk_synced(struct server *server, bool failed)
         server_post(server, (struct item){.type = ITEM_PERSIST_FAILED});
         return;
     }
+    disk->batch_first = 0;
     for (size_t i = 0; i < disk->syncing; i++)
         make_durable(disk, &disk->pending[i]);
     forget_pending(disk, disk->syncing);
@@ -188,6 +222,13 @@ void disk_crash(struct server *server)
     size_t kept = rng_between(&sim->rng, 0, disk->pending_count);
     size_t gone;
 
+    /* The summary may reach the disk without its batch. */
+    if (sim->plan.profile == PROFILE_DAMAGE && !sim->recovering && disk->syncing > kept &&
+        rng_below(&sim->rng, 2) == 0) {
+        for (size_t i = 0; i < disk->syncing; i++)
+            summarize(disk, &disk->pending[i]);
+        sim->stats->summaries_ahead++;
+    }
     disk->syncing = 0;
     disk->fail_next = false;
     disk->drop_wanted = 0;
@@ -219,6 +260,17 @@ void disk_recover(struct server *server)
     disk->syncing = 0;
 }
 
+void disk_lose_tail(struct disk *disk, uint64_t first)
+{
+    const struct entries *replaced = &disk->replaced;
+
+    forget_pending(disk, disk->pending_count);
+    copy_entries(&disk->before_damage, &disk->log, first);
+    entries_write(&disk->log, first, entries_at(replaced, first),
+                  first == disk->batch_first ? replaced->last - replaced->base : 0);
+    disk->batch_first = 0;
+}
+
 void disk_wipe(struct server *server)
 {
     struct disk *disk = &server->disk;
@@ -227,6 +279,8 @@ void disk_wipe(struct server *server)
     free(disk->pending);
     free(disk->states);
     entries_destroy(&disk->log);
+    entries_destroy(&disk->replaced);
+    entries_destroy(&disk->before_damage);
     blob_unref(disk->snapshot);
     memset(disk, 0, sizeof(*disk));
 }
@@ -243,5 +297,6 @@ bool disk_has(const struct disk *disk, uint64_t index, uint64_t term)
 {
     if (disk->snapshot != NULL && index <= disk->snapshot->index)
         return true;
-    return entries_term_at(&disk->log, index) == term;
+    return entries_term_at(&disk->log, index) == term ||
+           entries_term_at(&disk->before_damage, index) == term;
 }

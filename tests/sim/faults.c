@@ -358,6 +358,11 @@ static void strike(struct sim *sim, enum fault fault)
     case FAULT_SIEGE:
         siege_begin(sim);
         break;
+    case FAULT_DAMAGE:
+        server = random_server(sim);
+        if (server != NULL)
+            damage_strike(server);
+        break;
     case FAULT_DEAFEN:
         adversary_deafen(sim);
         break;
@@ -402,6 +407,8 @@ static struct server *choose_victim(struct sim *sim)
         if (server->state == SERVER_UNUSED)
             continue;
         if (server->state != SERVER_UP) /* who knows what it has */
+            return NULL;
+        if (raft_lacks_tail(sim->kind->get_raft(server))) /* an election may need all voters */
             return NULL;
         count = raft_get_members_at(sim->kind->get_raft(server),
                                     raft_get_last_index(sim->kind->get_raft(server)), members);

@@ -11,7 +11,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",   [PROFILE_WAITS] = "waits",
     [PROFILE_SIEGE] = "siege",     [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
-    [PROFILE_BUSY] = "busy",
+    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage",
 };
 
 /* How often a seed has which profile. */
@@ -91,6 +91,18 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                         [FAULT_ISOLATE_LEADER] = 2,
                         [FAULT_CRASH_LEADER] = 1,
                         [FAULT_SLOW_DISK] = 1},
+    [PROFILE_DAMAGE] = {[FAULT_DAMAGE] = 6,
+                        [FAULT_STRIKE] = 6,
+                        [FAULT_POWER_LOSS] = 2,
+                        [FAULT_CRASH] = 2,
+                        [FAULT_PARTITION] = 2,
+                        [FAULT_DEAFEN] = 1,
+                        [FAULT_SLOW_DISK] = 2,
+                        [FAULT_HUNT] = 2,
+                        [FAULT_DUEL] = 1,
+                        [FAULT_TRANSFER] = 1,
+                        [FAULT_CHANGE] = 2,
+                        [FAULT_SNAPSHOT] = 1},
     [PROFILE_LEASES] = {[FAULT_LONG_PAUSE] = 6,
                         [FAULT_LONG_PARTITION] = 3,
                         [FAULT_LONG_CUT] = 6,
@@ -166,6 +178,7 @@ static void choose_faults(struct plan *plan, struct rng *rng)
         else if (rng_below(rng, 3) != 0) /* of all, some */
             plan->weights[fault] = (uint32_t)rng_between(rng, 1, 10);
     }
+    plan->weights[FAULT_DAMAGE] = weights_of(plan->profile)[FAULT_DAMAGE];
     plan->weights[FAULT_SNAPSHOT]++; /* not all may be 0 */
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 1, 12) / 4;
 }

@@ -166,6 +166,11 @@ static bool recover_all(struct server *server, uint64_t now_ms)
             return false;
         entries_write(&own->log, index, entry, 1);
     }
+    event.type = RAFT_EVENT_RECOVERED_HIGH_WATER;
+    event.recovered_high_water.index = disk->high_water.index;
+    event.recovered_high_water.term = disk->high_water.term;
+    if (!recover(server, &event))
+        return false;
     event.type = RAFT_EVENT_START;
     return recover(server, &event);
 }
@@ -768,7 +773,7 @@ static void on_role(struct server *server, enum raft_role role, uint64_t term)
     if (role == RAFT_LEADER) {
         oracle_leader_complete(server, &kind_of(server)->log, term);
     } else if (role == RAFT_FAILED) {
-        /* No disk here loses what it said to have. */
+        /* No disk here loses its high-water mark. */
         if (raft_has_forgotten(kind_of(server)->raft))
             sim_broken(sim, server, "says that it has forgotten what it confirmed");
         schedule_add(

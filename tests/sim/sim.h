@@ -23,6 +23,7 @@
  *     adversary.c    what goes wrong on purpose
  *     siege.c        the same for the leases of one node; with siege_expiry.c
  *     disaster.c     a new cluster from a backup, beside what is left of the old one
+ *     damage.c       disks that lose the end of a log
  *     copies.c       servers that start on old copies of their data
  *     oracles.c      what must hold at every step, and what callers were told
  *     oracles_log.c  the same for entries and messages
@@ -78,6 +79,10 @@ enum sim_exit {
     X(writes_failed, 1)                                                                            \
     X(writes_torn, 1)                                                                              \
     X(writes_rotten, 1)                                                                            \
+    X(writes_damaged, 0)                                                                           \
+    X(writes_lost, 0)                                                                              \
+    X(writes_misdirected, 0)                                                                       \
+    X(summaries_ahead, 0)                                                                          \
     X(writes_gone, 1)                                                                              \
     X(writes_left_by_crash, 1)                                                                     \
     X(entries_truncated, 1)                                                                        \
@@ -326,12 +331,20 @@ struct disk {
     /* What survives a loss of power. */
     struct disk_state state;
     struct entries log;
+    struct {
+        uint64_t index;
+        uint64_t term;
+    } high_water;
     struct blob *snapshot;
     uint64_t drop_wanted; /* entries up to here may go */
     /* Each state that was ever durable here, for the oracles. */
     struct disk_state *states;
     size_t states_count;
     size_t states_capacity;
+    /* For damage.c: the first entry of the last batch, or 0, and the entries that it replaced. */
+    uint64_t batch_first;
+    struct entries replaced;
+    struct entries before_damage; /* what the server may have acknowledged, for the oracles */
     /* Written and not yet durable, in order; the first `syncing` of them are under way. */
     struct disk_write *pending;
     size_t pending_count;
@@ -460,6 +473,7 @@ enum fault {
     FAULT_SILENCE = FAULTS_DRAWN,
     FAULT_FULL_LEADER, /* the leader's disk is full for nearly as long */
     FAULT_SIEGE,       /* siege.c */
+    FAULT_DAMAGE,      /* damage.c; also of the core */
     FAULTS_COUNT,
 };
 
@@ -473,6 +487,7 @@ enum profile {
     PROFILE_HUNTED, /* leaders fall as soon as they stand, with much in their logs */
     PROFILE_ALL,
     PROFILE_BEYOND,  /* all, and clocks that differ by more than the bound */
+    PROFILE_DAMAGE,  /* disks lose the end of a log: damage.c */
     PROFILE_LEASES,  /* this and the next, of nodes: what lasts longer than leases */
     PROFILE_STORM,   /* nothing is wrong, and very many claims come and go */
     PROFILE_WAITS,   /* of nodes: long waits, while one server at a time is silent, or its disk full
@@ -846,10 +861,15 @@ void disk_drop_log(struct server *server, uint64_t base);
 void disk_crash(struct server *server);
 /* All that can be read is durable now. */
 void disk_recover(struct server *server);
+/* The log of a server that is down loses its entries from `first` on, and all pending writes. */
+void disk_lose_tail(struct disk *disk, uint64_t first);
 void disk_wipe(struct server *server);
 bool disk_voted(const struct disk *disk, uint64_t term, uint64_t vote);
 /* Whether the entry is durable, by itself or below a snapshot. */
 bool disk_has(const struct disk *disk, uint64_t index, uint64_t term);
+
+/* damage.c: crashes the server and damages its log, unless that is more than a cluster survives. */
+void damage_strike(struct server *server);
 
 /* network.c */
 struct message *message_make(const struct raft_message *raft, size_t entries_count);

@@ -100,6 +100,14 @@ def test_busy():
            " ".join(["busy nodes send their commands in batches", *takeovers]), result.stdout)
 
 
+def test_damage():
+    for kind, events in (("raft", "300000"), ("node", "100000")):
+        result = run(SIM, "--kind", kind, "--profile", "damage", "--seed", "1", "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout)
+                    for counter in ("writes_damaged", "writes_lost", "writes_misdirected", "summaries_ahead"))
+        ok(result.returncode == 0 and tried, kind + ": disks lose the ends of their logs", result.stdout)
+
+
 def test_takeovers():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
@@ -114,5 +122,6 @@ test_runs()
 test_nodes()
 test_operator()
 test_busy()
+test_damage()
 test_takeovers()
 done()

@@ -185,6 +185,10 @@ void trace_step(struct server *server, const struct raft_event *event, enum raft
         record->a = event->recovered_state.term;
         record->b = event->recovered_state.vote;
         break;
+    case RAFT_EVENT_RECOVERED_HIGH_WATER:
+        record->a = event->recovered_high_water.index;
+        record->b = event->recovered_high_water.term;
+        break;
     case RAFT_EVENT_RECOVERED_ENTRY:
         record->a = event->recovered_entry.index;
         record->b = event->recovered_entry.entry.term;
@@ -272,7 +276,10 @@ static void print_message(const struct raft_message *m)
     case RAFT_MESSAGE_VOTE_REPLY:
         printf("%s for term %" PRIu64 ": %s\n",
                m->type == RAFT_MESSAGE_VOTE_REPLY ? "VOTE_REPLY" : "PRE_VOTE_REPLY",
-               m->vote_reply.campaign_term, m->vote_reply.granted ? "granted" : "refused");
+               m->vote_reply.campaign_term,
+               !m->vote_reply.granted    ? "refused"
+               : m->vote_reply.lost_term ? "conditional"
+                                         : "granted");
         break;
     case RAFT_MESSAGE_APPEND:
         printf("APPEND %" PRIu32 " behind %" PRIu64 "/%" PRIu64 ", commit %" PRIu64
@@ -313,6 +320,7 @@ static void print_event(const struct trace_record *record)
         [RAFT_EVENT_RECOVERED_STATE] = "recovers term %" PRIu64 ", vote %" PRIu64,
         [RAFT_EVENT_RECOVERED_SNAPSHOT] = "recovers snapshot %" PRIu64 "/%" PRIu64,
         [RAFT_EVENT_RECOVERED_ENTRY] = "recovers entry %" PRIu64 "/%" PRIu64,
+        [RAFT_EVENT_RECOVERED_HIGH_WATER] = "recovers high-water mark %" PRIu64 "/%" PRIu64,
         [RAFT_EVENT_START] = "starts",
         [RAFT_EVENT_TICK] = "TICK",
         [RAFT_EVENT_TURN_END] = "TURN_END",

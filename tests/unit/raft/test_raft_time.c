@@ -11,7 +11,7 @@
 /* Thesis 3.4, 3.6.2: by definition, without sorting. */
 static bool has_bit(const struct raft *raft, size_t at)
 {
-    return raft->peers[at].granted;
+    return raft->peers[at].vote != RAFT__VOTE_NONE;
 }
 
 static uint64_t match_of(const struct raft *raft, size_t at)
@@ -29,13 +29,13 @@ static void test_quorum(void)
         struct lone *lone = lone_new_of(voters, voters + 3);
         struct raft *raft = lone->raft;
         for (size_t i = voters; i < voters + 3; i++) {
-            raft->peers[i].granted = true;
+            raft->peers[i].vote = RAFT__VOTE_UNCONDITIONAL;
             raft->peers[i].match = 100;
         }
         for (unsigned code = 0; code < 1u << voters; code++) {
             size_t count = 0;
             for (size_t i = 0; i < voters; i++) {
-                raft->peers[i].granted = code >> i & 1;
+                raft->peers[i].vote = (code >> i & 1) ? RAFT__VOTE_UNCONDITIONAL : RAFT__VOTE_NONE;
                 count += code >> i & 1;
             }
             votes_ok = raft__has_majority(raft, has_bit) == (2 * count > voters) && votes_ok;

@@ -78,7 +78,8 @@ static void test_group_commit(void)
     rig_run(&rig);
     tap_equal(rig.durable_count, 1000, "a thousand records are durable");
     tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2, "with two fdatasyncs");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 2, "and two writes");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 4,
+              "and two writes for each");
     rig_reopen(&rig);
     finish(&rig, "group commit");
 }
@@ -88,7 +89,7 @@ static void test_held(void)
 {
     struct rig rig;
     start(&rig, SEGMENT_BYTES);
-    uint64_t writes = powerless_disk_count(rig.disk, POWERLESS_WRITE);
+    uint64_t syncs = powerless_disk_count(rig.disk, POWERLESS_SYNC);
     rig.holds = true;
     for (int i = 0; i < 2; i++) {
         rig_next_entry(&rig, 50);
@@ -100,7 +101,7 @@ static void test_held(void)
     rig_flush(&rig);
     rig_run(&rig);
     tap_equal(rig.durable_count, 3, "three records are durable");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 2,
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2,
               "the second one has waited for the third");
     finish(&rig, "a log that is held");
 }
@@ -110,7 +111,7 @@ static void test_deferred(void)
 {
     struct rig rig;
     start(&rig, SEGMENT_BYTES);
-    uint64_t writes = powerless_disk_count(rig.disk, POWERLESS_WRITE);
+    uint64_t syncs = powerless_disk_count(rig.disk, POWERLESS_SYNC);
     for (int i = 0; i < 3; i++) {
         rig_next_entry(&rig, 50);
         wal_resume(rig.wal);
@@ -122,10 +123,10 @@ static void test_deferred(void)
     rig_flush(&rig);
     rig_run(&rig);
     tap_equal(rig.durable_count, 4, "an urgent one takes them along");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 1, "in one write");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 1, "in one batch");
 
     /* Behind a batch in flight. */
-    writes = powerless_disk_count(rig.disk, POWERLESS_WRITE);
+    syncs = powerless_disk_count(rig.disk, POWERLESS_SYNC);
     rig_next_entry(&rig, 50);
     rig_flush(&rig);
     rig_next_entry(&rig, 50);
@@ -136,7 +137,7 @@ static void test_deferred(void)
     rig_next_entry(&rig, 50);
     wal_settle(rig.wal);
     tap_equal(rig.durable_count, 7, "all of it is durable when the log is settled");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 2, "by one write more");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2, "by one batch more");
 
     rig_next_entry(&rig, 50);
     wal_resume(rig.wal);

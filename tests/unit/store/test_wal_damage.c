@@ -214,6 +214,107 @@ static void test_stale_records(void)
     tap_equal(stale, 0, "and are not left on the disk");
 }
 
+/* A tail that was durable */
+
+enum {
+    SECTOR_BYTES = 512,
+    SUMMARY_AT = 976,
+    SUMMARY_COPY_BYTES = 48,
+};
+
+/* Three batches of three entries. The last one begins with term 7 and a vote for server 2. */
+static void write_three_batches(struct rig *rig)
+{
+    start(rig, SMALL_SEGMENT_BYTES);
+    rig->term = 6;
+    rig_state(rig, false, rig->term, 1);
+    rig_batch(rig, 3, 150);
+    rig_batch(rig, 3, 150);
+    rig_state(rig, false, ++rig->term, 2);
+    rig_batch(rig, 3, 150);
+    rig_close(rig);
+    rig->durable_count = 0; /* any record may be lost from now on */
+}
+
+static bool knows_what_was_written(struct rig *rig)
+{
+    if (rig_open(rig) != 0)
+        return false;
+    const struct wal_position high_water = wal_high_water(rig->wal);
+    return high_water.index == 9 && high_water.term == 7 && rig->state_term == 7 &&
+           rig->state_vote == 2;
+}
+
+static void test_flipped_bit_in_tail(void)
+{
+    unsigned wrong = 0;
+    for (size_t i = 0; i < wal__record_bytes(0) + 3 * wal__record_bytes(150); i += 7) {
+        struct rig rig;
+        char byte;
+        write_three_batches(&rig);
+        const uint64_t at = FIRST + bytes_of(&rig, 0, 7) + i;
+        powerless_disk_peek(rig.disk, LOG_1, at, &byte, 1);
+        byte ^= 1;
+        powerless_disk_poke(rig.disk, LOG_1, at, &byte, 1);
+        wrong += !knows_what_was_written(&rig) || rig.entries_count == 9 || rig.error[0];
+        rig_free(&rig);
+    }
+    tap_equal(wrong, 0,
+              "after a flipped bit in the last batch, vote and high-water mark are known");
+}
+
+static void test_lost_batch(void)
+{
+    static const char zeros[1000];
+    struct rig rig;
+    write_three_batches(&rig);
+    powerless_disk_poke(rig.disk, LOG_1, FIRST + bytes_of(&rig, 0, 7), zeros, sizeof zeros);
+    tap_ok(knows_what_was_written(&rig) && rig.entries_count == 6,
+           "after a write that left no trace, vote and high-water mark are known");
+    rig_close(&rig);
+    powerless_disk_cut(rig.disk, seed);
+    tap_ok(knows_what_was_written(&rig), "they are still known after another loss of power");
+    rig_batch(&rig, 1, 10);
+    rig_close(&rig);
+    tap_ok(knows_what_was_written(&rig) && rig.entries_count == 7,
+           "they are still known when a part of the lost entries is written again");
+    finish(&rig, "a lost last batch");
+}
+
+/* Each sector of the header's block and of the records is written over each other one. */
+static void test_misdirected_writes(void)
+{
+    enum { SECTORS = FIRST / SECTOR_BYTES + 5 };
+    unsigned silent = 0;
+    unsigned shortened = 0;
+    for (uint64_t i = 0; i < (uint64_t)SECTORS * SECTORS; i++) {
+        struct rig rig;
+        char sector[SECTOR_BYTES];
+        write_three_batches(&rig);
+        powerless_disk_peek(rig.disk, LOG_1, i / SECTORS * SECTOR_BYTES, sector, sizeof sector);
+        powerless_disk_poke(rig.disk, LOG_1, i % SECTORS * SECTOR_BYTES, sector, sizeof sector);
+        silent += !knows_what_was_written(&rig) && rig.wal;
+        shortened += rig.wal && rig.entries_count < 9;
+        rig_free(&rig);
+    }
+    tap_ok(!silent && shortened,
+           "a misdirected sector is refused, or the loss is known (%u silent)", silent);
+}
+
+static void test_damaged_summary(void)
+{
+    struct rig rig;
+    write_three_batches(&rig);
+    powerless_disk_poke(rig.disk, LOG_1, FIRST + bytes_of(&rig, 0, 7), "damage", 6);
+    powerless_disk_poke(rig.disk, LOG_1, SUMMARY_AT, "damage", 6);
+    tap_ok(knows_what_was_written(&rig), "one copy of the summary is enough");
+    rig_close(&rig);
+    powerless_disk_poke(rig.disk, LOG_1, SUMMARY_AT + SUMMARY_COPY_BYTES - 3, "damage", 6);
+    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, "summary"),
+           "a log with two damaged copies is refused: %s", rig.message);
+    finish(&rig, "a damaged summary");
+}
+
 /* Damage in the middle */
 
 static void expect_refused(struct rig *rig, const char *file, uint64_t offset, const char *what)
@@ -360,6 +461,10 @@ int main(void)
     test_torn_tail();
     test_torn_first_batch_of_segment();
     test_stale_records();
+    test_flipped_bit_in_tail();
+    test_lost_batch();
+    test_misdirected_writes();
+    test_damaged_summary();
     test_damage_in_the_middle();
     test_missing_and_short_files();
     test_other_version();

@@ -138,8 +138,6 @@ static bool is_what_was_found(const struct follower *follower, const struct log 
 {
     const struct log *found = &follower->found;
 
-    if (found->term != log->term || found->vote != log->vote)
-        return false;
     if (!log->first)
         return !found->first;
     if (!found->first)
@@ -167,6 +165,18 @@ static size_t durable_ops(const struct follower *follower)
     return count;
 }
 
+/* The summary may have a term and vote whose record is gone. */
+static const struct op *find_later_state(const struct follower *follower, size_t from)
+{
+    for (size_t i = from; i < follower->ops_count; i++) {
+        const struct op *op = &follower->ops[i];
+        if (op->kind == STATE && op->term == follower->found.term &&
+            op->vote == follower->found.vote)
+            return op;
+    }
+    return NULL;
+}
+
 /* Cuts the list to what is there. */
 static void compare(struct follower *follower)
 {
@@ -174,10 +184,15 @@ static void compare(struct follower *follower)
 
     for (size_t count = follower->ops_count + 1; count-- > durable;) {
         replay(follower, count, &expected);
-        if (!is_what_was_found(follower, &expected))
+        const struct op *later = find_later_state(follower, count);
+        const bool has_state =
+            follower->found.term == expected.term && follower->found.vote == expected.vote;
+        if ((!has_state && !later) || !is_what_was_found(follower, &expected))
             continue;
         counts.undurable_found += count - durable;
         counts.undurable_gone += follower->ops_count - count;
+        if (!has_state)
+            follower->ops[count++] = *later;
         follower->ops_count = count;
         return;
     }

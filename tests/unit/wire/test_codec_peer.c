@@ -56,6 +56,7 @@ static struct raft_message message_of(enum raft_message_type type)
     case RAFT_MESSAGE_VOTE_REPLY:
         message.vote_reply.campaign_term = 9;
         message.vote_reply.granted = true;
+        message.vote_reply.lost_term = 7;
         break;
     case RAFT_MESSAGE_APPEND:
         message.confirmed = 14;
@@ -68,7 +69,7 @@ static struct raft_message message_of(enum raft_message_type type)
         message.append_reply.round = 9;
         message.append_reply.match = 10;
         message.append_reply.rejected = true;
-        message.append_reply.wants_snapshot = true;
+        message.append_reply.wants_snapshot = message.append_reply.lost = true;
         message.append_reply.rejected_index = 11;
         message.append_reply.hint_index = 12;
         message.append_reply.hint_term = 13;

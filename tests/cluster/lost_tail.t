@@ -1,0 +1,121 @@
+#!/usr/bin/python3 -B
+"""A voter's disk damages or loses the end of its log: no grant is forgotten, and the cluster comes back."""
+
+import glob
+import os
+import struct
+
+import cluster_test as c
+import lockfs_test as t
+
+HEADER_BYTES = 4096
+LACKS = "the end of the log is damaged or missing"
+HAS_AGAIN = "its vote counts as usual again"
+
+
+def batches(node):
+    """The newest file of the log, and where each of its batches begins and ends: see wal_internal.h."""
+    for name in sorted(glob.glob(node.data + "/log-*[0-9]"), reverse=True):
+        with open(name, "rb") as file:
+            data = file.read()
+        found, at = {}, HEADER_BYTES
+        while length := struct.unpack_from("<I", data, at + 4)[0]:
+            end = at + (32 + length + 7) // 8 * 8
+            found.setdefault(struct.unpack_from("<Q", data, at + 16)[0], [at, end])[1] = end
+            at = end
+        if found:
+            return name, list(found.values())
+    raise AssertionError("no record in " + node.data)
+
+
+def flip_bit(node):
+    name, found = batches(node)
+    with open(name, "r+b") as file:
+        at = found[-1][1] - 1
+        os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
+
+
+def lose_write(node):
+    name, found = batches(node)
+    begin, end = found[-1]
+    with open(name, "r+b") as file:
+        os.pwrite(file.fileno(), bytes(end - begin), begin)
+
+
+def grant(node, name):
+    fd, _ = c.acquires_within(node.eye(), node.path(name), 30)
+    return fd, node.eye().token_of(fd)
+
+
+def says(node, since, text):
+    return t.wait_until(lambda: text in node.log()[since:])
+
+
+def beside_a_lagging_voter(cluster):
+    leader = cluster.leader()
+    victim, lagging = cluster.followers()
+    cluster.isolate(lagging)
+    _, first = grant(leader, "job")
+    victim.kill()
+    cluster.isolate(leader)
+    cluster.mend(victim, lagging)
+    flip_bit(victim)
+    for turn in ("first", "second"):
+        since = len(victim.log())
+        victim.start()
+        t.ok(says(victim, since, LACKS), "a flipped bit is reported at the %s start" % turn)
+        t.ok(not t.wait_until(lambda: any(node.state()["role"] == "leader" for node in (victim, lagging)), 3),
+             "the voters that lack the grant elect nobody after the %s start" % turn)
+        if turn == "first":
+            victim.kill()
+    cluster.heal()
+    t.ok(says(victim, since, HAS_AGAIN), "the node gets the entries back when the third voter is reached")
+    cluster.wait_ready()
+    t.ok(grant(lagging, "next")[1] > first, "the token of the damaged grant is not given again")
+
+
+def under_its_leader(cluster):
+    leader = cluster.leader()
+    victim, other = cluster.followers()
+    other.stop_clock()  # so that the grant needs the victim
+    grant(leader, "acknowledged")
+    victim.kill()
+    other.go_on()
+    lose_write(victim)
+    since = len(victim.log())
+    victim.start()
+    t.ok(says(victim, since, LACKS), "a write that left no trace is reported")
+    t.ok(says(victim, since, HAS_AGAIN), "the leader sends again what the node had acknowledged")
+    cluster.wait_ready()
+
+
+def everywhere(cluster):
+    """What a loss of power may leave looks the same."""
+    for node in cluster:
+        node.kill()
+    for node in cluster:
+        flip_bit(node)
+    cluster.start()
+    t.ok(grant(cluster.leader(), "afterwards")[1], "voters that all lack their last write elect a leader")
+
+
+def alone():
+    node = c.Cluster(*c.QUICK, count=1).start().leader()
+    grant(node, "job")
+    node.kill()
+    flip_bit(node)
+    since = len(node.log())
+    node.start()
+    t.ok(says(node, since, "no other voter"), "the only voter reports what it may have lost")
+    t.ok(grant(node, "afterwards")[1], "the only voter comes back by itself")
+
+
+def test():
+    cluster = c.Cluster(*c.QUICK).start()
+    beside_a_lagging_voter(cluster)
+    under_its_leader(cluster)
+    everywhere(cluster)
+    alone()
+
+
+t.main(test)
