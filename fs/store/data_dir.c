@@ -27,7 +27,7 @@
 enum {
     VERSION = 1,
     IDENTITY_BYTES_MAX = 128,
-    BIRTH_BYTES = 64,
+    BIRTH_BYTES = 128,
 };
 
 /* The directory that is being opened, and the buffer for an error message. */
@@ -550,15 +550,19 @@ static void identify_lock(struct data_dir *data_dir)
 /* Copies */
 
 /* What no program that copies a file can preserve: the time of its creation, or its inode number
- * where the filesystem has no such time. Returns the length. */
+ * where the filesystem has no such time. The time of the last write shows most copies that were
+ * written over the original. Returns the length. */
 static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t size)
 {
     struct statx status = {.stx_mask = 0};
-    statx(data_dir->directory, "identity", 0, STATX_BTIME | STATX_INO, &status);
+    statx(data_dir->directory, "identity", 0, STATX_BTIME | STATX_INO | STATX_MTIME, &status);
+    const size_t len = (size_t)snprintf(text, size, "written %" PRId64 ".%09" PRIu32 "\n",
+                                        (int64_t)status.stx_mtime.tv_sec, status.stx_mtime.tv_nsec);
     if (!(status.stx_mask & STATX_BTIME))
-        return (size_t)snprintf(text, size, "inode %" PRIu64 "\n", (uint64_t)status.stx_ino);
-    return (size_t)snprintf(text, size, "created %" PRId64 ".%09" PRIu32 "\n",
-                            (int64_t)status.stx_btime.tv_sec, status.stx_btime.tv_nsec);
+        return len + (size_t)snprintf(text + len, size - len, "inode %" PRIu64 "\n",
+                                      (uint64_t)status.stx_ino);
+    return len + (size_t)snprintf(text + len, size - len, "created %" PRId64 ".%09" PRIu32 "\n",
+                                  (int64_t)status.stx_btime.tv_sec, status.stx_btime.tv_nsec);
 }
 
 void data_dir_mark_original(struct data_dir *data_dir)

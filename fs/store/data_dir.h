@@ -4,7 +4,7 @@
  *
  *     lock      locked by the running daemon, like the directory itself; contains its pid
  *     identity  format version and identity, with a checksum
- *     original  when the file `identity` was created, which is another time in a copy
+ *     original  when the file `identity` was created and written, which differs in a copy
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
  *     cluster   see net/cluster.h

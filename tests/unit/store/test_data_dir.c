@@ -57,6 +57,31 @@ static void expect_refused(const char *name, int error, const char *word, const 
         data_dir_close(&data_dir);
 }
 
+static bool is_taken_for_copy(const char *name)
+{
+    struct data_dir data_dir;
+    const int error = try_open(name, &data_dir);
+    assert(!error);
+    data_dir_close(&data_dir);
+    return data_dir.is_copy;
+}
+
+static void test_written_over(void)
+{
+    /* The clock of the filesystem may not advance during this test, so the original is made old. */
+    const struct timespec long_ago[2] = {{.tv_sec = 1}, {.tv_sec = 1}};
+    char identity[200];
+
+    utimensat(AT_FDCWD, in_scratch("other/identity"), long_ago, 0);
+    unlink(in_scratch("other/original"));
+    is_taken_for_copy("other");
+    chmod(in_scratch("other/identity"), 0640);
+    tap_ok(!is_taken_for_copy("other"), "a change of permissions makes no copy");
+    read_file("other/identity", identity, sizeof identity);
+    write_file("other/identity", identity);
+    tap_ok(is_taken_for_copy("other"), "files that were written over their originals are a copy");
+}
+
 static void test_make(void)
 {
     struct data_dir data_dir;
@@ -265,6 +290,7 @@ int main(void)
     if (!mkdtemp(scratch))
         return 1;
     test_make();
+    test_written_over();
     test_lock();
     test_identity();
     test_not_new();
