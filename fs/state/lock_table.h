@@ -27,12 +27,12 @@
  *     if the handle has a claim or a wait on another file.
  *  2. If the handle already has a flock claim of the same mode, or a single fcntl claim of the
  *     owner covers the range in that mode, nothing changes, and the result has that claim's token.
- *     So it is if a shared flock request finds an exclusive claim, which becomes shared. A shared
- *     flock claim ends before an exclusive request, which may grant waiters, and the request
- *     continues like a new one. So an upgrade by flock that fails has lost the lock, as flock(2)
- *     says. What the owner of an fcntl request holds in the range is replaced when the request is
- *     granted, and stays if it is refused or waits. What it holds beside the range keeps its token.
- *     A claim ends with its last byte.
+ *     An exclusive flock claim becomes shared on request, and keeps its token. A shared flock claim
+ *     ends before an exclusive request, which may grant waiters, and the request continues like a
+ *     new one. So an upgrade by flock that fails has lost the lock, as flock(2) says. What the
+ *     owner of an fcntl request holds in the range is replaced when the request is granted, and
+ *     stays if it is refused or waits. What it holds beside the range keeps its token. A claim ends
+ *     with its last byte.
  *  3. The request is granted if it conflicts with no claim, no delay is in force, and no waiter
  *     comes before it. A waiter that came earlier does so if it asks for bytes that conflict,
  *     unless one of the request's own claims has a byte for which that waiter waits. Where owners
