@@ -80,6 +80,7 @@
     X(LOCKED_ORPHAN_ENDED, "an unlinked file is ended while it is locked (A6)")                    \
     X(WRITE_AFTER_LOSS, "a write counts although its lock was lost while it was under way (C19)")  \
     X(KERNEL_DECIDES_RENAME, "both lookups of a rename find one number for a moved file (C19)")    \
+    X(LOSER_CHANGES_FILE, "a process removes the file on which it has lost a lock (C20)")          \
     X(UNDO_TAKES_LOCKED, "a name is undone although somebody has locked its file (C19)")           \
     X(UNDONE_CAN_BE_LOCKED, "a file whose name was undone can still be locked (C19)")              \
     X(UNDO_ENDS_WITH_SESSION, "a name is not undone if the session ends first (C19)")              \

@@ -69,6 +69,80 @@ def libraries(one):
                "%s locks again after a loss" % name)
 
 
+def locks_anew(one, two):
+    for where, place in PLACES:
+        a, b = inside(one, place), inside(two, place)
+        for way, lock in WAYS:
+            label, name = "%s, %s: " % (where, way), "anew-" + way
+            lost = a.plain(name)
+            lock(a, lost, TRY)
+            b.force(name)
+            lock(a, lost, t.UNLOCK)
+            anew, child = a.plain(name), a.child()
+            t.fails("ESTALE", label + "another byte by a new descriptor", a.lock_byte, anew, 1)
+            t.fails("ESTALE", label + "flock of a new descriptor", a.flock, anew, TRY)
+            t.fails("ESTALE", label + "another byte by a child", child.lock_byte, child.plain(name), 1)
+            child.kill()
+            other = inside(one, place)
+            succeeds(label + "another process of that node locks", lock, other, other.plain(name), TRY)
+            other.kill()
+            succeeds(label + "another file can be locked", lock, a, a.plain(name + "-other"), TRY)
+            a.close(lost)
+            succeeds(label + "after the close it locks again", lock, a, anew, t.EXCLUSIVE)
+
+
+def second_descriptor(one, two):
+    for where, place in PLACES:
+        a = inside(one, place)
+        first, second = a.plain("second"), a.plain("second")
+        a.lock_byte(first, 0)
+        a.lock_byte(second, 0)
+        label = where + ": a second descriptor that has locked the same byte "
+        t.same(t.outcome(a.token_of, second), a.token_of(first), label + "has the token")
+        t.same(t.outcome(a.write, second, b"x"), 1, label + "writes")
+        inside(two, place).force("second")
+        t.fails("ESTALE", label + "has no token after the loss", a.token_of, second)
+        t.fails("ESTALE", label + "does not write after the loss", a.write, second, b"x")
+        t.fails("ESTALE", label + "does not truncate after the loss", a.ftruncate, second, 0)
+        t.ok(a.poll_loss(second, 0), label + "shows the loss to poll")
+
+
+def changes(one, two):
+    a, b = inside(one, "files"), inside(two, "files")
+    lost = a.plain("lease")
+    a.mknod("spare")
+    a.lock_byte(lost, 0)
+    b.force("lease")
+    for whose in ("the file that it had locked", "a new file of that name"):
+        held = b.plain("lease")
+        b.lock_byte(held, 0)
+        b.write(held, b"next")
+        child = a.child()
+        for who, agent in (("a process that has lost its lock", a), ("its child", child)):
+            label = "%s, %s: " % (who, whose)
+            t.fails("ESTALE", label + "unlink", agent.unlink, "lease")
+            t.fails("ESTALE", label + "rename", agent.rename, "lease", "moved")
+            t.fails("ESTALE", label + "rename over it", agent.rename, "spare", "lease")
+            t.fails("ESTALE", label + "O_TRUNC", agent.open, "lease", t.PLAIN | os.O_TRUNC)
+            t.fails("ESTALE", label + "truncate", agent.truncate, "lease", 0)
+            t.fails("ESTALE", label + "chmod", agent.chmod, "lease", 0)
+            t.fails("ESTALE", label + "write", agent.put, "lease", "late", os.O_WRONLY)
+            t.same(t.outcome(agent.cat, "lease"), "next", label + "reading shows the holder's text")
+        child.kill()
+        succeeds("the holder removes " + whose, b.unlink, "lease")
+    b.mknod("lease")
+    a.close(lost)
+    succeeds("unlink works again after the close", a.unlink, "lease")
+
+
+def script(one):
+    result = p.run(one, 'cd "$D"; exec 9>>s; flock 9; $L break s; rm s; echo $?; flock -n s true; '
+                   '[ $? -gt 1 ]; echo $?; exec 9>&-; rm s; echo $?',
+                   D=one.path("files"), L=os.path.join(os.path.dirname(t.LOCKFSD), "lockfs"))
+    t.same(result.stdout.split()[-3:], ["1", "0", "0"],
+           "a script's rm and flock fail after a loss, until it closes the descriptor")
+
+
 def cut_off(cluster):
     victim, other = cluster.followers()
     a, b = inside(victim, "."), inside(other, ".")
@@ -89,6 +163,10 @@ def body():
     one, two = cluster.followers()[0], cluster.leader()
     unlocks(one, two)
     libraries(one)
+    locks_anew(one, two)
+    second_descriptor(one, two)
+    changes(one, two)
+    script(one)
     cut_off(cluster)
 
 

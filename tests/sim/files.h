@@ -25,6 +25,7 @@ struct program {
         PROGRAM_ENDS, /* after its last request */
     } step;
     bool asks;
+    bool must_fail; /* it removes the file on which it had lost its lock before */
     uint64_t asked_us;
     uint64_t name;     /* its number */
     uint64_t old_name; /* during a rename */

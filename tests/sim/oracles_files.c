@@ -137,6 +137,10 @@ void oracle_files_entry(struct sim *sim, const struct lock_table *table,
     const char *wrong = naive_files_follow(oracle->naive, table, command, result);
     if (command->type == COMMAND_FILE_WRITE && result->error == 0 && !writer_holds(table, command))
         wrong = "a write counts whose lock is lost";
+    if ((command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME) &&
+        result->error == 0 && command->handle != 0 &&
+        !lock_table_handle_holds(table, command->node, command->incarnation, command->handle, 0))
+        wrong = "a name is removed under a lock that is lost";
     if (wrong != NULL)
         sim_fail(sim, SIM_SAFETY, "command %d of server %" PRIu64 ", error %d: %s",
                  (int)command->type, command->node, -result->error, wrong);

@@ -1,0 +1,149 @@
+/*
+ * Keeps a process that has lost a lock by flock or fcntl from doing harm by other ways than the
+ * descriptor that held it (rule C20).
+ *
+ * While that descriptor is open, the process and its descendants can neither lock nor change the
+ * file. For an ordinary file this includes whichever file has its path by now, because the next
+ * holder may have made it anew.
+ */
+#include "view.h"
+
+/* A hash of the path that an ordinary file has now, by the name under which it is locked. Returns 0
+ * for any other name. */
+static uint64_t path_of(const struct requests *requests, uint64_t lock, struct span name)
+{
+    char buffer[LIMIT_PATH_BYTES];
+    if (!inode_of_lock_name(name))
+        return 0;
+    const struct span path = lock_table_shown_name(requests->table, name, buffer);
+    return hash_bytes(lock, path.data, path.len);
+}
+
+void requests__note_path(const struct requests *requests, struct handle *handle)
+{
+    const struct inode *inode = tree_at(&requests->tree, handle->inode);
+    char buffer[LIMIT_NAME_BYTES];
+    if (!handle->lost) /* the path of a lost handle is its key in an index */
+        handle->path = path_of(requests, inode->lock, tree_name(&requests->tree, inode, buffer));
+}
+
+static size_t min_of(size_t a, size_t b)
+{
+    return a < b ? a : b;
+}
+
+/* How many generations lie between the caller and a process that has opened or locked the handle;
+ * SIZE_MAX if none of them is the caller or its ancestor. */
+static size_t generations_to_user(const struct node_request *request, const struct handle *handle)
+{
+    return min_of(requests__generations_to(request, &handle->opener),
+                  requests__generations_to(request, &handle->locker));
+}
+
+/* The same for the nearest process that has lost a lock on the file. */
+static size_t generations_to_loser(const struct requests *requests,
+                                   const struct node_request *request, uint64_t lock,
+                                   struct span name)
+{
+    size_t nearest = SIZE_MAX;
+    if (!requests->lost_handles.count)
+        return nearest;
+    const uint32_t inode = tree_find_name(&requests->tree, lock, name);
+    for (uint32_t slot = 0; inode && (slot = requests__next_lost_on(requests, inode, slot));) {
+        const struct handle *handle = requests__handle_at(requests, slot);
+        if (!handle->release) /* lost_claims.c has the rules for a claim by creating */
+            nearest = min_of(nearest, generations_to_user(request, handle));
+    }
+    const uint64_t path = path_of(requests, lock, name);
+    for (uint32_t slot = path ? index_first(&requests->lost_by_path, path) : 0; slot;
+         slot = index_next(&requests->lost_by_path, slot)) {
+        const struct handle *handle = requests__handle_at(requests, slot);
+        if (handle->path == path)
+            nearest = min_of(nearest, generations_to_user(request, handle));
+    }
+    return nearest;
+}
+
+const struct handle *requests__nearest_holder(const struct requests *requests,
+                                              const struct node_request *request, uint64_t lock,
+                                              struct span name)
+{
+    const struct handle *nearest = NULL;
+    size_t generations = SIZE_MAX;
+    struct claim_view claim = {.token = 0};
+    while (generations &&
+           lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim)) {
+        const struct handle *handle =
+            requests__has_claim(requests, &claim) ? requests__handle(requests, claim.handle) : NULL;
+        if (handle && generations_to_user(request, handle) < generations) {
+            nearest = handle;
+            generations = generations_to_user(request, handle);
+        }
+    }
+    return nearest;
+}
+
+bool requests__has_lost_lock(const struct requests *requests, const struct node_request *request,
+                             uint64_t lock, struct span name)
+{
+    const size_t loser = generations_to_loser(requests, request, lock, name);
+    if (loser == SIZE_MAX || FS_MUTANT(LOSER_CHANGES_FILE))
+        return false;
+    const struct handle *holder = requests__nearest_holder(requests, request, lock, name);
+    return !holder || loser <= generations_to_user(request, holder);
+}
+
+bool requests__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
+                                const struct handle *handle)
+{
+    const struct inode *inode = tree_at(&requests->tree, handle->inode);
+    char buffer[LIMIT_NAME_BYTES];
+    return requests->lost_handles.count && handle->type == HANDLE_FILE &&
+           requests__has_lost_lock(requests, request, inode->lock,
+                                   tree_name(&requests->tree, inode, buffer));
+}
+
+bool requests__shares_loss(const struct requests *requests, const struct handle *handle)
+{
+    return !requests__handle_holds(handle) &&
+           requests__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
+                                      handle);
+}
+
+struct handle *requests__holding_handle(const struct requests *requests,
+                                        const struct handle *handle)
+{
+    const uint32_t slot =
+        handle->shares_with && !requests__handle_holds(handle)
+            ? requests__next_fcntl(requests, handle->inode, handle->shares_with, 0)
+            : 0;
+    const struct fcntl_record *record = slot ? slab_at(&requests->fcntl_records, slot) : NULL;
+    return requests__handle(requests, record ? record->handle : handle->number);
+}
+
+struct changed_files requests__changed_files(const struct requests *requests,
+                                             const struct node_request *request)
+{
+    const uint64_t id = requests__ordinary_inode(requests, request->inode);
+    const struct lock_table *table = requests->table;
+    struct changed_files files = {.count = 0};
+    uint64_t ids[2] = {0, 0};
+    if (request->op == NODE_OP_RENAME)
+        ids[0] = lock_table_look_up(
+            table, requests__ordinary_inode(requests, request->rename.inode), request->rename.name);
+    if (request->op == NODE_OP_RENAME || request->op == NODE_OP_UNLINK ||
+        (request->op == NODE_OP_CREATE && request->open.truncate && !request->open.exclusive))
+        ids[1] = lock_table_look_up(table, id, request->name);
+    if (request->op == NODE_OP_WRITE || request->op == NODE_OP_SETATTR ||
+        (request->op == NODE_OP_OPEN && request->open.truncate))
+        ids[1] = id;
+    for (size_t i = 0; i < 2; i++) {
+        struct inode_view inode;
+        if (!ids[i] || !lock_table_get_inode(table, ids[i], &inode))
+            continue;
+        struct changed_file *file = &files.files[files.count++];
+        file->lock = inode.lock;
+        file->name_len = inode_lock_name(inode.id, file->name).len;
+    }
+    return files;
+}
