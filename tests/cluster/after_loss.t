@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""What a process can still do after it has lost a lock."""
+"""What a process can still do after it has lost a lock, or has closed it."""
 
 import fcntl
 import os
@@ -143,6 +143,33 @@ def script(one):
            "a script's rm and flock fail after a loss, until it closes the descriptor")
 
 
+def close_then_unlink(one, two):
+    a = inside(one, ".")
+    a.close(a.acquire("closed"))
+    for where, node in (("the same node", one), ("another node", two)):
+        b = inside(node, ".")
+        held = t.eventually(b.acquire, "closed")
+        succeeds("next holder on %s: an unlink after one's close succeeds" % where, a.unlink, "closed")
+        t.same(a.shell("rm closed").returncode, 0, "next holder on %s: so does a child's" % where)
+        t.ok(isinstance(t.outcome(b.token_of, held), int), "the holder on %s keeps its claim" % where)
+        b.close(held)
+        t.eventually(b.acquire, "closed")
+        t.same((t.outcome(b.unlink, "closed"), t.outcome(b.stat, "closed")), (None, "ENOENT"),
+               "a holder on %s that has closed an earlier claim releases by unlink" % where)
+    child = a.child()
+    child.acquire("closed")
+    t.same((t.outcome(child.unlink, "closed"), t.outcome(a.stat, "closed")), (None, "ENOENT"),
+           "a holder whose parent has closed a claim releases by unlink")
+    a, b = inside(one, "."), inside(one, ".")
+    lost = a.acquire("broken")
+    b.force("broken")
+    held = b.acquire("broken")
+    a.close(lost)
+    a.unlink("broken")
+    t.ok(isinstance(t.outcome(b.token_of, held), int),
+         "close and unlink after a loss leave the next holder its claim")
+
+
 def cut_off(cluster):
     victim, other = cluster.followers()
     a, b = inside(victim, "."), inside(other, ".")
@@ -167,6 +194,7 @@ def body():
     second_descriptor(one, two)
     changes(one, two)
     script(one)
+    close_then_unlink(one, two)
     cut_off(cluster)
 
 

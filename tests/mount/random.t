@@ -31,6 +31,7 @@ class World:
         self.node, self.dice = node, dice
         self.agents = [t.Agent() for _ in range(AGENTS)]
         self.handles = []
+        self.closed = set()  # (agent, lock, name) of claims that ended by their close
         self.contents = {}
         self.opens = collections.Counter()
         self.locks = {""}
@@ -141,6 +142,8 @@ class World:
             return
         handle = self.handles.pop(self.dice.randrange(len(self.handles)))
         self.expect("close", t.outcome(handle.agent.close, handle.fd), None)
+        if "create" in handle.claims or handle.lost:
+            self.closed.add((handle.agent, handle.lock, handle.name))
         self.tidy(handle.lock, handle.name)
 
     def lost_by(self, agent, lock, name):
@@ -153,10 +156,11 @@ class World:
         wanted = None if holders else "ENOENT"
         agent = self.dice.choice(self.agents)
         owners = [handle.agent for handle in holders if "create" in handle.claims]
-        if owners and agent not in owners and self.lost_by(agent, lock, name):
+        has_closed = agent not in owners and (agent, lock, name) in self.closed
+        if owners and agent not in owners and not has_closed and self.lost_by(agent, lock, name):
             wanted = "ESTALE"
         self.expect("unlink", t.outcome(agent.unlink, self.path(lock, name)), wanted)
-        if wanted == "ESTALE":
+        if wanted == "ESTALE" or has_closed:
             return
         for handle in holders:
             if "create" in handle.claims:
@@ -224,6 +228,7 @@ class World:
         self.expect("rmdir", t.outcome(agent.rmdir, self.node.path(lock)), wanted)
         if wanted is None:
             self.locks.remove(lock)
+            self.closed = {closed for closed in self.closed if closed[1] != lock}
             for handle in [handle for handle in self.handles if handle.lock == lock]:
                 got = t.outcome(handle.agent.flock, handle.fd, t.SHARED | t.NONBLOCK)
                 self.expect("flock in a removed lock", got, "ESTALE")

@@ -108,7 +108,7 @@ def own(node):
     b.close(fb)
     fd = a.acquire(path)
     a.flock(fd, t.EXCLUSIVE)
-    b.unlink(path)
+    t.run(["rm", path])
     t.same(t.cat(node.path("own", "holders")), "", "unlink of a claim that is flocked ends both")
     t.fails("ESTALE", "and the handle knows", a.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
     a.kill()

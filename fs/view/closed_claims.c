@@ -1,0 +1,42 @@
+/*
+ * Claims by creating that have ended by their close (rule A3).
+ *
+ * Programs that were written for a disk close their lockfile and then unlink it. Here the close has
+ * released the lock, and the name may be the next holder's by then. So the node remembers who has
+ * closed a claim on which name, and an unlink by that process or by its descendants ends nothing.
+ */
+#include "view.h"
+
+static uint64_t key_of(uint64_t lock, struct span name, const struct process *process)
+{
+    const uint64_t seed =
+        hash_number(hash_number(hash_number(lock) ^ process->pid) ^ process->start);
+    return hash_bytes(seed, name.data, name.len);
+}
+
+void requests__note_closed_claim(struct requests *requests, const struct handle *handle)
+{
+    const struct inode *inode = tree_at(&requests->tree, handle->inode);
+    char buffer[LIMIT_NAME_BYTES];
+    if (handle->release != RELEASE_CLOSE || !(handle->create_token || handle->lost) ||
+        !handle->opener.pid)
+        return;
+    recent_put(&requests->closed_claims,
+               key_of(inode->lock, tree_name(&requests->tree, inode, buffer), &handle->opener));
+}
+
+bool requests__unlinks_closed_claim(const struct requests *requests,
+                                    const struct node_request *request, uint64_t lock,
+                                    const struct file_view *present)
+{
+    size_t holder = SIZE_MAX;
+    if (present && present->release != RELEASE_CLOSE)
+        return false; /* the setting has changed, and only an unlink ends that claim */
+    if (present && present->create_node == requests->step->config.id)
+        holder = requests__generations_to(request, &present->process);
+    const struct process *ancestor;
+    for (size_t i = 0; i < holder && (ancestor = requests__ancestor(request, i)); i++)
+        if (recent_has(&requests->closed_claims, key_of(lock, request->name, ancestor)))
+            return true;
+    return false;
+}
