@@ -340,7 +340,7 @@ class Cluster:
         """
         self.always = always
         self.count = count
-        self._cuts = set()
+        self._cuts = {}
         self.switch = Init("switch")
         self.switch.run("ip", "link", "add", "bridge", "type", "bridge", "forward_delay", "0")
         self.switch.run("ip", "link", "set", "bridge", "up")
@@ -414,14 +414,14 @@ class Cluster:
 
     def cut(self, a, b, one_way=False):
         """Nothing gets from a to b any more, nor back, if not one_way."""
-        self._cuts.add((a.number, b.number))
-        if not one_way:
-            self._cuts.add((b.number, a.number))
-        self._apply()
+        self.drop([(a, b)] if one_way else [(a, b), (b, a)])
 
     def isolate(self, node):
-        for other in self.others(node):
-            self._cuts |= {(node.number, other.number), (other.number, node.number)}
+        self.drop([pair for other in self.others(node) for pair in ((node, other), (other, node))])
+
+    def drop(self, pairs, percent=100):
+        """Loses this share of the packets from the first node of each pair to the second."""
+        self._cuts.update({(a.number, b.number): percent for a, b in pairs})
         self._apply()
 
     def mend(self, a, b):
@@ -434,7 +434,9 @@ class Cluster:
         self._apply()
 
     def _apply(self):
-        rules = ['iifname "port%d" oifname "port%d" drop' % cut for cut in sorted(self._cuts)]
+        rules = ['iifname "port%d" oifname "port%d" %s drop' %
+                 (*ports, "numgen random mod 100 < %d" % percent if percent < 100 else "")
+                 for ports, percent in sorted(self._cuts.items())]
         text = "\n".join(["table bridge cuts", "delete table bridge cuts", "table bridge cuts {",
                           "chain forward {",
                           "type filter hook forward priority 0; policy accept;",
@@ -487,7 +489,7 @@ def check_equal(cluster):
         return [name for name in ("token", "locks", "claims", "waiters", "contents_bytes")
                 if len({state[name] for state in states}) > 1]
     equal = t.wait_until(lambda: differs() == [], 20)
-    t.same([] if equal else differs(), [], "all nodes are equal")
+    return t.same([] if equal else differs(), [], "all nodes are equal")
 
 
 def touch(path):

@@ -2,7 +2,7 @@
 """
 A server is killed at random moments, reloaded and told to leave, under 1,000 held locks, 200 waiters
 and 50 locks that are contended for: alone, as a follower and as the leader. No claim is lost, no queue
-changes its order, and no call fails. counter.t checks the history of such a run.
+changes its order, and no call fails. blackbox.t checks the history of such a run.
 
 KILLS=n kills so often in each role, and restarts n/50 times in each of the other ways.
 """

@@ -253,9 +253,13 @@ def code_and_output(argv):
     return result.returncode, result.stdout + result.stderr
 
 
+def make_old_argv(argv, age=None):
+    return [BUILD + "/tests/mount/make_old", str(age or _old), *argv[1:]]
+
+
 def make_old(argv, age=None):
     """Before the first start of a daemon by `argv`: its cluster is old already."""
-    result = run([BUILD + "/tests/mount/make_old", str(age or _old), *argv[1:]])
+    result = run(make_old_argv(argv, age))
     if result.returncode != 0:
         raise RuntimeError(result.stderr)
 

@@ -1,0 +1,405 @@
+"""
+Clients that use the mounts by system calls alone, and write a line of JSON for each call.
+
+Each record has the `model` and the `keys` that it is judged by, its `op`, its `result` ("ok" or the
+name of an errno), and the times `t0` before the call and `t1` after it. The record of a hold covers
+a lock from the request to the release, and has in addition, if the lock was granted:
+  token     the token of the claim
+  valid     after this time the node has still said that the claim is valid
+  promised  the end of the longest lease that the node has promised
+  lost      the errno with which the node has stopped saying so
+  relied    until this time the client has relied on the promise, since nobody told it of the loss
+  release   how the client has given the lock up, with the result in `released`, at the time `t2`
+"""
+
+import ctypes
+import fcntl
+import json
+import os
+import random
+import signal
+import struct
+import time
+
+import lockfs_test as t
+
+from .models import NAMES, REFUSALS, is_answered
+
+SECOND = 10**9
+# Clients wake at the same instants, so that few calls make many races.
+TICK_NS = SECOND // 8
+# New keys are used so often, which keeps each search short.
+FILE_PERIOD_S, LOCK_PERIOD_S = 3, 15
+LIMITS = {"one": 1, "two": 2}
+LOSS_SIGNAL = signal.SIGUSR2
+
+FILE_WORK = ("register", "log", "names")
+LOCK_WORK = ("short_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
+# A client that goes from node to node has no process number there, which these need.
+RESIDENT_WORK = ("claim", "long_lock")
+
+_FLOCK = {"ex": t.EXCLUSIVE, "sh": t.SHARED, "un": t.UNLOCK}
+_FCNTL = {"ex": fcntl.F_WRLCK, "sh": fcntl.F_RDLCK, "un": fcntl.F_UNLCK}
+_COMMANDS = {"ofd": (fcntl.F_OFD_SETLK, fcntl.F_OFD_SETLKW), "posix": (fcntl.F_SETLK, fcntl.F_SETLKW)}
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def clock():
+    """Returns a clock that nobody slews, and that shows the same in all time namespaces."""
+    offsets = t.outcome(t.cat, "/proc/self/timens_offsets").split()
+    ahead = int(offsets[1]) * SECOND if offsets[0] == "monotonic" else 0
+    return lambda: time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW) - ahead
+
+
+def directories(name, seconds):
+    """What must exist before a round of this length begins: paths, and the limits of the locks."""
+    made = {"files/" + name: None}
+    for period in range(int(seconds) // FILE_PERIOD_S + 1):
+        made["files/%s/names.%d" % (name, period)] = None
+    for period in range(int(seconds) // LOCK_PERIOD_S + 1):
+        made.update({"%s.%s.%d" % (name, lock, period): limit for lock, limit in LIMITS.items()})
+    return made
+
+
+def _attempt(action, *args):
+    """("ok", what the action returned), or (the name of an errno, None)."""
+    got = t.outcome(lambda: [action(*args)])
+    return (got, None) if isinstance(got, str) else ("ok", got[0])
+
+
+def _lock(fd, kind, mode, waits=False, start=0, length=0):
+    if kind == "flock":
+        t.flock(fd, _FLOCK[mode] | (0 if waits else t.NONBLOCK))
+    else:
+        fcntl.fcntl(fd, _COMMANDS[kind][waits], struct.pack("hhqqi4x", _FCNTL[mode], 0, start, length, 0))
+
+
+def _read(fd):
+    return os.pread(fd, 65536, 0).decode(errors="replace")
+
+
+def _list(fd):
+    """One getdents64(2), since a listing that takes several calls is not of one moment."""
+    os.lseek(fd, 0, os.SEEK_SET)
+    buffer = ctypes.create_string_buffer(4096)
+    size = _libc.getdents64(fd, buffer, len(buffer))
+    t.check(min(size, 0))
+    names, at = [], 0
+    while at < size:
+        names.append(ctypes.string_at(ctypes.addressof(buffer) + at + 19).decode())
+        at += struct.unpack_from("H", buffer, at + 16)[0]
+    return sorted(set(names) - {".", ".."})
+
+
+class Mount:
+    """A mount that is held open, so that no call reaches what lies below it or comes after it."""
+
+    def __init__(self, path, number):
+        self.number, self.files = number, {}
+        self.fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.stat(".lockfs", dir_fd=self.fd)
+        except OSError:
+            os.close(self.fd)
+            raise
+
+    def open(self, name, flags):
+        return os.open(name, flags, 0o666, dir_fd=self.fd)
+
+    def kept_open(self, name, flags):
+        """The lookup of an open(2) before each call would hide a stale read."""
+        if name not in self.files:
+            self._close_files()
+            self.files[name] = self.open(name, flags)
+        return self.files[name]
+
+    def holders(self, lock):
+        fd = self.open(lock + "/holders", os.O_RDONLY)
+        try:
+            return [int(line.split()[0]) for line in os.read(fd, 65536).splitlines()]
+        finally:
+            t.outcome(os.close, fd)
+
+    def _close_files(self):
+        while self.files:
+            t.outcome(os.close, self.files.popitem()[1])
+
+    def close(self):
+        self._close_files()
+        t.outcome(os.close, self.fd)
+
+
+class Client:
+    """
+    `paths` has the mount point of each node that it uses. A client with several nodes goes from one
+    to another, so that real time orders calls on different nodes within microseconds.
+    """
+
+    def __init__(self, number, paths, plan):
+        self.number, self.paths, self.plan = number, paths, plan
+        self.dice = random.Random("%s.%s.%d" % (plan["seed"], plan["name"], number))
+        self.journal = open("%s/client%d.jsonl" % (plan["directory"], number), "w", buffering=1)
+        self.now = clock()
+        self.is_resident = len(paths) == 1
+        self.mounts, self.avoided_until, self.count = {}, {}, 0
+        self.node = self.mount = None
+        # Each change without an answer doubles the search, so a client makes one for each key.
+        self.spoiled = set()
+
+    def is_over(self):
+        return self.now() >= self.plan["end"] or os.path.exists(self.plan["directory"] + "/stop")
+
+    def close(self):
+        for mount in self.mounts.values():
+            mount.close()
+        self.journal.close()
+
+    def unique(self):
+        self.count += 1
+        return "%03d.%06d;" % (self.number, self.count)
+
+    def key(self, pattern, period_s):
+        elapsed = min(self.now(), self.plan["end"]) - self.plan["began"]
+        return "%s.%d" % (pattern % self.plan["name"], elapsed // (period_s * SECOND))
+
+    def choose_node(self):
+        """Returns whether there is a node to use."""
+        usable = [node for node in self.paths if self.avoided_until.get(node, 0) < self.now()]
+        if not usable:
+            return False
+        self.node = self.dice.choice(usable)
+        if self.node not in self.mounts:
+            self.count += 1
+            mount = self.prepare(Mount, self.paths[self.node], self.count)
+            if mount is None:
+                return False
+            self.mounts[self.node] = mount
+        self.mount = self.mounts[self.node]
+        return True
+
+    def back_off(self):
+        self.avoided_until[self.node] = self.now() + (SECOND // 3 if self.is_resident else 2 * SECOND)
+        if self.node in self.mounts:
+            self.mounts.pop(self.node).close()
+
+    def note(self, record):
+        self.journal.write(json.dumps(dict(record, client=self.number, node=self.node)) + "\n")
+
+    def prepare(self, action, *args):
+        """A call that no model knows. Returns None if it fails."""
+        t0 = self.now()
+        result, value = _attempt(action, *args)
+        if result != "ok":
+            if self.plan["steady"]:
+                self.note(dict(keys=[], op="open", t0=t0, t1=self.now(), result=result))
+            self.back_off()
+        return value
+
+    def call(self, model, key, op, action, **more):
+        t0 = self.now()
+        result, seen = _attempt(action)
+        record = dict(model=model, keys=[key], op=op, t0=t0, t1=self.now(), result=result, **more)
+        if isinstance(seen, (str, list)):
+            record["seen"] = seen
+        self.note(record)
+        if not is_answered(record):
+            self.back_off()
+            if "value" in more:
+                self.spoiled.add(key)
+        return record
+
+    # ---- ordinary files
+
+    def read_and_write(self, key, change, flags):
+        for i in range(self.dice.randint(1, 3)):
+            if not self.choose_node():
+                return
+            fd, value = self.prepare(self.mount.kept_open, key, t.PLAIN | flags), self.unique()
+            if fd is None:
+                return
+            if i == 0 and key not in self.spoiled and self.dice.random() < 0.7:
+                self.call("contents", key, change, lambda: os.pwrite(fd, value.encode(), 0), value=value)
+            else:
+                self.call("contents", key, "read", lambda: _read(fd))
+
+    def register(self):
+        self.read_and_write(self.key("files/%s/register", FILE_PERIOD_S), "write", 0)
+
+    def log(self):
+        self.read_and_write(self.key("files/%s/log", FILE_PERIOD_S), "append", os.O_APPEND)
+
+    def names(self):
+        key = self.key("files/%s/names", FILE_PERIOD_S)
+        # These dice are the same for all clients, which therefore often make one call at once.
+        common = random.Random(self.now() // TICK_NS)
+        for dice in (common if self.dice.random() < 0.7 else self.dice, self.dice):
+            changes = [] if key in self.spoiled else ["symlink", "symlink", "unlink", "rename", "rename"]
+            if self.choose_node():
+                self.use_name(key, dice.choice(["readlink", "list", *changes]), *dice.sample(NAMES, 2))
+
+    def use_name(self, key, op, name=None, to=None):
+        at, value = self.prepare(self.mount.kept_open, key, os.O_RDONLY | os.O_DIRECTORY), self.unique()
+        if at is None:
+            return None
+        action, more = {
+            "list": (lambda: _list(at), {}),
+            "readlink": (lambda: os.readlink(name, dir_fd=at), {}),
+            "symlink": (lambda: os.symlink(value, name, dir_fd=at), {"value": value}),
+            "unlink": (lambda: os.unlink(name, dir_fd=at), {"value": None}),
+            "rename": (lambda: os.rename(name, to, src_dir_fd=at, dst_dir_fd=at), {"value": None, "to": to}),
+        }[op]
+        return self.call("names", key, op, action, name=name, **more)
+
+    def read_back(self, model, key):
+        """Returns whether the calls were answered."""
+        if not self.choose_node():
+            return False
+        if model == "names":
+            return all((record := self.use_name(key, *call)) and is_answered(record)
+                       for call in [*(("readlink", name) for name in NAMES), ("list",)])
+        fd = self.prepare(self.mount.kept_open, key, t.PLAIN)
+        return fd is not None and is_answered(self.call(model, key, "read", lambda: _read(fd)))
+
+    # ---- locks
+
+    def hold(self, keys, name, kinds, seconds, *, limit=1, shared=False, waits=None, span=(), work=None):
+        if not self.choose_node():
+            return
+        kind = self.dice.choice([kind for kind in kinds if kind != "excl" or self.is_resident])
+        if waits is None:
+            waits = kind != "excl" and self.is_resident and self.dice.random() < 0.3
+        mode = "sh" if shared and kind != "excl" else "ex"
+        r = dict(model="lock", keys=keys, op="hold", kind=kind, mode=mode, waits=waits, limit=limit,
+                 mount=self.mount.number)
+        if kind == "excl":
+            r["t0"] = self.now()
+            r["result"], fd = _attempt(self.mount.open, name, t.PLAIN | os.O_EXCL)
+        else:
+            fd = self.prepare(self.mount.open, name, t.PLAIN)
+            if fd is None:
+                return
+            r["t0"] = self.now()
+            r["result"], _ = _attempt(_lock, fd, kind, mode, waits, *span)
+        r["t1"] = self.now()
+        if r["result"] == "ok":
+            self.keep(r, fd, seconds, work)
+            self.release(r, fd, name)
+        elif fd is not None:
+            t.outcome(os.close, fd)
+        r.setdefault("t2", self.now())
+        self.note(r)
+        if r["result"] not in ("ok", *REFUSALS) or "lost" in r or r.get("released", "ok") != "ok":
+            self.back_off()
+
+    def keep(self, r, fd, seconds, work):
+        end = self.now() + seconds * SECOND
+        while signal.sigtimedwait([LOSS_SIGNAL], 0):
+            pass
+
+        def ask_until_the_end():
+            asked = self.now()
+            r.update(token=t.token_of(fd), valid=asked, promised=asked)
+            if self.is_resident:
+                t.on_loss(fd, LOSS_SIGNAL)
+            if work:
+                work(fd)
+            while True:
+                asked = self.now()
+                r.update(promised=max(r["promised"], asked + t.lease_of(fd) * 10**6), valid=asked)
+                if asked >= end or self.is_over():
+                    return
+                time.sleep(min(0.05, (end - asked) / SECOND))
+        result, _ = _attempt(ask_until_the_end)
+        if result == "ok":
+            return
+        r["lost"] = result
+        # A holder that did not ask again would know nothing of a daemon that has died.
+        if result != "ESTALE" and self.is_resident and "token" in r:
+            if not signal.sigtimedwait([LOSS_SIGNAL], max(0, r["promised"] - self.now()) / SECOND):
+                r["relied"] = r["promised"]
+
+    def release(self, r, fd, name):
+        def unlink():
+            os.unlink(name, dir_fd=self.mount.fd)
+        r["release"] = self.dice.choice(["unlock", "unlock", "close"])
+        # A failed call of the work has closed the mount.
+        can_unlink = r["kind"] == "excl" and self.node in self.mounts
+        if r["release"] == "close":
+            r["released"], _ = _attempt(os.close, fd)
+        else:
+            r["released"], _ = _attempt(unlink) if can_unlink else _attempt(_lock, fd, r["kind"], "un")
+        r["t2"] = self.now()
+        if r["release"] == "unlock":
+            t.outcome(os.close, fd)
+        elif can_unlink and self.dice.random() < 0.5:
+            # Many programs remove their lockfile after the close. That must end no other claim.
+            t.outcome(unlink)
+
+    def short_lock(self):
+        key = self.key("%s.short", LOCK_PERIOD_S)
+        for _ in range(1 if self.is_resident else 2):
+            self.hold([key], key, ["flock", "ofd", "posix", "excl"], self.dice.random() * 0.01,
+                      shared=self.dice.random() < 0.3)
+
+    def long_lock(self):
+        key = self.key("%%s.long%d" % self.dice.randrange(2), 4 * LOCK_PERIOD_S)
+        self.hold([key], key, ["flock", "ofd", "posix"], self.dice.random() * self.plan["long_s"], waits=True)
+
+    def claim(self):
+        key = self.key("%s.claim", FILE_PERIOD_S)
+        if self.dice.random() < 0.5:
+            self.hold([key], key, ["excl"], self.dice.random() * 0.02)
+        for _ in range(2):
+            if self.choose_node():
+                self.call("lock", key, "stat", lambda: os.stat(key, dir_fd=self.mount.fd))
+
+    def directory_lock(self):
+        lock = self.dice.choice(list(LIMITS))
+        key = self.key("%s." + lock, LOCK_PERIOD_S)
+        if self.dice.random() < 0.6:
+            self.hold([key], "%s/%s" % (key, self.unique()), ["flock", "posix", "excl"],
+                      self.dice.random() * 0.03, limit=LIMITS[lock])
+        if self.choose_node():
+            self.call("lock", key, "holders", lambda: self.mount.holders(key))
+
+    def byte_range(self):
+        """Each byte is a key."""
+        name = self.key("files/%s/bytes", LOCK_PERIOD_S)
+        start, length = self.dice.randrange(2), self.dice.randint(1, 2)
+        self.hold(["%s@%d" % (name, byte) for byte in range(start, start + length)], name, ["ofd", "posix"],
+                  self.dice.random() * 0.02, shared=self.dice.random() < 0.3, span=(start, length))
+
+    def counter(self):
+        """Reads and writes under a lock, and does not ask in between whether it still has it."""
+        kind = self.dice.choice(["flock", "ofd"])
+        key = self.key("files/%s/counter." + kind, LOCK_PERIOD_S)
+        pause_s = self.dice.random() * (1.6 * self.plan["long_s"] if self.dice.random() < 0.02 else 0.02)
+
+        def update(fd):
+            old, value = self.call("contents", key, "read", lambda: _read(fd)).get("seen"), self.unique()
+            time.sleep(pause_s)
+            if old is not None:
+                self.call("contents", key, "swap", lambda: os.pwrite(fd, value.encode(), 0), value=value, old=old)
+        self.hold([key], key, [kind], 0, work=update)
+
+
+def run_client(number, paths, plan, work):
+    signal.pthread_sigmask(signal.SIG_BLOCK, [LOSS_SIGNAL])
+    client = Client(number, paths, plan)
+    while not client.is_over():
+        getattr(client, work)()
+        ticks = client.dice.choice((1, 1, 2, 3))
+        time.sleep((ticks * TICK_NS - client.now() % TICK_NS) / SECOND)
+    client.close()
+
+
+def read_back(number, paths, plan, keys):
+    """After the faults, all that was acknowledged must still be there. Returns the unread keys."""
+    client = Client(number, paths, plan)
+    unread = next((keys[i:] for i, key in enumerate(keys)
+                   if not t.wait_until(lambda key=key: client.read_back(*key), 60)), [])
+    client.close()
+    return unread
+
+
+t.ACTS.update(run_client=run_client, read_back=read_back)

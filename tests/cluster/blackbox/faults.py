@@ -1,0 +1,340 @@
+"""The faults. Those of the network, of processes and disks, and of members have a thread each."""
+
+import collections
+import glob
+import os
+import random
+import signal
+import threading
+import time
+import traceback
+
+import lockfs_test as t
+import supervised_test
+
+from .clients import clock
+from .machines import patiently
+
+GROUPS = {
+    "network": ["isolate", "isolate_leader", "halves", "bridge", "one_way", "deaf_leader", "lossy", "flap"],
+    "process": ["pause_server", "pause_both", "kill_server", "kill_server_often", "kill_all_servers",
+                "kill_supervisor", "kill_both", "kill_everything", "stop", "reload", "freeze_disk",
+                "fill_disks", "power", "power_all"],
+    "members": ["add", "add_learner", "remove", "replace", "lead", "rekey", "change_ttl", "damage_log",
+                "damage_snapshot"],
+    # No caller may notice these.
+    "takeovers": ["take_over"],
+}
+# The contents of an unlinked file would stay for an hour, and fill the disks of a long run.
+DROP_BALLAST = "truncate -c -s0 files/ballast*"
+
+
+class Faults:
+    def __init__(self, fleet, names, seed, ttl_s):
+        """`names` has groups and single faults."""
+        chosen = {fault for name in names for fault in GROUPS.get(name, [name])}
+        if unknown := chosen.difference(*GROUPS.values()):
+            raise ValueError("no such fault: " + ", ".join(unknown))
+        self.groups = {group: [fault for fault in faults if fault in chosen] for group, faults in GROUPS.items()}
+        self.fleet, self.cluster, self.ttl_s = fleet, fleet.cluster, ttl_s
+        self.locks = {group: threading.Lock() for group in GROUPS}
+        self.decks = {group: [] for group in GROUPS}
+        self.all_dice = {group: random.Random("%d.%s" % (seed, group)) for group in GROUPS}
+        self.counts, self.errors = collections.Counter(), []
+        self.ended, self.now, self.log = threading.Event(), clock(), None
+
+    def run(self, log_path, is_enough):
+        """Injects faults until is_enough(), and undoes the last ones."""
+        self.ended.clear()
+        threads = [threading.Thread(target=self._inject, name=group, args=(group,), daemon=True)
+                   for group, faults in self.groups.items() if faults]
+        with open(log_path, "w", buffering=1) as self.log:
+            for thread in threads:
+                thread.start()
+            while not is_enough() and not self.errors:
+                time.sleep(0.5)
+            self.ended.set()
+            for thread in threads:
+                thread.join()
+        if self.errors:
+            raise RuntimeError("a fault has failed:\n" + "\n".join(self.errors))
+
+    def _inject(self, group):
+        deck = self.decks[group]
+        while not self.ended.wait(self.dice.uniform(0.2, 1.4) * self.ttl_s):
+            if not deck:
+                deck += self.dice.sample(self.groups[group], len(self.groups[group]))
+            with self.locks[group]:
+                if self.ended.is_set():
+                    return
+                fault = deck.pop()
+                self.say("begin", fault)
+                try:
+                    # A fault returns False if the cluster offers no place for it now.
+                    if getattr(self, fault)() is not False:
+                        self.counts[fault] += 1
+                    if group == "network":
+                        self.cluster.heal()
+                    if group == "process":
+                        self.fleet.restart_all()
+                except Exception:
+                    self.errors.append(traceback.format_exc())
+                self.say("end", fault)
+
+    @property
+    def dice(self):
+        return self.all_dice[threading.current_thread().name]
+
+    def say(self, *words):
+        self.log.write(" ".join(map(str, (self.now(), time.strftime("%T"), *words))) + "\n")
+
+    def duration_s(self):
+        """Shorter than an election, longer than one, about a lease, or longer."""
+        return self.dice.choice([0.3, 1.5, 0.85 * self.ttl_s, 1.5 * self.ttl_s]) * self.dice.uniform(0.7, 1.3)
+
+    def last(self):
+        self.ended.wait(self.duration_s())
+
+    def established(self):
+        return [machine for machine in self.fleet.members if not machine.may_refuse]
+
+    def anyone(self):
+        return self.dice.choice(self.established())
+
+    def leader(self):
+        leader = self.fleet.view()[0]
+        return leader if leader in self.established() else self.anyone()
+
+    def victim(self):
+        machine = self.leader() if self.dice.random() < 0.5 else self.anyone()
+        self.say("  victim", machine)
+        return machine
+
+    def others(self, *machines):
+        return [machine for machine in self.fleet.machines if machine not in machines]
+
+    # ---- the network
+
+    def cut(self, senders, receivers, one_way=False, percent=100):
+        self.say("  cut", senders, "->" if one_way else "<->", receivers, percent, "%")
+        pairs = [(a.node, b.node) for a in senders for b in receivers]
+        self.cluster.drop(pairs + [(b, a) for a, b in pairs if not one_way], percent)
+
+    def isolate(self, machine=None):
+        machine = machine or self.anyone()
+        self.cut([machine], self.others(machine))
+        self.last()
+
+    def isolate_leader(self):
+        self.isolate(self.leader())
+
+    def halves(self):
+        members = self.fleet.members
+        half = self.dice.sample(members, len(members) // 2)
+        self.cut(half, self.others(*half))
+        self.last()
+
+    def bridge(self):
+        """One node reaches both halves."""
+        members = self.fleet.members
+        _, *rest = self.dice.sample(members, len(members))
+        self.cut(rest[::2], rest[1::2])
+        self.last()
+
+    def one_way(self):
+        machine = self.victim()
+        self.cut([machine], self.others(machine), one_way=True)
+        self.last()
+
+    def deaf_leader(self):
+        machine = self.leader()
+        self.cut(self.others(machine), [machine], one_way=True)
+        self.last()
+
+    def lossy(self):
+        machine = self.victim()
+        self.cut([machine], self.others(machine), percent=self.dice.choice([3, 10, 25]))
+        self.ended.wait(2 * self.ttl_s)
+
+    def flap(self):
+        for _ in range(5):
+            machine = self.leader()
+            self.cluster.heal()
+            self.cut([machine], self.others(machine))
+            self.ended.wait(self.dice.uniform(0.4, 1.3))
+
+    # ---- processes and disks
+
+    def pause(self, machine, pids):
+        machine.signal(signal.SIGSTOP, pids)
+        self.last()
+        machine.signal(signal.SIGCONT)
+
+    def pause_server(self):
+        machine = self.victim()
+        self.pause(machine, machine.server())
+
+    def pause_both(self):
+        self.pause(self.victim(), None)
+
+    def kill_server(self):
+        machine = self.victim()
+        machine.signal(signal.SIGKILL, machine.server())
+
+    def kill_server_often(self):
+        machine = self.victim()
+        for _ in range(8):
+            machine.signal(signal.SIGKILL, machine.server())
+            time.sleep(self.dice.uniform(0.05, 0.6))
+
+    def kill_all_servers(self):
+        for machine, pids in [(machine, machine.server()) for machine in self.established()]:
+            machine.signal(signal.SIGKILL, pids)
+
+    def kill_supervisor(self):
+        machine = self.victim()
+        machine.signal(signal.SIGKILL, set(machine.pids()) - set(machine.server()))
+
+    def kill_both(self):
+        self.victim().kill()
+        self.last()
+
+    def kill_everything(self):
+        for machine in self.established():
+            machine.kill()
+
+    def stop(self):
+        machine = self.victim()
+        if not machine.stop():
+            machine.kill()
+        self.last()
+
+    def reload(self, machine=None):
+        machine = machine or self.victim()
+        for pid in machine.server():
+            self.say("  ", *machine.run(40, t.for_all_users(t.LOCKFSD), "--reload", pid))
+
+    def take_over(self):
+        machine = self.victim()
+        before = supervised_test.starts(machine.node)
+        if self.dice.random() < 0.25:
+            self.reload(machine)
+        else:
+            machine.signal(signal.SIGKILL, machine.server())
+        if not patiently(lambda: supervised_test.starts(machine.node) > before and machine.serves(), 60):
+            raise RuntimeError("%s: no server takes over" % machine)
+
+    def freeze_disk(self):
+        self.victim().while_frozen("sleep", "%.2f" % self.duration_s())
+
+    def fill_disks(self):
+        members = self.established()
+        full = self.dice.sample(members, self.dice.randint(1, len(members)))
+        self.say("  full", full)
+        for machine in full:
+            machine.fill_disk()
+        # The daemons have room in reserve, which only a growing state uses up.
+        writer = self.anyone()
+        writer.shell(2 * self.ttl_s, "for i in $(seq 200); do head -c 65536 /dev/zero >files/ballast$i; done")
+        self.last()
+        for machine in full:
+            machine.free_disk()
+        writer.shell(2 * self.ttl_s, DROP_BALLAST)
+
+    def power(self, machines=None):
+        machines = machines or [self.victim()]
+        for machine in machines:
+            machine.signal(signal.SIGSTOP)
+        for machine in machines:
+            machine.lose_power()
+        self.last()
+        for machine in machines:
+            machine.get_power()
+
+    def power_all(self):
+        self.power(self.established())
+
+    # ---- members
+
+    def settle(self):
+        with self.locks["network"], self.locks["process"]:
+            self.fleet.settle()
+
+    def change_members(self, change):
+        """The change begins among the other faults. They pause afterwards until it is complete."""
+        leader, rows = self.fleet.view()
+        done = bool(leader) and change(leader, rows)
+        self.say("  accepted:", done)
+        if leader:
+            self.ended.wait(self.ttl_s if done else 0)
+            self.settle()
+        return done
+
+    def join(self, words):
+        def change(leader, rows):
+            spare = self.fleet.spare(rows)
+            return bool(spare) and self.fleet.join(leader, spare, *words(rows))
+        return self.change_members(change)
+
+    def add(self):
+        return self.join(lambda rows: ["add"])
+
+    def add_learner(self):
+        return self.join(lambda rows: ["add", "--learner"])
+
+    def replace(self):
+        return self.join(lambda rows: ["replace", self.dice.choice([r[0] for r in rows if r[1] == "voter"])])
+
+    def remove(self):
+        def change(leader, rows):
+            has_enough = len(self.fleet.may_vote()) > self.fleet.voters
+            names = [row[0] for row in rows if has_enough or self.fleet.machine_of(row).is_learner]
+            force = ["--force"] * self.dice.randrange(2)
+            return bool(names) and leader.member("remove", self.dice.choice(names), *force)[0] == 0
+        return self.change_members(change)
+
+    def lead(self):
+        leader, rows = self.fleet.view()
+        names = [row[0] for row in rows if row[1:3] == ["voter", "follower"]]
+        return bool(names) and leader.member("lead", self.dice.choice(names))[0] == 0
+
+    def change_ttl(self):
+        machine, ttl_s = self.anyone(), self.ttl_s + self.dice.choice([0, 2])
+        return machine.shell(8, "echo ttl %d >|.lockfs/settings" % ttl_s)[0] == 0
+
+    def alone(self, fault):
+        """A fault that lockfs withstands only while all other nodes are well."""
+        with self.locks["network"], self.locks["process"]:
+            self.fleet.settle()
+            done = fault()
+            self.fleet.settle()
+        return done
+
+    def rekey(self):
+        """A member that misses the new key is locked out."""
+        return self.alone(lambda: self.leader().member("rekey")[0] == 0)
+
+    def flip_bit(self, pattern):
+        machine = self.victim()
+        machine.kill()
+        used = {}
+        for path in sorted(glob.glob(machine.outside("%s/%s" % (machine.node.data, pattern)))):
+            with open(path, "rb") as file:
+                used[path] = len(file.read().rstrip(b"\0"))
+        if not any(used.values()):
+            return False
+        path, = self.dice.choices(list(used), used.values())
+        at = self.dice.choice([self.dice.randrange(used[path]), max(0, used[path] - self.dice.randrange(1, 50))])
+        self.say("  byte", at, "of", used[path], "in", os.path.basename(path))
+        with open(path, "r+b", buffering=0) as file:
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1 << self.dice.randrange(8)]), at)
+            os.fsync(file.fileno())
+        machine.excuse(True)
+        machine.start()
+        return True
+
+    def damage_log(self):
+        return self.alone(lambda: self.flip_bit("log-*"))
+
+    def damage_snapshot(self):
+        return self.alone(lambda: self.flip_bit("snapshot-*"))

@@ -1,0 +1,167 @@
+"""
+Ways to falsify the history of a round without faults, each of which the judge must notice.
+
+A lie gets the records of one key. It yields lists of records, each a history that cannot have
+happened whatever the timing was, or nothing if this key offers no place for it.
+"""
+
+from . import judge
+
+LIES = []
+
+
+def _lie(model, *rules):
+    def register(function):
+        LIES.append((function, model, rules))
+        return function
+    return register
+
+
+def _successive(records, *tests):
+    """A successful call for each test, each of which began after the one before had ended."""
+    found = []
+    for r in records:
+        follows = not found or found[-1].get("t2", found[-1]["t1"]) < r["t0"]
+        if r["result"] == "ok" and follows and tests[len(found)](r):
+            found.append(r)
+            if len(found) == len(tests):
+                yield found
+                return
+
+
+def _is(op):
+    return lambda r: r["op"] == op
+
+
+def _is_sole_holder(r):
+    return "token" in r and (r["mode"], r["limit"]) == ("ex", 1) and r["valid"] - r["t1"] > 10
+
+
+def _changed(records, record, **changes):
+    return [dict(r, **changes) if r is record else r for r in records]
+
+
+def _call(like, t0, op, result="ok", **more):
+    """A very short call on a node of its own."""
+    call = dict(like, node=0, client=0, t0=t0, t1=t0 + 1, op=op, result=result, **more)
+    call.pop("token", None)
+    return call
+
+
+def _end(records):
+    return max(r.get("t2", r["t1"]) for r in records) + 1
+
+
+@_lie("contents", judge.LINEARIZABLE)
+def a_read_returns_an_overwritten_value(records):
+    for old, _, read in _successive(records, _is("write"), _is("write"), _is("read")):
+        yield _changed(records, read, seen=old["value"])
+
+
+@_lie("contents", judge.LINEARIZABLE)
+def a_read_returns_a_later_value(records):
+    for read, write in _successive(records, _is("read"), _is("write")):
+        yield _changed(records, read, seen=write["value"])
+
+
+@_lie("contents", judge.LINEARIZABLE)
+def an_append_is_lost(records):
+    for append, read in _successive(records, _is("append"), _is("read")):
+        yield _changed(records, read, seen=read["seen"].replace(append["value"], ""))
+
+
+@_lie("contents", judge.LINEARIZABLE)
+def an_append_is_applied_twice(records):
+    for append, read in _successive(records, _is("append"), _is("read")):
+        yield _changed(records, read, seen=read["seen"].replace(append["value"], 2 * append["value"]))
+
+
+@_lie("contents", judge.LINEARIZABLE)
+def an_update_under_a_lock_is_lost(records):
+    for first, second in _successive(records, _is("swap"), _is("swap")):
+        yield _changed(records, second, old=first["old"])
+
+
+def _with_link(records):
+    """The history, continued truthfully until the name "a" exists; its last listing; its end."""
+    listing, end = records[-1], _end(records)
+    assert listing["op"] == "list", "each directory is listed after the round"
+    made = [] if "a" in listing["seen"] else [_call(listing, end, "symlink", name="a", value="last")]
+    return records + made, listing, end + 2
+
+
+@_lie("names", judge.LINEARIZABLE)
+def a_name_is_created_twice(records):
+    true, like, end = _with_link(records)
+    yield true + [_call(like, end, "symlink", name="a", value="twin")]
+
+
+@_lie("names", judge.LINEARIZABLE)
+def two_renames_of_one_name_succeed(records):
+    true, like, end = _with_link(records)
+    yield true + 2 * [_call(like, end, "rename", name="a", to="b")]
+
+
+@_lie("names", judge.LINEARIZABLE)
+def a_listing_shows_a_removed_name(records):
+    true, like, end = _with_link(records)
+    yield true + [_call(like, end, "unlink", name="a"), _call(like, end + 2, "list", seen=sorted({"a", *like["seen"]}))]
+
+
+@_lie("lock", judge.EXCLUSION, judge.LINEARIZABLE)
+def a_lock_is_granted_twice(records):
+    for first, second in _successive(records, _is_sole_holder, _is_sole_holder):
+        yield _changed(records, first, valid=second["t1"] + 1, t2=second["t1"] + 2)
+
+
+@_lie("lock", judge.TOKENS)
+def a_token_is_given_twice(records):
+    for first, second in _successive(records, _is_sole_holder, _is_sole_holder):
+        yield _changed(records, second, token=first["token"])
+
+
+@_lie("lock", judge.TOKENS, judge.LINEARIZABLE)
+def a_token_goes_back(records):
+    for _, second in _successive(records, _is_sole_holder, _is_sole_holder):
+        yield _changed(records, second, token=min(r["token"] for r in records if "token" in r) - 1)
+
+
+@_lie("lock", judge.LEASES)
+def a_lease_is_cut_short(records):
+    for first, second in _successive(records, _is_sole_holder, _is_sole_holder):
+        yield _changed(records, first, relied=second["t1"] + 1)
+
+
+@_lie("lock", judge.LINEARIZABLE)
+def a_free_lock_is_refused(records):
+    for claim, in _successive(records, _is_sole_holder):
+        yield [_call(claim, records[0]["t0"] - 2, "hold", "EAGAIN", keys=claim["keys"][:1])] + records
+
+
+@_lie("lock", judge.LINEARIZABLE)
+def a_lookup_misses_a_claim(records):
+    for claim, in _successive(records, _is_sole_holder):
+        yield records + [_call(claim, claim["t1"] + 1, "stat", "ENOENT")]
+
+
+@_lie("lock", judge.LINEARIZABLE)
+def a_released_claim_is_listed(records):
+    for claim, in _successive(records, lambda r: _is_sole_holder(r) and r["release"] == "unlock"):
+        yield records + [_call(claim, claim["t2"] + 1, "holders", seen=[claim["token"]])]
+
+
+@_lie("lock", judge.UNLOCKS, judge.NO_FAILURES)
+def an_unlock_is_refused(records):
+    for claim, in _successive(records, lambda r: "token" in r and r["kind"] != "excl"):
+        yield _changed(records, claim, release="unlock", released="ESTALE")
+
+
+def falsified(records, lie, model):
+    """The false histories that this lie makes, at most one of each key."""
+    parts = {}
+    for r in records:
+        if r["model"] == model and len(r["keys"]) == 1:
+            parts.setdefault(r["keys"][0], []).append(r)
+    # Without the claims on several bytes, the history of one byte would be false already.
+    shared = {key for r in records if len(r["keys"]) > 1 for key in r["keys"]}
+    return [false for key, part in parts.items() if key not in shared for false in lie(part)]
