@@ -173,6 +173,10 @@ class Process:
 class ClusterNode(t.Node):
     """Its mount is to be seen on its own machine only: by agent(), cat() and the like."""
 
+    # Tests of clusters stop and kill `process` in the place of a machine. supervised_test.py and
+    # blackbox/machines.py add the supervisor.
+    alone = ["--alone"]
+
     def __init__(self, cluster, number, options, **named):
         super().__init__(*options, **named)
         self.cluster = cluster
@@ -297,11 +301,13 @@ class ClusterNode(t.Node):
         """The process that serves, or did so last, by its number on the node's machine."""
         return int(t.cat(self.data + "/lock"))
 
+    def server_pid(self):
+        return self.process.pid if self.alone else t.pid_here(self.process.pid, self.server())
+
     def stop_clock(self):
         """SIGSTOP, until go_on()."""
         self.stopped = True
-        os.kill(self.process.pid, signal.SIGSTOP)
-        t.wait_until(lambda: self.status("State").startswith("T"))
+        t.suspend(self.process.pid)
 
     def go_on(self):
         self.stopped = False
@@ -309,7 +315,8 @@ class ClusterNode(t.Node):
 
     def kill(self):
         self.stopped = False
-        super().kill()
+        self.process.kill()
+        self.process.wait()
 
     def die(self):
         """The machine goes down, and all that runs on it. It does not come back."""

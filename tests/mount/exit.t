@@ -326,13 +326,13 @@ def leaves_nothing(node):
     for number in range(100):
         make(a, "%s/n%d" % (lock.path, number))
     t.same(len(os.listdir(lock.path)), 100, "100 of them in an unlimited lock")
-    descriptors = len(os.listdir("/proc/%d/fd" % node.process.pid))
+    descriptors = len(os.listdir("/proc/%d/fd" % node.server_pid()))
     a.kill()
     t.ok(t.wait_until(lambda: not os.listdir(lock.path), 10), "all end with their process")
     wanted = {"claims": "0", "claims_of_this_node": "0"}
     t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()), "none is left")
     t.ok(t.wait_until(lambda: int(t.status(node)["open_handles"]) <= before), "no handle, either")
-    t.ok(descriptors - len(os.listdir("/proc/%d/fd" % node.process.pid)) <= 2,
+    t.ok(descriptors - len(os.listdir("/proc/%d/fd" % node.server_pid())) <= 2,
          "one process costs the daemon one descriptor")
 
 
@@ -417,7 +417,7 @@ def many_processes():
     resource.setrlimit(resource.RLIMIT_NOFILE, (64, hard))
     node = t.Node().start()
     resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
-    t.same(resource.prlimit(node.process.pid, resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
+    t.same(resource.prlimit(node.server_pid(), resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
            "the daemon takes as many descriptors as it may")
     lock = Lock(node, "many", "unlimited")
     agents = [t.Agent() for _ in range(180)]

@@ -164,22 +164,10 @@ def background():
     t.same(code, 0, "in the background: the command returns 0")
     t.ok(node.is_up(), "and it is mounted")
     os.close(t.acquire(node.path("x")))
-    found = [int(pid) for pid in os.listdir("/proc") if pid.isdigit() and _runs(pid, node.mount)]
-    t.same(len(found), 1, "one daemon runs")
-    for pid in found:
-        pidfd = os.pidfd_open(pid)
-        os.kill(pid, signal.SIGTERM)
-        t.ok(t.select.select([pidfd], [], [], 60 * t.SLOW)[0], "SIGTERM ends it")
+    t.same(len(t.daemon_pids(node.mount)), 2, "one supervisor and one server run")
+    os.kill(node.server_pid(), signal.SIGTERM)
+    t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends both")
     t.same(t.mounts(node.mount), ["tmpfs"], "and the mount with it")
-
-
-def _runs(pid, mount):
-    try:
-        with open("/proc/%s/cmdline" % pid, "rb") as file:
-            words = file.read().split(b"\0")
-        return os.path.basename(words[0]) == b"lockfsd" and mount.encode() in words
-    except (FileNotFoundError, ProcessLookupError):
-        return False
 
 
 def test():

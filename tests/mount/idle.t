@@ -19,14 +19,14 @@ WAKEUPS = 5
 def wakeups(node):
     """How often it went to sleep. That others took its processor away is not its doing."""
     return sum(int(node.status("voluntary_ctxt_switches", task))
-               for task in os.listdir("/proc/%d/task" % node.process.pid))
+               for task in os.listdir("/proc/%d/task" % node.server_pid()))
 
 
 def charged_kib(node):
     """All private memory that it may write: what strict overcommit counts (proc(5)).
     A sanitizer reserves more than any machine has, without a charge ("nr")."""
     total = size = 0
-    with open("/proc/%d/smaps" % node.process.pid) as file:
+    with open("/proc/%d/smaps" % node.server_pid()) as file:
         for line in file:
             if line.startswith("Size:"):
                 size = int(line.split()[1])

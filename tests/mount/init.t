@@ -18,7 +18,6 @@ LOCKFS = t.BUILD + "/lockfs"
 
 class Service(t.Node):
     """A daemon as lockfsd.service starts it."""
-    alone = []
 
     def __init__(self):
         super().__init__("--wait-for-cluster", "--listen", free_address())

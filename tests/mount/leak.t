@@ -31,7 +31,7 @@ def test():
     t.note("resident: %s KiB" % sizes)
     t.ok(sizes[-1] - sizes[WARM_UP] < GROWTH_KIB, "the last %d cycles take less than %d KiB"
          % (MEASURED * CYCLES, GROWTH_KIB))
-    descriptors = len(os.listdir("/proc/%d/fd" % node.process.pid))
+    descriptors = len(os.listdir("/proc/%d/fd" % node.server_pid()))
     t.ok(descriptors < 64 + PROCESSES_KNOWN, "and has few descriptors: %d" % descriptors)
     t.same(t.cat(node.path("all", "holders")), "", "nobody holds anything")
     t.same([name for name in os.listdir(node.path("all")) if name.startswith("churn")], [],

@@ -308,8 +308,10 @@ def own_address():
 
 
 class Node:
-    # One process, whose death or pause is that of the whole daemon. [] adds the supervisor.
-    alone = ["--alone"]
+    """A daemon as users run it. `process` is its supervisor."""
+
+    # A test that needs a daemon without a supervisor sets this to ["--alone"], and says why.
+    alone = []
 
     def __init__(self, *options, data=None, mount=None, environment=None):
         name = "node%d" % (len(_nodes) + 1)
@@ -403,7 +405,27 @@ class Node:
         self.process.terminate()
         return wait_until(lambda: outcome(_probe, self.path("drain-probe")) is not None)
 
+    def server_pid(self):
+        return int(cat(os.path.join(self.data, "lock")))
+
+    def pause(self):
+        """Stops the whole daemon until resume(). The supervisor would replace a stopped server."""
+        suspend(self.process.pid)
+        suspend(self.server_pid())
+
+    def resume(self):
+        os.kill(self.server_pid(), signal.SIGCONT)
+        os.kill(self.process.pid, signal.SIGCONT)
+
     def kill(self):
+        """Kills the whole daemon, so that no server takes over."""
+        if self.process.poll() is None:
+            suspend(self.process.pid)
+            for pid in cat("/proc/%d/task/%d/children" % ((self.process.pid,) * 2)).split():
+                pidfd = os.pidfd_open(int(pid))
+                signal.pidfd_send_signal(pidfd, signal.SIGKILL)
+                select.select([pidfd], [], [], 60 * SLOW)
+                os.close(pidfd)
         self.process.kill()
         self.process.wait()
 
@@ -415,13 +437,31 @@ class Node:
         return int(self.status("VmRSS").split()[0])
 
     def status(self, field, task=None):
-        where = "/proc/%d" % self.process.pid
+        """A field of the server's status in /proc."""
+        where = "/proc/%d" % self.server_pid()
         with open(where + ("/task/%s" % task if task else "") + "/status") as file:
             for line in file:
                 name, _, value = line.partition(":")
                 if name == field:
                     return value.strip()
         raise KeyError(field)
+
+
+def suspend(pid):
+    """Sends SIGSTOP, and waits until it has taken effect."""
+    os.kill(pid, signal.SIGSTOP)
+    wait_until(lambda: _state(pid) in "TZ")
+
+
+def daemon_pids(directory):
+    """The supervisors and servers that live, and have this directory or a path in it as an argument."""
+    found = []
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        program, *words = outcome(cat, "/proc/%s/cmdline" % name).split("\0")
+        if os.path.basename(program).startswith("lockfsd") and \
+                any((word + "/").startswith(directory + "/") for word in words):
+            found.append(int(name))
+    return found
 
 
 def _probe(path):
@@ -771,7 +811,17 @@ def _lives(pid, started):
         return False
 
 
+def _end_daemons():
+    """Returns whether none was left. All are stopped first, since they would replace each other."""
+    pids = daemon_pids(_base)
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for pid in pids:
+            outcome(os.kill, pid, number)
+    return not pids
+
+
 def _end_processes():
+    wait_until(_end_daemons, 10)
     try:
         with open(_base + "/.pids") as file:
             listed = [line.split() for line in file]
@@ -783,15 +833,16 @@ def _end_processes():
             os.kill(pid, signal.SIGKILL)
         except ProcessLookupError:
             pass
-    wait_until(lambda: not any(_lives(*one) and not _is_zombie(one[0]) for one in left), 10)
+    wait_until(lambda: not any(_lives(*one) and _state(one[0]) != "Z" for one in left), 10)
 
 
-def _is_zombie(pid):
+def _state(pid):
+    """The letter that ps(1) shows. A process that is gone counts as a zombie."""
     try:
         with open("/proc/%d/stat" % pid) as file:
-            return file.read().rpartition(")")[2].split()[0] == "Z"
+            return file.read().rpartition(")")[2].split()[0]
     except (FileNotFoundError, ProcessLookupError):
-        return True
+        return "Z"
 
 
 def _remove_all():

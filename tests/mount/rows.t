@@ -2,7 +2,6 @@
 """Rows of tests/unit/node/README.md that need a real mount."""
 
 import os
-import signal
 
 import lockfs_test as t
 
@@ -22,11 +21,11 @@ def row_21_killed_with_many_claims(node):
     holder, other = t.Agent(), t.Agent()
     t.same(holder.claim_many(node.path("many", ""), CLAIMS), CLAIMS, "a process with many claims")
     # While the daemon stands still, all that the kernel has for it queues up.
-    os.kill(node.process.pid, signal.SIGSTOP)
+    node.pause()
     holder.kill()
     other.begin("acquire", node.path("many", str(CLAIMS - 1)))
     other.ready(0.3)
-    os.kill(node.process.pid, signal.SIGCONT)
+    node.resume()
     fd = t.outcome(other.finish)
     t.ok(isinstance(fd, int), "is killed, and the last of them can be claimed at once: %r" % fd)
     t.same(t.status(node)["claims"], "1", "all of them have ended")

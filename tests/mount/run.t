@@ -434,11 +434,14 @@ def stopped_daemon(node):
     polite, stubborn = Beats("stopped-polite"), Beats("stopped-stubborn")
 
     patient = beater(lock, Beats("stopped-shortly"), "TERM")
-    for name, pid in (("daemon", node.process.pid), ("keeper", keeper_of(patient))):
+    keeper = keeper_of(patient)
+    for name, pause, resume in (("daemon", node.pause, node.resume),
+                                ("keeper", lambda: os.kill(keeper, signal.SIGSTOP),
+                                 lambda: os.kill(keeper, signal.SIGCONT))):
         for _ in range(3):
-            os.kill(pid, signal.SIGSTOP)
+            pause()
             time.sleep(TTL_S * 0.45)
-            os.kill(pid, signal.SIGCONT)
+            resume()
             time.sleep(TTL_S / 8)
         t.same((patient.poll(), "TERM" in Beats("stopped-shortly").words()), (None, False),
                "a %s that is stopped for less than half the TTL does not harm" % name)
@@ -448,7 +451,7 @@ def stopped_daemon(node):
     first = beater(lock, polite)
     second = beater(node.path("stopped-2.lock"), stubborn, "TERM", with_child=True)
     dying = beater(node.path("stopped-3.lock"), Beats("stopped-dying"))
-    node.process.send_signal(signal.SIGSTOP)
+    node.pause()
     stopped_s = now()
     try:
         os.kill(command_of(dying), signal.SIGUSR1)
@@ -473,7 +476,7 @@ def stopped_daemon(node):
              (stubborn.when("TERM") - stopped_s))
         t.same(node.process.poll(), None, "and the daemon still hangs")
     finally:
-        node.process.send_signal(signal.SIGCONT)
+        node.resume()
     t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "when it goes on, all is free")
     t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "and works")
     t.ok(t.wait_until(lambda: not keepers_on(node)), "no keeper is left")

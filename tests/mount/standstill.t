@@ -72,14 +72,11 @@ class Log:
 
 
 def in_background(node, **named):
-    """Starts it; its pid."""
+    """Starts it, and returns the pid of its server."""
     named = {"stderr": subprocess.DEVNULL, **named}
     subprocess.run([word for word in node.argv() if word != "-f"], check=True, timeout=60 * t.SLOW,
                    stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, **named)
-    with open(node.data + "/lock") as file:
-        pid = int(file.read())
-    t.list_process(pid)
-    return pid
+    return node.server_pid()
 
 
 def ended(pid, timeout_s=60):
@@ -245,7 +242,7 @@ def journal():
 
 
 def broken_assertion():
-    """It is in the log, and the daemon ends, also where nobody reads that."""
+    """It is in the log, and the server ends, also where nobody reads that."""
     log = Log()
     for reads in (True, False):
         node = t.Node()
@@ -253,9 +250,12 @@ def broken_assertion():
         if not reads:
             log.fill()
         os.kill(pid, signal.SIGPWR)
-        t.ok(ended(pid), "a broken assertion ends the daemon, be its log read or not")
+        t.ok(ended(pid), "a broken assertion ends the server, be its log read or not")
         if reads:
             t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "and is logged")
+        t.ok(t.wait_until(lambda: node.server_pid() != pid and node.is_up()), "another server takes over")
+        os.kill(node.server_pid(), signal.SIGTERM)
+        t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
 
 def resolver_stands_still():

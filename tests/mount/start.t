@@ -10,20 +10,10 @@ import sys
 import lockfs_test as t
 
 
-def end(pids):
-    for pid in pids:
-        try:
-            pidfd = os.pidfd_open(pid)
-        except ProcessLookupError:
-            continue
-        os.kill(pid, signal.SIGTERM)
-        t.select.select([pidfd], [], [], 60 * t.SLOW)
-        os.close(pidfd)
-
-
-def pid_of(data):
-    with open(os.path.join(data, "lock")) as file:
-        return int(file.read())
+def end(node):
+    """Ends a daemon in the background, which may be ending already."""
+    t.outcome(os.kill, node.server_pid(), signal.SIGTERM)
+    t.wait_until(lambda: not t.daemon_pids(node.data), 60)
 
 
 def two_at_once():
@@ -38,7 +28,9 @@ def two_at_once():
         t.same(codes, [0, t.EXIT_REFUSED], "two start at once, round %d: one does" % n)
         t.same(t.mounts(one.mount), ["tmpfs", "fuse.lockfs"], "there is one mount above one guard")
         # Who sees the other's guard in time is refused before there is anything in its data.
-        end([pid_of(node.data) for node in (one, other) if os.listdir(node.data)])
+        for node in (one, other):
+            if os.listdir(node.data):
+                end(node)
         t.same(t.mounts(one.mount), ["tmpfs"], "and none when they have ended")
 
 
@@ -49,9 +41,9 @@ def restarted_by_hand():
     codes = []
     for _ in range(5):
         codes.append(t.run(argv).returncode)
-        os.kill(pid_of(node.data), signal.SIGTERM)
+        os.kill(node.server_pid(), signal.SIGTERM)
     t.same(codes, [0] * 5, "a daemon is started while the last one ends")
-    end([pid_of(node.data)])
+    end(node)
 
 
 def without_standard_files():
@@ -64,7 +56,7 @@ def without_standard_files():
         t.same(result.returncode, 0, "starts with " + closed)
         t.ok(node.is_up(), "and serves")
         os.close(t.acquire(node.path("x")))
-        end([pid_of(node.data)])
+        end(node)
 
 
 def hang_up():
@@ -72,11 +64,11 @@ def hang_up():
     subprocess.run([a for a in node.argv() if a != "-f"], check=True, stdin=subprocess.DEVNULL,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=60 * t.SLOW)
     fd = t.acquire(node.path("x"))
-    os.kill(pid_of(node.data), signal.SIGHUP)
+    os.kill(node.server_pid(), signal.SIGHUP)
     os.close(t.acquire(node.path("y")))
     t.ok(t.token_of(fd) > 0, "in the background SIGHUP does nothing")
     os.close(fd)
-    end([pid_of(node.data)])
+    end(node)
 
     front = t.Node().start()
     front.process.send_signal(signal.SIGHUP)
@@ -179,7 +171,8 @@ def served():
     """The second one says who is there: it may be stopped, and must not be unmounted."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
-    t.same(int(t.cat(node.data + "/lock")), node.process.pid, "that file has the process number")
+    t.same(set(t.daemon_pids(node.data)), {node.process.pid, int(t.cat(node.data + "/lock"))},
+           "that file has the process number of the server")
     node.stop()
 
 
@@ -209,7 +202,7 @@ def children_ignored():
     t.ok(t.wait_until(has_snapshot), "SIGCHLD ignored by the starter: a snapshot is written")
     os.close(t.acquire(node.path("x")))
     t.ok(node.is_up(), "and the daemon goes on")
-    end([pid_of(node.data)])
+    end(node)
 
 
 def foreign_proc():

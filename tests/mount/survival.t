@@ -2,7 +2,6 @@
 """What a stop, a crash and a long silence of the daemon do to claims (rules C2, C5)."""
 
 import os
-import signal
 import time
 
 import lockfs_test as t
@@ -124,9 +123,9 @@ def silence(node):
     a = t.Agent()
     fd = a.acquire(path + "/x")
     token = a.token_of(fd)
-    os.kill(node.process.pid, signal.SIGSTOP)
+    node.pause()
     time.sleep(TTL + 1)  # this is what is tested
-    os.kill(node.process.pid, signal.SIGCONT)
+    node.resume()
     t.fails("ESTALE", "stopped for longer than its TTL, it calls the claim lost", a.token_of, fd)
     t.fails("ESTALE", "so does `token`", a.cat, path + "/token")
     a.close(fd)

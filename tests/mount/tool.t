@@ -108,7 +108,7 @@ def dead(node):
 
 def hangs(node):
     """A daemon that stands still: `run` is in run.t."""
-    node.process.send_signal(t.signal.SIGSTOP)
+    node.pause()
     try:
         calls = [t.subprocess.Popen([LOCKFS, *args], stdout=t.subprocess.PIPE,
                                     stderr=t.subprocess.PIPE, text=True)
@@ -120,7 +120,7 @@ def hangs(node):
             t.same((call.returncode, "does not answer" in said), (69, True),
                    "a daemon that hangs, 69: lockfs " + call.args[1])
     finally:
-        node.process.send_signal(t.signal.SIGCONT)
+        node.resume()
 
 
 def pairs(text):

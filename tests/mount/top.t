@@ -100,13 +100,13 @@ def test():
     t.ok(screen.shows("taken away"), "and breaks the lock")
     t.same(waiter.poll_loss(granted, 1500), 0, "only once: the next holder keeps it")
     stale_answer(node, screen)
-    node.process.send_signal(signal.SIGSTOP)
+    node.pause()
     try:
         t.ok(screen.shows("No answer for", "lockfsd hangs"), "a daemon that hangs is told of")
         screen.type("q")
         t.ok(t.wait_until(lambda: screen.lines() == []), "and q still ends it")
     finally:
-        node.process.send_signal(signal.SIGCONT)
+        node.resume()
     t.same(t.run([LOCKFS, "top", "--mount", t.base()]).returncode, 69, "69: no lockfs")
 
 

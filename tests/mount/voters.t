@@ -2,7 +2,6 @@
 """Voters: what they have on their disks when they vote, where that is gone, and a full disk."""
 import os
 import re
-import signal
 import subprocess
 
 import lockfs_test as t
@@ -68,11 +67,11 @@ def not_on_the_disk():
     """A node that could not store its welcome has used its invitation up, and is told what to do."""
     one, two, three = voters()
     invitation = one.start().invite()
-    one.process.send_signal(signal.SIGSTOP)
+    one.pause()
     two.spawn("--join", invitation)
     t.wait_until(lambda: os.path.exists(os.path.join(two.data, "invited")))
     os.mkdir(os.path.join(two.data, "cluster.new"))  # so that no file gets this name
-    one.process.send_signal(signal.SIGCONT)
+    one.resume()
     t.same(two.wait(), t.EXIT_REFUSED, "a node whose disk does not take the key does not start")
     advice = re.search(r"cannot be written.*'lockfs member (remove \S+)'", two.log())
     t.ok(advice, "it says why, and how to remove the member that it would have been")
