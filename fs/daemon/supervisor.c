@@ -502,7 +502,10 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
     if (!error && chdir("/") < 0)
         error = -errno;
     if (error) {
-        report_answer("cannot start: %s", strerror(-error));
+        report_answer("cannot start: %s", error == -EFBIG
+                                              ? "the limit on the size of files is too low for the "
+                                                "supervisor: raise it (ulimit -f), or use --alone"
+                                              : strerror(-error));
         return EXIT_UNAVAILABLE;
     }
     supervision->channel = -1; /* it is not for the next supervisor */
