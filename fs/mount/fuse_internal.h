@@ -49,6 +49,7 @@ struct fuse_slot {
     uint64_t inode;
     uint64_t handle;
     uint32_t account;  /* whose quota it is charged to */
+    uint32_t tid;      /* the calling thread; 0: unknown */
     uint32_t size;     /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
     uint32_t next;     /* link in the free list */
     uint32_t next_due; /* link in the queue of slots that have an event due */
@@ -95,6 +96,8 @@ struct fuse_edge {
 
     uv_poll_t readable;
     uv_idle_t giving_back;
+    uv_timer_t rechecking;
+    uint32_t rechecked; /* the slot whose caller was checked last */
     int handles_open;
     bool working;        /* in the descriptor's callback, or in that of the queue */
     bool in_step;        /* in the handler's `event` */

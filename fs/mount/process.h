@@ -81,6 +81,9 @@ bool process_alive(uint32_t pid, uint64_t start);
 /* Whether this process is running and not about to end. */
 bool process_stays(uint32_t pid, uint64_t start);
 
+/* Whether the thread has a pending signal that will end its process. False if that is unknown. */
+bool process_is_being_killed(uint32_t tid);
+
 /* Whether the first thread of a process runs, or waits for a processor or a disk. */
 bool process_is_busy(uint32_t pid);
 

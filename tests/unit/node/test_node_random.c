@@ -389,7 +389,7 @@ static void answered(uint32_t slot)
         answered_mkdir(&asked, reply, error);
         break;
     case NODE_OP_RMDIR:
-        if (error && error != -ETIMEDOUT)
+        if (error && error != -ETIMEDOUT && error != -EINTR)
             dirs[asked.dir].removing = false;
         if (!error) {
             seen[SEEN_RMDIR]++;
