@@ -197,12 +197,12 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
                  slot);
     chunks_resize(&tree->chunks, &inode->name, inode->name_len, 0);
     quota_give(&tree->quota, inode->account, cost(inode->name_len));
-    uint32_t parent = inode->parent;
+    const uint32_t pinned = inode->parent ? inode->parent : inode->trusted_name;
     /* tree_inode() must not find a freed slot. */
     inode->lookups = 0;
     slab_give(&tree->inodes, slot);
-    if (parent)
-        tree_unpin(tree, parent);
+    if (pinned)
+        tree_unpin(tree, pinned);
 }
 
 struct span tree_name(const struct tree *tree, const struct inode *inode, char *buffer)

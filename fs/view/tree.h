@@ -68,10 +68,11 @@ struct inode {
     int64_t stamp_ms; /* for a file: when it was first looked up or opened on this node */
     bool is_cached;   /* the kernel may have cached the name, which is free */
     uint32_t opens;   /* for a file: handles that the kernel has not closed */
-    /* For a lock: when it was first looked up on this node, and whether the kernel was ever allowed
-     * to trust its name for a while. */
+    /* For a lock: when it was first looked up on this node. */
     uint64_t known_ms;
-    bool is_trusted;
+    /* For a lock: the inode of its name in the lock above it, pinned, if the kernel was ever
+     * allowed to trust that name for a while; else 0. */
+    uint32_t trusted_name;
     /* For a lock: handles that have lost a claim in it. */
     uint32_t lost;
 };

@@ -41,6 +41,18 @@ uint64_t node_look_touched_ms(const struct node *node)
     return latest_ms;
 }
 
+/* How many locks keep the inode of a name as their own name. */
+static uint32_t locks_named(const struct node *node, uint32_t name)
+{
+    uint32_t count = 0;
+
+    for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
+        const struct inode *lock = tree_inode(&node->requests->tree, slot);
+        count += lock != NULL && lock->trusted_name == name;
+    }
+    return count;
+}
+
 uint32_t node_look_files(const struct node *node)
 {
     uint32_t count = 0;
@@ -51,7 +63,9 @@ uint32_t node_look_files(const struct node *node)
     }
     for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
         const struct inode *inode = tree_at(&node->requests->tree, slot);
-        count += (inode->lookups != 0 || inode->pins != 0) && inode->parent != 0;
+        if (inode->lookups != 0 || inode->pins != 0)
+            count += inode->parent != 0 &&
+                     (inode->lookups != 0 || inode->pins > locks_named(node, slot));
     }
     return count;
 }

@@ -349,8 +349,14 @@ static void test_removed_lock(bool is_old)
     const int error = is_old ? -ESTALE : -ENOENT;
     const struct node_request open = {.op = NODE_OP_OPENDIR, .inode = lock};
     tap_equal(error_of(bench_request(bench, open, 0, 1)), error, "open it");
-    tap_equal(bench_lookup(bench, lock, "x", NULL), error, "look for something in it");
+    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT, "look for something in it");
     tap_equal(bench_create(bench, lock, "x", true, 1, NULL, NULL), error, "claim something in it");
+
+    uint64_t again, below;
+    bench_mkdir(bench, NODE_ROOT_INODE, "l", &again);
+    bench_mkdir(bench, again, "y", &below);
+    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT, "look for what its successor lacks");
+    tap_equal(bench_lookup(bench, lock, "y", NULL), error, "look for what its successor has");
     bench_close(bench);
 }
 
