@@ -22,6 +22,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "dead_mount.h"
 #include "fs/os/mounts.h"
 
 /* How long a mounted lockfs may take to answer before it counts as alive, but stuck. */
@@ -118,7 +119,8 @@ static int read_stack(const char *path, struct mount_stack *ret_stack, char *mes
 
 static bool is_guard(const struct mount_entry *entry)
 {
-    return strcmp(entry->type, "tmpfs") == 0 && strcmp(entry->source, GUARD_SOURCE) == 0;
+    return (strcmp(entry->type, "fuse") == 0 || strcmp(entry->type, "tmpfs") == 0) &&
+           strcmp(entry->source, GUARD_SOURCE) == 0;
 }
 
 static bool is_lockfs(const struct mount_entry *entry)
@@ -351,7 +353,9 @@ static int mount_guard(const char *path, char *message, size_t message_size)
 {
     const unsigned long flags = MS_RDONLY | MS_NODEV | MS_NOSUID | MS_NOEXEC;
 
-    if (mount(GUARD_SOURCE, path, "tmpfs", flags, "size=4k,nr_inodes=2,mode=0755") == 0)
+    /* Without /dev/fuse or fsopen(2), a tmpfs at least keeps locks from being local ones. */
+    if (dead_mount_make(GUARD_SOURCE, path) ||
+        mount(GUARD_SOURCE, path, "tmpfs", flags, "size=4k,nr_inodes=2,mode=0755") == 0)
         return 0;
     int error = -errno;
     if (error == -EPERM)
@@ -474,7 +478,7 @@ int guard_remove(const char *mount_point, char *message, size_t message_size)
             goto out;
         if (stack.count == 0)
             break;
-        /* Whoever has its working directory there keeps an empty directory that nobody can fill. */
+        /* Whoever has its working directory there keeps a directory that nobody can fill. */
         if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
             error = say(message, message_size, -errno, "%s: cannot unmount the guard: %s", path,
                         strerror(errno));

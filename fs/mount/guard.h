@@ -2,9 +2,9 @@
  * The guard of the mount point: while no lockfsd is running, nothing can be created there, so no
  * lock is ever silently a local one (rule B8).
  *
- * It has two parts. An empty read-only tmpfs is mounted on the mount point, below the lockfs, and
- * stays there when the daemon ends. And the directory itself is made immutable, if its filesystem
- * supports that; this survives a reboot.
+ * It has two parts. A mount in which every name fails (dead_mount.h) lies on the mount point, below
+ * the lockfs, and stays there when the daemon ends. And the directory itself is made immutable, if
+ * its filesystem supports that; this survives a reboot.
  *
  * All functions take the mount point as the user wrote it. They return 0 or a negative errno, with
  * a sentence for the user in `message`, without a newline. After success `message` is empty, or

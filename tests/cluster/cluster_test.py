@@ -270,7 +270,7 @@ class ClusterNode(t.Node):
         # A program of the node would wait for a daemon that does not answer.
         with open("/proc/%d/mountinfo" % self.init.pid_here) as file:
             found = [line.partition(" - ") for line in file if line.split()[4] == self.mount]
-        return bool(found) and found[-1][2].startswith("fuse")
+        return bool(found) and found[-1][2].startswith("fuse.lockfs")
 
     def start(self, *options):
         self.unmount()

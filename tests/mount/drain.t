@@ -40,7 +40,7 @@ def patient(node):
     t.same(node.process.poll(), None, "the daemon waits for it")
     a.close(fd)
     t.same(node.wait(), 0, "its release ends the daemon with 0")
-    t.same(t.mounts(node.mount), ["tmpfs"], "nothing but the guard is left")
+    t.same(t.mounts(node.mount), [t.GUARD], "nothing but the guard is left")
     for agent in (a, b, c):
         agent.kill()
 
@@ -81,7 +81,7 @@ def open_handles(node):
     a.open(node.path("lock"), os.O_RDONLY | os.O_DIRECTORY)
     a.chdir(node.path("lock"))
     t.same(node.stop(), 0, "open files and working directories do not keep the daemon")
-    t.same(t.mounts(node.mount), ["tmpfs"], "nor the mount")
+    t.same(t.mounts(node.mount), [t.GUARD], "nor the mount")
     a.kill()
 
 

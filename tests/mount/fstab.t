@@ -37,14 +37,14 @@ def use_and_unmount(node):
     daemon = os.pidfd_open(pid)
     # A server that is killed would be replaced.
     t.at_end(lambda: t.outcome(signal.pidfd_send_signal, daemon, signal.SIGTERM))
-    t.same(t.mounts(node.mount), ["tmpfs", "fuse.lockfs"], "one lockfs lies on the guard")
+    t.same(t.mounts(node.mount), [t.GUARD, "fuse.lockfs"], "one lockfs lies on the guard")
     t.ok("ttl 20" in t.cat(node.path(".lockfs", "settings")), "the daemon has got the options")
     held = t.acquire(node.path("a"))
     t.same(t.run(["umount", node.mount]).returncode, 32, "umount fails while a lock is held")
     os.close(held)
     t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "and succeeds afterwards")
     t.ok(select.select([daemon], [], [], 60)[0], "the daemon ends")
-    t.same(t.mounts(node.mount), ["tmpfs"], "the guard stays")
+    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays")
 
 
 def test():

@@ -19,11 +19,23 @@ def cannot_create(node, when, errnos):
         t.ok(result.returncode not in (0, None), "%s: %s fails" % (when, argv[0]))
 
 
+def nothing_looks_free(node):
+    """Programs take ENOENT for a lock that nobody holds."""
+    for who, agent in (("root", t.Agent()), ("a user", t.Agent(65534))):
+        for path in (node.path("x"), node.path("lockfiles", "x")):
+            for call, *more in (["stat"], ["readlink"], ["unlink"], ["rmdir"], ["cat"],
+                                ["rename", path + "2"]):
+                t.fails(("ENOTCONN", "EROFS"), "stopped: %s of %s by %s" % (call, path[len(node.mount):], who),
+                        getattr(agent, call), path, *more)
+        t.fails("ENOTCONN", "stopped: a listing by " + who, agent.listdir, node.mount)
+    t.ok(os.path.isdir(node.mount), "stopped: the mount point is still a directory")
+
+
 def guard(node):
     t.same(t.mounts(node.mount), [], "before the first start nothing is mounted")
     node.start()
     t.same(len(t.mounts(node.mount)), 2, "the guard, and the mount above it")
-    t.same(t.mounts(node.mount)[0], "tmpfs", "the guard is a tmpfs")
+    t.same(t.mounts(node.mount)[0], t.GUARD, "the guard lies below")
     result = t.run([t.LOCKFSD, "--remove-guard", node.mount])
     t.ok(result.returncode not in (0, None) and result.stderr.strip() != "",
          "--remove-guard is refused while it is mounted")
@@ -32,9 +44,10 @@ def guard(node):
     os.mkdir(node.path("lock"))
 
     t.same(node.stop(), 0, "SIGTERM ends the daemon with 0")
-    t.same(t.mounts(node.mount), ["tmpfs"], "the guard stays")
+    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays")
     t.ok("--remove-guard" in node.log(), "and the daemon says how to take it away")
-    cannot_create(node, "stopped", "EROFS")
+    cannot_create(node, "stopped", "ENOTCONN")
+    nothing_looks_free(node)
 
     node.start()
     t.ok(os.path.isdir(node.path("lock")), "the next start has everything")
@@ -93,7 +106,7 @@ def refused(node, name, *words, code=t.EXIT_REFUSED):
     result = t.attempt(node)
     t.same(result.returncode, code, name + ": refused")
     t.ok(any(word in result.stderr for word in words), name + ": the message says why")
-    t.ok(t.mounts(node.mount) in (before, before + ["tmpfs"]), name + ": nothing is mounted")
+    t.ok(t.mounts(node.mount) in (before, before + [t.GUARD]), name + ": nothing is mounted")
 
 
 def refusals():
@@ -167,7 +180,7 @@ def background():
     t.same(len(t.daemon_pids(node.mount)), 2, "one supervisor and one server run")
     os.kill(node.server_pid(), signal.SIGTERM)
     t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends both")
-    t.same(t.mounts(node.mount), ["tmpfs"], "and the mount with it")
+    t.same(t.mounts(node.mount), [t.GUARD], "and the mount with it")
 
 
 def test():

@@ -23,8 +23,8 @@ def refused():
         result = t.attempt(node)
         t.same(result.returncode, t.EXIT_REFUSED, name + " missing: the start is refused")
         t.ok("lock" in result.stderr.replace("lockfs", ""), name + " missing: the message says so")
-        t.same(t.mounts(node.mount), ["tmpfs"], name + " missing: nothing but the guard is left")
-        t.fails("EROFS", name + " missing: create", t.plain, node.path("x"))
+        t.same(t.mounts(node.mount), [t.GUARD], name + " missing: nothing but the guard is left")
+        t.fails("ENOTCONN", name + " missing: create", t.plain, node.path("x"))
 
 
 def overlay():

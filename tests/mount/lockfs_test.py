@@ -46,6 +46,9 @@ IOC_FORCE = 1 << 30 | 8 << 16 | ord("L") << 8 | 4
 # After this run_test ends a test file.
 TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT", 600))
 
+# The type of the guard among mounts().
+GUARD = "fuse"
+
 EXIT_USAGE = 64
 EXIT_REFUSED = 69
 EXIT_FAILED = 70
@@ -371,7 +374,7 @@ class Node:
 
     def is_up(self):
         lines = _mount_lines(self.mount)
-        if not lines or not lines[-1][1].startswith("fuse"):
+        if not lines or not lines[-1][1].startswith("fuse."):
             return False
         # For a daemon that has died the kernel may still answer stat(2), but not statfs(2).
         if isinstance(outcome(os.statvfs, self.mount), str):

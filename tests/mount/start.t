@@ -26,12 +26,12 @@ def two_at_once():
                 for node in (one, other)]
         codes = sorted(process.wait(60 * t.SLOW) for process in both)
         t.same(codes, [0, t.EXIT_REFUSED], "two start at once, round %d: one does" % n)
-        t.same(t.mounts(one.mount), ["tmpfs", "fuse.lockfs"], "there is one mount above one guard")
+        t.same(t.mounts(one.mount), [t.GUARD, "fuse.lockfs"], "there is one mount above one guard")
         # Who sees the other's guard in time is refused before there is anything in its data.
         for node in (one, other):
             if os.listdir(node.data):
                 end(node)
-        t.same(t.mounts(one.mount), ["tmpfs"], "and none when they have ended")
+        t.same(t.mounts(one.mount), [t.GUARD], "and none when they have ended")
 
 
 def restarted_by_hand():
@@ -73,7 +73,7 @@ def hang_up():
     front = t.Node().start()
     front.process.send_signal(signal.SIGHUP)
     t.same(front.wait(), 0, "in the foreground SIGHUP stops in order")
-    t.same(t.mounts(front.mount), ["tmpfs"], "and leaves no dead mount")
+    t.same(t.mounts(front.mount), [t.GUARD], "and leaves no dead mount")
 
 
 def wrong_directory():

@@ -16,7 +16,6 @@
 #include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -115,7 +114,7 @@ static bool guard_on_top(void)
 
     mounts_on(point, &stack);
     const struct mount_entry *top = mounts_top(&stack);
-    return top != NULL && strcmp(top->type, "tmpfs") == 0 &&
+    return top != NULL && strcmp(top->type, "fuse") == 0 &&
            strcmp(top->source, GUARD_SOURCE) == 0 && top->read_only;
 }
 
@@ -161,7 +160,7 @@ static void take_away(const char *path, int expected)
 
 static void test_lay_and_remove(void)
 {
-    struct statvfs status;
+    struct stat status;
 
     point_make("lay-and-remove");
     prepare(point, 0);
@@ -169,12 +168,8 @@ static void test_lay_and_remove(void)
     tap_equal(create_error(), 0, "files can be made before");
     lay(point, 0);
     tap_ok(mounts_count() == 1 && guard_on_top(), "the guard lies there, read-only");
-    tap_equal(create_error(), EROFS, "nothing can be made");
-    tap_ok(statvfs(point, &status) == 0 &&
-               (status.f_flag & (ST_NODEV | ST_NOSUID | ST_NOEXEC | ST_RDONLY)) ==
-                   (ST_NODEV | ST_NOSUID | ST_NOEXEC | ST_RDONLY) &&
-               status.f_blocks * status.f_frsize <= 65536,
-           "nodev, nosuid, noexec, ro, small");
+    tap_equal(create_error(), ENOTCONN, "nothing can be made");
+    tap_ok(stat(point, &status) == 0 && S_ISDIR(status.st_mode), "it is still a directory");
 
     lay(point, 0);
     tap_equal(mounts_count(), 1, "a second one is not laid");
@@ -194,7 +189,7 @@ static void test_reboot(void)
 {
     point_make("reboot");
     lay(point, 0);
-    tap_equal(umount2(point, MNT_DETACH), 0, "the tmpfs goes, as by a reboot");
+    tap_equal(umount2(point, MNT_DETACH), 0, "the mount goes, as by a reboot");
     tap_equal(create_error(), can_immutable ? EPERM : 0, "nothing can be made where it can be so");
     prepare(point, 0);
     lay(point, 0);
@@ -204,7 +199,7 @@ static void test_reboot(void)
     tap_ok(says(can_immutable ? "removed" : "there was no guard"), "half a guard is one");
     tap_equal(create_error(), 0, "files can be made again");
 
-    /* The boot unit lays a tmpfs only; what the start adds is found below it. */
+    /* A tmpfs is a guard, too; what the start adds is found below it. */
     tap_equal(mount(GUARD_SOURCE, point, "tmpfs", MS_RDONLY, "size=4k"), 0, "a guard by mount(8)");
     lay(point, 0);
     tap_equal(mounts_count(), 1, "is kept");
@@ -459,7 +454,7 @@ static void test_alive(void)
     umount2(point, MNT_DETACH);
     waitpid(daemon, NULL, 0);
     tap_ok(guard_on_top(), "the guard remains when it goes");
-    tap_equal(create_error(), EROFS, "and guards");
+    tap_equal(create_error(), ENOTCONN, "and guards");
     take_away(point, 0);
 }
 
