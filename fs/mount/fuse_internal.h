@@ -39,6 +39,7 @@ enum fuse_slot_state {
     FUSE_SLOT_ASKED,    /* the node owes an answer */
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
+    FUSE_SLOT_KEPT,     /* a READ into the kernel's cache, which the node does not have yet */
 };
 
 /* A request that the node has, or had. */
@@ -48,21 +49,27 @@ struct fuse_slot {
     uint64_t asked_ns; /* by uv_hrtime(); 0: it does not ask for a claim */
     uint64_t inode;
     uint64_t handle;
-    uint32_t account;  /* whose quota it is charged to */
-    uint32_t tid;      /* the calling thread; 0: unknown */
-    uint32_t size;     /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
-    uint32_t next;     /* link in the free list */
-    uint32_t next_due; /* link in the queue of slots that have an event due */
-    uint8_t state;     /* enum fuse_slot_state */
-    uint8_t op;        /* enum node_op */
-    bool unlock;       /* FLOCK, SETLK */
-    uint64_t owner;    /* SETLK; and its range */
-    uint64_t range_start;
+    uint32_t account;     /* whose quota it is charged to */
+    uint32_t tid;         /* the calling thread; 0: unknown */
+    uint32_t size;        /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
+    uint32_t next;        /* link in the free list */
+    uint32_t next_due;    /* link in the queue of slots that have an event due */
+    uint8_t state;        /* enum fuse_slot_state */
+    uint8_t op;           /* enum node_op */
+    bool unlock;          /* FLOCK, SETLK */
+    uint64_t owner;       /* SETLK; and its range */
+    uint64_t range_start; /* of a kept READ, too */
     uint64_t range_end;
     bool interrupted; /* the reply may be EINTR */
     bool due;
     bool gives; /* the answer gives something that must be given back if it reaches nobody */
 };
+
+/* Whether the caller of a slot waits for an answer. */
+static inline bool fuse_edge__is_unanswered(const struct fuse_slot *slot)
+{
+    return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT;
+}
 
 /* Who polls a handle. */
 struct fuse_poller {
@@ -157,6 +164,11 @@ void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event);
  * answer, if that matters. */
 void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_event *event,
                        size_t size);
+
+/* The same for a READ into the kernel's cache. It fails with EINVAL if the caller would find old
+ * contents there next time. */
+void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
+                                   struct node_event *event);
 
 /* Keeps the poll handle (NULL: none) in place of the handle's earlier one. */
 void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,

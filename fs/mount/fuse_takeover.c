@@ -297,7 +297,7 @@ void fuse_edge_took_over(struct fuse_edge *edge)
         send_output(edge, false);
     for (uint32_t i = edge->slots_touched; i-- > 0;) {
         struct fuse_slot *slot = &edge->slots[i];
-        if (slot->state == FUSE_SLOT_ASKED) {
+        if (fuse_edge__is_unanswered(slot)) {
             revive(edge, slot);
         } else {
             *slot = (struct fuse_slot){.next = edge->slots_free};

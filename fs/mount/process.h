@@ -81,6 +81,15 @@ bool process_alive(uint32_t pid, uint64_t start);
 /* Whether this process is running and not about to end. */
 bool process_stays(uint32_t pid, uint64_t start);
 
+/* What a thread is doing that has made the kernel read a file into its cache. */
+enum process_call {
+    PROCESS_CALL_OTHER,   /* a page fault, for example; also if the daemon may not know */
+    PROCESS_CALL_SPLICES, /* sendfile(2), splice(2) or copy_file_range(2) */
+    PROCESS_CALL_HIDDEN,  /* the kernel tells only when the thread has gone to sleep */
+};
+
+enum process_call process_call_of(uint32_t tid);
+
 /* Whether the thread has a pending signal that will end its process. False if that is unknown. */
 bool process_is_being_killed(uint32_t tid);
 

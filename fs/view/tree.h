@@ -45,6 +45,11 @@ static inline uint64_t tree_ordinary_id(uint64_t number)
     return number & ~(TREE_ORDINARY | TREE_ALIAS);
 }
 
+static inline bool tree_is_control(uint64_t number)
+{
+    return !(number & TREE_ORDINARY) && tree_control(number) != CONTROL_NONE;
+}
+
 struct inode {
     uint32_t account; /* the user in whose share it counts */
     uint64_t lock;    /* the lock itself, or the one in which a name is */

@@ -1,0 +1,131 @@
+#!/usr/bin/python3 -B
+"""
+Programs that copy by sendfile(2), splice(2) or copy_file_range(2), or that go by the size of a file,
+get what read(2) gets, or an error. These calls read through the kernel's cache, which no other
+machine keeps up to date.
+"""
+
+import mmap
+import os
+import shutil
+import subprocess
+
+import cluster_test as c
+import lockfs_test as t
+
+# Each prints the file $1, or its last lines, which are all that the files have.
+PROGRAMS = ('cat "$1"', 'busybox cat "$1"', 'busybox cat "$1" | cat', 'tail -n 9999 "$1"',
+            'busybox tail -n 9999 "$1"', 'tac "$1" | tac', 'cp "$1" "$2"; cat "$2"',
+            'busybox cp "$1" "$2"; cat "$2"', 'cat "$1" >"$2"; cat "$2"')
+OF_LOCK = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release", ".delay")
+OF_NODE = ("status", "locks", "events", "metrics", "settings", "members", "backup", "users")
+
+
+def _through_cache(fd, scratch):
+    """What each call makes of the beginning of a file: its bytes, or an errno."""
+    pipe = os.pipe()
+    out = os.open(scratch, t.PLAIN | os.O_TRUNC)
+    got = {}
+    for name, call, read in (
+            ("sendfile", lambda: os.sendfile(out, fd, 0, 4096), lambda n: t.cat(scratch)),
+            ("splice", lambda: os.splice(fd, pipe[1], 4096, 0), lambda n: os.read(pipe[0], n).decode()),
+            ("copy_file_range", lambda: os.copy_file_range(fd, out, 4096, 0, 0), lambda n: t.cat(scratch))):
+        result = t.outcome(call)
+        got[name] = result if isinstance(result, str) else read(result) if result else ""
+    for other in (*pipe, out):
+        os.close(other)
+    return got
+
+
+def _mapped(path):
+    with open(path) as file, mmap.mmap(file.fileno(), 0, mmap.MAP_PRIVATE, mmap.PROT_READ) as view:
+        return view[:].decode()
+
+
+def _copied(path, scratch):
+    return t.cat(shutil.copyfile(path, scratch))
+
+
+def _shared_claims(lock, count):
+    return [t.flock_file("%s/%0200d" % (lock, n), t.SHARED) for n in range(count)]
+
+
+t.ACTS.update(through_cache=_through_cache, mapped=_mapped, copied=_copied, shared_claims=_shared_claims)
+
+
+def shape(text):
+    """Times and counters change between two reads."""
+    return [line.split()[0] for line in text.splitlines() if line.strip()]
+
+
+def read_by_all(agent, path, what):
+    scratch = t.base() + "/copy"
+    wanted = shape(agent.cat(path))
+    got = {"shutil.copyfile": agent.copied(path, scratch)}
+    for program in PROGRAMS:
+        got[program] = agent.code_and_output(["sh", "-ec", 'rm -f "$2"; ' + program, "sh", path, scratch])[1]
+    t.same([program for program, text in got.items() if not wanted or shape(text) != wanted], [],
+           "all programs read all of " + what)
+
+
+def control_files(node):
+    agent, waiter = node.agent(), node.agent()
+    agent.mkdir(node.path("job"))
+    agent.flock_file(node.path("job", "a"), t.EXCLUSIVE)
+    waiter.begin("flock_file", node.path("job", "b"), t.EXCLUSIVE)
+    t.wait_until(lambda: node.rows("job", "waiters"))
+    for name in OF_LOCK:
+        read_by_all(agent, node.path("job", name), name)
+    for name in OF_NODE:
+        read_by_all(agent, node.path(".lockfs", name), ".lockfs/" + name)
+    agent.mkdir(node.path("free"))
+    t.ok(agent.code_and_output(["busybox", "cat", node.path("free", "token")])[0] != 0,
+         "busybox cat fails for the token of a free lock")
+
+    for count, what in ((40, "several pages"), (400, "more than is measured")):
+        agent.mkdir(node.path(str(count)))
+        agent.put(node.path(str(count), ".limit"), "unlimited")
+        agent.shared_claims(node.path(str(count)), count)
+        read_by_all(agent, node.path(str(count), "holders"), "holders of " + what)
+        t.ok(agent.stat(node.path(str(count), "holders")).st_size >= len(node.cat(str(count), "holders")),
+             "the size covers holders of " + what)
+
+
+def following(node):
+    mount = "/proc/%d/root%s" % (node.init.pid_here, node.mount)
+    for number, tail in enumerate((["tail", "-s", "0.1"], ["busybox", "tail"])):
+        seen = "%s/seen%d" % (t.base(), number)
+        with open(seen, "w") as out:
+            process = subprocess.Popen([*tail, "-f", mount + "/.lockfs/events"], stdout=out)
+        t.wait_until(lambda: t.cat(seen))
+        os.mkdir("%s/followed%d" % (mount, number))
+        t.ok(t.wait_until(lambda: "followed%d" % number in t.cat(seen)), tail[0] + " -f shows a new event")
+        process.kill()
+        process.wait()
+
+
+def contents(one, two):
+    reader, writer = one.agent(), two.agent()
+    scratch = t.base() + "/copy"
+    for what, name, flags in (("an ordinary file", "files/f", t.PLAIN), ("a claim", "claim", t.CLAIM)):
+        written = writer.open(two.path(name), flags)
+        writer.write(written, b"round 00")
+        fd = reader.open(one.path(name), os.O_RDONLY)
+        wrong = set()
+        for number in range(20):
+            text = "round %02d" % number
+            writer.pwrite(written, text.encode(), 0)
+            wrong |= set(reader.through_cache(fd, scratch).values()) - {text, "EINVAL", "EXDEV"}
+        t.same(wrong, set(), "no call returns old contents of " + what)
+        read_by_all(reader, one.path(name), what)
+        t.same({reader.mapped(one.path(name)) for _ in range(20)}, {text}, "mmap reads " + what)
+
+
+def test():
+    cluster = c.Cluster().start()
+    control_files(cluster.followers()[0])
+    following(cluster.leader())
+    contents(*cluster.followers())
+
+
+t.main(test)
