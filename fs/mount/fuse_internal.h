@@ -104,13 +104,13 @@ struct fuse_edge {
     uv_poll_t readable;
     uv_idle_t giving_back;
     uv_timer_t rechecking;
-    uint32_t rechecked; /* the slot whose caller was checked last */
     int handles_open;
     bool working;        /* in the descriptor's callback, or in that of the queue */
     bool in_step;        /* in the handler's `event` */
     bool unmount_wanted; /* as soon as `working` ends */
     uint64_t requests_read;
     uint32_t late_replies; /* in this turn, to requests that had to wait */
+    uint32_t rechecked;    /* the slot whose caller was checked last */
     struct histogram *acquire_times;
 
     struct fuse_slot *slots;
