@@ -236,6 +236,9 @@ class Client:
             changes = [] if key in self.spoiled else ["symlink", "symlink", "unlink", "rename", "rename"]
             if self.choose_node():
                 self.use_name(key, dice.choice(["readlink", "list", *changes]), *dice.sample(NAMES, 2))
+            # Any other call would bring the next node up to date before the listing.
+            if not self.is_resident and self.choose_node():
+                self.use_name(key, "list")
 
     def use_name(self, key, op, name=None, to=None):
         at, value = self.prepare(self.mount.kept_open, key, os.O_RDONLY | os.O_DIRECTORY), self.unique()

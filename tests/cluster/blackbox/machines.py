@@ -12,6 +12,7 @@ import subprocess
 import tempfile
 import threading
 import time
+import uuid
 
 import cluster_test as c
 import lockfs_test as t
@@ -56,7 +57,9 @@ class Machine:
         self.log_begins = self.log_checked = 0
         self.complaints = []
         self.must("mkfs.ext4", "-q", "-m0", "-b4096", "-I256", self.device)
-        self.must("mount", self.device, self.disk)
+        self.boot_id = self.disk + ".boot_id"
+        self.get_power()
+        self.must("mount", "--bind", self.boot_id, "/proc/sys/kernel/random/boot_id")
 
     def __repr__(self):
         return self.node.name
@@ -170,6 +173,8 @@ class Machine:
             raise RuntimeError("%s: the disk stays busy" % self)
 
     def get_power(self):
+        """The daemon knows by the new boot id that it cannot trust the files that it never syncs."""
+        t.put(self.boot_id, "%s\n" % uuid.uuid4(), t.PLAIN)
         self.must("mount", self.device, self.disk)
 
     def while_frozen(self, *argv):
