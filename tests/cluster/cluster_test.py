@@ -433,7 +433,8 @@ class Cluster:
 
     def mend(self, a, b):
         """Ends the cut between these two only."""
-        self._cuts -= {(a.number, b.number), (b.number, a.number)}
+        for pair in ((a.number, b.number), (b.number, a.number)):
+            self._cuts.pop(pair, None)
         self._apply()
 
     def heal(self):
