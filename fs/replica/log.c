@@ -283,6 +283,11 @@ static void on_role(struct replica *replica, enum raft_role role)
                   "the log lacks what this node had confirmed to the leader: it is an older "
                   "copy, or its disk loses writes. This node must not vote again");
     }
+    if (raft_has_diverged(replica->raft))
+        step_fail(replica->step,
+                  "the voters have lost entries that this node has applied: check their disks. If "
+                  "this node fails like this at its next start, empty its data directory and use "
+                  "'lockfs member replace'");
     if (role == RAFT_FAILED)
         step_fail(replica->step, "a write to the log failed");
 }

@@ -35,9 +35,9 @@ def flip_bit(node):
         os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1]), at)
 
 
-def lose_write(node):
+def lose_writes(node, first=-1):
     name, found = batches(node)
-    begin, end = found[-1]
+    begin, end = found[first][0], found[-1][1]
     with open(name, "r+b") as file:
         os.pwrite(file.fileno(), bytes(end - begin), begin)
 
@@ -81,7 +81,7 @@ def under_its_leader(cluster):
     grant(leader, "acknowledged")
     victim.kill()
     other.go_on()
-    lose_write(victim)
+    lose_writes(victim)
     since = len(victim.log())
     victim.start()
     t.ok(says(victim, since, LACKS), "a write that left no trace is reported")
@@ -100,14 +100,26 @@ def everywhere(cluster):
 
 
 def alone():
-    node = c.Cluster(*c.QUICK, count=1).start().leader()
-    grant(node, "job")
+    cluster = c.Cluster(*c.QUICK, count=2)
+    node, learner = cluster.nodes
+    cluster.start(node)
+    learner.start("--join", node.member("add", "--learner", "--print-only")[1].strip())
+    cluster.wait_ready()
+    kept = len(batches(node)[1])
+    forgotten, token = [grant(learner, "job%d" % i) for i in range(5)][-1]
     node.kill()
-    flip_bit(node)
+    lose_writes(node, kept)
     since = len(node.log())
     node.start()
     t.ok(says(node, since, "no other voter"), "the only voter reports what it may have lost")
-    t.ok(grant(node, "afterwards")[1], "the only voter comes back by itself")
+    t.ok(grant(node, "job4")[1] > token, "the only voter comes back by itself, and repeats no token")
+    t.ok(t.wait_until(lambda: c.held(learner.eye(), forgotten) != token),
+         "the holder of a grant that the only voter has forgotten is told")
+    t.ok(learner.wait() and "the voters have lost" in learner.log(),
+         "a learner that has applied what the voters have lost stops, and says why")
+    learner.start()
+    cluster.wait_ready()
+    c.check_equal(cluster)
 
 
 def test():

@@ -346,6 +346,9 @@ static bool command_lose_tail(struct script *script, struct cluster_server *serv
     if (count != 2 || !parse_number(words[1], &first) || first <= server->disk.base ||
         first > server->disk.last)
         return false;
+    /* Raft promises nothing of entries whose only voter has lost them. */
+    if (raft_is_only_voter(server->raft) && script->cluster->committed_last >= first)
+        script->cluster->committed_last = first - 1;
     server->high_water_index = server->disk.last;
     server->high_water_term = server->disk.entries[server->disk.last].raft.term;
     server->disk.last = first - 1;
