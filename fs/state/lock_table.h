@@ -83,8 +83,9 @@
  *  - If the older daemon is proved dead (same boot and same file, see wire/command.h), its claims
  *    end at once, as unclean. But if the command says `claims_survive`, claims by creating survive
  *    if their release mode is not `close`: they move to the new session, with the effect SURVIVED
- *    and a handle of their own (lock_table_handle_of()). That counts as a touch. Other claims of
- * the handles that the command lists as promised stay, as in the last case.
+ *    and a handle of their own (lock_table_handle_of()). That counts as a touch. Other claims stay,
+ *    as in the last case, if the command lists their handles as promised or they have survived
+ *    before.
  *  - If the same daemon begins a new session because its lease had run out (`lapsed`), the claims
  *    end at once, as unclean, since their holders have been told. Claims with a token above the
  *    command's `token` end as clean, because nobody was ever told of them.

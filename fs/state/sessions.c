@@ -222,6 +222,17 @@ static void take_over(struct lock_table *table, struct session *session,
     memset(slab_at(&table->windows, session->window), 0, table->windows.item_bytes);
 }
 
+/* The `seq` of a claim that has survived a restart is 0, or this if perhaps nobody was told of it,
+ * however often the daemon is restarted. */
+#define SEQ_UNTOLD UINT64_MAX
+
+/* The daemon that has promised the lease of a survivor is gone, and its list with it. */
+static bool may_be_promised(const struct command *command, const struct claim *claim)
+{
+    return claim->seq == 0 || claim->seq == SEQ_UNTOLD ||
+           promised_has(command->data, claim->handle);
+}
+
 /* These three are for the claims of an older incarnation that is dead or has lapsed. */
 
 static bool survives(const struct command *command, const struct claim *claim)
@@ -236,7 +247,7 @@ static bool stays(const struct applying *applying, const struct claim *claim)
 {
     const struct command *command = applying->command;
     const uint32_t created = file_at(applying->table, claim->file)->create_claim;
-    if (command->lapsed || FS_MUTANT(PROMISE_BROKEN) || !promised_has(command->data, claim->handle))
+    if (command->lapsed || FS_MUTANT(PROMISE_BROKEN) || !may_be_promised(command, claim))
         return false;
     const struct claim *beside = claim_at(applying->table, created);
     return !created || beside->session != claim->session || !survives(command, beside);
@@ -249,10 +260,6 @@ static bool any_stays(const struct applying *applying, const struct session *ses
         slot = claim_at(applying->table, slot)->in_session.next;
     return slot;
 }
-
-/* Replaces the `seq` of a claim that an older incarnation was granted and that perhaps nobody was
- * told of, however often the daemon is restarted. */
-#define SEQ_UNTOLD UINT64_MAX
 
 static void go_on(struct applying *applying, uint32_t slot, uint32_t session, uint64_t acked)
 {

@@ -54,6 +54,13 @@ def test():
     t.ok(not is_free(other, "promised"), "a promised claim outlasts a second restart")
     t.same(node.eye().unlink(node.path("lockfiles", "kept")), None, "a lockfile survives beside promised claims")
 
+    asker = node.agent()
+    asker.lease_of(asker.acquire(node.path("lockfiles", "twice")))
+    die_and_start(node)
+    os.unlink(node.data + "/resume")  # as when the daemon has told anybody of a loss
+    die_and_start(node)
+    t.ok("twice" in other.ls("lockfiles"), "a promised lockfile outlasts a second restart that no claim survives")
+
     hold(node, "many")
     for number in range(LISTED + 1):
         asker = asker if number else node.agent()

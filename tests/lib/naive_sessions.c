@@ -168,7 +168,8 @@ static bool is_survivor(const struct naive_claim *claim, const struct command *c
     return command->claims_survive && !command->lapsed && claims_survive(claim);
 }
 
-/* Its handle is listed, and no claim of its session on the same name survives. */
+/* Its handle is listed or it has survived before, and no claim of its session on the same name
+ * survives now. */
 static bool is_promised(const struct naive_model *model, const struct naive_claim *claim,
                         const struct command *command)
 {
@@ -178,7 +179,8 @@ static bool is_promised(const struct naive_model *model, const struct naive_clai
             strcmp(other->name, claim->name) == 0 && is_survivor(other, command))
             return false;
     }
-    return promised_has(command->data, claim->handle);
+    return claim->seq == 0 || claim->seq == UINT64_MAX ||
+           promised_has(command->data, claim->handle);
 }
 
 static bool has_promised(const struct naive_model *model, const struct naive_session *older,

@@ -429,8 +429,18 @@ static void test_incarnations(void)
     tap_equal(lockfiles_within(world, COMMAND_FILE_CREATE, 1, "d", "more"), 0, "files are made");
     tap_equal(lockfiles_act(world, COMMAND_UNLINK, 1, a, "a"), 0, "and claims end");
     tap_ok(lockfiles_look(world, "b").links == 1, "one by one");
+    const uint64_t older = world->incarnations[1];
     tap_equal(lockfiles_start(world, 1, false), 0, "the daemon starts anew, and does not go on");
-    tap_ok(lockfiles_is_empty(world), "all is gone");
+    tap_ok(lockfiles_is_there(world, "b"), "an earlier survivor stays, since it may be promised");
+    struct claim_view left;
+    while (lock_table_next_claim_of(world->table, 1, older, 0, &left) &&
+           lockfiles_apply(world, (struct command){.type = COMMAND_EXPIRE_CLAIM,
+                                                   .of_node = 1,
+                                                   .of_incarnation = older,
+                                                   .token = left.token})
+                   .error == 0)
+        continue;
+    tap_ok(lockfiles_is_empty(world), "all is gone when the leases have run out");
 
     d = lockfiles_mkdir(world, 2, "d");
     a = lockfiles_create(world, 2, "a", 1);
