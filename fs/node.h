@@ -76,7 +76,8 @@ bool node_wants_groups(const struct node *node, const struct node_request *reque
  * until one is still running, or none is left. */
 bool node_wants_ancestors(const struct node *node, const struct node_request *request);
 /* Whether the request is an UNLINK or RMDIR that would end the claim of another process on this
- * node, which is then `ret_holder`. */
+ * node, or removes or moves an ordinary file on which such a process has lost a lock. That process
+ * is then `ret_holder`. */
 bool node_removes_of(const struct node *node, const struct node_request *request,
                      struct process *ret_holder);
 /* Whether the result of the request depends on the caller's pid namespace. `ret_makers` is the

@@ -5,6 +5,9 @@
  * While that descriptor is open, the process and its descendants can neither lock nor change the
  * file. For an ordinary file this includes whichever file has its path by now, because the next
  * holder may have made it anew.
+ *
+ * If the opener has ended, nobody knows who has the descriptor. Then no process of that user may
+ * remove or move the file, unless it holds a lock there.
  */
 #include "view.h"
 
@@ -40,28 +43,65 @@ static size_t generations_to_user(const struct node_request *request, const stru
                   requests__generations_to(request, &handle->locker));
 }
 
-/* The same for the nearest process that has lost a lock on the file. */
-static size_t generations_to_loser(const struct requests *requests,
-                                   const struct node_request *request, uint64_t lock,
-                                   struct span name)
+/* The distance of a caller that is no descendant, but is of the same user as the opener. It may
+ * have inherited the descriptor from a process that has ended. */
+static const size_t maybe_heir = SIZE_MAX - 1;
+
+/* The descriptor that has lost a lock on a file and is nearest to the caller. */
+struct loser {
+    const struct handle *handle;
+    size_t generations; /* or maybe_heir; SIZE_MAX: there is none */
+};
+
+static void consider(struct loser *nearest, const struct node_request *request,
+                     const struct handle *handle)
 {
-    size_t nearest = SIZE_MAX;
+    size_t generations = generations_to_user(request, handle);
+    if (generations == SIZE_MAX && handle->opener.pid && handle->account == request->account)
+        generations = maybe_heir;
+    if (generations < nearest->generations)
+        *nearest = (struct loser){handle, generations};
+}
+
+static struct loser nearest_loser(const struct requests *requests,
+                                  const struct node_request *request, uint64_t lock,
+                                  struct span name)
+{
+    struct loser nearest = {NULL, SIZE_MAX};
     if (!requests->lost_handles.count)
         return nearest;
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
     for (uint32_t slot = 0; inode && (slot = requests__next_lost_on(requests, inode, slot));) {
         const struct handle *handle = requests__handle_at(requests, slot);
         if (!handle->release) /* lost_claims.c has the rules for a claim by creating */
-            nearest = min_of(nearest, generations_to_user(request, handle));
+            consider(&nearest, request, handle);
     }
     const uint64_t path = path_of(requests, lock, name);
     for (uint32_t slot = path ? index_first(&requests->lost_by_path, path) : 0; slot;
          slot = index_next(&requests->lost_by_path, slot)) {
         const struct handle *handle = requests__handle_at(requests, slot);
         if (handle->path == path)
-            nearest = min_of(nearest, generations_to_user(request, handle));
+            consider(&nearest, request, handle);
     }
     return nearest;
+}
+
+bool requests__may_inherit_loss(const struct requests *requests, const struct node_request *request,
+                                struct process *ret_opener)
+{
+    if (request->op != NODE_OP_UNLINK && request->op != NODE_OP_RENAME)
+        return false;
+    const struct changed_files changed = requests__changed_files(requests, request);
+    for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
+         file++) {
+        const struct loser loser =
+            nearest_loser(requests, request, file->lock, (struct span){file->name, file->name_len});
+        if (loser.generations == maybe_heir) {
+            *ret_opener = loser.handle->opener;
+            return true;
+        }
+    }
+    return false;
 }
 
 const struct handle *requests__nearest_holder(const struct requests *requests,
@@ -86,8 +126,9 @@ const struct handle *requests__nearest_holder(const struct requests *requests,
 bool requests__has_lost_lock(const struct requests *requests, const struct node_request *request,
                              uint64_t lock, struct span name)
 {
-    const size_t loser = generations_to_loser(requests, request, lock, name);
-    if (loser == SIZE_MAX || FS_MUTANT(LOSER_CHANGES_FILE))
+    const size_t loser = nearest_loser(requests, request, lock, name).generations;
+    if (loser == SIZE_MAX || (loser == maybe_heir && !request->holder_ended) ||
+        FS_MUTANT(LOSER_CHANGES_FILE))
         return false;
     const struct handle *holder = requests__nearest_holder(requests, request, lock, name);
     return !holder || loser <= generations_to_user(request, holder);

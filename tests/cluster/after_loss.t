@@ -143,6 +143,28 @@ def script(one):
            "a script's rm and flock fail after a loss, until it closes the descriptor")
 
 
+def heir(one, two):
+    """A program locks a file and goes to the background, as daemons do with their pidfile."""
+    parent, b, bystander = inside(one, "files"), inside(two, "files"), inside(one, "files")
+    lost = parent.plain("pidfile")
+    parent.flock(lost, TRY)
+    daemon = parent.child()
+    b.force("pidfile")
+    succeeds("another process moves a file beside a living loser", bystander.rename, "pidfile", "moved")
+    bystander.rename("moved", "pidfile")
+    parent.kill()
+    b.flock(b.plain("pidfile"), TRY)
+    label = "a process that has lost a lock which it inherited from a parent that has ended: "
+    t.fails("ESTALE", label + "rename", daemon.rename, "pidfile", "moved")
+    t.fails("ESTALE", label + "unlink", daemon.unlink, "pidfile")
+    b.kill()
+    bystander.flock(bystander.plain("pidfile"), t.EXCLUSIVE)
+    succeeds("a new holder beside that process removes the file", bystander.unlink, "pidfile")
+    bystander.mknod("pidfile")
+    daemon.close(lost)
+    succeeds(label + "unlink works again after the close", daemon.unlink, "pidfile")
+
+
 def close_then_unlink(one, two):
     a = inside(one, ".")
     a.close(a.acquire("closed"))
@@ -194,6 +216,7 @@ def body():
     second_descriptor(one, two)
     changes(one, two)
     script(one)
+    heir(one, two)
     close_then_unlink(one, two)
     cut_off(cluster)
 
