@@ -20,12 +20,20 @@ bool invitation_sign(struct invitation *invitation, const struct peer_key *key)
     return peer_key_derive(key, identity, invitation->secret);
 }
 
+/* A member never sees the cluster's number of an invitation. It is mixed into the secret, so that a
+ * typo in it makes the handshake fail. A second call undoes the first. */
+static void mix_cluster(char code[CODE_BYTES])
+{
+    put64(code + SECRET_AT, get64(code + SECRET_AT) ^ get64(code));
+}
+
 void invitation_format(const struct invitation *invitation, char ret_text[INVITATION_BYTES])
 {
     char code[CODE_BYTES];
     put64(code, invitation->cluster);
     put64(code + NUMBER_AT, invitation->number);
     memcpy(code + SECRET_AT, invitation->secret, PEER_KEY_BYTES);
+    mix_cluster(code);
     peer_address_format(&invitation->address, ret_text);
     char *end = stpcpy(ret_text + strlen(ret_text), "/");
     EVP_EncodeBlock((unsigned char *)end, (const unsigned char *)code, sizeof code);
@@ -44,6 +52,7 @@ bool invitation_parse(const char *text, struct invitation *ret_invitation)
         EVP_DecodeBlock((unsigned char *)code, (const unsigned char *)text + len + 1,
                         INVITATION_CODE_CHARS) != CODE_BYTES)
         return false;
+    mix_cluster(code);
     invitation.cluster = get64(code);
     invitation.number = get64(code + NUMBER_AT);
     memcpy(invitation.secret, code + SECRET_AT, PEER_KEY_BYTES);
