@@ -98,15 +98,24 @@ static int find_running(struct local_daemon *daemon, struct failure *ret_failure
     return 0;
 }
 
+/* A mount point that does not exist yet keeps its name. */
+static void resolve(const char *mount, char ret_path[PATH_MAX])
+{
+    if (!realpath(mount, ret_path))
+        snprintf(ret_path, PATH_MAX, "%s", mount);
+}
+
 static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
 {
+    char service_mount[PATH_MAX];
     struct statfs filesystem;
 
     /* A daemon that only fails to show its status may have locks, which a stop would end. */
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type == FUSE_SUPER_MAGIC)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s is mounted, but its .lockfs/status cannot be read", daemon->mount);
-    if (strcmp(daemon->mount, SERVICE_MOUNT) != 0)
+    resolve(SERVICE_MOUNT, service_mount);
+    if (strcmp(daemon->mount, service_mount) != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: no lockfsd runs there: first mount it, or start 'lockfsd "
                     "--wait-for-cluster' on it",
@@ -124,8 +133,7 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
 {
     char state[64];
 
-    if (!realpath(mount, daemon->mount))
-        snprintf(daemon->mount, sizeof daemon->mount, "%s", mount);
+    resolve(mount, daemon->mount);
     local_daemon_status(daemon, "state", state, sizeof state);
     daemon->state = strcmp(state, "-") == 0                ? DAEMON_ABSENT
                     : strcmp(state, NO_CLUSTER_STATE) == 0 ? DAEMON_WAITS

@@ -7,10 +7,12 @@
  */
 #include <errno.h>
 #include <getopt.h>
+#include <linux/magic.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/vfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -21,8 +23,8 @@
 static const char init_help[] =
     "Usage: lockfs init [--mount DIR]\n"
     "Begins a new cluster of this machine alone. Run it on the first machine only:\n"
-    "the others use 'lockfs join'. After a join that has failed, a machine that had\n"
-    "a cluster of its own goes on with that.\n"
+    "the others use 'lockfs join'. After a failed join, it returns to the cluster\n"
+    "that this machine had before, if there was one.\n"
     "\n"
     "      --mount DIR  where lockfsd waits for a cluster (default " SERVICE_MOUNT ")\n"
     "  -h, --help       print this, and exit\n"
@@ -102,6 +104,16 @@ static bool reaches_leader(const struct local_daemon *daemon)
     return false;
 }
 
+/* A daemon lays no guard over a directory that has files in it. */
+static void warn_if_unguarded(const struct local_daemon *daemon)
+{
+    struct statfs filesystem;
+
+    if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
+        access(daemon->mount, W_OK) == 0)
+        tell("%s is a plain directory: locks in it exclude no other machine", daemon->mount);
+}
+
 int init_main(int argc, char *argv[])
 {
     static struct local_daemon daemon;
@@ -124,6 +136,7 @@ int init_main(int argc, char *argv[])
         !reaches_leader(&daemon)) {
         tell("this machine has its cluster, but lockfsd does not serve %s: its log says why",
              daemon.mount);
+        warn_if_unguarded(&daemon);
         return EXIT_UNAVAILABLE;
     }
     printf("This machine is a cluster of its own, and grants locks in %s.\n"
@@ -145,7 +158,8 @@ static const char *why_it_stays(const struct local_daemon *daemon)
     const bool is_alone = strchr(members, '\n') == strrchr(members, '\n');
     free(members);
     if (!is_alone)
-        return "this machine is a member of a cluster already: first 'lockfs member remove' it";
+        return "this machine is a member of a cluster already, which 'lockfs member' shows. Before "
+               "it can join another one, 'lockfs member remove' must remove it from that";
     local_daemon_status(daemon, "claims", claims, sizeof claims);
     if (strcmp(claims, "0") != 0)
         return "this machine is a cluster of its own, and locks are held: see 'lockfs ls'";
@@ -184,12 +198,13 @@ int join_main(int argc, char *argv[])
     if (why)
         tell("%s", why);
     if (why || local_daemon_prepare(&daemon, "leave", invitation, 0) != 0) {
-        tell("this machine has NOT joined, and stays as it was");
+        tell("the invitation was not used, and this machine stays as it was");
         return EXIT_UNAVAILABLE;
     }
     if (daemon.state != DAEMON_WAITS &&
         !(local_daemon_stop(&daemon) && local_daemon_start(&daemon))) {
         tell("this machine has not joined, since lockfsd cannot be started anew: its log says why");
+        warn_if_unguarded(&daemon);
         return EXIT_UNAVAILABLE;
     }
     /* A timeout of 0 is the shortest one here, and none for local_daemon_prepare(). */

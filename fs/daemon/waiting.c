@@ -24,6 +24,16 @@ enum outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
 
 static char message[PATH_MAX + 512];
 
+static bool has_begun_join(const struct config *config)
+{
+    const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (directory < 0)
+        return false;
+    const bool is_invited = data_dir_is_invited(directory);
+    close(directory);
+    return is_invited;
+}
+
 bool waiting_is_needed(const struct config *config)
 {
     static struct cluster cluster;
@@ -122,7 +132,10 @@ enum exit_code waiting_run(const struct config *config, char *argv[], void (*rea
     struct fuse_session *mount = mount_refusing(config);
     if (!mount)
         return EXIT_UNAVAILABLE;
-    report_warning("%s: " NO_CLUSTER_REASON, config->mount_point);
+    /* `lockfs join` shows this line, and its user must not be advised to begin a cluster. */
+    report_warning("%s: %s", config->mount_point,
+                   has_begun_join(config) ? "no locks are granted until 'lockfs join' has succeeded"
+                                          : NO_CLUSTER_REASON);
     service_notify("READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
     ready(NULL);
 

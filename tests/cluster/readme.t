@@ -92,7 +92,7 @@ class Machine:
     def forget(self):
         """Makes it a machine on which lockfsd has never run."""
         self.run("kill $(cat /var/lib/lockfs/lock); flock /var/lib/lockfs/lock true; rm -r /var/lib/lockfs;"
-                 "lockfsd --remove-guard /locks; rmdir /locks", "lockfs is taken away")
+                 "lockfsd --remove-guard /locks; rmdir $(realpath /locks); rm -f /locks", "lockfs is taken away")
 
     def serves(self):
         return self.agent.run_script(self.root, "flock -n /locks/serves%d true" % self.number)[0] == 0
@@ -133,6 +133,9 @@ def as_installed(machines, blocks):
     second.run("mkdir /locks; systemctl enable --now lockfsd", "the command of the unit")
     third.run("! lockfs join nonsense", "a join with a wrong invitation fails")
     t.ok(not any(machine.serves() for machine in machines), "no machine grants a lock by itself")
+    first.run("mkdir /var/lib/locks; ln -s /var/lib/locks /locks", "/locks is a symbolic link")
+    said = first.run("touch /locks/old; ! lockfs init; rm -r /locks/old /var/lib/lockfs", "/locks has a file")
+    t.ok("exclude no other machine" in said, "lockfs init warns that it has left /locks without a guard")
     first.run(init, "lockfs init")
     t.same(first.run(first_lock, "the first lock"), "I have the lock\n", "is granted")
     invitation = re.search(r"lockfs join (\S+)", first.run(invite, "an invitation"))[1]

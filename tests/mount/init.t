@@ -122,9 +122,16 @@ def init(node):
     t.same(token(node.restart()), 2, "a restart goes on with the cluster")
 
 
+def mistyped(invitation):
+    """The first letter of the code is a part of the cluster's number."""
+    address, code = invitation.split("/", 1)
+    return "%s/%s%s" % (address, "B" if code[0] == "A" else "A", code[1:])
+
+
 def failed_joins(first, node):
     node.start()
-    for name, invitation in (("an empty", ""), ("a mistyped", "nonsense"),
+    for name, invitation in (("an empty", ""), ("a malformed", "nonsense"),
+                             ("a mistyped", mistyped(first.invite("add", "--learner"))),
                              ("an expired", first.invite("add", "--valid", "1ms"))):
         t.same(node.lockfs("join", invitation)[0], t.EXIT_REFUSED, "a join with %s invitation fails" % name)
         refuses(node, "after %s invitation" % name)
@@ -169,7 +176,8 @@ def own_cluster(first, node):
     refuses(node, "after the failed join of a cluster of one")
     t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after that")
     t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2), "with the old locks and numbers")
-    t.same(node.lockfs("join", invitation)[0], 0, "a cluster of one joins")
+    code, said = node.lockfs("join", invitation)
+    t.same((code, "lockfs init" in said), (0, False), "a cluster of one joins, and is not told to begin a cluster")
     excludes(first, node)
     t.same((os.path.isdir(node.path("mine")), len(glob.glob(node.data + "/abandoned-*/cluster"))), (False, 1),
            "its old data are set aside")
