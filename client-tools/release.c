@@ -364,5 +364,7 @@ static int wait_for_end(struct breaking *breaking)
         tell_how_long(breaking);
     if (error == -EBUSY)
         return EXIT_NOT_ACQUIRED;
+    if (error == 0 && has_told)
+        tell("%s: the wait is over, and the lock is broken", breaking->options->path);
     return error == 0 ? 0 : tell_error(breaking, error);
 }

@@ -98,7 +98,8 @@ const char *explain(int error)
         return "this node is being stopped or removed (lockfs status tells), or lockfsd or this "
                "user has reached a limit";
     case ESTALE:
-        return "the claim was lost, or the lock was removed";
+        return "the claim was lost, perhaps by a parent process that still has the file open, or "
+               "the lock was removed";
     case ENODATA:
         return "nothing is held";
     case EOPNOTSUPP:
