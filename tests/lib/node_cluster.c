@@ -188,8 +188,10 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_MAKE_RESUME:
         server->trusted = true;
         break;
-    case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
+        server->on_loss_pid = action->signal.number ? action->signal.process.pid : 0;
+        break;
+    case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_PROMISE:
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_MEMBER_TASK:
@@ -534,7 +536,8 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     };
     server->memory = calloc(1, node_size(&nodes->limits)); /* what is not touched costs nothing */
     assert(server->memory);
-    forget_answers(server);
+    if (!server->inherited) /* callers outlive a server that is taken over */
+        forget_answers(server);
     server->failed = NULL;
     server->write = 0;
     server->node = node_init(server->memory, &nodes->limits, &config);

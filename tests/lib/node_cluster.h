@@ -166,6 +166,7 @@ struct nodes_server {
     struct nodes_slot slots[NODES_SLOTS];
     uint64_t lost_handle; /* the last one */
     uint32_t watched_pid; /* of the last process that it wants to hear the end of */
+    uint32_t on_loss_pid; /* of the last process that its supervisor is to signal at a loss */
     uint32_t losses;
     uint32_t losses_trusted; /* told by LOST or ESTALE while the file was still there */
     size_t notices_count;

@@ -43,6 +43,41 @@ static inline void rows_claim(struct nodes *nodes, uint32_t at, const char *name
     nodes_watch(nodes, ret_file);
 }
 
+/* Asks for an exclusive claim of a kind on a name of lock `l`, and returns the slot. For flock and
+ * fcntl it opens the file first. The owner of an fcntl lock is the pid. */
+static inline uint32_t rows_ask_claim(struct nodes *nodes, uint32_t at, const char *name,
+                                      enum claim_kind kind, bool wait, uint32_t pid,
+                                      struct nodes_file *ret_file)
+{
+    *ret_file = (struct nodes_file){at, 0, 0};
+    if (kind == CLAIM_CREATE)
+        return nodes_ask_create(nodes, at, nodes_lock(nodes, at, "l"), name, true, pid);
+    nodes_open_file(nodes, at, "l", name, pid, ret_file);
+    return kind == CLAIM_FLOCK
+               ? nodes_ask_flock(nodes, ret_file, NODE_FLOCK_EXCLUSIVE, wait, pid)
+               : nodes_ask_fcntl(nodes, ret_file, NODE_FLOCK_EXCLUSIVE, wait, pid, pid);
+}
+
+/* The same, for a claim that must be granted. It is not under watch. */
+static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
+                             enum claim_kind kind, uint32_t pid, struct nodes_file *ret_file)
+{
+    const uint32_t slot = rows_ask_claim(nodes, at, name, kind, false, pid, ret_file);
+    if (nodes_wait(nodes, at, slot, NODES_PATIENCE_MS))
+        tap_ok(false, "server %u gets a claim of kind %d on %s", (unsigned)at, (int)kind, name);
+    else if (kind == CLAIM_CREATE)
+        nodes_file_of(nodes, at, slot, ret_file);
+}
+
+/* From now on, nodes_take_over() is possible for a server that holds nothing yet. */
+static inline void rows_mirror(struct nodes *nodes, uint32_t at)
+{
+    nodes_crash(nodes, at, false);
+    nodes_at(nodes, at)->is_mirrored = true;
+    nodes_start(nodes, at);
+    nodes_run(nodes, NODES_ELECTION_MS);
+}
+
 static inline int rows_token(struct nodes *nodes, const struct nodes_file *file)
 {
     uint64_t token;

@@ -1,5 +1,5 @@
-/* A leader that is stopped hands leadership over before it says that it has drained (rule C13).
- */
+/* A node that is stopped gets no new claim and waits for those that it has. A leader then hands
+ * leadership over before it says that it has drained (rule C13). */
 #include <string.h>
 
 #include "rows.h"
@@ -207,12 +207,9 @@ static bool has_problem(const struct nodes *nodes, uint32_t at, const char *word
     return problem && strstr(problem, words);
 }
 
-/* A removal ends with the same drain as a stop, and /healthz must tell the two apart. */
-static void test_removed(void)
+static struct nodes *begin_with_records(void)
 {
-    const struct command leave = {.type = COMMAND_LEAVE, .target = B, .wait = true};
     struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
-    struct nodes_file file;
     /* The leader logs a record of each member whose identity it knows. */
     for (uint32_t at = A; at <= C; at++) {
         nodes_at(nodes, A)->peers[at - 1].identity = at;
@@ -221,10 +218,25 @@ static void test_removed(void)
     nodes_lead(nodes, A);
     nodes_mkdir(nodes, A, "l");
     nodes_run(nodes, 300);
-    rows_claim(nodes, B, "web", 7, &file);
-    nodes_event(nodes, A,
-                &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &leave});
+    return nodes;
+}
+
+static void leave(struct nodes *nodes, uint32_t at)
+{
+    const struct command command = {.type = COMMAND_LEAVE, .target = at, .wait = true};
+    nodes_event(
+        nodes, A,
+        &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &command});
     nodes_run(nodes, 300);
+}
+
+/* A removal ends with the same drain as a stop, and /healthz must tell the two apart. */
+static void test_removed(void)
+{
+    struct nodes *nodes = begin_with_records();
+    struct nodes_file file;
+    rows_claim(nodes, B, "web", 7, &file);
+    leave(nodes, B);
     tap_ok(has_problem(nodes, B, "being removed"), "a member that is to leave says so");
     drain(nodes, B);
     tap_ok(has_problem(nodes, B, "being removed"), "and still does when its daemon drains");
@@ -233,8 +245,62 @@ static void test_removed(void)
     nodes_close(nodes);
 }
 
+static const struct way {
+    const char *name;
+    enum claim_kind kind;
+} ways[] = {{"O_EXCL", CLAIM_CREATE}, {"flock", CLAIM_FLOCK}, {"fcntl", CLAIM_FCNTL}};
+
+static void test_no_new_claims(const struct way *way, const char *who,
+                               void (*begin)(struct nodes *nodes, uint32_t at))
+{
+    struct nodes *nodes = begin_with_records();
+    struct nodes_file file;
+    nodes_set(nodes, A, "l", ".limit", "unlimited\n");
+    rows_hold(nodes, B, "kept", way->kind, 7, &file);
+    rows_hold(nodes, C, "taken", way->kind, 8, &file);
+    const uint32_t waiter = rows_ask_claim(nodes, B, "taken", way->kind, true, 9, &file);
+    nodes_run(nodes, 50);
+    nodes_hold(nodes, B, A, NODES_COMMANDS);
+    const uint32_t late = rows_ask_claim(nodes, B, "taken", way->kind, true, 10, &file);
+    begin(nodes, B);
+    nodes_let_go_all(nodes);
+    if (way->kind != CLAIM_CREATE) {
+        tap_equal(nodes_wait(nodes, B, waiter, 100), -ENOLCK, "%s ends a wait by %s", who,
+                  way->name);
+        tap_equal(nodes_wait(nodes, B, late, 100), -ENOLCK,
+                  "%s ends a wait by %s that was under way", who, way->name);
+    }
+    for (int wait = 0; wait <= 1; wait++) {
+        const uint32_t slot = rows_ask_claim(nodes, B, "free", way->kind, wait, 11, &file);
+        tap_equal(nodes_wait(nodes, B, slot, 100), -ENOLCK,
+                  "%s refuses %s of a free name (wait: %d)", who, way->name, wait);
+    }
+    nodes_close(nodes);
+}
+
+/* The holder must be told before the daemon ends, also if the log is out of reach. */
+static void test_waited_for(const struct way *way)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    rows_hold(nodes, B, "web", way->kind, 7, &file);
+    nodes_cut(nodes, B);
+    drain(nodes, B);
+    nodes_run(nodes, NODES_TTL_MS / 2);
+    tap_ok(!nodes_at(nodes, B)->drained, "a drain waits for a claim by %s", way->name);
+    drain(nodes, B);
+    tap_equal(rows_token(nodes, &file), -ESTALE,
+              "a claim by %s is lost when the drain is cut short", way->name);
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    for (const struct way *way = ways; way < ways + sizeof ways / sizeof *ways; way++) {
+        test_no_new_claims(way, "a node that is stopped", drain);
+        test_no_new_claims(way, "a member that is to leave", leave);
+        test_waited_for(way);
+    }
     test_given_back_in_vain();
     test_election();
     test_leader();

@@ -39,17 +39,18 @@ static void late_confirmation(void)
     nodes_close(nodes);
 }
 
-static void leader_reads(void)
+static void leader_reads(uint64_t paused_ms)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     const uint64_t lock = nodes_lock(nodes, A, "l");
     nodes_cut(nodes, A);
     tap_equal(nodes_answer(nodes, A, nodes_ask_lookup(nodes, A, lock, "web")), -ENOENT,
               "a leader that was just cut off reads by its lease");
-    tell_pause(nodes, A, 2 * (uint64_t)NODES_TTL_MS);
+    tell_pause(nodes, A, paused_ms);
     const uint32_t slot = nodes_ask_lookup(nodes, A, lock, "web");
     nodes_run(nodes, 5);
-    tap_equal(nodes_answer(nodes, A, slot), -EINPROGRESS, "after a pause it waits for a majority");
+    tap_equal(nodes_answer(nodes, A, slot), -EINPROGRESS,
+              "after a pause of %llu ms it waits for a majority", (unsigned long long)paused_ms);
     nodes_close(nodes);
 }
 
@@ -68,7 +69,8 @@ static void only_voter(void)
 int main(void)
 {
     late_confirmation();
-    leader_reads();
+    leader_reads(NODES_TTL_MS / 2); /* which its session survives */
+    leader_reads(2 * (uint64_t)NODES_TTL_MS);
     only_voter();
     return tap_done();
 }

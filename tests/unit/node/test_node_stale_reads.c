@@ -1,8 +1,10 @@
 /* No kind of read is answered from a lock table that lacks a committed entry (rule B6): not on a
  * follower, a learner or a deposed leader, and not at any offset. */
+#include <assert.h>
+
 #include "rows.h"
 
-enum { QUESTIONS_MAX = 64, READER = 7, HOLDER = 8 };
+enum { QUESTIONS_MAX = 96, READER = 7, HOLDER = 8 };
 
 struct questions {
     struct nodes *nodes;
@@ -11,6 +13,8 @@ struct questions {
     struct question {
         char what[64];
         struct node_request request;
+        int refusal;          /* the error that is a right answer, beside ENOENT and ENODATA */
+        bool is_shown_anyway; /* without a majority, once a claim is lost (rule A4) */
         uint32_t slot;
     } items[QUESTIONS_MAX];
 };
@@ -47,13 +51,15 @@ static struct node_request opened(const struct questions *questions, enum node_o
                                  .handle = ask(questions->nodes, questions->at, open).handle};
 }
 
-static void add(struct questions *questions, const char *call, const char *of, enum node_op op,
-                struct node_request request)
+static struct question *add(struct questions *questions, const char *call, const char *of,
+                            enum node_op op, struct node_request request)
 {
+    assert(questions->count < QUESTIONS_MAX);
     struct question *question = &questions->items[questions->count++];
     snprintf(question->what, sizeof question->what, "%s of %s", call, of);
     question->request = request;
     question->request.op = op;
+    return question;
 }
 
 static void add_reads(struct questions *questions, const char *of, uint64_t inode)
@@ -85,15 +91,22 @@ static void add_file(struct questions *questions, const char *of, uint64_t paren
     request.fcntl.how = NODE_FLOCK_EXCLUSIVE;
     request.fcntl.end = UINT64_MAX;
     add(questions, "F_GETLK", of, NODE_OP_GETLK, request);
+    request = open;
+    request.force.token = UINT64_MAX; /* which only a claim that the node has missed could have */
+    add(questions, "LOCKFS_IOC_FORCE", of, NODE_OP_IOC_FORCE, request);
+    add(questions, "LOCKFS_IOC_REVOKE", of, NODE_OP_IOC_REVOKE, request);
+    add(questions, "LOCKFS_IOC_DEAD", of, NODE_OP_IOC_DEAD, request)->refusal = -EPERM;
 }
 
-static void add_directory(struct questions *questions, const char *of, uint64_t inode)
+static void add_directory(struct questions *questions, const char *of, uint64_t inode,
+                          bool is_shown_anyway)
 {
     struct node_request request = opened(questions, NODE_OP_OPENDIR, inode);
     add(questions, "readdir", of, NODE_OP_READDIR, request);
     request.readdir.offset = 2;
     add(questions, "continued readdir", of, NODE_OP_READDIR, request);
-    add(questions, "stat", of, NODE_OP_GETATTR, (struct node_request){.inode = inode});
+    add(questions, "stat", of, NODE_OP_GETATTR, (struct node_request){.inode = inode})
+        ->is_shown_anyway = is_shown_anyway;
     add(questions, "lookup of a free name", of, NODE_OP_LOOKUP,
         (struct node_request){.inode = inode, .name = span_of("free")});
 }
@@ -104,21 +117,63 @@ static void collect(struct questions *questions)
                                            ".limit", ".ttl",    ".release"};
     const uint64_t lock = find(questions, NODE_ROOT_INODE, "l");
     const uint64_t files = find(questions, NODE_ROOT_INODE, "f");
-    add_directory(questions, "the root", NODE_ROOT_INODE);
-    add_directory(questions, "a lock", lock);
-    add_directory(questions, "a directory for files", files);
-    add_directory(questions, "an ordinary directory", find(questions, files, "directory"));
+    add_directory(questions, "the root", NODE_ROOT_INODE, true);
+    add_directory(questions, "a lock", lock, true);
+    add_directory(questions, "an unused lock", find(questions, NODE_ROOT_INODE, "unused"), false);
+    add_directory(questions, "a directory for files", files, true);
+    add_directory(questions, "an ordinary directory", find(questions, files, "directory"), false);
     add_file(questions, "a claim", lock, "claim");
+    add_file(questions, "a claim by flock", lock, "flocked");
     add_file(questions, "an ordinary file", files, "file");
     for (size_t i = 0; i < sizeof controls / sizeof *controls; i++)
         add_reads(questions, controls[i], find(questions, lock, controls[i]));
+    add(questions, "lookup", "an unused lock", NODE_OP_LOOKUP,
+        (struct node_request){.inode = NODE_ROOT_INODE, .name = span_of("unused")});
+    add(questions, "listxattr", "a claim", NODE_OP_LISTXATTR,
+        (struct node_request){.inode = find(questions, lock, "claim")});
+    add(questions, "unlink", "a claim", NODE_OP_UNLINK,
+        (struct node_request){.inode = lock, .name = span_of("claim")})
+        ->refusal = -EBUSY;
+    add(questions, "unlink", "a free name", NODE_OP_UNLINK,
+        (struct node_request){.inode = lock, .name = span_of("free")});
 }
 
-/* C holds a claim, and has made a file and a directory. */
-static struct nodes *begin(void)
+/* Own claims do not answer these: a write of `token` may name any claim, and the lock on an
+ * ordinary file does not keep others from writing it. */
+static void collect_as_holder(struct questions *questions)
+{
+    struct nodes_file own;
+    const uint64_t token = find(questions, find(questions, NODE_ROOT_INODE, "l"), "token");
+    const struct node_request open = {.op = NODE_OP_OPEN, .inode = token, .open.write = true};
+    add(questions, "write", "token", NODE_OP_WRITE,
+        (struct node_request){.inode = token,
+                              .handle = ask(questions->nodes, questions->at, open).handle,
+                              .write.data = span_of("1000000\n")})
+        ->refusal = -ESTALE;
+    nodes_open_file(questions->nodes, questions->at, "f", "locked", HOLDER, &own);
+    tap_equal(nodes_flock(questions->nodes, &own, NODE_FLOCK_EXCLUSIVE, false, HOLDER), 0,
+              "server %u locks an ordinary file", (unsigned)questions->at);
+    add(questions, "read", "a locked file", NODE_OP_READ,
+        (struct node_request){.inode = own.inode, .handle = own.handle, .read.size = 100})
+        ->refusal = -ESTALE;
+}
+
+static void ask_all(struct questions *questions)
+{
+    for (struct question *it = questions->items; it < questions->items + questions->count; it++)
+        it->slot = nodes_ask(questions->nodes, questions->at, it->request, READER);
+}
+
+/* C holds two claims, and has made a file and a directory. The node `at` holds another name of the
+ * same lock, which tells it nothing about those of C. */
+static struct nodes *begin(uint32_t at)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file files[2];
+    nodes_set(nodes, C, "l", ".limit", "3\n");
+    rows_hold(nodes, at, "own", CLAIM_CREATE, HOLDER, &files[0]);
+    rows_hold(nodes, C, "flocked", CLAIM_FLOCK, HOLDER, &files[0]);
+    nodes_mkdir(nodes, C, "unused");
     nodes_mkdir(nodes, C, "f");
     nodes_set(nodes, C, "f", ".limit", "unlimited\n");
     nodes_set(nodes, C, "f", ".release", "never\n");
@@ -140,9 +195,10 @@ static struct nodes *begin(void)
 static void test_reads(const char *who, uint32_t at, uint32_t missed)
 {
     static struct questions questions;
-    struct nodes *nodes = begin();
+    struct nodes *nodes = begin(at);
     questions = (struct questions){.nodes = nodes, .at = at};
     collect(&questions);
+    collect_as_holder(&questions);
     nodes_lose(nodes, 0, at, missed);
     if (at == A) {
         nodes_lose(nodes, A, 0, missed);
@@ -150,16 +206,38 @@ static void test_reads(const char *who, uint32_t at, uint32_t missed)
     }
     nodes_run(nodes, 50);
     tap_equal(nodes_mkdir(nodes, C, "missed"), 0, "the others commit without %s", who);
-    for (struct question *it = questions.items; it < questions.items + questions.count; it++)
-        it->slot = nodes_ask(nodes, at, it->request, READER);
+    ask_all(&questions);
     nodes_run(nodes, 200);
     for (struct question *it = questions.items; it < questions.items + questions.count; it++)
         tap_equal(nodes_answer(nodes, at, it->slot), -EINPROGRESS, "%s waits on %s", it->what, who);
     nodes_let_go_all(nodes);
     for (struct question *it = questions.items; it < questions.items + questions.count; it++) {
         const int error = nodes_wait(nodes, at, it->slot, NODES_PATIENCE_MS);
-        tap_ok(!error || error == -ENOENT || error == -ENODATA,
+        tap_ok(!error || error == -ENOENT || error == -ENODATA || error == it->refusal,
                "%s is answered when %s has caught up (%d)", it->what, who, error);
+    }
+    nodes_close(nodes);
+}
+
+/* A node that has given up waiting for the leader answers no more than the way to `token`. */
+static void test_without_majority(void)
+{
+    static struct questions questions;
+    struct nodes *nodes = begin(B);
+    questions = (struct questions){.nodes = nodes, .at = B};
+    collect(&questions);
+    collect_as_holder(&questions);
+    nodes_cut(nodes, B);
+    nodes_run(nodes, NODES_TTL_MS);
+    for (int round = 1; round <= 2; round++) {
+        ask_all(&questions);
+        nodes_run(nodes, NODES_OP_TIMEOUT_MS + 10);
+        for (struct question *it = questions.items; it < questions.items + questions.count; it++) {
+            const int error = nodes_answer(nodes, B, it->slot);
+            tap_ok(it->is_shown_anyway ? !error : error == -ETIMEDOUT || error == -ESTALE,
+                   "%s %s without a majority, in round %d (%d)", it->what,
+                   it->is_shown_anyway ? "is answered" : "fails", round, error);
+        }
     }
     nodes_close(nodes);
 }
@@ -170,5 +248,6 @@ int main(void)
     test_reads("a follower that gets no entries", B, NODES_ENTRIES);
     test_reads("a learner that gets no entries", N, NODES_ENTRIES);
     test_reads("a deposed leader", A, NODES_ALL);
+    test_without_majority();
     return tap_done();
 }

@@ -1,5 +1,7 @@
-/* Whose lease the next server may count anew: only that of a node that was the only voter all the
- * time (rule C18). */
+/* What the next server continues with (rule C18). It counts the lease anew only on a node that was
+ * the only voter all the time. */
+#include <signal.h>
+
 #include "rows.h"
 
 /* A leads alone, with a mirror, and holds a claim. B and C do not vote yet. */
@@ -69,8 +71,140 @@ static void test_former_only_voter(void)
     nodes_close(nodes);
 }
 
+static struct nodes *begin_mirrored(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    rows_mirror(nodes, N);
+    return nodes;
+}
+
+/* Whatever has shortened a lease still does so, and the holder is told without asking. */
+static void test_lease_runs_on(const char *what, const char *ttl, uint64_t paused_ms)
+{
+    struct nodes *nodes = begin_mirrored();
+    struct nodes_file held;
+    uint64_t before_ms = 0, after_ms = 0;
+    nodes_set(nodes, A, "l", ".ttl", ttl);
+    rows_claim(nodes, N, "a", 1, &held);
+    nodes_cut(nodes, N);
+    nodes_event(nodes, N,
+                &(struct node_event){.type = NODE_EVENT_TURN_END, .paused_ms = paused_ms});
+    nodes_lease(nodes, &held, &before_ms);
+    nodes_take_over(nodes, N, 100);
+    nodes_lease(nodes, &held, &after_ms);
+    tap_equal(after_ms, before_ms - 100, "%s runs on through a takeover", what);
+    nodes->watched_count = 0;
+    nodes_run(nodes, after_ms + 1);
+    tap_equal(nodes_at(nodes, N)->losses, 1, "the next server reports the end of %s", what);
+    nodes_close(nodes);
+}
+
+/* A server can die between its commit of the mirror and its change of the file `resume`. */
+static void test_resume(void)
+{
+    struct nodes *nodes = begin_mirrored();
+    struct nodes_server *server = nodes_at(nodes, N);
+    struct nodes_file held;
+    server->trusted = false;
+    nodes_take_over(nodes, N, 0);
+    rows_claim(nodes, N, "a", 1, &held);
+    tap_ok(server->trusted, "the next server makes a missing `resume` if nothing is lost");
+    nodes_cut(nodes, N);
+    nodes_run_until(nodes, rows_is_lost, &held, NODES_TTL_MS);
+    server->trusted = true;
+    nodes_take_over(nodes, N, 0);
+    tap_ok(!server->trusted, "the next server removes a `resume` that has outlasted a loss");
+    nodes_close(nodes);
+}
+
+/* The kernel may send no FLUSH for a lock that follows one, so the node watches its process. */
+static uint32_t lock_after_flush(struct nodes *nodes, const char *name, uint32_t pid,
+                                 struct nodes_file *ret_file)
+{
+    nodes_open_file(nodes, N, "l", name, pid, ret_file);
+    nodes_ask(nodes, N,
+              (struct node_request){.op = NODE_OP_FLUSH,
+                                    .inode = ret_file->inode,
+                                    .handle = ret_file->handle,
+                                    .fcntl.owner = pid},
+              pid);
+    const uint32_t slot = nodes_ask_fcntl(nodes, ret_file, NODE_FLOCK_EXCLUSIVE, true, pid, pid);
+    nodes_run(nodes, NODES_ELECTION_MS);
+    return slot;
+}
+
+/* The edges of the next server know nothing of the processes that the last one has watched. */
+static void test_processes(void)
+{
+    struct nodes *nodes = begin_mirrored();
+    struct nodes_server *server = nodes_at(nodes, N);
+    struct nodes_file held, wanted;
+    lock_after_flush(nodes, "a", 5, &held);
+    nodes_ask(nodes, N,
+              (struct node_request){.op = NODE_OP_IOC_ON_LOSS,
+                                    .inode = held.inode,
+                                    .handle = held.handle,
+                                    .signal.number = SIGTERM},
+              6);
+    server->watched_pid = server->on_loss_pid = 0;
+    nodes_take_over(nodes, N, 0);
+    tap_equal(server->watched_pid, 5, "the next server watches the holder of an fcntl lock");
+    tap_equal(server->on_loss_pid, 6, "the next server tells its supervisor who wants a signal");
+    const uint32_t slot = lock_after_flush(nodes, "b", 7, &wanted);
+    server->watched_pid = 0;
+    nodes_take_over(nodes, N, 0);
+    tap_equal(server->watched_pid, 7, "the next server watches who waits for an fcntl lock");
+    nodes_process_ended(nodes, N, 5);
+    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
+              "a waiter of the last server gets the lock of a process that has ended");
+    nodes_close(nodes);
+}
+
+static void test_old_read_index(void)
+{
+    struct nodes *nodes = begin_mirrored();
+    nodes_hold(nodes, A, N, NODES_LOOKED | NODES_ENTRIES);
+    nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "new");
+    nodes_run(nodes, 20);
+    struct nodes_message *old = nodes_take(nodes, A, N, NODES_LOOKED);
+    nodes_mkdir(nodes, A, "new");
+    nodes_take_over(nodes, N, 0);
+    const uint32_t slot = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "new");
+    nodes_run(nodes, 2 * NODES_HEARTBEAT_MS);
+    nodes_give(nodes, old);
+    nodes_let_go_all(nodes);
+    tap_ok(old && nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) == 0,
+           "the leader's answer to the last server serves no later read");
+    nodes_free(old);
+    nodes_close(nodes);
+}
+
+static void test_command_under_way(const char *what, uint32_t lost)
+{
+    struct nodes *nodes = begin_mirrored();
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_lose(nodes, 0, 0, lost);
+    const uint32_t slot = nodes_ask_create(nodes, N, lock, "a", true, 1);
+    nodes_run(nodes, 20);
+    nodes_let_go_all(nodes);
+    nodes_take_over(nodes, N, 0);
+    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
+              "the next server answers an acquire that %s", what);
+    tap_equal(nodes_logged(nodes, A, COMMAND_ACQUIRE, N), 1, "an acquire that %s is logged once",
+              what);
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    test_lease_runs_on("a lease", "10\n", 0);
+    test_lease_runs_on("the lease of a short TTL", "5\n", 0);
+    test_lease_runs_on("a lease that a pause has shortened", "10\n", NODES_TTL_MS / 2);
+    test_resume();
+    test_processes();
+    test_old_read_index();
+    test_command_under_way("the leader never got", NODES_COMMANDS);
+    test_command_under_way("only the leader has", NODES_ENTRIES);
     test_only_voter();
     test_former_only_voter();
     return tap_done();

@@ -170,6 +170,79 @@ static void test_locks(void)
     tap_equal(say(2, locking(file, 3, CLAIM_FCNTL)), -EWOULDBLOCK, "a delay holds for both kinds");
 }
 
+/* Every change through an open file is void after the loss of any lock on it (rule C19). */
+static void test_void_changes(const char *lock, enum claim_kind kind, enum claim_mode mode)
+{
+    static const struct {
+        const char *name;
+        struct command command;
+    } changes[] = {
+        {"write", {.type = COMMAND_FILE_WRITE, .data = {"x", 1}}},
+        {"append", {.type = COMMAND_FILE_WRITE, .data = {"x", 1}, .append = true}},
+        {"ftruncate", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE}},
+        {"fchmod", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_MODE}},
+    };
+    begin(RELEASE_NEVER);
+    const int64_t file = make("f");
+    struct command acquire = locking(file, 1, kind);
+    acquire.claim_mode = mode;
+    say(1, (struct command){.type = COMMAND_LOSE, .token = (uint64_t)say(1, acquire)});
+    for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
+        struct command change = changes[i].command;
+        change.inode = (uint64_t)file;
+        change.handle = 1;
+        tap_equal(say(1, change), -EAGAIN, "%s is void after the loss of %s", changes[i].name,
+                  lock);
+        change.losses = 1;
+        tap_equal(say(1, change), 0, "%s succeeds if it knows of the loss of %s", changes[i].name,
+                  lock);
+    }
+}
+
+enum use { UNUSED, BY_FLOCK, BY_FCNTL, BY_WRITE, BY_FILLING, BY_REPLACING };
+
+static struct command use_of(int64_t inode, enum use use)
+{
+    switch (use) {
+    case BY_WRITE:
+        return (struct command){
+            .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .data = {"x", 1}};
+    case BY_FILLING:
+        return (struct command){
+            .type = COMMAND_FILE_CREATE, .inode = (uint64_t)inode, .name = {"x", 1}};
+    case BY_REPLACING:
+        return (struct command){.type = COMMAND_FILE_RENAME,
+                                .inode = top,
+                                .name = {"f", 1},
+                                .target = top,
+                                .from = {"other", 5}};
+    default:
+        return locking(inode, 1, use == BY_FLOCK ? CLAIM_FLOCK : CLAIM_FCNTL);
+    }
+}
+
+/* A name whose maker got an error goes, unless another node has begun to use it (rule C19). */
+static void test_undo(const char *what, enum use use)
+{
+    begin(RELEASE_NEVER);
+    make("other");
+    struct command create = on_name(COMMAND_FILE_CREATE, "f");
+    create.file_type = use == BY_FILLING ? FILE_DIRECTORY : FILE_PLAIN;
+    const int64_t inode = say(1, create);
+    const struct command undo = {.type = COMMAND_FILE_UNDO,
+                                 .of_incarnation = bench->incarnations[1],
+                                 .target = table_bench_seq(bench, 1)};
+    if (use != UNUSED)
+        say(2, use_of(inode, use));
+    table_bench_start(bench, 1, 1, false); /* the undo outlasts the session that made the name */
+    say(1, undo);
+    tap_equal(lock_table_look_up(bench->table, top, span_of("f")) != 0, use != UNUSED,
+              "an undo %s a name that is %s", use == UNUSED ? "removes" : "leaves", what);
+    if (use == UNUSED)
+        tap_equal(say(2, use_of(inode, BY_FLOCK)), -ESTALE,
+                  "who has opened an undone name cannot lock it");
+}
+
 /* Another node has made the name since the kernel looked. */
 static void test_rights(void)
 {
@@ -408,6 +481,16 @@ int main(void)
 {
     test_orphans();
     test_locks();
+    test_void_changes("an exclusive flock", CLAIM_FLOCK, CLAIM_EXCLUSIVE);
+    test_void_changes("a shared flock", CLAIM_FLOCK, CLAIM_SHARED);
+    test_void_changes("a write lock", CLAIM_FCNTL, CLAIM_EXCLUSIVE);
+    test_void_changes("a read lock", CLAIM_FCNTL, CLAIM_SHARED);
+    test_undo("unused", UNUSED);
+    test_undo("locked by flock", BY_FLOCK);
+    test_undo("locked by fcntl", BY_FCNTL);
+    test_undo("written to", BY_WRITE);
+    test_undo("a directory with a file", BY_FILLING);
+    test_undo("replaced by a rename", BY_REPLACING);
     test_rights();
     test_shares();
     test_links_of_others();

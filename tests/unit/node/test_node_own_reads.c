@@ -1,0 +1,144 @@
+/* A node answers questions about its own claim by itself, but only while its lease covers the claim
+ * and it has sent nothing that may have ended it (rules B6 and C12). */
+#include "rows.h"
+
+enum { HOLDER = 7, NEXT_HOLDER = 8 };
+
+enum ending { BY_UNLOCK, BY_UNLINK, BY_CLOSE, BY_LOSS };
+
+static const struct way {
+    const char *name;
+    enum claim_kind kind;
+    enum ending ending;
+} ways[] = {
+    {"unlink", CLAIM_CREATE, BY_UNLINK},
+    {"close of a created file", CLAIM_CREATE, BY_CLOSE},
+    {"loss of a created file", CLAIM_CREATE, BY_LOSS},
+    {"LOCK_UN", CLAIM_FLOCK, BY_UNLOCK},
+    {"close after flock", CLAIM_FLOCK, BY_CLOSE},
+    {"loss after flock", CLAIM_FLOCK, BY_LOSS},
+    {"F_UNLCK", CLAIM_FCNTL, BY_UNLOCK},
+    {"close after fcntl", CLAIM_FCNTL, BY_CLOSE},
+    {"loss after fcntl", CLAIM_FCNTL, BY_LOSS},
+};
+
+/* The holder's questions about the claim `a` on N. */
+static const char *const calls[] = {"lookup",           "stat",         "read", "LOCKFS_IOC_TOKEN",
+                                    "LOCKFS_IOC_LEASE", "read of token"};
+enum { CALLS = sizeof calls / sizeof *calls };
+
+static uint64_t find(struct nodes *nodes, uint64_t lock, const char *name)
+{
+    const uint32_t slot = nodes_ask_lookup(nodes, N, lock, name);
+    return nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
+}
+
+static void prepare(struct nodes *nodes, const struct nodes_file *file,
+                    struct node_request *ret_requests)
+{
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    const struct node_request open = {.op = NODE_OP_OPEN, .inode = find(nodes, lock, "token")};
+    struct nodes_file token;
+    nodes_file_of(nodes, N, nodes_ask(nodes, N, open, HOLDER), &token);
+    const struct node_request requests[CALLS] = {
+        {.op = NODE_OP_LOOKUP, .inode = lock, .name = {"a", 1}},
+        {.op = NODE_OP_GETATTR, .inode = file->inode},
+        {.op = NODE_OP_READ, .inode = file->inode, .handle = file->handle, .read.size = 100},
+        {.op = NODE_OP_IOC_TOKEN, .inode = file->inode, .handle = file->handle},
+        {.op = NODE_OP_IOC_LEASE, .inode = file->inode, .handle = file->handle},
+        {.op = NODE_OP_READ, .inode = open.inode, .handle = token.handle, .read.size = 100},
+    };
+    memcpy(ret_requests, requests, sizeof requests);
+}
+
+static int ask(struct nodes *nodes, struct node_request request)
+{
+    static const struct process holder = {.pid = HOLDER, .start = 10 * (uint64_t)HOLDER};
+    request.ancestors = &holder;
+    request.ancestors_count = 1;
+    return nodes_wait(nodes, N, nodes_ask(nodes, N, request, HOLDER), 20);
+}
+
+static void end_claim(struct nodes *nodes, const struct way *way, const struct nodes_file *file,
+                      uint64_t lock)
+{
+    struct node_request request = {.inode = file->inode, .handle = file->handle};
+    switch (way->ending) {
+    case BY_UNLOCK:
+        if (way->kind == CLAIM_FLOCK)
+            nodes_ask_flock(nodes, file, NODE_FLOCK_UNLOCK, false, HOLDER);
+        else
+            nodes_ask_fcntl(nodes, file, NODE_FLOCK_UNLOCK, false, HOLDER, HOLDER);
+        break;
+    case BY_UNLINK:
+        request = (struct node_request){.op = NODE_OP_UNLINK, .inode = lock, .name = {"a", 1}};
+        nodes_ask(nodes, N, request, HOLDER);
+        break;
+    case BY_CLOSE:
+        request.op = way->kind == CLAIM_FCNTL ? NODE_OP_FLUSH : NODE_OP_RELEASE;
+        request.fcntl.owner = HOLDER;
+        nodes_ask(nodes, N, request, HOLDER);
+        break;
+    case BY_LOSS: /* a second SIGTERM ends the claim while the lease still runs */
+        for (int i = 0; i < 2; i++)
+            nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
+        break;
+    }
+}
+
+/* N's commands are committed, but N does not hear of that, nor of the next holder. */
+static void test_ended(const struct way *way, bool with_takeover)
+{
+    const char *const where = with_takeover ? "the next server" : "the node";
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file, next;
+    struct node_request requests[CALLS];
+    rows_mirror(nodes, N);
+    rows_hold(nodes, N, "a", way->kind, HOLDER, &file);
+    prepare(nodes, &file, requests);
+    nodes_lose(nodes, 0, N, NODES_ALL);
+    for (size_t i = 0; i < CALLS && !with_takeover; i++)
+        tap_equal(ask(nodes, requests[i]), 0, "before %s, %s needs no leader", way->name, calls[i]);
+    end_claim(nodes, way, &file, requests[0].inode);
+    nodes_run(nodes, 50);
+    rows_hold(nodes, C, "a", CLAIM_CREATE, NEXT_HOLDER, &next);
+    if (with_takeover)
+        nodes_take_over(nodes, N, 0);
+    for (size_t i = 0; i < CALLS; i++) {
+        const int error = ask(nodes, requests[i]);
+        tap_ok(error && error != -ENOENT, "after %s, %s gives no old answer to %s (%d)", way->name,
+               where, calls[i], error);
+    }
+    nodes_close(nodes);
+}
+
+static void test_survivor_without_lease(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    rows_keep_claims(nodes);
+    rows_hold(nodes, N, "a", CLAIM_CREATE, HOLDER, &file);
+    nodes_crash(nodes, N, false);
+    nodes_lose(nodes, 0, N, NODES_RENEWED);
+    nodes_start(nodes, N);
+    nodes_run(nodes, NODES_ELECTION_MS);
+    const struct node_request lookup = {
+        .op = NODE_OP_LOOKUP, .inode = nodes_lock(nodes, N, "l"), .name = {"a", 1}};
+    nodes_lose(nodes, 0, N, NODES_LOOKED);
+    tap_equal(ask(nodes, lookup), -EINPROGRESS,
+              "a claim that has survived a restart needs the leader until there is a lease");
+    nodes_let_go(nodes, 0, N, NODES_RENEWED);
+    rows_renew(nodes, N, A);
+    tap_equal(ask(nodes, lookup), 0, "under the new lease that claim needs no leader");
+    nodes_close(nodes);
+}
+
+int main(void)
+{
+    for (const struct way *way = ways; way < ways + sizeof ways / sizeof *ways; way++) {
+        test_ended(way, false);
+        test_ended(way, true);
+    }
+    test_survivor_without_lease();
+    return tap_done();
+}
