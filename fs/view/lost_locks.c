@@ -134,6 +134,25 @@ bool requests__has_lost_lock(const struct requests *requests, const struct node_
     return !holder || loser <= generations_to_user(request, holder);
 }
 
+bool requests__takes_from_next_holder(const struct requests *requests,
+                                      const struct node_request *request, uint64_t lock,
+                                      struct span name)
+{
+    struct claim_view claim = {.token = 0};
+    bool is_held = false;
+    if (!lost_processes_next_in(requests->lost, lock, 0))
+        return false;
+    while (!is_held && lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim))
+        is_held = requests__visible_claim(requests, &claim);
+    const struct handle *handle = requests__nearest_holder(requests, request, lock, name);
+    const size_t holder = handle ? generations_to_user(request, handle) : SIZE_MAX;
+    const struct process *ancestor;
+    for (size_t i = 0; is_held && i < holder && (ancestor = requests__ancestor(request, i)); i++)
+        if (lost_processes_next_on(requests->lost, lock, requests__hash_name(name), ancestor, 0))
+            return true;
+    return false;
+}
+
 bool requests__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
                                 const struct handle *handle)
 {

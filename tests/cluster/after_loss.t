@@ -165,6 +165,24 @@ def heir(one, two):
     succeeds(label + "unlink works again after the close", daemon.unlink, "pidfile")
 
 
+def lost_by_restart(cluster, one, two):
+    """The descriptor belongs to a mount that has ended, so the next daemon does not see it."""
+    a, b, path = one.agent(), two.agent(), "files/restarted"
+    a.flock(a.plain(one.path(path)), TRY)
+    one.kill()
+    one.start()
+    cluster.wait_ready(one)
+    held = b.plain(two.path(path))
+    b.flock(held, t.EXCLUSIVE)
+    label = "a process that has lost its lock by a restart of the daemon: "
+    t.fails("ESTALE", label + "rename of the next holder's file", a.rename, one.path(path), one.path("files/away"))
+    t.fails("ESTALE", label + "unlink of the next holder's file", a.unlink, one.path(path))
+    t.ok(a.shell("rm " + one.path(path)).returncode, label + "its child's rm fails, too")
+    b.close(held)
+    a.flock(a.plain(one.path(path)), t.EXCLUSIVE)
+    succeeds(label + "it locks the file again, and removes it", a.unlink, one.path(path))
+
+
 def close_then_unlink(one, two):
     a = inside(one, ".")
     a.close(a.acquire("closed"))
@@ -218,6 +236,7 @@ def body():
     script(one)
     heir(one, two)
     close_then_unlink(one, two)
+    lost_by_restart(cluster, one, two)
     cut_off(cluster)
 
 
