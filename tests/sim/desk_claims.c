@@ -148,7 +148,8 @@ static void unlock_part(struct server *server, int at)
                                    .handle = file->handle,
                                    .fcntl = {.how = NODE_FLOCK_UNLOCK, .owner = file->owner}};
 
-    if (parts < 2)
+    /* While two unlocks of parts are not applied, the node cannot say at once what is left. */
+    if (parts < 2 || file->doubtful)
         return;
     asked.file = at;
     asked.how = NODE_FLOCK_UNLOCK;
