@@ -633,7 +633,10 @@ static void go_quiet(void)
         step((struct node_event){.type = NODE_EVENT_DRAIN});
     collect();
     close_all();
-    random_node_check_quiet(&run, DIRS);
+    for (int dir = 1; dir < DIRS; dir++)
+        step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {dirs[dir], 1}});
+    random_node_check_quiet(&run, 1);
+    find_dirs();
     if (drain && !run.bench->drained)
         fail("drain does not end");
     quiets++;
