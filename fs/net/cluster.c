@@ -99,7 +99,8 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .is_new = cluster->is_new,
         .outdated = cluster->outdated,
         .is_copy = cluster->is_copy,
-        .term = cluster->term,
+        .term = cluster->view.term,
+        .voters = cluster->view.voters,
         .number = cluster->number,
         .keys_count = (pb_size_t)cluster->keys.count,
     };
@@ -173,7 +174,7 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
         .is_new = message.is_new,
         .outdated = message.outdated,
         .is_copy = message.is_copy,
-        .term = message.term,
+        .view = {message.term, message.voters},
         .number = message.number,
         .keys.count = message.keys_count,
     };

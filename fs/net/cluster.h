@@ -26,6 +26,12 @@ struct cluster_settings {
     uint32_t max_drift_permille;
 };
 
+/* What the log of a node says, as far as it has one. */
+struct cluster_view {
+    uint64_t term;
+    uint32_t voters; /* how many there are */
+};
+
 struct cluster_name {
     char text[LIMIT_MEMBER_NAME_BYTES + 1];
 };
@@ -66,8 +72,8 @@ struct cluster {
     bool removed; /* this node is no longer a member */
     /* This data directory lacks what its node has confirmed to others, and must not be used. */
     bool outdated;
-    bool is_copy;  /* see store/data_dir.h; each start finds that out anew */
-    uint64_t term; /* only in hellos: the speaker's term of Raft */
+    bool is_copy;             /* see store/data_dir.h; each start finds that out anew */
+    struct cluster_view view; /* only in hellos */
 };
 
 /* Makes a cluster that has only settings and addresses a new one of this node, with a number and a
@@ -104,7 +110,7 @@ struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id);
 
 /* Encodes what this node tells the member `to` in a hello, or in the answer to one. Returns the
  * length. */
-size_t cluster_say(const struct cluster *cluster, uint64_t term, uint64_t to,
+size_t cluster_say(const struct cluster *cluster, struct cluster_view view, uint64_t to,
                    char buffer[LIMIT_PEER_CARRIED_BYTES]);
 
 enum cluster_verdict {
@@ -124,7 +130,7 @@ enum cluster_verdict {
 struct cluster_speaker {
     struct cluster_member member;
     bool is_copy;
-    uint64_t term;
+    struct cluster_view view;
     bool knows_generation; /* of the node that judges the hello */
 };
 

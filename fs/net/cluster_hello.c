@@ -10,14 +10,14 @@
 #include "cluster.h"
 #include "fs/base/mutants.h"
 
-size_t cluster_say(const struct cluster *cluster, uint64_t term, uint64_t to,
+size_t cluster_say(const struct cluster *cluster, struct cluster_view view, uint64_t to,
                    char buffer[LIMIT_PEER_CARRIED_BYTES])
 {
     struct cluster said = {.id = cluster->id,
                            .number = cluster->number,
                            .settings = cluster->settings,
                            .is_copy = cluster->is_copy,
-                           .term = term};
+                           .view = view};
     for (size_t i = 0; i < cluster->members_count; i++)
         if (cluster->members[i].id == cluster->id || cluster->members[i].id == to)
             said.members[said.members_count++] = cluster->members[i];
@@ -92,7 +92,7 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
     *ret_speaker = (struct cluster_speaker){
         .member = *other,
         .is_copy = theirs.is_copy,
-        .term = theirs.term,
+        .view = theirs.view,
         .knows_generation = self_as_known && self_as_known->generation == self->generation};
     return CLUSTER_FINE;
 }

@@ -3,6 +3,9 @@
 #include "fs/base/limits.h"
 
 struct tally {
+    /* The log of a copy may be older than the growth of its cluster, so this is the largest number
+     * that anybody knows. */
+    size_t voters;
     size_t accept;
     size_t know;
     size_t call_outdated;
@@ -13,17 +16,19 @@ struct tally {
 
 static struct tally count_testimonies(const struct testimony *voters, size_t count)
 {
-    struct tally tally = {.accept = 0};
+    struct tally tally = {.voters = count};
     uint64_t latest_ms = 0;
     for (size_t i = 0; i < count; i++)
         if (voters[i].at_ms > latest_ms)
             latest_ms = voters[i].at_ms;
     for (const struct testimony *voter = voters; voter < voters + count; voter++) {
+        if (voter->view.voters > tally.voters)
+            tally.voters = voter->view.voters;
         tally.accept += voter->kind == TESTIMONY_ACCEPTS || voter->kind == TESTIMONY_KNOWS;
         tally.know += voter->kind == TESTIMONY_KNOWS;
         tally.hear_original += voter->kind == TESTIMONY_ORIGINAL_RUNS;
-        if (voter->kind == TESTIMONY_KNOWS && voter->term > tally.term)
-            tally.term = voter->term;
+        if (voter->kind == TESTIMONY_KNOWS && voter->view.term > tally.term)
+            tally.term = voter->view.term;
         if (voter->kind != TESTIMONY_OUTDATED || voter->at_ms + LIMIT_ABSTAIN_MS <= latest_ms)
             continue;
         tally.call_outdated++;
@@ -48,10 +53,11 @@ void standing_weigh(struct standing *standing, const struct testimony *voters, s
     standing->abstains_until_ms = tally.call_outdated ? tally.accused_ms + LIMIT_ABSTAIN_MS : 0;
     if (tally.call_outdated >= 2 || (is_copy && (tally.call_outdated || tally.hear_original))) {
         standing->state = STANDING_REFUSED;
-    } else if (standing->state == STANDING_COPY_ASKS && is_in_each_majority(tally.accept, count)) {
+    } else if (standing->state == STANDING_COPY_ASKS &&
+               is_in_each_majority(tally.accept, tally.voters)) {
         standing->state = STANDING_COPY_ACCEPTED;
     } else if (standing->state == STANDING_COPY_ANNOUNCES &&
-               is_in_each_majority(tally.know, count)) {
+               is_in_each_majority(tally.know, tally.voters)) {
         standing->state = STANDING_COPY_CATCHES_UP;
         standing->term_min = tally.term;
     }

@@ -16,6 +16,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster.h"
 #include "fs/wire/peer_codec.h"
 
 enum standing_state {
@@ -36,7 +37,7 @@ struct testimony {
         TESTIMONY_OUTDATED,      /* it knows of a later start or generation of this node */
         TESTIMONY_ORIGINAL_RUNS, /* it refuses this copy, since it hears the original */
     } kind;
-    uint64_t term; /* of that voter, for KNOWS */
+    struct cluster_view view; /* of that voter, for ACCEPTS and KNOWS */
     uint64_t at_ms;
 };
 

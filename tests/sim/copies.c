@@ -33,7 +33,7 @@ static bool accepts(const struct server *to, const struct server *from)
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
 
     describe(from, &cluster);
-    const struct span said = {hello, cluster_say(&cluster, 0, to->id, hello)};
+    const struct span said = {hello, cluster_say(&cluster, cluster.view, to->id, hello)};
     describe(to, &cluster);
     return cluster_hear(&cluster, from->id, false, said, &speaker, sentence, sizeof(sentence)) ==
            CLUSTER_FINE;

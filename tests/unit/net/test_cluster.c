@@ -108,7 +108,8 @@ static enum cluster_verdict hear_beside(const struct cluster *hearer, const stru
                                         bool original_runs)
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
-    const struct span bytes = {said, cluster_say(speaker, 7, hearer->id, said)};
+    const struct span bytes = {said,
+                               cluster_say(speaker, (struct cluster_view){7, 3}, hearer->id, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
     return cluster_hear(hearer, speaker->id, original_runs, bytes, &heard, message, sizeof message);
@@ -166,7 +167,8 @@ static void test_generations(void)
     struct cluster copy = make(2);
     struct cluster original = make(2);
     copy.members[1].generation = 5;
-    tap_ok(hear(&copy, &one) == CLUSTER_FINE && !heard.knows_generation && heard.term == 7,
+    tap_ok(hear(&copy, &one) == CLUSTER_FINE && !heard.knows_generation && heard.view.term == 7 &&
+               heard.view.voters == 3,
            "a copy sees that a member has not stored its generation");
     one.members[1].generation = 5;
     tap_ok(hear(&copy, &one) == CLUSTER_FINE && heard.knows_generation,

@@ -14,7 +14,7 @@ static struct standing after(enum standing_state state, size_t count, unsigned s
     struct testimony voters[RAFT_VOTERS_MAX] = {{.kind = TESTIMONY_NONE}};
     for (size_t i = 0; i < count; i++)
         if (set >> i & 1)
-            voters[i] = (struct testimony){kind, i, 1000};
+            voters[i] = (struct testimony){kind, {i, (uint32_t)count}, 1000};
     standing_weigh(&standing, voters, count);
     return standing;
 }
@@ -47,6 +47,13 @@ static void test_copy_needs_a_voter_of_each_majority(void)
     tap_equal(wrong_asks, 0, "a copy is accepted when a voter of each majority accepts it");
     tap_equal(wrong_announces, 0, "a copy takes part when a voter of each majority knows it");
     tap_equal(without_generation, 0, "voters that have not stored its generation do not count");
+
+    const struct testimony grown[3] = {
+        [1] = {TESTIMONY_KNOWS, {1, 5}, 1}, [2] = {TESTIMONY_KNOWS, {1, 5}, 1}};
+    struct standing standing = {.state = STANDING_COPY_ANNOUNCES};
+    standing_weigh(&standing, grown, 3);
+    tap_equal(standing.state, STANDING_COPY_ANNOUNCES,
+              "two voters are too few for a copy from before the cluster grew to five");
 }
 
 static void test_what_a_copy_sends(void)
@@ -88,8 +95,8 @@ static void test_refusals(void)
     tap_equal(after(STANDING_ORIGINAL, 3, 6, TESTIMONY_ORIGINAL_RUNS).state, STANDING_ORIGINAL,
               "a node that has become the original ignores a late refusal of the copy");
 
-    const struct testimony apart[3] = {
-        [1] = {TESTIMONY_OUTDATED, 0, 1}, [2] = {TESTIMONY_OUTDATED, 0, 1 + LIMIT_ABSTAIN_MS}};
+    const struct testimony apart[3] = {[1] = {TESTIMONY_OUTDATED, {0, 0}, 1},
+                                       [2] = {TESTIMONY_OUTDATED, {0, 0}, 1 + LIMIT_ABSTAIN_MS}};
     standing = (struct standing){.state = STANDING_ORIGINAL};
     standing_weigh(&standing, apart, 3);
     tap_equal(standing.state, STANDING_ORIGINAL, "a voter's word does not count once it is old");
