@@ -32,6 +32,12 @@ def reading(node):
     t.same(os.pread(fd, 10, 5), text.encode()[5:15], "pread in the middle")
     t.same(os.pread(fd, 10, 1 << 40), b"", "and far behind the end")
     os.close(fd)
+    for i in range(300, 385):
+        a.acquire(node.path("claim-%03d" % i))
+    fd = os.open(path, os.O_RDONLY)
+    t.same(t.outcome(os.pread, fd, 10, 5), "ESPIPE", "holders with 385 lines cannot be sought in")
+    os.close(fd)
+    t.same(t.run(["tail", "-n", "1", path]).stdout.split()[6], "claim-384", "tail finds the last of 385 holders")
     a.kill()
     t.same(t.cat(path), "", "all gone")
     a = t.Agent()
