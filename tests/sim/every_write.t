@@ -9,7 +9,7 @@ import re
 from sim_test import done, ok, run, SIM
 
 RUN = ["--kind", "node", "--every-write", "--profile", "calm", "--seed", os.environ.get("SEED") or "2",
-       "--servers", os.environ.get("SERVERS") or "1", "--events", os.environ.get("EVENTS") or "20"]
+       "--servers", os.environ.get("SERVERS") or "1", "--events", os.environ.get("EVENTS") or "60"]
 
 result = run(SIM, *RUN)
 branches = int(re.search(r"branches +(\d+)", result.stdout)[1])
