@@ -10,7 +10,7 @@ LOOKS = (
     ('ls -laR "$M"', 0), ('stat "$M"/job/x "$M" "$M"/job', 0), ('df "$M"', 0), ('df -i "$M"', 0),
     ('du -a "$M"', 0), ('find "$M" -ls', 0), ('file=$(echo "$M"/*/*) && test -n "$file"', 0),
     ('compgen -f "$M"/job/', 0), ('getfattr -d "$M"/job/x', 0),
-    # They trust the sizes of control files. As in /sys, they report that these are shorter.
+    # Empty control files have the size of a page, as in /sys. These report that they are shorter.
     ('rsync -a "$M"/ "$T"/rsync', 23), ('tar -cf "$T"/tar -C "$M" .', 2),
     ('cat "$M"/job/{x,token,last,holders,waiters,.limit}', 0),
     # The number of a free lock is no data, which they say.

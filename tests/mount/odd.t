@@ -28,6 +28,9 @@ def reading(node):
     t.same(t.run(["grep", "-c", "claim-", path]).stdout, "300\n", "grep -c")
     t.same(t.run(["head", "-n", "1", path]).stdout.split()[6], "claim-000", "head")
     t.same(t.run(["tail", "-n", "1", path]).stdout.split()[6], "claim-299", "tail")
+    for tail in (["tail"], ["busybox", "tail"]):
+        t.same(t.run([*tail, "-c", "3", node.path(".limit")]).stdout, "ed\n", tail[0] + " -c of a short control file")
+        t.ok(t.run([*tail, "-c", "100", node.path(".lockfs", "metrics")]).stdout, tail[0] + " -c of the metrics")
     fd = os.open(path, os.O_RDONLY)
     t.same(os.pread(fd, 10, 5), text.encode()[5:15], "pread in the middle")
     t.same(os.pread(fd, 10, 1 << 40), b"", "and far behind the end")
