@@ -74,7 +74,8 @@ int nodes_wait(struct nodes *nodes, uint32_t at, uint32_t slot, uint64_t max_ms)
 
 void nodes_interrupt(struct nodes *nodes, uint32_t at, uint32_t slot)
 {
-    nodes_event(nodes, at, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+    nodes_event(nodes, at,
+                &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
 }
 
 void nodes_file_of(const struct nodes *nodes, uint32_t at, uint32_t slot,

@@ -104,7 +104,8 @@ void random_node_interrupt(struct random_node *run, bool (*is_used)(uint32_t slo
     uint32_t slot = 1 + random_node_below(run, BENCH_SLOTS - 1);
     for (int tries = 0; tries < 8 && !is_used(slot); tries++)
         slot = 1 + random_node_below(run, BENCH_SLOTS - 1);
-    random_node_step(run, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+    random_node_step(
+        run, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
     run->collect();
 }
 

@@ -137,7 +137,7 @@ uint32_t desk_send(struct server *server, const struct desk_ask *ask,
 
 void desk_interrupt(struct server *server, uint32_t slot)
 {
-    struct node_event event = {.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}};
+    struct node_event event = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}};
 
     server->sim->stats->interrupts++;
     desk_of(server)->asks[slot].interrupted = true;

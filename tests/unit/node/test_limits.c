@@ -625,7 +625,7 @@ static void test_small_node(void)
     tap_equal(error_of(bench_reply(bench, 2)), 0, "a release lets the first one in");
     tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -EINPROGRESS,
               "and one more may wait");
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {4}});
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 4}});
     tap_equal(bench_flock(bench, 5, inode, handles[4], NODE_FLOCK_EXCLUSIVE, true, 5), -EINPROGRESS,
               "who gives up makes room as well");
 

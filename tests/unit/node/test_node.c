@@ -99,7 +99,7 @@ static void test_interrupt(void)
     bench_flock(bench, 1, inode, one, NODE_FLOCK_EXCLUSIVE, true, 7);
     bench_flock(bench, 2, inode, two, NODE_FLOCK_EXCLUSIVE, true, 8);
     bench->auto_persist = false;
-    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {2}};
+    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}};
     bench_step(bench, &interrupt);
     tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->error == -EINTR, "EINTR at once");
     bench_control(bench, NODE_ROOT_INODE, "waiters", 9, 0, text, sizeof text);
@@ -136,7 +136,7 @@ static void test_killed_while_asking_again(void)
     bench->auto_persist = false;
     tap_equal(bench_flock(bench, 1, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7), -EINPROGRESS,
               "the flock is asked for again");
-    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {1}};
+    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 1}};
     bench_step(bench, &interrupt);
     bench_release(bench, inode, handle);
     bench_persist(bench);
@@ -158,7 +158,7 @@ static void test_given_up_by_one_thread(void)
     bench->auto_persist = false;
     bench_flock(bench, 1, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7);
     bench_flock(bench, 2, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7);
-    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {1}};
+    struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 1}};
     bench_step(bench, &interrupt);
     bench->auto_persist = true;
     bench_persist(bench);
@@ -273,7 +273,7 @@ static void test_loss(void)
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
     bench_create(bench, lock, "f", true, 7, &inode, &handle);
     struct node_request wish = {
-        .op = NODE_OP_IOC_ON_LOSS, .inode = inode, .handle = handle, .signal = {10}};
+        .op = NODE_OP_IOC_ON_LOSS, .inode = inode, .handle = handle, .signal = {.number = 10}};
     bench_request(bench, wish, 0, 7);
     tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 8), 0, "somebody unlinks the claim");
     tap_equal(bench->lost_handle, handle, "its pollers are woken");

@@ -408,7 +408,8 @@ static void test_rename_given_up(void)
         bench->auto_persist = false;
         bench_request(bench, rename_of(lock, "a", lock, "b"), 1, 1);
         if (interrupted) {
-            bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {1}});
+            bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT,
+                                                   .interrupt = {.slot = 1}});
         } else {
             bench->now_ms += 6000;
             bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
@@ -430,7 +431,7 @@ static void test_rename_given_up(void)
     bench_create(bench, bench_reply(bench, 1)->inode, "pid", true, 1, NULL, NULL);
     bench->auto_persist = false;
     bench_request(bench, rename_of(lock, "d", lock, "e"), 1, 1);
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {1}});
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 1}});
     bench->auto_persist = true;
     bench_persist(bench);
     tap_equal(claims_of(bench), 0, "nor that of a directory with a file");
@@ -439,7 +440,7 @@ static void test_rename_given_up(void)
     bench_create(bench, lock, "b", true, 1, NULL, NULL);
     bench->auto_persist = false;
     bench_request(bench, rename_of(lock, "a", lock, "b"), 1, 1);
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {1}});
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 1}});
     bench->auto_persist = true;
     bench_persist(bench);
     tap_equal(bench_token(bench, inode, handle, &token), 0, "not renamed, it is held as before");
@@ -459,7 +460,8 @@ static void test_given_up(void)
     for (uint32_t i = 0; i < 3; i++) {
         bench->auto_persist = false;
         tap_ok(!bench_request(bench, asked[i], 1, 1), "on its way");
-        bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {1}});
+        bench_step(bench,
+                   &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 1}});
         tap_equal(error_of(bench_reply(bench, 1)), -EINTR, "and interrupted");
         tap_ok(!bench_request(bench, asked[i], 1, 1), "on its way again");
         bench->now_ms += 6000;
@@ -786,8 +788,8 @@ static void some_step(struct bench *bench, uint64_t *lock)
     switch (random_below(20)) {
     case 0:
         if (!bench->answered[slot] && bench->replies[slot].type)
-            bench_step(bench,
-                       &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+            bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT,
+                                                   .interrupt = {.slot = slot}});
         break;
     case 1:
         bench->now_ms += random_below(4000);
@@ -844,7 +846,8 @@ static void test_random(uint64_t steps)
     bench_persist(bench);
     tap_ok(!bench->failed, "%s", bench->failed ? bench->failed : "the node goes on");
     for (uint32_t i = 0; i < SLOTS; i++) {
-        bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {8 + i}});
+        bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT,
+                                               .interrupt = {.slot = 8 + i}});
         note_opened(bench, 8 + i);
         close_file(bench, i);
     }

@@ -50,7 +50,8 @@ static void flush(struct bench *bench, uint64_t inode, uint64_t handle, uint64_t
 
 static void interrupt(struct bench *bench, uint32_t slot)
 {
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+    bench_step(bench,
+               &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
 }
 
 /* Rule C8: CANCEL returns only what its owner has not locked since. */

@@ -775,7 +775,8 @@ static void close_all(void)
         /* Who holds and waits behind others, through one descriptor, is interrupted. */
         for (uint32_t slot = 1; slot < SLOTS; slot++)
             if (slots[slot].used && slots[slot].file >= 0 && number_of(&files[slots[slot].file]))
-                step((struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+                step(
+                    (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
         collect();
     }
     for (int i = 0; i < FILES; i++)

@@ -613,7 +613,8 @@ static void close_all(void)
         persist(true);
         for (uint32_t slot = 1; slot < SLOTS; slot++)
             if (slots[slot].used)
-                step((struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {slot}});
+                step(
+                    (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
         collect();
         for (int i = 0; i < FILES; i++)
             if (files[i].used && !files[i].requests)

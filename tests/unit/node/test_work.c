@@ -287,7 +287,7 @@ static void look_at_byte(struct desk *desk, uint32_t count)
 static void wait_for_byte(struct desk *desk, uint32_t count)
 {
     setlk(desk, count, NODE_OP_SETLK, 8, NODE_FLOCK_EXCLUSIVE, true, count, count + 1);
-    step(desk, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {count}});
+    step(desk, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = count}});
 }
 
 static void close_copy(struct desk *desk, uint32_t count)
@@ -384,7 +384,7 @@ static void wait_for_file(struct desk *desk, uint32_t i)
 
 static void give_up_wait(struct desk *desk, uint32_t count)
 {
-    step(desk, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {count / 2}});
+    step(desk, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = count / 2}});
 }
 
 static void let_next_in(struct desk *desk, uint32_t count)

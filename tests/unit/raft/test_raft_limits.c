@@ -333,7 +333,7 @@ static void test_follower_runs_full(void)
         lone_message(lone,
                      (struct raft_message){.type = RAFT_MESSAGE_PRE_VOTE_REPLY,
                                            .from = from,
-                                           .vote_reply = {raft_get_term(lone->raft) + 1, true}});
+                                           .vote_reply = {raft_get_term(lone->raft) + 1, true, 0}});
     tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER,
               "and begins no term that it has no room for");
     no_violations("a follower's terms full");

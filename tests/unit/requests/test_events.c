@@ -389,7 +389,7 @@ static void test_told(void)
     tap_equal(told(bench, "event", "granted"), 1, "a grant");
     bench_flock(bench, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
     tap_equal(told(bench, "event", "queued"), 1, "a wait");
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {2}});
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}});
     tap_equal(told(bench, "event", "unqueued"), 1, "its end");
     tap_equal(told(bench, "cause", "cancelled"), 1, "and why");
     tap_equal(bench->node->requests->counts.waits_interrupted, 1, "which is counted");
