@@ -7,7 +7,7 @@ import lockfs_test as t
 
 CYCLES, PROCESSES = 20000, 8
 # Tables that are large and thinly used get their pages one by one, by chance.
-WARM_UP, MEASURED = 2, 5
+WARM_UP, MEASURED = 3, 5
 GROWTH_KIB = 4096
 PROCESSES_KNOWN = 128  # fs/base/limits.h
 
