@@ -194,7 +194,11 @@ class Machine:
         os.close(fd)
 
     def free_disk(self):
+        """The removal is synced, or a loss of power would bring the ballast back for good."""
         os.unlink(self.outside(self.disk + "/ballast"))
+        fd = os.open(self.outside(self.disk), os.O_RDONLY)
+        os.fsync(fd)
+        os.close(fd)
 
 
 def patiently(condition, timeout_s):
