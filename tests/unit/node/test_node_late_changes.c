@@ -18,8 +18,9 @@ static struct node_attr attr_at(struct nodes *nodes, uint32_t at, uint64_t inode
 {
     const struct node_request request = {.op = NODE_OP_GETATTR, .inode = inode};
     const uint32_t slot = nodes_ask(nodes, at, request, CALLER);
-    return nodes_wait(nodes, at, slot, NODES_PATIENCE_MS) ? (struct node_attr){.nlink = 0}
-                                                          : nodes_reply(nodes, at, slot)->attr;
+    if (nodes_wait(nodes, at, slot, NODES_PATIENCE_MS))
+        return (struct node_attr){.nlink = 0};
+    return nodes_reply(nodes, at, slot)->attr;
 }
 
 static const struct way {
