@@ -111,6 +111,13 @@ static bool is_reserve_short(const struct snapshot_writer *writer)
            now_ms() >= writer->reserve_retry_at_ms;
 }
 
+/* A node that catches up counts the most that each unapplied entry could add, which can be many
+ * times its state. That room must return to the disk, which other files need too. */
+static bool is_reserve_excessive(const struct snapshot_writer *writer)
+{
+    return writer->reserve_bytes > wanted_reserve(writer) + 4 * ahead_of(writer);
+}
+
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
                               uint64_t written_bytes, bool short_of_room)
 {
@@ -129,8 +136,12 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
             return;
         }
     }
-    if (is_reserve_short(writer))
+    if (is_reserve_excessive(writer)) {
+        writer->reserve_bytes = wanted_reserve(writer);
         finish(writer, SNAPSHOT__RESERVE_ONLY);
+    } else if (is_reserve_short(writer)) {
+        finish(writer, SNAPSHOT__RESERVE_ONLY);
+    }
 }
 
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer)

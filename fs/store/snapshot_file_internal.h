@@ -70,8 +70,8 @@ int snapshot__write(struct snapshot__output *output, const struct disk *disk, co
 
 struct snapshot__path snapshot__reserve_path(const char *directory);
 
-/* Grows the reserve from `there` to `wanted` bytes, as far as the disk has room. Returns its
- * size. */
+/* Grows the reserve from `there` to `wanted` bytes, as far as the disk has room, or cuts it to
+ * that size. Returns its size. */
 uint64_t snapshot__reserve(const struct disk *disk, const char *directory, uint64_t there,
                            uint64_t wanted);
 

@@ -33,6 +33,9 @@ uint64_t snapshot__reserve(const struct disk *disk, const char *directory, uint6
         else
             step /= 2;
     }
+    uint64_t size;
+    if (disk->size(disk->context, file, &size) == 0 && size > wanted)
+        disk->truncate(disk->context, file, wanted);
     disk->close(disk->context, file);
-    return there;
+    return there < wanted ? there : wanted;
 }
