@@ -24,6 +24,7 @@ import traceback
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "mount"))
 import lockfs_test as t  # noqa: E402
+import slow_network  # noqa: E402
 
 PORT = 7101
 # What tests use where time matters: losses after 3 s, elections after 0.2 s.
@@ -183,7 +184,7 @@ class ClusterNode(t.Node):
         self.number = number
         self.stopped = False
         self.begun = False
-        self.host = "10.77.0.%d" % number
+        self.host = slow_network.address(number)
         self.name = "node%d" % number
         self.init = Init(self.name)
         self.program = t.LOCKFSD
@@ -339,23 +340,29 @@ class ClusterNode(t.Node):
 
 
 class Cluster:
-    def __init__(self, *options, count=3, always=(), environment=None):
+    def __init__(self, *options, count=3, always=(), environment=None, slow=False):
         """
         `options` for the first start of each node, `always` for each start; `environment` gives
         what a node's daemon has in its environment, from the number of the node. The
-        cluster begins as node 1, and the others join it when they are started first.
+        cluster begins as node 1, and the others join it when they are started first. A `slow` network
+        allows set_round_trip().
         """
         self.always = always
         self.count = count
         self._cuts = {}
         self.switch = Init("switch")
-        self.switch.run("ip", "link", "add", "bridge", "type", "bridge", "forward_delay", "0")
-        self.switch.run("ip", "link", "set", "bridge", "up")
+        switch = slow_network.namespace_of(self.switch.pid_here)
+        slow_network.make_bridge(switch)
         self.nodes = [ClusterNode(self, i + 1, options,
                                   environment=environment(i + 1) if environment else None)
                       for i in range(count)]
-        for node in self.nodes:
-            self._connect(node)
+        self.network = None
+        if slow:
+            self.network = slow_network.SlowNetwork(
+                switch, [slow_network.namespace_of(node.init.pid_here) for node in self.nodes])
+        else:
+            for node in self.nodes:
+                self._connect(node)
         t.at_end(self._end)
 
     def _connect(self, node):
@@ -419,6 +426,10 @@ class Cluster:
 
     # the network
 
+    def set_round_trip(self, ms, *nodes):
+        """From now on a round trip between each of them (all) and any other node takes so long."""
+        self.network.set_round_trip(ms, *(node.number for node in nodes))
+
     def cut(self, a, b, one_way=False):
         """Nothing gets from a to b any more, nor back, if not one_way."""
         self.drop([(a, b)] if one_way else [(a, b), (b, a)])
@@ -455,6 +466,8 @@ class Cluster:
 
     def _end(self):
         self.heal()
+        if self.network:
+            self.set_round_trip(0)
         for node in self.nodes:
             if node.stopped and node.lives():
                 node.go_on()
@@ -463,6 +476,8 @@ class Cluster:
         for node in ending:
             node.process.terminate()
         t.same([node.wait() for node in ending], [0] * len(ending), "all daemons end with 0")
+        if self.network:
+            self.network.stop()
 
 
 # ---- what tests ask again and again
