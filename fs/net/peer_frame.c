@@ -11,11 +11,14 @@ static_assert(LIMIT_PEER_FRAME_BYTES >= CODEC_PEER_HEADER_BYTES +
                                             RAFT_APPEND_ENTRIES_MAX * CODEC_PEER_ENTRY_BYTES +
                                             RAFT_ENTRY_BYTES_MAX + RAFT_APPEND_BYTES_MAX,
               "a frame has room for a full append");
+static_assert(LIMIT_PEER_FRAME_BYTES >= CODEC_PEER_HEADER_BYTES + RAFT_CHUNK_BYTES_MAX,
+              "a frame has room for a chunk of a snapshot");
 static_assert((int)LIMIT_PEER_FRAME_BYTES >= (int)CODEC_SESSION_BYTES,
               "a frame has room for what a session says");
 static_assert(LIMIT_PEER_QUEUE_BYTES >=
                   LIMIT_WINDOW * (PEER_FRAME_HEADER_BYTES + CODEC_SESSION_BYTES) +
-                      2 * RAFT_INFLIGHT_BYTES_MAX + LIMIT_PEER_FRAME_BYTES,
+                      2 * RAFT_INFLIGHT_BYTES_MAX + RAFT_CHUNKS_MAX * RAFT_CHUNK_BYTES_MAX +
+                      LIMIT_PEER_FRAME_BYTES,
               "a window of commands, what the core has in flight, and a message can wait");
 static_assert(LIMIT_PEERS == RAFT_MEMBERS_MAX - 1, "each node knows all others");
 

@@ -66,11 +66,14 @@ static void send_raft(struct nodes *nodes, struct nodes_server *server,
     static char buffer[LIMIT_COMMAND_BYTES];
     struct raft_message copy = *message;
     size_t len;
-    if (message->type == RAFT_MESSAGE_SNAPSHOT) {
+    if (message->type == RAFT_MESSAGE_SNAPSHOT && message->snapshot.bytes > 0) {
         const struct nodes_snapshot *snapshot = &server->snapshot;
         assert(snapshot->index == message->snapshot.index);
-        copy.snapshot.bytes = (uint32_t)(snapshot->len - message->snapshot.offset);
-        copy.snapshot.done = true;
+        if (message->snapshot.offset > snapshot->len)
+            return;
+        copy.snapshot.done = snapshot->len - message->snapshot.offset <= message->snapshot.bytes;
+        if (copy.snapshot.done)
+            copy.snapshot.bytes = (uint32_t)(snapshot->len - message->snapshot.offset);
         len = codec_encode_message(&copy, bytes);
         memcpy(bytes + len, snapshot->bytes + message->snapshot.offset, copy.snapshot.bytes);
         len += copy.snapshot.bytes;

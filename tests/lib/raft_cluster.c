@@ -34,6 +34,7 @@ static void init_core(struct cluster *cluster, struct cluster_server *server)
         .members_count = server->founding ? cluster->members_count : 0,
         .election_ms = CLUSTER_ELECTION_MS,
         .heartbeat_ms = CLUSTER_HEARTBEAT_MS,
+        .chunk_bytes = CLUSTER_CHUNK_BYTES,
         .max_drift_permille = cluster->drift_permille,
         .seed = cluster->seed + server->id,
     };
@@ -488,12 +489,10 @@ static void send(struct cluster *cluster, struct cluster_server *server,
         check(server->role == RAFT_LEADER && raft->snapshot.index == server->snapshot.index &&
               raft->snapshot.index_term == server->snapshot.term);
         message->snapshot = server->snapshot;
-        message->raft.snapshot.bytes = CLUSTER_CHUNK_BYTES;
-        if (raft->snapshot.offset + CLUSTER_CHUNK_BYTES >= server->snapshot.bytes) {
+        if (raft->snapshot.bytes > 0 &&
+            raft->snapshot.offset + raft->snapshot.bytes >= server->snapshot.bytes) {
             message->raft.snapshot.bytes =
-                raft->snapshot.offset < server->snapshot.bytes
-                    ? (uint32_t)(server->snapshot.bytes - raft->snapshot.offset)
-                    : 0;
+                (uint32_t)(server->snapshot.bytes - raft->snapshot.offset);
             message->raft.snapshot.done = true;
         }
         break;
@@ -535,6 +534,9 @@ static void carry_out(struct cluster *cluster, struct cluster_server *server,
         server->log.base = server->log.last = write->first;
         break;
     case RAFT_ACTION_SEND:
+        if (action->send.type == RAFT_MESSAGE_SNAPSHOT && action->send.snapshot.bytes > 0 &&
+            action->send.snapshot.offset > server->snapshot.bytes)
+            return;
         send(cluster, server, &action->send, &message);
         break;
     case RAFT_ACTION_COMMIT:

@@ -157,9 +157,9 @@ static void print_message(FILE *out, const struct cluster_message *message)
                 raft->snapshot.round);
         break;
     case RAFT_MESSAGE_SNAPSHOT_REPLY:
-        fprintf(out, "snapshot %" PRIu64 ", wants bytes from %" PRIu64 ", round %" PRIu64,
-                raft->snapshot_reply.index, raft->snapshot_reply.offset,
-                raft->snapshot_reply.round);
+        fprintf(out, "snapshot %" PRIu64 ", %swants bytes from %" PRIu64 ", round %" PRIu64,
+                raft->snapshot_reply.index, raft->snapshot_reply.rejected ? "rejects, " : "",
+                raft->snapshot_reply.offset, raft->snapshot_reply.round);
         break;
     case RAFT_MESSAGE_TIMEOUT_NOW:
         fputs("lead now", out);

@@ -28,6 +28,29 @@ struct message *message_make(const struct raft_message *raft, size_t entries_cou
     return message;
 }
 
+bool message_fit_chunk(struct server *server, const struct blob *blob, struct raft_message *chunk)
+{
+    struct sim *sim = server->sim;
+    const uint64_t offset = chunk->snapshot.offset;
+    const uint64_t window = (uint64_t)RAFT_CHUNKS_MAX * sim->plan.chunk_bytes;
+
+    if (blob == NULL || blob->index != chunk->snapshot.index ||
+        blob->term != chunk->snapshot.index_term ||
+        offset >= blob->size + (chunk->snapshot.bytes > 0 ? window : 1)) {
+        sim_broken(sim, server, "sends a snapshot that it does not have");
+        return false;
+    }
+    if (chunk->snapshot.bytes == 0)
+        return true;
+    if (offset > blob->size)
+        return false;
+    chunk->snapshot.done = blob->size - offset <= chunk->snapshot.bytes;
+    if (chunk->snapshot.done)
+        chunk->snapshot.bytes = (uint32_t)(blob->size - offset);
+    sim->stats->snapshot_chunks++;
+    return true;
+}
+
 void message_unref(struct message *message)
 {
     if (message == NULL || --message->refs > 0)
@@ -121,6 +144,8 @@ void network_send(struct server *server, struct message *message)
     bool lost;
 
     sim->stats->messages_sent++;
+    if (message->raft.type == RAFT_MESSAGE_SNAPSHOT_REPLY && message->raft.snapshot_reply.rejected)
+        sim->stats->chunks_rejected++;
     if (!message->session && adversary_sends(server, message))
         return;
     if (siege_sends(server, message))

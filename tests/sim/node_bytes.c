@@ -80,7 +80,6 @@ static void put_entries(struct server *server, struct message *message, size_t *
 
 struct message *node_kind_message(struct server *server, const struct raft_message *raft)
 {
-    struct sim *sim = server->sim;
     struct node_server *own = node_kind_of(server);
     struct message *message =
         message_make(raft, raft->type == RAFT_MESSAGE_APPEND ? raft->append.count : 0);
@@ -88,22 +87,13 @@ struct message *node_kind_message(struct server *server, const struct raft_messa
     size_t capacity = 0;
 
     if (raft->type == RAFT_MESSAGE_SNAPSHOT) {
-        const struct blob *blob = own->snapshot;
-        const uint64_t offset = raft->snapshot.offset;
-        uint32_t size;
-        if (blob == NULL || blob->index != raft->snapshot.index ||
-            blob->term != raft->snapshot.index_term || offset > blob->size) {
-            sim_broken(sim, server, "sends a snapshot that it does not have");
-            return message;
+        if (!message_fit_chunk(server, own->snapshot, &message->raft)) {
+            message_unref(message);
+            return NULL;
         }
-        size = (uint32_t)(blob->size - offset);
-        message->raft.snapshot.done = size <= sim->plan.chunk_bytes;
-        if (size > sim->plan.chunk_bytes)
-            size = sim->plan.chunk_bytes;
-        message->raft.snapshot.bytes = size;
         put(message, &capacity, head, codec_encode_message(&message->raft, head));
-        put(message, &capacity, blob->bytes + offset, size);
-        sim->stats->snapshot_chunks++;
+        put(message, &capacity, own->snapshot->bytes + raft->snapshot.offset,
+            message->raft.snapshot.bytes);
         return message;
     }
     put(message, &capacity, head, codec_encode_message(raft, head));

@@ -342,7 +342,8 @@ static void carry(struct server *server, struct kept_action *kept)
                 true);
         break;
     case NODE_ACTION_SEND:
-        send_kept(server, kept);
+        if (kept->message != NULL)
+            send_kept(server, kept);
         break;
     case NODE_ACTION_SEND_SESSION:
         send_session(server, kept);

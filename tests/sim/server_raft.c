@@ -187,6 +187,7 @@ static void start(struct server *server, uint64_t now_ms)
         .election_ms = sim->plan.election_ms,
         .heartbeat_ms = sim->plan.heartbeat_ms,
         .thrift_ms = sim->plan.heartbeat_ms / 10,
+        .chunk_bytes = sim->plan.chunk_bytes,
         .max_drift_permille = sim->plan.max_drift_permille,
         .seed = rng_next(&sim->rng),
     };
@@ -668,23 +669,11 @@ static bool send_message(struct server *server, const struct raft_message *raft)
         ((uint64_t *)(uintptr_t)message->commands)[i] = entry->command;
     }
     if (raft->type == RAFT_MESSAGE_SNAPSHOT) {
-        struct blob *blob = own->snapshot;
-        const uint64_t offset = raft->snapshot.offset;
-        if (blob == NULL || blob->index != raft->snapshot.index ||
-            blob->term != raft->snapshot.index_term || offset > blob->size) {
-            sim_broken(sim, server, "sends a snapshot that it does not have");
+        if (!message_fit_chunk(server, own->snapshot, &message->raft)) {
             message_unref(message);
-            return false;
+            return true;
         }
-        message->snapshot = blob_ref(blob);
-        message->raft.snapshot.bytes = sim->plan.chunk_bytes;
-        if (blob->size - offset <= sim->plan.chunk_bytes) {
-            message->raft.snapshot.bytes = (uint32_t)(blob->size - offset);
-            message->raft.snapshot.done = true;
-        } else {
-            message->raft.snapshot.done = false;
-        }
-        sim->stats->snapshot_chunks++;
+        message->snapshot = blob_ref(own->snapshot);
     }
     oracle_send(server, message, &own->log);
     network_send(server, message);

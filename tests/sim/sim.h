@@ -115,6 +115,7 @@ enum sim_exit {
     X(rate_changes, 1)                                                                             \
     X(snapshots_made, 1)                                                                           \
     X(snapshot_chunks, 1)                                                                          \
+    X(chunks_rejected, 1)                                                                          \
     X(snapshots_installed, 1)                                                                      \
     X(snapshots_refused, 1)                                                                        \
     X(snapshots_not_there, 0)                                                                      \
@@ -873,6 +874,8 @@ void damage_strike(struct server *server);
 
 /* network.c */
 struct message *message_make(const struct raft_message *raft, size_t entries_count);
+/* Fits a chunk to the end of the server's snapshot `blob`. False if there is nothing to send. */
+bool message_fit_chunk(struct server *server, const struct blob *blob, struct raft_message *chunk);
 void message_unref(struct message *message);
 /* Takes the reference. */
 void network_send(struct server *server, struct message *message);

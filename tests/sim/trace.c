@@ -305,8 +305,9 @@ static void print_message(const struct raft_message *m)
                m->snapshot.done ? ", the last" : "", m->snapshot.round);
         break;
     case RAFT_MESSAGE_SNAPSHOT_REPLY:
-        printf("SNAPSHOT_REPLY %" PRIu64 ", wants byte %" PRIu64 ", round %" PRIu64 "\n",
-               m->snapshot_reply.index, m->snapshot_reply.offset, m->snapshot_reply.round);
+        printf("SNAPSHOT_REPLY %" PRIu64 ", %swants byte %" PRIu64 ", round %" PRIu64 "\n",
+               m->snapshot_reply.index, m->snapshot_reply.rejected ? "rejects, " : "",
+               m->snapshot_reply.offset, m->snapshot_reply.round);
         break;
     case RAFT_MESSAGE_TIMEOUT_NOW:
         printf("TIMEOUT_NOW\n");

@@ -24,7 +24,7 @@ static void test_init(void)
     const struct raft_member twice[] = {{.id = 1, .voter = true}, {.id = 1}};
     const struct raft_member learner[] = {{.id = 1}};
     struct raft_member many[RAFT_MEMBERS_MAX + 1];
-    struct raft_config bad[9];
+    struct raft_config bad[10];
     size_t count = 0;
     void *memory = aligned_alloc(16, raft_size());
     struct raft *raft = NULL;
@@ -35,6 +35,7 @@ static void test_init(void)
         bad[i] = good;
     bad[count++].id = 0;
     bad[count++].heartbeat_ms = 0;
+    bad[count++].chunk_bytes = RAFT_CHUNK_BYTES_MAX + 1;
     bad[count++].election_ms = 2 * RIG_HEARTBEAT_MS;
     bad[count++].election_ms = 2 * RIG_HEARTBEAT_MS + 1;
     bad[count++].members = nobody;

@@ -184,6 +184,7 @@ static void some_message(struct run *run)
     case RAFT_MESSAGE_SNAPSHOT_REPLY:
         message.snapshot_reply.index = some_index(run);
         message.snapshot_reply.offset = like(run, 10);
+        message.snapshot_reply.rejected = below(run, 4) == 0;
         message.snapshot_reply.round = like(run, run->lone->raft->round);
         break;
     case RAFT_MESSAGE_TIMEOUT_NOW:

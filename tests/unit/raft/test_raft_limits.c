@@ -406,25 +406,43 @@ static void test_windows(void)
 
 static void test_sizes(void)
 {
+    enum { LARGE = 100 };
     struct lone *lone = new_lone_leader(2, 2);
     const struct raft_message *append;
+    size_t messages;
+    uint64_t entries;
+    uint32_t largest;
 
-    /* Entry 2 is just not among those whose sizes are known. */
-    lone_propose(lone, RAFT_SIZES_MAX, 1);
-    lone_propose(lone, 1, 1);
-    lone_turn_end(lone);
-    append = lone_sent(lone, RAFT_MESSAGE_APPEND, 2);
-    tap_ok(append != NULL && append->append.prev_index == 1 &&
-               append->append.count == RAFT_APPEND_ENTRIES_MAX,
-           "one entry of unknown size counts as the largest");
+    lone_propose(lone, 1, RAFT_ENTRY_BYTES_MAX);
+    lone_propose(lone, 3 * RAFT_SIZES_MAX, 50);
+    fill_window(lone, &messages, &entries, &largest);
+    tap_equal(
+        entries, RAFT_INFLIGHT_MAX * RAFT_APPEND_ENTRIES_MAX,
+        "small entries far from the end of the log fill all messages, beside a large one too");
     lone_free(lone);
 
+    for (int large_first = 0; large_first < 2; large_first++) {
+        lone = new_lone_leader(2, 2);
+        lone_propose(lone, LARGE, large_first ? RAFT_ENTRY_BYTES_MAX : 1);
+        lone_propose(lone, RAFT_SIZES_MAX - LARGE, 1);
+        lone_propose(lone, LARGE, large_first ? 1 : RAFT_ENTRY_BYTES_MAX);
+        lone_turn_end(lone);
+        append = lone_sent(lone, RAFT_MESSAGE_APPEND, 2);
+        tap_ok(append != NULL &&
+                   append->append.count == RAFT_APPEND_BYTES_MAX / RAFT_ENTRY_BYTES_MAX,
+               "entries that share a size count as the larger one, which is the %s",
+               large_first ? "older" : "newer");
+        lone_free(lone);
+    }
+
     lone = new_lone_leader(2, 2);
-    lone_propose(lone, RAFT_SIZES_MAX + 100, 1);
-    lone_turn_end(lone);
-    append = lone_sent(lone, RAFT_MESSAGE_APPEND, 2);
-    tap_ok(append != NULL && append->append.count == RAFT_APPEND_BYTES_MAX / RAFT_ENTRY_BYTES_MAX,
-           "and so many of them fill a message");
+    lone_propose(lone, LARGE, RAFT_ENTRY_BYTES_MAX);
+    lone_propose(lone, RAFT_SIZES_MAX - LARGE, 1);
+    lone_all_match(lone, 1);
+    check(lone_step(lone, compacted_to(1 + LARGE)) == RAFT_OK);
+    lone_propose(lone, RAFT_APPEND_ENTRIES_MAX, 1);
+    fill_window(lone, &messages, &entries, &largest);
+    tap_equal(largest, RAFT_APPEND_ENTRIES_MAX, "the sizes of deleted entries do not count");
     no_violations("sizes");
     lone_free(lone);
 }

@@ -86,6 +86,7 @@ static struct raft_message message_of(enum raft_message_type type)
     case RAFT_MESSAGE_SNAPSHOT_REPLY:
         message.snapshot_reply.index = 9;
         message.snapshot_reply.offset = 10;
+        message.snapshot_reply.rejected = true;
         message.snapshot_reply.round = 11;
         break;
     case RAFT_MESSAGE_TIMEOUT_NOW:
