@@ -25,6 +25,20 @@
     X(EARLY_COMMIT_OF_OLD_TERM, "a follower commits early before the term's no-op is committed")   \
     X(EARLY_COMMIT_NOT_READ, "reads do not wait for what a follower has committed early")          \
     X(VOTE_DESPITE_LOST_TAIL, "a server that has lost the end of its log votes as any other")      \
+    X(LOAN_OUTLASTS_LEASE, "a loan may end after the leader's own lease (L1)")                     \
+    X(LOAN_COUNTS_FROM_ANSWER, "a borrower counts its loan from the arrival of the answer (L1)")   \
+    X(LOAN_IGNORES_DRIFT, "a borrower does not allow for a slow clock (L1)")                       \
+    X(LOAN_OUTLASTS_PAUSE, "a borrower keeps its loan although its clock has stood still (L1)")    \
+    X(COMMIT_DESPITE_LOAN, "a leader commits what a borrower has not acknowledged (L2)")           \
+    X(EARLY_COMMIT_DESPITE_LOAN, "a follower commits early what a borrower lacks (L3)")            \
+    X(LOAN_WITHOUT_INDEX, "a borrower reads before it has applied the read index (L4)")            \
+    X(LOAN_IGNORES_ACKNOWLEDGED, "a borrower reads before it has applied what it has (L5)")        \
+    X(TRANSFER_DESPITE_LOAN, "leadership is transferred while a loan runs (L6)")                   \
+    X(VOTE_DESPITE_LOAN, "a leader that has stepped down votes while its loans run (L7)")          \
+    X(LOAN_OUTLASTS_TERM, "a borrower keeps its loan in a later term (L8)")                        \
+    X(LOAN_ENDS_WITH_REMOVAL, "a leader forgets the loan of a member that it removes (L9)")        \
+    X(LOANS_FORGOTTEN_AT_START, "the only voter commits at once after a start (L9)")               \
+    X(LOAN_DESPITE_HUNG_DISK, "a borrower that acknowledges nothing gets ever more loans")         \
     X(READ_BEFORE_NOOP, "reads are answered before the term's no-op is committed (6.4)")
 
 #ifdef RAFT_MUTANTS

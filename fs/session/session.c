@@ -295,6 +295,7 @@ void session_paused(struct session *session, uint64_t paused_ms)
     memset(own->sent_ms, 0, sizeof own->sent_ms);
     own->confirmations_count = 0;
     own->renewed_ms = 0;
+    replica_step(session->replica, &(struct raft_event){.type = RAFT_EVENT_PAUSED});
 }
 
 bool session_was_paused(const struct session *session)

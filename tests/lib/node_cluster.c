@@ -755,6 +755,11 @@ static bool all_ready(struct nodes *nodes, const void *leader)
     return nodes_leader(nodes) == *(const uint32_t *)leader;
 }
 
+void nodes_end_loans(struct nodes *nodes)
+{
+    nodes_run(nodes, NODES_ELECTION_MS * RAFT_LOAN_PERCENT / 100);
+}
+
 void nodes_lead(struct nodes *nodes, uint32_t at)
 {
     for (uint32_t tries = 0; tries < 10; tries++) {

@@ -184,6 +184,7 @@ struct nodes {
     struct node_limits limits;
     uint64_t true_ms;
     uint32_t latency_ms; /* of messages */
+    bool loses_loans;    /* a leader's answers arrive without the loan that they carry */
     uint32_t ttl_ms;
     uint32_t count; /* of those that begin the cluster: servers 1 and so on */
     uint32_t voters;
@@ -247,6 +248,10 @@ typedef bool nodes_condition(struct nodes *nodes, const void *context);
 /* False where it did not come true within so long. */
 bool nodes_run_until(struct nodes *nodes, nodes_condition *condition, const void *context,
                      uint64_t max_ms);
+
+/* Runs until no server has a loan of a leader's lease, so that reads go to the leader again and
+ * commits wait for a majority only. */
+void nodes_end_loans(struct nodes *nodes);
 
 /* The running server that leads in the highest term, 0: none. */
 uint32_t nodes_leader(const struct nodes *nodes);

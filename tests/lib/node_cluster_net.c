@@ -123,6 +123,12 @@ struct nodes_message *nodes_duplicate(const struct nodes_message *message)
 
 void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span bytes)
 {
+    char buffer[CODEC_SESSION_BYTES];
+    struct session_message answer;
+    if (nodes->loses_loans && codec_decode_session(bytes, &answer) && answer.lent_ms) {
+        answer.lent_ms = 0;
+        bytes = (struct span){buffer, codec_encode_session(&answer, buffer)};
+    }
     struct nodes_message *message = make(from, to, bytes);
     const struct nodes_rule *rule = rule_of(nodes, message);
     if ((rule && rule->lose) || !place_of(nodes, from) || !place_of(nodes, to)) {

@@ -101,7 +101,7 @@ def test_busy():
 
 
 def test_damage():
-    for kind, events in (("raft", "300000"), ("node", "100000")):
+    for kind, events in (("raft", "300000"), ("node", "250000")):
         result = run(SIM, "--kind", kind, "--profile", "damage", "--seed", "1", "--total-events", events)
         tried = all(re.search(counter + " +[1-9]", result.stdout)
                     for counter in ("writes_damaged", "writes_lost", "writes_misdirected", "summaries_ahead"))

@@ -21,6 +21,7 @@ static inline struct nodes *rows_begin(uint32_t ttl_ms)
     nodes_run(nodes, 300);
     if (error || !nodes_lock(nodes, N, "l"))
         tap_ok(false, "the cluster works at all");
+    nodes_end_loans(nodes);
     return nodes;
 }
 

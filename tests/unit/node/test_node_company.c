@@ -113,7 +113,7 @@ static void test_first_waiter(void)
     struct nodes_file first = open_there(nodes, A, "f");
     struct nodes_file second = open_there(nodes, A, "f");
     tap_equal(nodes_flock(nodes, &held, NODE_FLOCK_EXCLUSIVE, true, 7), 0, "one holds");
-    nodes_run(nodes, 200);
+    nodes_end_loans(nodes);
     nodes_hold(nodes, A, 0, NODES_HEARTBEAT);
     nodes_ask_flock(nodes, &first, NODE_FLOCK_EXCLUSIVE, true, 8);
     nodes_run(nodes, LIMIT_DEFERRED_MS);
@@ -169,7 +169,8 @@ static void test_attributes(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct node_request request = {.op = NODE_OP_GETATTR, .inode = nodes_lock(nodes, B, "l")};
-    nodes_run(nodes, NODE_LOCK_ATTR_VALID_MS);
+    nodes_end_loans(nodes);
+    nodes->loses_loans = true;
     nodes_hold(nodes, B, A, NODES_LOOK);
     uint32_t slot = nodes_ask(nodes, B, request, 7);
     tap_equal(nodes_answer(nodes, B, slot), -EINPROGRESS, "the leader is asked");

@@ -124,6 +124,7 @@ static void test_survivor_without_lease(void)
     nodes_run(nodes, NODES_ELECTION_MS);
     const struct node_request lookup = {
         .op = NODE_OP_LOOKUP, .inode = nodes_lock(nodes, N, "l"), .name = {"a", 1}};
+    nodes_end_loans(nodes);
     nodes_lose(nodes, 0, N, NODES_LOOKED);
     tap_equal(ask(nodes, lookup), -EINPROGRESS,
               "a claim that has survived a restart needs the leader until there is a lease");

@@ -451,9 +451,10 @@ static void test_forced_in_snapshot(enum forced_while is, bool by_create)
     nodes_open_file(nodes, C, "l", "f", 8, &other);
     if (is == FORCED_WAITING)
         tap_equal(nodes_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8), 0, "C holds");
+    uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_end_loans(nodes);
     if (is == FORCED_ASKING)
         hide_log(nodes);
-    uint64_t lock = nodes_lock(nodes, N, "l");
     uint32_t slot = by_create ? nodes_ask_create(nodes, N, lock, "f", true, 7)
                               : nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);
     nodes_run(nodes, 100);

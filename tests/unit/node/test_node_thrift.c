@@ -14,7 +14,7 @@ static void spare(struct nodes *nodes, uint32_t writes)
 {
     static const char content[LIMIT_CONTENT_BYTES];
     struct nodes_file file;
-    nodes_run(nodes, THRIFT_MS);
+    nodes_end_loans(nodes);
     rows_claim(nodes, A, "a", 7, &file);
     const struct node_request write = {.op = NODE_OP_WRITE,
                                        .inode = file.inode,

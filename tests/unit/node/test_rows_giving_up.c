@@ -49,6 +49,7 @@ static void row_23_cancel_crosses_grant(void)
     struct nodes_file other;
     struct nodes_file file;
     uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_end_loans(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);
@@ -327,6 +328,7 @@ static void row_39_untold_grant(void)
     struct nodes_file other;
     uint64_t lock = nodes_lock(nodes, N, "l");
     tap_equal(nodes_set(nodes, A, "l", ".delay", "60\n"), 0, "a lock with a delay");
+    nodes_end_loans(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);

@@ -98,6 +98,7 @@ static void row_25_resent_acquire(void)
     struct nodes_file file;
     uint64_t lock = nodes_lock(nodes, N, "l");
     uint64_t token = 0;
+    nodes_end_loans(nodes);
     nodes_hold(nodes, A, N, NODES_ENTRIES);
     uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
     nodes_run(nodes, 100);
