@@ -1,4 +1,5 @@
-/* A leader whose disk has no room for new work hands over to a voter that has. */
+/* A leader whose disk has no room for new work hands over to a voter that has. A leader whose
+ * followers have no room stays, and renews leases. */
 #include "rows.h"
 
 /* Room for what gives back, and for no new work. */
@@ -198,8 +199,106 @@ static void test_callers_try_again(uint32_t at)
     nodes_close(nodes);
 }
 
+/* The disk takes no entry at all, and the pings of its node say so. */
+static void set_stuck(struct nodes *nodes, uint32_t at, bool stuck)
+{
+    nodes_at(nodes, at)->log_room = stuck ? 0 : UINT64_MAX / 2;
+    for (uint32_t other = A; other <= N; other++)
+        nodes_at(nodes, other)->peers[at - 1].disk = stuck ? DISK_FULL : DISK_WORKS;
+}
+
+/* Leaves an entry in the log of A that cannot be committed. */
+static void stop_commits(struct nodes *nodes)
+{
+    set_stuck(nodes, B, true);
+    set_stuck(nodes, C, true);
+    const uint32_t slot = nodes_ask_create(nodes, A, NODE_ROOT_INODE, "new", true, 7);
+    tap_equal(nodes_wait(nodes, A, slot, 2 * NODES_OP_TIMEOUT_MS), -ETIMEDOUT,
+              "new work times out when both followers are full");
+}
+
+static bool says_voters_full(struct nodes *nodes, uint32_t at)
+{
+    char text[4096] = "";
+    nodes_read(nodes, at, ".lockfs", "status", 7, 0, text, sizeof text);
+    return strstr(text, "\nstate voters_full\n") != NULL;
+}
+
+static void test_followers_full_keep_leader_and_claims(void)
+{
+    struct nodes *nodes = begin();
+    struct nodes_file files[N + 1];
+    for (uint32_t at = A; at <= N; at++) {
+        const char name[] = {(char)('a' + at), 0};
+        nodes_mkdir(nodes, at, name);
+        tap_equal(nodes_claim(nodes, at, name, "kept", 7, &files[at]), 0, "%u claims",
+                  (unsigned)at);
+    }
+    nodes_run(nodes, NODES_ELECTION_MS);
+    const uint64_t term = raft_get_term(nodes_raft(nodes, A));
+    stop_commits(nodes);
+    uint32_t other_states = 0;
+    for (uint32_t ms = 0; ms < 2 * NODES_TTL_MS; ms += NODES_HEARTBEAT_MS) {
+        other_states += !says_voters_full(nodes, A) + !says_voters_full(nodes, B);
+        if (ms % NODES_TTL_MS == 0)
+            nodes_ask_create(nodes, B, NODE_ROOT_INODE, ms ? "second" : "first", true, 7);
+        nodes_run(nodes, NODES_HEARTBEAT_MS);
+    }
+    tap_equal(other_states, 0, "the status says voters_full all the time, also after timeouts");
+    tap_ok(nodes_leader(nodes) == A && raft_get_term(nodes_raft(nodes, A)) == term,
+           "full followers cause no election");
+    for (uint32_t at = A; at <= N; at++)
+        tap_equal(rows_token(nodes, &files[at]), 0, "%u keeps its claim while nothing commits",
+                  (unsigned)at);
+    set_stuck(nodes, C, false);
+    nodes_run(nodes, 2 * NODES_HEARTBEAT_MS);
+    tap_equal(claim(nodes, N, "again"), 0, "new work is done when one follower has room again");
+    nodes_close(nodes);
+}
+
+static void test_full_follower_is_not_flooded(void)
+{
+    enum { HEARTBEATS = 20 };
+    struct nodes *nodes = begin();
+    uint32_t appends = 0;
+    nodes->latency_ms = 1;
+    stop_commits(nodes);
+    for (uint32_t ms = 0; ms < HEARTBEATS * NODES_HEARTBEAT_MS; ms++) {
+        nodes_run(nodes, 1);
+        appends += nodes_count(nodes, A, B, NODES_APPEND);
+    }
+    /* Each renewal causes a round of heartbeats, too. */
+    tap_ok(appends >= HEARTBEATS && appends <= 2 * HEARTBEATS,
+           "a full follower is offered entries once in a round: %u times", (unsigned)appends);
+    nodes_close(nodes);
+}
+
+/* An expiry that cannot be committed for lack of room still ends the renewals of its session. */
+static void test_followers_full_and_expiry(void)
+{
+    struct nodes *nodes = begin();
+    struct nodes_file kept;
+    struct nodes_file lost;
+    tap_equal(nodes_claim(nodes, B, "work", "kept", 7, &kept), 0, "B claims");
+    rows_claim(nodes, N, "lost", 7, &lost);
+    nodes_run(nodes, NODES_ELECTION_MS);
+    nodes_hold(nodes, N, A, NODES_RENEW | NODES_COMMANDS);
+    stop_commits(nodes);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_equal(nodes_logged(nodes, A, COMMAND_EXPIRE_CLAIM, N), 1, "the expiry of N is logged");
+    nodes_hold(nodes, A, N, NODES_RENEWED);
+    nodes_let_go(nodes, N, A, NODES_RENEW | NODES_COMMANDS);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_equal(nodes_count(nodes, A, N, NODES_RENEWED), 0, "no renewal of N is confirmed over it");
+    tap_equal(rows_token(nodes, &kept), 0, "the expiry of N does not hold up the renewals of B");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    test_followers_full_keep_leader_and_claims();
+    test_full_follower_is_not_flooded();
+    test_followers_full_and_expiry();
     test_callers_try_again(A);
     test_callers_try_again(C);
     test_callers_try_again(N);
