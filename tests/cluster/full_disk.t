@@ -2,6 +2,7 @@
 """A node's disk is full: the others go on, and so does it when there is room again."""
 
 import concurrent.futures
+import itertools
 import os
 import time
 
@@ -18,7 +19,10 @@ WRITERS = 20
 
 def write_some(path, count):
     """So many writes of 4 KiB into a claim. The first error, if any, and how many were done."""
-    fd = os.open(path, t.CLAIM, 0o666)
+    try:
+        fd = os.open(path, t.CLAIM, 0o666)
+    except OSError as error:
+        return os.strerror(error.errno), 0
     try:
         for i in range(count):
             os.pwrite(fd, CONTENT, 0)
@@ -65,7 +69,7 @@ def full(cluster, victim, name):
     t.ok(t.wait_until(lambda: victim.eye().is_full(victim.data)), name + ": its disk is full")
     error, done = a.begin("write_all", others[0].path("big"), WRITES).finish(200)
     t.same(error, None, name + ": the others go on, with %d writes" % done)
-    t.ok(victim.state()["role"] != "leader", name + ": and one of them leads")
+    t.ok(t.wait_until(lambda: cluster.leader() in others), name + ": and one of them leads")
     b = others[1].agent()
     fd, took = c.acquires_within(b, others[1].path("more"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), name + ": and claims, after %.2f s" % took)
@@ -94,26 +98,55 @@ def full(cluster, victim, name):
     cluster.wait_ready()
 
 
+def leads_with(node, state):
+    said = node.state()
+    return (said["role"], said["state"]) == ("leader", state)
+
+
 def all_followers_full(cluster):
-    """They answer heartbeats, so the leader keeps its lease although it can commit nothing."""
+    """
+    A busy machine may cause an election at any time, but a leader without room hands over to the
+    node that has some. That the leader stays and no claim is lost is shown without a real clock, in
+    tests/unit/node/test_node_full.c.
+    """
     leader = cluster.leader()
     followers = cluster.others(leader)
     fillings = [node.agent().begin("fill", node.data + "/filler") for node in followers]
     t.wait_until(lambda: all(node.eye().is_full(node.data) for node in followers))
-    error, _ = leader.agent().begin("write_all", leader.path("big"), WRITES).finish(200)
-    t.ok(error, "writes fail when the disks of both followers are full")
-    t.ok(t.wait_until(lambda: leader.state()["state"] == "voters_full"),
+    writer = leader.agent()
+    names = ("big%d" % i for i in itertools.count())
+
+    def write():
+        return writer.begin("write_all", leader.path(next(names)), WRITES).finish(200)[0]
+
+    def in_the_end(condition):
+        """A follower's log may still have room when a write times out, or get some before the filler."""
+        def attempt():
+            if condition():
+                return True
+            write()
+            return condition()
+        return t.wait_until(attempt, 60)
+
+    def metrics_say_so():
+        metrics = leader.cat(".lockfs", "metrics")
+        return "\nlockfs_failures_tolerated 0\n" in metrics and "\nlockfs_serving 0\n" in metrics
+
+    t.ok(t.wait_until(write, 60), "writes fail when the disks of both followers are full")
+    t.ok(in_the_end(lambda: leads_with(leader, "voters_full")),
          "the leader's status says that the voters' disks are full")
-    metrics = leader.cat(".lockfs", "metrics")
-    t.ok("\nlockfs_failures_tolerated 0\n" in metrics and "\nlockfs_serving 0\n" in metrics,
+    t.ok(in_the_end(metrics_say_so),
          "the leader's metrics say that it does not serve, and tolerates no failure")
-    t.same([leader.members()[node.name][2] for node in followers], ["disk-full"] * 2,
-           "the list of members names the full disks")
+    t.ok(in_the_end(lambda: all(leader.members()[node.name][2] == "disk-full" for node in followers)),
+         "the list of members names the full disks")
+    for node in cluster:
+        t.note("%(node)s: %(role)s, %(state)s, term %(term)s, commit %(commit_index)s of %(last_index)s" % node.state())
     for node, filling in zip(followers, fillings):
         node.init.run("rm", node.data + "/filler")
         filling.finish()
     cluster.wait_ready()
-    t.ok(t.wait_until(lambda: leader.state()["state"] == "serving"), "with room again, the leader says serving")
+    t.ok(t.wait_until(lambda: all(node.state()["state"] == "serving" for node in cluster)),
+         "with room again, all nodes say serving")
 
 
 def test():
