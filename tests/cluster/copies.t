@@ -24,7 +24,7 @@ def refused(cluster, victim, copy, what, why):
                "%s: refused, the %s time" % (what, turn))
 
 
-def with_a_later_start(cluster, leader, victim):
+def with_a_later_start(cluster, victim):
     copy = victim.data + ".copy"
     last = victim.data + ".last"
     victim.stop()
@@ -255,10 +255,11 @@ def test():
     beside_the_node(cluster, cluster.followers()[0])
     on_one_side_of_a_cut(cluster, learner, *cluster)
     with_a_stale_voter(cluster, *cluster)
+    with_a_later_start(cluster, cluster.followers()[0])
+    # Only the leader knows which entries a node has confirmed, so load must not cause an election.
+    cluster = c.Cluster("--ttl", "30", "--election-ms", "3000").start()
     leader = cluster.leader()
-    victim = cluster.others(leader)[0]
-    with_a_later_start(cluster, leader, victim)
-    with_later_entries(cluster, cluster.leader(), victim)
+    with_later_entries(cluster, leader, cluster.others(leader)[0])
     cluster = c.Cluster(*c.QUICK).start()
     rolled_back(cluster, cluster.followers()[0])
 

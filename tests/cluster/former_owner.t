@@ -10,7 +10,7 @@ NOBODY, DAEMON = 65534, 1
 
 
 def test():
-    cluster = c.Cluster(*c.QUICK, count=2).start()
+    cluster = c.Cluster(count=2).start()
     one, two = cluster.nodes
     root, user = one.agent(), two.agent()
     user.setgroups([NOBODY, DAEMON])

@@ -14,7 +14,8 @@ def flag(number):
 def test():
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2"), environment=lambda number: dict(
         t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=flag(number))).start()
-    leader, (watched, unwatched) = cluster.leader(), cluster.followers()
+    leader = cluster.leader()
+    watched, unwatched = cluster.others(leader)
 
     def is_listed(node, state):
         return t.wait_until(lambda: leader.members()[node.name][2] == state, 10 * t.SLOW)

@@ -40,6 +40,7 @@ def test():
     t.ok(is_replaced(leader) and holds[leader](), "the stopped server of a leader is replaced, and its lock is held")
     t.ok(is_replaced(empty) and df.finish().returncode == 0, "so is one without locks, and df returns")
 
+    cluster.wait_ready()  # the time without a leader has used up a part of each lease
     s.send(spinning, spinning.server(), signal.SIGURG)
     t.ok(is_replaced(spinning) and holds[spinning](), "a server in an endless loop is replaced, and its lock is held")
     waited = re.search(r"has hung for ([\d.]+) s", spinning.log())

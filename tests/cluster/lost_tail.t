@@ -53,7 +53,7 @@ def says(node, since, text):
 
 def beside_a_lagging_voter(cluster):
     leader = cluster.leader()
-    victim, lagging = cluster.followers()
+    victim, lagging = cluster.others(leader)
     cluster.isolate(lagging)
     _, first = grant(leader, "job")
     victim.kill()
@@ -76,7 +76,7 @@ def beside_a_lagging_voter(cluster):
 
 def under_its_leader(cluster):
     leader = cluster.leader()
-    victim, other = cluster.followers()
+    victim, other = cluster.others(leader)
     other.stop_clock()  # so that the grant needs the victim
     grant(leader, "acknowledged")
     victim.kill()

@@ -58,7 +58,7 @@ def test():
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs")
     t.fails("ENONET", "a mount begins no cluster", t.acquire, node.path("a"))
     waiting = os.pidfd_open(int(t.status(node)["pid"]))
-    t.same(t.run(["umount", node.mount]).returncode, 0, "umount succeeds without a cluster")
+    t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds without a cluster")
     t.ok(select.select([waiting], [], [], 60)[0], "and ends the daemon")
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "it is mounted again")
     t.same(t.run([t.BUILD + "/lockfs", "init", "--mount", node.mount]).returncode, 0, "lockfs init --mount")

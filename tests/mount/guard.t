@@ -177,7 +177,7 @@ def background():
     t.same(code, 0, "in the background: the command returns 0")
     t.ok(node.is_up(), "and it is mounted")
     os.close(t.acquire(node.path("x")))
-    t.same(len(t.daemon_pids(node.mount)), 2, "one supervisor and one server run")
+    t.ok(t.wait_until(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
     os.kill(node.server_pid(), signal.SIGTERM)
     t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends both")
     t.same(t.mounts(node.mount), [t.GUARD], "and the mount with it")

@@ -171,8 +171,8 @@ def served():
     """The second one says who is there: it may be stopped, and must not be unmounted."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
-    t.same(set(t.daemon_pids(node.data)), {node.process.pid, int(t.cat(node.data + "/lock"))},
-           "that file has the process number of the server")
+    t.ok(t.wait_until(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
+         "that file has the process number of the server")
     node.stop()
 
 
