@@ -1,0 +1,423 @@
+/*
+ * A model for spin of early commit, reads by lease and loans of the lease, together with elections,
+ * for three voters and a learner. tests/raft/model.t searches all of its states. To read a
+ * counterexample, run these in an empty folder with a copy of this file:
+ *
+ *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -run model.pml
+ *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -t -p -g model.pml
+ *
+ * It asserts that all applied entries agree, and that no read misses an entry that any server had
+ * applied when the read began. It is written by hand, so it checks the rules and not the C code.
+ *
+ * The abstractions are meant to allow more than the code does. That is argued here, not proved.
+ * - Time is the order in which timers end. The model assumes that a timer which begins later and is
+ *   no shorter ends no sooner. Drift and rounding of clocks are left to the simulator.
+ * - A message is knowledge that stays. A server may take what the leader of a term has sent at any
+ *   later time or never, until it enters a later term. That covers loss, delay and duplication.
+ * - Acknowledgements and loans arrive at once. They only permit steps that nobody has to take.
+ * - An election is one step of the candidate and one voter, so one leader in a term is assumed.
+ *   Pre-votes and failed campaigns appear only in that a leader may step down at any time.
+ * - Nobody follows the last leader, so it neither steps down nor loses its lease.
+ * - A server's log is what is durable on its disk, and it takes one entry at a time. A leader sends
+ *   entries before its own disk has them.
+ * - Only a loan makes others wait for the learner. So it takes its entries when it has one.
+ * - Only the longest applied log is kept. A read takes one step, at the lowest index that the rules
+ *   allow, since a read that takes longer only sees more.
+ * - A borrower keeps its loan over a restart and a change of its term. So this model does not need
+ *   rule L8 of loans.c.
+ *
+ * Not modelled: changes of members and other numbers of voters (rule L9), snapshots, lost tails,
+ * reads by a round of heartbeats, and liveness.
+ */
+
+/* The bounds. Restarts, heartbeats, reads and successive loans have none. */
+#ifndef TERMS
+#define TERMS 2 /* terms that have a leader, each with a no-op */
+#endif
+#ifndef COMMANDS
+#define COMMANDS 1 /* further entries, in all terms together */
+#endif
+#ifndef LOANS
+#define LOANS 1 /* loans that run at the same time */
+#endif
+
+/* The rules. With -DWITHOUT=NAME one is taken out, and the search must find a counterexample. L1 to
+ * L7 are the numbers in loans.c. */
+#define VOTE_COMPARES_LOGS 1
+#define COMMIT_ONLY_OWN_TERM 2
+#define EARLY_ONLY_AFTER_NOOP 3
+#define EARLY_ONLY_WITH_MAJORITY 4
+#define EARLY_ONLY_WHEN_DURABLE 5
+#define READ_WAITS_FOR_TOLD 6
+#define NO_VOTE_AFTER_HEARTBEAT 7
+#define NO_VOTE_AFTER_FOLLOWER_RESTART 8
+#define NO_LEASE_BEFORE_NOOP 9
+#define NO_LEASE_AFTER_TRANSFER 10
+#define LOAN_NEEDS_LEASE 11             /* L1 */
+#define LOAN_ENDS_WITH_LEASE 12         /* L1 */
+#define BORROWER_ENDS_FIRST 13          /* L1 */
+#define COMMIT_WAITS_FOR_BORROWERS 14   /* L2 */
+#define EARLY_WAITS_FOR_BORROWERS 15    /* L3 */
+#define LOAN_NAMES_COMMIT 16            /* L4 */
+#define LOAN_NAMES_TOLD 17              /* L4 */
+#define BORROWER_APPLIES_DURABLE 18     /* L5 */
+#define TRANSFER_WAITS_FOR_LOANS 19     /* L6 */
+#define NO_LOAN_AFTER_TRANSFER 20       /* L6 */
+#define NO_VOTE_WHILE_LENDING 21        /* L7 */
+#define NO_VOTE_AFTER_LENDER_RESTART 22 /* L7 */
+#ifndef WITHOUT
+#define WITHOUT 0
+#endif
+#define RULE(name) (WITHOUT != name)
+
+/* What must be possible. With -DWITNESS=NAME the search must find a run in which it happens. */
+#define EARLY_COMMIT 1
+#define SECOND_LEADER_COMMITS 2
+#define SECOND_LEADER_READS 3
+#define DEPOSED_LEADER_COMMITS 4
+#define FOLLOWER_READS_NEW_COMMIT 5
+#define LEARNER_READS_NEW_COMMIT 6
+#define READ_AFTER_LENDER_STEPS_DOWN 7
+#ifndef WITNESS
+#define WITNESS 0
+#endif
+
+/* The properties. With -DONLY=NAME the others are not checked. */
+#define ENTRIES_AGREE 1
+#define LEASE_READ_IS_FRESH 2
+#define LOAN_READ_IS_FRESH 3
+#ifndef ONLY
+#define ONLY 0
+#endif
+#define IGNORES(name) (ONLY != 0 && ONLY != name)
+
+#define VOTERS 3
+#define LEARNER 3
+#define SERVERS 4
+#define ABSENT 255 /* the term of the learner while it matters to nobody */
+#define BIT(n) (1 << (n))
+
+/* A log is a set of bits, one for each entry. Each term has its own range of bits, which begins
+ * with its no-op. So the log that is more up to date is the greater number, and the common prefix
+ * of two logs is their intersection. A prefix of a leader's log stands for its last index. */
+#if TERMS * (COMMANDS + 1) > 8
+#error "A log must fit into a byte."
+#endif
+#define NOOP(t) BIT((t) * (COMMANDS + 1))
+#define FIRST(set) ((set) & -(set))
+#define UP_TO(log, entry) ((log) & (2 * (entry) - 1))
+#define IS_PREFIX(a, b) (((a) & ~(b)) == 0)
+#define LENGTH(log) ((log & 1) + (log >> 1 & 1) + (log >> 2 & 1) + (log >> 3 & 1) + \
+                     (log >> 4 & 1) + (log >> 5 & 1) + (log >> 6 & 1) + (log >> 7 & 1))
+
+typedef Term {
+    byte leader;
+    byte entries;        /* the leader's log, durable there or not */
+    byte commit;
+    byte read_index;     /* the commit index, or the highest index that was told */
+    byte match[SERVERS]; /* what each server has acknowledged */
+    byte told[SERVERS];  /* what each server was told to commit early */
+    byte loan[SERVERS];  /* the index of a loan that runs on the borrower's clock, or 0 */
+    byte backer;         /* the voter whose answer to a heartbeat gives the lease, as a set */
+    bool leads;          /* the leader has not stepped down */
+    bool transferred     /* it has sent TIMEOUT_NOW */
+};
+
+Term terms[TERMS];
+byte elected;       /* how many terms have had a leader; terms count from 0 */
+byte commands;      /* how many were proposed */
+byte loans;         /* how many run */
+byte term[SERVERS];
+byte disk[SERVERS];
+byte lent[VOTERS];  /* the set of borrowers, as the lender knows it */
+bool quiet[VOTERS]; /* no election timeout has passed since a heartbeat or a restart */
+byte applied;       /* the longest log that any server has applied */
+
+/* These live within one step. spin names the one whose assertion fails. */
+hidden byte entries_agree, lease_read_is_fresh, loan_read_is_fresh, witness_is_absent;
+hidden byte i, j, prefix, protecting, learner_matters;
+
+#define IS_LEADER(s) (terms[term[s]].leads && terms[term[s]].leader == s)
+#define KNOWS_COMMIT(t) (terms[t].commit >= NOOP(t))
+#define IS_LAST(t) ((t) == TERMS - 1)
+#define HAS_LEASE(t) (terms[t].backer != 0 || IS_LAST(t))
+#define HAS_LOANS(t) (terms[t].loan[0] | terms[t].loan[1] | terms[t].loan[2] | terms[t].loan[3])
+
+/* The set of servers that have acknowledged an entry, and what a leader asks of such a set. */
+#define HOLDS(t, s, entry) ((terms[t].match[s] & (entry)) -> BIT(s) : 0)
+#define HOLDERS(t, entry) \
+    (HOLDS(t, 0, entry) | HOLDS(t, 1, entry) | HOLDS(t, 2, entry) | HOLDS(t, 3, entry))
+#define IS_MAJORITY(set) (((set) & 7) != FIRST((set) & 7))
+#define HAS_BORROWERS(t, set) ((lent[terms[t].leader] & ~(set)) == 0)
+
+inline witness(name, happens)
+{
+    witness_is_absent = !(WITNESS == name && (happens));
+    assert(witness_is_absent)
+}
+
+inline apply(log)
+{
+    entries_agree = IS_PREFIX(log, applied) || IS_PREFIX(applied, log) || IGNORES(ENTRIES_AGREE);
+    assert(entries_agree);
+    applied = applied | log
+}
+
+/* Clears what no step can read any more, and ends each waiting that protects no lease or loan.
+ * States that differ only in these then count as one. */
+inline forget()
+{
+    protecting = 0;
+    learner_matters = false;
+    for (i : 0 .. elected - 1) {
+        for (j : 0 .. SERVERS - 1) {
+            if
+            :: term[j] > i || IS_PREFIX(terms[i].told[j], applied) -> terms[i].told[j] = 0
+            :: else
+            fi
+        }
+        if
+        :: HAS_LOANS(i) -> protecting = protecting | BIT(terms[i].leader)
+        :: !HAS_LOANS(i) && !terms[i].leads -> terms[i].backer = 0; terms[i].leader = 0
+        :: !HAS_LOANS(i) && terms[i].leads && terms[i].transferred &&
+           RULE(NO_LEASE_AFTER_TRANSFER) && RULE(NO_LOAN_AFTER_TRANSFER) -> terms[i].backer = 0
+        :: else
+        fi;
+        protecting = protecting | terms[i].backer;
+        learner_matters = learner_matters || terms[i].loan[LEARNER] || terms[i].told[LEARNER]
+    }
+    for (j : 0 .. VOTERS - 1) {
+        quiet[j] = quiet[j] && (protecting & BIT(j))
+    }
+    if
+    :: !learner_matters -> term[LEARNER] = ABSENT; disk[LEARNER] = 0
+    :: else
+    fi;
+    for (i : 0 .. elected - 1) {
+        for (j : 0 .. SERVERS - 1) {
+            if
+            :: !terms[i].leads || term[j] == ABSENT -> terms[i].match[j] = 0
+            :: else
+            fi
+        }
+        if
+        :: term[0] > i && term[1] > i && term[2] > i && term[3] > i -> terms[i].entries = 0
+        :: else
+        fi;
+        terms[i].transferred = terms[i].transferred && (terms[i].leads || i == elected - 1)
+    }
+    skip /* The loop must not leave a d_step by its break. */
+}
+
+inline end_loan(t, s)
+{
+    if
+    :: terms[t].loan[s] != 0 ->
+        terms[t].loan[s] = 0;
+        loans--;
+        lent[terms[t].leader] = lent[terms[t].leader] & ~BIT(s)
+    :: else
+    fi
+}
+
+/* election.c. A candidate has waited for an election timeout since it heard a leader, restarted or
+ * stepped down, so its own loans are over. A transfer overrides the waiting of both servers. */
+#define MAY_CAMPAIGN(s) (!quiet[s] && lent[s] == 0)
+#define MAY_VOTE(s) \
+    ((!quiet[s] || !RULE(NO_VOTE_AFTER_HEARTBEAT)) && \
+     (lent[s] == 0 || !RULE(NO_VOTE_WHILE_LENDING)))
+#define MAY_ELECT(s, voter) \
+    (elected < TERMS && !IS_LEADER(s) && !IS_LEADER(voter) && \
+     (disk[s] >= disk[voter] || !RULE(VOTE_COMPARES_LOGS)) && \
+     (elected == 0 -> s == 0 && voter == 1 /* The voters are alike at first. */ \
+                    : terms[elected - 1].transferred || MAY_CAMPAIGN(s) && MAY_VOTE(voter)))
+
+inline elect(s, voter)
+{
+    term[s] = elected;
+    term[voter] = elected;
+    quiet[s] = false;
+    lent[s] = 0;
+    terms[elected].leader = s;
+    terms[elected].leads = true;
+    terms[elected].entries = disk[s] | NOOP(elected);
+    terms[elected].match[s] = disk[s];
+    elected++;
+    forget()
+}
+
+#define NEXT_VOTER ((_pid + 1) % VOTERS)
+#define LAST_VOTER ((_pid + 2) % VOTERS)
+
+/* What a voter does in any term. Its number is _pid. */
+active [VOTERS] proctype voter()
+{
+end:
+    do
+    :: d_step { MAY_ELECT(_pid, NEXT_VOTER) -> elect(_pid, NEXT_VOTER) }
+    :: d_step { MAY_ELECT(_pid, LAST_VOTER) -> elect(_pid, LAST_VOTER) }
+
+    /* A leader steps down, for whatever reason. */
+    :: d_step { IS_LEADER(_pid) && !IS_LAST(term[_pid]) ->
+        terms[term[_pid]].leads = false;
+        terms[term[_pid]].read_index = 0;
+        terms[term[_pid]].commit = 0;
+        forget()
+    }
+
+    /* A voter restarts, a leader after stepping down. It forgets its loans and the last heartbeat,
+     * and waits for an election timeout instead. Other restarts would only forbid steps. */
+    :: d_step { !IS_LEADER(_pid) && (quiet[_pid] || lent[_pid] != 0) ->
+        quiet[_pid] = quiet[_pid] && RULE(NO_VOTE_AFTER_FOLLOWER_RESTART) ||
+                      lent[_pid] != 0 && RULE(NO_VOTE_AFTER_LENDER_RESTART);
+        lent[_pid] = 0
+    }
+
+    /* An election timeout has passed. It has outlasted each lease that rests on this voter,
+     * the loans of such a lease, and the loans that this voter gave before. */
+    :: d_step { quiet[_pid] ->
+        quiet[_pid] = false;
+        for (i : 0 .. elected - 1) {
+            if
+            :: terms[i].leader == _pid ||
+               terms[i].backer == BIT(_pid) && RULE(LOAN_ENDS_WITH_LEASE) ->
+                for (j : 0 .. SERVERS - 1) { end_loan(i, j) }
+            :: else
+            fi;
+            terms[i].backer = terms[i].backer & ~BIT(_pid)
+        }
+        forget()
+    }
+    od
+}
+
+#define T ((_pid - VOTERS) / SERVERS)
+#define S ((_pid - VOTERS) % SERVERS)
+#define LEADS (terms[T].leads && terms[T].leader == S)
+#define IS_PEER (terms[T].leads && terms[T].leader != S)
+#define MAY_RECEIVE (term[S] == T || term[S] < T && !IS_LEADER(S))
+
+#define MAY_COMMIT(entry) \
+    (IS_MAJORITY(HOLDERS(T, entry)) && \
+     (HAS_BORROWERS(T, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_BORROWERS)))
+
+/* The next entry to commit, the next to tell S of, and all that S may apply early. */
+#define TO_COMMIT \
+    FIRST(terms[T].entries & ~terms[T].commit & (RULE(COMMIT_ONLY_OWN_TERM) -> -NOOP(T) : 255))
+#define TO_TELL \
+    FIRST(terms[T].entries & ~(terms[T].commit | terms[T].told[S] | terms[T].read_index & applied))
+#define TO_APPLY (terms[T].told[S] & (RULE(EARLY_ONLY_WHEN_DURABLE) -> disk[S] : 255))
+
+/* What passes between the leader of term T and server S, which may be that leader. */
+active [TERMS * SERVERS] proctype link()
+{
+end:
+    do
+    /* leader.c: the leader appends a command. */
+    :: d_step { LEADS && commands < COMMANDS ->
+        commands++;
+        terms[T].entries = terms[T].entries | FIRST(~terms[T].entries & -NOOP(T))
+    }
+
+    /* follower.c: the next entry becomes durable, in the place of any that conflict with it. */
+    :: d_step { !IS_PREFIX(terms[T].entries, disk[S]) && MAY_RECEIVE ->
+        term[S] = T;
+        disk[S] = UP_TO(terms[T].entries, FIRST(terms[T].entries & ~disk[S]));
+        terms[T].match[S] = disk[S];
+        forget()
+    }
+
+    /* leader.c: the leader commits and applies an entry. */
+    :: d_step { LEADS && MAY_COMMIT(TO_COMMIT) ->
+        terms[T].commit = UP_TO(terms[T].entries, TO_COMMIT);
+        terms[T].read_index = terms[T].read_index | terms[T].commit;
+        apply(terms[T].commit);
+        witness(SECOND_LEADER_COMMITS, S != 0 && (applied & NOOP(0)));
+        witness(DEPOSED_LEADER_COMMITS, T < elected - 1);
+        forget()
+    }
+
+    /* early_commit.c: the leader tells S to commit an entry that lacks only the disk of S. An entry
+     * that lacks nothing is committed by the step above. */
+    :: d_step { IS_PEER && TO_TELL != 0 && (KNOWS_COMMIT(T) || !RULE(EARLY_ONLY_AFTER_NOOP)) &&
+                !MAY_COMMIT(TO_TELL) &&
+                (IS_MAJORITY(HOLDERS(T, TO_TELL) | BIT(S)) || !RULE(EARLY_ONLY_WITH_MAJORITY)) &&
+                (HAS_BORROWERS(T, HOLDERS(T, TO_TELL) | BIT(S)) ||
+                 !RULE(EARLY_WAITS_FOR_BORROWERS)) ->
+        terms[T].told[S] = UP_TO(terms[T].entries, TO_TELL);
+        terms[T].read_index = terms[T].read_index | terms[T].told[S];
+        forget()
+    }
+
+    /* follower.c: S applies the next entry of those, and is the first server to do so. */
+    :: d_step { !IS_PREFIX(TO_APPLY, applied) && MAY_RECEIVE ->
+        term[S] = T;
+        prefix = UP_TO(TO_APPLY, FIRST(TO_APPLY & ~applied));
+        apply(prefix);
+        witness(EARLY_COMMIT, terms[T].leads && applied > terms[T].commit);
+        forget()
+    }
+
+    /* read_index.c: a voter answers a heartbeat. With the leader it is a majority, and the lease
+     * rests on the latest such answer. */
+    :: d_step { IS_PEER && S != LEARNER && !IS_LAST(T) && terms[T].backer != BIT(S) &&
+                MAY_RECEIVE ->
+        term[S] = T;
+        terms[T].backer = BIT(S);
+        quiet[S] = true;
+        forget()
+    }
+
+    /* read_index.c: the leader reads by its lease. */
+    :: d_step { LEADS && HAS_LEASE(T) &&
+                (KNOWS_COMMIT(T) || !RULE(NO_LEASE_BEFORE_NOOP)) &&
+                (!terms[T].transferred || !RULE(NO_LEASE_AFTER_TRANSFER)) ->
+        prefix = (RULE(READ_WAITS_FOR_TOLD) -> terms[T].read_index : terms[T].commit);
+        lease_read_is_fresh = LENGTH(prefix) >= LENGTH(applied) || IGNORES(LEASE_READ_IS_FRESH);
+        assert(lease_read_is_fresh);
+        witness(SECOND_LEADER_READS, S != 0)
+    }
+
+    /* transfer.c: the leader sends TIMEOUT_NOW. Any voter may then campaign, at any later time. */
+    :: d_step { LEADS && !IS_LAST(T) && !terms[T].transferred &&
+                (lent[S] == 0 || !RULE(TRANSFER_WAITS_FOR_LOANS)) ->
+        terms[T].transferred = true;
+        forget()
+    }
+
+    /* loans.c: the leader lends its lease. A loan that is renewed in time is one long loan here,
+     * with the index of the first. */
+    :: d_step { IS_PEER && terms[T].loan[S] == 0 && loans < LOANS && KNOWS_COMMIT(T) &&
+                (HAS_LEASE(T) || !RULE(LOAN_NEEDS_LEASE)) &&
+                (!terms[T].transferred || !RULE(NO_LOAN_AFTER_TRANSFER)) ->
+        terms[T].loan[S] = (!RULE(LOAN_NAMES_COMMIT) -> FIRST(terms[T].commit) :
+                            (!RULE(LOAN_NAMES_TOLD) -> terms[T].commit : terms[T].read_index));
+        term[S] = (term[S] == ABSENT -> T : term[S]);
+        loans++;
+        lent[terms[T].leader] = lent[terms[T].leader] | BIT(S)
+    }
+
+    /* The loan ends. The borrower counts from when it asked, so at worst both end together. */
+    :: d_step { terms[T].loan[S] != 0 ->
+        if
+        :: RULE(BORROWER_ENDS_FIRST) -> end_loan(T, S)
+        :: else -> lent[terms[T].leader] = lent[terms[T].leader] & ~BIT(S)
+        fi;
+        forget()
+    }
+
+    /* The borrower reads once it has applied the loan's index and all that is on its disk. */
+    :: d_step { terms[T].loan[S] != 0 ->
+        prefix = terms[T].loan[S];
+        if
+        :: RULE(BORROWER_APPLIES_DURABLE) && LENGTH(disk[S]) > LENGTH(prefix) -> prefix = disk[S]
+        :: else
+        fi;
+        loan_read_is_fresh = LENGTH(prefix) >= LENGTH(applied) || IGNORES(LOAN_READ_IS_FRESH);
+        assert(loan_read_is_fresh);
+        witness((S == LEARNER -> LEARNER_READS_NEW_COMMIT : FOLLOWER_READS_NEW_COMMIT),
+                disk[S] == terms[T].commit && disk[S] > terms[T].loan[S]);
+        witness(READ_AFTER_LENDER_STEPS_DOWN, !terms[T].leads && disk[S] == applied)
+    }
+    od
+}
