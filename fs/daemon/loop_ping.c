@@ -1,8 +1,11 @@
 /* Pings between members: who is silent, who is behind, and who has moved. */
+#include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "fs/net/peer.h"
 #include "fs/os/clock.h"
+#include "fs/os/report.h"
 #include "loop_internal.h"
 
 static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "net/peer_ping.h");
@@ -45,12 +48,32 @@ void loop__ping(struct daemon *daemon, uint64_t to)
     daemon->turn_end_wanted = true;
 }
 
+/* An election takes two round trips between voters. If that is longer than the election timeout,
+ * other voters begin their own meanwhile. The advice is the default settings, scaled. */
+static void warn_of_distance(struct daemon *daemon, uint64_t id, uint32_t round_trip_ms)
+{
+    const uint32_t election_ms = daemon->cluster.settings.election_ms;
+    if (daemon->told_of_distance || 2 * round_trip_ms <= election_ms ||
+        !node_has_voter(daemon->node, id) || !node_has_voter(daemon->node, daemon->cluster.id))
+        return;
+    const uint32_t advised_ms = roundup(4 * round_trip_ms, 100);
+    daemon->told_of_distance = true;
+    report_warning("a round trip to node %s takes %" PRIu32 " ms, more than half of --election-ms "
+                   "%" PRIu32 ": when the leader fails, elections may take so long that claims are "
+                   "lost. This cluster needs --election-ms %" PRIu32 " --ttl %" PRIu32
+                   ", given when it begins or with --restore",
+                   cluster_name(&daemon->cluster, id).text, round_trip_ms, election_ms, advised_ms,
+                   advised_ms * (CONFIG_TTL_MS_DEFAULT / CONFIG_ELECTION_MS_DEFAULT) / 1000);
+}
+
 static void sample_round_trips(struct daemon *daemon)
 {
     struct peer_status status;
-    for (size_t i = 0; daemon->peers && peers_get_status(daemon->peers, i, &status); i++)
-        if (status.round_trip_us)
-            histogram_add(&daemon->counts.round_trips, status.round_trip_us);
+    for (size_t i = 0; daemon->peers && peers_get_status(daemon->peers, i, &status); i++) {
+        if (status.round_trip.smoothed_us)
+            histogram_add(&daemon->counts.round_trips, status.round_trip.smoothed_us);
+        warn_of_distance(daemon, status.id, status.round_trip.shortest_us / 1000);
+    }
 }
 
 void loop__on_ping_timer(uv_timer_t *timer)

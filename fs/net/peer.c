@@ -3,7 +3,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -187,7 +186,8 @@ struct peer *peer__find(struct peers *peers, uint64_t id)
 
 uint32_t peer__patience_ms(const struct peers *peers)
 {
-    const uint32_t twice = 2 * peers->election_ms;
+    const uint32_t twice =
+        2 * (peers->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peers->election_ms);
     return twice > LIMIT_PEER_PATIENCE_MS ? twice : LIMIT_PEER_PATIENCE_MS;
 }
 
@@ -311,16 +311,13 @@ int peers_listener(const struct peers *peers)
     return file;
 }
 
-static uint32_t round_trip_us(const struct peer *peer)
+static struct round_trip round_trip_to(const struct peer *peer)
 {
-    struct tcp_info info = {.tcpi_rtt = 0};
-    socklen_t len = sizeof info;
     uv_os_fd_t file;
     if (peer->state != PEER__CONNECTED ||
-        uv_fileno((const uv_handle_t *)&peer->out->tcp, &file) != 0 ||
-        getsockopt(file, IPPROTO_TCP, TCP_INFO, &info, &len) < 0)
-        return 0;
-    return info.tcpi_rtt;
+        uv_fileno((const uv_handle_t *)&peer->out->tcp, &file) != 0)
+        return (struct round_trip){0, 0};
+    return round_trip_of(file);
 }
 
 bool peers_get_status(const struct peers *peers, size_t i, struct peer_status *ret_status)
@@ -335,7 +332,7 @@ bool peers_get_status(const struct peers *peers, size_t i, struct peer_status *r
         .receives = peer->in != NULL,
         .heard_ms = peer->heard_ms,
         .queued_bytes = peer->out ? peer__queued(peer->out) : 0,
-        .round_trip_us = round_trip_us(peer),
+        .round_trip = round_trip_to(peer),
         .counts = peer->counts,
     };
     return true;

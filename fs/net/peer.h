@@ -28,6 +28,7 @@
 #include "peer_hello.h"
 #include "peer_key.h"
 #include "peer_ping.h"
+#include "round_trip.h"
 
 struct peers;
 
@@ -170,7 +171,7 @@ struct peer_status {
     bool receives;       /* there is one from it */
     uint64_t heard_ms;   /* clock_ms() of the last message or hello from it; 0: there was none */
     uint64_t queued_bytes;
-    uint32_t round_trip_us; /* of the connection to it, as the kernel has measured it; 0: unknown */
+    struct round_trip round_trip; /* of the connection to it */
     struct peer_counts counts;
 };
 

@@ -149,14 +149,15 @@ void peer__dial_again(struct peer *peer)
 static void on_timer(uv_timer_t *timer)
 {
     struct peer *peer = timer->data;
-    char why[64];
+    char why[96];
     if (peer->state == PEER__WAITING) {
         dial(peer);
         return;
     }
     assert(peer->state == PEER__CONNECTING || peer->state == PEER__GREETING);
-    snprintf(why, sizeof why, "no answer within %" PRIu64 " ms",
-             uv_now(peer->peers->loop) - peer->dialled_ms);
+    snprintf(why, sizeof why, "no answer within %" PRIu64 " ms%s",
+             uv_now(peer->peers->loop) - peer->dialled_ms,
+             peer->id == PEER_JOINING ? "" : ", a limit that follows from --election-ms");
     next_address(peer, why);
 }
 
@@ -286,7 +287,9 @@ static int connect_to(struct peer *peer, const struct addrinfo *address)
     if (error)
         return error;
     peer->state = PEER__CONNECTING;
-    return uv_timer_start(&peer->timer, on_timer, peer->peers->election_ms, 0);
+    const uint32_t limit_ms =
+        peer->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peer->peers->election_ms;
+    return uv_timer_start(&peer->timer, on_timer, limit_ms, 0);
 }
 
 /* Hello and its answer */

@@ -1,0 +1,46 @@
+#!/usr/bin/python3 -B
+"""Machines that are far apart can join, and voters say when the election timeout is too short."""
+
+import re
+
+import cluster_test as c
+import lockfs_test as t
+
+WARNING = "more than half of --election-ms"
+
+
+def test_join():
+    cluster = c.Cluster("--election-ms", "3000", "--ttl", "60", count=2, slow=True)
+    near, far = cluster
+    cluster.start(near)
+    cluster.set_round_trip(550, far)
+    far.spawn("--join", near.member("add", "--learner", "--print-only")[1].strip())
+    t.ok(t.wait_until(lambda: "joins the cluster" in near.said(), 60),
+         "a machine is taken in whose round trip is longer than the default election timeout")
+    far.die()
+
+
+def test_warning():
+    cluster = c.Cluster("--election-ms", "1000", "--ttl", "60", slow=True)
+    cluster.start()
+    one, _, far = cluster
+    far.kill()
+    cluster.set_round_trip(550, far)
+    far.spawn()
+    t.ok(t.wait_until(lambda: WARNING in one.said(), 60),
+         "a voter warns when a round trip takes more than half of the election timeout")
+    found = re.findall(r"to node (\S+) takes (\d+) ms.* needs --election-ms (\d+) --ttl (\d+)",
+                       one.said())
+    t.same([row[0] for row in found], [far.name], "it warns once, of the far voter only")
+    round_trip_ms, election_ms, ttl_s = map(int, found[0][1:])
+    t.ok(round_trip_ms >= 549 and election_ms >= 4 * round_trip_ms and ttl_s * 50 == election_ms,
+         "it names the round trip, and settings that fit it")
+    far.die()
+
+
+def test():
+    test_join()
+    test_warning()
+
+
+t.main(test)
