@@ -58,6 +58,11 @@
     X(RESTORE_GRANTS_AT_ONCE, "a restored cluster does not wait for the old claims (C14)")         \
     X(DELAY_CUT_SHORT, "a new leader takes the delays that it finds for over (C11)")               \
     X(READ_JOINS_SENT_ROUND, "a read joins a round trip that was sent before it (C12)")            \
+    X(UNAFFECTED_BY_ACQUIRE, "a read does not wait for an acquire of its name (C12)")              \
+    X(UNAFFECTED_BY_RELEASE, "a read does not wait for the release of its name (C12)")             \
+    X(UNAFFECTED_BY_WAITERS, "a read does not wait for a release that grants its name (C12)")      \
+    X(UNAFFECTED_BY_FILES, "a read does not wait for a change of ordinary files (C12)")            \
+    X(UNAFFECTED_BY_OTHERS, "a read does not wait for a command that may change anything (C12)")   \
     X(READ_UNCONFIRMED, "a follower reads its own state (C12)")                                    \
     X(WRITE_BEFORE_UNDO, "the mirror is written before its undo log (C18)")                        \
     X(ANSWER_BEFORE_COMMIT, "callers are answered before the step is in the mirror (C18)")         \

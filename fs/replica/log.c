@@ -147,6 +147,18 @@ bool replica_copy_entry(const struct replica *replica, uint64_t index, char *buf
     return true;
 }
 
+bool replica_peek_command(const struct replica *replica, uint64_t index,
+                          struct codec_storage *storage, struct command *ret_command)
+{
+    char buffer[LIMIT_COMMAND_BYTES];
+    size_t len;
+    uint64_t term;
+    uint32_t type;
+    return replica_copy_entry(replica, index, buffer, &len, &term, &type) &&
+           type == RAFT_ENTRY_COMMAND && term == raft_get_term(replica->raft) &&
+           codec_decode_command((struct span){buffer, len}, storage, ret_command);
+}
+
 /* Returns the data of an entry that is about to be applied, as a copy in replica->recalled. */
 static struct span recall(struct replica *replica, uint64_t index)
 {

@@ -2,7 +2,6 @@
 #ifndef FS_REPLICA_INTERNAL_H
 #define FS_REPLICA_INTERNAL_H
 
-#include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 #include "lost_processes.h"
 #include "replica.h"

@@ -461,6 +461,9 @@ bool lock_table_find_claim(const struct lock_table *table, uint64_t node, uint64
                            uint64_t seq, struct claim_view *ret_view);
 bool lock_table_find_waiter(const struct lock_table *table, uint64_t node, uint64_t handle,
                             uint64_t seq, struct claim_view *ret_view);
+/* Any claim of a handle, or else any of its waiters. */
+bool lock_table_find_by_handle(const struct lock_table *table, uint64_t node, uint64_t incarnation,
+                               uint64_t handle, struct claim_view *ret_view);
 /* How many claims an incarnation of a node has. */
 uint32_t lock_table_count_held(const struct lock_table *table, uint64_t node, uint64_t incarnation);
 /* Whether one of its handles has a claim whose token is not `except`; whether it waits for one. */
@@ -514,6 +517,8 @@ bool lock_table_is_taken(const struct lock_table *table, uint64_t lock, struct s
  * table is not part of the state. */
 bool lock_table_is_in_deadlock(struct lock_table *table, uint64_t position);
 
+/* Whether somebody waits for a claim under this very name. */
+bool lock_table_is_waited_for(const struct lock_table *table, uint64_t lock, struct span name);
 /* How many wait for the resource of file `name`: 0, 1, or 2 for any number above. */
 uint32_t lock_table_count_waiters(const struct lock_table *table, uint64_t lock, struct span name);
 

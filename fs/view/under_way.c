@@ -1,0 +1,126 @@
+/*
+ * What the entries may change that this node has and has not applied. requests/unaffected_reads.c
+ * says why that is wanted.
+ *
+ * Each such entry is looked at once. The name and the lock that it may change are marked with its
+ * index, so a mark ends when the entry is applied. Marks are found by a hash, and a collision only
+ * makes a read wait. A command that this file does not know may change anything.
+ */
+#include "view.h"
+
+enum subject { SUBJECT_LOCK, SUBJECT_NAME, SUBJECT_HANDLE };
+
+static size_t place_of(enum subject subject, uint64_t id, struct span name)
+{
+    return hash_bytes(hash_number(hash_number(id) + subject), name.data, name.len) % NODE_MARKS;
+}
+
+static size_t place_of_lock(uint64_t lock)
+{
+    return place_of(SUBJECT_LOCK, lock, (struct span){"", 0});
+}
+
+static size_t place_of_handle(const struct command *command)
+{
+    return place_of(SUBJECT_HANDLE, hash_number(command->node) + command->handle,
+                    (struct span){"", 0});
+}
+
+static bool is_unapplied(const struct requests *requests, uint64_t index)
+{
+    return index > replica_applied(requests->replica);
+}
+
+static bool is_marked(const struct requests *requests, size_t place)
+{
+    return is_unapplied(requests, requests->under_way.marks[place]);
+}
+
+/* Marking */
+
+static void mark_name(struct requests *requests, uint64_t lock, struct span name, uint64_t index)
+{
+    requests->under_way.marks[place_of(SUBJECT_NAME, lock, name)] = index;
+    requests->under_way.marks[place_of_lock(lock)] = index;
+}
+
+/* A handle has all its claims and waits on one file. Returns false if it is not known yet which
+ * one that is. */
+static bool mark_handle(struct requests *requests, const struct command *command, uint64_t index)
+{
+    struct claim_view claim;
+    if (!lock_table_find_by_handle(requests->table, command->node, command->incarnation,
+                                   command->handle, &claim))
+        return !is_marked(requests, place_of_handle(command));
+    if (!FS_MUTANT(UNAFFECTED_BY_RELEASE))
+        mark_name(requests, claim.lock, (struct span){claim.name, claim.name_len}, index);
+    return true;
+}
+
+/* Returns false if the command may affect anything. */
+static bool mark(struct requests *requests, const struct command *command, uint64_t index)
+{
+    switch (command->type) {
+    case COMMAND_ACQUIRE:
+        requests->under_way.marks[place_of_handle(command)] = index;
+        if (!FS_MUTANT(UNAFFECTED_BY_ACQUIRE))
+            mark_name(requests, command->lock, command->name, index);
+        return true;
+    case COMMAND_RELEASE:
+    case COMMAND_UNLOCK:
+    case COMMAND_UNLINK:
+    case COMMAND_WRITE:
+    case COMMAND_TRUNCATE:
+        if (command->lock)
+            mark_name(requests, command->lock, command->name, index);
+        return !command->handle || mark_handle(requests, command, index);
+    default:
+        if (!command_is_for_files(command->type))
+            return FS_MUTANT(UNAFFECTED_BY_OTHERS);
+        if (!FS_MUTANT(UNAFFECTED_BY_FILES))
+            requests->under_way.files = index;
+        return true;
+    }
+}
+
+bool requests__mark_up_to(struct requests *requests, uint64_t index)
+{
+    struct under_way *under_way = &requests->under_way;
+    const uint64_t term = raft_get_term(replica_raft(requests->replica));
+    struct codec_storage storage;
+    struct command command;
+    /* A new leader may have replaced the entries that were marked. */
+    if (under_way->term != term || !is_unapplied(requests, under_way->marked))
+        under_way->marked = replica_applied(requests->replica);
+    under_way->term = term;
+    while (under_way->marked < index &&
+           replica_peek_command(requests->replica, under_way->marked + 1, &storage, &command) &&
+           mark(requests, &command, under_way->marked + 1))
+        under_way->marked++;
+    return under_way->marked >= index;
+}
+
+/* Asking */
+
+bool requests__lock_may_change(const struct requests *requests, const struct lock_view *lock)
+{
+    /* A request for one lock can let a waiter for another one go first: see state/deadlock.c. */
+    return is_marked(requests, place_of_lock(lock->id)) ||
+           (lock->waiters_count && is_unapplied(requests, requests->under_way.marked));
+}
+
+bool requests__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
+{
+    struct file_view file;
+    /* A waiter may get the name by a release of another one, and a file with several links can be
+     * changed under another name. */
+    return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
+           (lock_table_is_waited_for(requests->table, lock, name) &&
+            !FS_MUTANT(UNAFFECTED_BY_WAITERS)) ||
+           (lock_table_get_file(requests->table, lock, name, &file) && file.links > 1);
+}
+
+bool requests__files_may_change(const struct requests *requests)
+{
+    return is_unapplied(requests, requests->under_way.files);
+}

@@ -1,0 +1,273 @@
+/* Reads on a node that has a loan of the leader's lease (rule C12): which ones need no round trip,
+ * and that none misses a change that is complete elsewhere (rule B6). */
+#include "rows.h"
+
+enum { HOLDER = 7, READER = 8, RTT_MS = 40 };
+
+static int look_at_once(struct nodes *nodes, uint32_t at, uint64_t lock, const char *name)
+{
+    return nodes_answer(nodes, at, nodes_ask_lookup(nodes, at, lock, name));
+}
+
+static void test_round_trips(uint32_t at)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes->latency_ms = RTT_MS / 2;
+    const uint64_t begin_ms = nodes->true_ms;
+    const uint64_t lock = nodes_lock(nodes, at, "l");
+    tap_equal(nodes->true_ms - begin_ms, RTT_MS, "%u: the first read takes a round trip",
+              (unsigned)at);
+    bool at_once = true;
+    for (int i = 0; i < 300; i++) {
+        at_once = at_once && look_at_once(nodes, at, lock, "f") == -ENOENT;
+        nodes_run(nodes, 10);
+    }
+    tap_ok(at_once, "%u: no later one waits, as long as they go on", (unsigned)at);
+    nodes_end_loans(nodes);
+    tap_equal(look_at_once(nodes, at, lock, "f"), -EINPROGRESS, "%u: but one after a pause",
+              (unsigned)at);
+    nodes_close(nodes);
+}
+
+static void test_late_comers(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes->latency_ms = RTT_MS / 2;
+    nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "f");
+    nodes_run(nodes, 10);
+    const uint32_t later = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "g");
+    tap_equal(nodes_wait(nodes, N, later, RTT_MS - 10), -ENOENT,
+              "a loan also serves the reads that came after the question");
+    nodes_close(nodes);
+}
+
+static void test_during_renewal(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_hold(nodes, 0, A, NODES_APPEND_REPLY);
+    rows_renew(nodes, C, A);
+    tap_equal(nodes_wait(nodes, B, nodes_ask_lookup(nodes, B, NODE_ROOT_INODE, "f"), 1), -ENOENT,
+              "a read does not wait for the round of another node's renewal");
+    nodes_close(nodes);
+}
+
+static void test_cut_off(uint32_t at)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    const uint64_t lock = nodes_lock(nodes, at, "l");
+    nodes_cut(nodes, at);
+    const uint64_t begin_ms = nodes->true_ms;
+    const uint32_t claim = nodes_ask_create(nodes, A, nodes_lock(nodes, A, "l"), "f", true, HOLDER);
+    tap_equal(nodes_wait(nodes, A, claim, NODES_PATIENCE_MS), 0, "%u is cut off, and A claims",
+              (unsigned)at);
+    tap_equal(nodes->true_ms - begin_ms, 300, "after the loan");
+    tap_equal(look_at_once(nodes, at, lock, "f"), -EINPROGRESS, "and the borrower must ask");
+    nodes_close(nodes);
+}
+
+static void test_paused(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_TIMER, .paused_ms = 3000});
+    nodes_run(nodes, 10); /* its lease is renewed */
+    tap_equal(look_at_once(nodes, N, lock, "f"), -EINPROGRESS,
+              "a pause of its machine ends a loan");
+    nodes_close(nodes);
+}
+
+static void test_takeover(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    rows_mirror(nodes, N);
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_end_loans(nodes);
+    nodes_hold(nodes, A, N, NODES_LOOKED);
+    nodes_ask_lookup(nodes, N, lock, "f");
+    nodes_end_loans(nodes);
+    struct nodes_message *answer = nodes_take(nodes, A, N, NODES_LOOKED);
+    nodes_take_over(nodes, N, 0);
+    nodes_run(nodes, 10);
+    nodes_give(nodes, answer);
+    tap_ok(answer && look_at_once(nodes, N, lock, "f") == -EINPROGRESS,
+           "the next server takes no loan that the last one has asked for");
+    nodes_free(answer);
+    nodes_close(nodes);
+}
+
+/* Entries under way */
+
+struct scene {
+    struct nodes *nodes;
+    uint64_t lock;  /* `l` on N, in which A holds `held` */
+    uint64_t token; /* its control file */
+    uint64_t other; /* another lock, on N */
+    struct nodes_file held;
+    struct nodes_file free;
+};
+
+static uint64_t inode_of(struct nodes *nodes, uint64_t parent, const char *name)
+{
+    const uint32_t slot = nodes_ask_lookup(nodes, N, parent, name);
+    return nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
+}
+
+static struct scene begin_scene(const char *limit)
+{
+    struct scene scene = {.nodes = rows_begin(NODES_TTL_MS)};
+    nodes_set(scene.nodes, A, "l", ".limit", limit);
+    nodes_mkdir(scene.nodes, A, "other");
+    rows_hold(scene.nodes, A, "held", CLAIM_FLOCK, HOLDER, &scene.held);
+    nodes_open_file(scene.nodes, A, "l", "free", HOLDER + 10, &scene.free);
+    scene.lock = nodes_lock(scene.nodes, N, "l");
+    scene.other = nodes_lock(scene.nodes, N, "other");
+    scene.token = inode_of(scene.nodes, scene.lock, "token");
+    return scene;
+}
+
+/* From now on N acknowledges entries, so that they are committed, but does not hear of that. */
+static void keep_commits_from_borrower(struct scene *scene)
+{
+    nodes_run(scene->nodes, 5);
+    nodes_hold(scene->nodes, A, N, NODES_HEARTBEAT | NODES_LOOKED);
+}
+
+static void is_complete_elsewhere(struct scene *scene, const char *what)
+{
+    nodes_run(scene->nodes, 5);
+    tap_equal(nodes_applied(scene->nodes, A) - nodes_applied(scene->nodes, N), 1,
+              "%s is complete, and not applied on the borrower", what);
+}
+
+static uint32_t ask_stat(const struct scene *scene, uint64_t inode)
+{
+    return nodes_ask(scene->nodes, N, (struct node_request){.op = NODE_OP_GETATTR, .inode = inode},
+                     READER);
+}
+
+/* A lookup of `name` waits, and ends with `wanted` as soon as the borrower hears of the commit. */
+static void end_scene(struct scene *scene, const char *name, int wanted)
+{
+    struct nodes *nodes = scene->nodes;
+    const uint32_t slot = nodes_ask_lookup(nodes, N, scene->lock, name);
+    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "a lookup of %s waits", name);
+    nodes_let_go_all(nodes);
+    nodes_hold(nodes, A, N, NODES_LOOKED);
+    tap_equal(nodes_wait(nodes, N, slot, 0), wanted, "for the commit, and not for the leader");
+    nodes_close(nodes);
+}
+
+static void test_acquire_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    struct nodes *nodes = scene.nodes;
+    const int64_t other_ms = nodes_reply(nodes, N, ask_stat(&scene, scene.other))->attr.mtime_ms;
+    const int64_t lock_ms = nodes_reply(nodes, N, ask_stat(&scene, scene.lock))->attr.mtime_ms;
+    keep_commits_from_borrower(&scene);
+    nodes_run(nodes, 50); /* the kernel has forgotten the attributes */
+    nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    is_complete_elsewhere(&scene, "a grant");
+    tap_equal(look_at_once(nodes, N, scene.lock, "held"), 0, "another claim is found at once");
+    tap_equal(look_at_once(nodes, N, scene.lock, "none"), -ENOENT, "so is a free name");
+    tap_equal(look_at_once(nodes, N, NODE_ROOT_INODE, "l"), 0, "and the lock");
+    const struct node_reply *reply = nodes_reply(nodes, N, ask_stat(&scene, scene.lock));
+    tap_ok(reply && reply->attr.mtime_ms > lock_ms, "whose mtime shows the change");
+    reply = nodes_reply(nodes, N, ask_stat(&scene, scene.other));
+    tap_ok(reply && reply->attr.mtime_ms == other_ms, "unlike that of another lock");
+    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, scene.token)), -EINPROGRESS, "`token` waits");
+    end_scene(&scene, "free", 0);
+}
+
+static void test_release_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    keep_commits_from_borrower(&scene);
+    nodes_release(scene.nodes, &scene.held);
+    is_complete_elsewhere(&scene, "a release");
+    tap_equal(look_at_once(scene.nodes, N, scene.lock, "free"), -ENOENT,
+              "another name is looked up at once");
+    end_scene(&scene, "held", -ENOENT);
+}
+
+static void test_grant_to_waiter_under_way(void)
+{
+    struct scene scene = begin_scene("1\n");
+    nodes_ask_flock(scene.nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, true, HOLDER + 10);
+    keep_commits_from_borrower(&scene);
+    nodes_release(scene.nodes, &scene.held);
+    is_complete_elsewhere(&scene, "a release that grants another name");
+    end_scene(&scene, "free", 0);
+}
+
+/* The table does not show yet which name the release is about. */
+static void test_both_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    struct nodes *nodes = scene.nodes;
+    nodes_lock(nodes, C, "l"); /* commits wait for this second borrower */
+    keep_commits_from_borrower(&scene);
+    nodes_hold(nodes, C, A, NODES_APPEND_REPLY);
+    nodes_ask_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    nodes_settle(nodes);
+    struct nodes_message *first = nodes_take(nodes, C, A, NODES_APPEND_REPLY);
+    nodes_release(nodes, &scene.free);
+    nodes_run(nodes, 5);
+    look_at_once(nodes, N, scene.lock, "none"); /* the borrower looks at both entries */
+    nodes_give(nodes, first);
+    nodes_free(first);
+    nodes_let_go(nodes, A, N, NODES_HEARTBEAT | NODES_LOOKED);
+    nodes_settle(nodes);
+    tap_equal(nodes_claims(nodes, N, "l", A), 2,
+              "the borrower applies a grant, and not its release");
+    keep_commits_from_borrower(&scene);
+    nodes_let_go(nodes, C, A, NODES_APPEND_REPLY);
+    nodes_settle(nodes);
+    end_scene(&scene, "free", -ENOENT);
+}
+
+static void test_other_command_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    keep_commits_from_borrower(&scene);
+    nodes_mkdir(scene.nodes, A, "new");
+    is_complete_elsewhere(&scene, "a mkdir");
+    scene.lock = NODE_ROOT_INODE;
+    end_scene(&scene, "new", 0);
+}
+
+static void test_file_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    struct nodes *nodes = scene.nodes;
+    nodes_set(nodes, A, "other", ".release", "never\n");
+    const uint64_t files = nodes_lock(nodes, A, "other");
+    keep_commits_from_borrower(&scene);
+    nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    is_complete_elsewhere(&scene, "a grant");
+    tap_equal(look_at_once(nodes, N, scene.other, "new"), -ENOENT,
+              "an ordinary file is looked up at once");
+    nodes_ask_create(nodes, A, files, "new", true, HOLDER);
+    is_complete_elsewhere(&scene, "a new ordinary file");
+    tap_equal(look_at_once(nodes, N, scene.lock, "held"), 0, "a claim is looked up at once");
+    scene.lock = scene.other;
+    end_scene(&scene, "new", 0);
+}
+
+int main(void)
+{
+    test_round_trips(B);
+    test_round_trips(N);
+    test_late_comers();
+    test_during_renewal();
+    test_cut_off(B);
+    test_cut_off(N);
+    test_paused();
+    test_takeover();
+    test_acquire_under_way();
+    test_release_under_way();
+    test_grant_to_waiter_under_way();
+    test_both_under_way();
+    test_other_command_under_way();
+    test_file_under_way();
+    return tap_done();
+}
