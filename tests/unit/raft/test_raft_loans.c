@@ -1,0 +1,379 @@
+/* The rules L1 to L9 of raft/loans.c, and the price that raft/loan_price.c allows. */
+#include "tests/lib/raft_lone.h"
+#include "tests/lib/tap.h"
+
+enum { FOLLOWER = 2, OTHER = 3, LEARNER = 4, LOAN_MS = LONE_ELECTION_MS * RAFT_LOAN_PERCENT / 100 };
+
+static uint64_t last_of(const struct lone *lone)
+{
+    return raft_get_last_index(lone->raft);
+}
+
+static void acknowledge(struct lone *lone, uint64_t from)
+{
+    lone_reply(lone, from, last_of(lone), lone->raft->round);
+}
+
+/* Three voters and some learners, which all have the committed no-op. */
+static struct lone *new_leader(size_t learners)
+{
+    struct lone *lone = lone_new_of(3, 3 + learners);
+    lone_start(lone);
+    lone_lead(lone);
+    lone_turn_end(lone);
+    lone_all_match(lone, 1);
+    for (uint64_t id = LEARNER; id < LEARNER + learners; id++)
+        acknowledge(lone, id);
+    lone_turn_end(lone);
+    return lone;
+}
+
+static uint32_t lend(struct lone *lone, uint64_t to)
+{
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {to}});
+    return raft_get_lent_ms(lone->raft, to);
+}
+
+static void propose(struct lone *lone)
+{
+    lone_propose(lone, 1, 8);
+    lone_turn_end(lone);
+    lone_persisted(lone);
+}
+
+/* Lets time pass, in which the voters answer each heartbeat. */
+static void pass(struct lone *lone, uint64_t ms)
+{
+    for (const uint64_t end_ms = lone->now_ms + ms; lone->now_ms < end_ms;) {
+        const uint64_t deadline_ms = raft_get_deadline_ms(lone->raft);
+        lone_tick(lone, deadline_ms < end_ms ? deadline_ms : end_ms);
+        lone_turn_end(lone);
+        acknowledge(lone, FOLLOWER);
+        acknowledge(lone, OTHER);
+    }
+}
+
+static bool all_is_committed(const struct lone *lone)
+{
+    return raft_get_commit(lone->raft) == last_of(lone);
+}
+
+/* The lender */
+
+static void test_length(void)
+{
+    struct lone *lone = new_leader(1);
+    tap_equal(lend(lone, LEARNER), LOAN_MS - 1, "a loan is as long as it may be");
+    lone->now_ms = raft_get_lease_ms(lone->raft) - 50;
+    tap_equal(lend(lone, LEARNER), 49, "L1: but it ends with the leader's lease");
+    lone->now_ms += 50;
+    tap_equal(lend(lone, LEARNER), 0, "L1: and there is none without a lease");
+    lone_free(lone);
+}
+
+static void test_commit_waits(void)
+{
+    struct lone *lone = new_leader(1);
+    lend(lone, LEARNER);
+    propose(lone);
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_TELL, .tell = {FOLLOWER, true}});
+    lone_turn_end(lone);
+    tap_equal(raft_get_read_index(lone->raft), 1, "L3: nobody commits early what a borrower lacks");
+    acknowledge(lone, FOLLOWER);
+    tap_ok(!all_is_committed(lone), "L2: neither does the leader, although a majority has it");
+    acknowledge(lone, LEARNER);
+    tap_ok(all_is_committed(lone), "the borrower's acknowledgement commits it");
+    lone_turn_end(lone);
+    const struct raft_message *told = lone_sent(lone, RAFT_MESSAGE_APPEND, LEARNER);
+    tap_ok(told && told->append.commit == last_of(lone), "and the borrower is told at once");
+    lone_free(lone);
+}
+
+/* The borrower goes on asking for loans, as one does whose disk hangs. */
+static void test_silent_borrower(void)
+{
+    struct lone *lone = new_leader(1);
+    pass(lone, 7);
+    lend(lone, LEARNER);
+    propose(lone);
+    for (int i = 0; i < LOAN_MS - 1; i++) {
+        pass(lone, 1);
+        lend(lone, LEARNER);
+    }
+    tap_ok(!all_is_committed(lone), "a commit waits for a silent borrower");
+    tap_equal(raft_get_deadline_ms(lone->raft), lone->now_ms + 1, "with a timer");
+    lone->now_ms++;
+    tap_equal(lend(lone, LEARNER), 0, "which gets no further loan");
+    tap_ok(raft_get_deadline_ms(lone->raft) <= lone->now_ms, "the timer outlasts other events");
+    lone_tick(lone, lone->now_ms);
+    tap_ok(all_is_committed(lone), "so it has delayed the commit by one loan");
+    propose(lone);
+    acknowledge(lone, FOLLOWER);
+    tap_ok(all_is_committed(lone), "and delays no later one");
+    lone_free(lone);
+}
+
+static void test_behind(void)
+{
+    struct lone *lone = new_leader(1);
+    lone_propose(lone, RAFT_APPEND_ENTRIES_MAX + 1, 8);
+    tap_equal(lend(lone, LEARNER), 0, "a server that lacks more than one message gets no loan");
+    lone_free(lone);
+}
+
+static void test_transfer(void)
+{
+    struct lone *lone = new_leader(1);
+    pass(lone, 7);
+    lend(lone, LEARNER);
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_TRANSFER, .transfer = {FOLLOWER}});
+    pass(lone, LOAN_MS - 1);
+    tap_ok(raft_get_lease_ms(lone->raft) > 0, "L6: a transfer waits for the end of a loan");
+    tap_equal(lend(lone, OTHER), 0, "and no other one begins meanwhile");
+    lone_tick(lone, raft_get_deadline_ms(lone->raft));
+    lone_turn_end(lone);
+    tap_ok(lone_sent(lone, RAFT_MESSAGE_APPEND, FOLLOWER), "then the successor is asked at once");
+    acknowledge(lone, FOLLOWER);
+    tap_ok(lone_sent(lone, RAFT_MESSAGE_TIMEOUT_NOW, FOLLOWER), "and told to take over");
+    tap_equal(lend(lone, LEARNER), 0, "after which nothing is lent");
+    lone_free(lone);
+}
+
+static bool votes(struct lone *lone)
+{
+    const uint64_t term = raft_get_term(lone->raft);
+    lone_message(lone, (struct raft_message){
+                           .type = RAFT_MESSAGE_VOTE,
+                           .from = OTHER,
+                           .vote = {.campaign_term = term, .last_index = 9, .last_term = term}});
+    lone_persisted(lone);
+    const struct raft_message *reply = lone_sent(lone, RAFT_MESSAGE_VOTE_REPLY, OTHER);
+    return reply && reply->vote_reply.granted;
+}
+
+static void test_deposed(void)
+{
+    struct lone *lone = new_leader(1);
+    lend(lone, LEARNER);
+    lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
+                                             .from = OTHER,
+                                             .term = raft_get_term(lone->raft) + 1});
+    lone_persisted(lone);
+    lone->now_ms += LOAN_MS - 1;
+    tap_ok(!votes(lone), "L7: a deposed leader does not vote while its loan runs");
+    lone->now_ms++;
+    tap_ok(votes(lone), "but afterwards");
+    lone_free(lone);
+}
+
+static void test_removal(void)
+{
+    struct lone *lone = new_leader(1);
+    lend(lone, LEARNER);
+    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, LEARNER), RAFT_OK, "a borrower is removed");
+    lone_persisted(lone);
+    pass(lone, LOAN_MS - 1);
+    tap_ok(!all_is_committed(lone), "L9: nothing is committed while its loan runs");
+    pass(lone, 1);
+    tap_ok(all_is_committed(lone), "but afterwards");
+    lone_free(lone);
+}
+
+static void test_only_voter(bool learner_answers)
+{
+    struct lone *lone = lone_new_of(1, 2);
+    lone_start(lone);
+    lone_lead(lone);
+    lone_turn_end(lone);
+    lone_persisted(lone);
+    lone_tick(lone, lone->now_ms + LOAN_MS - 1);
+    tap_ok(!all_is_committed(lone), "L9: after a start, the only voter waits for its learner");
+    if (learner_answers)
+        acknowledge(lone, 2);
+    else
+        lone_tick(lone, lone->now_ms + 1);
+    tap_ok(all_is_committed(lone), learner_answers ? "until that answers" : "for one loan");
+    lone_free(lone);
+}
+
+/* The price */
+
+/* A majority takes `majority_ms` to make an entry durable, and each learner `learner_ms`. */
+static struct lone *new_timed_leader(size_t learners, uint64_t majority_ms, uint64_t learner_ms)
+{
+    struct lone *lone = new_leader(learners);
+    propose(lone);
+    lone->now_ms += majority_ms;
+    acknowledge(lone, FOLLOWER);
+    acknowledge(lone, OTHER);
+    lone->now_ms += learner_ms - majority_ms;
+    for (uint64_t id = LEARNER; id < LEARNER + learners; id++)
+        acknowledge(lone, id);
+    return lone;
+}
+
+/* The first `readers` learners ask for a loan every 10 ms. Returns in how many thousandths of the
+ * time any of them has one. */
+static uint64_t permille_lent(struct lone *lone, size_t readers)
+{
+    enum { TURNS = 100000, TURN_MS = 10 };
+    uint64_t lent = 0;
+    for (uint64_t turn = 0; turn < TURNS; turn++) {
+        bool any = false;
+        for (uint64_t id = LEARNER; id < LEARNER + readers; id++)
+            any |= lend(lone, id) > 0;
+        lent += any;
+        pass(lone, TURN_MS);
+    }
+    return lent * 1000 / TURNS;
+}
+
+static void test_price(void)
+{
+    enum { NEAR_MS = 5, FAR_MS = 45 };
+    struct lone *lone = new_timed_leader(1, FAR_MS - 5, FAR_MS);
+    tap_equal(permille_lent(lone, 1), 1000, "a server as far as the majority always has a loan");
+    lone_free(lone);
+
+    for (size_t readers = 1; readers <= 9; readers += 8) {
+        lone = new_timed_leader(10, NEAR_MS, FAR_MS);
+        const uint64_t permille = permille_lent(lone, readers);
+        tap_ok(permille > 0 && permille * (FAR_MS - NEAR_MS) < 1000 * NEAR_MS * 3 / 4,
+               "%zu far servers that read all the time have loans for %u permille of it", readers,
+               (unsigned)permille);
+        if (readers == 1)
+            tap_ok(lend(lone, LEARNER + 1) > 0, "and another one still gets its own");
+        lone_free(lone);
+    }
+
+    lone = new_timed_leader(1, NEAR_MS, FAR_MS);
+    bool gets_all = true;
+    for (int minute = 0; minute < 20; minute++) {
+        gets_all = gets_all && lend(lone, LEARNER) > 0;
+        pass(lone, 60000);
+    }
+    tap_ok(gets_all, "a far server that reads once a minute always gets one");
+    lone_free(lone);
+}
+
+/* The borrower */
+
+static void take_entries(struct lone *lone, uint32_t count)
+{
+    const struct raft_entry entries[] = {{.term = 1, .type = RAFT_ENTRY_COMMAND},
+                                         {.term = 1, .type = RAFT_ENTRY_COMMAND}};
+    lone_append(lone,
+                (struct raft_message){.type = RAFT_MESSAGE_APPEND,
+                                      .from = 2,
+                                      .term = 1,
+                                      .append = {.prev_index = last_of(lone),
+                                                 .prev_term = last_of(lone) != 0,
+                                                 .count = count}},
+                entries);
+}
+
+/* It has one durable entry of the leader of term 1. */
+static struct lone *new_follower(void)
+{
+    struct lone *lone = lone_new_of(3, 3);
+    lone_start(lone);
+    take_entries(lone, 1);
+    lone_persisted(lone);
+    lone->now_ms += 100;
+    return lone;
+}
+
+static void borrow(struct lone *lone, uint64_t index, uint32_t ms, uint64_t asked_ago_ms)
+{
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_BORROW,
+                                        .borrow = {.term = 1,
+                                                   .index = index,
+                                                   .ms = ms,
+                                                   .asked_ms = lone->now_ms - asked_ago_ms}});
+}
+
+/* 0: it must ask the leader. */
+static uint64_t read_index(const struct lone *lone, uint64_t in_ms)
+{
+    uint64_t index;
+    return raft_knows_read_index(lone->raft, lone->now_ms + in_ms, &index) ? index : 0;
+}
+
+static void test_count(void)
+{
+    struct lone *lone = new_follower();
+    tap_equal(read_index(lone, 0), 0, "a follower without a loan must ask");
+    borrow(lone, 1, 420, 50);
+    tap_ok(read_index(lone, 345) && !read_index(lone, 349),
+           "L1: a loan counts from the question, and allows for a slow clock");
+    tap_ok(!raft_loan_ends_soon(lone->raft, lone->now_ms) &&
+               raft_loan_ends_soon(lone->raft, lone->now_ms + 100) &&
+               !raft_loan_ends_soon(lone->raft, lone->now_ms + 349),
+           "the next one is wanted towards its end");
+    borrow(lone, 1, UINT32_MAX, 0);
+    tap_equal(read_index(lone, LOAN_MS), 0, "no answer makes a loan longer than it may be");
+    lone_free(lone);
+}
+
+static void test_index(void)
+{
+    struct lone *lone = new_follower();
+    borrow(lone, 2, 300, 0);
+    tap_equal(read_index(lone, 0), 2, "L4: reads wait for the leader's read index");
+    take_entries(lone, 2);
+    tap_equal(read_index(lone, 0), 2, "but not for entries that are still being written");
+    lone_persisted(lone);
+    tap_equal(read_index(lone, 0), 3, "L5: they wait for all that is acknowledged");
+    borrow(lone, 9, 400, 0);
+    tap_equal(read_index(lone, 350), 3, "a loan that is extended keeps its index");
+    lone->now_ms += 400;
+    borrow(lone, 9, 400, 0);
+    tap_equal(read_index(lone, 0), 9, "and one after a gap does not");
+    lone_free(lone);
+}
+
+static void test_void(void)
+{
+    struct lone *lone = new_follower();
+    borrow(lone, 1, 400, 0);
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_PAUSED});
+    tap_equal(read_index(lone, 0), 0, "L1: a pause of the clock ends a loan");
+    lone->now_ms += 10;
+    borrow(lone, 1, 400, 10);
+    tap_equal(read_index(lone, 0), 0, "and one that was asked for before it");
+    borrow(lone, 1, 400, 9);
+    tap_equal(read_index(lone, 0), 1, "but no later one");
+    lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND, .from = 3, .term = 2});
+    tap_equal(read_index(lone, 0), 0, "L8: a new term ends a loan");
+    borrow(lone, 1, 400, 0);
+    tap_equal(read_index(lone, 0), 0, "and none of the old term is taken");
+    lone_free(lone);
+
+    lone = lone_new_of(3, 3);
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_RECOVERED_HIGH_WATER,
+                                        .recovered_high_water = {5, 1}});
+    lone_start(lone);
+    take_entries(lone, 1);
+    lone_persisted(lone);
+    borrow(lone, 1, 400, 0);
+    tap_equal(read_index(lone, 0), 0, "L5: a server that has lost a tail takes no loan");
+    lone_free(lone);
+}
+
+int main(void)
+{
+    test_length();
+    test_commit_waits();
+    test_silent_borrower();
+    test_behind();
+    test_transfer();
+    test_deposed();
+    test_removal();
+    test_only_voter(true);
+    test_only_voter(false);
+    test_price();
+    test_count();
+    test_index();
+    test_void();
+    return tap_done();
+}
