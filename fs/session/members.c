@@ -40,6 +40,11 @@ static bool may_promote(const struct member *member)
     return member->role == MEMBER_LEARNER && member->wanted == MEMBER_STAYS && member->ready;
 }
 
+static bool takes_more_voters(const struct voters *voters, size_t candidates)
+{
+    return voters->all < RAFT_VOTERS_MAX && (voters->stay % 2 == 0 || candidates >= 2);
+}
+
 /* Whether the member is to leave, and a majority of the remaining voters is ready. */
 static bool may_remove(const struct member *member, const struct voters *voters)
 {
@@ -70,8 +75,7 @@ bool members_next_change(const struct member *members, size_t count, struct raft
             promoted = member;
         candidates += may_promote(member);
     }
-    const bool more_voters =
-        voters.all < RAFT_VOTERS_MAX && (voters.stay % 2 == 0 || candidates >= 2);
+    const bool more_voters = takes_more_voters(&voters, candidates);
     /* A dead voter is removed before another is promoted, or it would count against the majority. A
      * live one is removed last, so that the cluster tolerates as many failures meanwhile. */
     if (unused && !(FS_MUTANT(SUCCESSOR_VOTES_FIRST) && promoted && more_voters))
@@ -283,7 +287,8 @@ static bool advance(struct session *session, const struct member *members, size_
     return true;
 }
 
-/* Whether a change may become possible when members answer again or catch up. */
+/* Whether a change may become possible when members answer again or catch up, or a learner may
+ * become quiet. */
 static bool is_unsettled(const struct session *session, const struct member *members, size_t count)
 {
     bool unsettled = session->step->now_ms < session->leader.members_known_ms;
@@ -295,6 +300,36 @@ static bool is_unsettled(const struct session *session, const struct member *mem
     return unsettled;
 }
 
+/* Whether a learner could get a vote, now or when a voter has left, if all had caught up. */
+static bool seeks_voters(const struct session *session, const struct member *members, size_t count)
+{
+    struct member_view record;
+    size_t candidates = 0;
+    for (size_t i = 0; i < count; i++) {
+        if (members[i].role == MEMBER_VOTER &&
+            lock_table_get_member(session->table, members[i].id, &record) && record.leaves)
+            return true;
+        candidates += members[i].role != MEMBER_VOTER && members[i].wanted == MEMBER_STAYS;
+    }
+    const struct voters voters = count_voters(members, count);
+    return takes_more_voters(&voters, candidates);
+}
+
+/* A quiet learner answers too seldom to count as ready, so one that a change needs is not quiet. */
+static void choose_quiet(struct session *session, const struct member *members, size_t count)
+{
+    const bool seeks = seeks_voters(session, members, count);
+    struct member_view record;
+    for (size_t i = 0; i < count; i++) {
+        if (members[i].role != MEMBER_LEARNER)
+            continue;
+        const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||
+                               (lock_table_get_member(session->table, members[i].id, &record) &&
+                                lock_table_get_member(session->table, record.replaces, &record));
+        session__decide_quiet(session, members[i].id, is_needed);
+    }
+}
+
 void session__members_tick(struct session *session)
 {
     struct member members[RAFT_MEMBERS_MAX + LIMIT_MEMBERS];
@@ -304,6 +339,7 @@ void session__members_tick(struct session *session)
         /* What this leader has logged decides what comes next. */
         if (replica_applied(session->replica) >= session->leader.members_index) {
             const size_t count = list_members(session, members);
+            choose_quiet(session, members, count);
             if (!advance(session, members, count))
                 session->leader.members_ms = is_unsettled(session, members, count)
                                                  ? now_ms + step_election_ms(session->step)

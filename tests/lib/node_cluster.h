@@ -158,6 +158,9 @@ struct nodes_server {
     size_t restored_bytes;
 
     /* What came out. */
+    uint64_t messages; /* sent by it or to it, whether they arrive or not */
+    uint64_t message_bytes;
+    uint64_t flushes;
     bool ready;
     bool drained;
     bool last_unanswered; /* of SURVIVED */

@@ -102,6 +102,7 @@ void nodes__note_write(struct nodes_server *server, struct nodes_write write)
 
 void nodes__make_durable(struct nodes_server *server)
 {
+    server->flushes += server->writes_count > 0;
     for (size_t i = 0; i < server->writes_count; i++) {
         struct nodes_write *write = &server->writes[i];
         if (write->type == NODE_ACTION_PERSIST_STATE) {

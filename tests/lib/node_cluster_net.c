@@ -121,6 +121,15 @@ struct nodes_message *nodes_duplicate(const struct nodes_message *message)
     return copy;
 }
 
+static void count_traffic(struct nodes *nodes, uint64_t id, size_t bytes)
+{
+    const uint32_t at = place_of(nodes, id);
+    if (!at)
+        return;
+    nodes_at(nodes, at)->messages++;
+    nodes_at(nodes, at)->message_bytes += bytes;
+}
+
 void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span bytes)
 {
     char buffer[CODEC_SESSION_BYTES];
@@ -131,6 +140,8 @@ void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span byt
     }
     struct nodes_message *message = make(from, to, bytes);
     const struct nodes_rule *rule = rule_of(nodes, message);
+    count_traffic(nodes, from, bytes.len);
+    count_traffic(nodes, to, bytes.len);
     if ((rule && rule->lose) || !place_of(nodes, from) || !place_of(nodes, to)) {
         nodes_free(message);
         return;

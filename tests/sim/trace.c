@@ -165,6 +165,10 @@ void trace_step(struct server *server, const struct raft_event *event, enum raft
     case RAFT_EVENT_TELL:
         record->a = event->tell.to;
         break;
+    case RAFT_EVENT_QUIET:
+        record->a = event->quiet.id;
+        record->b = event->quiet.is_quiet;
+        break;
     case RAFT_EVENT_CHANGE:
         record->a = event->change.type;
         record->b = event->change.id;
@@ -328,6 +332,7 @@ static void print_event(const struct trace_record *record)
         [RAFT_EVENT_PROPOSE] = "PROPOSE %" PRIu64,
         [RAFT_EVENT_SEND_DEFERRED] = "HURRY",
         [RAFT_EVENT_TELL] = "TELL %" PRIu64,
+        [RAFT_EVENT_QUIET] = "QUIET %" PRIu64 ": %" PRIu64,
         [RAFT_EVENT_CHANGE] = "CHANGE type %" PRIu64 " of %" PRIu64,
         [RAFT_EVENT_TRANSFER] = "TRANSFER to %" PRIu64,
         [RAFT_EVENT_READ] = "READ %" PRIu64,
