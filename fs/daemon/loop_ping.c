@@ -10,6 +10,9 @@
 
 static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "net/peer_ping.h");
 
+/* By so much a ping may be early or late, to share a packet or a turn of the timer. */
+enum { SLACK_MS = LIMIT_PING_MS / 5 };
+
 static uint64_t applied_index(const struct daemon *daemon)
 {
     uint64_t index;
@@ -27,25 +30,82 @@ static bool may_ping(const struct daemon *daemon, uint64_t id)
              lock_table_get_member(node_table(daemon->node), id, &record) && record.leaves);
 }
 
-void loop__ping(struct daemon *daemon, uint64_t to)
+static bool seeks_member(const struct daemon *daemon)
 {
     const struct cluster *cluster = &daemon->cluster;
-    struct peer_ping ping = {.applied = applied_index(daemon),
-                             .newest_key = peer_keys_newest(&cluster->keys),
-                             .disk = node_disk_health(daemon->node),
-                             .offer = daemon->rekey.key};
-    char buffer[PEER_PING_BYTES];
+    for (size_t i = 0; i < cluster->members_count; i++)
+        if (cluster->members[i].id != cluster->id && !cluster->members[i].learner &&
+            !daemon->edge_peers[i].up)
+            return true;
+    return false;
+}
+
+static void add_contacts(const struct daemon *daemon, struct peer_ping *ping)
+{
+    const struct cluster *cluster = &daemon->cluster;
     for (size_t i = 0; i < cluster->members_count; i++)
         if (daemon->edge_peers[i].up && node_has_voter(daemon->node, cluster->members[i].id)) {
-            struct peer_contact *contact = &ping.contacts[ping.contacts_count++];
+            struct peer_contact *contact = &ping->contacts[ping->contacts_count++];
             contact->id = cluster->members[i].id;
             strcpy(contact->address, cluster->members[i].address);
         }
+}
+
+static void ping_at(struct daemon *daemon, size_t at)
+{
+    const struct cluster *cluster = &daemon->cluster;
+    char buffer[PEER_PING_BYTES];
+    if (!may_ping(daemon, cluster->members[at].id))
+        return;
+    struct peer_ping ping = {.applied = applied_index(daemon),
+                             .newest_key = peer_keys_newest(&cluster->keys),
+                             .disk = node_disk_health(daemon->node),
+                             .offer = daemon->rekey.key,
+                             .seeks = seeks_member(daemon)};
+    if (daemon->contacts[at].seeks || !daemon->edge_peers[at].up)
+        add_contacts(daemon, &ping);
     const struct span bytes = {buffer, peer_encode_ping(&ping, buffer)};
-    for (size_t i = 0; i < cluster->members_count; i++)
-        if ((!to || cluster->members[i].id == to) && may_ping(daemon, cluster->members[i].id))
-            peers_send(daemon->peers, cluster->members[i].id, &bytes, 1);
+    peers_send(daemon->peers, cluster->members[at].id, &bytes, 1);
+}
+
+void loop__ping(struct daemon *daemon, uint64_t to)
+{
+    for (size_t i = 0; i < daemon->cluster.members_count; i++)
+        if (!to || daemon->cluster.members[i].id == to)
+            ping_at(daemon, i);
     daemon->turn_end_wanted = true;
+}
+
+/* Nine tenths of a ping's bytes on the wire are those of its packet. So it goes with a renewal or
+ * its answer if it can, and the timer leaves time for the next of those. */
+void loop__join_pings(struct daemon *daemon)
+{
+    const uint64_t now_ms = uv_now(&daemon->loop);
+    for (size_t i = 0; i < daemon->cluster.members_count; i++) {
+        struct contact *contact = &daemon->contacts[i];
+        if (contact->gets_message && now_ms >= contact->ping_joined_ms + LIMIT_PING_MS - SLACK_MS) {
+            ping_at(daemon, i);
+            contact->ping_joined_ms = now_ms;
+            contact->ping_due_ms = now_ms + LIMIT_PING_MS + SLACK_MS;
+        }
+        contact->gets_message = false;
+    }
+}
+
+/* Returns when the next ping is due. */
+static uint64_t send_due_pings(struct daemon *daemon, uint64_t now_ms)
+{
+    uint64_t next_ms = daemon->pings_due_ms;
+    for (size_t i = 0; i < daemon->cluster.members_count; i++) {
+        struct contact *contact = &daemon->contacts[i];
+        if (now_ms >= contact->ping_due_ms) {
+            ping_at(daemon, i);
+            contact->ping_due_ms = daemon->pings_due_ms;
+            daemon->turn_end_wanted = true;
+        }
+        next_ms = MIN(next_ms, contact->ping_due_ms);
+    }
+    return next_ms;
 }
 
 /* An election takes two round trips between voters. If that is longer than the election timeout,
@@ -79,12 +139,17 @@ static void sample_round_trips(struct daemon *daemon)
 void loop__on_ping_timer(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
+    const uint64_t now_ms = uv_now(&daemon->loop);
     if (daemon->stopping)
         return;
-    loop__follow_all_members(daemon);
-    loop__rekey_advance(daemon);
-    loop__ping(daemon, 0);
-    sample_round_trips(daemon);
+    if (now_ms >= daemon->pings_due_ms) {
+        daemon->pings_due_ms = now_ms + LIMIT_PING_MS;
+        loop__follow_all_members(daemon);
+        loop__rekey_advance(daemon);
+        sample_round_trips(daemon);
+    }
+    const uint64_t pause_ms = send_due_pings(daemon, now_ms) - now_ms;
+    uv_timer_start(timer, loop__on_ping_timer, MAX(pause_ms, SLACK_MS), 0);
 }
 
 /* What a third member says counts only for a member that is neither reached nor heard. */
@@ -110,6 +175,7 @@ void loop__on_ping(void *context, uint64_t from, const struct peer_ping *ping)
     daemon->edge_peers[at].behind = applied > ping->applied ? applied - ping->applied : 0;
     daemon->edge_peers[at].disk = ping->disk;
     contact->newest_key = ping->newest_key;
+    contact->seeks = ping->seeks;
     /* While the member answers at its old address, the new one is that of a copy. */
     if (contact->said_address[0] && !peers_reach(daemon->peers, from)) {
         loop__move_member(daemon, from, contact->said_address);

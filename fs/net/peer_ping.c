@@ -23,6 +23,7 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
     lockfs_Ping out = {.applied = ping->applied,
                        .newest_key = ping->newest_key,
                        .disk = ping->disk,
+                       .seeks = ping->seeks,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
                        .contacts_count = (pb_size_t)ping->contacts_count};
@@ -51,6 +52,7 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
     *ret_ping = (struct peer_ping){.applied = in.applied,
                                    .newest_key = in.newest_key,
                                    .disk = (enum disk_health)in.disk,
+                                   .seeks = in.seeks,
                                    .offer.number = in.offer.number,
                                    .contacts_count = in.contacts_count};
     memcpy(ret_ping->offer.bytes, in.offer.bytes, PEER_KEY_BYTES);

@@ -15,8 +15,9 @@ struct peer_ping {
     uint64_t newest_key;   /* the number of the newest key on its disk */
     enum disk_health disk; /* of the sender */
     struct peer_key offer; /* the next key of the cluster; its number is 0 if there is none */
+    bool seeks;            /* the sender does not reach some member that may vote */
     /* The voters that the sender reaches, so that two members that have both moved find each other.
-     */
+     * They are left out for a receiver that is known to seek nobody. */
     struct peer_contact {
         uint64_t id;
         char address[LIMIT_ADDRESS_BYTES + 1];

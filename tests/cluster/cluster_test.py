@@ -375,9 +375,9 @@ class Cluster:
         node.init.run("ip", "address", "add", node.address() + "/24", "dev", "wire")
         node.init.run("ip", "link", "set", "wire", "up")
 
-    def invitation(self):
+    def invitation(self, *options):
         def invite():
-            code, said = self.leader().member("add", "--print-only")
+            code, said = self.leader().member("add", "--print-only", *options)
             return code == 0 and said.strip()
         found = t.wait_until(invite, 60)
         if not found:

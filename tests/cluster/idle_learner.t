@@ -1,0 +1,48 @@
+#!/usr/bin/python3 -B
+"""An idle learner costs few bytes on the wire, and is still up to date for its programs."""
+
+import time
+
+import cluster_test as c
+import lockfs_test as t
+
+SECONDS = 5
+# With all headers, at the default TTL and heartbeat. A heartbeat with its answer is 340 bytes.
+BYTES_A_SECOND = 1400
+TRIES = 10
+
+
+def wire_bytes(node):
+    with open("/proc/%d/net/dev" % node.init.pid_here) as file:
+        fields = file.read().split("wire:")[1].split()
+    return int(fields[0]) + int(fields[8])
+
+
+def measure(node):
+    before, began = wire_bytes(node), time.monotonic()
+    time.sleep(SECONDS)  # this is what is measured
+    rate = (wire_bytes(node) - before) / (time.monotonic() - began)
+    t.note("%d bytes a second" % rate)
+    return rate
+
+
+def all_are_up(cluster):
+    return all({row[2] for row in node.members().values()} == {"self", "up"} for node in cluster)
+
+
+def test():
+    cluster = c.Cluster("--election-ms", "1000", "--heartbeat-ms", "100", "--ttl", "10", count=4)
+    *voters, learner = cluster
+    cluster.start(*voters)
+    learner.start("--join", cluster.invitation("--learner"))
+    cluster.wait_ready(learner)
+    # The first seconds cost more, and so does an election on a machine that is overloaded.
+    t.ok(any(measure(learner) <= BYTES_A_SECOND for _ in range(TRIES)),
+         "an idle learner sends and receives at most %d bytes a second" % BYTES_A_SECOND)
+    t.ok(t.wait_until(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
+    holder = voters[0].agent()
+    t.eventually(holder.acquire, voters[0].path("x"))
+    t.ok("x" in t.eventually(learner.ls), "the learner shows a new claim at the first look")
+
+
+t.main(test)
