@@ -235,6 +235,22 @@ static void test_other_command_under_way(void)
     end_scene(&scene, "new", 0);
 }
 
+static void test_settings_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    struct nodes *nodes = scene.nodes;
+    const uint64_t delay = inode_of(nodes, scene.lock, ".delay");
+    keep_commits_from_borrower(&scene);
+    nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    is_complete_elsewhere(&scene, "a grant");
+    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, delay)), 0,
+              "a setting of that lock is shown at once");
+    nodes_set(nodes, A, "l", ".delay", "100\n");
+    is_complete_elsewhere(&scene, "a change of the setting");
+    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, delay)), -EINPROGRESS, "the setting waits");
+    nodes_close(nodes);
+}
+
 static void test_file_under_way(void)
 {
     struct scene scene = begin_scene("unlimited\n");
@@ -268,6 +284,7 @@ int main(void)
     test_grant_to_waiter_under_way();
     test_both_under_way();
     test_other_command_under_way();
+    test_settings_under_way();
     test_file_under_way();
     return tap_done();
 }
