@@ -1,6 +1,7 @@
 /* The processes that a command leaves. See left.h. */
 #include "left.h"
 
+#include <errno.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -88,9 +89,14 @@ static void mark(struct listed *processes, size_t count, pid_t keeper)
 static size_t visit(pid_t command, pid_t keeper, int number, char *ret_name, size_t size)
 {
     struct listed *processes;
-    size_t count = list(&processes);
+    siginfo_t info;
     size_t found = 0;
 
+    /* A process without children has no descendants. If each of many jobs read all of /proc to
+     * learn that, the work would grow with the square of their number. */
+    if (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT | __WALL) != 0 && errno == ECHILD)
+        return 0;
+    const size_t count = list(&processes);
     mark(processes, count, keeper);
     for (size_t i = 0; i < count; i++) {
         const struct process *process = &processes[i].process;
