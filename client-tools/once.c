@@ -46,9 +46,7 @@ int once_look(const struct place *place, const char *period)
     return found;
 }
 
-/* Removes old records, but keeps the last one before `period` for machines whose clock is
- * behind. */
-static void remove_old(const struct place *place, const char *period)
+void once_remove_old(const struct place *place, const char *period)
 {
     struct dirent **entries;
     char path[PATH_MAX];
@@ -72,8 +70,5 @@ int once_record(const struct place *place, const char *period)
 
     if (!once_path(place, period, path, sizeof path))
         return -ENAMETOOLONG;
-    if (mkdir(path, 0755) != 0 && errno != EEXIST)
-        return -errno;
-    remove_old(place, period);
-    return 0;
+    return mkdir(path, 0755) == 0 || errno == EEXIST ? 0 : -errno;
 }

@@ -21,7 +21,10 @@ bool once_path(const struct place *place, const char *period, char *ret_path, si
 /* Returns 1 if the command has succeeded in this period, 0 if not, or a negative errno. The caller
  * holds the lock, so the answer stays valid. */
 int once_look(const struct place *place, const char *period);
-/* Records success in this period, and removes old records. Returns 0 or a negative errno. */
+/* Records success in this period. Returns 0 or a negative errno. */
 int once_record(const struct place *place, const char *period);
+/* Removes old records, but keeps the last one before `period` for machines whose clock is behind.
+ * The caller need not hold the lock. */
+void once_remove_old(const struct place *place, const char *period);
 
 #endif
