@@ -1,0 +1,39 @@
+/*
+ * How long `lockfs run` waits for a call on the mount that does not wait for a lock.
+ *
+ * The kernel lets one caller at a time create a name in a directory. When hundreds of jobs begin at
+ * once, a call can therefore stand in line for a long time although the cluster is healthy. So a
+ * late call is given up only if the node does not answer a probe either. The probe is a question
+ * that needs a leader, and for which the kernel locks no directory.
+ */
+#ifndef PATIENCE_H
+#define PATIENCE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+struct patience {
+    const char *path; /* it leads into the mount that is probed */
+    int64_t silence_ms;
+    int64_t end_ms;
+    int64_t heard_ms;  /* when the node has last answered */
+    int64_t probed_ms; /* when the last probe began */
+    pid_t probe;       /* 0: none is under way */
+};
+
+enum patience_verdict {
+    PATIENCE_LASTS,
+    PATIENCE_NO_ANSWER, /* the node has answered nothing for `silence_ms`, or for most of it */
+    PATIENCE_BUSY,      /* `end_ms` has come, and the node has answered not long ago */
+};
+
+struct patience patience_begin(const char *path, int64_t silence_ms, int64_t end_ms);
+/* Notes that the node has answered a call. */
+void patience_renew(struct patience *patience);
+/* Starts a probe if one is due. While the patience lasts, the caller calls again at `ret_next_ms`,
+ * or after a SIGCHLD. */
+enum patience_verdict patience_check(struct patience *patience, int64_t *ret_next_ms);
+void patience_end(struct patience *patience);
+
+#endif
