@@ -1,0 +1,39 @@
+"""
+Commands that users run, and the locks that they expect to find. round_trips.t counts the round trips
+of these commands, and tests/bench/bench_distance times them.
+
+Each is a line for bash, in which $M is the mount, $LOCKFS is the program, and $PLACE is "follower" or
+"learner". A release takes effect a little after its command has ended, so the commands that fail on
+a held lock have a lock for each place.
+"""
+
+FLOCK = "flock a/b/x true"
+NOCLOBBER = "set -C; exec 9>dir/x"
+RUN = "lockfs run x"
+ONCE_PER = "lockfs run --once-per"
+CAT_TOKEN = "cat token"
+LS = "ls -l of 100 names"
+LOCKFS_LS = "lockfs ls"
+
+LINES = {
+    FLOCK: "flock $M/a/b/x true",
+    NOCLOBBER: "set -C; exec 9>$M/dir-$PLACE/x",
+    RUN: "$LOCKFS run $M/x -- true",
+    ONCE_PER: "$LOCKFS run --once-per month $M/once-$PLACE -- true",
+    CAT_TOKEN: "cat $M/held/token",
+    LS: "ls -l $M/many",
+    LOCKFS_LS: "$LOCKFS ls $M/ten",
+}
+
+# These lines run before each run of a command, on another node, but with the same $PLACE.
+RESETS = {ONCE_PER: "rmdir $M/once-$PLACE/done@*"}
+
+# This line runs once. After it, another node holds the files of HELD by flock(2).
+PREPARE = " && ".join(["mkdir -p $M/{a/b,dir-follower,dir-learner,held,many,ten/{0..9}}",
+                       "echo unlimited >$M/many/.limit", LINES[RUN],
+                       "for PLACE in follower learner; do %s || exit; done" % LINES[ONCE_PER]])
+HELD = ["held/x", *("many/%d" % number for number in range(100))]
+
+# The kernel trusts a name for one second, and a lent lease ends sooner. After this pause a command
+# finds nothing cached, as is the case for a job of cron.
+PAUSE_S = 1.2

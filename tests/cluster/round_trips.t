@@ -1,0 +1,102 @@
+#!/usr/bin/python3 -B
+"""
+Everyday commands wait for the leader as seldom as they should, on a follower and on a learner.
+
+A command waits for reads and for entries of the log. Both are counted, and nothing is timed. A busy
+machine may add to the counts: a lent lease ends in the middle of a command, or there is an election.
+The least count of several tries is therefore the one that is judged.
+"""
+
+import fcntl
+import os
+import re
+import time
+
+import cluster_test as c
+import everyday_commands as everyday
+import lockfs_test as t
+
+# Longer than the kernel may cache the attributes of a lock, as between distant machines.
+ROUND_TRIP_MS = 20
+# A lease is lent for 60 % of this, so no loan outlasts the pause between two commands.
+ELECTION_MS = 1500
+TRYING_S = 120
+
+# The most round trips for reads, and the most entries of the log. An entry that gives a lock back is
+# counted too, although the command does not wait for it.
+MOST = {
+    everyday.FLOCK: (1, 2),
+    everyday.NOCLOBBER: (1, 2),
+    everyday.RUN: (1, 2),
+    everyday.ONCE_PER: (1, 3),
+    everyday.CAT_TOKEN: (1, 0),
+    everyday.LS: (1, 0),
+    everyday.LOCKFS_LS: (1, 0),
+}
+
+
+def shell(node, line, place=""):
+    code, said = node.eye().code_and_output(
+        ["env", "M=" + node.mount, "LOCKFS=" + os.path.join(t.BUILD, "lockfs"), "PLACE=" + place,
+         "bash", "-c", line])
+    if code != 0:
+        raise RuntimeError("%s: status %r: %s" % (line, code, said))
+
+
+def counter(node, name):
+    """A function that reads a metric. Its file stays open, since opening it takes a round trip."""
+    agent = node.agent()
+    fd = agent.open(node.path(".lockfs", "metrics"), os.O_RDONLY)
+    return lambda: int(re.search(rb"^%s (\d+)$" % name, agent.pread(fd, 1 << 16, 0), re.M)[1])
+
+
+def start():
+    """The leader, a follower, the other follower and a learner."""
+    cluster = c.Cluster("--election-ms", str(ELECTION_MS), "--ttl", "120", count=4, slow=True,
+                        always=("--op-timeout", "60"))
+    *voters, learner = cluster
+    cluster.start(*voters)
+    leader = cluster.leader(*voters)
+    learner.start("--join", leader.member("add", "--learner", "--print-only")[1].strip())
+    cluster.wait_ready(learner)
+    return cluster, leader, *cluster.others(leader)
+
+
+def test():
+    cluster, leader, follower, other, learner = start()
+    shell(leader, everyday.PREPARE)
+    holder = other.agent()
+    for name in everyday.HELD:
+        holder.flock_file(other.path(name), fcntl.LOCK_EX)
+    cluster.set_round_trip(ROUND_TRIP_MS)
+    nodes = {"follower": follower, "learner": learner}
+    reads = {place: counter(node, b"lockfs_read_round_trips_total") for place, node in nodes.items()}
+    entries = counter(leader, b"lockfs_last_index")
+
+    def count(name, place):
+        if name in everyday.RESETS:
+            shell(leader, everyday.RESETS[name], place)
+        before = reads[place](), entries()
+        shell(nodes[place], everyday.LINES[name], place)
+        # The two nodes take turns, so each of them has the whole pause.
+        time.sleep(everyday.PAUSE_S / 2)
+        return reads[place]() - before[0], entries() - before[1]
+
+    time.sleep(everyday.PAUSE_S)
+    deadline = time.monotonic() + TRYING_S * t.SLOW
+    for name, most in MOST.items():
+        least = {place: count(name, place) for place in nodes}
+        while time.monotonic() < deadline and any(
+                found > limit for counts in least.values() for found, limit in zip(counts, most)):
+            least = {place: tuple(map(min, least[place], count(name, place))) for place in nodes}
+        for place, (read, logged) in least.items():
+            t.note("%s on a %s: %d reads, %d entries" % (name, place, read, logged))
+            t.ok(read <= most[0], "%s on a %s: round trips for reads <= %d" % (name, place, most[0]))
+            t.ok(logged <= most[1], "%s on a %s: log entries <= %d" % (name, place, most[1]))
+    time.sleep(everyday.PAUSE_S / 2)
+    t.ok(count(everyday.CAT_TOKEN, "learner")[0] > 0,
+         "after a pause a read takes a round trip, and that is counted")
+    holder.kill()
+
+
+t.main(test)
