@@ -22,8 +22,10 @@ import tempfile
 import time
 
 REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-LOCKFSD = os.path.abspath(os.environ.get("LOCKFSD") or REPOSITORY + "/build/gcc/lockfsd")
+DAEMON_IN_TREE = "/build/gcc/lockfsd"
+LOCKFSD = os.path.abspath(os.environ.get("LOCKFSD") or REPOSITORY + DAEMON_IN_TREE)
 BUILD = os.path.abspath(os.environ.get("BUILD") or os.path.dirname(LOCKFSD))
+sys.path.append(REPOSITORY + "/tests/cluster")  # for slow_network.py and everyday_commands.py
 
 SMOKE = sys.argv[1:] == ["--smoke"]
 TURNS = 1 if SMOKE else int(os.environ.get("TURNS") or 5)
@@ -221,6 +223,29 @@ def lockfsd(name, *wrapper, **named):
     return Server([*argv, *(["--alone"] if wrapper else []), mount], mount, wrapper).wait_mounted(**named)
 
 
+def older_daemon(revision):
+    """The daemon of that commit, which is built now, or of a tree that is built already."""
+    if os.path.isdir(revision):
+        if not os.path.exists(revision + DAEMON_IN_TREE):
+            raise RuntimeError("there is no %s" % (revision + DAEMON_IN_TREE))
+        return os.path.abspath(revision) + DAEMON_IN_TREE
+    tree = base() + "/old"
+    os.mkdir(tree)
+    archive = subprocess.Popen(["git", "-C", REPOSITORY, "archive", revision],
+                               stdout=subprocess.PIPE)
+    subprocess.run(["tar", "-x", "-C", tree], stdin=archive.stdout, check=True)
+    if archive.wait() != 0:
+        raise RuntimeError("there is no commit %s" % revision)
+    environment = {name: value for name, value in os.environ.items()
+                   if name not in ("BUILD", "MAKEFLAGS", "MAKELEVEL", "MFLAGS")}
+    result = subprocess.run(["make", "-C", tree, "-j%d" % os.cpu_count(), "all"], text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment,
+                            check=False)
+    if result.returncode != 0:
+        raise RuntimeError("%s does not build: %s" % (revision, result.stdout[-2000:]))
+    return tree + DAEMON_IN_TREE
+
+
 def noop_server(syncs=False):
     mount = base() + "/noop.mnt"
     log = [base() + "/noop.log"] if syncs else []
@@ -333,6 +358,19 @@ def table(title, header, rows):
         print("  " + "  ".join(cells).rstrip())
 
 
+def markdown(title, header, rows):
+    print("\n%s:\n" % title)
+    for row in [header, ["---"] + ["--:"] * (len(header) - 1), *rows]:
+        cells = [cell if isinstance(cell, str) else number(cell) for cell in row]
+        print("| %s |" % " | ".join(cells + [""] * (len(header) - len(row))), flush=True)
+
+
+def verdict(value, target, at_most=True):
+    if value is None:
+        return NOTHING
+    return "met" if (value <= target if at_most else value >= target) else "MISSED"
+
+
 class Verdicts:
     """The targets, met or not."""
 
@@ -341,15 +379,11 @@ class Verdicts:
 
     def add(self, name, value, target, at_most=True, unit=""):
         sign = "<=" if at_most else ">="
-        if value is None:
-            verdict = NOTHING
-        elif value <= target if at_most else value >= target:
-            verdict = "met"
-        else:
-            factor = value / target if at_most else target / value
-            verdict = "MISSED, by a factor of %.2f" % factor
+        result = verdict(value, target, at_most)
+        if result == "MISSED":
+            result += ", by a factor of %.2f" % (value / target if at_most else target / value)
         wanted = "%s %s" % (sign, ("%g %s" % (target, unit)).strip())
-        self.rows.append([name, number(value, unit), wanted, verdict])
+        self.rows.append([name, number(value, unit), wanted, result])
 
 
 def load():
@@ -374,21 +408,32 @@ def unmount_below(directory):
             subprocess.run(["umount", "-l", mount], check=False)
 
 
+def machine():
+    return "%d CPUs, Linux %s, data on %s" % (os.cpu_count(), os.uname().release,
+                                              filesystem_of(base()))
+
+
 def head(what):
     """What was measured, and on what."""
-    print("%s, %d CPUs, Linux %s, data on %s; %.2g s for each measurement, in %d turns" %
-          (what, os.cpu_count(), os.uname().release, filesystem_of(base()), SECONDS, TURNS))
+    print("%s, %s; %.2g s for each measurement, in %d turns" % (what, machine(), SECONDS, TURNS))
     total, stolen = (now - then for now, then in zip(processor_ticks(), _first_ticks))
     if stolen * 100 > total:
         print("The hypervisor kept the processors waiting for %d %% of the time (steal time)." %
               (100 * stolen // total))
 
 
-def main(measure):
-    """Runs measure(), in a directory that goes with it. Returns an exit status."""
+def main(measure, parts=()):
+    """Runs measure(), in a directory that goes with it. Returns an exit status. If there are
+    `parts`, measure() is given those that the arguments name, or all of them."""
     global _base, _first_ticks
-    if sys.argv[1:] and not SMOKE:
-        print("Usage: %s [--smoke]" % os.path.basename(sys.argv[0]), file=sys.stderr)
+    if sys.argv[1:] in (["--help"], ["-h"]):
+        print(sys.modules["__main__"].__doc__.strip())
+        return 0
+    chosen = [] if SMOKE else sys.argv[1:]
+    if not set(chosen) <= set(parts):
+        print("Usage: %s [--help | --smoke%s]" % (os.path.basename(sys.argv[0]),
+                                                  "".join(" | " + part for part in parts)),
+              file=sys.stderr)
         return 2
     where = os.path.realpath(os.environ.get("BENCH_DIR") or "/var/tmp")
     kind = filesystem_of(where)
@@ -404,7 +449,10 @@ def main(measure):
     _base = tempfile.mkdtemp(prefix="lockfs-bench.", dir=where)
     _first_ticks = processor_ticks()
     try:
-        measure()
+        if parts:
+            measure(chosen or parts)
+        else:
+            measure()
     except RuntimeError as error:
         trouble(str(error))
     finally:

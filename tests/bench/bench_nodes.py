@@ -1,5 +1,6 @@
-"""Three daemons on loopback that are one cluster, and what they count."""
+"""Daemons on loopback or on a slow network that are one cluster, and what they count."""
 
+import contextlib
 import glob
 import ipaddress
 import os
@@ -9,8 +10,10 @@ import subprocess
 import time
 
 from bench_lib import base, clients, LOCKFSD, Server, SMOKE, wait_until
+import slow_network
 
 NODES = (1, 2, 3)
+JOINING_MAX = 10  # learners that are started at a time
 
 
 def own_address():
@@ -18,24 +21,41 @@ def own_address():
     return str(ipaddress.ip_address(0x7f010000 + os.getpid()))
 
 
-def pairs_of(path):
-    with open(path) as file:
-        lines = [line.split() for line in file if not line.startswith("#")]
+def make_network(count):
+    """A slow network of so many new hosts."""
+    switch = slow_network.new_namespace()
+    slow_network.make_bridge(switch)
+    return slow_network.SlowNetwork(switch, [slow_network.new_namespace() for _ in range(count)])
+
+
+def pairs_in(text):
+    lines = [line.split() for line in text.splitlines() if not line.startswith("#")]
     return {line[0]: line[1] for line in lines if len(line) == 2}
 
 
+def pairs_of(path):
+    with open(path) as file:
+        return pairs_in(file.read())
+
+
+def metrics_in(text):
+    return {name: int(value) for name, value in pairs_in(text).items() if value.isdigit()}
+
+
 class Cluster:
-    """Servers by the number of their node; one that was killed is None."""
+    """Servers by the number of their node; one that was killed is None. With a `network`, each node
+    runs on the host of its number there, and the network ends with the cluster."""
 
-    port = 7100  # the highest that an earlier cluster has
+    port = 7100  # the highest that a node on loopback has
 
-    def __init__(self, name, *options, daemon=LOCKFSD):
+    def __init__(self, name, *options, daemon=LOCKFSD, voters=len(NODES), network=None):
         self.name = name
         self.daemon = daemon
         self.options = options
-        self.servers = dict.fromkeys(NODES)
-        Cluster.port += len(NODES)
-        self.addresses = ["%s:%d" % (own_address(), Cluster.port + number) for number in NODES]
+        self.network = network
+        self.servers = {}
+        self.addresses = {}
+        self.voters = self.add_nodes(voters)
         usage = subprocess.check_output([daemon, "--help"], text=True)
         self.has_ids = "--bootstrap" in usage
         if self.has_ids:
@@ -43,26 +63,57 @@ class Cluster:
         else:
             self.begin()
 
+    def add_nodes(self, count):
+        """Gives so many new nodes their numbers and addresses, and returns the numbers."""
+        numbers = range(len(self.servers) + 1, len(self.servers) + 1 + count)
+        for number in numbers:
+            Cluster.port += 1
+            host = slow_network.address(number) if self.network else own_address()
+            self.servers[number] = None
+            self.addresses[number] = "%s:%d" % (host, Cluster.port)
+        return numbers
+
+    def invite(self, request):
+        with open(self.path(self.voters[0], ".lockfs", "members"), "r+b", buffering=0) as file:
+            file.write(request.encode())
+            return file.read(4096).decode().split()[1]
+
     def begin(self):
-        self.launch(NODES[:1])
-        with open(self.path(NODES[0], ".lockfs", "members"), "r+b", buffering=0) as file:
-            file.write(b"add uses %d" % (len(NODES) - 1))
-            invitation = file.read(4096).decode().split()[1]
-        self.start(NODES[1:], "--join", invitation)
-        if not wait_until(lambda: all(self.metrics(number)["lockfs_voters"] == len(NODES)
-                                      for number in NODES), 60):
+        first, *others = self.voters
+        self.launch([first])
+        if others:
+            self.start(others, "--join", self.invite("add uses %d" % len(others)))
+        if not wait_until(lambda: all(self.metrics(number)["lockfs_voters"] == len(self.voters)
+                                      for number in self.voters), 60):
             raise RuntimeError("not all nodes vote: " + self.messages())
+
+    def add_learners(self, count):
+        """Returns their numbers when all of them answer reads."""
+        def answers(number):
+            with contextlib.suppress(OSError):
+                return bool(os.listdir(self.mount(number)))
+            self.servers[number].must_serve()
+            return False
+
+        invitation = self.invite("add learner uses %d" % count)
+        numbers = self.add_nodes(count)
+        for first in range(0, count, JOINING_MAX):
+            group = numbers[first:first + JOINING_MAX]
+            self.launch(group, "--join", invitation, timeout_s=600)
+            if not wait_until(lambda: all(map(answers, group)), 600):
+                raise RuntimeError("not all learners answer: " + self.messages())
+        return numbers
 
     def begin_older_version(self, has_keys):
         """bench_against also runs daemons that know no invitations, and some that know no keys."""
-        self.options += ("--peers", ",".join("%d=%s" % pair for pair in zip(NODES, self.addresses)))
+        self.options += ("--peers", ",".join("%d=%s" % pair for pair in self.addresses.items()))
         if has_keys:
             key = "%s/%s.key" % (base(), self.name)
             subprocess.run([self.daemon, "--make-key", key], check=True)
             self.options += ("--key", key)
-        self.start(NODES, "--bootstrap")
+        self.start(self.voters, "--bootstrap")
 
-    def launch(self, numbers, *options):
+    def launch(self, numbers, *options, timeout_s=60):
         """Until they are mounted, whether there is a majority or not."""
         for number in numbers:
             data = "%s/%s-%d.data" % (base(), self.name, number)
@@ -70,10 +121,12 @@ class Cluster:
             mount = self.mount(number)
             argv = [self.daemon, "-f", "--unguarded", "--drain-timeout", "1", "--data", data,
                     *(("--id", str(number)) if self.has_ids else ()),
-                    "--listen", self.addresses[number - 1], *self.options, *options, mount]
-            self.servers[number] = Server(argv, mount)
+                    "--listen", self.addresses[number], *self.options, *options, mount]
+            with (slow_network.inside(self.network.hosts[number]) if self.network
+                  else contextlib.nullcontext()):
+                self.servers[number] = Server(argv, mount)
         for number in numbers:
-            self.servers[number].wait_mounted(60)
+            self.servers[number].wait_mounted(timeout_s)
 
     def start(self, numbers, *options):
         self.launch(numbers, *options)
@@ -87,7 +140,7 @@ class Cluster:
         return "%s/%s-%d.mnt" % (base(), self.name, number)
 
     def mounts(self):
-        return [self.mount(number) for number in NODES]
+        return [self.mount(number) for number in self.voters]
 
     def path(self, number, *names):
         return os.path.join(self.mount(number), *names)
@@ -97,21 +150,21 @@ class Cluster:
 
     def is_whole(self):
         """All know the same leader, are connected, and have applied what it had committed."""
-        states = [self.status(number) for number in NODES]
-        metrics = [self.metrics(number) for number in NODES]
+        states = [self.status(number) for number in self.voters]
+        metrics = [self.metrics(number) for number in self.voters]
         leaders = {state["leader"] for state in states}
         committed = max(int(state["commit_index"]) for state in states)
         return (len(leaders) == 1 and leaders != {"-"} and
                 all(state["term"] == states[0]["term"] for state in states) and
                 all(int(state["applied_index"]) >= committed for state in states) and
-                all(one["lockfs_peers_up"] == len(NODES) - 1 for one in metrics))
+                all(one["lockfs_peers_up"] == len(self.voters) - 1 for one in metrics))
 
     def leader(self):
         """The number of the node that leads."""
         found = []
 
         def ask():
-            states = {number: self.status(number) for number in NODES if self.servers[number]}
+            states = {number: self.status(number) for number in self.voters if self.servers[number]}
             leaders = {state["leader"] for state in states.values()}
             found[:] = [number for number, state in states.items() if {state["node"]} == leaders]
             return len(found) == 1
@@ -122,14 +175,14 @@ class Cluster:
 
     def followers(self):
         leader = self.leader()
-        return [number for number in NODES if number != leader]
+        return [number for number in self.voters if number != leader]
 
     def metrics(self, number):
-        values = pairs_of(self.path(number, ".lockfs", "metrics"))
-        return {name: int(value) for name, value in values.items() if value.isdigit()}
+        with open(self.path(number, ".lockfs", "metrics")) as file:
+            return metrics_in(file.read())
 
     def all_metrics(self):
-        return {number: self.metrics(number) for number in NODES}
+        return {number: self.metrics(number) for number in self.voters}
 
     def cpu_ns(self):
         """Of the loops, and of all other threads, of the three daemons."""
@@ -163,8 +216,14 @@ class Cluster:
         self.servers[number] = None
 
     def stop(self):
-        for server in self.servers.values():
-            server.stop()
+        """Learners end first, while there is a majority that takes their leave."""
+        if self.network:
+            self.network.set_round_trip(0)
+        for server in reversed(self.servers.values()):
+            if server:
+                server.stop()
+        if self.network:
+            self.network.stop()
 
 
 # ---- counts

@@ -14,6 +14,8 @@ TABLES = {
     "files": ("open, flock, close", "Targets"),
     "restart": ("Restarts under", "Targets"),
     "against": ("Three nodes beside",),
+    "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
+                 "Grants on the leader when", "Beside the older version"),
 }
 
 
@@ -24,7 +26,7 @@ def bench(part, *args, **environment):
 
 
 def smoke(part):
-    result = bench(part, "--smoke", BENCH_DIR=t.base())
+    result = bench(part, "--smoke", BENCH_DIR=t.base(), REV="")
     if not t.same(result.returncode, 0, "every measurement succeeds"):
         t.note(result.stderr)
     for title in TABLES[part]:
