@@ -24,7 +24,8 @@ def start(node, *words):
 
 def other_processes(node):
     trace = node.log_path + ".strace"
-    node.init.run("strace", "-o", trace, "-e", "trace=openat", LOCKFS, "run", node.path("x"), "true")
+    node.init.run("strace", "-o", trace, "-e", "trace=openat",
+                  LOCKFS, "run", node.path("x"), "true")
     t.ok("openat(" in t.cat(trace) and '"/proc"' not in t.cat(trace),
          "a job that leaves no process behind does not look at all processes of the machine")
 
