@@ -4,9 +4,6 @@
  */
 #include "session_internal.h"
 
-/* Callers come in bursts, so a learner is not quiet for this many election timeouts after one. */
-enum { ACTIVE_ELECTIONS = 2 };
-
 static void set_quiet(struct session *session, uint64_t id, bool quiet)
 {
     replica_step(session->replica,
@@ -18,12 +15,12 @@ static bool is_active(const struct session *session, const struct lessee *lessee
     return session->step->now_ms < lessee->active_until_ms;
 }
 
+/* Callers come in bursts, so a learner is not quiet for an election timeout after one. */
 void session__note_active(struct session *session, struct lessee *lessee)
 {
     if (!is_active(session, lessee))
         set_quiet(session, lessee->node, false);
-    lessee->active_until_ms =
-        session->step->now_ms + ACTIVE_ELECTIONS * (uint64_t)step_election_ms(session->step);
+    lessee->active_until_ms = session->step->now_ms + step_election_ms(session->step);
 }
 
 /* Whether a node has a session that this leader has heard, and no caller there asks or waits. */
