@@ -3,6 +3,7 @@
 
 import fcntl
 import os
+import sqlite3
 
 import cluster_test as c
 import lockfs_test as t
@@ -25,7 +26,21 @@ def _with_library(name, path):
         return t.run(["flock", "-n", path, "true"]).returncode == 1
 
 
-t.ACTS.update(lock_byte=_lock_byte, with_library=_with_library)
+_connections = {}
+
+
+def _sql(path, *statements):
+    """Returns the rows of the last statement. An error closes the connection, and returns None."""
+    if path not in _connections:
+        _connections[path] = sqlite3.connect(path, isolation_level=None, timeout=30 * t.SLOW)
+    try:
+        return [_connections[path].execute(statement).fetchall() for statement in statements][-1]
+    except sqlite3.Error:
+        _connections.pop(path).close()
+        return None
+
+
+t.ACTS.update(lock_byte=_lock_byte, with_library=_with_library, sql=_sql)
 WAYS = (("flock", lambda agent, fd, how: agent.flock(fd, how)),
         ("fcntl", lambda agent, fd, how: agent.lock_byte(fd, 0, how)))
 
@@ -183,6 +198,27 @@ def lost_by_restart(cluster, one, two):
     succeeds(label + "it locks the file again, and removes it", a.unlink, one.path(path))
 
 
+def journal(cluster, one, two):
+    """SQLite opens and removes its journal by name, under the lock of the database."""
+    def restart(_):
+        one.kill()
+        one.start()
+        cluster.wait_ready(one)
+
+    for how, lose in (("force", two.agent().force), ("restart", restart)):
+        a, b, here, there = one.agent(), two.agent(), one.path("files", how + ".db"), two.path("files", how + ".db")
+        label = "SQLite after a loss by %s: " % how
+        a.sql(here, "CREATE TABLE t (v)", "INSERT INTO t VALUES (0)", "BEGIN IMMEDIATE", "SELECT v FROM t")
+        lose(there)
+        b.sql(there, "BEGIN IMMEDIATE", "UPDATE t SET v = v + 10")
+        checksum = "cksum %s-journal" % there
+        before = b.shell(checksum).stdout
+        t.same(a.sql(here, "UPDATE t SET v = v + 1", "COMMIT"), None, label + "its transaction fails")
+        t.ok(before and b.shell(checksum).stdout == before, label + "the next holder's journal is unchanged")
+        t.same(b.sql(there, "COMMIT", "SELECT v FROM t"), [(10,)], label + "the next holder commits")
+        t.same(a.sql(here, "UPDATE t SET v = v + 1", "SELECT v FROM t"), [(11,)], label + "a new connection commits")
+
+
 def close_then_unlink(one, two):
     a = inside(one, ".")
     a.close(a.acquire("closed"))
@@ -237,6 +273,7 @@ def body():
     heir(one, two)
     close_then_unlink(one, two)
     lost_by_restart(cluster, one, two)
+    journal(cluster, one, two)
     cut_off(cluster)
 
 
