@@ -1,14 +1,23 @@
 #!/usr/bin/python3 -B
 """A lease that LOCKFS_IOC_LEASE has promised outlasts the death of both processes of the daemon. Other claims end at once."""
 
+import fcntl
 import os
 import signal
+import threading
 import time
 
 import supervised_test as s
 from cluster_test import t
 
 LISTED = 128  # LIMIT_PROMISED_HANDLES
+
+
+def _convert_in_thread(fd):
+    threading.Thread(target=t.outcome, args=(t.lock_range, fd, fcntl.F_SETLKW, fcntl.F_WRLCK), daemon=True).start()
+
+
+t.ACTS.update(convert_in_thread=_convert_in_thread)
 
 
 def die_and_start(node):
@@ -28,6 +37,37 @@ def hold(node, *names):
 
 def is_free(node, *names):
     return node.eye().shell("flock -n %s true" % node.path(*names)).returncode == 0
+
+
+def converted(node, other):
+    """A write lock through a second descriptor takes the bytes from the claim of the first one."""
+    def read_lock(agent, name):
+        first, second = (agent.plain(node.path(name)) for _ in range(2))
+        agent.lock_range(first, fcntl.F_SETLK, fcntl.F_RDLCK)
+        return first, second
+
+    def is_held(name):
+        agent = other.agent()
+        return t.outcome(agent.lock_range, agent.plain(other.path(name)), fcntl.F_SETLK, fcntl.F_RDLCK) == "EAGAIN"
+
+    asker, reader = node.agent(), other.agent()
+    for name in ("converted", "unasked"):
+        first, second = read_lock(asker, name)
+        if name == "converted":
+            asker.lease_of(first)
+        asker.lock_range(second, fcntl.F_SETLK, fcntl.F_WRLCK)
+    obstacle = reader.plain(other.path("waited"))
+    reader.lock_range(obstacle, fcntl.F_SETLK, fcntl.F_RDLCK)
+    first, second = read_lock(asker, "waited")
+    asker.convert_in_thread(second)
+    t.wait_until(lambda: node.eye().shell("grep -q waited " + node.path("waiters")).returncode == 0)
+    asker.lease_of(first)
+    reader.close(obstacle)
+    t.wait_until(lambda: node.eye().shell("grep -q waited " + node.path("waiters")).returncode == 1)
+    die_and_start(node)
+    t.ok(is_held("converted"), "a promise outlasts a conversion through another descriptor")
+    t.ok(is_held("waited"), "a promise outlasts a conversion that was waiting when it was made")
+    t.ok(not is_held("unasked"), "a converted claim without a promise ends at once")
 
 
 def test():
@@ -60,6 +100,8 @@ def test():
     os.unlink(node.data + "/resume")  # as when the daemon has told anybody of a loss
     die_and_start(node)
     t.ok("twice" in other.ls("lockfiles"), "a promised lockfile outlasts a second restart that no claim survives")
+
+    converted(node, other)
 
     hold(node, "many")
     for number in range(LISTED + 1):

@@ -1,0 +1,62 @@
+/*
+ * Tells the next daemon who may count on the lease of a handle (rule C5).
+ *
+ * An fcntl request moves the bytes that its owner holds to a claim of its own handle. So the
+ * promise is noted for that handle too, before the request can be granted.
+ */
+#include "pending.h"
+
+/* The next daemon is told of the first process that asks. After a second one it assumes that
+ * somebody counts on the lease. */
+static void note(struct requests *requests, struct handle *handle, const struct process *asker)
+{
+    const bool is_only_asker =
+        asker->pid && (!handle->promised_to || handle->promised_to == asker->pid);
+    const uint32_t promised_to = is_only_asker ? asker->pid : PROMISED_TO_MANY;
+    if (promised_to == handle->promised_to)
+        return;
+    handle->promised_to = promised_to;
+    const struct node_action action = {
+        .type = NODE_ACTION_PROMISE,
+        .promise = {handle->number, requests__handle_slot(requests, handle),
+                    is_only_asker ? *asker : (struct process){0}, handle->opener}};
+    step_emit(requests->step, &action);
+}
+
+static void note_for_requests_of(struct requests *requests, uint32_t inode, uint64_t owner)
+{
+    const struct request *request;
+    for (uint32_t at = 0; (request = requests__next_of_owner(requests, inode, owner, &at));)
+        if (requests__may_become_claim(request))
+            note(requests, requests__handle(requests, request->handle), &request->process);
+}
+
+void requests__promise_lease(struct requests *requests, struct handle *handle,
+                             const struct process *asker)
+{
+    note(requests, handle, asker);
+    if (!tree_at(&requests->tree, handle->inode)->fcntl_requests)
+        return;
+    for (uint32_t slot = handle->fcntl.head; slot;) {
+        const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+        note_for_requests_of(requests, handle->inode, record->owner);
+        slot = record->in_handle.next;
+    }
+}
+
+void requests__pass_promise_on(struct requests *requests, struct handle *handle,
+                               const struct command *acquire)
+{
+    struct claim_view claim;
+    uint64_t last;
+    for (uint64_t start = acquire->range_start; lock_table_next_held(
+             requests->table, requests->step->config.id, acquire->owner, acquire->lock,
+             acquire->name, start, acquire->range_end, &claim, &last);
+         start = last + 1) {
+        const struct handle *holder = requests__handle(requests, claim.handle);
+        if (holder && holder != handle && holder->promised_to)
+            note(requests, handle, &acquire->process);
+        if (last >= acquire->range_end)
+            return;
+    }
+}
