@@ -137,6 +137,15 @@ def waiting(node):
     t.same(process.wait(30), 0, "a waiting flock is granted after kill -9 of the holder")
 
 
+def makes_directories(node):
+    """These programs open the working directory in order to return to it."""
+    os.mkdir(node.path("files", "made"))
+    result = t.shell('cd "$F" && mkdir -p a/b c/d && install -d e/f g && install -D /dev/null h/i && find * | sort',
+                     "dash", F=node.path("files", "made"))
+    t.same((result.returncode, result.stdout.split()), (0, "a a/b c c/d e e/f g h h/i".split()),
+           "mkdir -p and install make each relative path below the working directory")
+
+
 def refusals(node):
     """What is no lock fails loudly."""
     os.mkdir(node.path("dir"))
@@ -219,6 +228,7 @@ def test():
     inheritance(node)
     flock_program(node)
     waiting(node)
+    makes_directories(node)
     refusals(node)
     loops(node)
 
