@@ -107,6 +107,12 @@ int data_dir_inherit(const char *path, int lock_file, char *message, size_t size
                      ret_data_dir);
 }
 
+void data_dir_erase_pid(const struct data_dir *data_dir)
+{
+    const int result = ftruncate(data_dir->lock_file, 0); /* the pid is only informative */
+    (void)result;
+}
+
 void data_dir_close(struct data_dir *data_dir)
 {
     if (data_dir->lock_file >= 0)

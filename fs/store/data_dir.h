@@ -76,6 +76,9 @@ void data_dir_mark_original(struct data_dir *data_dir);
 /* Makes or removes the file `resume`. Returns 0 or a negative errno. */
 int data_dir_set_claims_survive(struct data_dir *data_dir, bool claims_survive);
 
+/* For a process that will not serve: nobody may find its pid in `lock`, and signal it later. */
+void data_dir_erase_pid(const struct data_dir *data_dir);
+
 /* Unlocks the directory. */
 void data_dir_close(struct data_dir *data_dir);
 

@@ -135,6 +135,7 @@ def failed_joins(first, node):
                              ("an expired", first.invite("add", "--valid", "1ms"))):
         t.same(node.lockfs("join", invitation)[0], t.EXIT_REFUSED, "a join with %s invitation fails" % name)
         refuses(node, "after %s invitation" % name)
+        t.same(t.cat(node.data + "/lock"), "", "after %s invitation: the file 'lock' names no process" % name)
 
     invitation = first.invite("add", "--learner")
     first.stop()
@@ -148,6 +149,7 @@ def failed_joins(first, node):
         join.send_signal(number)
         join.communicate(timeout=60 * t.SLOW)
         refuses(node, "after " + number.name)
+        t.same(t.cat(node.data + "/lock"), "", "after %s: the file 'lock' names no process" % number.name)
     refuses(node.restart(), "after a failed join and a restart")
 
     first.start()
@@ -172,7 +174,11 @@ def own_cluster(first, node):
            "a machine on which a lock is held does not join, and keeps the lock")
     os.unlink(node.path("x"))
     os.close(fd)
-    t.same(node.lockfs("join", "nonsense")[0], t.EXIT_REFUSED, "its join fails")
+    pid = t.status(node)["pid"]
+    code, said = node.lockfs("join", "nonsense")
+    t.same((code, "not a whole invitation" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
+           (t.EXIT_REFUSED, True, pid, False), "a malformed invitation leaves a cluster of one as it was")
+    t.same(node.lockfs("join", mistyped(invitation))[0], t.EXIT_REFUSED, "its join with a mistyped one fails")
     refuses(node, "after the failed join of a cluster of one")
     t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after that")
     t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2), "with the old locks and numbers")

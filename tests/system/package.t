@@ -35,7 +35,7 @@ def three_nodes(boxes):
     second.check(init + "; mkdir /locks/mine")
     t.note(second.check("! flock -o /locks/busy " + join, "a machine that holds a lock does not join"))
     for box in (second, third):
-        t.note(box.check("! lockfs join nonsense", "a wrong invitation fails"))
+        t.note(box.check("! lockfs join -w 1s 127.0.0.1:1/" + "B" * 64, "a wrong invitation fails"))
         refuses(box, "after a failed join")
         box.shut_down()
         box.boot()
