@@ -14,9 +14,8 @@ enum { SOON = 60, AT_ONCE = 3600 };
 
 static size_t count_members(const struct session *session)
 {
-    const struct raft *raft = replica_raft(session->replica);
     struct raft_member members[RAFT_MEMBERS_MAX];
-    return raft_get_members_at(raft, raft_get_last_index(raft), members);
+    return replica_members(session->replica, members);
 }
 
 static void compare_in(struct session *session, uint64_t part)

@@ -27,9 +27,7 @@ static bool comes_before(const struct session *session, uint64_t a, uint64_t b)
 static uint64_t next_transferee(const struct session *session, bool has_room)
 {
     struct raft_member members[RAFT_MEMBERS_MAX];
-    const size_t count =
-        raft_get_members_at(replica_raft(session->replica),
-                            raft_get_last_index(replica_raft(session->replica)), members);
+    const size_t count = replica_members(session->replica, members);
     uint64_t transferee = 0;
     for (size_t i = 0; i < count; i++) {
         const uint64_t id = members[i].id;
@@ -78,17 +76,7 @@ bool session_hands_over_for_room(struct session *session)
 /* Whether nothing can be committed now: there are no connections to a majority. */
 static bool is_cut_off(const struct session *session)
 {
-    struct raft_member members[RAFT_MEMBERS_MAX];
-    const size_t count =
-        raft_get_members_at(replica_raft(session->replica),
-                            raft_get_last_index(replica_raft(session->replica)), members);
-    size_t voters = 0;
-    size_t reached = 0;
-    for (size_t i = 0; i < count; i++) {
-        voters += members[i].voter;
-        reached += members[i].voter && step_peer_is_up(session->step, members[i].id);
-    }
-    return session->step->config.edge_peers_count && reached <= voters / 2;
+    return session->step->config.edge_peers_count && !session_reaches_majority(session);
 }
 
 bool session_log_is_out_of_reach(struct session *session)

@@ -99,6 +99,19 @@ bool session_is_voter(const struct session *session, uint64_t id)
     return member && member->voter;
 }
 
+bool session_reaches_majority(const struct session *session)
+{
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    const size_t count = replica_members(session->replica, members);
+    size_t voters = 0;
+    size_t up = 0;
+    for (size_t i = 0; i < count; i++) {
+        voters += members[i].voter;
+        up += members[i].voter && step_peer_is_up(session->step, members[i].id);
+    }
+    return up > voters / 2;
+}
+
 bool session_member_has_left(const struct session *session, uint64_t id)
 {
     struct member_view record;

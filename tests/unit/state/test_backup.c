@@ -377,14 +377,14 @@ static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
     table_bench_close(bench);
 }
 
-static void test_quarantine(void)
+/* test_closed_locks.c has the claims on names. */
+static void test_quarantine_of_files(void)
 {
     const struct span file = {"file", 4};
     struct lock_table *table = table_new();
     seq = 0;
     apply(table, (struct command){.type = COMMAND_INCARNATION});
     const uint64_t files = make(table, LOCK_TABLE_ROOT, "files");
-    const uint64_t lock = make(table, LOCK_TABLE_ROOT, "lock");
     give_files(table, files);
     const uint64_t inode =
         on_file(table, (struct command){.type = COMMAND_FILE_CREATE}, "file").lock;
@@ -430,13 +430,6 @@ static void test_quarantine(void)
           .handle = 2,
           .kind = CLAIM_FCNTL,
           .claim_mode = CLAIM_SHARED}},
-        {"a claim by creating",
-         {.type = COMMAND_ACQUIRE,
-          .lock = lock,
-          .name = file,
-          .handle = 3,
-          .kind = CLAIM_CREATE,
-          .claim_mode = CLAIM_EXCLUSIVE}},
     };
     const size_t count = sizeof ways / sizeof *ways;
     backup_begin_cluster(table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS, false,
@@ -456,7 +449,7 @@ int main(void)
     test_damage();
     test_changes_meanwhile();
     test_new_cluster();
-    test_quarantine();
+    test_quarantine_of_files();
     test_delay_after_quarantine(1, COMMAND_QUARANTINE_LEFT);
     test_delay_after_quarantine(0, COMMAND_QUARANTINE_LEFT);
     test_delay_after_quarantine(1, COMMAND_END_QUARANTINE);
