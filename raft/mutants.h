@@ -35,10 +35,10 @@
     X(LOAN_IGNORES_ACKNOWLEDGED, "a borrower reads before it has applied what it has (L5)")        \
     X(TRANSFER_DESPITE_LOAN, "leadership is transferred while a loan runs (L6)")                   \
     X(VOTE_DESPITE_LOAN, "a leader that has stepped down votes while its loans run (L7)")          \
-    X(LOAN_OUTLASTS_TERM, "a borrower keeps its loan in a later term (L8)")                        \
     X(LOAN_ENDS_WITH_REMOVAL, "a leader forgets the loan of a member that it removes (L9)")        \
     X(LOANS_FORGOTTEN_AT_START, "the only voter commits at once after a start (L9)")               \
     X(LOAN_DESPITE_HUNG_DISK, "a borrower that acknowledges nothing gets ever more loans")         \
+    X(LOAN_DESPITE_RESENDING, "entries that are sent again bring a borrower a new loan")           \
     X(READ_BEFORE_NOOP, "reads are answered before the term's no-op is committed (6.4)")
 
 #ifdef RAFT_MUTANTS
