@@ -40,7 +40,7 @@ void adversary_isolate(struct server *server, uint64_t until_us)
     }
 }
 
-static void cut_off(struct server *server, uint64_t until_us)
+void adversary_cut_off(struct server *server, uint64_t until_us)
 {
     struct sim *sim = server->sim;
 
@@ -84,17 +84,17 @@ void adversary_strike(struct sim *sim, const struct event *event)
     case STRIKE_ISOLATE:
         sim->stats->leaders_isolated++;
         /* Nothing that is calm is cut off for nearly as long as a lease. */
-        cut_off(server,
-                sim->now_us + some_time_us(sim) / (sim->plan.profile == PROFILE_CALM ? 4 : 1));
+        adversary_cut_off(server, sim->now_us + some_time_us(sim) /
+                                                    (sim->plan.profile == PROFILE_CALM ? 4 : 1));
         break;
     case STRIKE_CRASH:
         crash_soon_back(server);
         break;
     case STRIKE_SILENCE:
-        cut_off(server, sim->now_us + 2000 * (uint64_t)sim->plan.ttl_ms);
+        adversary_cut_off(server, sim->now_us + 2000 * (uint64_t)sim->plan.ttl_ms);
         break;
     case STRIKE_COMMIT:
-        cut_off(server, sim->now_us + 2 * some_time_us(sim));
+        adversary_cut_off(server, sim->now_us + 2 * some_time_us(sim));
         for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
             struct server *other = &sim->servers[slot];
             if (other != server && sim->plan.profile == PROFILE_DAMAGE &&
@@ -197,7 +197,7 @@ static void win_duel(struct server *winner)
 
     sim->stats->duels++;
     adversary->duel_won = true;
-    cut_off(winner, sim->now_us + 8000 * sim->plan.election_ms);
+    adversary_cut_off(winner, sim->now_us + 8000 * sim->plan.election_ms);
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX && adversary->duel_crashes; slot++)
         if (slot != winner->slot && slot != adversary->duelist)
             plan_strike(&sim->servers[slot], STRIKE_CRASH, 0);
@@ -232,6 +232,7 @@ bool adversary_sends(struct server *server, struct message *message)
 
     if (sim->recovering)
         return false;
+    coup_sees(server, message);
     switch (message->raft.type) {
     case RAFT_MESSAGE_VOTE:
         return keep_vote(server, message);
@@ -305,7 +306,7 @@ void adversary_elected(struct server *server, uint64_t term)
         return;
     switch (rng_below(&sim->rng, 6)) {
     case 0: /* before anything of its term leaves (thesis, figure 3.7) */
-        cut_off(server, sim->now_us + some_time_us(sim));
+        adversary_cut_off(server, sim->now_us + some_time_us(sim));
         break;
     case 1:
         plan_strike(server, STRIKE_ISOLATE, a_moment_us(sim));
@@ -407,11 +408,13 @@ void adversary_wake_event(struct sim *sim)
 void adversary_end(struct sim *sim)
 {
     end_duel(sim);
+    coup_end(sim);
     sim->scenario.step = SCENARIO_NONE;
 }
 
 void adversary_destroy(struct sim *sim)
 {
+    coup_end(sim);
     for (unsigned i = 0; i < ADVERSARY_OLD_MESSAGES; i++)
         message_unref(sim->adversary.old[i]);
 }

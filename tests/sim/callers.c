@@ -49,8 +49,8 @@ void callers_transfer(struct server *server)
     server_post(server, (struct item){.type = ITEM_CALL, .call = call});
 }
 
-/* Nearly always one that takes itself for the leader. */
-static struct server *pick_server(struct sim *sim)
+/* Any server, or nearly always one that takes itself for the leader. */
+static struct server *pick_server(struct sim *sim, bool any)
 {
     struct server *up[SIM_SERVERS_MAX];
     struct server *leading[SIM_SERVERS_MAX];
@@ -64,7 +64,7 @@ static struct server *pick_server(struct sim *sim)
         if (server_leads(server))
             leading[leading_count++] = server;
     }
-    if (sim->options.nodes && up_count > 0) /* which serve all alike */
+    if (any && up_count > 0)
         return up[rng_below(&sim->rng, up_count)];
     if (leading_count > 0 && (sim->recovering || rng_below(&sim->rng, 20) != 0))
         return leading[rng_below(&sim->rng, leading_count)];
@@ -80,12 +80,12 @@ void callers_event(struct sim *sim)
         return;
     waits_look(sim);
     for (uint64_t i = 0; i < count; i++) {
-        struct server *server = pick_server(sim);
+        struct server *server = pick_server(sim, sim->options.nodes); /* which serve all alike */
         if (server == NULL)
             break;
         if (rng_below(&sim->rng, 100) < plan->reads_percent ||
             (!sim->recovering && sim->now_us < sim->callers.quiet_until))
-            callers_read(server);
+            callers_read(plan->profile == PROFILE_LOANS ? pick_server(sim, true) : server);
         else
             callers_propose(server, (uint32_t)rng_skewed(&sim->rng, 1, plan->batch_max));
     }

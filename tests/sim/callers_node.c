@@ -370,7 +370,11 @@ void desk_act(struct server *server)
             knock(server);
         return;
     }
-    if (server->sim->plan.profile == PROFILE_FILES) {
+    if (server->sim->plan.profile == PROFILE_LOANS && desk_draw(server, 4) == 0) {
+        desk_question(server);
+        return;
+    }
+    if (server->sim->plan.workload == PROFILE_FILES) {
         desk_files_act(server);
         return;
     }
@@ -471,6 +475,10 @@ void desk_reply(struct server *server, const struct node_reply *reply)
                  server->id, reply->slot);
     desk->asks[reply->slot].used = false;
     count_answer(server, &asked, error);
+    if (asked.question.inode != 0) {
+        desk_question_answered(server, &asked, reply);
+        return;
+    }
     if (asked.program != 0) {
         desk_files_told(server, asked.program, asked.op, reply);
         return;

@@ -19,7 +19,7 @@ static const struct desk_ask no_ask = {.file = -1, .job = -1, .claim = -1, .look
 
 bool desk_renames(const struct sim *sim)
 {
-    return sim->plan.profile == PROFILE_NAMES;
+    return sim->plan.workload == PROFILE_NAMES;
 }
 
 static bool is_given_up(int error)

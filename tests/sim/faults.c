@@ -100,7 +100,7 @@ static void fail_write(struct sim *sim, struct server *server)
 
 /* Members */
 
-static void ask_change(struct server *leader, enum raft_change_type type, uint64_t id)
+void faults_ask_change(struct server *leader, enum raft_change_type type, uint64_t id)
 {
     struct call call = {
         .type = CALL_CHANGE, .began_us = leader->sim->now_us, .change = {.type = type, .id = id}};
@@ -152,19 +152,20 @@ static void change_members(struct sim *sim, struct server *leader)
                 return;
             server_create(sim, slot, false);
         }
-        ask_change(leader, RAFT_CHANGE_ADD_LEARNER, server->id);
+        faults_ask_change(leader, RAFT_CHANGE_ADD_LEARNER, server->id);
         return;
     }
     if (count == 0)
         return;
     member = &members[rng_below(&sim->rng, count)];
     if (!member->voter && rng_below(&sim->rng, 4) != 0)
-        ask_change(leader, RAFT_CHANGE_PROMOTE, member->id);
+        faults_ask_change(leader, RAFT_CHANGE_PROMOTE, member->id);
     else if (!member->voter)
-        ask_change(leader, RAFT_CHANGE_REMOVE, member->id);
+        faults_ask_change(leader, RAFT_CHANGE_REMOVE, member->id);
     else if (voters > 1 && (voters > sim->plan.servers || rng_below(&sim->rng, 3) == 0))
-        ask_change(leader, rng_below(&sim->rng, 2) == 0 ? RAFT_CHANGE_DEMOTE : RAFT_CHANGE_REMOVE,
-                   member->id);
+        faults_ask_change(leader,
+                          rng_below(&sim->rng, 2) == 0 ? RAFT_CHANGE_DEMOTE : RAFT_CHANGE_REMOVE,
+                          member->id);
 }
 
 /* One change, or several at once, of which one at most may be taken; by whoever thinks it leads. */
@@ -362,6 +363,9 @@ static void strike(struct sim *sim, enum fault fault)
         server = random_server(sim);
         if (server != NULL)
             damage_strike(server);
+        break;
+    case FAULT_LOANS:
+        loans_strike(sim);
         break;
     case FAULT_DEAFEN:
         adversary_deafen(sim);

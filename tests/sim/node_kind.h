@@ -6,6 +6,7 @@
  *     callers_node.c   callers at the desk of a node: what they do, and what they are told
  *     desk_claims.c    what they do with claims
  *     desk_looks.c     looks that are checked
+ *     desk_questions.c reads of just what a node has not applied yet
  *     desk_names.c     claims by link, symlink and mkdir, and unlink
  *     desk_renames.c   claims that go on under another name
  *     desk_within.c    files in directories that are claims
@@ -208,8 +209,12 @@ struct desk_ask {
     uint64_t passed;    /* the smallest number granted there to who came later; 0: none */
     bool was_exclusive; /* somebody's claim there, since all is calm */
     uint64_t free_us;   /* since then nobody has one; 0: not so */
-    unsigned dir;       /* of MKDIR, RMDIR and LOOKUP */
-    int claim;          /* of the checker of looks, and of a file: as of the file that it is for */
+    struct {
+        uint64_t inode;  /* 0: it is none */
+        uint64_t handle; /* that was opened for it; 0: none */
+    } question;          /* of desk_questions.c */
+    unsigned dir;        /* of MKDIR, RMDIR and LOOKUP */
+    int claim;           /* of the checker of looks, and of a file: as of the file that it is for */
     int look;
     unsigned looked;
     uint64_t looked_number;
@@ -369,6 +374,13 @@ void desk_did_not_see(struct server *server, const struct desk_ask *asked);
 void desk_doubt_asks(struct sim *sim, const struct desk_ask *than);
 /* The checker's word for an answer. */
 void desk_check_linear(struct server *server, const struct desk_ask *asked, bool good);
+
+/* desk_questions.c */
+void desk_question(struct server *server);
+/* A server is the first to apply an entry. In profile `loans`, those with a loan are asked soon. */
+void desk_question_others(struct server *server);
+void desk_question_answered(struct server *server, const struct desk_ask *asked,
+                            const struct node_reply *reply);
 
 /* desk_names.c */
 unsigned desk_dir_of(const struct world *world, const struct place *place); /* WORLD_DIRS: none */

@@ -75,6 +75,44 @@ bool node_look_adds_up(const struct node *node)
     return requests__quotas_are_sound(node->requests);
 }
 
+bool node_look_was_paused(const struct node *node)
+{
+    return session_was_paused(node->session);
+}
+
+static uint64_t number_if_known(const struct tree *tree, uint32_t slot)
+{
+    return slot == TREE_ROOT || (slot != 0 && tree_at(tree, slot)->lookups != 0)
+               ? tree_number(slot, CONTROL_NONE)
+               : 0;
+}
+
+uint64_t node_look_lock_inode(const struct node *node, uint64_t lock)
+{
+    const struct tree *tree = &node->requests->tree;
+
+    return number_if_known(tree, tree_find_lock(tree, lock));
+}
+
+uint64_t node_look_file_inode(const struct node *node, uint64_t lock, struct span name,
+                              uint64_t claim)
+{
+    const struct tree *tree = &node->requests->tree;
+    const uint32_t slot = tree_find_name(tree, lock, name);
+
+    return slot == 0 ? 0 : number_if_known(tree, tree_find_file(tree, slot, claim));
+}
+
+bool node_look_caches_locks(const struct node *node)
+{
+    return node->step.now_ms < node->requests->seen_ms + NODE_LOCK_ATTR_VALID_MS;
+}
+
+bool node_look_is_stalled(const struct node *node)
+{
+    return session_is_stalled(node->session);
+}
+
 uint64_t node_look_incarnation(const struct node *node)
 {
     return session_incarnation(node->session);

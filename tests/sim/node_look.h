@@ -22,6 +22,18 @@ uint64_t node_look_touched_ms(const struct node *node);
 uint32_t node_look_files(const struct node *node);
 /* Whether what users have adds up to what there is. */
 bool node_look_adds_up(const struct node *node);
+/* Whether its clock has missed some time, and no renewal has made up for that yet. */
+bool node_look_was_paused(const struct node *node);
+/* The number by which the kernel knows a lock, or the file that has a name by this claim by
+ * creating (0: by none). 0: the kernel knows no such inode. */
+uint64_t node_look_lock_inode(const struct node *node, uint64_t lock);
+uint64_t node_look_file_inode(const struct node *node, uint64_t lock, struct span name,
+                              uint64_t claim);
+/* Whether it answers stat(2) of a lock as the kernel's cache would, with what it saw a moment ago.
+ */
+bool node_look_caches_locks(const struct node *node);
+/* Whether it has given up waiting for a majority. */
+bool node_look_is_stalled(const struct node *node);
 uint64_t node_look_incarnation(const struct node *node);
 /* Whether it has commands that it does not try to send yet, and when it numbered the first. */
 bool node_look_keeps_back(const struct node *node, uint64_t *ret_queued_ms);

@@ -151,8 +151,9 @@ void oracle_read(struct server *server, const struct call *call)
 
 static bool reads_by_lease(const struct server *server)
 {
-    return server_leads(server) &&
-           raft_get_lease_ms(server->sim->kind->get_raft(server)) > server_clock_ms(server);
+    uint64_t index;
+
+    return server_leads(server) && server_knows_read_index(server, &index);
 }
 
 static void check_leases(struct sim *sim)
@@ -226,6 +227,7 @@ void oracle_after_step(struct server *server)
     marks->term = raft_get_term(raft);
     marks->commit = raft_get_commit(raft);
     check_leader(server, raft);
+    oracle_loans_after_step(server);
 }
 
 void oracle_persist_state(struct server *server, uint64_t term, uint64_t vote)
@@ -290,6 +292,8 @@ void oracles_destroy(struct sim *sim)
             free(known);
         }
     }
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
+        free(oracles->sent[slot].ms);
     free(oracles->known);
     free(oracles->committed);
     free(oracles->applied);

@@ -128,7 +128,7 @@ void oracle_files_entry(struct sim *sim, const struct lock_table *table,
                         const struct command *command, const struct command_result *result,
                         bool counts)
 {
-    if (sim->plan.profile != PROFILE_FILES || files_top(table) == 0 ||
+    if (sim->plan.workload != PROFILE_FILES || files_top(table) == 0 ||
         (command_is_for_files(command->type) && !counts))
         return;
     struct files_oracle *oracle = oracle_of(sim);

@@ -35,7 +35,7 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
 
     if (sim->plan.profile == PROFILE_FILES)
         return oracle_no_files_left(sim, ret_why, why_size);
-    if (!desk_renames(sim))
+    if (sim->plan.profile != PROFILE_NAMES)
         return true;
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
         const struct server *server = &sim->servers[slot];

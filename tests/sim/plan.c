@@ -11,7 +11,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",   [PROFILE_WAITS] = "waits",
     [PROFILE_SIEGE] = "siege",     [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
-    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage",
+    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage", [PROFILE_LOANS] = "loans",
 };
 
 /* How often a seed has which profile. */
@@ -103,6 +103,19 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                         [FAULT_TRANSFER] = 1,
                         [FAULT_CHANGE] = 2,
                         [FAULT_SNAPSHOT] = 1},
+    [PROFILE_LOANS] = {[FAULT_LOANS] = 40,
+                       [FAULT_TRANSFER] = 4,
+                       [FAULT_CHANGE] = 4,
+                       [FAULT_DAMAGE] = 2,
+                       [FAULT_CRASH] = 1,
+                       [FAULT_PAUSE] = 1,
+                       [FAULT_STALL] = 1,
+                       [FAULT_PARTITION] = 1,
+                       [FAULT_ONE_WAY_CUT] = 1,
+                       [FAULT_SLOW_TYPE] = 1,
+                       [FAULT_FULL_DISK] = 1,
+                       [FAULT_RATE] = 3,
+                       [FAULT_SNAPSHOT] = 2},
     [PROFILE_LEASES] = {[FAULT_LONG_PAUSE] = 6,
                         [FAULT_LONG_PARTITION] = 3,
                         [FAULT_LONG_CUT] = 6,
@@ -179,6 +192,7 @@ static void choose_faults(struct plan *plan, struct rng *rng)
             plan->weights[fault] = (uint32_t)rng_between(rng, 1, 10);
     }
     plan->weights[FAULT_DAMAGE] = weights_of(plan->profile)[FAULT_DAMAGE];
+    plan->weights[FAULT_LOANS] = weights_of(plan->profile)[FAULT_LOANS];
     plan->weights[FAULT_SNAPSHOT]++; /* not all may be 0 */
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 1, 12) / 4;
 }
@@ -262,6 +276,18 @@ static void make_names(struct plan *plan, struct rng *rng)
     plan->call_us /= 2;
 }
 
+/* Each server reads several times in a loan, and the cluster mostly recovers between two faults. */
+static void make_loans(struct plan *plan, struct rng *rng)
+{
+    static const enum profile workloads[] = {PROFILE_LOANS, PROFILE_NAMES, PROFILE_FILES};
+
+    plan->workload = workloads[rng_below(rng, sizeof(workloads) / sizeof(workloads[0]))];
+    plan->call_us = 1000 * plan->election_ms / rng_between(rng, 15, 60);
+    plan->reads_percent = (uint32_t)rng_between(rng, 60, 90);
+    plan->batch_max = (uint32_t)rng_between(rng, 1, 8);
+    plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 2, 5);
+}
+
 /* Leases last for some ten elections: what happens must be less dense. */
 static void choose_for_nodes(struct plan *plan, struct rng *rng)
 {
@@ -314,7 +340,9 @@ static void choose_clocks(struct plan *plan, struct rng *rng)
 
     plan->max_drift_permille = (uint32_t)(rng_below(rng, 3) == 0 ? rng_below(rng, 200) : 50);
     drift =
-        plan->profile == PROFILE_CLOCKS || rng_below(rng, 3) == 0 ? plan->max_drift_permille : 0;
+        plan->profile == PROFILE_CLOCKS || plan->profile == PROFILE_LOANS || rng_below(rng, 3) == 0
+            ? plan->max_drift_permille
+            : 0;
     plan->clocks_beyond = plan->profile == PROFILE_BEYOND;
     if (plan->clocks_beyond)
         drift = plan->max_drift_permille + rng_between(rng, 100, 1500);
@@ -361,10 +389,13 @@ void plan_make(struct plan *plan, const struct options *options)
     if (options->all_profiles && options->seed % 4 < 2)
         plan->profile =
             (enum profile)(options->seed / 4 % (options->nodes ? PROFILES_COUNT : PROFILE_LEASES));
-    if (options->servers != 0)
-        plan->servers = options->servers;
     if (options->profile >= 0)
         plan->profile = (enum profile)options->profile;
+    plan->workload = plan->profile;
+    if (plan->profile == PROFILE_LOANS && options->seed % 5 == 0)
+        plan->servers = 1; /* the only voter has a rule of its own */
+    if (options->servers != 0)
+        plan->servers = options->servers;
     if (options->events != 0)
         plan->events = options->events;
 
@@ -405,6 +436,8 @@ void plan_make(struct plan *plan, const struct options *options)
     rng.state = rng_mix(options->seed * 8 + 5);
     if (options->nodes)
         choose_for_nodes(plan, &rng);
+    if (plan->profile == PROFILE_LOANS)
+        make_loans(plan, &rng);
     if ((plan->profile == PROFILE_STORM || plan->profile == PROFILE_WAITS ||
          plan->profile == PROFILE_EXPIRY) &&
         options->events == 0)

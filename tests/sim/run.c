@@ -85,6 +85,9 @@ static void handle(struct sim *sim, const struct event *event)
     case EVENT_SIEGE:
         siege_event(sim);
         break;
+    case EVENT_COUP:
+        coup_event(sim);
+        break;
     case EVENT_CONNECT:
         network_connect(sim, event);
         break;

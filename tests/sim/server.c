@@ -57,6 +57,8 @@ static uint64_t true_us_of(const struct server *server, uint64_t clock_ms)
  */
 static uint64_t draw_rate(struct sim *sim)
 {
+    if (sim->plan.profile == PROFILE_LOANS)
+        return rng_below(&sim->rng, 2) == 0 ? sim->plan.rate_min : sim->plan.rate_max;
     const uint64_t rate = rng_between(&sim->rng, sim->plan.rate_min, sim->plan.rate_max);
     return mutants_slew_clock() ? rate * rng_between(&sim->rng, 916667, 1083333) / 1000000 : rate;
 }
@@ -128,6 +130,15 @@ bool server_leads(const struct server *server)
 {
     return server->state == SERVER_UP &&
            raft_get_role(server->sim->kind->get_raft(server)) == RAFT_LEADER;
+}
+
+bool server_knows_read_index(const struct server *server, uint64_t *ret_index)
+{
+    const struct server_kind *kind = server->sim->kind;
+
+    return server->state == SERVER_UP && server->missed_ms == 0 &&
+           (kind->trusts_clock == NULL || kind->trusts_clock(server)) &&
+           raft_knows_read_index(kind->get_raft(server), server_clock_ms(server), ret_index);
 }
 
 struct server *sim_leader(struct sim *sim)
@@ -213,6 +224,9 @@ void server_crash(struct server *server, uint64_t restart_us)
     server->turn_scheduled = false;
     server->timer_us = UINT64_MAX;
     server->paused_until = 0;
+    /* No step has counted on a clock that stood still, so it may as well have run. */
+    server->local_us += 1000 * server->missed_ms;
+    server->stopped_clock_us = server->missed_ms = 0;
     server->stall_us = 0;
     server->early_ms = 0;
     server->stops = false;
@@ -230,6 +244,28 @@ void server_pause(struct server *server, uint64_t until_us)
     server->sim->stats->pauses++;
     if (until_us != UINT64_MAX)
         schedule_own(server, until_us, EVENT_RESUME);
+}
+
+void server_stop_clock(struct server *server, uint64_t until_us)
+{
+    if (server->state != SERVER_UP || server->paused_until != 0)
+        return;
+    server->stopped_clock_us = clock_us_at(server, server->sim->now_us);
+    server_pause(server, until_us);
+}
+
+/* Nothing of the server has read the clock in the pause, so it can be set back at the end. */
+static void restart_clock(struct server *server)
+{
+    const uint64_t missed_ms =
+        (clock_us_at(server, server->sim->now_us) - server->stopped_clock_us) / 1000;
+
+    trace_say(server->sim, server, "its clock has missed %llu ms", missed_ms, 0, 0);
+    server->sim->stats->clocks_stopped++;
+    server->local_us = clock_us_at(server, server->sim->now_us) - 1000 * missed_ms;
+    server->true_us = server->sim->now_us;
+    server->missed_ms += missed_ms;
+    server->stopped_clock_us = 0;
 }
 
 bool server_stalls(struct server *server)
@@ -267,6 +303,8 @@ void server_resume(struct server *server)
     if (server->state != SERVER_UP || server->paused_until == 0)
         return;
     trace_say(server->sim, server, "goes on", 0, 0, 0);
+    if (server->stopped_clock_us != 0)
+        restart_clock(server);
     server->paused_until = 0;
     disk_go_on(server);
     if (server->in_turn)

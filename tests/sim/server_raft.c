@@ -53,6 +53,7 @@ struct raft_server {
 
 static bool carry(struct server *server, const struct raft_action *action);
 static void apply(struct server *server, bool all);
+static void answer_reads(struct server *server);
 
 static struct raft_server *kind_of(const struct server *server)
 {
@@ -287,6 +288,73 @@ static void after_call(struct server *server, const struct call *call, enum raft
     }
 }
 
+/* Loans. Requests and answers travel like the words of sessions, and may be lost, late or repeated.
+ */
+
+static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan)
+{
+    struct message *message = message_make(&(struct raft_message){.from = server->id, .to = to}, 0);
+
+    message->session = true;
+    message->boot = boot;
+    message->loan = loan;
+    network_send(server, message);
+}
+
+/* A read on a server that does not lead fails unless that server has a loan. */
+static void read_by_loan(struct server *server, const struct call *call)
+{
+    struct raft_server *own = kind_of(server);
+    const uint64_t leader = raft_get_leader(own->raft);
+    uint64_t index;
+    const bool borrows = raft_knows_read_index(own->raft, server->now_ms, &index);
+
+    if (leader != 0 && (!borrows || raft_loan_ends_soon(own->raft, server->now_ms)))
+        send_loan(server, leader, server->boot, (struct raft_loan){.asked_ms = server->now_ms});
+    if (!borrows) {
+        server->sim->stats->reads_failed++;
+        return;
+    }
+    server->sim->stats->reads_by_loan++;
+    add_read(own, call);
+    own->reads[own->reads_count - 1].ready_index = index;
+    answer_reads(server);
+}
+
+/* For events that cause no actions. */
+static void step_quietly(struct server *server, struct raft_event event)
+{
+    struct raft_server *own = kind_of(server);
+
+    event.now_ms = server->now_ms;
+    trace_step(server, &event, raft_step(own->raft, &event, &own->actions));
+    assert(own->actions.count == 0);
+}
+
+static void lend(struct server *server, const struct message *request)
+{
+    const struct raft *raft = kind_of(server)->raft;
+    const uint64_t to = request->raft.from;
+    struct raft_loan loan = request->loan;
+
+    step_quietly(server, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {to}});
+    loan.term = raft_get_term(raft);
+    loan.index = raft_get_read_index(raft);
+    loan.ms = raft_get_lent_ms(raft, to);
+    if (loan.ms != 0)
+        send_loan(server, to, request->boot, loan);
+}
+
+static void take_loan_message(struct server *server, const struct message *message)
+{
+    if (message->loan.ms == 0)
+        lend(server, message);
+    else if (message->boot == server->boot)
+        step_quietly(server,
+                     (struct raft_event){.type = RAFT_EVENT_BORROW, .borrow = message->loan});
+    oracle_after_step(server);
+}
+
 /* The event of a caller's wish; false: there is none. */
 static bool event_of_call(struct server *server, const struct call *call,
                           struct raft_event *ret_event)
@@ -310,6 +378,10 @@ static bool event_of_call(struct server *server, const struct call *call,
         ret_event->propose.quiet = call->first % 4 != 0;
         return true;
     case CALL_READ:
+        if (sim->plan.profile == PROFILE_LOANS && !server_leads(server)) {
+            read_by_loan(server, call);
+            return false;
+        }
         ret_event->type = RAFT_EVENT_READ;
         ret_event->read.id = call->first;
         add_read(own, call);
@@ -404,10 +476,18 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     own->next = 0;
     own->actions.count = 0;
     own->at_once = false;
+    if (server->missed_ms != 0) {
+        step_quietly(server, (struct raft_event){.type = RAFT_EVENT_PAUSED});
+        server->missed_ms = 0;
+    }
     switch (item->type) {
     case ITEM_NONE:
         return;
     case ITEM_MESSAGE:
+        if (item->message->session) {
+            take_loan_message(server, item->message);
+            return;
+        }
         event.type = RAFT_EVENT_MESSAGE;
         event.message.message = &item->message->raft;
         event.message.entries = item->message->entries;
@@ -441,8 +521,9 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_TICK:
         event.type = RAFT_EVENT_TICK;
         break;
-    case ITEM_CONNECTED: /* these two are of nodes */
+    case ITEM_CONNECTED: /* these three are of nodes */
     case ITEM_PROBE:
+    case ITEM_QUESTION:
         return;
     case ITEM_TURN_END:
         maybe_tell(server, now_ms);

@@ -21,12 +21,14 @@
  *     node_kind.h    a server that is the shipping node, and its callers and oracles
  *     faults.c       what goes wrong at random
  *     adversary.c    what goes wrong on purpose
+ *     adversary_loans.c the same for loans of the leader's lease
  *     siege.c        the same for the leases of one node; with siege_expiry.c
  *     disaster.c     a new cluster from a backup, beside what is left of the old one
  *     damage.c       disks that lose the end of a log
  *     copies.c       servers that start on old copies of their data
  *     oracles.c      what must hold at every step, and what callers were told
  *     oracles_log.c  the same for entries and messages
+ *     oracles_loans.c the same for reads that ask nobody, and for what loans cost
  *     mutants.c      the core with a deliberate bug
  *     trace.c        the last events as text
  */
@@ -69,6 +71,13 @@ enum sim_exit {
     X(proposals_lost, 1)                                                                           \
     X(reads_answered, 1)                                                                           \
     X(reads_answered_at_once, 1)                                                                   \
+    X(reads_by_loan, 0)                                                                            \
+    X(loans_checked, 0)                                                                            \
+    X(commits_held, 0)                                                                             \
+    X(lenders_deposed, 0)                                                                          \
+    X(clocks_stopped, 0)                                                                           \
+    X(questions_of_changes, 0)                                                                     \
+    X(answers_from_behind, 0)                                                                      \
     X(reads_failed, 1)                                                                             \
     X(messages_sent, 1)                                                                            \
     X(messages_lost, 1)                                                                            \
@@ -258,8 +267,9 @@ struct message {
     const uint64_t *commands;
     char *bytes; /* of a node, where it sends them */
     size_t bytes_size;
-    uint64_t boot; /* of who said a session's first words; 0: these are others */
-    bool session;  /* of a node: no message of the core; `raft` only says from and to whom */
+    uint64_t boot;         /* of who said a session's first words, or asked for a loan; else 0 */
+    bool session;          /* no message of the core; `raft` only says from and to whom */
+    struct raft_loan loan; /* between servers that are no nodes; without `ms` it is a request */
 };
 
 /* What a caller wants of the server that it sits on. */
@@ -295,6 +305,7 @@ struct item {
         ITEM_TURN_END,
         ITEM_CONNECTED, /* this and the next: of nodes */
         ITEM_PROBE,
+        ITEM_QUESTION,
     } type;
     struct message *message;
     struct call call;
@@ -389,17 +400,19 @@ struct server {
     bool tick_done;
     unsigned turn_ends;
     bool turn_scheduled;
-    uint64_t turn_us;      /* true time at which the turn has begun */
-    uint64_t now_ms;       /* the turn's reading of the clock */
-    uint64_t timer_us;     /* of the earliest timer under way; UINT64_MAX: none */
-    uint64_t paused_until; /* true time; 0: it runs */
-    uint64_t stall_us;     /* not 0: it stops for so long in the middle of its next step */
-    bool stops;            /* a write failed: it is about to exit */
-    bool is_old_copy;      /* see copies.c */
-    bool held_down;        /* the scenario or the last phase keeps it from starting */
-    bool is_killed;        /* only its process crashes, and the next one takes over */
-    bool reboots;          /* of nodes: the machine is down, and not the daemon alone */
-    uint64_t early_ms;     /* of a mutant: the clock when the turn was due; 0: not read */
+    uint64_t turn_us;          /* true time at which the turn has begun */
+    uint64_t now_ms;           /* the turn's reading of the clock */
+    uint64_t timer_us;         /* of the earliest timer under way; UINT64_MAX: none */
+    uint64_t paused_until;     /* true time; 0: it runs */
+    uint64_t stopped_clock_us; /* not 0: its clock goes on from there when the pause is over */
+    uint64_t missed_ms;        /* by its clock, of which its next step is told */
+    uint64_t stall_us;         /* not 0: it stops for so long in the middle of its next step */
+    bool stops;                /* a write failed: it is about to exit */
+    bool is_old_copy;          /* see copies.c */
+    bool held_down;            /* the scenario or the last phase keeps it from starting */
+    bool is_killed;            /* only its process crashes, and the next one takes over */
+    bool reboots;              /* of nodes: the machine is down, and not the daemon alone */
+    uint64_t early_ms;         /* of a mutant: the clock when the turn was due; 0: not read */
 
     void *kind; /* of its kind */
 };
@@ -420,6 +433,9 @@ struct server_kind {
     bool (*wants_turn_end)(const struct server *server);
     uint64_t (*get_deadline_ms)(const struct server *server);
     struct raft *(*get_raft)(const struct server *server);
+    /* False while it does not use the core's lease or loan, since its clock has missed some time.
+     * NULL: it always does. */
+    bool (*trusts_clock)(const struct server *server);
     struct machine *(*get_machine)(const struct server *server);
     /* The snapshot that all first servers of an old cluster have, whose machine this is. */
     struct blob *(*save_old)(struct sim *sim, const struct machine *machine);
@@ -475,6 +491,7 @@ enum fault {
     FAULT_FULL_LEADER, /* the leader's disk is full for nearly as long */
     FAULT_SIEGE,       /* siege.c */
     FAULT_DAMAGE,      /* damage.c; also of the core */
+    FAULT_LOANS,       /* adversary_loans.c; likewise */
     FAULTS_COUNT,
 };
 
@@ -489,6 +506,7 @@ enum profile {
     PROFILE_ALL,
     PROFILE_BEYOND,  /* all, and clocks that differ by more than the bound */
     PROFILE_DAMAGE,  /* disks lose the end of a log: damage.c */
+    PROFILE_LOANS,   /* all servers read, and faults aim at the rules of raft/loans.c */
     PROFILE_LEASES,  /* this and the next, of nodes: what lasts longer than leases */
     PROFILE_STORM,   /* nothing is wrong, and very many claims come and go */
     PROFILE_WAITS,   /* of nodes: long waits, while one server at a time is silent, or its disk full
@@ -525,6 +543,7 @@ struct plan {
     uint64_t events;
     unsigned servers;
     enum profile profile;
+    enum profile workload; /* callers of nodes act as in this profile */
 
     uint32_t election_ms;
     uint32_t heartbeat_ms;
@@ -580,6 +599,7 @@ enum event_type {
     EVENT_CHECK,
     EVENT_CONNECT, /* of nodes: two try to reach each other again */
     EVENT_SIEGE,
+    EVENT_COUP,
 };
 
 enum strike {
@@ -673,6 +693,21 @@ struct adversary {
     unsigned held_count;
 };
 
+/* A leader is deposed just after it has lent its lease: see adversary_loans.c. */
+struct coup {
+    enum {
+        COUP_NONE,
+        COUP_QUIET,   /* nobody writes, so that all logs become equal */
+        COUP_UNHEARD, /* nobody hears the leader */
+        COUP_HIDDEN,  /* a candidate is cut off, and the others follow the leader again */
+        COUP_OPEN,    /* the leader reaches the candidate, and a borrower is cut off */
+    } step;
+    unsigned leader, candidate;      /* slots */
+    uint64_t until_us;               /* of the step */
+    struct message *acknowledgement; /* the last one that the leader was sent */
+    struct message *vote;            /* the candidate's request to the leader */
+};
+
 struct known_entry {
     uint64_t term;
     uint64_t prev_term;
@@ -709,6 +744,15 @@ struct server_marks {
     uint64_t commit;
     uint64_t now_ms;
     struct disk_state vote; /* the last that it wanted persisted */
+    size_t members_count;
+    uint64_t removed_ms; /* when it has last removed a member */
+};
+
+/* When the leader of the latest term has first sent each entry to one server, by its own clock. */
+struct sent_entries {
+    uint64_t term;
+    uint64_t *ms; /* by index */
+    size_t capacity;
 };
 
 /* All that the run has shown, in true time. */
@@ -732,6 +776,8 @@ struct oracles {
     uint64_t last_term_given; /* campaigned for in a transfer */
     struct machine newest;    /* as of the last change of the members */
     struct server_marks marks[SIM_SERVERS_MAX];
+    uint64_t commit_max; /* of any core, even if its server has not acted on it yet */
+    struct sent_entries sent[SIM_SERVERS_MAX];
 };
 
 /* Lives in memory that the parent process shares, so that it can tell how a run ended. */
@@ -766,6 +812,7 @@ struct sim {
     struct callers callers;
     struct scenario scenario;
     struct adversary adversary;
+    struct coup coup;
     struct waits waits;
     struct oracles oracles;
     struct world *world; /* of nodes */
@@ -899,6 +946,10 @@ void server_crash(struct server *server, uint64_t restart_us);
 void server_start_at_once(struct server *server);
 void server_restart(struct server *server);
 void server_pause(struct server *server, uint64_t until_us);
+/* Pauses a virtual machine: its clock stands still, too, which it notices when it goes on. */
+void server_stop_clock(struct server *server, uint64_t until_us);
+/* Whether it would answer a read without asking if it were asked just now, and for which entry. */
+bool server_knows_read_index(const struct server *server, uint64_t *ret_index);
 void server_resume(struct server *server);
 /* In the middle of a step: the process stops here. */
 bool server_stalls(struct server *server);
@@ -921,10 +972,13 @@ uint32_t callers_command_bytes(const struct sim *sim, uint64_t command);
 void faults_event(struct sim *sim);
 void faults_end(struct sim *sim);
 /* Begins a change of the members at the leader, whatever comes of it. */
+void faults_ask_change(struct server *leader, enum raft_change_type type, uint64_t id);
 void faults_tidy_members(struct sim *sim);
 
 /* adversary.c */
 void adversary_isolate(struct server *server, uint64_t until_us);
+/* In both directions. */
+void adversary_cut_off(struct server *server, uint64_t until_us);
 void adversary_begin_wake(struct sim *sim);
 void adversary_wake_event(struct sim *sim);
 void adversary_deafen(struct sim *sim);
@@ -937,6 +991,13 @@ void adversary_elected(struct server *server, uint64_t term);
 void adversary_committed(struct server *server);
 void adversary_end(struct sim *sim);
 void adversary_destroy(struct sim *sim);
+
+/* adversary_loans.c */
+void loans_strike(struct sim *sim);
+void coup_event(struct sim *sim);
+/* Is shown each message of the core before it is sent. */
+void coup_sees(struct server *server, struct message *message);
+void coup_end(struct sim *sim);
 
 /* copies.c */
 /* The first servers of the cluster from the slot `first` on restart on old copies. */
@@ -987,6 +1048,10 @@ void oracle_logged(struct server *server, uint64_t index, const struct entry *en
 void oracle_commit(struct server *server, const struct entries *log, uint64_t from, uint64_t to);
 void oracle_leader_complete(struct server *server, const struct entries *log, uint64_t term);
 void oracle_send(struct server *server, const struct message *message, const struct entries *log);
+
+/* oracles_loans.c */
+void oracle_loans_after_step(struct server *server);
+void oracle_loans_append(struct server *server, const struct raft_message *append);
 
 /* oracles_waits.c, of nodes: nothing outside of PROFILE_WAITS */
 void waits_silence(struct server *server);

@@ -108,6 +108,18 @@ def test_damage():
         ok(result.returncode == 0 and tried, kind + ": disks lose the ends of their logs", result.stdout)
 
 
+def test_loans():
+    """That the profile finds the deliberate bugs of loans is checked by mutants.t."""
+    for options, events, counters in (
+            ([], "400000", ("reads_by_loan", "commits_held", "lenders_deposed", "clocks_stopped")),
+            (["--kind", "node"], "150000", ("loans_checked", "questions_of_changes", "answers_from_behind")),
+            (["--kind", "node", "--takeovers"], "60000", ("loans_checked", "takeovers"))):
+        result = run(SIM, *options, "--profile", "loans", "--seed", "1", "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+        ok(result.returncode == 0 and tried,
+           " ".join(["reads by loan miss nothing, and delay commits by one loan at most", *options]), result.stdout)
+
+
 def test_takeovers():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
@@ -123,5 +135,6 @@ test_nodes()
 test_operator()
 test_busy()
 test_damage()
+test_loans()
 test_takeovers()
 done()

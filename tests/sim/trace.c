@@ -162,6 +162,13 @@ void trace_step(struct server *server, const struct raft_event *event, enum raft
     case RAFT_EVENT_TRANSFER:
         record->a = event->transfer.to;
         break;
+    case RAFT_EVENT_LEND:
+        record->a = event->lend.to;
+        break;
+    case RAFT_EVENT_BORROW:
+        record->a = event->borrow.ms;
+        record->b = event->borrow.asked_ms;
+        break;
     case RAFT_EVENT_TELL:
         record->a = event->tell.to;
         break;
@@ -336,6 +343,9 @@ static void print_event(const struct trace_record *record)
         [RAFT_EVENT_CHANGE] = "CHANGE type %" PRIu64 " of %" PRIu64,
         [RAFT_EVENT_TRANSFER] = "TRANSFER to %" PRIu64,
         [RAFT_EVENT_READ] = "READ %" PRIu64,
+        [RAFT_EVENT_LEND] = "LEND to %" PRIu64,
+        [RAFT_EVENT_BORROW] = "BORROW %" PRIu64 " ms from %" PRIu64,
+        [RAFT_EVENT_PAUSED] = "PAUSED",
         [RAFT_EVENT_PERSISTED] = "PERSISTED %" PRIu64,
         [RAFT_EVENT_PERSIST_FAILED] = "PERSIST_FAILED",
         [RAFT_EVENT_COMPACTED] = "COMPACTED %" PRIu64 ", base %" PRIu64,
