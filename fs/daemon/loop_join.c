@@ -16,6 +16,8 @@
 
 /* For so long a node that has joined waits to report its role before it goes to the background. */
 enum { ROLE_WAIT_MS = 5000 };
+/* It waits so long instead while a leader brings it up to date. A service manager allows 90 s. */
+enum { CATCH_UP_WAIT_MS = 60000 };
 
 /* All addresses of this machine that are of the same family as `other`. A cluster on the
  * loopback interface stays there. */
@@ -334,19 +336,43 @@ static bool describe_role(const struct daemon *daemon, const struct member_view 
     return self->learner || voters == RAFT_VOTERS_MAX || (voters % 2 == 1 && servers <= voters + 1);
 }
 
+/* A node that has joined learns its first term from the leader. */
+static bool has_heard_leader(const struct daemon *daemon)
+{
+    return node_term(daemon->node) != 0;
+}
+
+/* The members need some round trips to connect, which a long election timeout allows for. */
+static uint64_t join_wait_ms(const struct daemon *daemon, const struct member_view *self)
+{
+    const uint64_t wait_ms = !self->name[0] && has_heard_leader(daemon)
+                                 ? CATCH_UP_WAIT_MS
+                                 : 2 * (uint64_t)daemon->cluster.settings.election_ms;
+    return wait_ms < ROLE_WAIT_MS       ? ROLE_WAIT_MS
+           : wait_ms < CATCH_UP_WAIT_MS ? wait_ms
+                                        : CATCH_UP_WAIT_MS;
+}
+
 void loop__finish_join(struct daemon *daemon)
 {
-    const uint64_t end_ms = clock_ms() + ROLE_WAIT_MS;
+    uint64_t begin_ms = clock_ms();
     struct member_view self = {.id = 0};
     char role[256] = "";
-    while (!daemon->stopping && clock_ms() < end_ms) {
+    while (!daemon->stopping && clock_ms() < begin_ms + join_wait_ms(daemon, &self)) {
+        const bool had_name = self.name[0];
         lock_table_get_member(node_table(daemon->node), daemon->cluster.id, &self);
+        if (self.name[0] && !had_name)
+            begin_ms = clock_ms();
         if (self.name[0] && describe_role(daemon, &self, role, sizeof role))
             break;
         uv_run(&daemon->loop, UV_RUN_ONCE);
     }
     if (self.name[0])
         report_info("%s has joined. %s", self.name, role);
+    else if (!daemon->stopping && has_heard_leader(daemon))
+        report_warning("this machine has joined as node %" PRIu64
+                       ", and is still catching up. It grants no lock until that is done",
+                       daemon->cluster.id);
     else if (!daemon->stopping)
         report_warning("this machine has joined as node %" PRIu64
                        ", but has not caught up yet. The members must be able to connect to it on "

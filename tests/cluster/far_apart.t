@@ -13,10 +13,13 @@ def test_join():
     cluster = c.Cluster("--election-ms", "3000", "--ttl", "60", count=2, slow=True)
     near, far = cluster
     cluster.start(near)
-    cluster.set_round_trip(550, far)
+    cluster.set_round_trip(800, far)
     far.spawn("--join", near.member("add", "--learner", "--print-only")[1].strip())
     t.ok(t.wait_until(lambda: "joins the cluster" in near.said(), 60),
          "a machine is taken in whose round trip is longer than the default election timeout")
+    t.wait_until(lambda: "has joined" in far.said(), 90)
+    t.ok("has joined. " in far.said() and "NAT" not in far.said(),
+         "it waits until it has caught up, and does not blame NAT for the time that this takes")
     far.die()
 
 
