@@ -203,6 +203,10 @@ void replica_take_event(struct replica *replica, const struct node_event *event)
         out.type = RAFT_EVENT_CONNECTED;
         out.connected.to = event->connected.peer;
         break;
+    case NODE_EVENT_COPIED:
+        out.type = RAFT_EVENT_COPIED;
+        out.copied.to = event->copied.peer;
+        break;
     case NODE_EVENT_TIMER:
         out.type = RAFT_EVENT_TICK;
         break;

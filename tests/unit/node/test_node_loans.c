@@ -95,6 +95,67 @@ static void test_takeover(void)
     nodes_close(nodes);
 }
 
+static void test_copy(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    nodes_cut(nodes, N);
+    nodes_copy(nodes, N, COPY);
+    nodes_at(nodes, COPY)->file_inode = 77;
+    nodes_at(nodes, COPY)->host = COPY;
+    nodes_start(nodes, COPY);
+    nodes_event(nodes, A, &(struct node_event){.type = NODE_EVENT_COPIED, .copied = {N}});
+    struct nodes_file file;
+    tap_equal(nodes_claim(nodes, A, "l", "f", HOLDER, &file), 0,
+              "a copy takes the place of a borrower, and A claims");
+    tap_equal(look_at_once(nodes, N, lock, "f"), -EINPROGRESS,
+              "the original does not call the name free");
+    nodes_close(nodes);
+}
+
+/* Entries that cannot be committed */
+
+static void leave_uncommitted(struct nodes *nodes)
+{
+    const uint64_t applied = nodes_applied(nodes, A);
+    nodes_ask_create(nodes, A, NODE_ROOT_INODE, "f", true, HOLDER);
+    nodes_run(nodes, 10);
+    tap_equal(nodes_applied(nodes, A), applied, "a claim cannot be committed");
+}
+
+static int look_for_uncommitted(struct nodes *nodes, uint32_t at, uint64_t max_ms)
+{
+    return nodes_wait(nodes, at, nodes_ask_lookup(nodes, at, NODE_ROOT_INODE, "f"), max_ms);
+}
+
+static void test_voters_stall(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_lock(nodes, N, "l");
+    rows_hold_disks(nodes);
+    leave_uncommitted(nodes);
+    tap_equal(look_for_uncommitted(nodes, N, NODES_ELECTION_MS), -ENOENT,
+              "a borrower that has the entry asks the leader in the end");
+    tap_equal(look_for_uncommitted(nodes, N, 1), -ENOENT, "and the next time at once");
+    rows_let_disks_go(nodes);
+    nodes_run(nodes, 10);
+    tap_equal(look_at_once(nodes, N, NODE_ROOT_INODE, "f"), 0,
+              "after the commit it uses its loan again");
+    nodes_close(nodes);
+}
+
+static void test_full_reader(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_at(nodes, B)->log_room = nodes_at(nodes, C)->log_room = 0;
+    rows_renew(nodes, B, A);
+    nodes_lock(nodes, B, "l");
+    leave_uncommitted(nodes);
+    tap_equal(look_for_uncommitted(nodes, A, 1), -ENOENT,
+              "a read on a full follower does not make the leader's reads wait for its disk");
+    nodes_close(nodes);
+}
+
 /* Entries under way */
 
 struct scene {
@@ -279,6 +340,9 @@ int main(void)
     test_cut_off(N);
     test_paused();
     test_takeover();
+    test_copy();
+    test_voters_stall();
+    test_full_reader();
     test_acquire_under_way();
     test_release_under_way();
     test_grant_to_waiter_under_way();

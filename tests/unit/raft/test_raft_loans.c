@@ -256,6 +256,35 @@ static void test_price(void)
     lone_free(lone);
 }
 
+/* Between its stalls the learner is quick, so it never counts as far when it asks. */
+static void test_repeated_stalls(uint64_t stall_ms)
+{
+    enum { TURNS = 1000, QUICK_MS = 10 };
+    struct lone *lone = new_leader(1);
+    uint64_t held_ms = 0;
+    for (int turn = 0; turn < TURNS; turn++) {
+        lend(lone, LEARNER);
+        propose(lone);
+        acknowledge(lone, FOLLOWER);
+        for (uint64_t ms = 0; ms < stall_ms; ms += QUICK_MS) {
+            held_ms += all_is_committed(lone) ? 0 : QUICK_MS;
+            pass(lone, QUICK_MS);
+        }
+        acknowledge(lone, LEARNER);
+        propose(lone);
+        acknowledge(lone, LEARNER);
+        pass(lone, 1);
+    }
+    const uint64_t percent = held_ms * 100 / (TURNS * stall_ms);
+    tap_ok(percent <= 15,
+           "a borrower that stalls for %u ms again and again holds commits for %u %%",
+           (unsigned)stall_ms, (unsigned)percent);
+    pass(lone, 20 * (uint64_t)LOAN_MS);
+    acknowledge(lone, LEARNER);
+    tap_ok(lend(lone, LEARNER) > 0, "and soon gets loans again when that is over");
+    lone_free(lone);
+}
+
 /* The borrower */
 
 static void take_entries(struct lone *lone, uint32_t count)
@@ -357,6 +386,13 @@ static void test_void(void)
     lone_persisted(lone);
     borrow(lone, 1, 400, 0);
     tap_equal(read_index(lone, 0), 0, "L5: a server that has lost a tail takes no loan");
+    take_entries(lone, 2);
+    take_entries(lone, 2);
+    borrow(lone, 1, 400, 0);
+    tap_equal(read_index(lone, 0), 0, "L5: nor while that tail is being written again");
+    lone_persisted(lone);
+    borrow(lone, 1, 400, 0);
+    tap_equal(read_index(lone, 0), 5, "but afterwards");
     lone_free(lone);
 }
 
@@ -372,6 +408,8 @@ int main(void)
     test_only_voter(true);
     test_only_voter(false);
     test_price();
+    test_repeated_stalls(LOAN_MS / 2);
+    test_repeated_stalls(LOAN_MS + 100);
     test_count();
     test_index();
     test_void();
