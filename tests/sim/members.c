@@ -107,6 +107,9 @@ bool members_operate(struct server *server, const struct raft_change *change,
     }
     if (lock_table_check_join(table, COMMON_INVITATION, 0, 0) == -ENOKEY) {
         *ret_command = invite(COMMON_INVITATION, UINT32_MAX);
+        /* Mostly those who join stay learners, which borrow, too. */
+        if (sim->plan.profile == PROFILE_LOANS && sim->options.seed % 4 != 0)
+            ret_command->attributes = ATTRIBUTE_LEARNER;
         return true;
     }
     *ret_command =
