@@ -52,7 +52,7 @@ def test_backup(cluster, directory):
          "a metric tells on every node when it was made")
     t.ok("backup_age_s" in one.state(), "and so does the status")
 
-    cluster.isolate(three)
+    cluster.isolate_from_reads(three)
     t.ok("no majority" in backup(three, path), "a node that is cut off makes none")
     t.same((read(path), os.listdir(directory)), (lines, ["backup"]), "and leaves the last one")
     cluster.heal()

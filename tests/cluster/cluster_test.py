@@ -437,6 +437,13 @@ class Cluster:
     def isolate(self, node):
         self.drop([pair for other in self.others(node) for pair in ((node, other), (other, node))])
 
+    def isolate_from_reads(self, node):
+        """Returns when the node can read no more: a loan of the leader's lease is shorter than an
+        election timeout."""
+        settings = dict(line.split() for line in node.cat(".lockfs", "settings").splitlines())
+        self.isolate(node)
+        time.sleep(int(settings["election_ms"]) / 1000)
+
     def drop(self, pairs, percent=100):
         """Loses this share of the packets from the first node of each pair to the second."""
         self._cuts.update({(a.number, b.number): percent for a, b in pairs})

@@ -84,7 +84,7 @@ def without_answers(cluster, node):
     held, free = waiter.plain(node.path("held")), lucky.plain(node.path("free"))
     file = writer.plain(node.path("files", "file"))
     terminated.default_action(signal.SIGTERM)
-    cluster.isolate(node)
+    cluster.isolate_from_reads(node)
     waiter.begin("flock", held, t.EXCLUSIVE)
     lucky.begin("flock", free, t.EXCLUSIVE)
     maker.begin("raw", "mkdir", node.path("made"), 0o755)
