@@ -116,7 +116,8 @@ static void warn_of_distance(struct daemon *daemon, uint64_t id, uint32_t round_
     if (daemon->told_of_distance || 2 * round_trip_ms <= election_ms ||
         !node_has_voter(daemon->node, id) || !node_has_voter(daemon->node, daemon->cluster.id))
         return;
-    const uint32_t advised_ms = roundup(4 * round_trip_ms, 100);
+    /* With seven round trips, a loan of the lease also outlasts a commit. */
+    const uint32_t advised_ms = roundup(7 * round_trip_ms, 100);
     daemon->told_of_distance = true;
     report_warning("a round trip to node %s takes %" PRIu32 " ms, more than half of --election-ms "
                    "%" PRIu32 ": when the leader fails, elections may take so long that claims are "

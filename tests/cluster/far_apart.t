@@ -36,7 +36,7 @@ def test_warning():
                        one.said())
     t.same([row[0] for row in found], [far.name], "it warns once, of the far voter only")
     round_trip_ms, election_ms, ttl_s = map(int, found[0][1:])
-    t.ok(round_trip_ms >= 549 and election_ms >= 4 * round_trip_ms and ttl_s * 50 == election_ms,
+    t.ok(round_trip_ms >= 549 and election_ms >= 7 * round_trip_ms and ttl_s * 50 == election_ms,
          "it names the round trip, and settings that fit it")
     far.die()
 
