@@ -99,7 +99,8 @@ bool session_is_voter(const struct session *session, uint64_t id)
     return member && member->voter;
 }
 
-bool session_reaches_majority(const struct session *session)
+bool session__reaches_majority_of(const struct session *session,
+                                  bool (*counts)(const struct session *, uint64_t))
 {
     struct raft_member members[RAFT_MEMBERS_MAX];
     const size_t count = replica_members(session->replica, members);
@@ -107,9 +108,15 @@ bool session_reaches_majority(const struct session *session)
     size_t up = 0;
     for (size_t i = 0; i < count; i++) {
         voters += members[i].voter;
-        up += members[i].voter && step_peer_is_up(session->step, members[i].id);
+        up += members[i].voter && step_peer_is_up(session->step, members[i].id) &&
+              (!counts || counts(session, members[i].id));
     }
     return up > voters / 2;
+}
+
+bool session_reaches_majority(const struct session *session)
+{
+    return session__reaches_majority_of(session, NULL);
 }
 
 bool session_member_has_left(const struct session *session, uint64_t id)
