@@ -27,10 +27,11 @@ def test():
     resource.prlimit(node.server_pid(), resource.RLIMIT_DATA, (allowed, allowed))
     count = make_locks(node)
     t.ok(count, "%s locks find room in %d KiB" % (count, SPARE_BYTES >> 10))
-    t.same(node.wait(), t.EXIT_FAILED, "then the daemon ends as failed")
-    # A sanitizer needs memory of its own, and may be the first that gets none.
-    reasons = ["stopping: out of memory"] + ["Failed to mmap"] * (t.SLOW > 1)
-    t.ok(any(reason in node.log() for reason in reasons), "and says why")
+    code = node.wait()
+    # A sanitizer needs memory of its own. If it is the first that gets none, it exits by itself.
+    by_sanitizer = t.SLOW > 1 and "Failed to mmap" in node.log()
+    t.same(code, 1 if by_sanitizer else t.EXIT_FAILED, "then the daemon ends as failed")
+    t.ok(by_sanitizer or "stopping: out of memory" in node.log(), "and says why")
     node.start()
     t.ok(count and len(os.listdir(node.path("locks"))) >= count, "all of them are there again")
 
