@@ -16,7 +16,6 @@ static const char help[] =
     "Where a setting is refused, the lock is removed again.\n"
     "\n"
     "      --files               a directory of ordinary files, as on a local disk\n"
-    "      --lockfiles           a directory for programs that close their lockfile\n"
     "      --limit N|unlimited   so many claims may be held at once (default 1)\n"
     "      --ttl TIME            claims end this long after a crash\n"
     "      --release MODE        what ends a claim that was made by creating: close,\n"
@@ -27,9 +26,6 @@ static const char help[] =
     "\n"
     "Exit status: 0 done, 64 wrong usage or value, 66 LOCK cannot be named so, 69 no\n"
     "lockfs or daemon gone, 75 LOCK exists, 77 permission denied.\n";
-
-/* In the order of settings_names: as /locks/lockfiles has them. */
-static const char *const lockfiles_settings[SETTINGS_COUNT] = {"unlimited", NULL, "unlink", "15"};
 
 struct options {
     const char *lock;
@@ -62,20 +58,18 @@ int create_main(int argc, char *argv[])
 /* Returns the exit code, or -1 to go on. */
 static int parse(int argc, char *argv[], struct options *ret_options)
 {
-    enum { OPTION_SETTING = 256, OPTION_MODE = 300, OPTION_LOCKFILES, OPTION_FILES };
+    enum { OPTION_SETTING = 256, OPTION_MODE = 300, OPTION_FILES };
     static const struct option long_options[] = {
         {"limit", required_argument, NULL, OPTION_SETTING},
         {"ttl", required_argument, NULL, OPTION_SETTING + 1},
         {"release", required_argument, NULL, OPTION_SETTING + 2},
         {"delay", required_argument, NULL, OPTION_SETTING + 3},
         {"mode", required_argument, NULL, OPTION_MODE},
-        {"lockfiles", no_argument, NULL, OPTION_LOCKFILES},
         {"files", no_argument, NULL, OPTION_FILES},
         {"help", no_argument, NULL, 'h'},
         {NULL, 0, NULL, 0},
     };
     struct options options = {.lock = NULL};
-    bool lockfiles = false;
     bool files = false;
     char *end;
     int option;
@@ -98,9 +92,6 @@ static int parse(int argc, char *argv[], struct options *ret_options)
             options.has_mode = true;
             break;
         }
-        case OPTION_LOCKFILES:
-            lockfiles = true;
-            break;
         case OPTION_FILES:
             files = true;
             break;
@@ -112,16 +103,12 @@ static int parse(int argc, char *argv[], struct options *ret_options)
         tell(optind == argc ? "the lock is missing" : "one lock at a time");
         return usage_error(argv[0]);
     }
-    if (files && (lockfiles || options.settings[0] != NULL || options.settings[2] != NULL)) {
-        tell("--files cannot be combined with --lockfiles, --limit or --release");
+    if (files && (options.settings[0] != NULL || options.settings[2] != NULL)) {
+        tell("--files cannot be combined with --limit or --release");
         return usage_error(argv[0]);
     }
     if (files)
         options.settings[2] = "never";
-    for (size_t i = 0; lockfiles && i < SETTINGS_COUNT; i++) {
-        if (options.settings[i] == NULL)
-            options.settings[i] = lockfiles_settings[i];
-    }
     options.lock = argv[optind];
     *ret_options = options;
     return -1;
@@ -162,9 +149,7 @@ static int set_all(const struct options *options, struct failure *ret_failure)
     int code = place_find(options->lock, &place, ret_failure);
 
     if (code == 0 && place.file[0] != '\0')
-        code = fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: a directory for lockfiles has no locks in it: mkdir claims the name "
-                    "there. Neither has a directory for files",
+        code = fail(ret_failure, EXIT_NO_LOCK, "%s: a directory for files has no locks in it",
                     options->lock);
     for (size_t i = 0; code == 0 && i < SETTINGS_COUNT; i++) {
         if (options->settings[i] != NULL)

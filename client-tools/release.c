@@ -55,8 +55,8 @@ struct options {
     bool dead;
 };
 
-/* The claims that are taken away. They are named by their tokens through `holders`, because those
- * made by mkdir or symlink cannot be opened as files. */
+/* The claims that are taken away. They are named by their tokens through `holders`, because a lock
+ * on an ordinary file may have no name. */
 struct breaking {
     const struct options *options;
     struct place place;

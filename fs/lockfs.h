@@ -29,9 +29,9 @@
 
 /* Revoke every claim on this file, or the one with this number if it is not 0. Only for root and
  * the owner of the lock, else EPERM. ENODATA: there is no such claim. On the file `holders` of a
- * lock: revoke the claim of that lock with this number, whatever its file, also a directory or a
- * symbolic link. It returns when the claims have ended. EINPROGRESS: they are revoked, but a
- * holder's node has not confirmed that in time, so its claim stays until its TTL has passed. */
+ * lock: revoke the claim of that lock with this number, whatever its file. It returns when the
+ * claims have ended. EINPROGRESS: they are revoked, but a holder's node has not confirmed that in
+ * time, so its claim stays until its TTL has passed. */
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
 
 /* Like LOCKFS_IOC_FORCE for one number, but it does not wait for the end of the claim. The number

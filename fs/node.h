@@ -22,8 +22,8 @@
  *     was to be persisted so far. Other records may wait for the next such write.
  *  7. A request names a slot, which stays in use until the NODE_ACTION_REPLY for it, in the same
  *     step or a later one. If a reply reaches nobody, give back what it granted: the reference to
- *     an inode by NODE_EVENT_FORGET, a handle by RELEASE, a lock by an unlock, and a claim that
- *     nobody has open by GIVE_BACK. A directory that is no claim stays, as on any filesystem.
+ *     an inode by NODE_EVENT_FORGET, a handle by RELEASE, and a lock by an unlock. A directory
+ *     stays, as on any filesystem.
  *  8. Keep a file in the data directory locked while the node lives, and name that file in the
  *     config. A daemon that can lock it knows that no other one is using the directory. Carry out
  *     REMOVE_RESUME and MAKE_RESUME before the actions that follow them.

@@ -43,8 +43,6 @@
     X(TIMEOUT_LEAVES_GHOST, "what timed out is not cancelled (C8)")                                \
     X(CANCEL_TAKES_OLDER, "a cancelled conversion takes the older lock along (C8)")                \
     X(CANCEL_RESTORES_STRONGER, "a cancelled downgrade restores the stronger mode (C8)")           \
-    X(RENAME_NOT_CANCELLED, "a rename that is given up is not cancelled (C8)")                     \
-    X(RENAME_KEEPS_OLD, "a renamed claim is held under its old name, too (A3)")                    \
     X(ORDER_REFUSES_FREE, "who does not wait is refused what others only wait for (A2)")           \
     X(DOWNGRADE_RELEASES, "a downgrade by flock releases the lock first (A2)")                     \
     X(SUSPECT_GRANTED, "who waits in a suspect's session is granted (C9)")                         \

@@ -30,9 +30,6 @@ void requests__getlk(struct requests *requests, const struct node_request *reque
 void requests__ioctl(struct requests *requests, const struct node_request *request);
 void requests__poll(struct requests *requests, const struct node_request *request);
 
-/* operations/rename.c */
-void requests__rename(struct requests *requests, const struct node_request *request);
-
 /* operations/name_operations.c */
 void requests__lookup(struct requests *requests, const struct node_request *request);
 void requests__getattr(struct requests *requests, const struct node_request *request);
@@ -40,6 +37,7 @@ void requests__setattr(struct requests *requests, const struct node_request *req
 void requests__mkdir(struct requests *requests, const struct node_request *request);
 void requests__rmdir(struct requests *requests, const struct node_request *request);
 void requests__unlink(struct requests *requests, const struct node_request *request);
+void requests__rename(struct requests *requests, const struct node_request *request);
 void requests__make_other(struct requests *requests, const struct node_request *request);
 void requests__readdir(struct requests *requests, const struct node_request *request);
 /* Sets entry `at` of the reply to a READDIR. */
@@ -48,27 +46,6 @@ void requests__add_dirent(struct requests *requests, size_t at, struct span name
 /* Entries with this id or a higher one were made after the listing began. */
 uint64_t requests__end_of_list(const struct requests *requests, const struct node_request *request);
 void requests__statfs(struct requests *requests, const struct node_request *request);
-
-/* operations/lockfiles.c */
-void requests__link(struct requests *requests, const struct node_request *request);
-void requests__symlink(struct requests *requests, const struct node_request *request);
-void requests__readlink(struct requests *requests, const struct node_request *request);
-/* MKDIR where that claims. */
-void requests__claim_directory(struct requests *requests, const struct node_request *request,
-                               const struct lock_view *lock);
-
-/* operations/liblockfile.c */
-/* A process has opened the file of a claim by creating. */
-void requests__note_opened_claim(struct requests *requests, const struct process *process,
-                                 uint64_t lock, uint64_t claim);
-/* If dotlockfile and lockfile-create cannot remove a lockfile that they take for stale, they end
- * and leave a file of their own. That file is then removed with their process. */
-void requests__ends_with_liblockfile(struct requests *requests, const struct node_request *request);
-/* Whether the caller would remove a claim as stale that it has never opened, because it belongs to
- * the next holder. For this caller the name is free. */
-bool requests__removes_unopened_claim(const struct requests *requests,
-                                      const struct node_request *request,
-                                      const struct file_view *file);
 
 /* operations/xattr.c */
 void requests__getxattr(struct requests *requests, const struct node_request *request);

@@ -10,8 +10,7 @@ uint64_t session_log_reserve(const struct session *session)
     lock_table_get_counts(session->table, &counts);
     return LIMIT_LOG_RESERVE_BYTES +
            (uint64_t)LIMIT_RELEASE_BYTES *
-               ((uint64_t)counts.claims + counts.waiters + counts.delays + session->acquires +
-                counts.directory_files); /* a claimed directory must be emptied first */
+               ((uint64_t)counts.claims + counts.waiters + counts.delays + session->acquires);
 }
 
 bool session__has_room(const struct session *session, uint64_t bytes)

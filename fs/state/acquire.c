@@ -179,53 +179,6 @@ static bool is_free(const struct lock_table *table, const struct queue *queue, u
            is_in_turn(table, queue, limit, request, check.may_bypass_queue, waits);
 }
 
-int lock_table__find_free(struct applying *applying, uint32_t lock, struct span name, bool instead,
-                          uint32_t *ret_file)
-{
-    struct lock_table *table = applying->table;
-    uint32_t file = lock_table__file(table, lock, name);
-    const struct queue *queue = lock_table__queue_for(table, lock, file, CLAIM_CREATE);
-    struct claim request = {.handle = lock_table_handle_of(table->token + 1),
-                            .session = (uint16_t)applying->session,
-                            .kind = CLAIM_CREATE,
-                            .mode = CLAIM_EXCLUSIVE,
-                            .end = UINT64_MAX,
-                            .file = file};
-    uint32_t limit = lock_at(table, lock)->limit;
-    struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
-    if (lock_table__child(table, lock, name) ||
-        !is_free(table, queue, lock, &request, check, false))
-        return -EEXIST;
-    if (!(instead || can_grant(applying, &request, file)) ||
-        !(file = find_or_make_file(applying, lock, name)))
-        return -ENOLCK;
-    *ret_file = file;
-    return 0;
-}
-
-struct command_result lock_table__create(struct applying *applying, uint32_t file, uint64_t handle)
-{
-    struct claim request = request_of(applying);
-    request.handle = handle ? handle : lock_table_handle_of(applying->table->token + 1);
-    request.kind = CLAIM_CREATE;
-    request.mode = CLAIM_EXCLUSIVE;
-    request.start = 0;
-    request.end = UINT64_MAX;
-    request.file = file;
-    uint32_t granted = lock_table__grant(applying, &request).slot;
-    if (claim_at(applying->table, granted)->release == RELEASE_TOUCH)
-        lock_table__touch_claim(applying, granted);
-    return result_of(claim_at(applying->table, granted));
-}
-
-struct command_result lock_table__result_already_held(const struct lock_table *table,
-                                                      uint32_t claim)
-{
-    struct command_result result = result_of(claim_at(table, claim));
-    result.already_held = true;
-    return result;
-}
-
 struct command_result lock_table__acquire(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -277,9 +230,11 @@ struct command_result lock_table__acquire(struct applying *applying)
         return (struct command_result){.error = -ENOLCK};
 
     struct granted granted = lock_table__grant(applying, &request);
-    if (request.kind == CLAIM_CREATE)
-        lock_table__inode_set_attributes(table, file_at(table, request.file)->inode, command,
-                                         FILE_PLAIN);
+    if (request.kind == CLAIM_CREATE) {
+        struct file *made = file_at(table, request.file);
+        made->permissions = (struct permissions){command->mode & 07777, command->uid, command->gid};
+        made->stamp_ms = command->stamp_ms;
+    }
     if (claim_at(table, granted.slot)->release == RELEASE_TOUCH)
         lock_table__touch_claim(applying, granted.slot);
     struct command_result result = result_of(claim_at(table, granted.slot));

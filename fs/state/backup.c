@@ -121,7 +121,7 @@ static bool add_next_file(const struct lock_table *table, struct backup_cursor *
          slot = dentry_at(table, slot)->in_order.next) {
         const struct dentry *dentry = dentry_at(table, slot);
         const struct inode *inode = inode_at(table, dentry->inode);
-        if (dentry->id <= cursor->file || inode->names.head != slot || inode->top != inode->lock)
+        if (dentry->id <= cursor->file || inode->names.head != slot)
             continue;
         cursor->file = cursor->link = dentry->id;
         cursor->offset = 0;
@@ -147,7 +147,7 @@ static void add_settings(const struct lock_table *table, struct text *line)
     add_number(line, settings.election_ms);
     add_number(line, settings.heartbeat_ms);
     add_number(line, settings.max_drift_permille);
-    add_number(line, settings.default_directories_created);
+    add_number(line, settings.default_directory_created);
 }
 
 bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, int64_t wall_ms,
@@ -437,7 +437,7 @@ static bool restore_settings(struct lock_table *table, const struct span *fields
                                              .election_ms = (uint32_t)numbers[1],
                                              .heartbeat_ms = (uint32_t)numbers[2],
                                              .max_drift_permille = (uint32_t)numbers[3],
-                                             .default_directories_created = numbers[4]};
+                                             .default_directory_created = numbers[4]};
     return true;
 }
 

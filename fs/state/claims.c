@@ -109,10 +109,8 @@ uint32_t lock_table__put_claim(struct lock_table *table, const struct claim *fro
 
     struct file *file = file_at(table, claim->file);
     struct lock *lock = lock_at(table, file->lock);
-    if (claim->kind == CLAIM_CREATE) {
+    if (claim->kind == CLAIM_CREATE)
         file->create_claim = slot;
-        lock->directories_count += inode_of(table, claim->file)->type == FILE_DIRECTORY;
-    }
     count_in_lock(table, lock, 1, 0);
     file->claims_count++;
     list_append(&table->claims, in_lock, &lock->claims, slot);
@@ -228,9 +226,6 @@ static void end_claim(struct applying *applying, uint32_t slot, enum effect_caus
 {
     struct lock_table *table = applying->table;
     struct claim *claim = claim_at(table, slot);
-    /* A directory that is being renamed has its new name already. */
-    if (claim->kind == CLAIM_CREATE && inode_of(table, claim->file)->files_count == 1)
-        lock_table__empty_directory(applying, file_at(table, claim->file)->inode);
     struct claim gone = *claim;
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     uint8_t before = lock_table__counted(table, claim, claim->file);
@@ -249,11 +244,8 @@ static void end_claim(struct applying *applying, uint32_t slot, enum effect_caus
     count_in_lock(table, lock, -1, 0);
     lock->stamp_ms = applying->command->stamp_ms;
     file->claims_count--;
-    if (file->create_claim == slot) {
+    if (file->create_claim == slot)
         file->create_claim = 0;
-        lock->directories_count -= inode_of(table, claim->file)->type == FILE_DIRECTORY;
-        lock_table__file_leave(table, claim->file);
-    }
     list_remove(&table->claims, in_lock, &lock->claims, slot);
     list_remove(&table->claims, in_file, &file->claims, slot);
     struct session *session = session_at(table, claim->session);
@@ -430,7 +422,7 @@ bool lock_table__confirm_held(struct applying *applying, uint32_t held, const st
 static void drop_ownerless_content(struct lock_table *table, uint32_t file)
 {
     if (!file_at(table, file)->claims_count)
-        lock_table__file_drop_content(table, file);
+        lock_table__content_resize(table, file, 0);
 }
 
 /* Grants a waiter. Returns whether that may allow others to be granted. */

@@ -78,23 +78,16 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
     return mix(digest, hash_bytes(0, claim->comm, sizeof claim->comm));
 }
 
-static uint64_t mix_attributes(uint64_t digest, const struct inode *inode)
-{
-    digest = mix(digest, (uint64_t)inode->type << 32 | inode->mode);
-    digest = mix(digest, (uint64_t)inode->uid << 32 | inode->gid);
-    return mix(digest, (uint64_t)inode->stamp_ms);
-}
-
 static uint64_t mix_file(const struct lock_table *table, uint64_t digest, const struct file *file)
 {
-    const struct inode *inode = inode_at(table, file->inode);
-    digest = mix(mix(digest, file->id), inode->id);
-    digest = mix(digest, (uint64_t)file->account << 32 | inode->content_account);
+    digest = mix(mix(digest, file->id), (uint64_t)file->account << 32 | file->content_account);
     digest = mix_chunks(table, digest, file->name, file->name_len, hash_bytes);
-    digest = mix_chunks(table, digest, inode->content, inode->content_len, hash_bytes);
+    digest = mix_chunks(table, digest, file->content, file->content_len, hash_bytes);
     if (!file->create_claim)
         return mix(digest, 0);
-    return mix_attributes(mix(digest, claim_at(table, file->create_claim)->order), inode);
+    digest = mix(mix(digest, claim_at(table, file->create_claim)->order), file->permissions.mode);
+    digest = mix(digest, (uint64_t)file->permissions.uid << 32 | file->permissions.gid);
+    return mix(digest, (uint64_t)file->stamp_ms);
 }
 
 static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t digest,
@@ -102,8 +95,9 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
 {
     for (uint32_t slot = 0; (slot = lock_table__next_ordinary(table, slot));) {
         const struct inode *inode = inode_at(table, slot);
-        digest = mix_attributes(mix(digest, inode->id), inode);
-        digest = mix(mix(digest, inode->top), inode->lock);
+        digest = mix(mix(digest, inode->id), (uint64_t)inode->type << 32 | inode->mode);
+        digest = mix(digest, (uint64_t)inode->uid << 32 | inode->gid);
+        digest = mix(mix(digest, (uint64_t)inode->stamp_ms), inode->lock);
         digest = mix(mix(digest, inode->maker), inode->last_use);
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
         digest = mix(digest, (uint64_t)inode->account << 32 | inode->losses);
@@ -154,8 +148,8 @@ uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash_c
     digest = mix(digest, (uint64_t)table->settings.ttl_ms << 32 | table->settings.election_ms);
     digest = mix(digest,
                  (uint64_t)table->settings.heartbeat_ms << 32 | table->settings.max_drift_permille);
-    digest = mix(digest, (uint64_t)table->settings.format << 1 |
-                             table->settings.default_directories_created);
+    digest = mix(digest,
+                 (uint64_t)table->settings.format << 1 | table->settings.default_directory_created);
     digest = mix(mix(digest, table->last_member), table->member_changes);
     for (uint32_t i = 0; i < table->invitations_count; i++) {
         const struct invitation_terms *terms = &table->invitations[i];

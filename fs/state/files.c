@@ -40,78 +40,8 @@ uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct 
     return 0;
 }
 
-uint32_t lock_table__inode_by_id(const struct lock_table *table, uint64_t id)
-{
-    return index_find(&table->inodes_by_id, offsetof(struct inode, id), id);
-}
-
-uint32_t lock_table__inode_make(struct lock_table *table, uint64_t id)
-{
-    uint32_t slot = slab_take(&table->inodes);
-    assert(slot); /* there are as many as claimed and ordinary files */
-    inode_at(table, slot)->id = id;
-    index_add(&table->inodes_by_id, hash_number(id), slot);
-    return slot;
-}
-
-void lock_table__inode_give(struct lock_table *table, uint32_t slot)
-{
-    const struct inode *inode = inode_at(table, slot);
-    assert(!inode->files_count && !inode->dentries.head && !inode->content_len);
-    index_remove(&table->inodes_by_id, hash_number(inode->id), slot);
-    slab_give(&table->inodes, slot);
-}
-
-static void drop_content(struct lock_table *table, uint32_t inode)
-{
-    int error = lock_table__content_resize(table, inode, 0);
-    assert(!error);
-}
-
-/* A name can be older than those that the inode has: a suspect waited for it. In the order of ids
- * a snapshot finds them, whose first name brings the content. */
-static void add_name(struct lock_table *table, uint32_t file, uint32_t inode)
-{
-    struct list *files = &inode_at(table, inode)->files;
-    uint32_t before = files->tail;
-    while (before && file_at(table, before)->id > file_at(table, file)->id)
-        before = file_at(table, before)->in_inode.prev;
-    file_at(table, file)->inode = inode;
-    list_insert(&table->files, offsetof(struct file, in_inode), files, before, file);
-    inode_at(table, inode)->files_count++;
-}
-
-static void remove_name(struct lock_table *table, uint32_t file)
-{
-    struct inode *inode = inode_of(table, file);
-    list_remove(&table->files, offsetof(struct file, in_inode), &inode->files, file);
-    inode->files_count--;
-}
-
-void lock_table__file_join(struct lock_table *table, uint32_t file, uint32_t inode)
-{
-    uint32_t own = file_at(table, file)->inode;
-    remove_name(table, file);
-    lock_table__inode_give(table, own);
-    add_name(table, file, inode);
-}
-
-void lock_table__file_leave(struct lock_table *table, uint32_t file)
-{
-    uint32_t slot = file_at(table, file)->inode;
-    const struct inode *inode = inode_at(table, slot);
-    if (inode->files_count == 1 && inode->type == FILE_PLAIN)
-        return;
-    remove_name(table, file);
-    if (!inode->files_count) {
-        drop_content(table, slot);
-        lock_table__inode_give(table, slot);
-    }
-    add_name(table, file, lock_table__inode_make(table, table->next_id++));
-}
-
 uint32_t lock_table__file_put(struct lock_table *table, uint32_t lock, struct span name,
-                              uint64_t id, uint64_t inode, uint32_t account)
+                              uint64_t id, uint32_t account)
 {
     uint32_t chunks;
     /* There are as many files as claims and waiters; delays keep some of them. */
@@ -126,8 +56,6 @@ uint32_t lock_table__file_put(struct lock_table *table, uint32_t lock, struct sp
     file->account = account;
     lock_table__charge(table, account, POOL_NAMES, name.len);
     file->locks_inode = inode_of_lock_name(name) != 0;
-    uint32_t shared = lock_table__inode_by_id(table, inode);
-    add_name(table, slot, shared ? shared : lock_table__inode_make(table, inode));
     index_add(&table->files_by_id, hash_number(file->id), slot);
     index_add(&table->files_by_name, file_hash(table, lock, name), slot);
     list_append(&table->files, offsetof(struct file, siblings), &lock_at(table, lock)->files, slot);
@@ -137,8 +65,7 @@ uint32_t lock_table__file_put(struct lock_table *table, uint32_t lock, struct sp
 uint32_t lock_table__file_make(struct lock_table *table, uint32_t lock, struct span name,
                                uint32_t account)
 {
-    uint32_t slot =
-        lock_table__file_put(table, lock, name, table->next_id, table->next_id, account);
+    uint32_t slot = lock_table__file_put(table, lock, name, table->next_id, account);
     table->next_id += slot != 0;
     lock_table__locks_changed(table, name);
     return slot;
@@ -149,21 +76,12 @@ uint32_t lock_table__file_by_id(const struct lock_table *table, uint64_t id)
     return index_find(&table->files_by_id, offsetof(struct file, id), id);
 }
 
-void lock_table__file_drop_content(struct lock_table *table, uint32_t file)
-{
-    /* What else it was, and other names, it has left with its claim by creating. */
-    assert(inode_of(table, file)->files_count == 1 && inode_of(table, file)->type == FILE_PLAIN);
-    drop_content(table, file_at(table, file)->inode);
-}
-
 void lock_table__file_drop_unused(struct lock_table *table, uint32_t slot)
 {
     struct file *file = file_at(table, slot);
     if (file->claims_count || file->waiters_count || file->queue.delay)
         return;
-    uint32_t inode = file->inode;
-    remove_name(table, slot);
-    lock_table__inode_give(table, inode);
+    assert(!file->content_len);
     char name[LIMIT_NAME_BYTES];
     chunks_read(&table->chunks, file->name, 0, name, file->name_len);
     struct span span = {name, file->name_len};
@@ -179,27 +97,27 @@ void lock_table__file_drop_unused(struct lock_table *table, uint32_t slot)
 
 int lock_table__content_resize(struct lock_table *table, uint32_t slot, uint64_t len)
 {
-    struct inode *inode = inode_at(table, slot);
+    struct file *file = file_at(table, slot);
     if (len > LIMIT_CONTENT_BYTES)
         return -EFBIG;
-    if (len > inode->content_len &&
-        len - inode->content_len > table->limits.contents_bytes - table->contents_bytes)
+    if (len > file->content_len &&
+        len - file->content_len > table->limits.contents_bytes - table->contents_bytes)
         return -ENOSPC;
-    bool fits = chunks_resize(&table->chunks, &inode->content, inode->content_len, (size_t)len);
+    bool fits = chunks_resize(&table->chunks, &file->content, file->content_len, (size_t)len);
     assert(fits); /* the store is laid out for the limit */
-    table->contents_bytes = table->contents_bytes - inode->content_len + len;
-    lock_table__refund(table, inode->content_account, POOL_CONTENTS, inode->content_len);
-    lock_table__charge(table, inode->content_account, POOL_CONTENTS, len);
+    table->contents_bytes = table->contents_bytes - file->content_len + len;
+    lock_table__refund(table, file->content_account, POOL_CONTENTS, file->content_len);
+    lock_table__charge(table, file->content_account, POOL_CONTENTS, len);
     if (!len)
-        inode->content_account = 0;
-    inode->content_len = (uint32_t)len;
+        file->content_account = 0;
+    file->content_len = (uint32_t)len;
     return 0;
 }
 
 void lock_table__set_content_account(struct lock_table *table, uint32_t slot, uint32_t account)
 {
-    struct inode *inode = inode_at(table, slot);
-    lock_table__refund(table, inode->content_account, POOL_CONTENTS, inode->content_len);
-    inode->content_account = inode->content_len ? account : 0;
-    lock_table__charge(table, account, POOL_CONTENTS, inode->content_len);
+    struct file *file = file_at(table, slot);
+    lock_table__refund(table, file->content_account, POOL_CONTENTS, file->content_len);
+    file->content_account = file->content_len ? account : 0;
+    lock_table__charge(table, account, POOL_CONTENTS, file->content_len);
 }

@@ -34,8 +34,16 @@ uint64_t inode_of_lock_name(struct span name)
 
 uint32_t lock_table__ordinary(const struct lock_table *table, uint64_t id)
 {
-    const uint32_t slot = id ? lock_table__inode_by_id(table, id) : 0;
-    return slot && inode_at(table, slot)->top ? slot : 0;
+    return index_find(&table->inodes_by_id, offsetof(struct inode, id), id);
+}
+
+uint32_t lock_table__inode_make(struct lock_table *table, uint64_t id)
+{
+    const uint32_t slot = slab_take(&table->inodes);
+    assert(slot); /* there is one more than `files` */
+    inode_at(table, slot)->id = id;
+    index_add(&table->inodes_by_id, hash_number(id), slot);
+    return slot;
 }
 
 uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode *inode)
@@ -114,9 +122,12 @@ void lock_table__set_size(struct lock_table *table, struct inode *inode, uint32_
 
 void lock_table__end_inode(struct lock_table *table, uint32_t slot)
 {
+    struct inode *inode = inode_at(table, slot);
+    assert(!inode->dentries.head);
     lock_table__begin_change(table, slot);
-    lock_table__set_size(table, inode_at(table, slot), 0);
-    lock_table__inode_give(table, slot);
+    lock_table__set_size(table, inode, 0);
+    index_remove(&table->inodes_by_id, hash_number(inode->id), slot);
+    slab_give(&table->inodes, slot);
 }
 
 static uint32_t oldest_orphan(const struct lock_table *table)
@@ -182,7 +193,7 @@ int lock_table__make_top(struct applying *applying, struct lock *lock)
         return error;
     const uint32_t slot = lock_table__inode_make(table, lock->id);
     struct inode *top = inode_at(table, slot);
-    top->top = top->lock = lock->id;
+    top->lock = lock->id;
     top->type = FILE_DIRECTORY;
     top->links = 1;
     top->account = command->account;
@@ -202,40 +213,17 @@ struct permissions lock_table__permissions(const struct lock_table *table,
     return (struct permissions){lock->mode, lock->uid, lock->gid};
 }
 
-uint32_t lock_table__claim_above(const struct lock_table *table, const struct inode *inode)
-{
-    const uint32_t top = lock_table__ordinary(table, inode->top);
-    const uint32_t file = top ? inode_at(table, top)->files.head : 0;
-    return file ? file_at(table, file)->create_claim : 0;
-}
-
-int lock_table__find_changeable(const struct applying *applying, uint64_t id, uint32_t *ret_slot)
-{
-    const struct lock_table *table = applying->table;
-    *ret_slot = lock_table__ordinary(table, id);
-    const struct inode *inode = inode_at(table, *ret_slot);
-    if (*ret_slot && inode->top == inode->lock)
-        return 0;
-    const uint32_t claim = *ret_slot ? lock_table__claim_above(table, inode) : 0;
-    if (claim && claim_at(table, claim)->session != applying->session)
-        return -EBUSY;
-    return claim && !claim_at(table, claim)->revoked ? 0 : -ESTALE;
-}
-
 /* Locks */
 
 int lock_table__check_lockable(struct applying *applying, const struct lock *lock)
 {
     const struct command *command = applying->command;
     const uint64_t id = inode_of_lock_name(command->name);
-    uint32_t slot;
     if (!id)
         return lock->release == RELEASE_NEVER ? -ESTALE : 0;
-    const int error = lock_table__find_changeable(applying, id, &slot);
-    if (error)
-        return error;
+    const uint32_t slot = lock_table__ordinary(applying->table, id);
     const struct inode *inode = inode_at(applying->table, slot);
-    if (inode->lock != lock->id || lock->limit || command->kind == CLAIM_CREATE)
+    if (!slot || inode->lock != lock->id || lock->limit || command->kind == CLAIM_CREATE)
         return -ESTALE;
     /* An orphan that is locked cannot give way, so it counts for its owner again. */
     if (inode->list != INODES_IN_USE &&
@@ -270,8 +258,6 @@ void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
 
 void lock_table__modified(struct inode *inode, const struct command *command)
 {
-    if (inode->files_count)
-        return; /* a claimed directory has the times of its claim */
     inode->stamp_ms = command->stamp_ms;
     inode->mtime_ns = (int64_t)((uint64_t)command->stamp_ms * 1000000);
 }
@@ -307,11 +293,11 @@ int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size
 static int find_writable(const struct applying *applying, uint32_t *ret_slot)
 {
     const struct command *command = applying->command;
-    const int error = lock_table__find_changeable(applying, command->inode, ret_slot);
-    if (!error && inode_at(applying->table, *ret_slot)->files_count)
-        return -EPERM; /* SET_CLAIM changes a claimed directory */
-    if (error || !command->handle)
-        return error;
+    *ret_slot = lock_table__ordinary(applying->table, command->inode);
+    if (!*ret_slot)
+        return -ESTALE;
+    if (!command->handle)
+        return 0;
     return inode_at(applying->table, *ret_slot)->losses == command->losses ? 0 : -EAGAIN;
 }
 
@@ -341,12 +327,12 @@ bool lock_table__is_owner(uint32_t owner, uint32_t owner_account, uint64_t uid, 
 }
 
 /* The kernel clears setuid and setgid in the name of any writer. */
-bool lock_table__may_set(const struct inode *inode, const struct command *command)
+bool lock_table__may_set(struct permissions file, uint32_t account, const struct command *command)
 {
-    const uint32_t cleared = inode->mode & ~command->mode & (MODE_SETUID | MODE_SETGID);
-    return lock_table__is_owner(inode->uid, inode->account, command->owner, command->account) ||
+    const uint32_t cleared = file.mode & ~command->mode & (MODE_SETUID | MODE_SETGID);
+    return lock_table__is_owner(file.uid, account, command->owner, command->account) ||
            (!(command->attributes & (ATTRIBUTE_UID | ATTRIBUTE_GID | ATTRIBUTE_CHOSEN_MTIME)) &&
-            (!(command->attributes & ATTRIBUTE_MODE) || command->mode == (inode->mode & ~cleared)));
+            (!(command->attributes & ATTRIBUTE_MODE) || command->mode == (file.mode & ~cleared)));
 }
 
 int lock_table__set_file(struct applying *applying)
@@ -355,13 +341,16 @@ int lock_table__set_file(struct applying *applying)
     const struct command *command = applying->command;
     uint32_t slot;
     int error = find_writable(applying, &slot);
-    if (!error && !lock_table__may_set(inode_at(table, slot), command))
-        error = -EPERM;
-    if (!error && command->attributes & ATTRIBUTE_SIZE)
-        error = lock_table__truncate(applying, slot, command->offset);
     if (error)
         return error;
     struct inode *inode = inode_at(table, slot);
+    const struct permissions permissions = {inode->mode, inode->uid, inode->gid};
+    if (!lock_table__may_set(permissions, inode->account, command))
+        return -EPERM;
+    if (command->attributes & ATTRIBUTE_SIZE)
+        error = lock_table__truncate(applying, slot, command->offset);
+    if (error)
+        return error;
     lock_table__begin_change(table, slot);
     /* Only root gives a file to another user's share. The users of a container have one share. */
     if (command->attributes & ATTRIBUTE_UID && command->uid != inode->uid && !command->account)
@@ -386,7 +375,6 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
     const uint32_t parent = lock_table__parent(table, slot);
     *ret_view = (struct inode_view){
         .id = id,
-        .top = inode->top,
         .lock = inode->lock,
         .parent = parent ? inode_at(table, parent)->id : 0,
         .maker = inode->maker,
@@ -407,7 +395,7 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size)
 {
-    const uint32_t slot = lock_table__inode_by_id(table, id);
+    const uint32_t slot = lock_table__ordinary(table, id);
     const struct inode *inode = inode_at(table, slot);
     if (!slot || offset >= inode->content_len)
         return 0;

@@ -2,15 +2,11 @@
  * Ordinary files in the lock table: inodes, and the directory entries that name them (rule A6).
  *
  * They exist below a *top* directory. That is a *file directory*, a lock whose release mode is
- * `never`, whose inode has the id of the lock; or a directory that is a claim. Commands name inodes
- * by their ids, which are never used again, and names by what is there when the command is applied.
- *
- * Claimed directories. Only the session of the claim may change or lock what is below it (EBUSY),
- * and each change counts as a touch. When the claim ends, all names below it are removed, and locks
- * on their inodes are revoked.
+ * `never`, whose inode has the id of the lock. Commands name inodes by their ids, which are never
+ * used again, and names by what is there when the command is applied.
  *
  * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
- * the lock that the top belongs to, on a name that no file can have: a slash and the inode's id.
+ * the lock of the top, on a name that no file can have: a slash and the inode's id.
  * There, as on a local disk, flock and fcntl do not conflict with each other.
  *
  * Orphans. An inode without a name that nobody locks or waits for is an *orphan*. The table does
@@ -34,8 +30,7 @@
 
 struct inode_view {
     uint64_t id;
-    uint64_t top;    /* the inode of its top directory */
-    uint64_t lock;   /* in which it is locked */
+    uint64_t lock;   /* its top directory, in which it is locked */
     uint64_t parent; /* the directory of its first name; 0: it has none */
     uint64_t maker;  /* the node that made it; 0: none of this cluster */
     uint32_t losses;
@@ -59,9 +54,6 @@ struct dentry_view {
 
 /* These return false and do not write `ret_view` if there is no such thing. */
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view);
-/* The claimed directory that an inode is, or is below. */
-bool lock_table_get_claimed_top(const struct lock_table *table, const struct inode_view *inode,
-                                struct file_view *ret_view);
 /* The first name in a directory with an id above `after`. Fast if `after` still exists. */
 bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, uint64_t after,
                             struct dentry_view *ret_view);

@@ -124,22 +124,6 @@
  *
  * The content of a file ends with its last claim, before anybody else is granted one. A conversion
  * by fcntl keeps it.
- *
- * Directories for lockfiles. A lock *claims by creating* if its limit is unlimited and its release
- * mode is `unlink` or `touch`. There, LINK, SYMLINK, RENAME and MKDIR make claims by creating as
- * well, by the rules of ACQUIRE. Each name is a resource of its own, with its own token. No locks
- * can be made there; those that exist stay. LINK and RENAME work within one lock only.
- *
- *  - Nobody has these claims open, so each has a handle of its own (lock_table_handle_of()). RENAME
- *    of a claim that somebody has open keeps its handle; what else that handle holds or waits for
- *    under the old name ends, with CAUSE_RENAMED.
- *  - Behind a name is an *inode*. It has a type, a mode, an owner, a content (for a symbolic link,
- *    its target), and a number that is never used again. Names made by LINK share one. It has as
- *    many links as names, and a directory has two. It exists while one of its names has its claim
- *    by creating. When a name has lost that claim but is still locked by flock, say, the name gets
- *    a new inode, unless the old one was a plain file with no other names.
- *  - A directory that is a claim may hold ordinary files: see inodes.h.
- *  - A revoked claim gets no further name, and its directory cannot be changed (ESTALE).
  */
 #ifndef FS_STATE_LOCK_TABLE_H
 #define FS_STATE_LOCK_TABLE_H
@@ -204,7 +188,6 @@ enum effect_cause {
     CAUSE_LOST,           /* its lease ran out by its node's count: LOSE */
     CAUSE_EXPIRED,        /* its lease ran out by the leader's count */
     CAUSE_UNTOUCHED,      /* it was not touched in time, by the leader's count */
-    CAUSE_RENAMED,        /* its file was renamed */
     CAUSE_LOST_UNTOUCHED, /* it was not touched in time, by its node's count: LOSE */
 };
 
@@ -267,11 +250,9 @@ struct lock_view {
     uint32_t ttl_ms; /* 0: the session's */
     uint32_t delay_ms;
     enum release_mode release;
-    bool claims_by_creating; /* it is a directory for lockfiles */
     uint64_t last_token;
     int64_t stamp_ms; /* when a lock or a claim in it was last made or ended */
     uint32_t locks_count;
-    uint32_t directories_count; /* claims by mkdir */
     uint32_t claims_count;
     uint32_t waiters_count;
     uint32_t delays_count;
@@ -280,11 +261,8 @@ struct lock_view {
 };
 
 struct file_view {
-    uint64_t id; /* increases in the order in which files were made */
-    uint64_t inode;
-    enum file_type type;
-    uint32_t links;
-    int64_t stamp_ms; /* when the inode was made, by a claim by creating */
+    uint64_t id;      /* increases in the order in which files were made */
+    int64_t stamp_ms; /* of the claim by creating */
     uint32_t claims_count;
     uint64_t create_token; /* 0: no claim by creating */
     uint64_t create_node;
@@ -365,9 +343,9 @@ struct settings_view {
     uint32_t election_ms;
     uint32_t heartbeat_ms;
     uint32_t max_drift_permille;
-    bool default_directories_created; /* once, when the cluster began: they may have been removed
+    bool default_directory_created; /* once, when the cluster began: it may have been removed
                                          since */
-    uint32_t format; /* see wire/format.h; 0: no member has said what it knows yet */
+    uint32_t format;                /* see wire/format.h; 0: no member has said what it knows yet */
 };
 
 /* The record of a member: what the cluster is to consist of. The leader changes the configuration
@@ -475,8 +453,8 @@ bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint
 bool lock_table_find_token(const struct lock_table *table, uint64_t token,
                            struct claim_view *ret_view);
 
-/* The handle of a claim that nobody has open, because it survived a restart or was made by LINK,
- * SYMLINK, RENAME or MKDIR. No node gives such a number to an open file. */
+/* The handle of a claim that nobody has open, because it survived a restart. No node gives such a
+ * number to an open file. */
 static inline uint64_t lock_table_handle_of(uint64_t token)
 {
     return token | UINT64_C(1) << 63;
@@ -617,8 +595,7 @@ struct lock_table_counts {
     uint32_t locks_held;    /* and nobody waits for them */
     uint32_t locks_awaited; /* somebody waits for them, or for a file in them */
     uint32_t delays;
-    uint32_t directory_files; /* names below claimed directories */
-    uint32_t files;           /* ordinary ones, and their bytes, without orphans */
+    uint32_t files; /* ordinary ones, and their bytes, without orphans */
     uint32_t file_bytes;
     uint32_t orphans;
     uint32_t pieces;        /* of claims and waiters, see byte_ranges.c */

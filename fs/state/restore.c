@@ -49,7 +49,6 @@ static void expect_claims(struct lock_table *table, uint64_t count)
 {
     index_expect(&table->files_by_id, 2 * count);
     index_expect(&table->files_by_name, 2 * count);
-    index_expect(&table->inodes_by_id, 2 * count);
     index_expect(&table->claims_by_token, 2 * count);
     index_expect(&table->claims_by_handle, 2 * count);
     index_expect(&table->claims_by_actor, 2 * count);
@@ -73,7 +72,7 @@ static bool restore_table(struct lock_table *table, struct lock_table_restoring 
                                .election_ms = message->election_ms,
                                .heartbeat_ms = message->heartbeat_ms,
                                .max_drift_permille = message->max_drift_permille,
-                               .default_directories_created = message->default_directories_created,
+                               .default_directory_created = message->default_directory_created,
                                .format = message->format};
     restoring->expected.more_pieces = message->more_pieces;
     table->token = message->token;
@@ -203,55 +202,29 @@ static bool restore_lock(struct lock_table *table, struct lock_table_restoring *
     return true;
 }
 
-static bool restore_inode(struct lock_table *table, uint32_t slot,
-                          const lockfs_SnapshotFile *message)
-{
-    struct span content = {(const char *)message->content.bytes, message->content.size};
-    struct inode *inode = inode_at(table, slot);
-    if (lock_table__content_resize(table, slot, content.len))
-        return false;
-    chunks_write(&table->chunks, inode->content, 0, content);
-    lock_table__set_content_account(table, slot, message->content_account);
-    inode->type = (uint8_t)message->type;
-    inode->stamp_ms = (int64_t)message->stamp_ms;
-    inode->mode = message->mode;
-    inode->uid = message->uid;
-    inode->gid = message->gid;
-    return true;
-}
-
-/* Whether a file can be one more name of an inode that is there. */
-static bool is_name_of(const struct lock_table *table, uint32_t inode, uint32_t lock,
-                       const lockfs_SnapshotFile *message)
-{
-    uint32_t first = inode_at(table, inode)->files.head;
-    return first && file_at(table, first)->lock == lock && !message->content.size &&
-           message->type == inode_at(table, inode)->type && message->type != FILE_DIRECTORY;
-}
-
 /* Files of one lock come in the order of their ids. */
 static bool restore_file(struct lock_table *table, const lockfs_SnapshotFile *message)
 {
     struct span name = {(const char *)message->name.bytes, message->name.size};
     uint32_t lock = lock_table__lock(table, message->lock);
-    uint32_t shared = lock_table__inode_by_id(table, message->inode);
+    struct span content = {(const char *)message->content.bytes, message->content.size};
 
     if (!lock || !name.len || message->mode > 07777 || message->id >= table->next_id ||
         table->files.used == table->files.capacity || lock_table__file(table, lock, name) ||
         lock_table__child(table, lock, name) || lock_table__file_by_id(table, message->id))
         return false;
-    if (!message->inode || message->inode >= table->next_id || message->type > FILE_DIRECTORY ||
-        (message->type == FILE_DIRECTORY && message->content.size) ||
-        (shared && !is_name_of(table, shared, lock, message)))
-        return false;
     uint32_t last = lock_at(table, lock)->files.tail;
     if (message->id <= (last ? file_at(table, last)->id : 0))
         return false;
-    uint32_t slot =
-        lock_table__file_put(table, lock, name, message->id, message->inode, message->name_account);
-    if (slot && message->type == FILE_DIRECTORY)
-        lock_table__make_claimed_top(table, slot);
-    return slot && (shared || restore_inode(table, file_at(table, slot)->inode, message));
+    uint32_t slot = lock_table__file_put(table, lock, name, message->id, message->name_account);
+    if (!slot || lock_table__content_resize(table, slot, content.len))
+        return false;
+    struct file *file = file_at(table, slot);
+    chunks_write(&table->chunks, file->content, 0, content);
+    lock_table__set_content_account(table, slot, message->content_account);
+    file->permissions = (struct permissions){message->mode, message->uid, message->gid};
+    file->stamp_ms = (int64_t)message->stamp_ms;
+    return true;
 }
 
 static bool is_piece(const lockfs_SnapshotClaim *message, bool fcntl)
@@ -497,13 +470,10 @@ bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *r
     }
 }
 
-/* A file is there for somebody, its content for a claim, and what only claims by creating make for
- * such a one. */
-static bool is_wanted(const struct file *file, const struct inode *inode)
+/* A file is there for somebody, and its content for a claim. */
+static bool is_wanted(const struct file *file)
 {
-    bool made = inode->files_count > 1 || inode->type != FILE_PLAIN;
-    bool named = file->waiters_count || file->queue.delay;
-    return (!made || file->create_claim) && (file->claims_count || (named && !inode->content_len));
+    return file->claims_count || ((file->waiters_count || file->queue.delay) && !file->content_len);
 }
 
 bool lock_table_is_restored(const struct lock_table *table,
@@ -521,7 +491,7 @@ bool lock_table_is_restored(const struct lock_table *table,
         table->delays.used != restoring->expected.delays || restoring->expected.results)
         return false;
     for (uint32_t slot = 1; slot <= table->files.touched; slot++)
-        if (!is_wanted(file_at(table, slot), inode_of(table, slot)))
+        if (!is_wanted(file_at(table, slot)))
             return false;
     return lock_table__are_inodes_restored(table, restoring);
 }

@@ -424,18 +424,6 @@ static bool revoke(struct applying *applying, uint32_t slot)
     return true;
 }
 
-void lock_table__revoke_all(struct applying *applying, uint32_t file)
-{
-    const struct file *of = file_at(applying->table, file);
-    uint32_t slot;
-    while ((slot = of->queue.waiters.head) || (slot = of->fcntl_queue.waiters.head)) {
-        const struct claim *waiter = waiter_at(applying->table, slot);
-        lock_table__drop_waits_of(applying, waiter->session, waiter->handle, CAUSE_FORCED);
-    }
-    for (slot = of->claims.head; slot; slot = claim_at(applying->table, slot)->in_file.next)
-        revoke(applying, slot);
-}
-
 /* All that a handle holds is on one file. */
 struct command_result lock_table__force(struct applying *applying)
 {

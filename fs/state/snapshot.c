@@ -131,7 +131,7 @@ static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret
     ret_message->election_ms = table->settings.election_ms;
     ret_message->heartbeat_ms = table->settings.heartbeat_ms;
     ret_message->max_drift_permille = table->settings.max_drift_permille;
-    ret_message->default_directories_created = table->settings.default_directories_created;
+    ret_message->default_directory_created = table->settings.default_directory_created;
     ret_message->format = table->settings.format;
     ret_message->more_pieces = table->pieces.used - table->waiters.used - table->claims.used;
     ret_message->last_member = table->last_member;
@@ -218,21 +218,6 @@ static void save_lock(const struct lock_table *table, const struct lock *lock,
     ret_message->maker_seq = lock->maker_seq;
 }
 
-static void save_inode(const struct lock_table *table, const struct inode *inode, bool with_content,
-                       lockfs_SnapshotFile *ret_message)
-{
-    uint32_t len = with_content ? inode->content_len : 0;
-    ret_message->inode = inode->id;
-    ret_message->type = inode->type;
-    ret_message->stamp_ms = (uint64_t)inode->stamp_ms;
-    ret_message->mode = inode->mode;
-    ret_message->uid = inode->uid;
-    ret_message->gid = inode->gid;
-    ret_message->content_account = inode->content_account;
-    ret_message->content.size = (pb_size_t)len;
-    chunks_read(&table->chunks, inode->content, 0, (char *)ret_message->content.bytes, len);
-}
-
 static void save_file(const struct lock_table *table, uint32_t slot,
                       lockfs_SnapshotFile *ret_message)
 {
@@ -242,8 +227,14 @@ static void save_file(const struct lock_table *table, uint32_t slot,
     ret_message->lock = lock_at(table, file->lock)->id;
     ret_message->name.size = (pb_size_t)file->name_len;
     chunks_read(&table->chunks, file->name, 0, (char *)ret_message->name.bytes, file->name_len);
-    save_inode(table, inode_of(table, slot), inode_of(table, slot)->files.head == slot,
-               ret_message);
+    ret_message->stamp_ms = (uint64_t)file->stamp_ms;
+    ret_message->mode = file->permissions.mode;
+    ret_message->uid = file->permissions.uid;
+    ret_message->gid = file->permissions.gid;
+    ret_message->content_account = file->content_account;
+    ret_message->content.size = (pb_size_t)file->content_len;
+    chunks_read(&table->chunks, file->content, 0, (char *)ret_message->content.bytes,
+                file->content_len);
 }
 
 static void save_piece(const struct piece *piece, lockfs_SnapshotClaim *ret_message)
@@ -545,16 +536,11 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
         return command->kind == CLAIM_FCNTL && !is_whole(command->range_start, command->range_end)
                    ? 2 * PIECE_BYTES
                    : 0;
-    case COMMAND_LINK:
-    case COMMAND_RENAME:
-        return CLAIM_BYTES + PIECE_BYTES + FILE_BYTES + command->name.len;
-    case COMMAND_SYMLINK:
-        return CLAIM_BYTES + PIECE_BYTES + FILE_BYTES + command->name.len + command->data.len;
     case COMMAND_JOIN:
     case COMMAND_MEMBER:
         return MEMBER_BYTES;
-    case COMMAND_CREATE_DEFAULT_DIRECTORIES:
-        return 2 * LOCK_BYTES + INODE_BYTES + command->name.len + command->from.len;
+    case COMMAND_CREATE_DEFAULT_DIRECTORY:
+        return LOCK_BYTES + INODE_BYTES + command->name.len;
     case COMMAND_SET_LOCK:
         return command->release == RELEASE_NEVER ? INODE_BYTES : 0;
     case COMMAND_FILE_CREATE:
@@ -566,8 +552,8 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
         return file_growth(command->data.len + (command->append ? 0 : command->offset));
     case COMMAND_FILE_SETATTR:
         return file_growth(command->offset);
-    case COMMAND_MKDIR: /* a lock, or a claim */
-        return (uint64_t)LOCK_BYTES + CLAIM_BYTES + PIECE_BYTES + FILE_BYTES + command->name.len;
+    case COMMAND_MKDIR:
+        return LOCK_BYTES + command->name.len;
     case COMMAND_WRITE:
         return content_growth(command->data.len + (command->append ? 0 : command->offset));
     case COMMAND_TRUNCATE:

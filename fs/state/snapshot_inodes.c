@@ -13,7 +13,6 @@ bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cu
         return false;
     const struct inode *inode = inode_at(table, cursor->slot);
     ret_message->id = inode->id;
-    ret_message->top = inode->top;
     ret_message->lock = inode->lock;
     ret_message->type = inode->type;
     ret_message->mode = inode->mode;
@@ -58,13 +57,12 @@ static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode 
 {
     const struct inode_list all = lock_table__all_inodes(table);
     const uint32_t lock = lock_table__lock(table, message->id);
-    if ((message->id == message->top) != (lock != 0) ||
-        (message->id == message->lock) != (lock != 0) ||
+    if ((message->id == message->lock) != (lock != 0) ||
         (lock && (lock_at(table, lock)->release != RELEASE_NEVER ||
                   message->type != FILE_DIRECTORY || !message->links)))
         return false;
-    return message->id && message->id < table->next_id && message->top &&
-           message->last_use < table->next_id && !lock_table__inode_by_id(table, message->id) &&
+    return message->id && message->id < table->next_id && message->lock &&
+           message->last_use < table->next_id && !lock_table__ordinary(table, message->id) &&
            message->type <= FILE_DIRECTORY && message->mode <= 07777 &&
            (message->type != FILE_DIRECTORY || message->links <= 1) &&
            message->size <= inode_size_max(message->type) && all.files < table->limits.files &&
@@ -76,7 +74,6 @@ static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *mess
 {
     const uint32_t slot = lock_table__inode_make(table, message->id);
     struct inode *inode = inode_at(table, slot);
-    inode->top = message->top;
     inode->lock = message->lock;
     inode->type = (uint8_t)message->type;
     inode->mode = message->mode;
@@ -123,9 +120,8 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
     const struct inode *directory = inode_at(table, dentry.directory);
     const struct inode *inode = inode_at(table, dentry.inode);
     if (!dentry.directory || !dentry.inode || !name.len || dentry.id >= table->next_id ||
-        directory->type != FILE_DIRECTORY || !directory->links || inode->id == inode->top ||
-        inode->top != directory->top || inode->lock != directory->lock ||
-        table->dentries.used == table->dentries.capacity ||
+        directory->type != FILE_DIRECTORY || !directory->links || inode->id == inode->lock ||
+        inode->lock != directory->lock || table->dentries.used == table->dentries.capacity ||
         lock_table__dentry(table, dentry.directory, name))
         return false;
     lock_table__put_dentry(table, &dentry, name);
@@ -137,7 +133,7 @@ bool lock_table__are_inodes_restored(const struct lock_table *table,
 {
     for (uint32_t slot = 0; (slot = lock_table__next_ordinary(table, slot));) {
         const struct inode *inode = inode_at(table, slot);
-        uint32_t links = inode->id == inode->top;
+        uint32_t links = inode->id == inode->lock;
         for (uint32_t name = inode->names.head; name; name = dentry_at(table, name)->in_inode.next)
             links++;
         /* Directories that contain each other are too deep, too. */
@@ -147,8 +143,8 @@ bool lock_table__are_inodes_restored(const struct lock_table *table,
     }
     for (uint32_t slot = 1; slot <= table->locks.touched; slot++) {
         const struct lock *lock = lock_at(table, slot);
-        const uint32_t top = lock_table__inode_by_id(table, lock->id);
-        if (lock->release == RELEASE_NEVER ? !top || inode_at(table, top)->files_count : top)
+        const uint32_t top = lock_table__ordinary(table, lock->id);
+        if ((lock->release == RELEASE_NEVER) != (top != 0))
             return false;
     }
     return !restoring->offset && lock_table__all_inodes(table).count == restoring->expected.inodes;

@@ -130,7 +130,7 @@ uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim)
     return 0;
 }
 
-uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim, uint8_t type)
+uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim)
 {
     uint32_t slot = tree_find_file(tree, name, claim);
     if (slot)
@@ -138,8 +138,8 @@ uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim, uint8_
     tree->refused = tree->refused || !is_within_share(tree, 0);
     if (!is_within_share(tree, 0) || !(slot = slab_take(&tree->inodes)))
         return 0;
-    *tree_at(tree, slot) = (struct inode){
-        .account = tree->account, .parent = name, .claim = claim, .is_file = true, .type = type};
+    *tree_at(tree, slot) =
+        (struct inode){.account = tree->account, .parent = name, .claim = claim, .is_file = true};
     quota_take(&tree->quota, tree->account, cost(0));
     index_add(&tree->by_key, file_hash(name, claim), slot);
     tree_pin(tree, name);
@@ -161,18 +161,6 @@ void tree_unpin(struct tree *tree, uint32_t slot)
     assert(tree_at(tree, slot)->pins);
     tree_at(tree, slot)->pins--;
     tree_drop_unused(tree, slot);
-}
-
-void tree_rename(struct tree *tree, uint32_t file, uint32_t name, uint64_t claim)
-{
-    struct inode *inode = tree_at(tree, file);
-    const uint32_t before = inode->parent;
-    index_remove(&tree->by_key, file_hash(before, inode->claim), file);
-    inode->parent = name;
-    inode->claim = claim;
-    index_add(&tree->by_key, file_hash(name, claim), file);
-    tree_pin(tree, name);
-    tree_unpin(tree, before);
 }
 
 void tree_forget(struct tree *tree, uint64_t number, uint64_t count)

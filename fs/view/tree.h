@@ -7,7 +7,7 @@
  * does (a pin).
  *
  * The kernel is only told of files and locks, never of names. Each claim by creating is a file of
- * its own, which keeps its inode when it is renamed. So a process that has had a file open cannot
+ * its own. So a process that has had a file open cannot
  * reach another file that has the name by now. What is locked is the name.
  */
 #ifndef FS_REQUESTS_TREE_H
@@ -69,7 +69,6 @@ struct inode {
     /* For a file: the token of its claim by creating; 0: nobody has claimed it. */
     uint64_t claim;
     bool is_file;
-    uint8_t type;     /* for a file: an enum file_type */
     int64_t stamp_ms; /* for a file: when it was first looked up or opened on this node */
     bool is_cached;   /* the kernel may have cached the name, which is free */
     uint32_t opens;   /* for a file: handles that the kernel has not closed */
@@ -111,14 +110,12 @@ uint32_t tree_find_name(const struct tree *tree, uint64_t lock, struct span name
 uint32_t tree_make_name(struct tree *tree, uint32_t parent, struct span name);
 /* The file that has the name by this claim; 0: the file that nobody has claimed. */
 uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim);
-uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim, uint8_t type);
+uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim);
 /* Whether there is room for one more inode, also in the share of the user for whom it counts. */
 bool tree_has_room(const struct tree *tree);
 
 void tree_pin(struct tree *tree, uint32_t slot);
 void tree_unpin(struct tree *tree, uint32_t slot);
-/* A file has another name now, by another claim. */
-void tree_rename(struct tree *tree, uint32_t file, uint32_t name, uint64_t claim);
 void tree_forget(struct tree *tree, uint64_t number, uint64_t count);
 void tree_drop_unused(struct tree *tree, uint32_t slot);
 

@@ -111,13 +111,10 @@ bool requests__lock_may_change(const struct requests *requests, const struct loc
 
 bool requests__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
 {
-    struct file_view file;
-    /* A waiter may get the name by a release of another one, and a file with several links can be
-     * changed under another name. */
+    /* A waiter may get the name by a release of another one. */
     return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
            (lock_table_is_waited_for(requests->table, lock, name) &&
-            !FS_MUTANT(UNAFFECTED_BY_WAITERS)) ||
-           (lock_table_get_file(requests->table, lock, name, &file) && file.links > 1);
+            !FS_MUTANT(UNAFFECTED_BY_WAITERS));
 }
 
 bool requests__files_may_change(const struct requests *requests)

@@ -104,25 +104,20 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
 /* What each type of command must have for the lock table's assertions to hold. */
 static bool is_sound(const lockfs_Command *message)
 {
-    bool names = message->type == COMMAND_MKDIR || message->type == COMMAND_RMDIR ||
-                 message->type == COMMAND_ACQUIRE || message->type == COMMAND_UNLINK ||
-                 message->type == COMMAND_SET_CLAIM || message->type == COMMAND_FORCE ||
-                 (message->type >= COMMAND_LINK && message->type <= COMMAND_FILE_RENAME);
-    bool by_token =
-        (message->type == COMMAND_WRITE || message->type == COMMAND_TRUNCATE) && !message->handle;
+    bool names =
+        message->type == COMMAND_MKDIR || message->type == COMMAND_RMDIR ||
+        message->type == COMMAND_ACQUIRE || message->type == COMMAND_UNLINK ||
+        message->type == COMMAND_SET_CLAIM || message->type == COMMAND_FORCE ||
+        (message->type >= COMMAND_CREATE_DEFAULT_DIRECTORY && message->type <= COMMAND_FILE_RENAME);
     if (message->type < COMMAND_INCARNATION || message->type > COMMAND_TYPE_MAX)
         return false;
     if (message->type == COMMAND_REFUSED && (message->error == 0 || message->error > 4095))
         return false;
-    if ((names || by_token) && !message->name.size)
-        return false;
-    if ((message->type == COMMAND_LINK || message->type == COMMAND_RENAME) && !message->from.size)
+    if (names && !message->name.size)
         return false;
     if (message->file_type > FILE_DIRECTORY ||
         (message->type == COMMAND_FILE_CREATE &&
          (message->file_type == FILE_SYMLINK) != (message->data.size != 0)))
-        return false;
-    if (message->type == COMMAND_SYMLINK && !message->data.size)
         return false;
     if ((message->type == COMMAND_JOIN || message->type == COMMAND_MEMBER) &&
         (!message->owner || message->data.size > LIMIT_ADDRESS_BYTES))

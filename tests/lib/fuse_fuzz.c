@@ -447,7 +447,7 @@ static void start(void)
     char message[256];
     kernel = (struct kernel){.bench = bench_open(&bench_limits),
                              .inodes = {{.inode = FUSE_ROOT_ID, .type = S_IFDIR}}};
-    kernel.bench->creates_default_directories = true;
+    kernel.bench->creates_default_directory = true;
     bench_restart(kernel.bench, &bench_limits);
     kernel.bench->on_reply = on_reply;
     int error = uv_loop_init(&kernel.loop) ||

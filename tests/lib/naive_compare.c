@@ -149,8 +149,8 @@ static bool check_all_sessions(struct naive_compare *c)
            same(c, "heartbeat_ms", settings.heartbeat_ms, expected->heartbeat_ms) &&
            same(c, "max_drift_permille", settings.max_drift_permille,
                 expected->max_drift_permille) &&
-           same(c, "default_directories_created", settings.default_directories_created,
-                expected->default_directories_created);
+           same(c, "default_directory_created", settings.default_directory_created,
+                expected->default_directory_created);
 }
 
 static bool check_sessions(struct naive_compare *c)

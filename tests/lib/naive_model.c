@@ -404,17 +404,17 @@ static int apply_mkdir(struct naive_model *model, const struct command *command,
     return 0;
 }
 
-static struct command_result create_default_directories(struct naive_model *model,
-                                                        const struct command *command)
+static struct command_result create_default_directory(struct naive_model *model,
+                                                      const struct command *command)
 {
     struct command_result result = {.error = -EEXIST};
-    if (model->settings.default_directories_created)
+    if (model->settings.default_directory_created)
         return result;
     struct command mkdir = *command;
     mkdir.lock = LOCK_TABLE_ROOT;
     result.error = apply_mkdir(model, &mkdir, &result.lock);
     const bool taken = result.error == -EEXIST;
-    model->settings.default_directories_created = taken || result.error == 0;
+    model->settings.default_directory_created = taken || result.error == 0;
     if (taken) {
         result.error = 0;
     } else if (result.error == 0) {
@@ -722,8 +722,8 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_TOKEN_FLOOR:
         result.error = naive__token_floor(model, command);
         break;
-    case COMMAND_CREATE_DEFAULT_DIRECTORIES:
-        return create_default_directories(model, command);
+    case COMMAND_CREATE_DEFAULT_DIRECTORY:
+        return create_default_directory(model, command);
     case COMMAND_FILE_CREATE: /* see naive_files.c */
     case COMMAND_FILE_LINK:
     case COMMAND_FILE_UNLINK:

@@ -209,7 +209,7 @@ static void boot(struct bench *bench, const struct node_limits *limits)
         .op_timeout_ms = 5000,
         .version = "test",
         .claims_survive = bench->claims_survive,
-        .creates_default_directories = bench->creates_default_directories,
+        .creates_default_directory = bench->creates_default_directory,
     };
     bench->node = node_init(bench->memory, limits, &config);
     assert(bench->node);

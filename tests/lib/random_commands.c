@@ -631,7 +631,7 @@ static void choose_ttl(struct random_commands *r, struct command *command)
 static void choose_cluster(struct random_commands *r, struct command *command)
 {
     if (command->type == COMMAND_SETTINGS && chance(r, 50)) {
-        command->type = COMMAND_CREATE_DEFAULT_DIRECTORIES;
+        command->type = COMMAND_CREATE_DEFAULT_DIRECTORY;
         command->name = r->names[below(r, r->profile->names)];
         command->mode = 01777;
         command->release = RELEASE_UNLINK;

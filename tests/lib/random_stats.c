@@ -116,7 +116,7 @@ const char *const random_stat_names[RANDOM_STATS] = {
     [STAT_REVOKED_WRITES] = "writes through what is revoked",
     [STAT_SETTINGS] = "settings of the cluster",
     [STAT_TTLS_SET] = "TTLs of the cluster that were set",
-    [STAT_DEFAULT_DIRECTORIES] = "locks that a cluster begins with",
+    [STAT_DEFAULT_DIRECTORY] = "locks that a cluster begins with",
     [STAT_TTLS_EINVAL] = "TTLs of the cluster that can never be",
     [STAT_FLOORS] = "floors of tokens",
     [STAT_REFUSED] = "commands refused for room",
@@ -537,8 +537,8 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
     case COMMAND_SET_TTL:
         counts[STAT_TTLS_SET]++;
         break;
-    case COMMAND_CREATE_DEFAULT_DIRECTORIES:
-        counts[STAT_DEFAULT_DIRECTORIES]++;
+    case COMMAND_CREATE_DEFAULT_DIRECTORY:
+        counts[STAT_DEFAULT_DIRECTORY]++;
         break;
     case COMMAND_FILE_CREATE:
     case COMMAND_FILE_LINK:

@@ -17,14 +17,14 @@
 #include "tests/lib/dice.h"
 
 /* The directory that each cluster has, also one that began before there was such a thing. */
-static void test_default_directories(void)
+static void test_default_directory(void)
 {
     uint64_t lock;
     char text[32];
     struct bench *bench = bench_open(&bench_limits);
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "lockfiles", &lock), -ENOENT,
               "a data directory without it");
-    bench->creates_default_directories = true;
+    bench->creates_default_directory = true;
     bench_restart(bench, &bench_limits);
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "lockfiles", &lock), 0, "gets it");
     tap_equal((long long)attr_of(bench, lock).mode, 01777, "for everybody");
@@ -887,7 +887,7 @@ int main(void)
     uint64_t seed = number_from("SEED", (uint64_t)time(NULL));
     printf("# SEED=%" PRIu64 "\n", seed);
     random_state = seed | 1;
-    test_default_directories();
+    test_default_directory();
     test_link();
     test_symlink();
     test_mkdir();

@@ -110,7 +110,7 @@ enum variation {
     SETTINGS_ELECTION,
     SETTINGS_HEARTBEAT,
     SETTINGS_DRIFT,
-    DEFAULT_DIRECTORIES_CREATED,
+    DEFAULT_DIRECTORY_CREATED,
     FILE_DEVICE,
     FILE_INODE,
     ACKED,
@@ -342,8 +342,8 @@ static void add_session(struct world *world, enum variation v)
                                   .heartbeat_ms = v == SETTINGS_HEARTBEAT,
                                   .max_drift_permille = v == SETTINGS_DRIFT});
     /* The name is taken: nothing is made but the mark. */
-    if (v == DEFAULT_DIRECTORIES_CREATED)
-        apply(world, (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORIES,
+    if (v == DEFAULT_DIRECTORY_CREATED)
+        apply(world, (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORY,
                                       .name = span_of("a"),
                                       .release = RELEASE_CLOSE});
 }

@@ -98,7 +98,7 @@ static const char *lockfiles_name(enum command_type type)
     return type == COMMAND_LINK      ? "LINK"
            : type == COMMAND_SYMLINK ? "SYMLINK"
            : type == COMMAND_RENAME  ? "RENAME"
-                                     : "CREATE_DEFAULT_DIRECTORIES";
+                                     : "CREATE_DEFAULT_DIRECTORY";
 }
 
 static const char *kind_name(enum claim_kind kind)

@@ -706,11 +706,11 @@ static int set_ttl(struct world *world, uint32_t ttl_ms)
     return apply(world, (struct command){.type = COMMAND_SET_TTL, .ttl_ms = ttl_ms}).error;
 }
 
-static void test_default_directories(void)
+static void test_default_directory(void)
 {
     struct world *world = world_open();
     struct lock_view lock;
-    struct command command = {.type = COMMAND_CREATE_DEFAULT_DIRECTORIES,
+    struct command command = {.type = COMMAND_CREATE_DEFAULT_DIRECTORY,
                               .name = {"f", 1},
                               .mode = 01777,
                               .uid = 5,
@@ -835,7 +835,7 @@ int main(void)
     test_force_drops_waits();
     test_lose();
     test_touches();
-    test_default_directories();
+    test_default_directory();
     test_settings();
     test_finds();
     return tap_done();
