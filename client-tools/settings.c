@@ -11,7 +11,7 @@ const char *const settings_names[SETTINGS_COUNT] = {"limit", "ttl", "release", "
 static const char *const values[SETTINGS_COUNT] = {
     "1 to 1048576, or unlimited",
     "5s to 1h",
-    "close, exit, unlink or touch; to or from never only while it is empty",
+    "close or never, and only while it is empty",
     "0 to 1d",
 };
 
@@ -22,6 +22,13 @@ static const char *values_of(const char *name)
     while (strcmp(name, settings_names[i]) != 0)
         i++;
     return values[i];
+}
+
+/* Values that scripts for earlier versions may still set. */
+static bool is_former_release(const char *value)
+{
+    return strcmp(value, "exit") == 0 || strcmp(value, "unlink") == 0 ||
+           strcmp(value, "touch") == 0;
 }
 
 static bool path_of(const struct place *place, const char *name, char *ret_path, size_t size)
@@ -42,6 +49,11 @@ int setting_write(const struct place *place, const char *name, const char *value
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", place->directory, explain(ENAMETOOLONG));
     int length = snprintf(text, sizeof text, "%s\n", value);
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
+    if (error == -EINVAL && strcmp(name, "release") == 0 && is_former_release(value))
+        return fail(ret_failure, EXIT_USAGE,
+                    "release=%s: claims end with their descriptor; for a lock that outlasts it, "
+                    "create a lockfile NAME.lock in the root or in /locks/files",
+                    value);
     if (error == -EINVAL)
         return fail(ret_failure, EXIT_USAGE, "%s=%s: refused by %s: %s%s", name, value,
                     place->directory, values_of(name),

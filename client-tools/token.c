@@ -46,7 +46,7 @@ int token_main(int argc, char *argv[])
             error = ENOTTY; /* what other filesystems and devices say */
         if (error == ENOTCONN || error == ECONNABORTED) {
             tell("descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
-                 "is lost, unless .release lets it go on",
+                 "is lost",
                  argv[optind]);
             return EXIT_LOST;
         }

@@ -25,8 +25,7 @@
  *     an inode by NODE_EVENT_FORGET, a handle by RELEASE, and a lock by an unlock. A directory
  *     stays, as on any filesystem.
  *  8. Keep a file in the data directory locked while the node lives, and name that file in the
- *     config. A daemon that can lock it knows that no other one is using the directory. Carry out
- *     REMOVE_RESUME and MAKE_RESUME before the actions that follow them.
+ *     config. A daemon that can lock it knows that no other one is using the directory.
  *  9. Send NODE_EVENT_TIMER when its time has come, before any other event of that turn of the
  *     loop. So what ran out while the process was stopped is lost before anything is answered.
  */
@@ -42,7 +41,8 @@ extern const struct node_limits node_limits_default;
 
 size_t node_size(const struct node_limits *limits);
 
-/* The highest slot that an open handle may have: see node_is_open_handle(). */
+/* The highest slot that an open handle may have. The low half of a handle is its slot,
+ * counted from 1. */
 uint32_t node_handle_slots(const struct node_limits *limits);
 
 /* Copies the config. Returns NULL if it is not valid. */
@@ -95,8 +95,7 @@ bool node_next_lost_process(const struct node *node, uint32_t *cursor, struct pr
 /* Bytes of the log that must stay free for releasing what is held and requested. */
 uint64_t node_log_reserve(const struct node *node);
 
-/* The number of claims that a drain waits for: those of this node that would not survive a restart
- * of the daemon. */
+/* The number of claims that this node holds, for which a drain waits. */
 uint32_t node_claims_held(const struct node *node);
 
 /* Snapshots: the state after the last applied entry, as a sequence of records. */

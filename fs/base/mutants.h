@@ -27,7 +27,6 @@
     X(LATE_INCARNATION, "an incarnation counts whatever it replaces (C5)")                         \
     X(PROMISE_BROKEN, "an incarnation ends a claim whose lease was promised (C5)")                 \
     X(INCARNATION_ENDS_LIVE, "an incarnation ends the claims of a daemon that may live (C5)")      \
-    X(TRUSTED_AFTER_LOSS, "a loss that was told of does not remove the file (C5)")                 \
     X(REFUSAL_LEAVES_GAP, "a command that is refused for lack of room has no entry (C6)")          \
     X(RETRIED_RELEASE_DROPPED, "a command that is sent again counts as applied (C6)")              \
     X(APPLIED_TWICE, "a command that was applied is applied again (C6)")                           \
@@ -49,8 +48,6 @@
     X(SUSPECT_BLOCKS, "who waits in a suspect's session blocks the queue (C9)")                    \
     X(RELEASE_REFUSED, "a release finds no room where new work does not (C10)")                    \
     X(REFUSES_DESPITE_ROOM, "a node goes on refusing when its leader has room again (C10)")        \
-    X(TOUCH_NOT_COUNTED, "the node does not count touch deadlines (C11)")                          \
-    X(UNTOUCHED_NAMES_NOTHING, "a touch deadline counts whatever was touched since (C11)")         \
     X(COPIES_CONNECT, "old copies of a majority of the data directories form a cluster (C15)")     \
     X(RESTORE_WITHOUT_FLOOR, "a restored cluster counts on from the token of its backup (C14)")    \
     X(RESTORE_GRANTS_AT_ONCE, "a restored cluster does not wait for the old claims (C14)")         \
@@ -71,7 +68,6 @@
     X(TAKEOVER_DROPS_WAITER, "the next server gives up a place in a queue (C18)")                  \
     X(TAKEOVER_NUMBERS_ANEW, "the next server uses the numbers of pending commands again (C18)")   \
     X(TAKEOVER_ASKS_ANEW, "the next server asks for a lock anew, and also resends (C18)")          \
-    X(TAKEOVER_TOUCHES, "a takeover counts as a touch, of which no leader knows (C18)")            \
     X(ID_REUSED, "a new member gets the id of one that has left (C15)")                            \
     X(INVITATION_GOOD_TWICE, "the use of an invitation is not in the lock table (C15)")            \
     X(ADDRESS_ONLY_WHEN_APPLIED, "a member is not known before its record is applied (C15)")       \

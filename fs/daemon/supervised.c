@@ -267,7 +267,6 @@ void supervised_signal_on_loss(const struct node_action *action)
         wanted->sender = action->signal.sender;
     }
     wanted->lease_ms = action->signal.lease_ms;
-    wanted->touch_due_ms = action->signal.touch_due_ms;
     /* A successor repeats each request, also one that the supervisor has served meanwhile. */
     if (!wanted->is_withdrawn || wanted->number != LOSS_SIGNAL_SENT)
         wanted->number = action->signal.number;

@@ -223,9 +223,7 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
         int32_t number = wanted->number;
         const struct process holder = {.pid = wanted->pid, .start = wanted->start};
         const uint32_t sender = wanted->sender;
-        const uint64_t touch_due_ms = wanted->touch_due_ms;
-        const bool is_lost = record->lease_from_ms + wanted->lease_ms <= by_ms ||
-                             (touch_due_ms && touch_due_ms <= by_ms);
+        const bool is_lost = record->lease_from_ms + wanted->lease_ms <= by_ms;
         if (number > 0 && is_lost &&
             atomic_compare_exchange_strong(&wanted->number, &number, LOSS_SIGNAL_SENT))
             process_signal(&holder, number, sender);

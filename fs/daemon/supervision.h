@@ -55,7 +55,7 @@ struct loss_signal {
     uint32_t pid;
     _Atomic int32_t number; /* 0: none; or LOSS_SIGNAL_SENT */
     _Atomic uint64_t lease_ms;
-    _Atomic uint64_t touch_due_ms;
+    uint64_t reserved;
     bool is_withdrawn; /* only the server looks at it */
     _Atomic uint32_t sender;
 };

@@ -181,7 +181,7 @@ void fuse_edge__forget_size(struct fuse_edge *edge, uint64_t handle);
 /* A handle that the kernel has, or may be given. */
 static inline bool fuse_edge__is_handle(const struct fuse_edge *edge, uint64_t handle)
 {
-    return node_is_open_handle(handle) && (uint32_t)handle <= edge->handle_slots;
+    return (uint32_t)handle != 0 && (uint32_t)handle <= edge->handle_slots;
 }
 
 /* The answer of a slot was written to the kernel. `arrived`: the kernel has accepted it. */

@@ -10,8 +10,8 @@ void requests_answer_granted(struct requests *requests);
 void requests_process_ended(struct requests *requests, const struct process *process);
 /* Tells the session the TTLs of what is held and waited for. */
 void requests_note_ttls(struct requests *requests);
-/* Takes away the claims that the lease does not cover, and those that were not touched in time.
- * Returns how many handles still hold something. */
+/* Takes away the claims that the lease does not cover. Returns how many handles still hold
+ * something. */
 uint32_t requests_lose_uncovered(struct requests *requests);
 
 #endif

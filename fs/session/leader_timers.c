@@ -1,8 +1,6 @@
 /*
- * The leader's timers for delays and for claims that must be touched (rule C11). Leases expire in
- * leader.c. A new leader restarts each timer in full. An expiry is a command, so all nodes apply it
- * at the same place in the log. EXPIRE_TOUCH names the last touch that the leader saw, and is
- * ignored if there was a later one.
+ * The leader's timers for delays (rule C11). Leases expire in leader.c. A new leader restarts each
+ * timer in full. An expiry is a command, so all nodes apply it at the same place in the log.
  */
 #include <assert.h>
 #include <string.h>
@@ -19,7 +17,6 @@ static void due(struct session *session, uint64_t at_ms)
 }
 
 static const size_t delay_links = offsetof(struct timed_delay, links);
-static const size_t touch_links = offsetof(struct timed_touch, links);
 
 void session__leader_layout(struct leader *leader, struct arena *arena,
                             const struct node_limits *limits)
@@ -30,9 +27,6 @@ void session__leader_layout(struct leader *leader, struct arena *arena,
                 limits->table.locks + limits->table.claims + 2 * limits->table.waiters);
     index_layout(&leader->delays_by_id, arena, &leader->delays,
                  offsetof(struct timed_delay, by_id));
-    slab_layout(&leader->touches, arena, sizeof(struct timed_touch), limits->table.claims);
-    index_layout(&leader->touches_by_token, arena, &leader->touches,
-                 offsetof(struct timed_touch, by_token));
 }
 
 /* Delays */
@@ -90,90 +84,6 @@ static void end_due_delays(struct session *session)
     }
 }
 
-/* Touches */
-
-static struct timed_touch *find_touch(const struct session *session, uint64_t token,
-                                      uint32_t *ret_slot)
-{
-    uint32_t slot = index_first(&session->leader.touches_by_token, hash_number(token));
-    for (; slot; slot = index_next(&session->leader.touches_by_token, slot)) {
-        struct timed_touch *touch = slab_at(&session->leader.touches, slot);
-        if (touch->token == token) {
-            *ret_slot = slot;
-            return touch;
-        }
-    }
-    return NULL;
-}
-
-void session__time_touch(struct session *session, uint64_t token, uint64_t number, uint32_t ttl_ms)
-{
-    uint32_t slot;
-    struct timed_touch *touch = find_touch(session, token, &slot);
-    if (!touch) {
-        slot = slab_take(&session->leader.touches);
-        assert(slot); /* as many as claims */
-        touch = slab_at(&session->leader.touches, slot);
-        touch->token = token;
-        index_add(&session->leader.touches_by_token, hash_number(token), slot);
-        list_append(&session->leader.touches, touch_links, &session->leader.touches_timed, slot);
-    }
-    touch->touch = number;
-    touch->deadline_ms = session->step->now_ms + ttl_ms + 1; /* the reading was rounded down */
-    due(session, touch->deadline_ms);
-}
-
-static void forget_touch(struct session *session, uint32_t slot)
-{
-    const struct timed_touch *touch = slab_at(&session->leader.touches, slot);
-    index_remove(&session->leader.touches_by_token, hash_number(touch->token), slot);
-    list_remove(&session->leader.touches, touch_links, &session->leader.touches_timed, slot);
-    slab_give(&session->leader.touches, slot);
-}
-
-void session__touch_ended(struct session *session, uint64_t token)
-{
-    uint32_t slot;
-    if (find_touch(session, token, &slot))
-        forget_touch(session, slot);
-}
-
-static void end_due_touches(struct session *session)
-{
-    for (uint32_t slot = session->leader.touches_timed.head; slot;) {
-        struct timed_touch *touch = slab_at(&session->leader.touches, slot);
-        uint32_t next = touch->links.next;
-        if (touch->deadline_ms <= session->step->now_ms) {
-            struct command command = {
-                .type = COMMAND_EXPIRE_TOUCH, .token = touch->token, .target = touch->touch};
-            /* The timer stays, because the command is ignored if a touch is applied first. */
-            session__log(session, &command);
-            touch->deadline_ms = session->step->now_ms + RETRY_MS;
-        }
-        due(session, touch->deadline_ms);
-        slot = next;
-    }
-}
-
-/* Starts timers for the touch claims that a new leader finds in the table. There may be many, so
- * each call handles a limited number. */
-static void find_touches(struct session *session)
-{
-    struct claim_view claim;
-    uint32_t steps = LIMIT_LOCKS_STEPS;
-    uint32_t slot;
-    enum walk walk = WALK_END;
-    while (session->leader.touch_walk &&
-           (walk = lock_table_walk_claims(session->table, &session->leader.touch_cursor, &steps,
-                                          &claim)) == WALK_FOUND)
-        if (claim.touch && !find_touch(session, claim.token, &slot))
-            session__time_touch(session, claim.token, claim.touch, claim.ttl_ms);
-    if (walk == WALK_END)
-        session->leader.touch_walk = false;
-    if (session->leader.touch_walk)
-        due(session, session->step->now_ms + 1);
-}
-
 /* The quarantine of a restored cluster (rule C14) */
 
 static uint32_t quarantine_ms(const struct session *session)
@@ -227,19 +137,13 @@ void session__timers_begin(struct session *session)
     session->leader.quarantine_end_ms = session->step->now_ms + quarantine_ms(session) + 1;
     session->leader.quarantine_due_ms = 0;
     count_quarantine(session);
-    session->leader.touch_cursor = 0;
-    session->leader.touch_walk = true;
     session__time_delays(session, 0);
-    find_touches(session);
 }
 
 void session__timers_end(struct session *session)
 {
     while (session->leader.delays_timed.head)
         forget_delay(session, session->leader.delays_timed.head);
-    while (session->leader.touches_timed.head)
-        forget_touch(session, session->leader.touches_timed.head);
-    session->leader.touch_walk = false;
     session->leader.timers_ms = 0;
 }
 
@@ -250,8 +154,6 @@ void session__timers_tick(struct session *session)
     if (!session->leader.timers_ms || session->step->now_ms < session->leader.timers_ms)
         return;
     session->leader.timers_ms = 0;
-    find_touches(session);
     end_due_delays(session);
-    end_due_touches(session);
     count_quarantine(session);
 }

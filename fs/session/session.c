@@ -33,7 +33,6 @@ void session_init(struct session *session, struct step *step, struct lock_table 
     session->table = table;
     session->replica = replica;
     session->own.renewal = session->own.confirmed = NODE_NUMBERS_BEGIN;
-    session->own.resume_removed = !step->config.claims_survive;
     session->incarnation = step->config.incarnation;
     session__outbox_clear(session);
 }
@@ -53,11 +52,6 @@ bool session_has_begun(const struct session *session)
     return session->own.begun;
 }
 
-uint64_t session_begun_ms(const struct session *session)
-{
-    return session->own.begun_ms;
-}
-
 uint64_t session_seq(const struct session *session)
 {
     return session->seq;
@@ -66,11 +60,6 @@ uint64_t session_seq(const struct session *session)
 uint64_t session_applied_seq(const struct session *session)
 {
     return session->own.applied;
-}
-
-uint64_t session_applied_queued_ms(const struct session *session)
-{
-    return session->applied_queued_ms;
 }
 
 bool session_leads(const struct session *session)
@@ -157,9 +146,14 @@ static bool is_due(const struct session *session, uint64_t at_ms)
 }
 
 /* Both clock readings are rounded down, so the last millisecond does not count. */
+uint64_t session_lease_ms(const struct session *session, uint32_t ttl_ms)
+{
+    return count_of(session, ttl_ms) - 1;
+}
+
 static uint64_t lease_end_ms(const struct session *session, uint32_t ttl_ms)
 {
-    const uint64_t end_ms = session->own.lease_from_ms + count_of(session, ttl_ms) - 1;
+    const uint64_t end_ms = session->own.lease_from_ms + session_lease_ms(session, ttl_ms);
     return end_ms > session->own.paused_ms ? end_ms - session->own.paused_ms : 1;
 }
 
@@ -181,28 +175,17 @@ bool session_lease_ran_out(const struct session *session, uint32_t ttl_ms)
     return session->own.lease_from_ms && !session_lease_covers(session, ttl_ms);
 }
 
-uint64_t session_touch_end_ms(const struct session *session, uint64_t touched_ms, uint32_t ttl_ms)
-{
-    return touched_ms + count_of(session, ttl_ms) - 1;
-}
-
-void session_note_held(struct session *session, uint32_t ttl_ms, uint64_t touch_due_ms,
-                       bool is_open)
+void session_note_held(struct session *session, uint32_t ttl_ms)
 {
     struct own_session *own = &session->own;
     if (!own->held_ms || ttl_ms < own->held_ms)
         own->held_ms = ttl_ms;
-    if (touch_due_ms && (!own->touch_due_ms || touch_due_ms < own->touch_due_ms))
-        own->touch_due_ms = touch_due_ms;
-    if (is_open && touch_due_ms && (!own->open_due_ms || touch_due_ms < own->open_due_ms))
-        own->open_due_ms = touch_due_ms;
     session_note_ttl(session, ttl_ms);
 }
 
 void session_forget_held(struct session *session)
 {
     session->own.held_ms = 0;
-    session->own.touch_due_ms = session->own.open_due_ms = 0;
 }
 
 void session_note_ttl(struct session *session, uint32_t ttl_ms)
@@ -242,12 +225,9 @@ uint64_t session_lease_from_ms(const struct session *session)
     return own->lease_from_ms > own->paused_ms ? own->lease_from_ms - own->paused_ms : 0;
 }
 
-/* The missing touch of a closed file is no reason to give up the mount, since that tells nobody. */
 uint64_t session_held_until_ms(const struct session *session)
 {
-    const uint64_t lease_ms = session->own.held_ms ? loss_due_ms(session) : 0;
-    const uint64_t touch_ms = session->own.open_due_ms;
-    return touch_ms && touch_ms < lease_ms ? touch_ms : lease_ms;
+    return session->own.held_ms ? loss_due_ms(session) : 0;
 }
 
 uint64_t session_takeover_due_ms(const struct session *session)
@@ -274,12 +254,6 @@ bool session_lease_is_due(const struct session *session)
 {
     return !FS_MUTANT(LATE_ACK_REVIVES) && session->own.begun &&
            is_due(session, loss_due_ms(session));
-}
-
-bool session_touch_is_due(const struct session *session)
-{
-    return !FS_MUTANT(LATE_ACK_REVIVES) && session->own.begun &&
-           is_due(session, session->own.touch_due_ms);
 }
 
 bool session_is_covered(const struct session *session)
@@ -403,7 +377,6 @@ bool session_renewal_is_due(const struct session *session)
 void session_forget_ttls(struct session *session)
 {
     session->own.shortest_ms = session->own.held_ms = 0;
-    session->own.open_due_ms = 0;
 }
 
 /* Beginning */
@@ -439,9 +412,6 @@ static void propose_incarnation(struct session *session)
         .stamp_ms = session->step->wall_ms,
         .file_device = session->step->config.file_device,
         .file_inode = session->step->config.file_inode,
-        /* No claim survives once a caller has been told of a loss (rule C5). */
-        .claims_survive = session->step->config.claims_survive && !own->predecessor &&
-                          (!own->resume_removed || FS_MUTANT(TRUSTED_AFTER_LOSS)),
         .lapsed = own->predecessor && own->predecessor == view.incarnation,
         .token = own->told_before,
     };
@@ -457,8 +427,6 @@ static void propose_incarnation(struct session *session)
                                       .index = SESSION_IS_RELEASE,
                                       .command = {buffer, len}};
     own->incarnation_sent_ms = session->step->now_ms;
-    if (!own->begun_ms)
-        own->begun_ms = session->step->now_ms;
     session_tell_leader(session, &message);
 }
 
@@ -467,26 +435,6 @@ void session_begin(struct session *session)
     if (session->step->started && !session->own.begun && !session->step->catches_up &&
         !session->step->failed && raft_get_leader(replica_raft(session->replica)))
         propose_incarnation(session);
-}
-
-static void make_resume(struct session *session)
-{
-    struct own_session *own = &session->own;
-    if (!own->begun || own->losses || !own->resume_removed)
-        return;
-    own->resume_removed = false;
-    struct node_action action = {.type = NODE_ACTION_MAKE_RESUME};
-    step_emit(session->step, &action);
-}
-
-void session_remove_resume(struct session *session)
-{
-    if (session->own.resume_removed)
-        return;
-    session->own.resume_removed = true;
-    struct node_action action = {.type = NODE_ACTION_REMOVE_RESUME};
-    if (!FS_MUTANT(TRUSTED_AFTER_LOSS))
-        step_emit(session->step, &action);
 }
 
 void session_incarnation_applied(struct session *session, const struct command_result *result)
@@ -514,7 +462,6 @@ void session_incarnation_applied(struct session *session, const struct command_r
         struct node_action action = {.type = NODE_ACTION_READY};
         step_emit(session->step, &action);
     }
-    make_resume(session);
     session_renew(session);
     session__outbox_send(session);
 }
@@ -536,8 +483,7 @@ void session_next(struct session *session)
                                       .renewal = own->renewal,
                                       .confirmed = own->renewal,
                                       .leader = own->leader,
-                                      .leader_term = own->leader_term,
-                                      .resume_removed = own->resume_removed};
+                                      .leader_term = own->leader_term};
     session__outbox_clear(session);
     *own = fresh;
     session->incarnation = incarnation_at(session, session->own.starts);
@@ -612,7 +558,6 @@ void session_leader_found(struct session *session)
 
 void session_advanced(struct session *session)
 {
-    make_resume(session);
     session__outbox_send(session);
 }
 
@@ -671,5 +616,4 @@ void session_tick(struct session *session)
     step_arm_timer(session->step, renewal_due_ms(session));
     step_arm_timer(session->step, resend_due_ms(session));
     step_arm_timer(session->step, loss_due_ms(session));
-    step_arm_timer(session->step, own->touch_due_ms);
 }

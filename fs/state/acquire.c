@@ -88,8 +88,7 @@ static struct claim request_of(const struct applying *applying)
 
 static struct command_result result_of(const struct claim *claim)
 {
-    return (struct command_result){
-        .token = claim->order, .ttl_ms = claim->ttl_ms, .release = claim->release};
+    return (struct command_result){.token = claim->order, .ttl_ms = claim->ttl_ms};
 }
 
 /* The owner of the request already has the claim. */
@@ -235,8 +234,6 @@ struct command_result lock_table__acquire(struct applying *applying)
         made->permissions = (struct permissions){command->mode & 07777, command->uid, command->gid};
         made->stamp_ms = command->stamp_ms;
     }
-    if (claim_at(table, granted.slot)->release == RELEASE_TOUCH)
-        lock_table__touch_claim(applying, granted.slot);
     struct command_result result = result_of(claim_at(table, granted.slot));
     result.converted = granted.converted;
     return result;

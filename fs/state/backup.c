@@ -280,6 +280,12 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
         struct applying applying = {.table = table, .command = &command};
         if (!command.name.len)
             return 0;
+        /* A directory for lockfiles could have locks in it, and then stays a lock. */
+        const uint32_t top = lock_table__ordinary(table, lock_at(table, lock)->id);
+        if (top && !inode_at(table, top)->dentries.head) {
+            lock_table__end_inode(table, top);
+            lock_at(table, lock)->release = RELEASE_CLOSE;
+        }
         uint32_t child = lock_table__child(table, lock, command.name);
         if (!child)
             child = lock_table__lock(table, lock_table__make_lock(&applying, lock).lock);
@@ -290,23 +296,31 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
     return lock;
 }
 
+/* Earlier versions had more modes. Their directories for lockfiles become directories for files. */
+static bool read_release(struct span text, bool may_have_files, enum release_mode *ret_release)
+{
+    const bool had_lockfiles = text_equals(text, "unlink") || text_equals(text, "touch");
+    const bool has_files = text_equals(text, "never") || (had_lockfiles && may_have_files);
+    *ret_release = has_files ? RELEASE_NEVER : RELEASE_CLOSE;
+    return has_files || had_lockfiles || text_equals(text, "exit") || text_equals(text, "close");
+}
+
 static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct span *fields)
 {
     static const uint64_t maxima[] = {UINT32_MAX, UINT32_MAX, LIMIT_CLAIMS, LIMIT_TTL_MS};
     uint64_t numbers[4];
     uint64_t delay_ms;
     uint32_t mode;
-    enum release_mode release = RELEASE_CLOSE;
-    while (release <= RELEASE_NEVER && !text_equals(fields[6], lock_table_release_name(release)))
-        release++;
-    if (release > RELEASE_NEVER || !read_octal(fields[1], &mode) ||
-        !read_numbers(&fields[2], 4, maxima, numbers) || !text_parse_number(fields[7], &delay_ms) ||
-        delay_ms > LIMIT_DELAY_MS)
+    enum release_mode release;
+    if (!read_octal(fields[1], &mode) || !read_numbers(&fields[2], 4, maxima, numbers) ||
+        !text_parse_number(fields[7], &delay_ms) || delay_ms > LIMIT_DELAY_MS)
         return false;
     const uint32_t slot = find_or_make(table, fields[0], time_ms);
     if (!slot || (numbers[2] && !lock_at(table, slot)->parent))
         return false;
     struct lock *lock = lock_at(table, slot);
+    if (!read_release(fields[6], lock->parent && !numbers[2] && !lock->locks_count, &release))
+        return false;
     if (lock->parent)
         lock_table__set_lock_account(table, lock, (uint32_t)numbers[0]);
     lock->mode = mode;

@@ -27,11 +27,9 @@ static struct effect effect_of(const struct lock_table *table, enum effect_type 
         .handle = claim->handle,
         .seq = claim->seq,
         .token = type == EFFECT_DROPPED || type == EFFECT_DEADLOCK ? 0 : claim->order,
-        .target = type == EFFECT_TOUCHED ? claim->touch : 0,
         .owner = claim->owner,
         .since_ms = claim->stamp_ms,
         .ttl_ms = claim->ttl_ms,
-        .release = claim->release,
         .lock = lock_at(table, file->lock)->id,
         .name = {name, file->name_len},
         .uid = claim->uid,
@@ -44,20 +42,11 @@ static struct effect effect_of(const struct lock_table *table, enum effect_type 
     return effect;
 }
 
-static void emit(struct applying *applying, enum effect_type type, enum effect_cause cause,
-                 const struct claim *claim)
+void lock_table__emit(struct applying *applying, enum effect_type type, enum effect_cause cause,
+                      const struct claim *claim)
 {
     char name[LIMIT_NAME_BYTES];
     struct effect effect = effect_of(applying->table, type, cause, claim, name);
-    applying->sink(applying->context, &effect);
-}
-
-void lock_table__tell(struct applying *applying, enum effect_type type, const struct claim *claim,
-                      bool unanswered)
-{
-    char name[LIMIT_NAME_BYTES];
-    struct effect effect = effect_of(applying->table, type, CAUSE_NONE, claim, name);
-    effect.unanswered = unanswered;
     applying->sink(applying->context, &effect);
 }
 
@@ -187,8 +176,6 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
     claim.may_bypass_queue = claim.bypasses_queue = claim.deadlock = false;
     if (lock->ttl_ms || table->settings.ttl_ms)
         claim.ttl_ms = lock->ttl_ms ? lock->ttl_ms : table->settings.ttl_ms;
-    if (claim.kind == CLAIM_CREATE)
-        claim.release = (uint8_t)lock->release;
     lock->last_token = claim.order;
     lock->stamp_ms = applying->command->stamp_ms;
 
@@ -294,7 +281,7 @@ static void remove_waiter(struct applying *applying, uint32_t slot)
 
 static void drop_waiter(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
-    emit(applying, EFFECT_DROPPED, cause, waiter_at(applying->table, slot));
+    lock_table__emit(applying, EFFECT_DROPPED, cause, waiter_at(applying->table, slot));
     remove_waiter(applying, slot);
 }
 
@@ -331,7 +318,7 @@ uint32_t lock_table__enqueue(struct applying *applying, const struct claim *requ
     waiter.order = applying->table->next_id++;
     uint32_t slot = lock_table__put_waiter(applying->table, &waiter);
     if (waiter.deadlock)
-        emit(applying, EFFECT_DEADLOCK, CAUSE_NONE, waiter_at(applying->table, slot));
+        lock_table__emit(applying, EFFECT_DEADLOCK, CAUSE_NONE, waiter_at(applying->table, slot));
     return slot;
 }
 
@@ -405,7 +392,7 @@ static void downgrade(struct applying *applying, struct claim *claim)
     lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
                             lock_table__counted(table, claim, claim->file));
     lock_table__unsettle(applying, claim->file);
-    emit(applying, EFFECT_DOWNGRADED, CAUSE_NONE, claim);
+    lock_table__emit(applying, EFFECT_DOWNGRADED, CAUSE_NONE, claim);
 }
 
 bool lock_table__confirm_held(struct applying *applying, uint32_t held, const struct claim *request)
@@ -558,40 +545,6 @@ void lock_table__shorten_quarantine(struct applying *applying, uint32_t left_ms)
         lock_table__unsettle_waits(applying, slot);
 }
 
-/* Changes of a claim that continues */
-
-void lock_table__change_handle(struct lock_table *table, uint32_t slot, uint32_t session,
-                               uint64_t handle)
-{
-    struct claim *claim = claim_at(table, slot);
-    struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
-    uint8_t before = lock_table__counted(table, claim, claim->file);
-    index_remove(&table->claims_by_handle,
-                 lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
-    index_remove(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
-    lock_table__count_owner(queue, before, lock_table__counted(table, claim, claim->file));
-    if (session != claim->session) {
-        session_at(table, claim->session)->claims_count--;
-        list_remove(&table->claims, in_session, &session_at(table, claim->session)->claims, slot);
-        session_at(table, session)->claims_count++;
-        list_append(&table->claims, in_session, &session_at(table, session)->claims, slot);
-    }
-    claim->session = (uint16_t)session;
-    claim->handle = handle;
-    before = lock_table__counted(table, claim, claim->file);
-    index_add(&table->claims_by_handle,
-              lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
-    index_add(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
-    lock_table__count_owner(queue, before, lock_table__counted(table, claim, claim->file));
-}
-
-void lock_table__touch_claim(struct applying *applying, uint32_t slot)
-{
-    struct claim *claim = claim_at(applying->table, slot);
-    claim->touch = applying->table->next_id++;
-    lock_table__tell(applying, EFFECT_TOUCHED, claim, false);
-}
-
 /* Ending */
 
 void lock_table__end_claim(struct applying *applying, uint32_t slot, enum effect_cause cause)
@@ -621,11 +574,6 @@ int lock_table__unlock_range(struct applying *applying, uint64_t owner, uint32_t
     return 0;
 }
 
-static bool ends_with_handle(const struct claim *claim)
-{
-    return claim->kind != CLAIM_CREATE || claim->release == RELEASE_CLOSE;
-}
-
 void lock_table__drop_waits(struct applying *applying, uint32_t session, enum effect_cause cause)
 {
     const struct session *waiting = session_at(applying->table, session);
@@ -642,17 +590,13 @@ void lock_table__drop_waits_of(struct applying *applying, uint32_t session, uint
 }
 
 void lock_table__end_handle(struct applying *applying, uint32_t session, uint64_t handle,
-                            bool exit_too, enum effect_cause cause)
+                            enum effect_cause cause)
 {
     struct lock_table *table = applying->table;
     lock_table__drop_waits_of(applying, session, handle, cause);
-    uint32_t slot = lock_table__claim_of(table, session, handle, 0);
-    while (slot) {
-        uint32_t next = lock_table__claim_of(table, session, handle, slot);
-        if (exit_too || ends_with_handle(claim_at(table, slot)))
-            lock_table__end_claim(applying, slot, cause);
-        slot = next;
-    }
+    uint32_t slot;
+    while ((slot = lock_table__claim_of(table, session, handle, 0)))
+        lock_table__end_claim(applying, slot, cause);
 }
 
 bool lock_table__end_seq(struct applying *applying, uint64_t handle, uint64_t seq)

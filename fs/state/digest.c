@@ -24,8 +24,8 @@ static uint64_t mix_result(uint64_t digest, const struct result *result)
     digest = mix(mix(digest, result->seq), result->token);
     digest = mix(mix(digest, result->lock), (uint64_t)(int64_t)result->error);
     digest = mix(digest, (uint64_t)result->ttl_ms << 32 | result->forced);
-    return mix(digest, (uint64_t)result->release << 3 | (uint64_t)result->queued << 2 |
-                           (uint64_t)result->already_held << 1 | result->converted);
+    return mix(digest, (uint64_t)result->queued << 2 | (uint64_t)result->already_held << 1 |
+                           result->converted);
 }
 
 static uint64_t mix_session(const struct lock_table *table, uint64_t digest,
@@ -56,9 +56,8 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
     digest = mix(digest, claim->seq);
     digest = mix(digest, claim->owner);
     digest = mix(digest, (uint64_t)claim->bypasses_queue << 17 | (uint64_t)claim->deadlock << 16 |
-                             (uint64_t)claim->release << 2 | (uint64_t)claim->revoked << 1 |
-                             claim->may_bypass_queue);
-    digest = mix(mix(digest, claim->touch), claim->account);
+                             (uint64_t)claim->revoked << 1 | claim->may_bypass_queue);
+    digest = mix(digest, claim->account);
     digest = mix(digest, lock_table__since_of(table, claim));
     for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {
         const struct piece *piece = piece_at(table, slot);

@@ -81,11 +81,8 @@
  * about its claims:
  *
  *  - If the older daemon is proved dead (same boot and same file, see wire/command.h), its claims
- *    end at once, as unclean. But if the command says `claims_survive`, claims by creating survive
- *    if their release mode is not `close`: they move to the new session, with the effect SURVIVED
- *    and a handle of their own (lock_table_handle_of()). That counts as a touch. Other claims stay,
- *    as in the last case, if the command lists their handles as promised or they have survived
- *    before.
+ *    end at once, as unclean. But those whose handles the command lists as promised stay, as in
+ *    the last case.
  *  - If the same daemon begins a new session because its lease had run out (`lapsed`), the claims
  *    end at once, as unclean, since their holders have been told. Claims with a token above the
  *    command's `token` end as clean, because nobody was ever told of them.
@@ -107,18 +104,16 @@
  *
  * A *revoked* claim (FORCE) is held until its node sends LOSE or its lease runs out. The effect
  * REVOKED informs the node. All else that its handle holds is revoked with it, and the handle's
- * waits are dropped at once. A revoked claim can be neither written nor touched (EPERM).
+ * waits are dropped at once. A revoked claim cannot be written (EPERM).
  *
- * A claim ends *unclean* by INCARNATION, by EXPIRE_CLAIM, by EXPIRE_TOUCH, and by LOSE unless that
+ * A claim ends *unclean* by INCARNATION, by EXPIRE_CLAIM, and by LOSE unless that
  * says `clean` or the claim was revoked. If the lock has a delay, nobody is granted the resource
  * until END_DELAY names that delay; a new delay replaces an older one. A lock with a delay in force
  * cannot be removed.
  *
  * The TTL of a claim is that of its lock when it is granted; if that is 0, the cluster's; and while
  * there are no settings yet, that of the request. A grant by fcntl has no shorter TTL than the
- * claims that it replaces. A claim by creating keeps the release mode that its lock had. If that is
- * `touch`, the claim has the number of its last touch: the grant, a TOUCH, and a successful WRITE
- * or TRUNCATE each give it a new one, with the effect TOUCHED before the result.
+ * claims that it replaces.
  *
  * Tokens come from one counter for the whole table, so each grant has a larger one than all before.
  *
@@ -169,26 +164,20 @@ enum effect_type {
     EFFECT_DELAYED,  /* a delay began; `token` names it, see lock_table_next_delay(), and `target`
                         the older one that it replaces, or 0 */
     EFFECT_REVOKED,  /* a claim was revoked; its node must send LOSE */
-    EFFECT_SURVIVED, /* a claim survived a restart of its daemon */
-    EFFECT_TOUCHED,  /* a claim with release mode touch was granted or touched; `target` is the
-                        number of that touch */
     EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
     EFFECT_DOWNGRADED, /* an exclusive flock claim has become shared */
 };
 
 enum effect_cause {
     CAUSE_NONE = 0,
-    CAUSE_RELEASED,       /* its handle was closed or unlocked */
-    CAUSE_CONVERTED,      /* its handle asked for the other mode */
-    CAUSE_UNLINKED,       /* its file was unlinked */
-    CAUSE_CANCELLED,      /* its request was cancelled */
-    CAUSE_INCARNATION,    /* its daemon was restarted */
-    CAUSE_EXITED,         /* the process that made it has ended */
-    CAUSE_FORCED,         /* it was revoked, and then came LOSE, an expiry or DECLARE_DEAD */
-    CAUSE_LOST,           /* its lease ran out by its node's count: LOSE */
-    CAUSE_EXPIRED,        /* its lease ran out by the leader's count */
-    CAUSE_UNTOUCHED,      /* it was not touched in time, by the leader's count */
-    CAUSE_LOST_UNTOUCHED, /* it was not touched in time, by its node's count: LOSE */
+    CAUSE_RELEASED,    /* its handle was closed or unlocked */
+    CAUSE_CONVERTED,   /* its handle asked for the other mode */
+    CAUSE_UNLINKED,    /* its file was unlinked */
+    CAUSE_CANCELLED,   /* its request was cancelled */
+    CAUSE_INCARNATION, /* its daemon was restarted */
+    CAUSE_FORCED,      /* it was revoked, and then came LOSE, an expiry or DECLARE_DEAD */
+    CAUSE_LOST,        /* its lease ran out by its node's count: LOSE */
+    CAUSE_EXPIRED,     /* its lease ran out by the leader's count */
 };
 
 /* What a command did to others than its sender, or beyond its result. */
@@ -196,16 +185,15 @@ struct effect {
     enum effect_type type;
     enum effect_cause cause; /* of ENDED and DROPPED */
     uint64_t node;
-    uint64_t incarnation; /* of its session; SURVIVED: of the new one */
+    uint64_t incarnation; /* of its session */
     uint64_t handle;
     uint64_t seq;    /* of the ACQUIRE */
-    uint64_t token;  /* of GRANTED, ENDED, REVOKED, SURVIVED, TOUCHED; of a delay */
-    uint64_t target; /* of TOUCHED and DELAYED */
+    uint64_t token;  /* of GRANTED, ENDED, REVOKED; of a delay */
+    uint64_t target; /* of DELAYED */
     uint64_t owner;  /* of an fcntl claim */
     uint32_t ttl_ms;
-    enum release_mode release; /* of a claim by creating */
-    bool already_held;         /* GRANTED: the lock was already held, and nothing new was granted */
-    bool converted;            /* GRANTED, by fcntl: it replaces another claim of its owner */
+    bool already_held; /* GRANTED: the lock was already held, and nothing new was granted */
+    bool converted;    /* GRANTED, by fcntl: it replaces another claim of its owner */
     uint64_t lock;
     struct span name; /* of the file */
     uint32_t uid;
@@ -218,7 +206,6 @@ struct effect {
     /* By the leaders' clocks, for statistics. ENDED: when it was granted; GRANTED: when it was
      * queued. */
     int64_t since_ms;
-    bool unanswered; /* SURVIVED: the result of its ACQUIRE was not acknowledged yet */
 };
 
 /* Called during lock_table_apply(), which must not be called again meanwhile. `effect` is valid
@@ -272,7 +259,6 @@ struct file_view {
     uint32_t gid;
     struct process process; /* that made it */
     struct pid_namespace pid_namespace;
-    enum release_mode release;
     uint32_t content_len;
     size_t name_len;
     char name[LIMIT_NAME_BYTES + 1];
@@ -297,7 +283,6 @@ struct claim_view {
     bool current; /* its session is its node's current one */
     bool suspect; /* its session is suspect */
     bool revoked;
-    enum release_mode release; /* of a claim by creating */
     /* For a waiter, the range that it asks for. For a claim, its first and its last byte; others
      * may hold bytes between them, see lock_table_next_range(). */
     uint64_t range_start;
@@ -305,8 +290,7 @@ struct claim_view {
     /* The first token that the owner was granted on the file since it last held nothing there. For
      * a claim by creating or by flock, its own token. */
     uint64_t since;
-    bool deadlock;  /* of a waiter: it closed a cycle when it was queued */
-    uint64_t touch; /* number of the last touch; 0 for another release mode */
+    bool deadlock; /* of a waiter: it closed a cycle when it was queued */
     size_t name_len;
     char name[LIMIT_NAME_BYTES + 1];
 };
@@ -452,13 +436,6 @@ bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint
 /* The claim with this token, in any lock. */
 bool lock_table_find_token(const struct lock_table *table, uint64_t token,
                            struct claim_view *ret_view);
-
-/* The handle of a claim that nobody has open, because it survived a restart. No node gives such a
- * number to an open file. */
-static inline uint64_t lock_table_handle_of(uint64_t token)
-{
-    return token | UINT64_C(1) << 63;
-}
 
 /* The latest claim on file `name` of `lock` with a token below `before_token`, which must still
  * exist; 0: the latest of all. */

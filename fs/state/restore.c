@@ -123,8 +123,7 @@ static bool restore_result(struct lock_table *table, struct lock_table_restoring
                            const lockfs_SnapshotResult *message)
 {
     uint32_t slot = lock_table__session(table, message->node);
-    if (!slot || !restoring->expected.results || message->error > ERROR_MAX ||
-        message->release > RELEASE_TOUCH)
+    if (!slot || !restoring->expected.results || message->error > ERROR_MAX)
         return false;
     struct session *session = session_at(table, slot);
     if (message->seq <= lock_table__results_after(table, session) || message->seq > session->seq ||
@@ -137,7 +136,6 @@ static bool restore_result(struct lock_table *table, struct lock_table_restoring
         .error = -(int32_t)message->error,
         .ttl_ms = message->ttl_ms,
         .forced = message->forced,
-        .release = (uint8_t)message->release,
         .queued = message->queued,
         .already_held = message->already_held,
         .converted = message->converted,
@@ -244,7 +242,6 @@ static bool decode_claim(const struct lock_table *table, const lockfs_SnapshotCl
 
     if (!session || !file || message->kind < CLAIM_CREATE || message->kind > CLAIM_FCNTL ||
         message->mode < CLAIM_SHARED || message->mode > CLAIM_EXCLUSIVE ||
-        message->release > RELEASE_TOUCH || message->touch >= table->next_id ||
         !is_piece(message, message->kind == CLAIM_FCNTL))
         return false;
     *ret_claim = (struct claim){
@@ -265,11 +262,9 @@ static bool decode_claim(const struct lock_table *table, const lockfs_SnapshotCl
         .session = (uint16_t)session,
         .kind = (uint8_t)message->kind,
         .mode = (uint8_t)message->mode,
-        .release = (uint8_t)message->release,
         .may_bypass_queue = message->may_bypass_queue,
         .bypasses_queue = message->bypasses_queue,
         .revoked = message->revoked,
-        .touch = message->touch,
         .deadlock = message->deadlock,
         .start = message->range_start,
         .end = UINT64_MAX - message->range_rest,
@@ -319,7 +314,6 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
         (!has_bytes(limit) && (holding || message->pieces || !is_whole(claim.start, claim.end))) ||
         (claim.kind == CLAIM_CREATE && claim.mode != CLAIM_EXCLUSIVE) ||
         (claim.kind != CLAIM_FCNTL && message->pieces) ||
-        (claim.touch != 0) != (claim.kind == CLAIM_CREATE && claim.release == RELEASE_TOUCH) ||
         (message->created && (claim.kind != CLAIM_CREATE || creator)))
         return false;
     uint32_t slot = lock_table__put_claim(table, &claim, since);

@@ -132,7 +132,6 @@ void lock_table__applied(struct applying *applying, const struct command_result 
         .error = result->error,
         .ttl_ms = result->ttl_ms,
         .forced = result->forced,
-        .release = (uint8_t)result->release,
         .queued = result->queued,
         .already_held = result->already_held,
         .converted = result->converted,
@@ -207,50 +206,24 @@ static struct session session_from(const struct command *command)
     return session;
 }
 
-/* The record of the older incarnation becomes that of the new one. Its claims have ended or
- * survive. */
+/* The record of the older incarnation becomes that of the new one. Its claims have ended. */
 static void take_over(struct lock_table *table, struct session *session,
                       const struct command *command)
 {
     struct session anew = session_from(command);
     anew.window = session->window;
-    anew.claims_count = session->claims_count;
     anew.by_node = session->by_node;
     anew.in_order = session->in_order;
-    anew.claims = session->claims;
     *session = anew;
     memset(slab_at(&table->windows, session->window), 0, table->windows.item_bytes);
 }
 
-/* The `seq` of a claim that has survived a restart is 0, or this if perhaps nobody was told of it,
- * however often the daemon is restarted. */
-#define SEQ_UNTOLD UINT64_MAX
-
-/* The daemon that has promised the lease of a survivor is gone, and its list with it. */
-static bool may_be_promised(const struct command *command, const struct claim *claim)
-{
-    return claim->seq == 0 || claim->seq == SEQ_UNTOLD ||
-           promised_has(command->data, claim->handle);
-}
-
-/* These three are for the claims of an older incarnation that is dead or has lapsed. */
-
-static bool survives(const struct command *command, const struct claim *claim)
-{
-    return command->claims_survive && !command->lapsed && claim->kind == CLAIM_CREATE &&
-           claim->release != RELEASE_CLOSE && !claim->revoked;
-}
-
-/* Whether a claim stays with the older incarnation until its lease runs out. A claim by creating
- * that survives keeps the promise for all claims on its file. */
+/* Whether a claim of an incarnation that is dead or has lapsed stays until its lease runs out. */
 static bool stays(const struct applying *applying, const struct claim *claim)
 {
     const struct command *command = applying->command;
-    const uint32_t created = file_at(applying->table, claim->file)->create_claim;
-    if (command->lapsed || FS_MUTANT(PROMISE_BROKEN) || !may_be_promised(command, claim))
-        return false;
-    const struct claim *beside = claim_at(applying->table, created);
-    return !created || beside->session != claim->session || !survives(command, beside);
+    return !command->lapsed && !FS_MUTANT(PROMISE_BROKEN) &&
+           promised_has(command->data, claim->handle);
 }
 
 static bool any_stays(const struct applying *applying, const struct session *session)
@@ -259,17 +232,6 @@ static bool any_stays(const struct applying *applying, const struct session *ses
     while (slot && !stays(applying, claim_at(applying->table, slot)))
         slot = claim_at(applying->table, slot)->in_session.next;
     return slot;
-}
-
-static void go_on(struct applying *applying, uint32_t slot, uint32_t session, uint64_t acked)
-{
-    struct claim *claim = claim_at(applying->table, slot);
-    bool unanswered = claim->seq > acked;
-    claim->seq = unanswered ? SEQ_UNTOLD : 0;
-    lock_table__change_handle(applying->table, slot, session, lock_table_handle_of(claim->order));
-    lock_table__tell(applying, EFFECT_SURVIVED, claim, unanswered);
-    if (claim->touch)
-        lock_table__touch_claim(applying, slot);
 }
 
 /* From here on it is like that of an earlier incarnation: its claims stay until they expire. */
@@ -323,12 +285,11 @@ static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_ol
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
     struct session *session = session_at(table, slot);
-    uint64_t acked = session->acked;
     bool same_boot = memcmp(session->boot_id, command->boot_id, BOOT_ID_BYTES) == 0;
     uint32_t next;
     for (uint32_t claim = session->claims.head; claim; claim = next) {
         next = claim_at(table, claim)->in_session.next;
-        if (survives(command, claim_at(table, claim)) || stays(applying, claim_at(table, claim)))
+        if (stays(applying, claim_at(table, claim)))
             continue;
         /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
          * by fcntl. */
@@ -343,12 +304,6 @@ static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_ol
         assert(!error);
     } else {
         take_over(table, session, command);
-    }
-    const uint32_t successor = lock_table__session(table, command->node);
-    for (uint32_t claim = session->claims.head; claim; claim = next) {
-        next = claim_at(table, claim)->in_session.next;
-        if (survives(command, claim_at(table, claim)))
-            go_on(applying, claim, successor, acked);
     }
 }
 
@@ -388,23 +343,11 @@ void lock_table__lose(struct applying *applying)
     if (!slot || claim_at(applying->table, slot)->session != applying->session)
         return;
     bool revoked = claim_at(applying->table, slot)->revoked;
-    enum effect_cause cause = revoked                        ? CAUSE_FORCED
-                              : applying->command->untouched ? CAUSE_LOST_UNTOUCHED
-                                                             : CAUSE_LOST;
+    enum effect_cause cause = revoked ? CAUSE_FORCED : CAUSE_LOST;
     if (revoked || applying->command->clean)
         lock_table__end_claim(applying, slot, cause);
     else
         lock_table__end_unclean(applying, slot, cause, false);
-}
-
-int lock_table__touch(struct applying *applying)
-{
-    uint32_t slot = lock_table__claim(applying->table, applying->command->token);
-    const struct claim *claim = claim_at(applying->table, slot);
-    if (!slot || claim->session != applying->session || !claim->touch || claim->revoked)
-        return -EPERM;
-    lock_table__touch_claim(applying, slot);
-    return 0;
 }
 
 /* Returns whether the claim was not revoked before. */
@@ -420,7 +363,7 @@ static bool revoke(struct applying *applying, uint32_t slot)
     }
     claim->revoked = true;
     lock_table__count_loss(applying->table, claim);
-    lock_table__tell(applying, EFFECT_REVOKED, claim, false);
+    lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
     return true;
 }
 
@@ -513,17 +456,5 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     session_at(applying->table, slot)->suspect = suspect;
     /* In both cases other waiters, or its own, may now be next. */
     lock_table__unsettle_waits(applying, slot);
-    return 0;
-}
-
-int lock_table__expire_touch(struct applying *applying)
-{
-    const struct command *command = applying->command;
-    uint32_t slot = lock_table__claim(applying->table, command->token);
-    const struct claim *claim = claim_at(applying->table, slot);
-    if (!slot || !claim->touch ||
-        (claim->touch != command->target && !FS_MUTANT(UNTOUCHED_NAMES_NOTHING)))
-        return -ESTALE;
-    lock_table__end_unclean(applying, slot, CAUSE_UNTOUCHED, false);
     return 0;
 }

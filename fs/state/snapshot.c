@@ -192,7 +192,6 @@ static void save_result(const struct session *session, const struct result *resu
     ret_message->converted = result->converted;
     ret_message->token = result->token;
     ret_message->ttl_ms = result->ttl_ms;
-    ret_message->release = result->release;
     ret_message->lock = result->lock;
     ret_message->forced = result->forced;
 }
@@ -265,11 +264,9 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     ret_message->kind = claim->kind;
     ret_message->owner = claim->owner;
     ret_message->ttl_ms = claim->ttl_ms;
-    ret_message->release = claim->release;
     ret_message->may_bypass_queue = claim->may_bypass_queue;
     ret_message->bypasses_queue = claim->bypasses_queue;
     ret_message->revoked = claim->revoked && !FS_MUTANT(SNAPSHOT_FORGETS_REVOCATIONS);
-    ret_message->touch = claim->touch;
     ret_message->uid = claim->uid;
     ret_message->account = claim->account;
     ret_message->pid = claim->pid;

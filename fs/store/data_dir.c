@@ -85,8 +85,6 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
         return error;
     }
     data_dir.has_log = has_log(opening.path);
-    data_dir.claims_survive =
-        faccessat(data_dir.directory, "resume", F_OK, AT_SYMLINK_NOFOLLOW) == 0;
     data_dir.is_invited = data_dir_is_invited(data_dir.directory);
     identify_lock(&data_dir);
     check_is_original(&data_dir);
@@ -120,18 +118,6 @@ void data_dir_close(struct data_dir *data_dir)
     if (data_dir->directory >= 0)
         close(data_dir->directory);
     data_dir->lock_file = data_dir->directory = -1;
-}
-
-int data_dir_set_claims_survive(struct data_dir *data_dir, bool claims_survive)
-{
-    if (!claims_survive)
-        return unlinkat(data_dir->directory, "resume", 0) == 0 || errno == ENOENT ? 0 : -errno;
-    int file =
-        openat(data_dir->directory, "resume", O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-    if (file < 0)
-        return -errno;
-    close(file);
-    return 0;
 }
 
 /* Returns `error`. */
@@ -371,9 +357,9 @@ static bool is_one_of(const char *name, const char *const *names)
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
-    static const char *const expected[] = {".",        "..",      "lock",     "identity.new",
-                                           "promises", "resume",  "original", "lost+found",
-                                           "identity", "invited", NULL};
+    static const char *const expected[] = {".",        "..",       "lock",       "identity.new",
+                                           "promises", "original", "lost+found", "identity",
+                                           "invited",  NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -468,7 +454,7 @@ int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char 
     const int error = set_aside(&opening, data_dir->identity, keep);
     if (error)
         return refuse(&opening, error, "cannot be emptied: %s", strerror(-error));
-    data_dir->has_log = data_dir->claims_survive = false;
+    data_dir->has_log = false;
     unlinkat(data_dir->directory, "original", 0); /* the next start makes it */
     return make_identity(&opening, &data_dir->identity);
 }
@@ -496,7 +482,7 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
         const int error = set_aside(&opening, data_dir->identity, "invited");
         if (error)
             return error;
-        data_dir->has_old_data = data_dir->has_log = data_dir->claims_survive = false;
+        data_dir->has_old_data = data_dir->has_log = false;
     }
     const int error = store_identity(data_dir->directory, data_dir->identity);
     if (!error)

@@ -8,8 +8,6 @@
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
  *     cluster   see net/cluster.h
- *     resume    claims may survive the next restart: no daemon has told anybody that a claim is
- *               lost while the lock table still has it (rule C5)
  *     promises  see daemon/promises.h
  *     restored, recovered   the backup with which the cluster began, see daemon/restore.c
  *     log-...   see wal.h
@@ -28,10 +26,9 @@ struct data_dir {
     uint64_t identity; /* not 0 */
     bool made;         /* by this start, so tokens begin at 1 */
     bool has_log;
-    bool is_invited;     /* the file `invited` is there */
-    bool has_old_data;   /* a join that succeeds must move them away */
-    bool is_copy;        /* it was copied, or moved to another filesystem, and may be out of date */
-    bool claims_survive; /* the file `resume` is there */
+    bool is_invited;   /* the file `invited` is there */
+    bool has_old_data; /* a join that succeeds must move them away */
+    bool is_copy;      /* it was copied, or moved to another filesystem, and may be out of date */
     /* The locked file, if it is on a local filesystem, where its lock keeps other daemons out; else
      * 0. */
     uint64_t file_device;
@@ -72,9 +69,6 @@ int data_dir_set_invited(int directory, bool is_invited);
 /* From now on the directory does not count as a copy. If that cannot be written, the next start
  * finds it as this one did. */
 void data_dir_mark_original(struct data_dir *data_dir);
-
-/* Makes or removes the file `resume`. Returns 0 or a negative errno. */
-int data_dir_set_claims_survive(struct data_dir *data_dir, bool claims_survive);
 
 /* For a process that will not serve: nobody may find its pid in `lock`, and signal it later. */
 void data_dir_erase_pid(const struct data_dir *data_dir);

@@ -18,8 +18,7 @@ void requests__note_closed_claim(struct requests *requests, const struct handle 
 {
     const struct inode *inode = tree_at(&requests->tree, handle->inode);
     char buffer[LIMIT_NAME_BYTES];
-    if (handle->release != RELEASE_CLOSE || !(handle->create_token || handle->lost) ||
-        !handle->opener.pid)
+    if (!handle->created || !(handle->create_token || handle->lost) || !handle->opener.pid)
         return;
     recent_put(&requests->closed_claims,
                key_of(inode->lock, tree_name(&requests->tree, inode, buffer), &handle->opener));
@@ -30,8 +29,6 @@ bool requests__unlinks_closed_claim(const struct requests *requests,
                                     const struct file_view *present)
 {
     size_t holder = SIZE_MAX;
-    if (present && present->release != RELEASE_CLOSE)
-        return false; /* the setting has changed, and only an unlink ends that claim */
     if (present && present->create_node == requests->step->config.id)
         holder = requests__generations_to(request, &present->process);
     const struct process *ancestor;

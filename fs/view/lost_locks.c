@@ -79,7 +79,7 @@ static struct loser nearest_loser(const struct requests *requests,
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
     for (uint32_t slot = 0; inode && (slot = requests__next_lost_on(requests, inode, slot));) {
         const struct handle *handle = requests__handle_at(requests, slot);
-        if (!handle->release) /* lost_claims.c has the rules for a claim by creating */
+        if (!handle->created) /* lost_claims.c has the rules for a claim by creating */
             consider(&nearest, request, handle);
     }
     const uint64_t path = path_of(requests, lock, name);

@@ -70,10 +70,8 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
     message.error = (uint32_t)-command->error;
     message.clean = command->clean;
     message.by_holder = command->by_holder;
-    message.untouched = command->untouched;
     message.file_device = command->file_device;
     message.file_inode = command->file_inode;
-    message.claims_survive = command->claims_survive;
     message.lapsed = command->lapsed;
     message.election_ms = command->election_ms;
     message.heartbeat_ms = command->heartbeat_ms;
@@ -192,10 +190,8 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
         .error = -(int)message.error,
         .clean = message.clean,
         .by_holder = message.by_holder,
-        .untouched = message.untouched,
         .file_device = message.file_device,
         .file_inode = message.file_inode,
-        .claims_survive = message.claims_survive,
         .lapsed = message.lapsed,
         .election_ms = message.election_ms,
         .heartbeat_ms = message.heartbeat_ms,
