@@ -177,7 +177,7 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
     if (lock->ttl_ms || table->settings.ttl_ms)
         claim.ttl_ms = lock->ttl_ms ? lock->ttl_ms : table->settings.ttl_ms;
     lock->last_token = claim.order;
-    lock->stamp_ms = applying->command->stamp_ms;
+    lock_table__lock_modified(lock, applying->command);
 
     struct granted granted = {0};
     if (claim.kind == CLAIM_FCNTL) {
@@ -229,7 +229,7 @@ static void end_claim(struct applying *applying, uint32_t slot, enum effect_caus
     struct file *file = file_at(table, claim->file);
     struct lock *lock = lock_at(table, file->lock);
     count_in_lock(table, lock, -1, 0);
-    lock->stamp_ms = applying->command->stamp_ms;
+    lock_table__lock_modified(lock, applying->command);
     file->claims_count--;
     if (file->create_claim == slot)
         file->create_claim = 0;

@@ -121,7 +121,7 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
     digest = mix(digest, (uint64_t)lock->uid << 32 | lock->gid);
     digest = mix(digest, (uint64_t)lock->mode << 32 | lock->limit);
     digest = mix(digest, lock->last_token);
-    digest = mix(digest, (uint64_t)lock->stamp_ms);
+    digest = mix(mix(digest, (uint64_t)lock->stamp_ms), (uint64_t)lock->mtime_ns);
     digest = mix(mix(digest, lock->maker_incarnation), lock->maker_seq);
     digest = mix(digest, (uint64_t)lock->ttl_ms << 32 | lock->delay_ms);
     digest = mix(digest, (uint64_t)lock->account << 32 | lock->release);

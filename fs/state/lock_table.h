@@ -227,6 +227,8 @@ const char *lock_table_release_name(enum release_mode release);
 
 /* Queries. Their results are copies, which stay valid. */
 
+#define LOCK_MTIME_IS_STAMP INT64_MIN
+
 struct lock_view {
     uint64_t id;
     uint64_t parent; /* 0 for the root */
@@ -238,7 +240,9 @@ struct lock_view {
     uint32_t delay_ms;
     enum release_mode release;
     uint64_t last_token;
-    int64_t stamp_ms; /* when a lock or a claim in it was last made or ended */
+    int64_t
+        stamp_ms; /* when it was made or touched, or a lock or a claim in it was made or ended */
+    int64_t mtime_ns; /* by mkdir or utimens; LOCK_MTIME_IS_STAMP once its entries have changed */
     uint32_t locks_count;
     uint32_t claims_count;
     uint32_t waiters_count;

@@ -195,6 +195,7 @@ static bool restore_lock(struct lock_table *table, struct lock_table_restoring *
     lock->delay_ms = message->delay_ms;
     lock->last_token = message->last_token;
     lock->stamp_ms = (int64_t)message->stamp_ms;
+    lock->mtime_ns = (int64_t)message->mtime_ns;
     lock->maker_incarnation = message->maker_incarnation;
     lock->maker_seq = message->maker_seq;
     return true;

@@ -213,6 +213,7 @@ static void save_lock(const struct lock_table *table, const struct lock *lock,
     ret_message->delay_ms = lock->delay_ms;
     ret_message->last_token = saved_token(table, lock->last_token);
     ret_message->stamp_ms = (uint64_t)lock->stamp_ms;
+    ret_message->mtime_ns = (uint64_t)lock->mtime_ns;
     ret_message->maker_incarnation = lock->maker_incarnation;
     ret_message->maker_seq = lock->maker_seq;
 }

@@ -374,6 +374,7 @@ void naive__grant(struct naive_model *model, struct naive_claim *claim, int64_t 
     claim->release = claim->kind == CLAIM_CREATE ? lock->release : 0;
     lock->last_token = claim->token;
     lock->stamp_ms = stamp_ms;
+    lock->mtime_ns = LOCK_MTIME_IS_STAMP;
     naive__append(&model->claims, claim);
 }
 
@@ -571,8 +572,10 @@ void naive__sweep(struct naive_model *model, enum effect_cause cause, bool uncle
         effect.unclean = claim->token && unclean && !claim->untold;
         effect.same_boot = claim->token && same_boot && !claim->untold;
         model->sink(model->context, &effect);
-        if (claim->token)
+        if (claim->token) {
             naive_lock(model, claim->lock)->stamp_ms = stamp_ms;
+            naive_lock(model, claim->lock)->mtime_ns = LOCK_MTIME_IS_STAMP;
+        }
         if (effect.unclean && naive_lock(model, claim->lock)->delay_ms != 0)
             delay(model, claim, stamp_ms);
         /* Of several names of one file the last one keeps it. */

@@ -201,6 +201,7 @@ static bool check_lock_view(struct naive_compare *c, const struct lock_view *vie
                 naive__claims_by_creating(lock)) &&
            same(c, "last_token", view->last_token, lock->last_token) &&
            same(c, "stamp_ms", view->stamp_ms, lock->stamp_ms) &&
+           same(c, "mtime_ns", view->mtime_ns, lock->mtime_ns) &&
            same(c, "locks_count", view->locks_count, locks) &&
            same(c, "directories_count", view->directories_count, directories) &&
            same(c, "claims_count", view->claims_count, claims) &&

@@ -395,11 +395,13 @@ static int apply_mkdir(struct naive_model *model, const struct command *command,
     lock->limit = 1;
     lock->release = RELEASE_CLOSE;
     lock->stamp_ms = command->stamp_ms;
+    lock->mtime_ns = command->stamp_ms * 1000000;
     lock->node = command->node;
     lock->incarnation = command->incarnation;
     lock->seq = command->seq;
     naive__append(&model->locks, lock);
     naive_lock(model, lock->parent)->stamp_ms = command->stamp_ms;
+    naive_lock(model, lock->parent)->mtime_ns = LOCK_MTIME_IS_STAMP;
     *ret_lock = lock->id;
     return 0;
 }
@@ -460,6 +462,7 @@ static bool is_empty(const struct naive_model *model, uint64_t lock)
 static void remove_lock(struct naive_model *model, struct naive_lock *lock, int64_t stamp_ms)
 {
     naive_lock(model, lock->parent)->stamp_ms = stamp_ms;
+    naive_lock(model, lock->parent)->mtime_ns = LOCK_MTIME_IS_STAMP;
     naive__remove(&model->locks, lock);
     free_lock(lock);
 }
@@ -599,6 +602,10 @@ static int apply_set_lock(struct naive_model *model, const struct command *comma
     if (!can_be_set(model, lock, command))
         return -EINVAL;
     set(command, &lock->mode, &lock->uid, &lock->gid);
+    if (command->attributes & ATTRIBUTE_MTIME) {
+        lock->stamp_ms = command->stamp_ms;
+        lock->mtime_ns = command->mtime_ns;
+    }
     if (command->attributes & ATTRIBUTE_TTL)
         lock->ttl_ms = command->ttl_ms;
     if (command->attributes & ATTRIBUTE_RELEASE)

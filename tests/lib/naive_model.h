@@ -29,6 +29,7 @@ struct naive_lock {
     enum release_mode release;
     uint64_t last_token;
     int64_t stamp_ms;
+    int64_t mtime_ns;
     /* The MKDIR that made it. */
     uint64_t node;
     uint64_t incarnation;

@@ -308,6 +308,10 @@ static void choose_settings(struct random_commands *r, struct command *command)
     command->attributes = (uint32_t)below(r, 128);
     if (chance(r, 50))
         command->attributes = ATTRIBUTE_LIMIT;
+    if (command->attributes & ATTRIBUTE_GID) {
+        command->attributes |= ATTRIBUTE_MTIME;
+        command->mtime_ns = command->attributes;
+    }
     choose_attributes(r, command);
     bool unlimited = chance(r, naive_is_asked_for(r->model, command->lock) ? 15 : 50);
     command->limit = unlimited ? 0 : 1 + (uint32_t)below(r, r->profile->limit);

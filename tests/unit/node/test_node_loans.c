@@ -239,6 +239,22 @@ static void test_acquire_under_way(void)
     end_scene(&scene, "free", 0);
 }
 
+static void test_set_mtime_under_way(void)
+{
+    struct scene scene = begin_scene("unlimited\n");
+    const struct node_request touch = {.op = NODE_OP_SETATTR,
+                                       .inode = scene.lock,
+                                       .setattr = {.valid = NODE_SET_MTIME, .mtime_ns = 7}};
+    const uint32_t slot = nodes_ask(scene.nodes, N, touch, HOLDER);
+    tap_equal(nodes_wait(scene.nodes, N, slot, 1000), 0, "utimens on a lock");
+    keep_commits_from_borrower(&scene);
+    nodes_flock(scene.nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    is_complete_elsewhere(&scene, "a grant");
+    tap_equal(nodes_answer(scene.nodes, N, ask_stat(&scene, scene.lock)), -EINPROGRESS,
+              "a time that utimens has set is not replaced by a guess: stat waits");
+    end_scene(&scene, "free", 0);
+}
+
 static void test_release_under_way(void)
 {
     struct scene scene = begin_scene("unlimited\n");
@@ -344,6 +360,7 @@ int main(void)
     test_voters_stall();
     test_full_reader();
     test_acquire_under_way();
+    test_set_mtime_under_way();
     test_release_under_way();
     test_grant_to_waiter_under_way();
     test_both_under_way();
