@@ -12,9 +12,9 @@
 #include "process.h"
 
 enum {
-    /* The kernel divides longer writes and reads into pieces of this size. A write that is too long
-     * for a claim's content must arrive in one piece, so that it can be refused as a whole. */
-    FUSE_EDGE_WRITE_BYTES = 128 << 10,
+    /* The kernel divides longer writes and reads into pieces of this size. It sends no more than
+     * 256 pages at once. Only a write that arrives in one piece can be refused as a whole. */
+    FUSE_EDGE_WRITE_BYTES = LIMIT_FILE_BYTES,
     /* The oldest protocol that is served, 7.31 (Linux 5.2). */
     FUSE_EDGE_PROTOCOL_MINOR = 31,
     /* From 7.35 on (Linux 5.16), a FUSE_NOTIFY_STORE of no bytes leaves a file's size as it is and

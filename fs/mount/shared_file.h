@@ -13,7 +13,7 @@
 #include "fs/step/events.h"
 
 /* The room that the kernel demands for one request, and that of the earlier ones of its group. */
-enum { SHARED_REQUEST_BYTES = 136 << 10, SHARED_GROUP_BYTES = 16 << 10 };
+enum { SHARED_REQUEST_BYTES = LIMIT_FILE_BYTES + (8 << 10), SHARED_GROUP_BYTES = 16 << 10 };
 
 /* What never changes while a mount exists. */
 struct shared_mount {

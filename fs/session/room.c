@@ -49,7 +49,7 @@ bool session_disk_is_full(const struct session *session)
     const bool log_has_room = replica_is_leader(session->replica) ? log_takes_new_work(session)
                                                                   : log_takes_any_message(session);
     return !(session->step->log_grows || log_has_room) ||
-           !snapshot_takes(session, LIMIT_SNAPSHOT_GROWTH_BYTES);
+           !(session->step->snapshot_grows || snapshot_takes(session, LIMIT_SNAPSHOT_GROWTH_BYTES));
 }
 
 enum disk_health session_disk_health(const struct session *session, uint64_t id)
@@ -99,6 +99,9 @@ int session__check_room(struct session *session, size_t len, uint64_t growth, bo
                                : !log_takes_new_work(session);
     bool snapshot_full = !snapshot_takes(session, LIMIT_SNAPSHOT_GROWTH_BYTES);
     if (log_full && !snapshot_full && !is_release && session->step->log_grows)
+        return -EAGAIN;
+    if (!is_release && session->step->snapshot_grows &&
+        (snapshot_full || !snapshot_takes(session, growth)))
         return -EAGAIN;
     bool full = log_full || snapshot_full;
     if (!is_release && full != session->told_full) {

@@ -427,7 +427,7 @@ static bool restore_data(struct lock_table *table, uint64_t id, struct span fiel
         return false;
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, offset + (uint32_t)data.len);
-    chunks_write(&table->chunks, inode->content, offset, data);
+    lock_table__write_pages(table, inode, offset, data);
     lock_table__end_change(table, slot);
     return true;
 }

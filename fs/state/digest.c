@@ -12,11 +12,11 @@ static uint64_t mix(uint64_t digest, uint64_t number)
 }
 
 static uint64_t mix_chunks(const struct lock_table *table, uint64_t digest, uint32_t chunks,
-                           size_t len, bytes_hash *hash)
+                           size_t len)
 {
-    char buffer[LIMIT_FILE_BYTES];
+    char buffer[LIMIT_CONTENT_BYTES];
     chunks_read(&table->chunks, chunks, 0, buffer, len);
-    return mix(digest, hash(len, buffer, len));
+    return mix(digest, hash_bytes(len, buffer, len));
 }
 
 static uint64_t mix_result(uint64_t digest, const struct result *result)
@@ -80,8 +80,8 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
 static uint64_t mix_file(const struct lock_table *table, uint64_t digest, const struct file *file)
 {
     digest = mix(mix(digest, file->id), (uint64_t)file->account << 32 | file->content_account);
-    digest = mix_chunks(table, digest, file->name, file->name_len, hash_bytes);
-    digest = mix_chunks(table, digest, file->content, file->content_len, hash_bytes);
+    digest = mix_chunks(table, digest, file->name, file->name_len);
+    digest = mix_chunks(table, digest, file->content, file->content_len);
     if (!file->create_claim)
         return mix(digest, 0);
     digest = mix(mix(digest, claim_at(table, file->create_claim)->order), file->permissions.mode);
@@ -100,14 +100,18 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(mix(digest, inode->maker), inode->last_use);
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
         digest = mix(digest, (uint64_t)inode->account << 32 | inode->losses);
-        digest = mix_chunks(table, digest, inode->content, inode->content_len, hash_content);
+        char page[LIMIT_CONTENT_BYTES];
+        for (size_t at = 0, len = sizeof page; len == sizeof page; at += len) {
+            len = lock_table_read_inode(table, inode->id, at, page, sizeof page);
+            digest = mix(digest, hash_content(len, page, len));
+        }
     }
     for (uint32_t slot = table->dentries_in_order.head; slot;) {
         const struct dentry *dentry = dentry_at(table, slot);
         digest = mix(mix(digest, dentry->id), inode_at(table, dentry->directory)->id);
         digest = mix(digest, inode_at(table, dentry->inode)->id);
         digest = mix(mix(digest, dentry->maker_incarnation), dentry->maker_seq);
-        digest = mix_chunks(table, digest, dentry->name, dentry->name_len, hash_bytes);
+        digest = mix_chunks(table, digest, dentry->name, dentry->name_len);
         slot = dentry->in_order.next;
     }
     return digest;
@@ -117,7 +121,7 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
 {
     digest = mix(digest, lock->id);
     digest = mix(digest, lock->parent ? lock_at(table, lock->parent)->id : 0);
-    digest = mix_chunks(table, digest, lock->name, lock->name_len, hash_bytes);
+    digest = mix_chunks(table, digest, lock->name, lock->name_len);
     digest = mix(digest, (uint64_t)lock->uid << 32 | lock->gid);
     digest = mix(digest, (uint64_t)lock->mode << 32 | lock->limit);
     digest = mix(digest, lock->last_token);

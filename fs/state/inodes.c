@@ -113,11 +113,56 @@ uint32_t lock_table__next_ordinary(const struct lock_table *table, uint32_t slot
     return slot;
 }
 
+/* A content is a string for each page, since a place in a string is found by walking its chunks. */
+enum { PAGE_BYTES = LIMIT_CONTENT_BYTES };
+
+/* The bytes from `offset` up to `end` that are in the page of `offset`. */
+static size_t in_page(size_t offset, size_t end)
+{
+    const size_t room = PAGE_BYTES - offset % PAGE_BYTES;
+    return end <= offset ? 0 : end - offset < room ? end - offset : room;
+}
+
+/* The length of `pages` for a content of this size. */
+static size_t heads_len(size_t size)
+{
+    return size ? (size - 1) / PAGE_BYTES * sizeof(uint32_t) : 0;
+}
+
+static uint32_t page_at(const struct lock_table *table, const struct inode *inode, size_t offset)
+{
+    uint32_t head = inode->content;
+    if (offset >= PAGE_BYTES)
+        chunks_read(&table->chunks, inode->pages, heads_len(offset + 1) - sizeof head,
+                    (char *)&head, sizeof head);
+    return head;
+}
+
 void lock_table__set_size(struct lock_table *table, struct inode *inode, uint32_t size)
 {
-    const bool fits = chunks_resize(&table->chunks, &inode->content, inode->content_len, size);
+    const size_t old = inode->content_len;
+    const size_t most = old > size ? old : size;
+    bool fits = chunks_resize(&table->chunks, &inode->pages, heads_len(old), heads_len(most));
+    for (size_t at = (old + size - most) / PAGE_BYTES * PAGE_BYTES; at < most; at += PAGE_BYTES) {
+        uint32_t head = page_at(table, inode, at);
+        fits &= chunks_resize(&table->chunks, &head, in_page(at, old), in_page(at, size));
+        if (at)
+            chunks_write(&table->chunks, inode->pages, heads_len(at),
+                         (struct span){(const char *)&head, sizeof head});
+        else
+            inode->content = head;
+    }
     assert(fits); /* the store is laid out for the limit and one more file */
+    chunks_resize(&table->chunks, &inode->pages, heads_len(most), heads_len(size));
     inode->content_len = size;
+}
+
+void lock_table__write_pages(struct lock_table *table, const struct inode *inode, size_t offset,
+                             struct span data)
+{
+    for (size_t at = offset, len; (len = in_page(at, offset + data.len)); at += len)
+        chunks_write(&table->chunks, page_at(table, inode, at), at % PAGE_BYTES,
+                     (struct span){data.data + (at - offset), len});
 }
 
 void lock_table__end_inode(struct lock_table *table, uint32_t slot)
@@ -262,22 +307,26 @@ void lock_table__modified(struct inode *inode, const struct command *command)
     inode->mtime_ns = (int64_t)((uint64_t)command->stamp_ms * 1000000);
 }
 
+static int check_size(struct applying *applying, const struct inode *inode, uint64_t size)
+{
+    if (inode->type != FILE_PLAIN)
+        return inode->type == FILE_DIRECTORY ? -EISDIR : -EINVAL;
+    if (size > LIMIT_FILE_BYTES)
+        return -EFBIG;
+    if (size <= inode->content_len)
+        return 0;
+    const uint32_t counted = inode->list == INODES_IN_USE ? inode->content_len : 0;
+    return lock_table__check_file_room(applying, inode->account, 0, (uint32_t)size - counted);
+}
+
 int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
     struct inode *inode = inode_at(table, slot);
-    if (inode->type != FILE_PLAIN)
-        return inode->type == FILE_DIRECTORY ? -EISDIR : -EINVAL;
-    if (size > LIMIT_FILE_BYTES)
-        return -EFBIG;
-    if (size > inode->content_len) {
-        const uint32_t counted = inode->list == INODES_IN_USE ? inode->content_len : 0;
-        const int error =
-            lock_table__check_file_room(applying, inode->account, 0, (uint32_t)size - counted);
-        if (error)
-            return error;
-    }
+    const int error = check_size(applying, inode, size);
+    if (error)
+        return error;
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, (uint32_t)size);
     /* A user's bytes must not run with the owner's rights. With direct I/O the kernel leaves it to
@@ -313,11 +362,17 @@ int lock_table__write_file(struct applying *applying)
     const uint64_t offset = command->append ? inode->content_len : command->offset;
     if (offset > LIMIT_FILE_BYTES)
         return -EFBIG;
+    const struct result *before =
+        lock_table__result(table, session_at(table, applying->session), command->seq - 1);
+    if (command->follows && (!before || before->error || offset > inode->content_len))
+        return -EAGAIN;
     const uint64_t end = offset + command->data.len;
-    error =
-        lock_table__truncate(applying, slot, end > inode->content_len ? end : inode->content_len);
+    error = check_size(applying, inode, end + command->rest);
     if (!error)
-        chunks_write(&table->chunks, inode->content, (size_t)offset, command->data);
+        error = lock_table__truncate(applying, slot,
+                                     end > inode->content_len ? end : inode->content_len);
+    if (!error)
+        lock_table__write_pages(table, inode, (size_t)offset, command->data);
     return error;
 }
 
@@ -401,6 +456,8 @@ size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64
         return 0;
     if (size > inode->content_len - offset)
         size = (size_t)(inode->content_len - offset);
-    chunks_read(&table->chunks, inode->content, (size_t)offset, buffer, size);
+    for (size_t at = offset, len; (len = in_page(at, offset + size)); at += len)
+        chunks_read(&table->chunks, page_at(table, inode, at), at % PAGE_BYTES,
+                    buffer + (at - offset), len);
     return size;
 }

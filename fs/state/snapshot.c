@@ -547,7 +547,8 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
     case COMMAND_FILE_RENAME:
         return DENTRY_BYTES + command->name.len;
     case COMMAND_FILE_WRITE:
-        return file_growth(command->data.len + (command->append ? 0 : command->offset));
+        return file_growth(command->data.len +
+                           (command->append || command->follows ? 0 : command->offset));
     case COMMAND_FILE_SETATTR:
         return file_growth(command->offset);
     case COMMAND_MKDIR:

@@ -103,7 +103,7 @@ bool lock_table__restore_inode(struct lock_table *table, struct lock_table_resto
     const uint32_t rest = inode->content_len - message->offset;
     if (content.len != (rest < LIMIT_CONTENT_BYTES ? rest : LIMIT_CONTENT_BYTES))
         return false;
-    chunks_write(&table->chunks, inode->content, message->offset, content);
+    lock_table__write_pages(table, inode, message->offset, content);
     restoring->last = message->id;
     restoring->offset = content.len == rest ? 0 : message->offset + (uint32_t)content.len;
     return true;

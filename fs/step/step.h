@@ -17,6 +17,7 @@ struct step {
     uint64_t log_room;
     uint64_t snapshot_room;
     bool log_grows;
+    bool snapshot_grows;
     uint32_t account; /* whose quota is charged; 0 for root and the node itself */
     node_sink *sink;
     void *context;

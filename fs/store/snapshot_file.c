@@ -149,6 +149,11 @@ uint64_t snapshot_writer_room(const struct snapshot_writer *writer)
     return writer->reserve_bytes;
 }
 
+bool snapshot_writer_room_grows(const struct snapshot_writer *writer)
+{
+    return writer->reserve_bytes && !writer->reserve_retry_at_ms;
+}
+
 void snapshot__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
                         uint64_t written_bytes)
 {
@@ -414,8 +419,8 @@ static void finished(uv_work_t *request, int status)
     writer->finishing = NULL;
     writer->stage = SNAPSHOT__IDLE;
     writer->reserve_bytes = finishing->reserve_there;
-    if (finishing->reserve_there < finishing->reserve_wanted)
-        writer->reserve_retry_at_ms = now_ms() + RETRY_MS_MIN;
+    writer->reserve_retry_at_ms =
+        finishing->reserve_there < finishing->reserve_wanted ? now_ms() + RETRY_MS_MIN : 0;
     if (finishing->work == SNAPSHOT__RESERVE_ONLY || finishing->work == SNAPSHOT__OVERTAKEN) {
         free_finishing(finishing);
         return;

@@ -102,6 +102,8 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
 
 /* The largest size that the next snapshot may have. node_snapshot_bytes() must not exceed it. */
 uint64_t snapshot_writer_room(const struct snapshot_writer *writer);
+/* Whether the disk had all the room that the reserve last asked for. */
+bool snapshot_writer_room_grows(const struct snapshot_writer *writer);
 
 /* Reads up to `size` bytes of the newest durable snapshot from `offset` on. `ret_done`: they are
  * the last ones. Blocks. Returns 0 or a negative errno; -ESTALE if the newest snapshot is not the

@@ -59,6 +59,8 @@ size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COM
     message.exclusive = command->exclusive;
     message.writes = command->writes;
     message.losses = command->losses;
+    message.rest = command->rest;
+    message.follows = command->follows;
     message.mtime_ns = (uint64_t)command->mtime_ns;
     message.limit = command->limit;
     message.release = command->release;
@@ -179,6 +181,8 @@ bool codec_decode_command(struct span bytes, struct codec_storage *storage,
         .exclusive = message.exclusive,
         .writes = message.writes,
         .losses = message.losses,
+        .rest = message.rest,
+        .follows = message.follows,
         .mtime_ns = (int64_t)message.mtime_ns,
         .limit = message.limit,
         .release = message.release,

@@ -107,11 +107,17 @@ def kinds(one):
 
 def limits(one, two):
     a, b = inside(one), inside(two)
-    data = os.urandom(65537)
+    data = os.urandom(1 << 20)
     fd = a.open("large", CREATE)
-    t.same(a.write(fd, data), 65536, "a file has up to 64 KiB")
+    a.write(fd, data[:600000])
+    t.fails("EFBIG", "a write that does not fit as a whole", a.write, fd, data[:600000])
+    t.same(a.fstat(fd).st_size, 600000, "a write that does not fit changes nothing")
+    t.same(a.write(fd, data[600000:]), len(data) - 600000, "a file has up to 1 MiB")
     t.fails("EFBIG", "one more byte", a.write, fd, b"x")
-    t.ok(b.read(b.open("large", os.O_RDONLY), 70000) == data[:-1], "another node reads them")
+    t.ok(b.read(b.open("large", os.O_RDONLY), 2 << 20) == data, "another node reads them")
+    t.same(sh(one, "for i in $(seq 12); do cp large copy$i & done; wait;"
+                   "for i in $(seq 12); do cmp large copy$i || exit; done; rm copy*").returncode, 0,
+           "twelve such files are written at once")
     a.makedirs("x/" * 15)
     t.fails("ENAMETOOLONG", "level 17", a.mkdir, "x/" * 16)
     t.fails("ENAMETOOLONG", "also by rename", a.rename, "x", "d/x")
@@ -119,6 +125,22 @@ def limits(one, two):
     t.same(a.statvfs(".").f_files, 262144, "df shows the room for files")
     sh(one, "mkdir many && cd many && touch $(seq 200)")
     t.same(len(two.ls("files", "many")), 200, "a long listing")
+
+
+def lock_times(one, two):
+    root, user, other = one.agent(), one.agent(), two.agent()
+    user.setuid(65534)
+    root.mkdir(one.path("timed"))
+    for ns in (0, 1234567890123456789, -5000000000):
+        sh(one, "touch -d @%d.%09d ../timed" % divmod(ns, 10**9))
+        t.ok(t.wait_until(lambda: other.stat(two.path("timed")).st_mtime_ns == ns),
+             "a lock keeps the modification time %d ns, also on another node" % ns)
+    root.chmod(one.path("timed"), 0o755)
+    t.fails("EACCES", "touching a lock without the right to write", user.utime, one.path("timed"))
+    root.chmod(one.path("timed"), 0o777)
+    t.fails("EPERM", "choosing the time of another's lock", user.utime, one.path("timed"), (1, 1))
+    user.utime(one.path("timed"))
+    t.ok(root.stat(one.path("timed")).st_mtime > 1 << 30, "whoever may write to a lock may touch it")
 
 
 def attributes(one, two):
@@ -197,6 +219,7 @@ def body():
     races(cluster)
     kinds(one)
     limits(one, two)
+    lock_times(one, two)
     attributes(one, two)
     moved_cwd(one, two)
     claimed(one, two)

@@ -409,7 +409,7 @@ def within_mkdir(node):
     t.fails("EBUSY", "it does not leave", os.rename, d + "/pid", path + "/pid")
     for n in range(15):
         write(d + "/f%d" % n, "x")
-    t.fails("EFBIG", "a content above 64 KiB", os.truncate, d + "/f1", 65537)
+    t.fails("EFBIG", "a content above 1 MiB", os.truncate, d + "/f1", (1 << 20) + 1)
     t.same(sorted(os.listdir(d)), sorted(["pid"] + ["f%d" % n for n in range(15)]), "all are listed")
     t.fails("ENOTEMPTY", "rmdir", os.rmdir, d)
     node.stop()

@@ -11,6 +11,8 @@
 #include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 
+enum { LARGE_BYTES = 64 << 10 }; /* two thirds of what the bench has */
+
 static struct table_bench *bench;
 static uint64_t top;
 static uint32_t user;
@@ -127,10 +129,10 @@ static void test_orphans(void)
     say(0, end);
     tap_ok(exists(locked), "a lock was a use until its end");
 
-    resize(used, LIMIT_FILE_BYTES);
-    tap_equal(resize(make("large"), LIMIT_FILE_BYTES), 0, "an orphan's bytes are room");
+    resize(used, LARGE_BYTES);
+    tap_equal(resize(make("large"), LARGE_BYTES), 0, "an orphan's bytes are room");
     tap_ok(!exists(used) && exists(locked), "for which no empty orphan ends");
-    tap_equal(resize(make("more"), LIMIT_FILE_BYTES), -ENOSPC, "those of a file are not");
+    tap_equal(resize(make("more"), LARGE_BYTES), -ENOSPC, "those of a file are not");
     say(2, locking(locked, 1, CLAIM_FLOCK));
     make_orphan();
     tap_equal(fill(), -ENOSPC, "there are only so many files");
@@ -280,7 +282,7 @@ static void test_shares(void)
     say(1, (struct command){.type = COMMAND_RELEASE, .handle = 1});
     const int64_t file = make("f");
     resize(file, 40000);
-    tap_equal(resize(file, LIMIT_FILE_BYTES), -EDQUOT, "a user has a share of the bytes");
+    tap_equal(resize(file, LARGE_BYTES), -EDQUOT, "a user has a share of the bytes");
     resize(file, 5);
     user = 0;
     say(1, (struct command){.type = COMMAND_FILE_SETATTR,
@@ -344,6 +346,31 @@ static void test_claimed_directory(void)
            "nothing is left but orphans");
 }
 
+static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
+{
+    return say(1, (struct command){.type = COMMAND_FILE_WRITE,
+                                   .inode = (uint64_t)inode,
+                                   .offset = offset,
+                                   .data = span_of("ab"),
+                                   .rest = rest,
+                                   .follows = follows});
+}
+
+static void test_long_writes(void)
+{
+    begin(RELEASE_NEVER);
+    user = 1000;
+    const int64_t file = make("f");
+    tap_equal(write_piece(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG, "a write is too long");
+    tap_equal(write_piece(file, 0, 2 * LARGE_BYTES, false), -ENOSPC, "or exceeds the pool");
+    tap_equal(write_piece(file, 0, 95 << 10, false), -EDQUOT, "or the user's share");
+    tap_equal(write_piece(file, 0, 0, true), -EAGAIN, "no piece follows one that has failed");
+    tap_equal(counts().file_bytes, 0, "and nothing is written");
+    write_piece(file, 0, 4, false);
+    tap_equal(write_piece(file, 2, 2, true), 0, "a piece follows one that was written");
+    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "but leaves no hole");
+}
+
 /* Backups */
 
 /* A number for all that a backup keeps of an inode and what is below it. */
@@ -405,7 +432,7 @@ static struct command draw_command(const uint64_t *known, size_t count)
                               .exclusive = random_below(3) == 0,
                               .append = random_below(2),
                               .attributes = random_below(2) ? ATTRIBUTE_SIZE : 0,
-                              .offset = random_below(random_below(4) ? 100 : LIMIT_FILE_BYTES),
+                              .offset = random_below(random_below(4) ? 100 : LARGE_BYTES),
                               .of_incarnation = bench->incarnations[1]};
     data[random_below(sizeof data)]++;
     if (command.file_type == FILE_SYMLINK || command.type == COMMAND_FILE_WRITE)
@@ -480,6 +507,7 @@ static void test_random(void)
 int main(void)
 {
     test_orphans();
+    test_long_writes();
     test_locks();
     test_void_changes("an exclusive flock", CLAIM_FLOCK, CLAIM_EXCLUSIVE);
     test_void_changes("a shared flock", CLAIM_FLOCK, CLAIM_SHARED);
