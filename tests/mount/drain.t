@@ -22,11 +22,11 @@ def begin(node):
 
 
 def patient(node):
-    node.start()
+    node.start().make_unlimited()
     os.makedirs(node.path("apt", "partial"))
     a, b, c, fd = begin(node)
     t.same(t.outcome(b.finish), "ENOLCK", "who waits gets ENOLCK")
-    t.fails("ENOLCK", "a new claim", c.acquire, node.path("other"))
+    t.fails("ENOLCK", "a new claim", c.acquire, node.unlimited("other"))
     t.fails("ENOLCK", "a new flock", c.flock_file, node.path("other"), t.SHARED)
     fc = c.plain(node.path("other"))
     t.fails("ETIMEDOUT", "a new lock by fcntl", c.lock_range, fc, fcntl.F_SETLK, fcntl.F_WRLCK)

@@ -339,6 +339,7 @@ def leaves_nothing(node):
 def wrong_idiom(node):
     """In a lock whose claims end by close, a claim that is closed at once gets a warning."""
     os.mkdir(node.path("idiom"))
+    node.make_unlimited()
 
     def warned(name):
         return any("warning" in line and "idiom/%s:" % name in line
@@ -370,13 +371,13 @@ def wrong_idiom(node):
            node.path("idiom", "ended")])
     none("ended", "one that ends at once, with the descriptor open")
     a = t.Agent()
-    fd, late = a.acquire(node.path("idiom", "long")), a.acquire(node.path("late"))
+    fd, late = a.acquire(node.path("idiom", "long")), a.acquire(node.unlimited("late"))
     time.sleep(1.1)  # the second within which a claim is a short one
     a.close(fd)
     none("long", "a claim of more than a second")
     a.flock(late, t.EXCLUSIVE)
     a.close(late)
-    t.ok(t.wait_until(lambda: not os.path.exists(node.path("late"))), "a long claim, with a flock "
+    t.ok(t.wait_until(lambda: not os.path.exists(node.unlimited("late"))), "a long claim, with a flock "
          "on its handle at last, is over")
     fd = a.acquire(node.path("idiom", "unlinked"))
     a.unlink(node.path("idiom", "unlinked"))
@@ -384,7 +385,7 @@ def wrong_idiom(node):
     none("unlinked", "one that was unlinked")
     a.close(a.flock_file(node.path("idiom", "flocked"), t.EXCLUSIVE))
     none("flocked", "a flock that ends at once")
-    t.ok(not any("warning: late:" in line for line in node.log().splitlines()),
+    t.ok(not any("warning: %s/late:" % t.UNLIMITED in line for line in node.log().splitlines()),
          "a long claim with a flock on its handle at last: no warning")
     a.kill()
 

@@ -10,8 +10,9 @@ def test():
     flag = t.base() + "/flag"
     node = t.Node(environment=dict(t.preload("fail_fdatasync"), LOCKFS_TEST_FLAG=flag)).start()
     os.mkdir(node.path("lock"))
+    node.make_unlimited()
     a, b, c, d = t.Agent(), t.Agent(), t.Agent(), t.Agent()
-    held = a.acquire(node.path("held"))
+    held = a.acquire(node.unlimited("held"))
     fd = t.acquire(node.path("lock", "x"))
     first = t.token_of(fd)
     os.close(fd)
@@ -36,7 +37,7 @@ def test():
     os.unlink(flag)
     node.start()
     t.ok(os.path.isdir(node.path("lock")), "after a restart what was durable is there")
-    t.same([t.cat(node.path("lock", "holders")), t.cat(node.path("holders"))], ["", ""],
+    t.same([t.cat(node.path(lock, "holders")) for lock in ("lock", t.UNLIMITED, ".")], [""] * 3,
            "and nobody holds anything")
     fd = t.acquire(node.path("lock", "x"))
     t.ok(t.token_of(fd) > first, "numbers go on increasing")

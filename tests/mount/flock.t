@@ -381,23 +381,24 @@ def with_create(node):
 
 
 def unlimited(node):
-    """In the root each name is a lock of its own."""
+    """Where the limit is unlimited, each name is a lock of its own."""
+    node.make_unlimited()
     a, b = t.Agent(), t.Agent()
-    fx = a.acquire(node.path("x"))
-    t.fails("EEXIST", "one name in the root excludes", b.acquire, node.path("x"))
-    fy = b.acquire(node.path("y"))
-    fz = b.flock_file(node.path("z"), t.EXCLUSIVE | t.NONBLOCK)
-    t.same(sorted(set("xyz") & set(os.listdir(node.mount))), ["x", "y", "z"],
+    fx = a.acquire(node.unlimited("x"))
+    t.fails("EEXIST", "one name excludes", b.acquire, node.unlimited("x"))
+    fy = b.acquire(node.unlimited("y"))
+    fz = b.flock_file(node.unlimited("z"), t.EXCLUSIVE | t.NONBLOCK)
+    t.same(sorted(set("xyz") & set(os.listdir(node.unlimited()))), ["x", "y", "z"],
            "different names do not interfere")
-    t.fails("EEXIST", "flock and creating exclude each other there, too", a.acquire, node.path("z"))
-    other = a.plain(node.path("y"))
+    t.fails("EEXIST", "flock and creating exclude each other there, too", a.acquire, node.unlimited("z"))
+    other = a.plain(node.unlimited("y"))
     t.fails("EAGAIN", "both ways", a.flock, other, t.EXCLUSIVE | t.NONBLOCK)
     b.close(fy)
     a.flock(other, t.EXCLUSIVE | t.NONBLOCK)
     a.close(other)
     a.close(fx)
     b.close(fz)
-    t.same(set("xyz") & set(os.listdir(node.mount)), set(), "all are gone after release")
+    t.same(set("xyz") & set(os.listdir(node.unlimited())), set(), "all are gone after release")
     close_all(a, b)
 
 

@@ -39,7 +39,7 @@ def use_and_unmount(node):
     t.at_end(lambda: t.outcome(signal.pidfd_send_signal, daemon, signal.SIGTERM))
     t.same(t.mounts(node.mount), [t.GUARD, "fuse.lockfs"], "one lockfs lies on the guard")
     t.ok("ttl 20" in t.cat(node.path(".lockfs", "settings")), "the daemon has got the options")
-    held = t.acquire(node.path("a"))
+    held = t.acquire(node.make_unlimited().unlimited("a"))
     t.same(t.run(["umount", node.mount]).returncode, 32, "umount fails while a lock is held")
     os.close(held)
     t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "and succeeds afterwards")

@@ -42,7 +42,7 @@ def use_up(node):
     while claims < 20 * CLAIMS_EACH:
         if claims % CLAIMS_EACH == 0:
             agents.append(t.Agent())
-        got = t.outcome(agents[-1].acquire, node.path("use-%d" % claims))
+        got = t.outcome(agents[-1].acquire, node.unlimited("use-%d" % claims))
         if not isinstance(got, int):
             break
         t.outcome(agents[-1].write, got, CONTENT)
@@ -64,10 +64,10 @@ def churn(node):
 
 def cycles(disk):
     """The log is cut off on a full disk, by snapshots that have their room, as often as need be."""
-    node = t.Node(data=disk.path + "/data").start()
+    node = t.Node(data=disk.path + "/data").start().make_unlimited()
     os.mkdir(node.path("busy"))
     kept = t.Agent()
-    number = kept.token_of(kept.acquire(node.path("kept")))
+    number = kept.token_of(kept.acquire(node.unlimited("kept")))
     disk.fill()
     firsts, rounds = set(), 0
     while rounds < 60 and len(firsts) < 3 and churn(node):
@@ -82,7 +82,7 @@ def cycles(disk):
     node.kill()
     node.start()
     t.ok(number_of_last(node) >= last > number, "what it led to is known to the next daemon")
-    t.same(t.cat(node.path("holders")), "", "no claim is left")
+    t.same(t.cat(node.unlimited("holders")), "", "no claim is left")
     t.ok(churn(node), "and goes on")
     t.same([line for line in node.log().splitlines() if "error" in line], [], "without an error")
     node.stop()
@@ -93,10 +93,14 @@ def number_of_last(node):
     return int(re.search(r"^token (\d+)$", t.cat(node.path(".lockfs", "status")), re.MULTILINE)[1])
 
 
+def holders_of(node):
+    return t.rows(node.path("holders")) + t.rows(node.unlimited("holders"))
+
+
 def full(node, disk):
     os.mkdir(node.path("kept"))
     holders = [t.Agent() for _ in range(8)]
-    creates = [agent.acquire(node.path("held-%d" % i)) for i, agent in enumerate(holders)]
+    creates = [agent.acquire(node.unlimited("held-%d" % i)) for i, agent in enumerate(holders)]
     flocks = [agent.flock_file(node.path("locked-%d" % i), t.EXCLUSIVE)
               for i, agent in enumerate(holders)]
     waiter = t.Agent()
@@ -110,7 +114,7 @@ def full(node, disk):
     t.note("it says: " + node.log().strip().splitlines()[-1])
     t.fails("ENOSPC", "flock", t.flock_file, node.path("other"), t.EXCLUSIVE | t.NONBLOCK)
     t.fails("ENOSPC", "mkdir", os.mkdir, node.path("new"))
-    names = [row.file for row in t.rows(node.path("holders"))]
+    names = [row.file for row in holders_of(node)]
     t.same(sum(not name.startswith("use-") for name in names), 16,
            "what is held is held, and can be looked at")
     t.ok(holders[0].token_of(creates[0]) > 0, "its number can be read")
@@ -122,9 +126,9 @@ def full(node, disk):
         agent.flock(fd, t.UNLOCK)
     holders[0].kill()
     waiter.finish()
-    t.same(t.pids(node.path("holders")), [waiter.pid], "releases work, and grant who waits")
+    t.same([row.pid for row in holders_of(node)], [waiter.pid], "releases work, and grant who waits")
     waiter.close(fw)
-    t.same(t.cat(node.path("holders")), "", "nothing is held any more")
+    t.same(holders_of(node), [], "nothing is held any more")
     t.same(node.process.poll(), None, "the daemon lives")
     disk.free()
     t.ok(t.wait_until(lambda: t.outcome(os.mkdir, node.path("new")) is None),
@@ -181,7 +185,7 @@ def _once(node, numbers):
 def test():
     disk = Disk(64)
     cycles(disk)
-    node = t.Node(data=disk.path + "/data").start()
+    node = t.Node(data=disk.path + "/data").start().make_unlimited()
     full(node, disk)
     restarts(node, disk)
 

@@ -110,8 +110,8 @@ def refused(node, name, *words, code=t.EXIT_REFUSED):
 
 
 def refusals():
-    node = t.Node().start()
-    fd = t.acquire(node.path("x"))
+    node = t.Node().start().make_unlimited()
+    fd = t.acquire(node.unlimited("x"))
     refused(t.Node(data=node.data), "a second daemon on the same data", node.data)
     refused(t.Node(mount=node.mount), "a second daemon on the same mount", node.mount)
     t.same(t.token_of(fd) > 0, True, "the first one goes on")
@@ -176,7 +176,7 @@ def background():
                               timeout=60 * t.SLOW).returncode
     t.same(code, 0, "in the background: the command returns 0")
     t.ok(node.is_up(), "and it is mounted")
-    os.close(t.acquire(node.path("x")))
+    os.close(t.acquire(node.make_unlimited().unlimited("x")))
     t.ok(t.wait_until(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
     os.kill(node.server_pid(), signal.SIGTERM)
     t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends both")

@@ -58,17 +58,19 @@ def refuses(node, when):
 
 
 def token(node):
-    fd = t.acquire(node.path("x"))
+    node.make_unlimited()
+    fd = t.acquire(node.unlimited("x"))
     number = t.token_of(fd)
-    os.unlink(node.path("x"))
+    os.unlink(node.unlimited("x"))
     os.close(fd)
     return number
 
 
 def excludes(one, other):
-    fd = t.acquire(one.path("both"))
-    t.fails("EEXIST", "a lock of the cluster is held on the new machine", t.acquire, other.path("both"))
-    os.unlink(one.path("both"))
+    one.make_unlimited()
+    fd = t.acquire(one.unlimited("both"))
+    t.fails("EEXIST", "a lock of the cluster is held on the new machine", t.acquire, other.unlimited("both"))
+    os.unlink(one.unlimited("both"))
     os.close(fd)
 
 
@@ -169,10 +171,11 @@ def own_cluster(first, node):
     t.ok(node.says("begins a cluster of its own"), "lockfsd by hand begins a cluster, and says so")
     invitation = first.invite("add", "--learner")
     os.mkdir(node.path("mine"))
-    fd = t.acquire(node.path("x"))
+    node.make_unlimited()
+    fd = t.acquire(node.unlimited("x"))
     t.same((node.lockfs("join", invitation)[0], t.token_of(fd)), (t.EXIT_REFUSED, 1),
            "a machine on which a lock is held does not join, and keeps the lock")
-    os.unlink(node.path("x"))
+    os.unlink(node.unlimited("x"))
     os.close(fd)
     pid = t.status(node)["pid"]
     code, said = node.lockfs("join", "nonsense")

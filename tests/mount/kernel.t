@@ -15,8 +15,8 @@ PASSTHROUGH = 1 << 37
 def refused():
     """A kernel that would keep locks to itself."""
     node = t.Node(environment=dict(t.preload("strip_init"), LOCKFS_TEST_STRIP="0"))
-    node.start()
-    os.close(t.acquire(node.path("x")))
+    node.start().make_unlimited()
+    os.close(t.acquire(node.unlimited("x")))
     t.same(node.stop(), 0, "with all capabilities it works")
     for name, mask in MASKS.items():
         node.environment["LOCKFS_TEST_STRIP"] = str(mask)

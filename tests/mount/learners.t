@@ -37,9 +37,9 @@ def join(nodes, invitation):
 def take_turns(nodes, what):
     tokens = []
     for node in nodes:
-        fd = t.eventually(t.acquire, node.path("x"), timeout_s=120)
+        fd = t.eventually(t.acquire, node.unlimited("x"), timeout_s=120)
         tokens.append(t.token_of(fd))
-        os.unlink(node.path("x"))
+        os.unlink(node.unlimited("x"))
         os.close(fd)
     t.same(tokens, sorted(set(tokens)), "each takes the same lock, with growing numbers, " + what)
 
@@ -48,7 +48,7 @@ def test():
     nodes = [t.Node("--unguarded", "--listen", "%s:%d" % (t.own_address(), 7101 + n))
              for n in range(VOTERS + LEARNERS + 1)]
     voters, learners, late = nodes[:VOTERS], nodes[VOTERS:-1], nodes[-1]
-    first = voters[0].start(*SETTINGS)
+    first = voters[0].start(*SETTINGS).make_unlimited()
     invitation = first.invite("add", "--learner", "--uses", str(LEARNERS))
     began = time.monotonic()
     join(learners, invitation)

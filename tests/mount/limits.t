@@ -42,7 +42,7 @@ def rewrite(fd):
 
 
 def free_blocks(node):
-    return os.statvfs(node.mount).f_bavail
+    return os.statvfs(node.unlimited()).f_bavail
 
 
 def contents(node):
@@ -58,10 +58,10 @@ def contents(node):
     t.same([(len(fds), error) for fds, error in results], [(files, 0)] * len(agents),
            "%d contents of %d bytes" % (CONTENTS // CONTENT, CONTENT))
     t.same(free_blocks(node), 0, "statvfs says that nothing is free")
-    fd = t.acquire(node.path("more"))
+    fd = t.acquire(node.unlimited("more"))
     t.fails("ENOSPC", "one byte more", os.write, fd, b"x")
     t.fails("ENOSPC", "by ftruncate", os.ftruncate, fd, 1)
-    result = t.shell('set -C; exec 9>"$L" && echo $$ >&9', L=node.path("shell"))
+    result = t.shell('set -C; exec 9>"$L" && echo $$ >&9', L=node.unlimited("shell"))
     t.ok(result.returncode != 0 and "No space" in result.stderr, "a shell says so")
     t.same(os.fstat(fd).st_size, 0, "nothing was written")
     first = results[0][0]
@@ -95,7 +95,7 @@ def handles(node):
     fds, error = agents[0].open_many(path, HANDLES)
     t.same(t.errno.errorcode[error], "ENOLCK", "the fourth one's last: ENOLCK")
     t.same(len(fds) + 3 * share, HANDLES, "there are %d" % HANDLES)
-    t.fails("ENOLCK", "a claim", t.acquire, node.path("claim"))
+    t.fails("ENOLCK", "a claim", t.acquire, node.unlimited("claim"))
     t.fails("ENOLCK", "a control file", t.cat, node.path("holders"))
     t.fails("ENOLCK", "ls", os.listdir, node.mount)
     t.same(os.path.isdir(node.mount), True, "stat goes on")
@@ -108,7 +108,7 @@ def handles(node):
     agents[0].flock(fds[0], t.UNLOCK)
     t.same(agents[1].finish(), None, "an unlock lets the next one in")
     agents[0].close(fds[1])
-    fd = t.eventually(t.acquire, node.path("claim"))
+    fd = t.eventually(t.acquire, node.unlimited("claim"))
     t.ok(isinstance(fd, int), "when one is closed, a claim is possible")
     os.close(fd)
     for agent in agents:
@@ -122,7 +122,7 @@ def control_files(node):
     fds, error = open_many(path, CONTROL_READERS + 1)
     t.same((len(fds), t.errno.errorcode.get(error)), (CONTROL_READERS, "ENOLCK"),
            "%d open control files, then ENOLCK" % CONTROL_READERS)
-    fd = t.acquire(node.path("claim"))
+    fd = t.acquire(node.unlimited("claim"))
     t.ok(t.token_of(fd) > 0, "claims go on")
     os.close(fd)
     os.close(fds.pop())
@@ -133,11 +133,11 @@ def control_files(node):
 
 
 def one_content(node):
-    fd = t.acquire(node.path("claim"))
+    fd = t.acquire(node.unlimited("claim"))
     os.write(fd, b"before")
     for size in (CONTENT + 1, 1 << 17, (1 << 17) + 1, 1 << 20):
         t.fails("EFBIG", "a write of %d bytes" % size, os.pwrite, fd, b"x" * size, 0)
-    t.same(t.cat(node.path("claim")), "before", "of which nothing is written")
+    t.same(t.cat(node.unlimited("claim")), "before", "of which nothing is written")
     t.same(os.write(fd, b"x" * (CONTENT - 6)), CONTENT - 6, "up to %d" % CONTENT)
     t.fails("EFBIG", "no further", os.write, fd, b"x")
     os.close(fd)
@@ -200,22 +200,22 @@ def file_size():
     t.same((result.returncode, "ulimit -f" in result.stderr), (t.EXIT_REFUSED, True),
            "a file size limit that is too low for the supervisor is named")
     node.alone = ["--alone"]  # the supervisor's file in memory is larger than this limit
-    node.start()
+    node.start().make_unlimited()
     resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     user = t.Agent()
-    fds, error = user.fill_many(node.path("size"), 4000)
+    fds, error = user.fill_many(node.unlimited("size"), 4000)
     t.same(error, errno.ENOSPC, "the room for a snapshot cannot grow: ENOSPC")
     t.ok(len(fds) > 1000, "after some thousand claims")
     user.kill()
     t.ok(t.wait_until(lambda: t.status(node)["claims"] == "0", 10), "which end")
-    os.close(t.acquire(node.path("size")))
+    os.close(t.acquire(node.unlimited("size")))
     t.same(node.stop(), 0, "and it goes on")
 
 
 def test():
     t.ACTS.update(open_many=open_many, fill_many=fill_many, rewrite=rewrite)
     file_size()
-    node = t.Node("--drain-timeout", "5").start()
+    node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (one_content, names, settings, control_files, ancestors, handles, contents):
         t.note(part.__name__)
         part(node)

@@ -266,16 +266,17 @@ class Follower:
 
 
 def follow(node):
+    node.make_unlimited()
     follower = Follower(node, "-n", "1", "-f", "-s", "0.05")
     t.ok(t.wait_until(lambda: follower.text().count("\n") == 1), "tail -f begins with the last")
     for name in ("one", "two", "three"):
-        os.close(t.acquire(node.path(name)))
+        os.close(t.acquire(node.unlimited(name)))
         t.ok(t.wait_until(lambda: '"file":"%s"' % name in follower.text()), "and tells " + name)
 
     # So many that the ring wraps while it is read.
     size = os.stat(file(node, "events")).st_size
     churn(node, 6000)
-    os.close(t.acquire(node.path("final")))
+    os.close(t.acquire(node.unlimited("final")))
     t.ok(t.wait_until(lambda: '"file":"final"' in follower.text()), "after a storm, too")
     follower.stop()
     lines = follower.text().splitlines()

@@ -37,6 +37,9 @@ EXCLUSIVE, SHARED, UNLOCK, NONBLOCK = fcntl.LOCK_EX, fcntl.LOCK_SH, fcntl.LOCK_U
 CLAIM = os.O_CREAT | os.O_EXCL | os.O_WRONLY
 PLAIN = os.O_CREAT | os.O_RDWR
 
+# The lock that Node.make_unlimited() makes.
+UNLIMITED = "unlimited"
+
 # lockfs.h
 IOC_TOKEN = 2 << 30 | 8 << 16 | ord("L") << 8 | 1
 IOC_LEASE = 2 << 30 | 8 << 16 | ord("L") << 8 | 2
@@ -333,6 +336,14 @@ class Node:
     def path(self, *names):
         return os.path.join(self.mount, *names)
 
+    def unlimited(self, *names):
+        return self.path(UNLIMITED, *names)
+
+    def make_unlimited(self):
+        """Makes the lock in which tests claim by name, unless the cluster has it."""
+        make_unlimited(self.unlimited())
+        return self
+
     def log(self):
         if not os.path.exists(self.log_path):
             return ""
@@ -468,7 +479,7 @@ def daemon_pids(directory):
 
 
 def _probe(path):
-    os.close(acquire(path))
+    os.close(flock_file(path, EXCLUSIVE | NONBLOCK))
 
 
 def attempt(node, *options, timeout_s=20):
@@ -751,12 +762,20 @@ def flock_file(path, operation):
     return fd
 
 
+def make_unlimited(path):
+    """A lock in which every user can claim, and each name is locked by itself."""
+    if not os.path.isdir(path):
+        os.mkdir(path)
+        os.chmod(path, 0o1777)
+        put(path + "/.limit", "unlimited\n")
+
+
 # What an agent can do beside what `os` can. A test may add to it before it makes its agents.
 ACTS = {
     "acquire": acquire, "cat": cat, "flock": flock, "flock_file": flock_file, "force": force,
-    "in_thread": in_thread, "lease_of": lease_of, "lock_range": lock_range, "on_loss": on_loss,
-    "plain": plain, "poll_loss": poll_loss, "put": put, "shell": shell,
-    "signals_seen": lambda: list(_signals_seen), "token_of": token_of,
+    "in_thread": in_thread, "lease_of": lease_of, "lock_range": lock_range,
+    "make_unlimited": make_unlimited, "on_loss": on_loss, "plain": plain, "poll_loss": poll_loss,
+    "put": put, "shell": shell, "signals_seen": lambda: list(_signals_seen), "token_of": token_of,
     "unknown_ioctl": unknown_ioctl,
 }
 

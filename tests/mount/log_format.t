@@ -29,8 +29,8 @@ def to_journal(log_format, beginning):
     t.put(node.log_path, "", t.PLAIN)
     stream = os.stat(node.log_path)
     node.environment = {"JOURNAL_STREAM": "%d:%d" % (stream.st_dev, stream.st_ino)}
-    node.start()
-    t.Agent().open(node.path("held"), t.CLAIM)
+    node.start().make_unlimited()
+    t.Agent().open(node.unlimited("held"), t.CLAIM)
     node.stop()
     lines = node.log().splitlines()
     t.same({line[:3] for line in lines} - {"<3>"}, {"<6>", "<4>"},

@@ -25,13 +25,14 @@ LOOKS = (
 # They change things, and fail: another one holds the file, or there is no claim to write to.
 EDITS = (
     ('vim.tiny -es -c "normal ihello" -c "w!" -c "q!" "$M"/job/x; grep -x content "$M"/job/x', 0),
-    ('vim.tiny -es -c "normal ihello" -c wq "$M"/new', 1),
+    ('vim.tiny -es -c "normal ihello" -c wq "$M"/unlimited/new', 1),
     ('vim.tiny -es -c "normal ihello" -c wq "$M"/free/new', 1),
     ('vim.tiny -es -c q "$M"/job/holders', 0),
     # As nano does: it writes in place.
-    ('echo hello 1<>"$M"/free/x', 1), ('touch "$M"/new', 1), ('truncate -s 0 "$M"/free/x', 1),
-    ('mv "$M"/job/x "$M"/job/y', 1), ('ln "$M"/job/x "$M"/y', 1), ('ln -s x "$M"/y', 1),
-    ('rm -f "$M"/free/x', 0),
+    ('echo hello 1<>"$M"/free/x', 1), ('touch "$M"/unlimited/new', 1),
+    ('truncate -s 0 "$M"/free/x', 1),
+    ('mv "$M"/job/x "$M"/job/y', 1), ('ln "$M"/job/x "$M"/unlimited/y', 1),
+    ('ln -s x "$M"/unlimited/y', 1), ('rm -f "$M"/free/x', 0),
 )
 
 
@@ -39,7 +40,7 @@ def test():
     home, copies = t.base() + "/home", t.base() + "/copies"
     os.mkdir(home)
     os.mkdir(copies)
-    node = t.Node(mount=home + "/locks").start()
+    node = t.Node(mount=home + "/locks").start().make_unlimited()
     holder, waiter = t.Agent(), t.Agent()
     for name in ("job", "nightly", "free", "job/inner", "old"):
         os.mkdir(node.path(name))
@@ -57,7 +58,8 @@ def test():
     def held():
         return [(names, row.token, row.file)
                 for names in (("job", "holders"), ("nightly", "holders"), ("nightly", "waiters"),
-                              ("free", "holders"), ("old", "holders"), ("holders",))
+                              ("free", "holders"), ("old", "holders"), (t.UNLIMITED, "holders"),
+                              ("holders",))
                 for row in t.rows(node.path(*names))]
 
     def run(scripts):

@@ -51,7 +51,7 @@ def bad_clients(node, port):
     agent = t.Agent()
     begun = time.monotonic()
     for _ in range(200):
-        agent.close(agent.acquire(node.path("lock")))
+        agent.close(agent.acquire(node.unlimited("lock")))
     t.note("200 locks took %.3f s" % (time.monotonic() - begun))
     t.ok(int(node.status("VmRSS").split()[0]) - before < 4096, "their daemon takes no more memory")
     t.ok(t.wait_until(lambda: t.outcome(ask, port, "/healthz") == (200, "This node can grant locks.\n")),
@@ -63,7 +63,7 @@ def bad_clients(node, port):
 
 def stopping(node, port):
     agent = t.Agent()
-    agent.acquire(node.path("held"))
+    agent.acquire(node.unlimited("held"))
     node.process.terminate()
     t.ok(t.wait_until(lambda: ask(port, "/healthz") == (503, "This node is being stopped.\n")),
          "a node that is being stopped says so")
@@ -73,7 +73,7 @@ def stopping(node, port):
 
 def test():
     port = 10000 + os.getpid() % 20000  # none that connections get, which come and go
-    node = t.Node("--metrics-listen", str(port)).start()
+    node = t.Node("--metrics-listen", str(port)).start().make_unlimited()
     answers(node, port)
     bad_clients(node, port)
     other = t.Node("--metrics-listen", "127.0.0.1:%d" % port)

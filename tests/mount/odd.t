@@ -12,10 +12,11 @@ import lockfs_test as t
 def reading(node):
     """Control files in pieces, and by programs that trust the size."""
     os.mkdir(node.path("read"))
+    node.make_unlimited()
     a = t.Agent()
     for i in range(300):
-        a.acquire(node.path("claim-%03d" % i))
-    path, copy = node.path("holders"), t.base() + "/copy"
+        a.acquire(node.unlimited("claim-%03d" % i))
+    path, copy = node.unlimited("holders"), t.base() + "/copy"
     text = t.cat(path)
     files = [row.file for row in t.rows(path)]
     t.same(files, ["claim-%03d" % i for i in range(300)], "300 holders, in the order of grants")
@@ -29,14 +30,14 @@ def reading(node):
     t.same(t.run(["head", "-n", "1", path]).stdout.split()[6], "claim-000", "head")
     t.same(t.run(["tail", "-n", "1", path]).stdout.split()[6], "claim-299", "tail")
     for tail in (["tail"], ["busybox", "tail"]):
-        t.same(t.run([*tail, "-c", "3", node.path(".limit")]).stdout, "ed\n", tail[0] + " -c of a short control file")
+        t.same(t.run([*tail, "-c", "3", node.unlimited(".limit")]).stdout, "ed\n", tail[0] + " -c of a short control file")
         t.ok(t.run([*tail, "-c", "100", node.path(".lockfs", "metrics")]).stdout, tail[0] + " -c of the metrics")
     fd = os.open(path, os.O_RDONLY)
     t.same(os.pread(fd, 10, 5), text.encode()[5:15], "pread in the middle")
     t.same(os.pread(fd, 10, 1 << 40), b"", "and far behind the end")
     os.close(fd)
     for i in range(300, 385):
-        a.acquire(node.path("claim-%03d" % i))
+        a.acquire(node.unlimited("claim-%03d" % i))
     fd = os.open(path, os.O_RDONLY)
     t.same(t.outcome(os.pread, fd, 10, 5), "ESPIPE", "holders with 385 lines cannot be sought in")
     os.close(fd)
@@ -133,7 +134,7 @@ def strange_paths():
     """Mount points with strange names, and relative ones."""
     for name in ("with blank", "new\nline", "\u00fcml\u00e4ut", 'quote"and\\backslash'):
         node = t.Node(mount="%s/%s.mnt" % (t.base(), name)).start()
-        os.close(t.acquire(node.path("x")))
+        os.close(t.acquire(node.make_unlimited().unlimited("x")))
         node.kill()
         node.start()
         node.stop()

@@ -44,7 +44,7 @@ def works(node, agent, who):
     path = node.path("of-%s" % who)
     fd = agent.flock_file(path, t.EXCLUSIVE)
     t.ok(agent.token_of(fd) > 0, "%s: flock" % who)
-    claim = agent.acquire(path + "-claim")
+    claim = agent.acquire(node.unlimited("of-%s" % who))
     agent.close(claim)
     agent.close(fd)
     t.ok("state serving" in agent.cat(node.path(".lockfs", "status")), "%s: status" % who)
@@ -67,7 +67,7 @@ def files(node, root, other):
     greedy[0].flock(first[0], t.EXCLUSIVE)
     greedy[0].flock(first[0], t.UNLOCK)
     greedy[0].close(first[0])
-    t.ok(isinstance(t.eventually(greedy[0].acquire, node.path("one")), int),
+    t.ok(isinstance(t.eventually(greedy[0].acquire, node.unlimited("one")), int),
          "when he closes one he gets one")
     t.ok(metric(node, "lockfs_quota_refusals_total", "open_handles") > 0, "a metric counts")
     for agent in greedy:
@@ -95,7 +95,7 @@ def control_files(node, root, other):
 def names(node, root, other):
     """The kernel would remember each name that was ever opened, until memory is short."""
     greedy = t.Agent(uid=GREEDY)
-    t.same(greedy.begin("open_names", node.path("name"), REMEMBERED).finish(200), None,
+    t.same(greedy.begin("open_names", node.unlimited("name"), REMEMBERED).finish(200), None,
            "%d names are opened, and closed" % REMEMBERED)
     t.ok(t.wait_until(lambda: used(node, "inodes") < REMEMBERED, 120), "the kernel forgets them")
     greedy.kill()
@@ -131,7 +131,7 @@ def lock_bytes(fd, count):
 
 def test():
     t.ACTS.update(open_many=open_many, open_names=open_names, lock_bytes=lock_bytes)
-    node = t.Node("--drain-timeout", "5").start()
+    node = t.Node("--drain-timeout", "5").start().make_unlimited()
     root, other = t.Agent(), t.Agent(uid=OTHER)
     for part in (control_files, names, files, byte_ranges):
         t.note(part.__name__)

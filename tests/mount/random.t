@@ -77,7 +77,7 @@ class World:
         return self.dice.choice(sorted(self.locks)), self.dice.choice(NAMES)
 
     def path(self, lock, name):
-        return self.node.path(lock, name)
+        return self.node.unlimited(lock, name)
 
     def acquire(self):
         lock, name = self.place()
@@ -214,7 +214,7 @@ class World:
         if any(handle.lost and handle.lock == lock for handle in self.handles):
             wanted = "ESTALE"
         got = t.outcome(t.cat, self.path(lock, "token"))
-        # The root has a number for each name.
+        # The unlimited lock has a number for each name.
         self.expect("token", got if got.startswith("E") else "a number", wanted)
 
     def lock(self):
@@ -223,13 +223,13 @@ class World:
         agent = self.dice.choice(self.agents)
         if self.dice.random() < 0.5:
             wanted = "EEXIST" if lock in self.locks else None if parent in self.locks else "ENOENT"
-            self.expect("mkdir", t.outcome(agent.mkdir, self.node.path(lock)), wanted)
+            self.expect("mkdir", t.outcome(agent.mkdir, self.node.unlimited(lock)), wanted)
             self.locks.update([lock] if wanted is None else [])
             return
         busy = any(other.startswith(lock + "/") for other in self.locks) or any(
             handle.claims for handle in self.handles if handle.lock == lock)
         wanted = "ENOENT" if lock not in self.locks else "ENOTEMPTY" if busy else None
-        self.expect("rmdir", t.outcome(agent.rmdir, self.node.path(lock)), wanted)
+        self.expect("rmdir", t.outcome(agent.rmdir, self.node.unlimited(lock)), wanted)
         if wanted is None:
             self.locks.remove(lock)
             self.closed = {closed for closed in self.closed if closed[1] != lock}
@@ -262,7 +262,7 @@ class World:
 def test():
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     world = World(node, random.Random(seed))
     trace = collections.deque(maxlen=12)
     for step in range(STEPS):
@@ -278,7 +278,7 @@ def test():
 
     for agent in world.agents:
         agent.kill()
-    t.same([t.cat(node.path(lock, "holders")) for lock in sorted(world.locks)],
+    t.same([t.cat(node.unlimited(lock, "holders")) for lock in sorted(world.locks)],
            [""] * len(world.locks), "the end of all processes releases all")
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
     left = set(os.listdir(node.mount)) - {".lockfs"}

@@ -24,7 +24,7 @@ def live(node, *options):
     node.start(*options)
     backup = node.data + ".backup"
     subprocess.run([t.BUILD + "/lockfs", "backup", "--mount", node.mount, backup], check=True)
-    fd = t.acquire(node.path("x"))
+    fd = t.flock_file(node.path("x"), t.EXCLUSIVE)
     number = t.token_of(fd)
     os.close(fd)
     node.stop()

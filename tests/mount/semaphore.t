@@ -241,13 +241,13 @@ def refused_for_nothing(node):
     a.acquire(full.file("a"))
     a.flock_file(full.file("b"), t.SHARED)
     a.flock_file(mutex.file("a"), t.EXCLUSIVE)
-    a.acquire(node.path("of-the-root"))
+    a.acquire(node.unlimited("x"))
     fm, ff = b.plain(mutex.file("b")), b.plain(full.file("c"))
     for name, errno_name, call in (
             ("O_EXCL, another name", "EEXIST", lambda: b.acquire(mutex.file("y"))),
             ("O_EXCL, the same name", "EEXIST", lambda: b.acquire(mutex.file("a"))),
             ("O_EXCL, a full semaphore", "EEXIST", lambda: b.acquire(full.file("y"))),
-            ("O_EXCL in the root", "EEXIST", lambda: b.acquire(node.path("of-the-root"))),
+            ("O_EXCL, an unlimited lock", "EEXIST", lambda: b.acquire(node.unlimited("x"))),
             ("flock LOCK_NB", "EAGAIN", lambda: b.flock(fm, t.EXCLUSIVE | t.NONBLOCK)),
             ("shared", "EAGAIN", lambda: b.flock(fm, t.SHARED | t.NONBLOCK)),
             ("flock, a full semaphore", "EAGAIN", lambda: b.flock(ff, t.EXCLUSIVE | t.NONBLOCK)),
@@ -307,7 +307,7 @@ def hold_often(path, inside, number, seed, rounds):
 
 def test():
     t.ACTS["hold_often"] = hold_often
-    node = t.Node("--drain-timeout", "5").start()
+    node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (by_creating, tokens, sharing, waiting, ranges, refused_for_nothing,
                  never_more):
         t.note(part.__name__)

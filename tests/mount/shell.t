@@ -75,7 +75,9 @@ def flock_program(node):
                program + ": ( flock -n 9 ) 9>file")
         result = shell('( flock -n 9 || exit 1; ( flock -n 8 || exit 5 ) 8>"$F" ) 9>"$F"', program)
         t.same(result.returncode, 5, program + ": refused to a second one")
-    t.ok("job.lock" not in os.listdir(node.mount), "the file is gone with the last lock")
+    result = t.shell('( flock -n 9 || exit 1 ) 9>"$F"', F=node.make_unlimited().unlimited("job.lock"))
+    t.same((result.returncode, os.listdir(node.unlimited())), (0, []),
+           "in a lock the file is gone with the last flock")
     t.same(shell('flock "$F" true').returncode, 0, "flock FILE true")
     t.same(shell('flock "$F" sh -c "exit 9"').returncode, 9, "the exit code passes through")
 

@@ -55,7 +55,8 @@ def without_standard_files():
                                 stderr=subprocess.DEVNULL, timeout=60 * t.SLOW)
         t.same(result.returncode, 0, "starts with " + closed)
         t.ok(node.is_up(), "and serves")
-        os.close(t.acquire(node.path("x")))
+        node.make_unlimited()
+        os.close(t.acquire(node.unlimited("x")))
         end(node)
 
 
@@ -63,9 +64,10 @@ def hang_up():
     node = t.Node()
     subprocess.run([a for a in node.argv() if a != "-f"], check=True, stdin=subprocess.DEVNULL,
                    stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, timeout=60 * t.SLOW)
-    fd = t.acquire(node.path("x"))
+    node.make_unlimited()
+    fd = t.acquire(node.unlimited("x"))
     os.kill(node.server_pid(), signal.SIGHUP)
-    os.close(t.acquire(node.path("y")))
+    os.close(t.acquire(node.unlimited("y")))
     t.ok(t.token_of(fd) > 0, "in the background SIGHUP does nothing")
     os.close(fd)
     end(node)
@@ -160,7 +162,8 @@ def data_lost():
     t.same(os.listdir(node.data), [], "nothing begins there, and nothing is left")
     t.run([t.LOCKFSD, "--remove-guard", node.mount])
     node.start()
-    fd = t.acquire(node.path("x"))
+    node.make_unlimited()
+    fd = t.acquire(node.unlimited("x"))
     t.ok(t.token_of(fd) > 0, "without the guard a new cluster begins")
     os.close(fd)
     node.stop()
@@ -193,14 +196,15 @@ def children_ignored():
     subprocess.run(argv, check=True, stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                    stderr=subprocess.DEVNULL, timeout=60 * t.SLOW,
                    preexec_fn=lambda: signal.signal(signal.SIGCHLD, signal.SIG_IGN))
+    node.make_unlimited()
 
     def has_snapshot():
-        os.close(t.acquire(node.path("x")))
+        os.close(t.acquire(node.unlimited("x")))
         return any(name.startswith("snapshot-") and not name.endswith(".new")
                    for name in os.listdir(node.data))
 
     t.ok(t.wait_until(has_snapshot), "SIGCHLD ignored by the starter: a snapshot is written")
-    os.close(t.acquire(node.path("x")))
+    os.close(t.acquire(node.unlimited("x")))
     t.ok(node.is_up(), "and the daemon goes on")
     end(node)
 

@@ -51,25 +51,26 @@ def test():
     t.ACTS.update(lock_often=lock_often, lock_as_number=lock_as_number)
     refused = t.base() + "/refused"
     node = t.Node(environment=dict(t.preload("no_thread_pidfd"), LOCKFS_TEST_FLAG=refused)).start()
+    node.make_unlimited()
     a, b, c = t.Agent(), t.Agent(), t.Agent()
 
     def holders():
-        return sorted((row.file, row.pid) for row in t.rows(node.path("holders")))
+        return sorted((row.file, row.pid) for row in t.rows(node.unlimited("holders")))
 
     def held_by(**pids):
         return [(name + end, pid) for name, pid in pids.items() for end in ("-first", "-last")]
 
-    lock_in_thread(a, node.path("a"))
+    lock_in_thread(a, node.unlimited("a"))
     t.ok(os.path.exists(refused), "the daemon has asked in vain for a pidfd of a thread")
     t.same(holders(), held_by(a=a.pid), "the locks of an ended thread are those of its process")
-    lock_in_thread(b, node.path("b"))
+    lock_in_thread(b, node.unlimited("b"))
     t.same(holders(), held_by(a=a.pid, b=b.pid), "a thread of another process gets the same number")
     b.kill()
     t.wait_until(lambda: holders() == held_by(a=a.pid))
-    lock_in_thread(c, node.path("c"))
+    lock_in_thread(c, node.unlimited("c"))
     t.same(holders(), held_by(a=a.pid, c=c.pid),
            "that process ends, and a third one's thread gets it")
-    agent_with_number().lock_often(node.path("d"))
+    agent_with_number().lock_often(node.unlimited("d"))
     t.same(holders(), held_by(a=a.pid, c=c.pid, d=NUMBER), "then a process gets it")
 
 

@@ -50,7 +50,7 @@ def who_reads(node):
         a.close(fd)
         t.same([read_token(agent, lock) for agent in (a, stranger)], ["ENODATA"] * 2,
                how + ": free again")
-        os.close(t.acquire(node.path("elsewhere")))
+        os.close(t.acquire(node.unlimited("elsewhere")))
         t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` stays, whatever is "
                "granted elsewhere")
 
@@ -109,7 +109,11 @@ def bystanders(node):
     t.same(read_token(child, lock), child.token_of(fd),
            "who has locked what another one opened reads its number")
     child.kill()
-    fd = b.acquire(node.path("in-the-root"))
+    fd = b.acquire(node.unlimited("name"))
+    t.same(stranger.cat(node.unlimited("token")), "%d name\n" % b.token_of(fd),
+           "where the limit is unlimited, too")
+    b.close(fd)
+    fd = b.flock_file(node.path("in-the-root"), t.EXCLUSIVE)
     t.same(stranger.cat(node.path("token")), "%d in-the-root\n" % b.token_of(fd),
            "in the root, too")
     b.close(fd)
@@ -326,13 +330,13 @@ def increase(node):
     for _ in range(3):
         os.mkdir(node.path("again"))
         take(node.path("again", "x"))
-        take(node.path("root-name"))
+        take(node.unlimited("name"))
         os.rmdir(node.path("again"))
         node.restart()
-        take(node.path("after-stop"))
+        take(node.unlimited("after-stop"))
         node.kill()
         node.start()
-        take(node.path("after-kill"))
+        take(node.unlimited("after-kill"))
     t.same(numbers, sorted(set(numbers)), "numbers increase over rmdir, mkdir and restarts")
 
 
@@ -392,7 +396,7 @@ def locked_by_child(node):
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     who_reads(node)
     bystanders(node)
     largest(node)

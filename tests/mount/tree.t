@@ -90,8 +90,8 @@ def reserved(node):
     t.same(len(t.rows(node.path("names", "holders"))), 1, "like any name")
     os.close(fd)
     t.fails("EPERM", "a lock of such a name", os.mkdir, node.path("names", ".git"))
-    fd = t.acquire(node.path(".foo.swp"))
-    t.ok(".foo.swp" in os.listdir(node.mount), "in the root it is a name like others")
+    fd = t.acquire(node.unlimited(".foo.swp"))
+    t.ok(".foo.swp" in os.listdir(node.unlimited()), "in an unlimited lock it is a name like others")
     os.close(fd)
     os.rmdir(node.path("names"))
 
@@ -197,10 +197,10 @@ def refusals(node):
     os.mkdir(node.path("no", "sub"))
     path = node.path("no", "x")
     fd = t.acquire(path)
-    for where in ("no", "."):
-        if where == ".":
+    for where in ("no", t.UNLIMITED):
+        if where == t.UNLIMITED:
             os.close(fd)
-            path = node.path("x")
+            path = node.unlimited("x")
             fd = t.acquire(path)
         t.fails("EOPNOTSUPP", "hard link of a claim (%s)" % where, os.link, path, node.path(where, "y"))
         t.fails("EOPNOTSUPP", "symlink (%s)" % where, os.symlink, "target", node.path(where, "y"))
@@ -255,19 +255,19 @@ def programs(node):
     os.mkdir(node.path("other"))
     fd = t.acquire(node.path("top", "claim"))
     os.write(fd, b"needle in a claim\n")
-    root = t.acquire(node.path("root-claim"))
+    root = t.flock_file(node.path("root-claim"), t.EXCLUSIVE)
 
     result = t.run(["ls", "-la", node.path("top")])
     t.same(result.returncode, 0, "ls -la")
     t.ok(all(name in result.stdout for name in ("claim", "inner", "token", ".limit")),
          "shows what there is")
-    t.same(t.run(["ls", node.path()]).stdout.split(), ["files", "lockfiles", "other", "root-claim", "top"],
-           "ls of the root")
+    t.same(t.run(["ls", node.path()]).stdout.split(),
+           ["files", "lockfiles", "other", "root-claim", "top", t.UNLIMITED], "ls of the root")
     t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR")
     result = t.run(["find", node.path(), "-type", "d", "-not", "-name", ".lockfs"])
     t.same(sorted(result.stdout.split()),
            sorted([node.path(), node.path("top"), node.path("top", "inner"), node.path("other"),
-                   node.path("lockfiles"), node.path("files")]),
+                   node.path("lockfiles"), node.path("files"), node.unlimited()]),
            "find -type d")
     t.same(result.returncode, 0, "find ends well")
     result = t.run(["find", node.path(), "-name", "claim", "-printf", "%y %s %m\n"])
@@ -302,12 +302,11 @@ def many(node):
     t.same(sorted(listed), sorted(locks | set(RESERVED)), "300 locks in one lock")
     a = t.Agent()
     for name in sorted(locks)[:100]:
-        os.mkdir(node.path(name))
+        os.mkdir(node.unlimited(name))
     for name in claims:
-        a.acquire(node.path(name))
-    listed = [name for name in os.listdir(node.mount) if name not in (".lockfs", "lockfiles", "files")]
-    t.same(sorted(listed), sorted(list(claims) + sorted(locks)[:100] + ["many"]),
-           "100 locks and 200 claims in the root")
+        a.acquire(node.unlimited(name))
+    t.same(sorted(os.listdir(node.unlimited())), sorted(list(claims) + sorted(locks)[:100]),
+           "100 locks and 200 claims in an unlimited lock")
     seen = []
     with os.scandir(node.path("many")) as entries:
         for entry in entries:
@@ -316,15 +315,15 @@ def many(node):
                 os.rmdir(entry.path)
     t.same(sorted(seen), sorted(locks | set(RESERVED)), "listing and removing at once sees all")
     t.same(sorted(os.listdir(node.path("many"))), sorted(RESERVED), "and removes all")
-    with os.scandir(node.mount) as entries:
+    with os.scandir(node.unlimited()) as entries:
         first = next(entries).name
         a.kill()
         rest = [entry.name for entry in entries]
     t.same(len(rest + [first]), len(set(rest + [first])), "claims end meanwhile: no repetition")
     t.ok(set(sorted(locks)[:100]) <= set(rest + [first]), "and what stays is not lost")
-    t.same(set(os.listdir(node.mount)) & claims, set(), "the claims are gone")
+    t.same(set(os.listdir(node.unlimited())) & claims, set(), "the claims are gone")
     for name in sorted(locks)[:100]:
-        os.rmdir(node.path(name))
+        os.rmdir(node.unlimited(name))
 
 
 def durable(node):
@@ -347,7 +346,7 @@ def durable(node):
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     for part in (directories, reserved, content, handles_without_claim, refusals, removed, programs,
                  many, durable):
         t.note(part.__name__)

@@ -119,7 +119,7 @@ def sticky(node, root, nobody, other):
     path = node.path("sticky")
     root.mkdir(path, 0o777)
     root.chmod(path, 0o1777)
-    for name, where in (("a sticky lock", path), ("the root", node.mount)):
+    for name, where in (("a sticky lock", path), ("an unlimited one", node.unlimited())):
         fd = nobody.acquire(where + "/x")
         t.fails(DENIED, name + ": another user cannot unlink a claim", other.unlink, where + "/x")
         t.ok(nobody.token_of(fd) > 0, name + ": it stands")
@@ -140,31 +140,31 @@ def protected(node, root, nobody, other):
     """The kernel refuses O_CREAT on another user's file in a sticky directory."""
     for value in (0, 1, 2):
         with t.setting("fs.protected_regular", value):
-            fd = nobody.flock_file(node.path("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
+            fd = nobody.flock_file(node.unlimited("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
             t.fails("EAGAIN", "protected_regular %d: a second user gets as far as the lock" % value,
-                    other.flock_file, node.path("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
+                    other.flock_file, node.unlimited("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
             t.fails("EAGAIN", "protected_regular %d: root, too" % value, root.flock_file,
-                    node.path("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
-            plain = other.plain(node.path("shared.lock"))
+                    node.unlimited("shared.lock"), t.EXCLUSIVE | t.NONBLOCK)
+            plain = other.plain(node.unlimited("shared.lock"))
             nobody.close(fd)
             t.same(t.outcome(other.flock, plain, t.EXCLUSIVE | t.NONBLOCK), None,
                    "protected_regular %d: then the second has it" % value)
-            fd = t.outcome(nobody.flock_file, node.path("shared.lock"), t.SHARED | t.NONBLOCK)
+            fd = t.outcome(nobody.flock_file, node.unlimited("shared.lock"), t.SHARED | t.NONBLOCK)
             t.same(fd, "EAGAIN", "protected_regular %d: and the first is refused" % value)
             other.close(plain)
             for user in ("nobody", "daemon", "root"):
                 result = t.run(["runuser", "-u", user, "--", "flock", "-n",
-                                node.path("program.lock"), "true"])
+                                node.unlimited("program.lock"), "true"])
                 t.same(result.returncode, 0, "protected_regular %d: flock(1) by %s" % (value, user))
             for agent in (nobody, other, root):
-                got = t.outcome(agent.acquire, node.path("created.lock"))
+                got = t.outcome(agent.acquire, node.unlimited("created.lock"))
                 t.ok(isinstance(got, int), "protected_regular %d: create by uid %d"
                      % (value, agent.getuid()))
                 agent.close(got)
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     root, nobody, other = t.Agent(), t.Agent(uid=NOBODY), t.Agent(uid=DAEMON)
     modes(node, root, nobody, other)
     shown(node, root, nobody, other)

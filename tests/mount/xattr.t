@@ -74,8 +74,8 @@ def claims(node):
 
 def sizes(node):
     """As the C library sees it: what it costs to ask with too little room."""
-    path = node.path("sized").encode()
-    fd = t.acquire(node.path("sized"))
+    path = node.unlimited("sized").encode()
+    fd = t.acquire(node.unlimited("sized"))
     token = b"%d" % t.token_of(fd)
     names = b"".join(name.encode() + b"\0" for name in NAMES)
 
@@ -105,7 +105,7 @@ def sizes(node):
 
 def others(node):
     """Attributes that are not ours: none, none to be set, and no entry in the log for asking."""
-    path = node.path("others")
+    path = node.unlimited("others")
     fd = t.acquire(path)
     before = t.status(node)["last_index"]
     for name in ("security.capability", "security.selinux", "user.lockfs", "user.lockfs.x",
@@ -183,19 +183,19 @@ def programs(node):
     t.outcome(os.setxattr, outside, "user.x", b"1")
     for argv in (["ls", "-l", path], ["ls", "-la", node.path("l")], ["cp", "-a", path, copy],
                  ["cp", path, copy], ["cp", "--preserve=xattr", path, copy + "2"],
-                 ["cp", "-a", outside, node.path("copied")],
-                 ["cp", "-a", path, node.path("copied")],
+                 ["cp", "-a", outside, node.unlimited("copied")],
+                 ["cp", "-a", path, node.unlimited("copied")],
                  ["find", node.path("l"), "-ls"], ["stat", path]):
         result = t.run(argv)
         t.same((result.returncode, result.stderr), (0, ""), " ".join(argv[:2]))
     t.same(t.cat(copy), "me\n", "the copy has the content")
-    t.ok(not os.path.exists(node.path("copied")), "a copy into the tree is a claim, and over")
+    t.ok(not os.path.exists(node.unlimited("copied")), "a copy into a lock is a claim, and over")
     os.close(fd)
     os.rmdir(node.path("l"))
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     for part in (claims, sizes, others, users, programs):
         t.note(part.__name__)
         part(node)
