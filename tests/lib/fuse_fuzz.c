@@ -289,8 +289,8 @@ static void add_ioctl(struct request *request, const struct record *record, uint
 
 static void add_write(struct request *request, const struct record *record, uint64_t handle)
 {
-    static const char texts[][READ_BYTES] = {"1",     "3",    "unlimited", "unlink",
-                                             "touch", "exit", "close",     "10s"};
+    static const char texts[][READ_BYTES] = {"1",  "3", "unlimited", "never",
+                                             "1h", "0", "close",     "10s"};
     const char *text = texts[record->name % 8];
     const size_t len =
         record->flags & 2 ? 1 + number_of(record->second) % READ_BYTES : strlen(text);

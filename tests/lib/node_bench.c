@@ -53,8 +53,6 @@ static void sink(void *context, const struct node_action *action)
         bench->urgent = bench->urgent || action->persist_entry.urgent;
         break;
     }
-    case NODE_ACTION_REMOVE_RESUME:
-    case NODE_ACTION_MAKE_RESUME:
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
     case NODE_ACTION_PROMISE:
@@ -107,7 +105,6 @@ static void sink(void *context, const struct node_action *action)
         bench->ready = true;
         break;
     case NODE_ACTION_LOST:
-        assert(node_is_open_handle(action->lost.handle));
         bench->lost_handle = action->lost.handle;
         break;
     case NODE_ACTION_SIGNAL:
@@ -208,7 +205,6 @@ static void boot(struct bench *bench, const struct node_limits *limits)
         .ttl_ms = 3600 * 1000,
         .op_timeout_ms = 5000,
         .version = "test",
-        .claims_survive = bench->claims_survive,
         .creates_default_directory = bench->creates_default_directory,
     };
     bench->node = node_init(bench->memory, limits, &config);

@@ -18,8 +18,8 @@ struct bench {
     void *memory;
     size_t memory_bytes;
     uint64_t incarnation;
-    bool claims_survive;            /* the next start finds that nothing was called lost */
-    bool creates_default_directory; /* the next start makes `lockfiles` */
+    bool creates_default_directory; /* the next start makes `files`, and the root a directory for
+                                       files */
     bool log_grows;
     uint64_t now_ms;
     int64_t wall_ms;

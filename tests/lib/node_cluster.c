@@ -129,8 +129,6 @@ static void take_reply(struct nodes_server *server, const struct node_reply *rep
     assert(slot->asked && !slot->answered); /* one answer to each request */
     slot->answered = true;
     slot->reply = *reply;
-    server->losses_trusted +=
-        server->trusted && reply->type == NODE_REPLY_ERROR && reply->error == -ESTALE;
     free(slot->text);
     slot->text = NULL;
     if (reply->type == NODE_REPLY_DATA) {
@@ -143,8 +141,6 @@ static void take_notice(struct nodes_server *server, const struct node_notice *n
 {
     if (server->notices_count < NODES_NOTICES)
         server->notices[server->notices_count++] = notice->type;
-    if (notice->type == NODE_NOTICE_SURVIVED)
-        server->last_unanswered = notice->unanswered;
 }
 
 static void sink(void *context, const struct node_action *action)
@@ -185,12 +181,6 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_SEND_SESSION:
         nodes_send(sinking->nodes, server->id, action->send_session.to, action->send_session.bytes);
         break;
-    case NODE_ACTION_REMOVE_RESUME:
-        server->trusted = false;
-        break;
-    case NODE_ACTION_MAKE_RESUME:
-        server->trusted = true;
-        break;
     case NODE_ACTION_ON_LOSS:
         server->on_loss_pid = action->signal.number ? action->signal.process.pid : 0;
         break;
@@ -216,10 +206,8 @@ static void sink(void *context, const struct node_action *action)
         server->ready = true;
         break;
     case NODE_ACTION_LOST:
-        assert(node_is_open_handle(action->lost.handle));
         server->lost_handle = action->lost.handle;
         server->losses++;
-        server->losses_trusted += server->trusted;
         break;
     case NODE_ACTION_WATCH:
         server->watched_pid = action->watch.pid;
@@ -533,7 +521,6 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .max_drift_permille = NODE_MAX_DRIFT_PERMILLE_DEFAULT,
         .file_device = server->file_device,
         .file_inode = server->file_inode,
-        .claims_survive = server->trusted,
         .edge_peers = server->peers,
         .edge_peers_count = NODES_MAX,
     };
@@ -618,7 +605,6 @@ void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy)
     to->boot = from->boot;
     to->file_device = from->file_device;
     to->file_inode = from->file_inode;
-    to->trusted = from->trusted;
     to->term = to->durable_term = from->durable_term;
     to->vote = to->durable_vote = from->durable_vote;
     nodes__log_copy(&to->log, &from->durable);

@@ -129,7 +129,6 @@ struct nodes_server {
     bool holds_snapshots; /* that arrive: they take long to be restored and made durable */
 
     /* The disk. */
-    bool trusted; /* the file that DISTRUST removes */
     uint8_t host; /* of the machine, and which boot of it */
     uint8_t boot;
     uint64_t term;
@@ -163,7 +162,6 @@ struct nodes_server {
     uint64_t flushes;
     bool ready;
     bool drained;
-    bool last_unanswered; /* of SURVIVED */
     uint32_t next_slot;
     uint64_t incarnation;
     struct nodes_slot slots[NODES_SLOTS];
@@ -171,7 +169,6 @@ struct nodes_server {
     uint32_t watched_pid; /* of the last process that it wants to hear the end of */
     uint32_t on_loss_pid; /* of the last process that its supervisor is to signal at a loss */
     uint32_t losses;
-    uint32_t losses_trusted; /* told by LOST or ESTALE while the file was still there */
     size_t notices_count;
     enum node_notice_type notices[NODES_NOTICES];
 };
