@@ -310,7 +310,6 @@ static struct effect effect_of(enum effect_type type, enum effect_cause cause,
         .token = claim->token,
         .owner = claim->owner,
         .ttl_ms = claim->ttl_ms,
-        .release = claim->release,
         .converted = type == EFFECT_GRANTED && claim->converted,
         .lock = claim->lock,
         .name = {claim->name, strlen(claim->name)},
@@ -328,29 +327,12 @@ static void emit(struct naive_model *model, enum effect_type type, enum effect_c
     model->sink(model->context, &effect);
 }
 
-void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim,
-                 bool unanswered)
+void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim)
 {
-    struct effect effect = effect_of(type, CAUSE_NONE, claim);
-    effect.unanswered = unanswered;
-    if (type == EFFECT_TOUCHED)
-        effect.target = claim->touch;
-    model->sink(model->context, &effect);
+    emit(model, type, CAUSE_NONE, claim);
 }
 
-void naive__touch(struct naive_model *model, struct naive_claim *claim)
-{
-    claim->touch = 0;
-    for (size_t i = 0; i < model->order_count; i++) {
-        const struct effect *effect = &model->order[i];
-        if (effect->type == EFFECT_TOUCHED && effect->token == claim->token &&
-            effect->target > model->highest_touch)
-            claim->touch = effect->target;
-    }
-    naive__tell(model, EFFECT_TOUCHED, claim, false);
-}
-
-void naive__grant(struct naive_model *model, struct naive_claim *claim, int64_t stamp_ms)
+static void grant(struct naive_model *model, struct naive_claim *claim, int64_t stamp_ms)
 {
     struct naive_lock *lock = naive_lock(model, claim->lock);
     naive__need_file(model, claim->lock, claim->name);
@@ -371,7 +353,6 @@ void naive__grant(struct naive_model *model, struct naive_claim *claim, int64_t 
         claim->ttl_ms = lock->ttl_ms;
     if (claim->ttl_ms < claim->replaced_ttl_ms)
         claim->ttl_ms = claim->replaced_ttl_ms;
-    claim->release = claim->kind == CLAIM_CREATE ? lock->release : 0;
     lock->last_token = claim->token;
     lock->stamp_ms = stamp_ms;
     lock->mtime_ns = LOCK_MTIME_IS_STAMP;
@@ -499,7 +480,7 @@ void naive__let_in(struct naive_model *model, uint64_t lock, const char *name, i
         }
         make_way(model, waiter);
         naive__remove(&model->waiters, waiter);
-        naive__grant(model, waiter, stamp_ms);
+        grant(model, waiter, stamp_ms);
         emit(model, EFFECT_GRANTED, CAUSE_NONE, waiter);
     }
 }
@@ -578,10 +559,6 @@ void naive__sweep(struct naive_model *model, enum effect_cause cause, bool uncle
         }
         if (effect.unclean && naive_lock(model, claim->lock)->delay_ms != 0)
             delay(model, claim, stamp_ms);
-        /* Of several names of one file the last one keeps it. */
-        if (claim->token && claim->kind == CLAIM_CREATE)
-            naive__leave_body(model,
-                              naive__find_file(model, claim->lock, naive__span(claim->name)));
     }
     naive__forget_files(model);
     for (size_t i = 0; i < model->order_count; i++)
@@ -663,11 +640,6 @@ static void doom_handle(struct naive_model *model, const struct command *command
 void naive__release(struct naive_model *model, const struct command *command)
 {
     doom_handle(model, command);
-    for (size_t i = 0; i < model->claims.count; i++) {
-        struct naive_claim *claim = naive_claim_at(model, i);
-        if (claim->kind == CLAIM_CREATE && claim->release != RELEASE_CLOSE)
-            claim->doomed = false;
-    }
     sweep(model, CAUSE_RELEASED, command->stamp_ms);
 }
 
@@ -720,18 +692,6 @@ int naive__unlock(struct naive_model *model, const struct command *command)
     return 0;
 }
 
-void naive__end_handle_but(struct naive_model *model, const struct naive_claim *one,
-                           struct naive_claim *but, enum effect_cause cause, int64_t stamp_ms)
-{
-    for (size_t i = 0; i < model->claims.count; i++)
-        naive_claim_at(model, i)->doomed = naive__same_handle(naive_claim_at(model, i), one);
-    for (size_t i = 0; i < model->waiters.count; i++)
-        naive_waiter_at(model, i)->doomed = naive__same_handle(naive_waiter_at(model, i), one);
-    if (but)
-        but->doomed = false;
-    sweep(model, cause, stamp_ms);
-}
-
 int naive__unlink(struct naive_model *model, const struct command *command)
 {
     const struct naive_claim *claim = naive__named_creator(model, command);
@@ -739,9 +699,10 @@ int naive__unlink(struct naive_model *model, const struct command *command)
         return -ENOENT;
     if (!naive__is_of(claim, command->node, command->incarnation))
         return -EBUSY;
-    if (naive_file(model, claim->lock, command->name)->body->type == FILE_DIRECTORY)
-        return -EISDIR;
-    naive__end_handle_but(model, claim, NULL, CAUSE_UNLINKED, command->stamp_ms);
+    struct command closing = *command;
+    closing.handle = claim->handle;
+    doom_handle(model, &closing);
+    sweep(model, CAUSE_UNLINKED, command->stamp_ms);
     return 0;
 }
 
@@ -777,16 +738,6 @@ void naive__cancel_claims(struct naive_model *model, const struct command *comma
         naive__let_in(model, weakened->lock, weakened->name, command->stamp_ms);
     }
     sweep(model, CAUSE_CANCELLED, command->stamp_ms);
-}
-
-void naive__end(struct naive_model *model, const struct command *command)
-{
-    for (size_t i = 0; i < model->claims.count; i++) {
-        struct naive_claim *claim = naive_claim_at(model, i);
-        claim->doomed = claim->token == command->token &&
-                        naive__is_of(claim, command->node, command->incarnation);
-    }
-    sweep(model, CAUSE_EXITED, command->stamp_ms);
 }
 
 void naive__end_delay(struct naive_model *model, const struct command *command)
@@ -841,7 +792,7 @@ static bool is_its_turn(const struct naive_model *model, const struct naive_clai
     return is_first_in_line(model, wanted, waits);
 }
 
-bool naive__is_free(const struct naive_model *model, const struct naive_claim *wanted, bool waits)
+static bool is_free(const struct naive_model *model, const struct naive_claim *wanted, bool waits)
 {
     return !naive_is_delayed(model, wanted->lock, wanted->name) && fits(model, wanted) &&
            is_its_turn(model, wanted, waits);
@@ -851,8 +802,8 @@ bool naive__is_free(const struct naive_model *model, const struct naive_claim *w
  * own owner has given something up. */
 static bool is_granted(struct naive_model *model, const struct naive_claim *wanted, bool waits)
 {
-    if (naive__is_free(model, wanted, waits)) {
-        model->free_bytes += !waits && !naive__is_free(model, wanted, true);
+    if (is_free(model, wanted, waits)) {
+        model->free_bytes += !waits && !is_free(model, wanted, true);
         return true;
     }
     bool granted = wanted->kind != CLAIM_CREATE && fits(model, wanted) &&
@@ -862,7 +813,7 @@ static bool is_granted(struct naive_model *model, const struct naive_claim *want
     return granted;
 }
 
-struct command_result naive__request(struct naive_model *model, struct naive_claim *wanted,
+static struct command_result request(struct naive_model *model, struct naive_claim *wanted,
                                      bool wait, int64_t stamp_ms)
 {
     struct command_result result = {0};
@@ -889,13 +840,10 @@ struct command_result naive__request(struct naive_model *model, struct naive_cla
     if (is_granted(model, wanted, wait)) {
         if (has_room(model, wanted, false)) {
             make_way(model, wanted);
-            naive__grant(model, wanted, stamp_ms);
+            grant(model, wanted, stamp_ms);
             result.token = wanted->token;
             result.ttl_ms = wanted->ttl_ms;
-            result.release = wanted->release;
             result.converted = wanted->converted;
-            if (wanted->release == RELEASE_TOUCH)
-                naive__touch(model, wanted);
             /* Who waits by the same handle or owner may pass now. */
             uint64_t lock = wanted->lock;
             char *name = naive__copy_name(wanted->name, strlen(wanted->name));
@@ -943,7 +891,7 @@ static bool is_elsewhere(const struct naive_model *model, const struct command *
     return false;
 }
 
-struct naive_claim *naive__new_claim(const struct command *command, struct span name,
+static struct naive_claim *new_claim(const struct command *command, struct span name,
                                      enum claim_kind kind)
 {
     struct naive_claim *claim = naive__allocate(sizeof(*claim));
@@ -973,7 +921,7 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
         refused.error = -EINVAL;
         return refused;
     }
-    struct naive_claim *wanted = naive__new_claim(command, command->name, command->kind);
+    struct naive_claim *wanted = new_claim(command, command->name, command->kind);
     wanted->claim_mode = command->claim_mode;
     wanted->bypasses = command->bypasses_queue;
     bool fcntl = command->kind == CLAIM_FCNTL;
@@ -984,8 +932,13 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
         refused.error = -EINVAL;
         return refused;
     }
-    struct command_result result = naive__request(model, wanted, command->wait, command->stamp_ms);
-    if (result.error == 0 && command->kind == CLAIM_CREATE)
-        naive__dress(naive_file(model, command->lock, command->name)->body, command, FILE_PLAIN);
+    struct command_result result = request(model, wanted, command->wait, command->stamp_ms);
+    if (result.error == 0 && command->kind == CLAIM_CREATE) {
+        struct naive_file *file = naive_file(model, command->lock, command->name);
+        file->mode = command->mode;
+        file->uid = command->uid;
+        file->gid = command->gid;
+        file->stamp_ms = command->stamp_ms;
+    }
     return result;
 }

@@ -113,7 +113,6 @@ static bool check_results(struct naive_compare *c, const struct naive_session *s
                       same(c, "converted", result.converted, kept->converted) &&
                       same(c, "token", result.token, kept->token) &&
                       same(c, "ttl_ms", result.ttl_ms, kept->ttl_ms) &&
-                      same(c, "release", result.release, kept->release) &&
                       same(c, "lock", result.lock, kept->lock) &&
                       same(c, "forced", result.forced, kept->forced)))
             return false;
@@ -181,10 +180,6 @@ static bool check_lock_view(struct naive_compare *c, const struct lock_view *vie
     uint32_t locks = 0;
     uint32_t claims = 0;
     uint32_t waiters = 0;
-    uint32_t directories = 0;
-    for (size_t i = 0; i < model->files.count; i++)
-        directories += naive_file_at(model, i)->lock == lock->id &&
-                       naive_file_at(model, i)->body->type == FILE_DIRECTORY;
     for (size_t i = 0; i < model->locks.count; i++)
         locks += naive_lock_at(model, i)->parent == lock->id;
     for (size_t i = 0; i < model->claims.count; i++)
@@ -197,33 +192,13 @@ static bool check_lock_view(struct naive_compare *c, const struct lock_view *vie
            same(c, "ttl_ms", view->ttl_ms, lock->ttl_ms) &&
            same(c, "delay_ms", view->delay_ms, lock->delay_ms) &&
            same(c, "release", view->release, lock->release) &&
-           same(c, "claims_by_creating", view->claims_by_creating,
-                naive__claims_by_creating(lock)) &&
            same(c, "last_token", view->last_token, lock->last_token) &&
            same(c, "stamp_ms", view->stamp_ms, lock->stamp_ms) &&
            same(c, "mtime_ns", view->mtime_ns, lock->mtime_ns) &&
            same(c, "locks_count", view->locks_count, locks) &&
-           same(c, "directories_count", view->directories_count, directories) &&
            same(c, "claims_count", view->claims_count, claims) &&
            same(c, "waiters_count", view->waiters_count, waiters) &&
            same_string(c, view->name, view->name_len, lock->name);
-}
-
-/* Names that stand for the same have the same number, and no others. */
-static bool check_body(struct naive_compare *c, const struct file_view *view,
-                       struct naive_body *body)
-{
-    const struct naive_model *model = c->model;
-    if (!body->mark)
-        body->mark = view->inode;
-    for (size_t i = 0; i < model->files.count; i++) {
-        const struct naive_body *other = naive_file_at(model, i)->body;
-        if (other != body && !same(c, "another's inode", other->mark == view->inode, false))
-            return false;
-    }
-    return same(c, "inode", view->inode, body->mark) && same(c, "type", view->type, body->type) &&
-           same(c, "links", view->links,
-                body->type == FILE_DIRECTORY ? 2 : naive_links(model, body));
 }
 
 static bool check_file_view(struct naive_compare *c, const struct file_view *view,
@@ -244,19 +219,16 @@ static bool check_file_view(struct naive_compare *c, const struct file_view *vie
     if (!(same(c, "id", view->id, file->mark) &&
           same(c, "claims_count", view->claims_count, claims) &&
           same(c, "create_token", view->create_token, creator ? creator->token : 0) &&
-          same(c, "content_len", view->content_len, file->body->content_len) &&
-          check_body(c, view, file->body) &&
+          same(c, "content_len", view->content_len, file->content_len) &&
           same_string(c, view->name, view->name_len, file->name)))
         return false;
     if (!creator)
         return true;
     return same(c, "create_node", view->create_node, creator->node) &&
            same(c, "create_handle", view->create_handle, creator->handle) &&
-           same(c, "mode", view->mode, file->body->mode) &&
-           same(c, "uid", view->uid, file->body->uid) &&
-           same(c, "gid", view->gid, file->body->gid) &&
-           same(c, "stamp_ms", view->stamp_ms, file->body->stamp_ms) &&
-           same(c, "release", view->release, creator->release) &&
+           same(c, "mode", view->mode, file->mode) && same(c, "uid", view->uid, file->uid) &&
+           same(c, "gid", view->gid, file->gid) &&
+           same(c, "stamp_ms", view->stamp_ms, file->stamp_ms) &&
            same(c, "namespace", view->pid_namespace.pid, creator->pid_namespace.pid) &&
            same(c, "its start", view->pid_namespace.start, creator->pid_namespace.start) &&
            same_process(c, &view->process, &creator->process);
@@ -314,8 +286,6 @@ static bool check_claim_view(struct naive_compare *c, const struct claim_view *v
            same(c, "current", view->current, session->current) &&
            same(c, "suspect", view->suspect, session->suspect) &&
            same(c, "revoked", view->revoked, claim->revoked) &&
-           same(c, "release", view->release, claim->release) &&
-           same(c, "touch", view->touch, claim->touch) &&
            same(c, "range_start", view->range_start, hull.start) &&
            same(c, "range_end", view->range_end, hull.end) &&
            same(c, "since", view->since, claim->token ? claim->since : 0) &&
@@ -326,17 +296,16 @@ static bool check_claim_view(struct naive_compare *c, const struct claim_view *v
 
 static bool check_content(struct naive_compare *c, const struct naive_file *file)
 {
-    const struct naive_body *body = file->body;
-    uint64_t offset = below(c, 2) ? 0 : below(c, body->content_len + 3);
-    size_t size = below(c, 2) ? body->content_len : (size_t)below(c, body->content_len + 3);
-    size_t left = offset < body->content_len ? body->content_len - (size_t)offset : 0;
+    uint64_t offset = below(c, 2) ? 0 : below(c, file->content_len + 3);
+    size_t size = below(c, 2) ? file->content_len : (size_t)below(c, file->content_len + 3);
+    size_t left = offset < file->content_len ? file->content_len - (size_t)offset : 0;
     size_t expected = size < left ? size : left;
     char *buffer = malloc(size); /* of exactly that size, for the sanitizer */
     look_at(c, "content", file->lock, file->name);
     size_t got = lock_table_read(c->table, file->lock, span_of(file->name), offset, buffer, size);
     bool ok = same(c, "bytes read", got, expected) &&
               (expected == 0 ||
-               same(c, "content", memcmp(buffer, body->content + offset, expected) == 0, true));
+               same(c, "content", memcmp(buffer, file->content + offset, expected) == 0, true));
     free(buffer);
     return ok;
 }

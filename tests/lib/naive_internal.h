@@ -15,15 +15,10 @@ void naive__free_claim(struct naive_claim *claim);
 void naive__free_delay(struct naive_delay *delay);
 void naive__free_session(struct naive_session *session);
 
-struct naive_body *naive__new_body(void);
-void naive__free_body(struct naive_body *body);
-
 /* Whoever claims it or waits for it, or nobody, where it is delayed. */
 struct naive_file *naive__find_file(const struct naive_model *model, uint64_t lock,
                                     struct span name);
 void naive__need_file(struct naive_model *model, uint64_t lock, const char *name);
-/* Other names, and what is no plain file, are with claims by creating only: one has ended. */
-void naive__leave_body(struct naive_model *model, struct naive_file *file);
 /* The content is gone with the last claim, the file itself when nothing needs its name. */
 void naive__forget_files(struct naive_model *model);
 /* The name of each lock once, and of each file once. */
@@ -38,31 +33,16 @@ struct naive_claim *naive__named_creator(const struct naive_model *model,
 
 /* naive_claims.c: who gets what, and what ends it. */
 
-/* What a request leads to, which may be freed by it. */
-struct command_result naive__request(struct naive_model *model, struct naive_claim *wanted,
-                                     bool wait, int64_t stamp_ms);
-struct naive_claim *naive__new_claim(const struct command *command, struct span name,
-                                     enum claim_kind kind);
-/* Whether a claim by creating can be made, if there is room. */
-bool naive__is_free(const struct naive_model *model, const struct naive_claim *wanted, bool waits);
-void naive__grant(struct naive_model *model, struct naive_claim *claim, int64_t stamp_ms);
-/* All that a handle has ends, but for one claim. */
-void naive__end_handle_but(struct naive_model *model, const struct naive_claim *one,
-                           struct naive_claim *but, enum effect_cause cause, int64_t stamp_ms);
 struct command_result naive__acquire(struct naive_model *model, const struct command *command);
 void naive__release(struct naive_model *model, const struct command *command);
 int naive__unlock(struct naive_model *model, const struct command *command);
 int naive__unlink(struct naive_model *model, const struct command *command);
 void naive__cancel_claims(struct naive_model *model, const struct command *command);
-void naive__end(struct naive_model *model, const struct command *command);
 void naive__end_delay(struct naive_model *model, const struct command *command);
 /* Ends what is doomed, all of it before anybody gains by it. */
 void naive__sweep(struct naive_model *model, enum effect_cause cause, bool unclean, bool same_boot,
                   int64_t stamp_ms);
-void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim,
-                 bool unanswered);
-/* A touch claim is touched; the number is the table's choice. */
-void naive__touch(struct naive_model *model, struct naive_claim *claim);
+void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim);
 /* Serves the queues in which a session waits. */
 void naive__let_in_beside(struct naive_model *model, const struct naive_session *session,
                           int64_t stamp_ms);
@@ -138,10 +118,8 @@ void naive__keep_result(struct naive_model *model, const struct command *command
 int naive__incarnation(struct naive_model *model, const struct command *command);
 void naive__lose(struct naive_model *model, const struct command *command);
 struct command_result naive__force(struct naive_model *model, const struct command *command);
-int naive__touch_one(struct naive_model *model, const struct command *command);
 int naive__expire_claim(struct naive_model *model, const struct command *command);
 int naive__expire_session(struct naive_model *model, const struct command *command);
-int naive__expire_touch(struct naive_model *model, const struct command *command);
 int naive__suspect(struct naive_model *model, const struct command *command);
 int naive__settings(struct naive_model *model, const struct command *command);
 int naive__set_ttl(struct naive_model *model, const struct command *command);
@@ -149,19 +127,5 @@ int naive__token_floor(struct naive_model *model, const struct command *command)
 
 /* Lets in who waits for the resource of a file, as far as there is room now. */
 void naive__let_in(struct naive_model *model, uint64_t lock, const char *name, int64_t stamp_ms);
-
-/* naive_lockfiles.c: names that are claimed by making them, and directories. */
-
-bool naive__claims_by_creating(const struct naive_lock *lock);
-void naive__dress(struct naive_body *body, const struct command *command, enum file_type type);
-struct command_result naive__link(struct naive_model *model, const struct command *command);
-struct command_result naive__symlink(struct naive_model *model, const struct command *command);
-struct command_result naive__rename(struct naive_model *model, const struct command *command);
-struct command_result naive__mkdir(struct naive_model *model, const struct command *command);
-int naive__rmdir(struct naive_model *model, const struct command *command);
-void naive__cancel_made(struct naive_model *model, const struct command *command);
-/* What WRITE and TRUNCATE name. */
-int naive__find_content(const struct naive_model *model, const struct command *command,
-                        struct naive_body **ret_body);
 
 #endif

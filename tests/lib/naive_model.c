@@ -79,37 +79,9 @@ void naive__free_claim(struct naive_claim *claim)
     free(claim);
 }
 
-struct naive_body *naive__new_body(void)
+static void free_file(struct naive_file *file)
 {
-    return naive__allocate(sizeof(struct naive_body));
-}
-
-void naive__free_body(struct naive_body *body)
-{
-    free(body->content);
-    free(body);
-}
-
-uint32_t naive_links(const struct naive_model *model, const struct naive_body *body)
-{
-    uint32_t links = 0;
-    for (size_t i = 0; i < model->files.count; i++)
-        links += naive_file_at(model, i)->body == body;
-    return links;
-}
-
-/* The file stands for something else from now on. */
-static void give_body(struct naive_model *model, struct naive_file *file, struct naive_body *body)
-{
-    struct naive_body *old = file->body;
-    file->body = body;
-    if (old && naive_links(model, old) == 0)
-        naive__free_body(old);
-}
-
-static void free_file(struct naive_model *model, struct naive_file *file)
-{
-    give_body(model, file, NULL);
+    free(file->content);
     free(file->name);
     free(file);
 }
@@ -146,7 +118,7 @@ void naive_free(struct naive_model *model)
     while (model->files.count > 0) {
         struct naive_file *file = naive_file_at(model, 0);
         naive__remove(&model->files, file);
-        free_file(model, file);
+        free_file(file);
     }
     for (size_t i = 0; i < model->delays.count; i++)
         naive__free_delay(naive_delay_at(model, i));
@@ -239,13 +211,8 @@ unsigned naive_depth(const struct naive_model *model, uint64_t lock)
 uint64_t naive_contents_bytes(const struct naive_model *model)
 {
     uint64_t sum = 0;
-    for (size_t i = 0; i < model->files.count; i++) {
-        const struct naive_body *body = naive_file_at(model, i)->body;
-        bool first = true; /* of those that share it */
-        for (size_t j = 0; j < i; j++)
-            first = first && naive_file_at(model, j)->body != body;
-        sum += first ? body->content_len : 0;
-    }
+    for (size_t i = 0; i < model->files.count; i++)
+        sum += naive_file_at(model, i)->content_len;
     return sum;
 }
 
@@ -329,29 +296,21 @@ bool naive__same_handle(const struct naive_claim *a, const struct naive_claim *b
     return naive__is_of(a, b->node, b->incarnation) && a->handle == b->handle;
 }
 
-void naive__leave_body(struct naive_model *model, struct naive_file *file)
-{
-    if (naive_links(model, file->body) > 1 || file->body->type != FILE_PLAIN)
-        give_body(model, file, naive__new_body());
-}
-
 void naive__forget_files(struct naive_model *model)
 {
     for (size_t i = 0; i < model->files.count;) {
         struct naive_file *file = naive_file_at(model, i);
-        if (!naive_creator(model, file->lock, naive__span(file->name)))
-            naive__leave_body(model, file);
         if (naive_is_claimed(model, file->lock, file->name)) {
             i++;
             continue;
         }
-        file->body->content_len = 0;
+        file->content_len = 0;
         if (is_waited_for(model, file->lock, file->name) ||
             is_delayed_file(model, file->lock, file->name)) {
             i++;
         } else {
             naive__remove(&model->files, file);
-            free_file(model, file);
+            free_file(file);
         }
     }
 }
@@ -363,7 +322,6 @@ void naive__need_file(struct naive_model *model, uint64_t lock, const char *name
     struct naive_file *file = naive__allocate(sizeof(*file));
     file->lock = lock;
     file->name = naive__copy_name(name, strlen(name));
-    file->body = naive__new_body();
     naive__append(&model->files, file);
 }
 
@@ -404,28 +362,6 @@ static int apply_mkdir(struct naive_model *model, const struct command *command,
     naive_lock(model, lock->parent)->mtime_ns = LOCK_MTIME_IS_STAMP;
     *ret_lock = lock->id;
     return 0;
-}
-
-static struct command_result create_default_directory(struct naive_model *model,
-                                                      const struct command *command)
-{
-    struct command_result result = {.error = -EEXIST};
-    if (model->settings.default_directory_created)
-        return result;
-    struct command mkdir = *command;
-    mkdir.lock = LOCK_TABLE_ROOT;
-    result.error = apply_mkdir(model, &mkdir, &result.lock);
-    const bool taken = result.error == -EEXIST;
-    model->settings.default_directory_created = taken || result.error == 0;
-    if (taken) {
-        result.error = 0;
-    } else if (result.error == 0) {
-        struct naive_lock *lock = naive_lock(model, result.lock);
-        lock->limit = command->limit;
-        lock->release = command->release;
-        lock->delay_ms = command->delay_ms;
-    }
-    return result;
 }
 
 bool naive_is_asked_for(const struct naive_model *model, uint64_t lock)
@@ -490,14 +426,13 @@ struct naive_claim *naive__named_creator(const struct naive_model *model,
 static void apply_cancel(struct naive_model *model, const struct command *command)
 {
     naive__cancel_claims(model, command);
-    naive__cancel_made(model, command);
     struct naive_lock *lock = naive_child(model, command->lock, command->name);
     if (lock && lock->node == command->node && lock->incarnation == command->incarnation &&
         lock->seq == command->target && lock->last_token == 0 && is_empty(model, lock->id))
         remove_lock(model, lock, command->stamp_ms);
 }
 
-static int resize(struct naive_model *model, struct naive_body *file, size_t len)
+static int resize(struct naive_model *model, struct naive_file *file, size_t len)
 {
     if (len > file->content_len &&
         naive_contents_bytes(model) - file->content_len + len > model->limits.contents_bytes)
@@ -511,19 +446,29 @@ static int resize(struct naive_model *model, struct naive_body *file, size_t len
     return 0;
 }
 
+static struct naive_file *writable_file(const struct naive_model *model,
+                                        const struct command *command)
+{
+    for (size_t i = 0; i < model->claims.count; i++) {
+        const struct naive_claim *claim = naive_claim_at(model, i);
+        if (naive__is_of_handle(claim, command) && !claim->revoked)
+            return naive_file(model, claim->lock, naive__span(claim->name));
+    }
+    return NULL;
+}
+
 static int apply_write(struct naive_model *model, const struct command *command)
 {
-    struct naive_body *file;
-    int error = naive__find_content(model, command, &file);
-    if (error)
-        return error;
+    struct naive_file *file = writable_file(model, command);
+    if (!file)
+        return -EPERM;
     uint64_t offset = command->append ? file->content_len : command->offset;
     if (offset > LIMIT_CONTENT_BYTES || command->data.len > LIMIT_CONTENT_BYTES - offset)
         return -EFBIG;
     if (command->data.len == 0)
         return 0;
     if (offset + command->data.len > file->content_len) {
-        error = resize(model, file, offset + command->data.len);
+        const int error = resize(model, file, offset + command->data.len);
         if (error)
             return error;
     }
@@ -533,25 +478,12 @@ static int apply_write(struct naive_model *model, const struct command *command)
 
 static int apply_truncate(struct naive_model *model, const struct command *command)
 {
-    struct naive_body *file;
-    int error = naive__find_content(model, command, &file);
-    if (error)
-        return error;
+    struct naive_file *file = writable_file(model, command);
+    if (!file)
+        return -EPERM;
     if (command->offset > LIMIT_CONTENT_BYTES)
         return -EFBIG;
     return resize(model, file, command->offset);
-}
-
-/* A write counts as a touch. */
-static int touch_if(struct naive_model *model, const struct command *command, int error)
-{
-    for (size_t i = 0; !error && i < model->claims.count; i++) {
-        struct naive_claim *claim = naive_claim_at(model, i);
-        bool named = command->handle == 0 && claim == naive__named_creator(model, command);
-        if ((named || naive__is_of_handle(claim, command)) && !claim->revoked && claim->touch)
-            naive__touch(model, claim);
-    }
-    return error;
 }
 
 static void set(const struct command *command, uint32_t *mode, uint32_t *uid, uint32_t *gid)
@@ -590,7 +522,7 @@ static bool can_be_set(const struct naive_model *model, const struct naive_lock 
             return false;
     }
     if (command->attributes & ATTRIBUTE_RELEASE)
-        return command->release >= RELEASE_CLOSE && command->release <= RELEASE_TOUCH;
+        return command->release == RELEASE_CLOSE;
     return true;
 }
 
@@ -626,8 +558,8 @@ static int apply_set_claim(struct naive_model *model, const struct command *comm
     struct naive_claim *claim = naive__named_creator(model, command);
     if (!claim)
         return -EPERM;
-    struct naive_body *body = naive_file(model, command->lock, command->name)->body;
-    set(command, &body->mode, &body->uid, &body->gid);
+    struct naive_file *file = naive_file(model, command->lock, command->name);
+    set(command, &file->mode, &file->uid, &file->gid);
     return 0;
 }
 
@@ -638,30 +570,12 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_INCARNATION:
         result.error = naive__incarnation(model, command);
         break;
-    case COMMAND_MKDIR: {
-        const struct naive_lock *parent = naive_lock(model, command->lock);
-        if (parent && naive__claims_by_creating(parent)) {
-            if (command->kind == CLAIM_CREATE)
-                return naive__mkdir(model, command);
-            result.error = -EOPNOTSUPP;
-        } else if (parent && command->kind == CLAIM_CREATE) {
-            result.error = -EOPNOTSUPP;
-        } else {
-            result.error = apply_mkdir(model, command, &result.lock);
-        }
+    case COMMAND_MKDIR:
+        result.error = apply_mkdir(model, command, &result.lock);
         break;
-    }
     case COMMAND_RMDIR:
-        result.error = command->token && naive_lock(model, command->lock)
-                           ? naive__rmdir(model, command)
-                           : apply_rmdir(model, command);
+        result.error = apply_rmdir(model, command);
         break;
-    case COMMAND_LINK:
-        return naive__link(model, command);
-    case COMMAND_SYMLINK:
-        return naive__symlink(model, command);
-    case COMMAND_RENAME:
-        return naive__rename(model, command);
     case COMMAND_ACQUIRE:
         result = naive__acquire(model, command);
         break;
@@ -678,19 +592,16 @@ static struct command_result apply(struct naive_model *model, const struct comma
         apply_cancel(model, command);
         break;
     case COMMAND_WRITE:
-        result.error = touch_if(model, command, apply_write(model, command));
+        result.error = apply_write(model, command);
         break;
     case COMMAND_TRUNCATE:
-        result.error = touch_if(model, command, apply_truncate(model, command));
+        result.error = apply_truncate(model, command);
         break;
     case COMMAND_SET_LOCK:
         result.error = apply_set_lock(model, command);
         break;
     case COMMAND_SET_CLAIM:
         result.error = apply_set_claim(model, command);
-        break;
-    case COMMAND_END:
-        naive__end(model, command);
         break;
     case COMMAND_FORCE:
         result = naive__force(model, command);
@@ -703,9 +614,6 @@ static struct command_result apply(struct naive_model *model, const struct comma
         break;
     case COMMAND_REFUSED:
         result.error = command->error;
-        break;
-    case COMMAND_TOUCH:
-        result.error = naive__touch_one(model, command);
         break;
     case COMMAND_SET_TTL:
         result.error = naive__set_ttl(model, command);
@@ -720,40 +628,13 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_SOUND:
         result.error = naive__suspect(model, command);
         break;
-    case COMMAND_EXPIRE_TOUCH:
-        result.error = naive__expire_touch(model, command);
-        break;
     case COMMAND_SETTINGS:
         result.error = naive__settings(model, command);
         break;
     case COMMAND_TOKEN_FLOOR:
         result.error = naive__token_floor(model, command);
         break;
-    case COMMAND_CREATE_DEFAULT_DIRECTORY:
-        return create_default_directory(model, command);
-    case COMMAND_FILE_CREATE: /* see naive_files.c */
-    case COMMAND_FILE_LINK:
-    case COMMAND_FILE_UNLINK:
-    case COMMAND_FILE_RENAME:
-    case COMMAND_FILE_WRITE:
-    case COMMAND_FILE_SETATTR:
-    case COMMAND_FILE_UNDO:
-    case COMMAND_END_ORPHANS:
-    case COMMAND_JOIN: /* see tests/unit/state/test_members.c */
-    case COMMAND_INVITE:
-    case COMMAND_REPLACE:
-    case COMMAND_LEAVE:
-    case COMMAND_LEAD:
-    case COMMAND_MEMBER:
-    case COMMAND_LEFT:
-    case COMMAND_DESCRIBE:
-    case COMMAND_FORMAT:
-    case COMMAND_COMPARE:
-    case COMMAND_DIGEST:
-    case COMMAND_BACKED_UP:
-    case COMMAND_QUARANTINE_LEFT:
-    case COMMAND_END_QUARANTINE:
-    case COMMAND_DECLARE_DEAD:
+    default: /* for files, see naive_files.c; for members, tests/unit/state/test_members.c */
         break;
     }
     return result;
@@ -773,8 +654,5 @@ struct command_result naive_apply(struct naive_model *model, const struct comman
     result = apply(model, command);
     naive__keep_result(model, command, &result);
     naive__forget_sessions(model);
-    for (size_t i = 0; i < order_count; i++)
-        if (order[i].type == EFFECT_TOUCHED && order[i].target > model->highest_touch)
-            model->highest_touch = order[i].target;
     return result;
 }

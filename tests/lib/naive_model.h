@@ -67,30 +67,16 @@ struct naive_claim {
     bool assumed;   /* likewise: to be stuck, which is still to be seen */
     bool excluded;  /* likewise: it is known not to be */
     uint32_t session_ttl_ms;
-    uint32_t replaced_ttl_ms;  /* the longest of what it replaces, fcntl only */
-    uint32_t ttl_ms;           /* of a claim */
-    enum release_mode release; /* of a claim by creating */
+    uint32_t replaced_ttl_ms; /* the longest of what it replaces, fcntl only */
+    uint32_t ttl_ms;          /* of a claim */
     struct process process;
     struct pid_namespace pid_namespace;
     int64_t stamp_ms;
     uint32_t uid;   /* of who asked */
     bool converted; /* by fcntl: it replaced something of its owner's */
     bool revoked;
-    uint64_t touch; /* number of the last one; 0: it needs none */
-    bool doomed;    /* ends with the command that is being applied */
-    bool untold;    /* and then nobody was told of it */
-    uint64_t mark;  /* the caller's own note, 0 at first */
-};
-
-/* What names stand for: those of files that LINK made have the same one. */
-struct naive_body {
-    enum file_type type;
-    uint32_t mode; /* where there is a claim by creating, as the next three */
-    uint32_t uid;
-    uint32_t gid;
-    int64_t stamp_ms;
-    char *content;
-    size_t content_len;
+    bool doomed;   /* ends with the command that is being applied */
+    bool untold;   /* and then nobody was told of it */
     uint64_t mark; /* the caller's own note, 0 at first */
 };
 
@@ -99,7 +85,12 @@ struct naive_body {
 struct naive_file {
     uint64_t lock;
     char *name;
-    struct naive_body *body;
+    uint32_t mode; /* where there is a claim by creating, as the next three */
+    uint32_t uid;
+    uint32_t gid;
+    int64_t stamp_ms;
+    char *content;
+    size_t content_len;
     uint64_t mark; /* the caller's own note, 0 at first */
 };
 
@@ -142,7 +133,6 @@ struct naive_model {
     struct naive_list sessions;
     uint64_t highest_lock;  /* the highest id that a lock ever had */
     uint64_t highest_delay; /* likewise */
-    uint64_t highest_touch; /* likewise */
     struct settings_view settings;
     uint64_t token;
     uint64_t passes; /* waiters that were let in past another one, so far */
@@ -163,8 +153,7 @@ void naive_free(struct naive_model *model);
 /*
  * The table is free to choose in which order it serves the queues of several resources, where one
  * command ends claims on them: the model then serves them in the order in which `order`, the
- * effects that the table had, grants something on them. The numbers of touches are the table's to
- * choose, too.
+ * effects that the table had, grants something on them.
  */
 struct command_result naive_apply(struct naive_model *model, const struct command *command,
                                   effect_sink *sink, void *context, const struct effect *order,
@@ -189,8 +178,6 @@ struct naive_lock *naive_child(const struct naive_model *model, uint64_t parent,
 bool naive_is_claimed(const struct naive_model *model, uint64_t lock, const char *name);
 /* A claimed file. */
 struct naive_file *naive_file(const struct naive_model *model, uint64_t lock, struct span name);
-/* How many names stand for the same. */
-uint32_t naive_links(const struct naive_model *model, const struct naive_body *body);
 /* The current one of a node. */
 struct naive_session *naive_session(const struct naive_model *model, uint64_t node);
 struct naive_session *naive_session_of(const struct naive_model *model, uint64_t node,

@@ -155,40 +155,12 @@ static bool is_proved_dead(const struct naive_session *session, const struct com
            session->file_device == command->file_device;
 }
 
-/* Nothing but a creation, which was to outlive its handle, and was not revoked. */
-static bool claims_survive(const struct naive_claim *claim)
-{
-    return claim->kind == CLAIM_CREATE && !claim->revoked &&
-           (claim->release == RELEASE_EXIT || claim->release == RELEASE_UNLINK ||
-            claim->release == RELEASE_TOUCH);
-}
-
-static bool is_survivor(const struct naive_claim *claim, const struct command *command)
-{
-    return command->claims_survive && !command->lapsed && claims_survive(claim);
-}
-
-/* Its handle is listed or it has survived before, and no claim of its session on the same name
- * survives now. */
-static bool is_promised(const struct naive_model *model, const struct naive_claim *claim,
-                        const struct command *command)
-{
-    for (size_t i = 0; i < model->claims.count; i++) {
-        const struct naive_claim *other = naive_claim_at(model, i);
-        if (naive__is_of(other, claim->node, claim->incarnation) && other->lock == claim->lock &&
-            strcmp(other->name, claim->name) == 0 && is_survivor(other, command))
-            return false;
-    }
-    return claim->seq == 0 || claim->seq == UINT64_MAX ||
-           promised_has(command->data, claim->handle);
-}
-
 static bool has_promised(const struct naive_model *model, const struct naive_session *older,
                          const struct command *command)
 {
     for (size_t i = 0; i < model->claims.count; i++)
         if (naive__is_of(naive_claim_at(model, i), older->node, older->incarnation) &&
-            is_promised(model, naive_claim_at(model, i), command))
+            promised_has(command->data, naive_claim_at(model, i)->handle))
             return true;
     return false;
 }
@@ -202,26 +174,13 @@ static void end_older(struct naive_model *model, struct naive_session *older,
         if (!naive__is_of(claim, older->node, older->incarnation))
             continue;
         claim->untold = command->lapsed && claim->since > command->token;
-        claim->doomed = command->lapsed || (dead && !is_survivor(claim, command) &&
-                                            !is_promised(model, claim, command));
+        claim->doomed = command->lapsed || (dead && !promised_has(command->data, claim->handle));
     }
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
         waiter->doomed = naive__is_of(waiter, older->node, older->incarnation);
     }
     naive__sweep(model, CAUSE_INCARNATION, true, same_boot(older, command), command->stamp_ms);
-    for (size_t i = 0; dead && i < model->claims.count; i++) {
-        struct naive_claim *claim = naive_claim_at(model, i);
-        if (!naive__is_of(claim, older->node, older->incarnation) || !is_survivor(claim, command))
-            continue;
-        bool unanswered = claim->seq > older->acked;
-        claim->incarnation = command->incarnation;
-        claim->seq = unanswered ? UINT64_MAX : 0;
-        claim->handle = lock_table_handle_of(claim->token);
-        naive__tell(model, EFFECT_SURVIVED, claim, unanswered);
-        if (claim->release == RELEASE_TOUCH)
-            naive__touch(model, claim);
-    }
 }
 
 int naive__incarnation(struct naive_model *model, const struct command *command)
@@ -278,17 +237,7 @@ void naive__lose(struct naive_model *model, const struct command *command)
     if (claim->revoked)
         naive__sweep(model, CAUSE_FORCED, false, false, command->stamp_ms);
     else
-        naive__sweep(model, command->untouched ? CAUSE_LOST_UNTOUCHED : CAUSE_LOST, !command->clean,
-                     false, command->stamp_ms);
-}
-
-int naive__touch_one(struct naive_model *model, const struct command *command)
-{
-    struct naive_claim *claim = own_claim(model, command);
-    if (!claim || claim->kind != CLAIM_CREATE || claim->release != RELEASE_TOUCH || claim->revoked)
-        return -EPERM;
-    naive__touch(model, claim);
-    return 0;
+        naive__sweep(model, CAUSE_LOST, !command->clean, false, command->stamp_ms);
 }
 
 static bool is_forced(const struct naive_claim *claim, const struct command *command)
@@ -311,7 +260,7 @@ struct command_result naive__force(struct naive_model *model, const struct comma
                 continue;
             claim->revoked = true;
             result.forced++;
-            naive__tell(model, EFFECT_REVOKED, claim, false);
+            naive__tell(model, EFFECT_REVOKED, claim);
         }
         for (size_t j = 0; j < model->waiters.count; j++)
             naive_waiter_at(model, j)->doomed |=
@@ -363,16 +312,6 @@ int naive__suspect(struct naive_model *model, const struct command *command)
         return -ESTALE;
     session->suspect = command->type == COMMAND_SUSPECT;
     naive__let_in_beside(model, session, command->stamp_ms);
-    return 0;
-}
-
-int naive__expire_touch(struct naive_model *model, const struct command *command)
-{
-    struct naive_claim *claim = claim_by_token(model, command->token);
-    if (!claim || claim->touch == 0 || claim->touch != command->target)
-        return -ESTALE;
-    claim->doomed = true;
-    naive__sweep(model, CAUSE_UNTOUCHED, true, false, command->stamp_ms);
     return 0;
 }
 

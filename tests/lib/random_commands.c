@@ -264,29 +264,6 @@ static void choose_forced(struct random_commands *r, struct command *command)
         command->token = claim->token;
 }
 
-/* END: mostly of a claim that nothing else ends. */
-static void choose_ended(struct random_commands *r, struct command *command)
-{
-    const struct naive_claim *claim = NULL;
-    for (int tries = 0; tries < 6; tries++) {
-        claim = some_claim(r);
-        if (!claim || (claim->token && claim->release != RELEASE_CLOSE))
-            break;
-    }
-    command->lock = some_lock(r);
-    command->name = name_of_file(r);
-    command->token = below(r, r->model->token + 2);
-    if (!claim || chance(r, 5))
-        return;
-    if (chance(r, 92))
-        command->node = claim->node;
-    command->token = claim->token;
-    if (chance(r, 90)) {
-        command->lock = claim->lock;
-        command->name = span_of(claim->name);
-    }
-}
-
 /* END_DELAY: of one that lasts, was, or never was. */
 static void choose_delay(struct random_commands *r, struct command *command)
 {
@@ -318,14 +295,9 @@ static void choose_settings(struct random_commands *r, struct command *command)
     if (chance(r, 2))
         command->limit = chance(r, 50) ? LIMIT_CLAIMS + 1 : UINT32_MAX;
     command->ttl_ms = chance(r, 50) ? 0 : 20000 + (uint32_t)below(r, 5);
-    command->release =
-        chance(r, 40) ? RELEASE_CLOSE : RELEASE_EXIT + (enum release_mode)below(r, 3);
+    command->release = RELEASE_CLOSE;
     if (chance(r, 3))
         command->release = chance(r, 50) ? 0 : RELEASE_NEVER + 1;
-    if (unlimited && chance(r, r->profile->lockfiles)) {
-        command->attributes |= ATTRIBUTE_LIMIT | ATTRIBUTE_RELEASE;
-        command->release = chance(r, 70) ? RELEASE_UNLINK : RELEASE_TOUCH;
-    }
     command->delay_ms = chance(r, r->profile->delays) ? 1000 + (uint32_t)below(r, 5) : 0;
 }
 
@@ -400,117 +372,6 @@ static void choose_data(struct random_commands *r, struct command *command)
     command->data.data = data;
 }
 
-/* WRITE and TRUNCATE name a claim by creating instead of its handle. */
-static void choose_no_handle(struct random_commands *r, struct command *command)
-{
-    const struct naive_claim *claim = some_creator(r);
-    if (!claim)
-        return;
-    command->handle = 0;
-    if (chance(r, 90))
-        command->node = claim->node;
-    command->lock = claim->lock;
-    command->name = chance(r, 95) ? span_of(claim->name) : name_of_file(r);
-    command->token = chance(r, 95) ? claim->token : below(r, r->model->token + 2);
-}
-
-static const struct naive_file *file_of(const struct random_commands *r,
-                                        const struct naive_claim *claim)
-{
-    return naive_file(r->model, claim->lock, span_of(claim->name));
-}
-
-/* A claim by creating on a directory, if there is one. */
-static const struct naive_claim *some_directory(struct random_commands *r)
-{
-    const struct naive_claim *claim = NULL;
-    for (int tries = 0; tries < 12; tries++) {
-        const struct naive_claim *other = some_creator(r);
-        if (other && other->kind == CLAIM_CREATE)
-            claim = other;
-        if (claim && file_of(r, claim)->body->type == FILE_DIRECTORY)
-            break;
-    }
-    return claim;
-}
-
-/* Changes to a claim that is named by its token. */
-static void choose_by_token(struct random_commands *r, struct command *command)
-{
-    static const enum command_type types[] = {COMMAND_WRITE, COMMAND_WRITE, COMMAND_TRUNCATE,
-                                              COMMAND_SET_CLAIM};
-    const struct naive_claim *claim = some_creator(r);
-    command->type = types[below(r, sizeof(types) / sizeof(types[0]))];
-    command->lock = some_lock(r);
-    command->name = name_of_file(r);
-    command->attributes = (uint32_t)below(r, 8);
-    choose_attributes(r, command);
-    if (command->type == COMMAND_WRITE || command->type == COMMAND_TRUNCATE)
-        choose_data(r, command);
-    command->handle = 0;
-    if (!claim)
-        return;
-    if (chance(r, 95))
-        command->node = claim->node;
-    command->lock = claim->lock;
-    command->name = span_of(claim->name);
-    command->token = chance(r, 95) ? claim->token : below(r, r->model->token + 2);
-}
-
-static uint64_t some_lockfiles(struct random_commands *r)
-{
-    for (int tries = 0; tries < 10; tries++) {
-        uint64_t id = some_lock(r);
-        const struct naive_lock *lock = naive_lock(r->model, id);
-        if (lock && lock->limit == 0 &&
-            (lock->release == RELEASE_UNLINK || lock->release == RELEASE_TOUCH))
-            return id;
-    }
-    return some_lock(r);
-}
-
-/* What makes claims by creating, and ends directories. */
-static void choose_lockfile(struct random_commands *r, struct command *command)
-{
-    static const enum command_type types[] = {COMMAND_LINK,    COMMAND_LINK,   COMMAND_SYMLINK,
-                                              COMMAND_RENAME,  COMMAND_RENAME, COMMAND_MKDIR,
-                                              COMMAND_ACQUIRE, COMMAND_RMDIR};
-    static char target[LIMIT_CONTENT_BYTES];
-    const struct naive_claim *claim = some_creator(r);
-    command->type = types[below(r, sizeof(types) / sizeof(types[0]))];
-    if (command->type == COMMAND_ACQUIRE)
-        choose_acquire(r, command);
-    if (command->type == COMMAND_RMDIR)
-        claim = some_directory(r);
-    command->lock = some_lockfiles(r);
-    command->name = chance(r, 90) ? name_of_file(r) : name_of_lock(r);
-    command->from = name_of_file(r);
-    command->token = 1 + below(r, r->model->token + 2);
-    command->ttl_ms = 10000 + (uint32_t)below(r, 3);
-    command->process.pid = (uint32_t)below(r, 1000);
-    command->pid_namespace = (struct pid_namespace){command->process.pid % 3, 6};
-    choose_attributes(r, command);
-    if (command->type == COMMAND_SYMLINK) {
-        command->data.len = 1 + (chance(r, 80) ? below(r, 40) : below(r, sizeof(target)));
-        memset(target, 'a' + (int)below(r, 26), sizeof(target));
-        command->data.data = target;
-    }
-    if (command->type == COMMAND_MKDIR) {
-        command->token = 0;
-        command->kind = chance(r, 90) ? CLAIM_CREATE : 0;
-    }
-    if (!claim || command->type == COMMAND_ACQUIRE || command->type == COMMAND_SYMLINK ||
-        command->type == COMMAND_MKDIR || chance(r, 4))
-        return;
-    command->lock = claim->lock;
-    command->from = span_of(claim->name);
-    command->token = chance(r, 95) ? claim->token : command->token;
-    if (chance(r, 90))
-        command->node = claim->node;
-    if (command->type == COMMAND_RMDIR)
-        command->name = span_of(claim->name);
-}
-
 static void choose_incarnation(struct random_commands *r, struct command *command)
 {
     const struct naive_session *session = naive_session(r->model, command->node);
@@ -524,7 +385,6 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
     /* The data directory stays mostly where it was; some are on no local filesystem. */
     command->file_device = 1 + chance(r, 5);
     command->file_inode = chance(r, 10) ? 0 : command->node + chance(r, 5);
-    command->claims_survive = chance(r, 70);
     command->lapsed = chance(r, 10);
     static struct promised_handles promised;
     promised.len = 0;
@@ -564,34 +424,10 @@ static void choose_lost(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_doomed(r);
     command->clean = chance(r, 30);
-    command->untouched = chance(r, 30);
     command->token = below(r, r->model->token + 2);
     if (!claim)
         return;
     command->token = claim->token;
-    if (chance(r, 95))
-        command->node = claim->node;
-}
-
-static const struct naive_claim *some_touched(struct random_commands *r)
-{
-    const struct naive_claim *claim = NULL;
-    for (int tries = 0; tries < 10; tries++) {
-        claim = some_claim(r);
-        if (!claim || claim->touch)
-            break;
-    }
-    return claim;
-}
-
-static void choose_touched(struct random_commands *r, struct command *command)
-{
-    const struct naive_claim *claim = some_touched(r);
-    command->token = below(r, r->model->token + 2);
-    if (!claim)
-        return;
-    command->token = claim->token;
-    command->target = claim->touch - chance(r, 20);
     if (chance(r, 95))
         command->node = claim->node;
 }
@@ -634,14 +470,6 @@ static void choose_ttl(struct random_commands *r, struct command *command)
 /* SETTINGS, TOKEN_FLOOR. */
 static void choose_cluster(struct random_commands *r, struct command *command)
 {
-    if (command->type == COMMAND_SETTINGS && chance(r, 50)) {
-        command->type = COMMAND_CREATE_DEFAULT_DIRECTORY;
-        command->name = r->names[below(r, r->profile->names)];
-        command->mode = 01777;
-        command->release = RELEASE_UNLINK;
-        command->delay_ms = chance(r, 50) ? 1000 : 0;
-        return;
-    }
     command->ttl_ms = chance(r, 20) ? 0 : 30000 + (uint32_t)below(r, 5);
     command->election_ms = (uint32_t)next_random(r);
     command->heartbeat_ms = (uint32_t)next_random(r);
@@ -672,19 +500,13 @@ void random_commands_next(struct random_commands *r, struct command *command)
     const struct naive_session *talking = naive_session(r->model, command->node);
     if ((!talking || talking->ended) && chance(r, 50))
         command->type = COMMAND_INCARNATION;
-    bool lockfiles = command->type != COMMAND_INCARNATION && chance(r, r->profile->lockfiles);
-    if (lockfiles && chance(r, 65))
-        choose_lockfile(r, command);
-    else if (lockfiles)
-        choose_by_token(r, command);
-    switch (lockfiles ? 0 : command->type) {
+    switch (command->type) {
     case COMMAND_INCARNATION:
         choose_incarnation(r, command);
         break;
     case COMMAND_MKDIR:
         command->lock = chance(r, r->profile->deep) ? deepest_lock(r) : some_lock(r);
         command->name = name_of_lock(r);
-        command->kind = chance(r, 95) ? 0 : CLAIM_CREATE;
         command->attributes = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID;
         choose_attributes(r, command);
         break;
@@ -712,8 +534,6 @@ void random_commands_next(struct random_commands *r, struct command *command)
     case COMMAND_WRITE:
     case COMMAND_TRUNCATE:
         choose_data(r, command);
-        if (chance(r, 30))
-            choose_no_handle(r, command);
         break;
     case COMMAND_SET_LOCK:
         choose_settings(r, command);
@@ -722,9 +542,6 @@ void random_commands_next(struct random_commands *r, struct command *command)
         choose_creator(r, command);
         command->attributes = (uint32_t)below(r, 8);
         choose_attributes(r, command);
-        break;
-    case COMMAND_END:
-        choose_ended(r, command);
         break;
     case COMMAND_FORCE:
         choose_forced(r, command);
@@ -737,10 +554,6 @@ void random_commands_next(struct random_commands *r, struct command *command)
         break;
     case COMMAND_REFUSED:
         command->error = -1 - (int)below(r, 60); /* neither EPROTO nor EALREADY */
-        break;
-    case COMMAND_TOUCH:
-    case COMMAND_EXPIRE_TOUCH:
-        choose_touched(r, command);
         break;
     case COMMAND_SET_TTL:
         choose_ttl(r, command);

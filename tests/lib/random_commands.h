@@ -24,13 +24,12 @@ struct profile {
     uint32_t waits;
     uint32_t shared;
     uint32_t creates;
-    uint32_t fcntls;    /* of the claims that are not by creating */
-    uint32_t owners;    /* of these, of each node */
-    uint32_t ranges;    /* of these, those that are not of whole files */
-    uint32_t deep;      /* MKDIRs that go to the deepest lock */
-    uint32_t limit;     /* the highest one that is set */
-    uint32_t lockfiles; /* commands of directories for old programs, where there are any */
-    uint32_t delays;    /* of the settings of a delay, those that are not 0 */
+    uint32_t fcntls; /* of the claims that are not by creating */
+    uint32_t owners; /* of these, of each node */
+    uint32_t ranges; /* of these, those that are not of whole files */
+    uint32_t deep;   /* MKDIRs that go to the deepest lock */
+    uint32_t limit;  /* the highest one that is set */
+    uint32_t delays; /* of the settings of a delay, those that are not 0 */
     uint32_t wrong_permille;
     uint8_t weights[COMMAND_TYPES];
 };

@@ -2,44 +2,14 @@
 #include "random_commands.h"
 
 /* In the order of enum command_type, from INCARNATION to END_DELAY; behind them, the same for all:
- * LOSE, REFUSED, TOUCH, SET_TTL, EXPIRE_CLAIM, EXPIRE_SESSION, SUSPECT, SOUND, EXPIRE_TOUCH,
+ * LOSE, REFUSED, SET_TTL, EXPIRE_CLAIM, EXPIRE_SESSION, SUSPECT, SOUND,
  * SETTINGS and TOKEN_FLOOR. */
 #define WEIGHTS(...)                                                                               \
     {                                                                                              \
-        0, __VA_ARGS__, 5, 1, 4, 1, 7, 1, 4, 5, 2, 1, 1                                            \
+        0, __VA_ARGS__, 5, 1, 1, 7, 1, 4, 5, 1, 1                                                  \
     }
 
 const struct profile random_profiles[] = {
-    {
-        .name = "lockfiles",
-        .limits = {.locks = 5,
-                   .claims = 30,
-                   .waiters = 10,
-                   .sessions = 6,
-                   .results = 60,
-                   .names_bytes = 400,
-                   .contents_bytes = 20000},
-        .steps_share = 20,
-        .run_steps = 5000,
-        .check_steps = 1,
-        .nodes = 3,
-        .handles = 12,
-        .names = 24,
-        .name_bytes = 20,
-        .data_bytes = 4200,
-        .at_root = 30,
-        .waits = 50,
-        .shared = 30,
-        .creates = 60,
-        .fcntls = 30,
-        .owners = 4,
-        .deep = 10,
-        .limit = 2,
-        .lockfiles = 70,
-        .delays = 20,
-        .wrong_permille = 10,
-        .weights = WEIGHTS(1, 6, 6, 60, 20, 6, 20, 20, 10, 5, 6, 3, 3, 3, 3),
-    },
     {
         .name = "tiny",
         .limits = {.locks = 5,
@@ -66,10 +36,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 20,
         .limit = 4,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 20,
-        .weights = WEIGHTS(1, 10, 5, 60, 12, 6, 6, 8, 12, 4, 3, 3, 3, 3, 3),
+        .weights = WEIGHTS(1, 10, 5, 60, 12, 6, 6, 8, 12, 4, 3, 3, 3, 3),
     },
     {
         .name = "crowd",
@@ -97,10 +66,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 3,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 10,
-        .weights = WEIGHTS(1, 2, 1, 100, 25, 15, 6, 12, 3, 2, 2, 2, 3, 2, 2),
+        .weights = WEIGHTS(1, 2, 1, 100, 25, 15, 6, 12, 3, 2, 2, 2, 2, 2),
     },
     {
         .name = "root",
@@ -128,10 +96,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 2,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 10,
-        .weights = WEIGHTS(1, 3, 2, 90, 25, 12, 8, 10, 5, 2, 2, 2, 3, 2, 2),
+        .weights = WEIGHTS(1, 3, 2, 90, 25, 12, 8, 10, 5, 2, 2, 2, 2, 2),
     },
     {
         .name = "numbered",
@@ -159,10 +126,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 4,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 10,
-        .weights = WEIGHTS(1, 6, 3, 90, 25, 12, 8, 10, 5, 2, 2, 2, 3, 2, 2),
+        .weights = WEIGHTS(1, 6, 3, 90, 25, 12, 8, 10, 5, 2, 2, 2, 2, 2),
     },
     {
         .name = "deep",
@@ -190,10 +156,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 70,
         .limit = 2,
-        .lockfiles = 6,
         .delays = 20,
         .wrong_permille = 15,
-        .weights = WEIGHTS(1, 45, 22, 50, 14, 6, 6, 14, 3, 2, 8, 3, 2, 1, 1),
+        .weights = WEIGHTS(1, 45, 22, 50, 14, 6, 6, 14, 3, 2, 8, 3, 1, 1),
     },
     {
         .name = "restarts",
@@ -221,10 +186,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 3,
-        .lockfiles = 6,
         .delays = 50,
         .wrong_permille = 120,
-        .weights = WEIGHTS(12, 6, 3, 90, 10, 6, 4, 8, 4, 2, 2, 2, 2, 2, 6),
+        .weights = WEIGHTS(12, 6, 3, 90, 10, 6, 4, 8, 4, 2, 2, 2, 2, 6),
     },
     {
         .name = "contents",
@@ -252,10 +216,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 2,
-        .lockfiles = 6,
         .delays = 10,
         .wrong_permille = 10,
-        .weights = WEIGHTS(1, 3, 2, 40, 10, 5, 5, 5, 60, 25, 1, 1, 2, 1, 1),
+        .weights = WEIGHTS(1, 3, 2, 40, 10, 5, 5, 5, 60, 25, 1, 1, 1, 1),
     },
     {
         .name = "long names",
@@ -283,10 +246,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 30,
         .limit = 3,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 10,
-        .weights = WEIGHTS(1, 12, 6, 60, 12, 6, 6, 6, 4, 2, 2, 2, 2, 2, 2),
+        .weights = WEIGHTS(1, 12, 6, 60, 12, 6, 6, 6, 4, 2, 2, 2, 2, 2),
     },
     {
         .name = "wide",
@@ -314,10 +276,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 20,
         .limit = 4,
-        .lockfiles = 6,
         .delays = 30,
         .wrong_permille = 5,
-        .weights = WEIGHTS(0, 10, 3, 110, 12, 8, 6, 6, 8, 3, 3, 3, 3, 1, 1),
+        .weights = WEIGHTS(0, 10, 3, 110, 12, 8, 6, 6, 8, 3, 3, 3, 1, 1),
     },
     {
         .name = "owners",
@@ -345,10 +306,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 3,
-        .lockfiles = 6,
         .delays = 10,
         .wrong_permille = 5,
-        .weights = WEIGHTS(1, 3, 2, 90, 12, 14, 3, 8, 4, 2, 6, 2, 3, 2, 2),
+        .weights = WEIGHTS(1, 3, 2, 90, 12, 14, 3, 8, 4, 2, 6, 2, 2, 2),
     },
     {
         .name = "limits",
@@ -376,10 +336,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 4,
-        .lockfiles = 6,
         .delays = 10,
         .wrong_permille = 5,
-        .weights = WEIGHTS(1, 3, 2, 90, 18, 10, 5, 8, 4, 2, 30, 2, 4, 3, 2),
+        .weights = WEIGHTS(1, 3, 2, 90, 18, 10, 5, 8, 4, 2, 30, 2, 3, 2),
     },
     {
         .name = "delays",
@@ -407,10 +366,9 @@ const struct profile random_profiles[] = {
         .ranges = 40,
         .deep = 10,
         .limit = 3,
-        .lockfiles = 6,
         .delays = 85,
         .wrong_permille = 10,
-        .weights = WEIGHTS(10, 5, 8, 70, 10, 8, 4, 6, 4, 2, 8, 2, 4, 3, 16),
+        .weights = WEIGHTS(10, 5, 8, 70, 10, 8, 4, 6, 4, 2, 8, 2, 3, 16),
     },
 };
 

@@ -43,10 +43,6 @@ const char *const random_stat_names[RANDOM_STATS] = {
     [STAT_TO_NUMBER] = "limits from unlimited to a number",
     [STAT_LIMITS_EINVAL] = "limits that cannot be now",
     [STAT_SETTINGS_EINVAL] = "settings that can never be",
-    [STAT_EXIT_GRANTS] = "claims until exit",
-    [STAT_EXIT_CLOSED] = "claims until exit that a close left",
-    [STAT_EXIT_ENDED] = "claims until exit that ended by it",
-    [STAT_ENDED] = "claims that ended by an exit",
     [STAT_FORCED_TOKENS] = "claims forced by token",
     [STAT_FORCED_FILES] = "files forced",
     [STAT_FORCED_CLAIMS] = "claims that these ended",
@@ -77,7 +73,6 @@ const char *const random_stat_names[RANDOM_STATS] = {
     [STAT_ENOTEMPTY] = "ENOTEMPTY",
     [STAT_EBUSY] = "EBUSY",
     [STAT_EPERM] = "EPERM",
-    [STAT_EOPNOTSUPP] = "EOPNOTSUPP",
     [STAT_EINVAL] = "EINVAL",
     [STAT_ENOENT] = "ENOENT",
     [STAT_ESTALE] = "ESTALE",
@@ -92,8 +87,6 @@ const char *const random_stat_names[RANDOM_STATS] = {
     [STAT_DEADLOCKS] = "cycles that are told of",
     [STAT_EALREADY] = "EALREADY",
     [STAT_EAGAIN_SESSIONS] = "EAGAIN of sessions",
-    [STAT_SURVIVED] = "claims that went on",
-    [STAT_UNANSWERED] = "of these unanswered",
     [STAT_STAYED] = "sessions that stayed beside a new one",
     [STAT_LAPSED] = "sessions that lapsed",
     [STAT_LOST] = "claims lost",
@@ -109,30 +102,13 @@ const char *const random_stat_names[RANDOM_STATS] = {
     [STAT_SUSPECT_HAND_OFFS] = "hand-offs past a suspect",
     [STAT_SOUND_HAND_OFFS] = "hand-offs to who is sound again",
     [STAT_PASSED_OVER] = "grants at once past suspects",
-    [STAT_TOUCHES] = "touches",
-    [STAT_WRITE_TOUCHES] = "of these by writing",
-    [STAT_UNTOUCHED] = "claims that were not touched",
-    [STAT_TOUCHED_SINCE] = "expiries of touches that are void",
     [STAT_REVOKED_WRITES] = "writes through what is revoked",
     [STAT_SETTINGS] = "settings of the cluster",
     [STAT_TTLS_SET] = "TTLs of the cluster that were set",
-    [STAT_DEFAULT_DIRECTORY] = "locks that a cluster begins with",
     [STAT_TTLS_EINVAL] = "TTLs of the cluster that can never be",
     [STAT_FLOORS] = "floors of tokens",
     [STAT_REFUSED] = "commands refused for room",
     [STAT_FORCED_AGAIN] = "what was forced already",
-    [STAT_LINKS] = "links",
-    [STAT_LINKS_MANY] = "of these with more than two names",
-    [STAT_SYMLINKS] = "symlinks",
-    [STAT_RENAMES] = "renames",
-    [STAT_RENAMES_OPEN] = "of these with a handle",
-    [STAT_RENAMES_AGAIN] = "renames onto another name of the file",
-    [STAT_CLAIMED_DIRECTORIES] = "mkdirs that claim",
-    [STAT_REMOVED_DIRECTORIES] = "rmdirs of claims",
-    [STAT_WRITES_BY_TOKEN] = "writes without a handle",
-    [STAT_CANCELLED_CREATIONS] = "claims given up by name",
-    [STAT_ENOTDIR] = "ENOTDIR",
-    [STAT_EISDIR] = "EISDIR",
 };
 
 static bool is_held(const struct naive_model *model, uint64_t lock)
@@ -267,17 +243,9 @@ static void count_effect(struct random_stats *stats, const struct command *comma
     counts[STAT_FCNTL_UNLOCKS] += ended && command->type == COMMAND_UNLOCK &&
                                   effect->kind == CLAIM_FCNTL && effect->cause == CAUSE_RELEASED;
     counts[STAT_CANCELLED_CLAIMS] += ended && effect->cause == CAUSE_CANCELLED;
-    counts[STAT_CANCELLED_CREATIONS] += ended && effect->cause == CAUSE_CANCELLED &&
-                                        effect->kind == CLAIM_CREATE &&
-                                        effect->handle != command->handle;
     counts[STAT_CANCELLED_WAITS] += dropped && effect->cause == CAUSE_CANCELLED;
     counts[STAT_ENDED_BY_INCARNATION] += effect->cause == CAUSE_INCARNATION;
-    counts[STAT_ENDED] += ended && effect->cause == CAUSE_EXITED;
-    counts[STAT_EXIT_ENDED] += ended && effect->cause == CAUSE_EXITED &&
-                               effect->kind == CLAIM_CREATE && effect->release == RELEASE_EXIT;
     counts[STAT_FORCED_CLAIMS] += effect->type == EFFECT_REVOKED;
-    counts[STAT_SURVIVED] += effect->type == EFFECT_SURVIVED;
-    counts[STAT_UNANSWERED] += effect->type == EFFECT_SURVIVED && effect->unanswered;
     counts[STAT_LOST] += ended && effect->cause == CAUSE_LOST;
     counts[STAT_LOST_CLEAN] += ended && effect->cause == CAUSE_LOST && !effect->unclean;
     counts[STAT_REVOKED_LOST] +=
@@ -290,9 +258,6 @@ static void count_effect(struct random_stats *stats, const struct command *comma
         effect->type == EFFECT_GRANTED && command->type == COMMAND_SUSPECT;
     counts[STAT_SOUND_HAND_OFFS] +=
         effect->type == EFFECT_GRANTED && command->type == COMMAND_SOUND;
-    counts[STAT_TOUCHES] += effect->type == EFFECT_TOUCHED;
-    counts[STAT_WRITE_TOUCHES] += effect->type == EFFECT_TOUCHED && command->type == COMMAND_WRITE;
-    counts[STAT_UNTOUCHED] += ended && effect->cause == CAUSE_UNTOUCHED;
     counts[STAT_FORCED_WAITS] += dropped && effect->cause == CAUSE_FORCED;
     counts[STAT_DELAYS] += effect->type == EFFECT_DELAYED;
 }
@@ -300,22 +265,19 @@ static void count_effect(struct random_stats *stats, const struct command *comma
 static void count_error(struct random_stats *stats, const struct command *command, int error)
 {
     static const enum random_stat by_error[] = {
-        [EEXIST] = STAT_EEXIST,         [EWOULDBLOCK] = STAT_EWOULDBLOCK,
-        [ENOLCK] = STAT_ENOLCK,         [ENOSPC] = STAT_ENOSPC,
-        [EFBIG] = STAT_EFBIG,           [ENAMETOOLONG] = STAT_ENAMETOOLONG,
-        [ENOTEMPTY] = STAT_ENOTEMPTY,   [EBUSY] = STAT_EBUSY,
-        [EPERM] = STAT_EPERM,           [EINVAL] = STAT_EINVAL,
-        [ENOENT] = STAT_ENOENT,         [ESTALE] = STAT_ESTALE,
-        [EPROTO] = STAT_EPROTO,         [EDEADLK] = STAT_EDEADLK,
-        [ENODATA] = STAT_ENODATA,       [EALREADY] = STAT_EALREADY,
-        [ENOTDIR] = STAT_ENOTDIR,       [EISDIR] = STAT_EISDIR,
-        [EOPNOTSUPP] = STAT_EOPNOTSUPP,
+        [EEXIST] = STAT_EEXIST,       [EWOULDBLOCK] = STAT_EWOULDBLOCK,
+        [ENOLCK] = STAT_ENOLCK,       [ENOSPC] = STAT_ENOSPC,
+        [EFBIG] = STAT_EFBIG,         [ENAMETOOLONG] = STAT_ENAMETOOLONG,
+        [ENOTEMPTY] = STAT_ENOTEMPTY, [EBUSY] = STAT_EBUSY,
+        [EPERM] = STAT_EPERM,         [EINVAL] = STAT_EINVAL,
+        [ENOENT] = STAT_ENOENT,       [ESTALE] = STAT_ESTALE,
+        [EPROTO] = STAT_EPROTO,       [EDEADLK] = STAT_EDEADLK,
+        [ENODATA] = STAT_ENODATA,     [EALREADY] = STAT_EALREADY,
     };
     uint64_t *counts = stats->counts;
     counts[STAT_REVOKED_WRITES] +=
         command->type == COMMAND_WRITE && error == -EPERM && stats->is_revoked;
     counts[STAT_EXPIRED_VOID] += command->type == COMMAND_EXPIRE_CLAIM;
-    counts[STAT_TOUCHED_SINCE] += command->type == COMMAND_EXPIRE_TOUCH;
     if (command->type == COMMAND_REFUSED && error == command->error)
         counts[STAT_REFUSED]++;
     else if (command->type == COMMAND_INCARNATION && error == -EAGAIN)
@@ -323,8 +285,7 @@ static void count_error(struct random_stats *stats, const struct command *comman
     else if (command->type == COMMAND_INCARNATION && error == -ENOSPC)
         counts[STAT_ENOSPC_SESSIONS]++;
     else if (command->type == COMMAND_SET_LOCK && error == -EINVAL)
-        counts[command->limit > LIMIT_CLAIMS || command->release < RELEASE_CLOSE ||
-                       command->release > RELEASE_TOUCH
+        counts[command->limit > LIMIT_CLAIMS || command->release != RELEASE_CLOSE
                    ? STAT_SETTINGS_EINVAL
                    : STAT_LIMITS_EINVAL]++;
     else if (command->type == COMMAND_SET_TTL && error == -EINVAL)
@@ -370,7 +331,6 @@ static void count_acquire(struct random_stats *stats, const struct naive_model *
     counts[STAT_PASSED_OVER] += stats->passed_over;
     counts[STAT_LOCK_TTL] += lock->ttl_ms != 0;
     counts[STAT_FCNTL_GRANTS] += command->kind == CLAIM_FCNTL;
-    counts[STAT_EXIT_GRANTS] += command->kind == CLAIM_CREATE && result->release == RELEASE_EXIT;
     counts[STAT_UPGRADES] += converts && command->claim_mode == CLAIM_EXCLUSIVE;
     counts[STAT_UPGRADES_PAST] += converts && command->claim_mode == CLAIM_EXCLUSIVE && waited_for;
     counts[STAT_DOWNGRADES] += converts && command->claim_mode == CLAIM_SHARED;
@@ -411,39 +371,6 @@ static void count_end_of_delay(struct random_stats *stats, const struct naive_mo
     }
 }
 
-/* What is done in directories for old programs; false where it is something else. */
-static bool count_lockfiles(struct random_stats *stats, const struct naive_model *model,
-                            const struct command *command, const struct command_result *result)
-{
-    uint64_t *counts = stats->counts;
-    const struct naive_file *file = naive_file(model, command->lock, command->name);
-    const struct naive_claim *made = naive_creator(model, command->lock, command->name);
-    switch (command->type) {
-    case COMMAND_LINK:
-        counts[STAT_LINKS]++;
-        counts[STAT_LINKS_MANY] += naive_links(model, file->body) > 2;
-        return true;
-    case COMMAND_SYMLINK:
-        counts[STAT_SYMLINKS]++;
-        return true;
-    case COMMAND_RENAME:
-        counts[result->already_held ? STAT_RENAMES_AGAIN : STAT_RENAMES]++;
-        counts[STAT_RENAMES_OPEN] += !result->already_held && made->handle >> 63 == 0;
-        return true;
-    case COMMAND_MKDIR:
-        counts[STAT_CLAIMED_DIRECTORIES] += result->token != 0;
-        return result->token != 0;
-    case COMMAND_RMDIR:
-        counts[STAT_REMOVED_DIRECTORIES] += command->token != 0;
-        return command->token != 0;
-    case COMMAND_WRITE:
-        counts[STAT_WRITES_BY_TOKEN] += command->handle == 0;
-        return command->handle == 0;
-    default:
-        return false;
-    }
-}
-
 void random_stats_after(struct random_stats *stats, const struct naive_model *model,
                         const struct command *command, const struct command_result *result,
                         const struct effect *effects, size_t effects_count)
@@ -461,8 +388,6 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
         count_error(stats, command, result->error);
         return;
     }
-    if (count_lockfiles(stats, model, command, result))
-        return;
     bool range = command->kind == CLAIM_FCNTL &&
                  (command->range_start != 0 || command->range_end != UINT64_MAX);
     counts[STAT_RANGE_UNLOCKS] += range && command->type == COMMAND_UNLOCK;
@@ -471,17 +396,6 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
     switch (command->type) {
     case COMMAND_ACQUIRE:
         count_acquire(stats, model, command, result);
-        break;
-    case COMMAND_LINK:
-    case COMMAND_SYMLINK:
-    case COMMAND_RENAME: /* count_lockfiles() */
-        break;
-    case COMMAND_RELEASE:
-        for (size_t i = 0; i < model->claims.count; i++) {
-            const struct naive_claim *claim = naive_claim_at(model, i);
-            counts[STAT_EXIT_CLOSED] +=
-                claim->node == command->node && claim->handle == command->handle;
-        }
         break;
     case COMMAND_UNLOCK:
         counts[STAT_UNLOCKS_ELSEWHERE] += stats->elsewhere;
@@ -537,40 +451,7 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
     case COMMAND_SET_TTL:
         counts[STAT_TTLS_SET]++;
         break;
-    case COMMAND_CREATE_DEFAULT_DIRECTORY:
-        counts[STAT_DEFAULT_DIRECTORY]++;
-        break;
-    case COMMAND_FILE_CREATE:
-    case COMMAND_FILE_LINK:
-    case COMMAND_FILE_UNLINK:
-    case COMMAND_FILE_RENAME:
-    case COMMAND_FILE_WRITE:
-    case COMMAND_FILE_SETATTR:
-    case COMMAND_FILE_UNDO:
-    case COMMAND_END_ORPHANS:
-    case COMMAND_JOIN:
-    case COMMAND_INVITE:
-    case COMMAND_REPLACE:
-    case COMMAND_LEAVE:
-    case COMMAND_LEAD:
-    case COMMAND_MEMBER:
-    case COMMAND_LEFT:
-    case COMMAND_DESCRIBE:
-    case COMMAND_FORMAT:
-    case COMMAND_COMPARE:
-    case COMMAND_DIGEST:
-    case COMMAND_BACKED_UP:
-    case COMMAND_QUARANTINE_LEFT:
-    case COMMAND_END_QUARANTINE:
-    case COMMAND_DECLARE_DEAD:
-    case COMMAND_TRUNCATE:
-    case COMMAND_SET_CLAIM:
-    case COMMAND_END:
-    case COMMAND_LOSE:
-    case COMMAND_REFUSED:
-    case COMMAND_TOUCH:
-    case COMMAND_SOUND:
-    case COMMAND_EXPIRE_TOUCH:
+    default:
         break;
     }
 }

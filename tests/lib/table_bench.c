@@ -68,7 +68,7 @@ uint64_t table_bench_seq(const struct table_bench *bench, uint64_t node)
     return bench->seqs[node];
 }
 
-int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host, bool claims_survive)
+int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host)
 {
     struct session_view session = {0};
     lock_table_get_session(bench->table, node, &session);
@@ -78,8 +78,7 @@ int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host, bo
                               .replaces = session.incarnation,
                               .boot_id = {host, 1},
                               .file_device = 8,
-                              .file_inode = 100 + host,
-                              .claims_survive = claims_survive};
+                              .file_inode = 100 + host};
     struct command_result result = table_bench_apply(bench, &command);
     if (!result.error) {
         bench->incarnations[node] = command.incarnation;

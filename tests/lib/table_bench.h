@@ -27,7 +27,7 @@ struct command_result table_bench_say(struct table_bench *bench, uint64_t node,
 uint64_t table_bench_seq(const struct table_bench *bench, uint64_t node);
 /* A daemon starts: another incarnation, which names the one that the table has. `host` tells the
  * machine and the file: equal ones prove that the last daemon is dead. */
-int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host, bool claims_survive);
+int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host);
 /* The lock, made by node 1. */
 uint64_t table_bench_mkdir(struct table_bench *bench, const char *name);
 struct command table_bench_acquire(uint64_t lock, const char *name, uint64_t handle,
