@@ -206,12 +206,11 @@ def waits_of_the_lost(node):
     b.kill()
 
 
-def of_exit(node):
-    """A claim whose process has closed it already."""
-    lock = Lock(node, "exit")
-    t.put(lock.path + "/.release", "exit\n")
+def of_token(node):
+    """What `token` says after a claim was revoked."""
+    lock = Lock(node, "numbers")
     a, b = t.Agent(), t.Agent()
-    a.close(a.acquire(lock.file))
+    a.acquire(lock.file)
     token = int(a.cat(lock.path + "/token"))
     fb = b.plain(lock.path + "/y")
     lock.enqueue(b, "flock", fb, t.EXCLUSIVE)
@@ -225,13 +224,14 @@ def of_exit(node):
          "the log names it")
     a.kill()
     t.same(lock.holders(), [b.pid], "its end ends nothing any more")
-    t.same(int(t.cat(lock.path + "/token")), b.token_of(fb), "and bystanders look again")
+    t.ok(t.wait_until(lambda: t.outcome(t.cat, lock.path + "/token") == "%d\n" % b.token_of(fb)),
+         "and bystanders look again")
     b.kill()
 
     t.put(lock.path + "/.limit", "2\n")
     a = t.Agent()
-    a.close(a.acquire(lock.file))
-    a.close(a.acquire(lock.path + "/y"))
+    a.acquire(lock.file)
+    a.acquire(lock.path + "/y")
     tokens = [int(row.token) for row in t.rows(lock.path + "/holders")]
     t.same(int(a.cat(lock.path + "/token")), tokens[1], "of two the process reads the larger number")
     t.force(lock.path + "/y")
@@ -259,7 +259,7 @@ def ioctl_force(fd):
 def test():
     t.ACTS.update(acquire_rw=acquire_rw, fcntl_file=fcntl_file, ioctl_force=ioctl_force)
     node = t.Node("--drain-timeout", "5").start()
-    for part in (of_all_kinds, of_exit, who, nothing_there, several, waits_of_the_lost):
+    for part in (of_all_kinds, of_token, who, nothing_there, several, waits_of_the_lost):
         t.note(part.__name__)
         part(node)
 

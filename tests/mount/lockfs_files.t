@@ -166,27 +166,20 @@ def story(node):
     t.same([event["cause"] for event in some(node, lock=shown, file="g", event="released")],
            ["unlinked"], "unlink by its own process is a release")
 
-    for setting, value in ((".limit", "3"), (".ttl", "7.500"), (".release", "exit"),
-                           (".delay", "1")):
+    for setting, value in ((".limit", "3"), (".ttl", "7.500"), (".delay", "1")):
         t.put(os.fsdecode(path) + "/" + setting, value)
     os.chmod(path, 0o750)
     os.chown(path, 1, 2)
     t.same([(event["setting"], event["value"]) for event in some(node, lock=shown,
                                                                  event="setting")],
-           [(".limit", "3"), (".ttl", "7.500"), (".release", "exit"), (".delay", "1"),
+           [(".limit", "3"), (".ttl", "7.500"), (".delay", "1"),
             ("mode", "0750"), ("uid", "1"), ("gid", "2")], "settings, with their values")
-    c = t.Agent()
-    c.close(c.open(path + b"/h", t.CLAIM))
-    c.kill()
-    t.ok(t.wait_until(lambda: some(node, lock=shown, event="released", cause="exited")),
-         "the end of a process")
 
     os.mkdir(node.path("short"))
     t.ok(t.wait_until(lambda: wrong_idiom(a, node.path("short", "x")) or
                       some(node, event="short_claim", lock="/short", file="x", pid=a.pid)),
          "the wrong idiom")
 
-    t.put(os.fsdecode(path) + "/.release", "close")
     a.open(path + b"/kept", t.CLAIM)
     last = events(node)[-1]["index"]
     node.kill()

@@ -33,7 +33,7 @@ def values(node):
     t.same(settings(path), DEFAULTS, "a new lock has the defaults")
     for name, texts in ((".limit", ("7", "unlimited", "1", "1000")),
                         (".ttl", ("20", "3600", "5", "7.5")),
-                        (".release", ("exit", "close")),
+                        (".release", ("close",)),
                         (".delay", ("15", "0.25", "86400", "0"))):
         for text in texts:
             written = put(path, name, text)
@@ -70,7 +70,8 @@ def bad_values(node):
              "10.x", "99999999999999999999"))
     refused(path, ".delay", "EINVAL",
             ("-1", "86401", "86400.001", "", "2d", "1.", "1,5", "99999999999999999999"))
-    refused(path, ".release", "EINVAL", ("", "x", "Close", "close exit", "0", "unlimited"))
+    refused(path, ".release", "EINVAL", ("", "x", "Close", "close never", "0", "unlimited",
+                                         "exit", "unlink", "touch"))
     t.same(put(path, ".limit", "9" * 5000), "EINVAL", "a value of 5000 digits")
     t.same(put(path, ".delay", " " * 4090 + "1"), 4092, "one of many blanks is a value")
     t.same(put(path, ".delay", "0"), 2, "and so is 0")
@@ -91,7 +92,7 @@ def who(node):
            "the owner of a lock sets")
     t.same([t.outcome(root.put, path + "/.limit", "3"), t.cat(path + "/.limit")], [1, "3\n"],
            "root does")
-    for name, value in ((".limit", "4"), (".ttl", "20"), (".release", "exit"), (".delay", "1")):
+    for name, value in ((".limit", "4"), (".ttl", "20"), (".release", "never"), (".delay", "1")):
         t.fails(("EACCES", "EPERM"), "another user does not, in a lock of mode 0777: " + name,
                 other.put, path + "/" + name, value)
         t.same(other.cat(path + "/" + name), t.cat(path + "/" + name), "but reads it: " + name)
@@ -124,9 +125,8 @@ def of_the_root(node):
     for name in DEFAULTS:
         t.fails(("EACCES", "EPERM"), "a user does not set the root's " + name, nobody.put,
                 node.path(name), "5")
-    t.same([put(node.mount, ".ttl", "30"), put(node.mount, ".delay", "2"),
-            put(node.mount, ".release", "exit")], [3, 2, 5], "root sets the others")
-    t.same(settings(node.mount), {".limit": "unlimited\n", ".ttl": "30\n", ".release": "exit\n",
+    t.same([put(node.mount, ".ttl", "30"), put(node.mount, ".delay", "2")], [3, 2], "root sets the others")
+    t.same(settings(node.mount), {".limit": "unlimited\n", ".ttl": "30\n", ".release": "close\n",
                                   ".delay": "2\n"}, "and they are so")
     for name in (".ttl", ".delay", ".release"):
         put(node.mount, name, DEFAULTS[name].strip())
@@ -167,8 +167,8 @@ def while_held(node):
     t.wait_until(lambda: t.pids(path + "/waiters") == [c.pid])
     refused(path, ".limit", "EINVAL", ("0", "unlimited"))
     t.same(t.pids(path + "/waiters"), [c.pid], "the waiter waits on")
-    t.same([put(path, ".ttl", "60"), put(path, ".delay", "0"), put(path, ".release", "exit"),
-            put(path, ".release", "close")], [3, 2, 5, 6], "the others can change meanwhile")
+    t.same([put(path, ".ttl", "60"), put(path, ".delay", "0"), put(path, ".release", "close")], [3, 2, 6],
+           "the others can change meanwhile")
     a.flock(fa, t.UNLOCK)
     b.flock(fb, t.UNLOCK)
     c.finish()
@@ -181,7 +181,7 @@ def while_held(node):
 def restarts(node):
     path = node.path("kept")
     os.mkdir(path)
-    wanted = {".limit": "5\n", ".ttl": "77.500\n", ".release": "exit\n", ".delay": "3\n"}
+    wanted = {".limit": "5\n", ".ttl": "77.500\n", ".release": "close\n", ".delay": "3\n"}
     for name, value in wanted.items():
         put(path, name, value.strip())
     os.mkdir(node.path("free"))

@@ -64,10 +64,6 @@ def closed_at_once(node):
             result = t.shell(script, program, **names)
             t.same((result.returncode != 0, held(names)), (True, False),
                    "%s: `%s` fails, and holds nothing" % (program, script))
-    t.put(names["D"] + "/.release", "unlink\n")
-    t.same((t.shell('set -C; echo $$ >"$F"', **names).returncode, held(names)), (0, True),
-           "instead, where .release is unlink, it holds")
-    t.same((t.shell('rm "$F"', **names).returncode, held(names)), (0, False), "until rm")
 
 
 def trap_rm(node):
