@@ -24,13 +24,14 @@ def count(lock, name):
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     os.mkdir(node.path("lock"))
     count(node.path("lock", "x"), "in a lock")
     t.same((t.cat(node.path("lock", "holders")), t.cat(node.path("lock", "waiters"))), ("", ""),
            "nobody is left")
-    count(node.path("x"), "in the root")
-    t.same((t.cat(node.path("holders")), t.cat(node.path("waiters"))), ("", ""), "nobody is left")
+    for where, path in (("in the root", node.path), ("in an unlimited lock", node.unlimited)):
+        count(path("x"), where)
+        t.same((t.cat(path("holders")), t.cat(path("waiters"))), ("", ""), where + ": nobody is left")
 
 
 t.main(test)

@@ -87,7 +87,7 @@ def wrong_idiom(node):
     a = t.Agent()
     make(a, node.path("idiom", "x"))
     t.ok(t.wait_until(lambda: warned("x")), "create and close: a warning in the log")
-    t.ok(any("idiom/x:" in line and "process %d (exit.t)" % a.pid in line and "lockfiles" in line
+    t.ok(any("idiom/x:" in line and "process %d (exit.t)" % a.pid in line and "files" in line
              for line in node.log().splitlines()), "which names the program, and where to go")
     result = t.shell('set -C; : > "$f"; read line < /dev/null; sleep 0.2',
                      f=node.path("idiom", "s"))

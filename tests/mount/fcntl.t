@@ -131,7 +131,10 @@ def places(node, name):
     root, files = Lock(node, name + "-root"), Lock(node, name + "-files")
     root.path, root.file = node.mount, node.path(name)
     files.path, files.file = node.path("files"), node.path("files/" + name)
-    return {"a mutex": mutex, "a semaphore": semaphore, "the root": root, "`files`": files}
+    unlimited = Lock(node, name + "-unlimited")
+    t.put(unlimited.path + "/.limit", "unlimited")
+    return {"a mutex": mutex, "a semaphore": semaphore, "an unlimited lock": unlimited, "the root": root,
+            "`files`": files}
 
 
 def reader_tries(node):
@@ -219,13 +222,15 @@ def two_files(node):
         t.same(len(lock_.holders()), limit, how + "closing one file leaves the others locked")
         a.kill()
 
-    root = [node.path("range-%s" % name) for name in "xy"]
-    a, b = t.Agent(), t.Agent()
-    a.lock(a.plain(root[0]), TRY, WRITE)
-    t.same(t.outcome(b.lock, b.plain(root[1]), TRY, WRITE), (WRITE, 0, 0, 0),
-           "in the root two names are two locks")
-    t.fails("EAGAIN", "and one name is one", b.lock, b.plain(root[0]), TRY, WRITE)
-    close_all(a, b)
+    for where, path in (("the root", node.path), ("an unlimited lock", node.unlimited)):
+        a, b = t.Agent(), t.Agent()
+        a.lock(a.plain(path("range-x")), TRY, WRITE)
+        t.same(t.outcome(b.lock, b.plain(path("range-y")), TRY, WRITE), (WRITE, 0, 0, 0),
+               "in %s two names are two locks" % where)
+        fb = b.plain(path("range-x"))
+        t.fails("EAGAIN", "in %s one name is one lock" % where, b.lock, fb, TRY, WRITE)
+        t.fails("EAGAIN", "in %s fcntl keeps flock out" % where, b.flock, fb, t.SHARED | t.NONBLOCK)
+        close_all(a, b)
 
 
 def closing(node):
@@ -772,7 +777,8 @@ def like_local(node):
     t.note("SEED=%d" % seed)
     at_once = 4  # they share what it takes to write the log
     running = [subprocess.Popen([t.helper("like_local"), str(seed + i), "25000", t.base(),
-                                 node.path("like_local-%d" % i)], stdout=subprocess.PIPE, text=True)
+                                 (node.path, node.unlimited)[i % 2]("like_local-%d" % i)],
+                                stdout=subprocess.PIPE, text=True)
                for i in range(at_once)]
     for process in running:
         said, _ = process.communicate(timeout=300)
@@ -933,7 +939,7 @@ def limits(node):
 def test():
     t.ACTS.update(lock=lock, lock_file=lock_file, try_often=try_often, take_turns=take_turns,
                   close_while_waiting=close_while_waiting)
-    node = t.Node("--drain-timeout", "5").start()
+    node = t.Node("--drain-timeout", "5").start().make_unlimited()
     for part in (exclusion, two_files, closing, closed_while_waiting, conversion, never_free, queue,
                  turns, reader_tries, descendants, second_description,
                  interrupted_often, get, inheritance, forked_before, inherited_claim, across_exec, ofd, mixed,

@@ -22,7 +22,7 @@ def cannot_create(node, when, errnos):
 def nothing_looks_free(node):
     """Programs take ENOENT for a lock that nobody holds."""
     for who, agent in (("root", t.Agent()), ("a user", t.Agent(65534))):
-        for path in (node.path("x"), node.path("lockfiles", "x")):
+        for path in (node.path("x"), node.path("files", "x")):
             for call, *more in (["stat"], ["readlink"], ["unlink"], ["rmdir"], ["cat"],
                                 ["rename", path + "2"]):
                 t.fails(("ENOTCONN", "EROFS"), "stopped: %s of %s by %s" % (call, path[len(node.mount):], who),

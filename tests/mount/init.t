@@ -51,7 +51,7 @@ def free_address():
 
 def refuses(node, when):
     t.same([t.outcome(t.acquire, node.path("x")), t.outcome(t.plain, node.path("x")),
-            t.outcome(os.mkdir, node.path("d")), t.outcome(os.stat, node.path("lockfiles", "x"))],
+            t.outcome(os.mkdir, node.path("d")), t.outcome(os.stat, node.path("files", "x"))],
            ["ENONET"] * 4, when + ": no lock is granted, and none seems free")
     code, said = t.code_and_output([LOCKFS, "run", node.path("x"), "true"])
     t.same((code, "'lockfs init'" in said), (t.EXIT_REFUSED, True), when + ": lockfs run says why")

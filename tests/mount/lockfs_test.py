@@ -45,6 +45,7 @@ IOC_TOKEN = 2 << 30 | 8 << 16 | ord("L") << 8 | 1
 IOC_LEASE = 2 << 30 | 8 << 16 | ord("L") << 8 | 2
 IOC_ON_LOSS = 1 << 30 | 4 << 16 | ord("L") << 8 | 3
 IOC_FORCE = 1 << 30 | 8 << 16 | ord("L") << 8 | 4
+LOCKFILE = 1 << 63
 
 # After this run_test ends a test file.
 TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT", 600))
@@ -722,6 +723,11 @@ def force(path, token=0, flags=os.O_RDONLY):
         fcntl.ioctl(fd, IOC_FORCE, struct.pack("Q", token))
     finally:
         os.close(fd)
+
+
+def break_lockfile(top, path):
+    """Removes a lockfile of the directory for files `top`, even a protected one."""
+    force(top + "/holders", os.lstat(path).st_ino | LOCKFILE)
 
 
 def poll_loss(fd, timeout_ms):

@@ -42,23 +42,21 @@ def test():
     os.mkdir(copies)
     node = t.Node(mount=home + "/locks").start().make_unlimited()
     holder, waiter = t.Agent(), t.Agent()
-    for name in ("job", "nightly", "free", "job/inner", "old"):
+    for name in ("job", "nightly", "free", "job/inner"):
         os.mkdir(node.path(name))
-    t.put(node.path("old", ".limit"), "unlimited\n")
-    t.put(node.path("old", ".release"), "unlink\n")
     fd = holder.acquire(node.path("job", "x"))
     holder.write(fd, b"content\n")
     holder.flock_file(node.path("nightly", "x"), t.EXCLUSIVE)
     holder.flock_file(node.path("script.lock"), t.SHARED)
-    holder.mkdir(node.path("old", "directory"))
-    holder.symlink("me@host.1", node.path("old", "link"))
+    holder.mkdir(node.path("files", "directory.lock"))
+    holder.symlink("me@host.1", node.path("link.lock"))
     waiter.begin("flock_file", node.path("nightly", "x"), t.EXCLUSIVE)
     t.wait_until(lambda: t.rows(node.path("nightly", "waiters")))
 
     def held():
         return [(names, row.token, row.file)
                 for names in (("job", "holders"), ("nightly", "holders"), ("nightly", "waiters"),
-                              ("free", "holders"), ("old", "holders"), (t.UNLIMITED, "holders"),
+                              ("free", "holders"), ("files", "holders"), (t.UNLIMITED, "holders"),
                               ("holders",))
                 for row in t.rows(node.path(*names))]
 

@@ -80,23 +80,25 @@ def trap_rm(node):
 
 
 def after_a_loss(node):
-    """rm is refused to who made the claim that was lost, and not to a script whose command did."""
-    name = node.path("lockfiles", "x")
-    script = '%s; read line; rm -r "$F" 2>/dev/null; echo $?; read line'
-    for take, removes in (('set -C; : >"$F"', False), ('(set -C; : >"$F")', True),
-                          ('mkdir "$F"', True), ('dotlockfile -l "$F"', True)):
+    """rm is refused to who has lost a claim. The maker of a lockfile is not told of its loss."""
+    script = '%s; echo; read line; rm -r "$F" 2>/dev/null; echo $?; read line'
+    claim, lockfile = node.make_unlimited().unlimited("x"), node.path("files", "x.lock")
+    for take, name, removes in (('set -C; exec 9>"$F"', claim, False), ('(set -C; : >"$F")', lockfile, True),
+                                ('mkdir "$F"', lockfile, True), ('dotlockfile -l "$F"', lockfile, True)):
         loser = subprocess.Popen(["bash", "-c", script % take], stdin=subprocess.PIPE,
                                  stdout=subprocess.PIPE, text=True, env=dict(os.environ, F=name))
-        t.wait_until(lambda: os.path.exists(name))
-        t.run([t.BUILD + "/lockfs", "release", "--force", name])
-        os.close(t.acquire(name))
+        loser.stdout.readline()
+        if name == claim:
+            t.force(name)
+        else:
+            t.break_lockfile(node.path("files"), name)
+        fd = t.acquire(name)
         loser.stdin.write("\n")
         loser.stdin.flush()
         t.same((loser.stdout.readline() == "0\n", os.path.exists(name)), (removes, not removes),
                "%s: rm %s the next one's" % (take, "ends" if removes else "is kept from"))
         loser.communicate("\n")
-        if not removes:
-            os.unlink(name)
+        os.close(fd)
 
 
 def by_ssh(node):

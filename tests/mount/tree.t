@@ -191,6 +191,29 @@ def content(node):
     os.rmdir(node.path("content"))
 
 
+def times(node):
+    """When a claim was made is its ctime; a file that flock holds alone was changed when it was locked."""
+    path = node.unlimited()
+    fd = t.acquire(path + "/x")
+    other = t.flock_file(path + "/y", t.EXCLUSIVE)
+    first = os.stat(path + "/x"), os.stat(path + "/y"), os.fstat(other)
+    t.ok(t.wait_until(lambda: os.stat(path + "/x").st_mtime > first[0].st_mtime + 1),
+         "a claim looks fresh")
+    t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "its ctime stands still")
+    t.ok(abs(first[0].st_ctime - time.time()) < 3600, "at when it was made")
+    again = os.stat(path + "/y"), os.fstat(other)
+    t.same([(one.st_mtime_ns, one.st_ctime_ns) for one in again],
+           [(first[1].st_mtime_ns, first[1].st_ctime_ns)] * 2,
+           "what flock holds alone has one time, which stands still")
+    t.same([os.fstat(one).st_nlink for one in (fd, other)], [1, 1], "both have a name")
+    os.unlink(path + "/x")
+    os.unlink(path + "/y")
+    t.same([os.fstat(one).st_nlink for one in (fd, other)], [0, 1],
+           "which unlink takes from the first alone, since the other is still locked")
+    os.close(fd)
+    os.close(other)
+
+
 def refusals(node):
     """What a `close` directory does not do."""
     os.mkdir(node.path("no"))
@@ -262,12 +285,12 @@ def programs(node):
     t.ok(all(name in result.stdout for name in ("claim", "inner", "token", ".limit")),
          "shows what there is")
     t.same(t.run(["ls", node.path()]).stdout.split(),
-           ["files", "lockfiles", "other", "root-claim", "top", t.UNLIMITED], "ls of the root")
+           ["files", "other", "root-claim", "top", t.UNLIMITED], "ls of the root")
     t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR")
     result = t.run(["find", node.path(), "-type", "d", "-not", "-name", ".lockfs"])
     t.same(sorted(result.stdout.split()),
            sorted([node.path(), node.path("top"), node.path("top", "inner"), node.path("other"),
-                   node.path("lockfiles"), node.path("files"), node.unlimited()]),
+                   node.path("files"), node.unlimited()]),
            "find -type d")
     t.same(result.returncode, 0, "find ends well")
     result = t.run(["find", node.path(), "-name", "claim", "-printf", "%y %s %m\n"])
@@ -287,6 +310,7 @@ def programs(node):
     t.same(t.run(["test", "-e", node.path("nothing")]).returncode, 1, "test -e of nothing")
     os.close(fd)
     os.close(root)
+    os.unlink(node.path("root-claim"))
     for name in ("top/inner", "top", "other"):
         os.rmdir(node.path(name))
 
@@ -347,8 +371,8 @@ def durable(node):
 
 def test():
     node = t.Node().start().make_unlimited()
-    for part in (directories, reserved, content, handles_without_claim, refusals, removed, programs,
-                 many, durable):
+    for part in (directories, reserved, content, times, handles_without_claim, refusals, removed,
+                 programs, many, durable):
         t.note(part.__name__)
         part(node)
 
