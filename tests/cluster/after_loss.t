@@ -10,7 +10,7 @@ import lockfs_test as t
 import programs_test as p
 
 TRY = t.EXCLUSIVE | t.NONBLOCK
-PLACES = (("the root", "."), ("files", "files"))
+PLACES = (("the root", "."), ("an unlimited lock", t.UNLIMITED), ("files", "files"))
 
 
 def _lock_byte(fd, byte, how=TRY):
@@ -220,10 +220,10 @@ def journal(cluster, one, two):
 
 
 def close_then_unlink(one, two):
-    a = inside(one, ".")
+    a = inside(one, t.UNLIMITED)
     a.close(a.acquire("closed"))
     for where, node in (("the same node", one), ("another node", two)):
-        b = inside(node, ".")
+        b = inside(node, t.UNLIMITED)
         held = t.eventually(b.acquire, "closed")
         succeeds("next holder on %s: an unlink after one's close succeeds" % where, a.unlink, "closed")
         t.same(a.shell("rm closed").returncode, 0, "next holder on %s: so does a child's" % where)
@@ -236,7 +236,7 @@ def close_then_unlink(one, two):
     child.acquire("closed")
     t.same((t.outcome(child.unlink, "closed"), t.outcome(a.stat, "closed")), (None, "ENOENT"),
            "a holder whose parent has closed a claim releases by unlink")
-    a, b = inside(one, "."), inside(one, ".")
+    a, b = inside(one, t.UNLIMITED), inside(one, t.UNLIMITED)
     lost = a.acquire("broken")
     b.force("broken")
     held = b.acquire("broken")
@@ -264,6 +264,7 @@ def cut_off(cluster):
 def body():
     cluster = c.Cluster(*p.TTL).start()
     one, two = cluster.followers()[0], cluster.leader()
+    two.make_unlimited()
     unlocks(one, two)
     libraries(one)
     locks_anew(one, two)

@@ -57,7 +57,7 @@ class Rounds:
         """Runs the clients and the faults, and reads all files once more."""
         made = clients.directories(name, seconds)
         self.shell("for d in %s; do test -d $d || mkdir $d; done; " % " ".join(made) +
-                   "".join("echo %d >|%s/.limit; " % (limit, path) for path, limit in made.items() if limit))
+                   "".join("echo %s >|%s/.limit; " % (limit, path) for path, limit in made.items() if limit))
         began = clients.clock()()
         plan = dict(name=name, directory=directory, seed=self.seed, steady=self.steady, began=began,
                     end=began + int(seconds) * clients.SECOND, long_s=0.1 if self.steady else TTL_S,

@@ -56,7 +56,7 @@ def requests(one):
     def is_cheap():
         lines = one.cat(".lockfs", "metrics").splitlines()
         before = next(int(line.split()[1]) for line in lines if line.startswith("lockfs_requests"))
-        agent.cycle(one.path("cheap"), CYCLES)
+        agent.cycle(one.unlimited("cheap"), CYCLES)
         lines = one.cat(".lockfs", "metrics").splitlines()
         after = next(int(line.split()[1]) for line in lines if line.startswith("lockfs_requests"))
         count.append((after - before) / CYCLES)
@@ -69,21 +69,21 @@ def requests(one):
 def free(one, two):
     """What a free name is, is said as without the cache."""
     a, b = one.agent(), two.agent()
-    path = one.path("free")
+    path = one.unlimited("free")
     check(a, "stat of a name that nobody has open", "ENOENT", path, "stat", path)
     for call, args in (("unlink", ()), ("chmod", (0o600,)), ("truncate", (0,)), ("utime", ((1, 1),)),
                        ("rename", (path + "-2",))):
         check(a, call, "ENOENT", path, call, path, *args)
-    t.ok("free" not in one.ls(), "it is not listed")
+    t.ok("free" not in one.ls(t.UNLIMITED), "it is not listed")
     a.cached_then(path, "getpid")
-    result = a.shell("set -C; exec 9>'%s' && cat '%s'" % (path, one.path("holders")))
+    result = a.shell("set -C; exec 9>'%s' && cat '%s'" % (path, one.unlimited("holders")))
     t.ok(result.returncode == 0 and "free" in result.stdout, "set -C acquires it")
     t.note(result.stderr)
     check(a, "O_EXCL acquires it", "an fd", path, "acquire", path)
     a.kill()
     a = one.agent()
     a.cached_then(path, "getpid")
-    fd, _ = c.acquires_within(b, two.path("free"), 10)
+    fd, _ = c.acquires_within(b, two.unlimited("free"), 10)
     t.ok(isinstance(fd, int), "so it does on another node: %s" % fd)
     b.kill()
     a.kill()
@@ -92,7 +92,7 @@ def free(one, two):
 def held(one, two):
     """A name is cached here, and claimed there."""
     a, b = one.agent(), two.agent()
-    path, there = one.path("held"), two.path("held")
+    path, there = one.unlimited("held"), two.unlimited("held")
     a.cached_then(path, "getpid")
     fd, _ = c.acquires_within(b, there, 10)
     b.write(fd, b"42")
@@ -110,14 +110,14 @@ def others(one, two):
     """Other names take the place of a cached one, on this node and on the other."""
     for node, name in ((one, "here"), (two, "there")):
         a, b = one.agent(), node.agent()
-        path = one.path(name)
-        target = node.path(name)
-        check(a, "link: a lock's directory has none", NO_LINKS, path, "link", one.path("holders"),
+        path = one.unlimited(name)
+        target = node.unlimited(name)
+        check(a, "link: a lock's directory has none", NO_LINKS, path, "link", one.unlimited("holders"),
               path)
         check(a, "symlink neither", NO_LINKS, path, "symlink", "x", path)
-        fd = b.acquire(node.path("renamed"))
+        fd = b.acquire(node.unlimited("renamed"))
         a.cached_then(path, "getpid")
-        t.fails("EBUSY", "rename of a claim onto it", b.rename, node.path("renamed"), target)
+        t.fails("EBUSY", "rename of a claim onto it", b.rename, node.unlimited("renamed"), target)
         b.close(fd)
         a.cached_then(path, "getpid")
         # Another node may see the last release some milliseconds later.
@@ -160,6 +160,7 @@ def test():
     cluster = c.Cluster()
     cluster.start()
     one, two, _ = cluster
+    one.make_unlimited()
     requests(one)
     for part in (free, held, others):
         t.note(part.__name__)

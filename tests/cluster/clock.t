@@ -34,7 +34,7 @@ def environment(number):
 
 def seen_shift(node):
     """How far ahead the daemon's clock is, by what it shows as a claim's mtime."""
-    return node.eye().stat(node.path("kept-%d" % node.number)).st_mtime - time.time()
+    return node.eye().stat(node.unlimited("kept-%d" % node.number)).st_mtime - time.time()
 
 
 def boottime_ahead(node):
@@ -46,7 +46,7 @@ def boottime_ahead(node):
 
 def leaps(cluster, dice):
     agents = [node.agent() for node in cluster]
-    fds = [agent.acquire(node.path("kept-%d" % node.number))
+    fds = [agent.acquire(node.unlimited("kept-%d" % node.number))
            for agent, node in zip(agents, cluster)]
     numbers = [agent.token_of(fd) for agent, fd in zip(agents, fds)]
     worker = cluster.nodes[0].agent()
@@ -59,7 +59,7 @@ def leaps(cluster, dice):
         end, done = time.monotonic() + c.TTL_S, 0
         while time.monotonic() < end:
             node = cluster.nodes[0]
-            fd = c.tries(worker, node.path("busy"))
+            fd = c.tries(worker, node.unlimited("busy"))
             if not isinstance(fd, int):
                 break
             worker.close(fd)
@@ -74,7 +74,7 @@ def leaps(cluster, dice):
     cluster.isolate(victim)
     set_clock(other.number, -HOUR)
     name = "kept-%d" % victim.number
-    got, took = c.acquires_within(b, other.path(name), c.FAILOVER_S)
+    got, took = c.acquires_within(b, other.unlimited(name), c.FAILOVER_S)
     said = c.held(agents[victim.number - 1], fds[victim.number - 1])
     t.ok(isinstance(got, int) and took >= c.TTL_S / 2,
          "a lease runs out as ever while clocks leap: %.2f s" % took)
@@ -89,14 +89,14 @@ def slewed(cluster):
     for node in cluster:
         set_clock(node.number, 0, -SLEWED_PPM if node is victim else SLEWED_PPM)
     a, b = victim.agent(), cluster.others(victim)[0].agent()
-    fd = a.acquire(victim.path("slewed"))
+    fd = a.acquire(victim.unlimited("slewed"))
     number = a.token_of(fd)
     time.sleep(c.TTL_S)
     t.same(c.held(a, fd), number, "a claim is renewed while clocks are slewed")
     ahead_s = boottime_ahead(victim)
     t.ok(ahead_s < -0.1, "the clock of node %d is slow: %.3f s" % (victim.number, ahead_s))
     cluster.isolate(victim)
-    got, took = c.acquires_within(b, cluster.others(victim)[0].path("slewed"), c.FAILOVER_S)
+    got, took = c.acquires_within(b, cluster.others(victim)[0].unlimited("slewed"), c.FAILOVER_S)
     said = c.held(a, fd)
     t.ok(isinstance(got, int), "somebody else is granted it after %.2f s" % took)
     t.same(said, "ESTALE", "its holder knows by then, although its clock is slow")
@@ -105,6 +105,7 @@ def slewed(cluster):
 def test():
     dice = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
+    cluster.leader().make_unlimited()
     leaps(cluster, dice)
     slewed(cluster)
 

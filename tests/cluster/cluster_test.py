@@ -214,6 +214,10 @@ class ClusterNode(t.Node):
     def rows(self, *names):
         return [t.Row(line) for line in self.cat(*names).splitlines()]
 
+    def make_unlimited(self):
+        self.eye().make_unlimited(self.unlimited())
+        return self
+
     def state(self):
         """`.lockfs/status`, by its names."""
         lines = self.cat(".lockfs", "status").splitlines()
@@ -333,7 +337,7 @@ class ClusterNode(t.Node):
     def serves(self):
         """Whether a lock can be taken here, and the cluster knows the node's name."""
         name = self.path("serves-%d" % self.number)
-        fd = t.outcome(self.eye().acquire, name)
+        fd = t.outcome(self.eye().flock_file, name, t.EXCLUSIVE | t.NONBLOCK)
         if isinstance(fd, int):
             self.eye().close(fd)
         return isinstance(fd, int) and self.state()["node"] == self.name

@@ -214,9 +214,9 @@ def rolled_back(cluster, victim):
 def with_a_stale_voter(cluster, victim, away, witness):
     """The copy and a voter that was away are a majority, and neither has the last grants."""
     def number_from(node):
-        fd, _ = c.acquires_within(node.eye(), node.path("job"), 30)
+        fd, _ = c.acquires_within(node.eye(), node.unlimited("job"), 30)
         number = node.eye().token_of(fd)
-        node.eye().unlink(node.path("job"))
+        node.eye().unlink(node.unlimited("job"))
         node.eye().close(fd)
         return number
 
@@ -248,6 +248,7 @@ def test():
     cluster.start()
     learner.start("--join", cluster.leader().member("add", "--learner", "--print-only")[1].strip())
     cluster.wait_ready(learner)
+    cluster.leader().make_unlimited()
     one_member_is_wrong(cluster, learner, "a learner")
     voter = cluster.followers()[0]
     one_member_is_wrong(cluster, voter, "one voter")

@@ -175,8 +175,8 @@ def stops(one, two):
     a, b = one.agent(), one.agent()
     fd, _ = c.acquires_within(a, one.path("job", "x"), 10)  # the last holder died a moment ago
     one.begin_drain()
-    t.same(c.tries(b, one.path("new")), "ENOLCK", "a node that drains: ENOLCK")
-    t.ok(isinstance(c.tries(two.eye(), two.path("new")), int), "the others grant")
+    t.same(c.tries(b, one.unlimited("new")), "ENOLCK", "a node that drains: ENOLCK")
+    t.ok(isinstance(c.tries(two.eye(), two.unlimited("new")), int), "the others grant")
     t.ok(a.token_of(fd) > 0, "and what is held is held")
     a.kill()
     t.same(one.wait(), 0, "until it is released, and it ends")
@@ -206,6 +206,7 @@ def test():
         file.write("%d\n" % (2 * WAIT_MAX_S))
     one.init.run("mount", "--bind", file.name, "/proc/sys/fs/fuse/max_request_timeout")
     cluster.start()
+    one.make_unlimited()
     for part in (held, names, changes_hands, lost, waits_for_long, stops):
         t.note(part.__name__)
         part(one, two)

@@ -41,7 +41,7 @@ def leader_killed(cluster):
     leader = cluster.leader()
     nodes = cluster.others(leader)
     agents = [node.agent() for node in nodes]
-    fds = [agent.acquire(node.path("kept-%d" % node.number)) for agent, node in zip(agents, nodes)]
+    fds = [agent.acquire(node.unlimited("kept-%d" % node.number)) for agent, node in zip(agents, nodes)]
     numbers = [agent.token_of(fd) for agent, fd in zip(agents, fds)]
     waiters = [node.agent() for node in nodes]
     fw = [waiter.plain(node.path("queue")) for waiter, node in zip(waiters, nodes)]
@@ -51,7 +51,7 @@ def leader_killed(cluster):
     leader.kill()
     began = time.monotonic()
     probe = nodes[0].agent()
-    fd, took = c.acquires_within(probe, nodes[0].path("probe"), c.FAILOVER_S)
+    fd, took = c.acquires_within(probe, nodes[0].unlimited("probe"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), "the leader is killed: locks are granted again")
     t.note("after %.2f s" % took)
     last = probe.token_of(fd)
@@ -63,7 +63,7 @@ def leader_killed(cluster):
     t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
            "two TTLs later nobody has lost a lock")
     for node in nodes:
-        t.same(sorted(int(row.token) for row in node.rows("holders")
+        t.same(sorted(int(row.token) for row in node.rows(t.UNLIMITED, "holders")
                       if row.file.startswith("kept-")), sorted(numbers),
                "node %d says so" % node.number)
     t.ok(not waiters[1].ready(), "who waits, waits")
@@ -115,7 +115,7 @@ def leader_stopped(cluster):
     a, keeper = leader.agent(), nodes[1].agent()
     fd = a.acquire(leader.path("job", "x"))
     number = a.token_of(fd)
-    kept = keeper.acquire(nodes[1].path("kept"))
+    kept = keeper.acquire(nodes[1].unlimited("kept"))
     kept_number = keeper.token_of(kept)
     lists, asks = leader.agent(), a.child()
     began = time.monotonic()
@@ -123,9 +123,9 @@ def leader_stopped(cluster):
     new = cluster.leader(*nodes)
     t.ok(new is not leader, "the leader sleeps: another one is elected")
     b = nodes[0].agent()
-    t.ok(isinstance(c.acquires_within(b, nodes[0].path("fresh"), c.FAILOVER_S)[0], int),
+    t.ok(isinstance(c.acquires_within(b, nodes[0].unlimited("fresh"), c.FAILOVER_S)[0], int),
          "and grants")
-    lists.begin("listdir", leader.path())
+    lists.begin("listdir", leader.unlimited())
     asks.begin("token_of", fd)
     got, _ = c.acquires_within(b, nodes[0].path("job", "x"), c.FAILOVER_S)
     took = time.monotonic() - began
@@ -138,7 +138,7 @@ def leader_stopped(cluster):
     t.ok(seen == "ETIMEDOUT" or "fresh" in seen, "a look shows what happened since, if anything")
     t.ok(b.token_of(got) > number, "numbers grow")
     cluster.wait_ready()
-    t.ok("fresh" in leader.ls(), "it follows, and knows")
+    t.ok("fresh" in leader.ls(t.UNLIMITED), "it follows, and knows")
     for agent in (a, b, keeper, lists, asks):
         agent.kill()
 
@@ -147,6 +147,7 @@ def test():
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2")).start()
     cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
     cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job2"))
+    cluster.nodes[0].make_unlimited()
     holder_killed(cluster)
     leader_killed(cluster)
     holder_stopped(cluster)

@@ -89,11 +89,12 @@ def control_files(one, two):
 
 
 def kinds(one):
+    one.make_unlimited()
     a = inside(one)
     t.same(sh(one, "$L create --files ../more && touch ../more/x").returncode, 0, "create --files")
     t.same(sh(one, "$L create --files --limit 2 ../no").returncode, 64, "it has no limit")
     t.same(sh(one, "$L create lock || test -e lock").returncode, 1, "and no locks in it")
-    for other in ("../more/y", "../lockfiles/y", "../y"):
+    for other in ("../more/y", "../lockfiles/y", "../%s/y" % t.UNLIMITED):
         t.fails("EBUSY", "rename to " + other, a.rename, "F", other)
         t.fails("EBUSY", "link to " + other, a.link, "F", other)
     t.fails("EINVAL", "with files it keeps its kind", one.put, "close", "more", ".release")

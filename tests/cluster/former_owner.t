@@ -12,6 +12,7 @@ NOBODY, DAEMON = 65534, 1
 def test():
     cluster = c.Cluster(count=2).start()
     one, two = cluster.nodes
+    one.make_unlimited()
     root, user = one.agent(), two.agent()
     user.setgroups([NOBODY, DAEMON])
     user.setgid(NOBODY)
@@ -35,8 +36,8 @@ def test():
     def created(name):
         return user.acquire(two.path(name))
 
-    for kind, make, folder in (("lock", lock, ""), ("directory for files", top, ""), ("claim", created, ""),
-                               ("file", created, "files/")):
+    for kind, make, folder in (("lock", lock, ""), ("directory for files", top, ""),
+                               ("claim", created, t.UNLIMITED + "/"), ("file", created, "files/")):
         for call, arguments in (("fchmod", (0o777,)), ("fchown", (NOBODY, DAEMON))):
             name = folder + call + " " + kind
             fd = make(name)

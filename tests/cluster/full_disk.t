@@ -60,18 +60,18 @@ t.ACTS.update(write_all=write_all, fill=fill, is_full=is_full)
 def full(cluster, victim, name):
     others = cluster.others(victim)
     a, keeper = others[0].agent(), others[1].agent()
-    kept = keeper.acquire(others[1].path("kept"))
+    kept = keeper.acquire(others[1].unlimited("kept"))
     number = keeper.token_of(kept)
     own = victim.agent()
-    own_fd = own.acquire(victim.path("own"))
+    own_fd = own.acquire(victim.unlimited("own"))
     filler = victim.agent()
     filling = filler.begin("fill", victim.data + "/filler")
     t.ok(t.wait_until(lambda: victim.eye().is_full(victim.data)), name + ": its disk is full")
-    error, done = a.begin("write_all", others[0].path("big"), WRITES).finish(200)
+    error, done = a.begin("write_all", others[0].unlimited("big"), WRITES).finish(200)
     t.same(error, None, name + ": the others go on, with %d writes" % done)
     t.ok(t.wait_until(lambda: cluster.leader() in others), name + ": and one of them leads")
     b = others[1].agent()
-    fd, took = c.acquires_within(b, others[1].path("more"), c.FAILOVER_S)
+    fd, took = c.acquires_within(b, others[1].unlimited("more"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), name + ": and claims, after %.2f s" % took)
     t.same(c.held(keeper, kept), number, name + ": nobody has lost anything")
     t.ok(victim.lives(), name + ": its daemon lives")
@@ -85,7 +85,7 @@ def full(cluster, victim, name):
          name + ": it does not count itself as a spare node")
     t.note(name + ": it says: " + "; ".join(victim.log().splitlines()[-2:]))
     t.same(t.outcome(own.close, own_fd), None, name + ": what it held can be given back")
-    t.ok(t.wait_until(lambda: "own" not in [row.file for row in others[0].rows("holders")]),
+    t.ok(t.wait_until(lambda: "own" not in [row.file for row in others[0].rows(t.UNLIMITED, "holders")]),
          name + ": as the others see")
     victim.init.run("rm", victim.data + "/filler")
     filling.finish()
@@ -117,7 +117,7 @@ def all_followers_full(cluster):
     names = ("big%d" % i for i in itertools.count())
 
     def write():
-        return writer.begin("write_all", leader.path(next(names)), WRITES).finish(200)[0]
+        return writer.begin("write_all", leader.unlimited(next(names)), WRITES).finish(200)[0]
 
     def in_the_end(condition):
         """A follower's log may still have room when a write times out, or get some before the filler."""
@@ -154,6 +154,7 @@ def test():
     for node in cluster:
         node.init.run("mount", "-t", "tmpfs", "-o", "mode=700,size=%dm" % DISK_MIB, "none", node.data)
     cluster.start()
+    cluster.leader().make_unlimited()
     full(cluster, cluster.followers()[0], "a follower")
     full(cluster, cluster.leader(), "the leader")
     all_followers_full(cluster)

@@ -15,7 +15,7 @@ LEASE_S = TTL_S / 1.05
 
 def hold(node):
     agent = node.agent()
-    fd = agent.acquire(node.path("held-%d" % node.number))
+    fd = agent.acquire(node.unlimited("held-%d" % node.number))
     agent.on_loss(fd, signal.SIGUSR1)
     token = agent.token_of(fd)
     return lambda: c.held(agent, fd) == token and not agent.signals_seen()
@@ -28,6 +28,7 @@ def is_replaced(node):
 def test():
     cluster = s.cluster("--ttl", str(TTL_S), environment=lambda _: t.preload("spin"))
     leader, (spinning, idle) = cluster.leader(), cluster.followers()
+    leader.make_unlimited()
     empty, frozen = s.Lone("--ttl", str(TTL_S)).start(), s.Lone("--ttl", str(TTL_S)).start()
     holds = {node: hold(node) for node in cluster}
 

@@ -34,6 +34,7 @@ def test():
     cluster = c.Cluster("--election-ms", "1000", "--heartbeat-ms", "100", "--ttl", "10", count=4)
     *voters, learner = cluster
     cluster.start(*voters)
+    voters[0].make_unlimited()
     learner.start("--join", cluster.invitation("--learner"))
     cluster.wait_ready(learner)
     # The first seconds cost more, and so does an election on a machine that is overloaded.
@@ -41,8 +42,8 @@ def test():
          "an idle learner sends and receives at most %d bytes a second" % BYTES_A_SECOND)
     t.ok(t.wait_until(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
     holder = voters[0].agent()
-    t.eventually(holder.acquire, voters[0].path("x"))
-    t.ok("x" in t.eventually(learner.ls), "the learner shows a new claim at the first look")
+    t.eventually(holder.acquire, voters[0].unlimited("x"))
+    t.ok("x" in t.eventually(learner.ls, t.UNLIMITED), "the learner shows a new claim at the first look")
 
 
 t.main(test)

@@ -44,8 +44,9 @@ def not_while_one_leaves(one, two):
 def test():
     cluster = c.Cluster(always=("--op-timeout", "2")).start()
     one, two, odd = cluster
+    one.make_unlimited()
     holder = two.agent()
-    fd = holder.acquire(two.path("held"))
+    fd = holder.acquire(two.unlimited("held"))
     early = one.invite()
     t.ok(any(one.member("add")[0] for _ in range(100)), "only so many invitations can be open")
     cannot_store(cluster, one, odd)

@@ -43,7 +43,7 @@ def lose_writes(node, first=-1):
 
 
 def grant(node, name):
-    fd, _ = c.acquires_within(node.eye(), node.path(name), 30)
+    fd, _ = c.acquires_within(node.eye(), node.unlimited(name), 30)
     return fd, node.eye().token_of(fd)
 
 
@@ -103,6 +103,7 @@ def alone():
     cluster = c.Cluster(*c.QUICK, count=2)
     node, learner = cluster.nodes
     cluster.start(node)
+    node.make_unlimited()
     learner.start("--join", node.member("add", "--learner", "--print-only")[1].strip())
     cluster.wait_ready()
     kept = len(batches(node)[1])
@@ -124,6 +125,7 @@ def alone():
 
 def test():
     cluster = c.Cluster(*c.QUICK).start()
+    cluster.leader().make_unlimited()
     beside_a_lagging_voter(cluster)
     under_its_leader(cluster)
     everywhere(cluster)

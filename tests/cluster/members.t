@@ -76,7 +76,7 @@ def is_replaced_alive(cluster, one, two, three, four):
     invitation = one.invite("replace", "node2")
     t.ok(t.wait_until(two.serves), "a member serves until its successor has come")
     holder = two.agent()
-    fd = holder.acquire(two.path("waited-for"))
+    fd = holder.acquire(two.unlimited("waited-for"))
     four.name = "node2"
     four.start("--join", invitation)
     t.ok(t.wait_until(lambda: "leaving" in one.member()[1]), "and while it holds a lock")
@@ -91,12 +91,12 @@ def leader_is_removed(cluster, one, three, four):
     t.ok(t.wait_until(lambda: one.member("lead", "node3")[0] == 0, 60), "leadership is handed over")
     cluster.wait_ready(one, three, four)
     holder, waiter, operator = three.agent(), three.agent(), one.agent()
-    fd = holder.acquire(three.path("drained"))
-    waiter.begin("code_and_output", ["flock", three.path("held"), "true"])
+    fd = holder.acquire(three.unlimited("drained"))
+    waiter.begin("code_and_output", ["flock", three.unlimited("held"), "true"])
     t.wait_until(lambda: three.state()["waiters"] == "1")
     operator.begin("code_and_output", one.member_argv("remove", "node3"))
     t.ok(waiter.finish()[0] != 0, "on a member that is to leave, waits end")
-    t.same(c.tries(three.eye(), three.path("new")), "ENOLCK", "and new claims are refused")
+    t.same(c.tries(three.eye(), three.unlimited("new")), "ENOLCK", "and new claims are refused")
     code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
     t.same((code, "removed" in said), (69, True), "lockfs run says that this may be the reason")
     t.ok(t.wait_until(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
@@ -119,7 +119,7 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
     cluster.wait_ready(one, four, five)
     cluster.isolate(one)
     t.same(four.member("remove", "--force", "node1")[0], 0, "a holder that is cut off is removed")
-    other, _ = c.acquires_within(four.eye(), four.path("held"), 30)
+    other, _ = c.acquires_within(four.eye(), four.unlimited("held"), 30)
     t.same(c.held(holder, fd), "ESTALE", "nobody gets its lock before it has lost it")
     t.ok(isinstance(other, int) and four.eye().token_of(other) > number, "then with a larger number")
     events = [json.loads(line) for line in four.cat(".lockfs", "events").splitlines()]
@@ -134,13 +134,14 @@ def test():
     cluster = c.Cluster(*OPTIONS, count=5, always=("--metrics-listen", str(METRICS_PORT)))
     one, two, three, four, five = cluster
     cluster.start(one)
+    one.make_unlimited()
     holder = one.agent()
-    fd = holder.acquire(one.path("held"))
+    fd = holder.acquire(one.unlimited("held"))
     number = holder.token_of(fd)
 
     def still_held(name, node):
         cluster.wait_ready(node)
-        t.same((c.held(holder, fd), c.tries(node.eye(), node.path("held"))), (number, "EEXIST"),
+        t.same((c.held(holder, fd), c.tries(node.eye(), node.unlimited("held"))), (number, "EEXIST"),
                "the lock is held " + name)
 
     cluster.start(two, three)

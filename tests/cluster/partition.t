@@ -68,7 +68,7 @@ def minority(cluster, alone, name):
     """One node is cut off from the others, which go on."""
     others = cluster.others(alone)
     holder = Holder(alone, "job", "x")
-    far = Holder(others[0], "far")
+    far = Holder(others[0], t.UNLIMITED, "far")
     waiter = alone.agent()
     fw = waiter.plain(alone.path("queue"))
     blocker = others[1].agent()
@@ -94,9 +94,9 @@ def minority(cluster, alone, name):
     t.same(far.says(), far.number, name + ": the others have lost nothing")
 
     t.fails("ETIMEDOUT", name + ": what was asked for at once", ghost.finish)
-    t.wait_until(lambda: c.tries(alone.eye(), alone.path("y")) == "ETIMEDOUT")
+    t.wait_until(lambda: c.tries(alone.eye(), alone.unlimited("y")) == "ETIMEDOUT")
     began = time.monotonic()
-    t.same([c.tries(alone.eye(), alone.path("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
+    t.same([c.tries(alone.eye(), alone.unlimited("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
            name + ": without a majority: ETIMEDOUT")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
          name + ": after the first one at once: five in %.3f s" % (time.monotonic() - began))
@@ -169,7 +169,7 @@ def short(cluster):
 def nobody_left(cluster):
     """Each is alone: nothing is granted, and nothing breaks."""
     one, two, three = cluster
-    holders = [Holder(node, "hold-%d" % node.number) for node in cluster]
+    holders = [Holder(node, t.UNLIMITED, "hold-%d" % node.number) for node in cluster]
     waiter = one.agent()
     fw = waiter.plain(one.path("free"))
     cluster.isolate(one)
@@ -179,7 +179,7 @@ def nobody_left(cluster):
          "all are alone: all know that they have lost what they held")
     t.note("after %.2f s" % (time.monotonic() - began))
     waiter.begin("flock", fw, t.EXCLUSIVE)
-    t.same([c.tries(node.eye(), node.path("y")) for node in cluster], ["ETIMEDOUT"] * 3,
+    t.same([c.tries(node.eye(), node.unlimited("y")) for node in cluster], ["ETIMEDOUT"] * 3,
            "nothing is granted anywhere")
     t.same([node.state()["role"] == "leader" for node in cluster], [False] * 3, "nobody leads")
     t.ok(not waiter.ready(), "a flock that was begun meanwhile waits")
@@ -191,7 +191,8 @@ def nobody_left(cluster):
     for holder in holders:
         holder.end()
     waiter.kill()
-    t.ok(t.wait_until(lambda: not [row for row in one.rows("holders")]), "and nobody is left")
+    t.ok(t.wait_until(lambda: not one.rows("holders") + one.rows(t.UNLIMITED, "holders")),
+         "and nobody is left")
 
 
 def connects(cluster):
@@ -211,7 +212,7 @@ def blinks(cluster):
         time.sleep(BLINK_S)
         cluster.heal()
         in_time = time.monotonic() - began < PATIENCE_S / 2
-        got, took = c.acquires_within(a, alone.path("y"), c.FAILOVER_S)
+        got, took = c.acquires_within(a, alone.unlimited("y"), c.FAILOVER_S)
         t.ok(isinstance(got, int), "a short cut: it is granted claims again, after %.2f s" % took)
         a.close(got)
         # On a busy machine TCP repeats what was lost too late, now and then.
@@ -230,7 +231,7 @@ def one_way(cluster, hears):
     leader = cluster.leader()
     odd, other = cluster.others(leader)
     name = "a follower that is " + ("not heard" if hears else "deaf")
-    holder, far = Holder(odd, "job", "x"), Holder(other, "far")
+    holder, far = Holder(odd, "job", "x"), Holder(other, t.UNLIMITED, "far")
     b = other.agent()
     for node in (leader, other):
         cluster.cut(*((odd, node) if hears else (node, odd)), one_way=True)
@@ -251,6 +252,7 @@ def one_way(cluster, hears):
 def test():
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", str(OP_TIMEOUT_S))).start()
     cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
+    cluster.nodes[0].make_unlimited()
     minority(cluster, cluster.leader(), "the leader")
     minority(cluster, cluster.followers()[0], "a follower")
     short(cluster)

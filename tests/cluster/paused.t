@@ -29,7 +29,7 @@ def environment(number):
 
 def hold(node):
     agent = node.agent()
-    fd = agent.acquire(node.path("held-%d" % agent.pid_here))
+    fd = agent.acquire(node.unlimited("held-%d" % agent.pid_here))
     agent.on_loss(fd, signal.SIGUSR1)
     return agent, fd
 
@@ -43,6 +43,7 @@ def after_reading(agent, fd):
 def test():
     cluster = s.cluster("--ttl", str(TTL_S), environment=environment)
     leader, (node, other) = cluster.leader(), cluster.followers()
+    leader.make_unlimited()
     holder, bystander = hold(node), hold(other)
 
     for ahead_s, what in ((0, "is set ahead to the system time"), (-7200, "is set back")):

@@ -102,7 +102,8 @@ def dashboard(cluster):
     """Each of its expressions is one that Prometheus evaluates, and finds something for."""
     agent = cluster.nodes[1].agent()
     holder = cluster.nodes[2].agent()
-    path = [node.path("lock") for node in cluster]
+    cluster.nodes[0].make_unlimited()
+    path = [node.unlimited("lock") for node in cluster]
 
     def use():
         """A wait, a hold, and a refusal."""
@@ -110,12 +111,12 @@ def dashboard(cluster):
         t.outcome(agent.acquire, path[1])
         fd = agent.plain(path[1])
         agent.begin("flock", fd, t.EXCLUSIVE)
-        t.wait_until(lambda: cluster.nodes[1].cat("waiters"))
+        t.wait_until(lambda: cluster.nodes[1].cat(t.UNLIMITED, "waiters"))
         holder.close(held)
         agent.finish()
         agent.close(fd)
         # Other nodes learn of a release by close(2) a little later (rule B6).
-        t.wait_until(lambda: not cluster.nodes[2].cat("holders"))
+        t.wait_until(lambda: not cluster.nodes[2].cat(t.UNLIMITED, "holders"))
 
     with open(os.path.join(EXAMPLES, "dashboard.json")) as file:
         panels = json.load(file)["panels"]

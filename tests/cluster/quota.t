@@ -43,14 +43,14 @@ def writes(agent, path):
 def test():
     t.ACTS.update(become=become, fill=fill)
     cluster = c.Cluster("--ttl", "60", "--election-ms", "2000", always=("--op-timeout", "60")).start()
-    one = cluster.leader()
+    one = cluster.leader().make_unlimited()
     two, three = cluster.others(one)
     writers = [user(one, GREEDY) for _ in range(WRITERS)]
     calls = [agent.begin("fill", one.path("lockfiles", str(i))) for i, agent in enumerate(writers)]
     t.same({call.finish(300) for call in calls}, {"EDQUOT"}, "a greedy user gets EDQUOT")
     greedy, other = user(two, GREEDY), user(two, OTHER)
-    t.same(writes(greedy, two.path("more")), "EDQUOT", "on another node, too")
-    t.same(writes(other, two.path("other")), 1, "where another user can write")
+    t.same(writes(greedy, two.unlimited("more")), "EDQUOT", "on another node, too")
+    t.same(writes(other, two.unlimited("other")), 1, "where another user can write")
     three.ls()
     t.ok("%d cluster contents_bytes %d\n" % (GREEDY, SHARE) in three.cat(".lockfs", "users"),
          ".lockfs/users shows on any node that he has half")
@@ -61,7 +61,7 @@ def test():
     t.ok(t.wait_until(lambda: line in one.log()) and one.log().count(line) < WRITERS,
          "the log names him, but not each time")
     writers[0].unlink(one.path("lockfiles", "0-0"))
-    t.same(writes(greedy, two.path("again")), 1, "when he removes a file he can write again")
+    t.same(writes(greedy, two.unlimited("again")), 1, "when he removes a file he can write again")
     for agent in (greedy, other, *writers):
         agent.kill()
 

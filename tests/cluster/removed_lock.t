@@ -28,11 +28,12 @@ def test():
     cluster.start()
     leader, follower = cluster.leader(), cluster.followers()[0]
     there, here = ("/proc/%d/root%s/" % (node.init.pid_here, node.mount) for node in (follower, leader))
-    claim = t.acquire(here + "claim")
+    leader.make_unlimited()
+    claim = t.acquire(here + t.UNLIMITED + "/claim")
     cases = {
         "mkdir in a removed lock": (False, "mkdir", [], "ENOENT"),
         "symlink in a removed lock": (False, "symlink", ["target"], "ENOENT"),
-        "link in a removed lock": (False, "link", [here + "claim"], "ENOENT"),
+        "link in a removed lock": (False, "link", [here + t.UNLIMITED + "/claim"], "ENOENT"),
         "mkdir in a lock that was made again": (True, "mkdir", [], None),
     }
     names = {what: ["%d-%d" % (case, n) for n in range(LOCKS)] for case, what in enumerate(cases)}

@@ -23,10 +23,10 @@ t.ACTS.update(write_often=write_often)
 
 def test():
     cluster = c.Cluster().start()
-    leader = cluster.leader()
+    leader = cluster.leader().make_unlimited()
     away = cluster.others(leader)[0]
     away.kill()
-    for call in [leader.agent().begin("write_often", leader.path("w%d" % i)) for i in range(WRITERS)]:
+    for call in [leader.agent().begin("write_often", leader.unlimited("w%d" % i)) for i in range(WRITERS)]:
         call.finish(200)
     away.start()
     cluster.wait_ready(away)

@@ -38,7 +38,7 @@ def is_refused(node, why, what, *options):
 
 def quarantine(node):
     t.same(node.state()["state"], "quarantined", "the new cluster is in quarantine")
-    t.same(c.tries(node.eye(), node.path("free")), "EEXIST", "every lock counts as held")
+    t.same(c.tries(node.eye(), node.unlimited("free")), "EEXIST", "every lock counts as held")
     code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--try", node.path("free"), "true"])
     t.same((code, "restored" in said), (69, True), "but lockfs run --try names the reason, and exits with 69")
     node.stop()
@@ -198,7 +198,7 @@ def restore(cluster, backup):
     for node in cluster.others(one):
         join_again(node, one)
     t.ok(t.wait_until(lambda: len(two.voters()) == 3, 60), "machines can join during the quarantine")
-    t.same(c.tries(two.eye(), two.path("free")), "EEXIST", "and are in it, too")
+    t.same(c.tries(two.eye(), two.unlimited("free")), "EEXIST", "and are in it, too")
     two.put("quarantine 0\n", ".lockfs", "settings")
     cluster.wait_ready()
     grows(two, "restored a second time from one file")
@@ -207,7 +207,7 @@ def restore(cluster, backup):
 def test():
     backup = t.base() + "/backup"
     cluster = c.Cluster(*c.QUICK, always=("--snapshot-log-bytes", "1024")).start()
-    one = cluster.nodes[0]
+    one = cluster.nodes[0].make_unlimited()
     one.eye().mkdir(one.path("db"))
     one.put("3\n", "db", ".limit")
     grows(one, "at first")

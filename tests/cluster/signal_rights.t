@@ -12,7 +12,7 @@ USER = 4242
 def holder(node, name, asks_as, then):
     """A process that asks for the signal with some real, effective and saved user ids, and then has others."""
     agent = node.agent()
-    fd = agent.acquire(node.path(name))
+    fd = agent.acquire(node.unlimited(name))
     agent.setresuid(*asks_as)
     agent.on_loss(fd, signal.SIGUSR1)
     agent.setresuid(*then)
@@ -33,11 +33,11 @@ def check(node, sender, lose):
 
 
 def test():
-    node = s.Lone(environment=s.stallable("rights")).start()
+    node = s.Lone(environment=s.stallable("rights")).start().make_unlimited()
 
     def force(names):
         for name in names:
-            node.eye().force(node.path(name))
+            node.eye().force(node.unlimited(name))
 
     def kill_servers(_):
         kill = s.stall(node)

@@ -20,10 +20,10 @@ def known(node):
 def test():
     cluster = c.Cluster(*c.QUICK, environment=lambda number: dict(
         t.preload("block_fsync"), LOCKFS_TEST_FLAG=flag(number))).start()
-    leader = cluster.leader()
+    leader = cluster.leader().make_unlimited()
     other, third = cluster.others(leader)
     agent = leader.agent()
-    fd = agent.acquire(leader.path("held"))
+    fd = agent.acquire(leader.unlimited("held"))
     c.touch(flag(leader.number))
     other.stop()
     other.start()
@@ -31,7 +31,7 @@ def test():
     t.ok(True, "another node starts again, and serves")
     leader.put("ttl 7\n", ".lockfs", "settings")
     t.ok(t.wait_until(lambda: "ttl 7" in third.cat(".lockfs", "settings")), "the TTL is changed")
-    t.ok(isinstance(c.tries(agent, leader.path("x")), int), "the leader grants locks meanwhile")
+    t.ok(isinstance(c.tries(agent, leader.unlimited("x")), int), "the leader grants locks meanwhile")
     t.ok(isinstance(c.held(agent, fd), int), "what was held there is")
     t.same(cluster.leader().number, leader.number, "and it leads as before")
     before = known(leader)

@@ -52,18 +52,18 @@ def test():
     cluster = c.Cluster("--ttl", "300", always=("--snapshot-log-bytes", str(256 << 10)),
                         environment=lambda number: dict(t.preload("slow_pread"),
                                                         LOCKFS_TEST_FLAG=flag(number))).start()
-    leader = cluster.leader()
+    leader = cluster.leader().make_unlimited()
     follower = cluster.followers()[0]
     leader.eye().mkdir(leader.path("many"))
     leader.put("unlimited", "many", ".limit")
     keeper, worker, mine = leader.agent(), leader.agent(), follower.agent()
-    fd = mine.acquire(follower.path("mine"))
+    fd = mine.acquire(follower.unlimited("mine"))
     watcher = follower.agent()
     # Whoever looks for its name waits for the leader.
     status = watcher.open_to_read(follower.path(".lockfs", "status"))
     keeper.hold(leader.path("many"), FILES)
     cluster.isolate(follower)
-    worker.write_until_cut(leader.path("busy"), leader.data,
+    worker.write_until_cut(leader.unlimited("busy"), leader.data,
                            max(name for name in os.listdir(follower.data) if name.startswith("log-")))
     index = int(leader.state()["applied_index"])
     c.touch(flag(follower.number))

@@ -105,9 +105,11 @@ def following(node):
 
 
 def contents(one, two):
+    two.make_unlimited()
     reader, writer = one.agent(), two.agent()
     scratch = t.base() + "/copy"
-    for what, name, flags in (("an ordinary file", "files/f", t.PLAIN), ("a claim", "claim", t.CLAIM)):
+    for what, name, flags in (("an ordinary file", "files/f", t.PLAIN),
+                              ("a claim", t.UNLIMITED + "/claim", t.CLAIM)):
         written = writer.open(two.path(name), flags)
         writer.write(written, b"round 00")
         fd = reader.open(one.path(name), os.O_RDONLY)

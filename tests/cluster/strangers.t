@@ -115,6 +115,7 @@ def test():
     one, two, victim, stranger = cluster
     stranger.init.run("ip", "route", "add", "local", NETWORK, "dev", "lo")
     cluster.start(one, two, victim)
+    one.make_unlimited()
     victim.stop()
     hello = victim.agent().begin("overhear").finish(60)
     cluster.start(victim)
@@ -123,7 +124,7 @@ def test():
     t.ok(t.wait_until(lambda: one.member("lead", victim.name)[0] == 0, 60), "the victim leads")
     t.ok(leader_changes(victim) > changes, "which a metric counts")
     holder = one.agent()
-    fd = holder.acquire(one.path("held"))
+    fd = holder.acquire(one.unlimited("held"))
     one_by_one(victim, stranger, hello)
     many(victim, stranger, hello)
     t.ok(isinstance(c.held(holder, fd), int), "what was held meanwhile is held still")

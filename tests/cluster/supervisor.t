@@ -120,7 +120,8 @@ def without_root():
     user = node.agent()
     user.setgid(65534)
     user.setuid(65534)
-    fd = user.acquire(node.path("a"))
+    user.make_unlimited(node.unlimited())
+    fd = user.acquire(node.unlimited("a"))
     token = user.token_of(fd)
     t.ok(s.crash(node) and s.reload(node) == 0 and user.token_of(fd) == token, "a crash and a reload end no lock")
     user.close(fd)
@@ -180,9 +181,9 @@ def death_after_a_failure():
 
 
 def stops():
-    node = s.Lone("--drain-timeout", "1h").start()
+    node = s.Lone("--drain-timeout", "1h").start().make_unlimited()
     holder = node.agent()
-    fd = holder.acquire(node.path("held"))
+    fd = holder.acquire(node.unlimited("held"))
     s.send(node, node.server(), signal.SIGTERM)
     node.process.terminate()
     node.says("stopping: no new claims")

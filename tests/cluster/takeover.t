@@ -25,12 +25,13 @@ HELD, QUEUES, QUEUE_LENGTH, CONTENDED, CONTENDERS = 1000, 20, 10, 50, 4
 KILLS = int(os.environ.get("KILLS") or 5)
 
 
-def take(path, number):
+def take(directory, name, number):
     """By flock, O_EXCL or a range of bytes. Its loss would send SIGUSR1."""
+    path = os.path.join(directory, name)
     if number % 3 == 0:
         fd = t.flock_file(path, t.EXCLUSIVE)
     elif number % 3 == 1:
-        fd = t.acquire(path)
+        fd = t.acquire(os.path.join(directory, t.UNLIMITED, name))
     else:
         fd = t.plain(path)
         fcntl.fcntl(fd, fcntl.F_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, number, 10, 0))
@@ -48,12 +49,12 @@ class Programs:
         self.cycles = 0
         self.insides = [threading.Lock() for _ in range(CONTENDED)]
         self.pool = ThreadPoolExecutor(QUEUES * QUEUE_LENGTH + CONTENDERS)
-        held = [take("%s/held%d" % (mount, number), number) for number in range(HELD - QUEUES)]
+        held = [take(mount, "held%d" % number, number) for number in range(HELD - QUEUES)]
         self.queues = []
         for number in range(QUEUES):
             lock = "%s/queue%d" % (mount, number)
             os.mkdir(lock)
-            held.append(take(lock + "/first", 0))
+            held.append(take(lock, "first", 0))
             self.queues.append([self.enqueue(lock, place) for place in range(QUEUE_LENGTH)])
         self.tokens = {fd: t.token_of(fd) for fd in held}
         self.contenders = [self.pool.submit(self.contend) for _ in range(CONTENDERS)]
@@ -126,7 +127,7 @@ def upgrade(node, agent):
 
 
 def under_load(node, roles, then=lambda node, agent: None):
-    agent = node.agent()
+    agent = node.make_unlimited().agent()
     agent.begin("begin_programs", node.mount).finish(120)
     for role, take_role in roles.items():
         restarts(node, agent, role, take_role)

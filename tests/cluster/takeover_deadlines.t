@@ -37,7 +37,7 @@ def await_renewal(agent, fd):
 
 
 def touch_that_is_not_needed(node):
-    agent, fd = hold(node, "held")
+    agent, fd = hold(node, t.UNLIMITED, "held")
     make_short_lock(node, "touch")
     node.put("touch\n", "touch", ".release")
     agent.close(agent.acquire(node.path("touch", "a")))
@@ -51,7 +51,7 @@ def touch_that_is_not_needed(node):
 
 def stopped_server(node):
     make_short_lock(node, "short")
-    (long, long_fd), (short, short_fd) = hold(node, "long"), hold(node, "short", "a")
+    (long, long_fd), (short, short_fd) = hold(node, t.UNLIMITED, "long"), hold(node, "short", "a")
     s.stall(node)
     s.send(node, node.server(), signal.SIGSTOP)
     t.ok(t.wait_until(short.signals_seen), "a holder gets its signal while no server makes a step")
@@ -62,12 +62,12 @@ def stopped_server(node):
 
 
 def death_before_the_signal(node, other):
-    agent, fd = hold(node, "forced")
+    agent, fd = hold(node, t.UNLIMITED, "forced")
     flag, server = node.environment["LOCKFS_TEST_FLAG"], str(node.server())
     kill = s.stall(node)
     agent.poll_loss(fd, 100)  # the server will die as it wakes this poller, which comes before the signal
     t.put(node.environment["LOCKFS_TEST_POINTS"], "x", t.PLAIN)
-    other.agent().begin("force", other.path("forced"))
+    other.agent().begin("force", other.unlimited("forced"))
     t.wait_until(lambda: t.cat(flag) not in ("", server))
     kill()
     kill()
@@ -91,7 +91,7 @@ def successor_without_supervisor(cluster, node):
     logs = {path: node.data + "." + os.path.basename(path) for path in glob.glob(node.data + "/log-*")}
     for path, copy in logs.items():
         shutil.copyfile(path, copy)
-    agent, fd = hold(node, "orphan")
+    agent, fd = hold(node, t.UNLIMITED, "orphan")
     lease_end = time.monotonic() + agent.lease_of(fd) / 1000
     t.wait_until(lambda: time.monotonic() + agent.lease_of(fd) / 1000 > lease_end + 0.1)  # renewed under the new TTL
     s.stall(node)()
@@ -106,8 +106,8 @@ def successor_without_supervisor(cluster, node):
 
 
 def crash_loop():
-    node = s.Lone().start()
-    agent, fd = hold(node, "held")
+    node = s.Lone().start().make_unlimited()
+    agent, fd = hold(node, t.UNLIMITED, "held")
     while s.starts(node) < 60 and node.lives():
         before = s.starts(node)
         for _ in range(2):  # by the second answer, the supervisor knows of the first
@@ -120,8 +120,8 @@ def crash_loop():
 
 def wrong_options_and_no_server():
     """A stopped supervisor stands in for the store of systemd."""
-    node = s.Lone().start()
-    agent, fd = hold(node, "held")
+    node = s.Lone().start().make_unlimited()
+    agent, fd = hold(node, t.UNLIMITED, "held")
     supervisor = min(node.processes())
     files = "/proc/%d/fd/" % node.process.pid
     record = next(name for name in os.listdir(files) if "supervision" in t.outcome(os.readlink, files + name))
@@ -140,6 +140,7 @@ def test():
     crash_loop()
     cluster = s.cluster("--ttl", "120s", environment=environment)
     one, two, three = cluster
+    one.make_unlimited()
     stopped_server(two)
     touch_that_is_not_needed(three)
     death_before_the_signal(two, one)

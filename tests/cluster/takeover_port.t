@@ -37,8 +37,9 @@ def go_on(node):
 
 class Holder:
     def __init__(self, node):
+        node.make_unlimited()
         self.agent = node.agent()
-        self.fd = self.agent.acquire(node.path("held"))
+        self.fd = self.agent.acquire(node.unlimited("held"))
         self.token = self.agent.token_of(self.fd)
 
     def holds(self):

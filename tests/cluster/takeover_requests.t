@@ -40,8 +40,9 @@ t.ACTS.update(work=work)
 def every_point():
     points = t.base() + "/points"
     node = s.Lone("--op-timeout", "60s", environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
+    node.make_unlimited()
     agent = node.agent()
-    held = agent.acquire(node.path("held"))
+    held = agent.acquire(node.unlimited("held"))
     token = agent.token_of(held)
     results = []
     while not results or os.path.getsize(points) == 0:
@@ -81,9 +82,10 @@ def groups():
     points = t.base() + "/group_points"
     node = s.Lone("--op-timeout", "60s", "--ttl", "600s",
                   environment=dict(t.preload("die_at"), LOCKFS_TEST_POINTS=points)).start()
+    node.make_unlimited()
     agents = [node.agent() for _ in range(4)]
     flags = os.O_CREAT | os.O_EXCL | os.O_RDWR | os.O_APPEND
-    fds = [agent.open(node.path("held-%d" % i), flags) for i, agent in enumerate(agents)]
+    fds = [agent.open(node.unlimited("held-%d" % i), flags) for i, agent in enumerate(agents)]
     appends = [(agent, "write", fd, b"x") for agent, fd in zip(agents, fds)]
     rounds = []
     while not rounds or os.path.getsize(points) == 0:
@@ -93,14 +95,14 @@ def groups():
     os.unlink(points)
     t.ok(s.starts(node) > 3 * len(agents), "servers have died at %d points of a group" % (len(rounds) - 1))
     t.same({result for results in rounds for result in results}, {1}, "each call has got its answer")
-    t.same({len(node.cat("held-%d" % i)) for i in range(len(agents))}, {len(rounds)}, "and has taken effect once")
+    t.same({len(node.cat(t.UNLIMITED, "held-%d" % i)) for i in range(len(agents))}, {len(rounds)}, "and has taken effect once")
 
     appends[2] = (agents[2], "write", fds[2], b"poison")
     t.same(together(node, appends), [1, 1, "EIO", 1], "of a group, only the request that makes servers die fails")
 
 
 def what_callers_wait_for():
-    node = s.Lone().start()
+    node = s.Lone().start().make_unlimited()
     holder, interrupted, killed, patient, maker, reader = (node.agent() for _ in range(6))
     for name in ("lock", "by_exit"):
         holder.mkdir(node.path(name))
@@ -110,7 +112,7 @@ def what_callers_wait_for():
     for waiter in (interrupted, killed, patient):
         waiter.begin("flock_file", node.path("lock", "waits"), t.EXCLUSIVE)
     t.wait_until(lambda: len(node.rows("lock", "waiters")) == 3)
-    signalled = reader.acquire(node.path("signalled"))
+    signalled = reader.acquire(node.unlimited("signalled"))
     reader.on_loss(signalled, signal.SIGUSR1)
     holder.begin("poll_loss", fd, -1)
     is_in(holder, "poll")
@@ -133,7 +135,7 @@ def what_callers_wait_for():
     t.same(holder.finish(), select.POLLERR | select.POLLHUP, "a poll(2) from before is woken by a loss")
     t.ok(patient.token_of(patient.finish()), "and the last waiter gets the lock")
     t.same(reader.signals_seen(), [], "the signal of a loss has not come")
-    node.eye().force(node.path("signalled"))
+    node.eye().force(node.unlimited("signalled"))
     t.ok(t.wait_until(reader.signals_seen), "and comes with the loss")
     s.crash(node)
     t.fails("ESTALE", "what was lost stays lost", holder.token_of, fd)
@@ -154,30 +156,31 @@ def spoil(node, offset):
 def starts_over(node, agent, fd, why):
     t.ok(s.crash(node) and node.says(why), "the next server starts over, and the log says: " + why)
     t.fails("ENOTCONN", "the holder learns of it", agent.token_of, fd)
-    t.ok(agent.acquire(node.path("held")), "and can take the lock again")
+    t.ok(agent.acquire(node.unlimited("held")), "and can take the lock again")
 
 
 def cannot_take_over():
-    node = s.Lone().start()
+    node = s.Lone().start().make_unlimited()
     agent = node.agent()
-    fd = agent.acquire(node.path("other"))
+    fd = agent.acquire(node.unlimited("other"))
     spoil(node, UNUSED_WORD)
     starts_over(node, agent, fd, "is damaged")
 
-    fd = agent.acquire(node.path("other"))
+    fd = agent.acquire(node.unlimited("other"))
     spoil(node, 0)
     t.ok(s.reload(node) != 0 and agent.token_of(fd), "a build that cannot read the state is not started")
     starts_over(node, agent, fd, "this one cannot read")
 
     node = s.Lone(environment=dict(t.preload("die_at"), LOCKFS_TEST_ACCEPTS_TWICE="1")).start()
+    node.make_unlimited()
     agent = node.agent()
-    starts_over(node, agent, agent.acquire(node.path("other")), "this kernel does not refuse a repeated reply")
+    starts_over(node, agent, agent.acquire(node.unlimited("other")), "this kernel does not refuse a repeated reply")
 
 
 def shared_file_in_use():
-    node = s.Lone(environment=s.stallable("in_use")).start()
+    node = s.Lone(environment=s.stallable("in_use")).start().make_unlimited()
     agent = node.agent()
-    fd = agent.acquire(node.path("held"))
+    fd = agent.acquire(node.unlimited("held"))
     with open_shared(node) as file:
         s.stall(node)()
         fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -206,7 +209,8 @@ def without_majority():
         node.alone = []
     node = cluster.start().followers()[0]
     agent = node.agent()
-    fd, _ = c.acquires_within(agent, node.path("held"), 60)
+    t.eventually(node.make_unlimited)
+    fd, _ = c.acquires_within(agent, node.unlimited("held"), 60)
     token = agent.token_of(fd)
     cluster.isolate(node)
     node.state()
@@ -217,7 +221,7 @@ def without_majority():
     s.crash(node)
     cluster.heal()
     other = cluster.others(node)[0]
-    fd, _ = c.acquires_within(other.agent(), other.path("held"), 60)
+    fd, _ = c.acquires_within(other.agent(), other.unlimited("held"), 60)
     t.ok(isinstance(fd, int), "a release that the last server could not send reaches the cluster")
 
 

@@ -155,7 +155,7 @@ def full_disks(cluster):
     node = cluster.leader()
     obstacles = [end_growth(each) for each in cluster]
     writer = node.agent()
-    writer.begin("use_up", node.path("big")).finish(200)
+    writer.begin("use_up", node.unlimited("big")).finish(200)
     # The end of that claim has given back the room that was reserved for it.
     t.wait_until(lambda: t.outcome(writer.chmod, node.mount, 0o1777) == "ENOSPC")
     for each in cluster:
@@ -177,6 +177,7 @@ def full_disks(cluster):
 def test():
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", OP_TIMEOUT))
     cluster.start()
+    cluster.leader().make_unlimited()
     for part in (once_in_the_cluster, elections, no_majority, full_disks):
         t.note(part.__name__)
         part(cluster)

@@ -34,7 +34,7 @@ LIMITS = {"one": 1, "two": 2}
 LOSS_SIGNAL = signal.SIGUSR2
 
 FILE_WORK = ("register", "log", "names")
-LOCK_WORK = ("short_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
+LOCK_WORK = ("short_lock", "root_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
 # A client that goes from node to node has no process number there, which these need.
 RESIDENT_WORK = ("claim", "long_lock")
 
@@ -53,7 +53,7 @@ def clock():
 
 def directories(name, seconds):
     """What must exist before a round of this length begins: paths, and the limits of the locks."""
-    made = {"files/" + name: None}
+    made = {"files/" + name: None, name + ".unlimited": "unlimited"}
     for period in range(int(seconds) // FILE_PERIOD_S + 1):
         made["files/%s/names.%d" % (name, period)] = None
     for period in range(int(seconds) // LOCK_PERIOD_S + 1):
@@ -338,18 +338,23 @@ class Client:
             # Many programs remove their lockfile after the close. That must end no other claim.
             t.outcome(unlink)
 
-    def short_lock(self):
-        key = self.key("%s.short", LOCK_PERIOD_S)
+    def hold_shortly(self, pattern, kinds):
+        key = self.key(pattern, LOCK_PERIOD_S)
         for _ in range(1 if self.is_resident else 2):
-            self.hold([key], key, ["flock", "ofd", "posix", "excl"], self.dice.random() * 0.01,
-                      shared=self.dice.random() < 0.3)
+            self.hold([key], key, kinds, self.dice.random() * 0.01, shared=self.dice.random() < 0.3)
+
+    def short_lock(self):
+        self.hold_shortly("%s.unlimited/short", ["flock", "ofd", "posix", "excl"])
+
+    def root_lock(self):
+        self.hold_shortly("%s.short", ["flock", "ofd", "posix"])
 
     def long_lock(self):
         key = self.key("%%s.long%d" % self.dice.randrange(2), 4 * LOCK_PERIOD_S)
         self.hold([key], key, ["flock", "ofd", "posix"], self.dice.random() * self.plan["long_s"], waits=True)
 
     def claim(self):
-        key = self.key("%s.claim", FILE_PERIOD_S)
+        key = self.key("%s.unlimited/claim", FILE_PERIOD_S)
         if self.dice.random() < 0.5:
             self.hold([key], key, ["excl"], self.dice.random() * 0.02)
         for _ in range(2):
