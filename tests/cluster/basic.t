@@ -86,11 +86,13 @@ def settings(cluster):
     one, two, three = cluster
     a = one.agent()
     a.mkdir(one.path("pool"))
-    for name, text in ((".limit", "2"), (".ttl", "7"), (".release", "unlink"), (".delay", "1")):
+    for name, text in ((".limit", "2"), (".ttl", "7"), (".delay", "1")):
         a.put(one.path("pool", name), text + "\n")
         t.same([node.cat("pool", name) for node in cluster], [text + "\n"] * 3,
                name + " is the same everywhere")
-    three.put("close", "pool", ".release")
+    a.mkdir(one.path("folder"))
+    a.put(one.path("folder", ".release"), "never\n")
+    t.same([node.cat("folder", ".release") for node in cluster], ["never\n"] * 3, ".release is the same everywhere")
     three.put("0", "pool", ".delay")
     agents = [node.agent() for node in cluster]
     got = [c.tries(agent, node.path("pool", "x%d" % node.number))

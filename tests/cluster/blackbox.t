@@ -109,8 +109,7 @@ class Rounds:
             if history is None:
                 self.keep(directory, name)
         shutil.rmtree(directory)
-        self.shell("%s; rm -rf files/%s; for d in %s.*/; do test ! -d $d || rmdir $d; done" %
-                   (faults.DROP_BALLAST, name, name))
+        self.shell("%s; rm -rf files/%s; rm -df %s.*" % (faults.DROP_BALLAST, name, name))
         return history
 
     def keep(self, directory, name):

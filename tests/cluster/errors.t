@@ -11,7 +11,6 @@ import struct
 
 import cluster_test as c
 import lockfs_test as t
-import programs_test as p
 
 WAIT_MAX_S = 7
 
@@ -76,44 +75,39 @@ def held(one, two):
     b.kill()
 
 
-def names(one, two):
-    """The same of names that were claimed without a descriptor."""
-    p.prepare_lockfiles(one)
+def lockfiles(one, two):
+    """EBUSY: lockfiles that hold the number of a process on another node."""
     a, b = one.agent(), two.agent()
-    here, there = one.path(p.LOCKFILES), two.path(p.LOCKFILES)
-    a.mkdir(here + "/directory")
-    a.symlink("me", here + "/link")
-    a.close(a.acquire(here + "/file"))
-    t.fails("EBUSY", "rmdir of another node's directory", b.rmdir, there + "/directory")
-    for name in ("link", "file"):
-        t.fails("EBUSY", "unlink of another node's " + name, b.unlink, there + "/" + name)
-    t.fails("EBUSY", "a link to another node's file", b.link, there + "/file", there + "/second")
-    t.fails("EEXIST", "a symlink in its place", b.symlink, "you", there + "/file")
-    t.fails("EPERM", "a write to it", b.put, there + "/file", "x")
-    t.same(two.ls(p.LOCKFILES), ["directory", "file", "link"], "all is there still")
-    for name in ("directory", "link"):
-        p.run(two, '"$LOCKFS" release --force "$D"', LOCKFS=t.BUILD + "/lockfs",
-              D=there + "/" + name)
-    t.same(one.ls(p.LOCKFILES), ["file"], "lockfs release --force takes them from anywhere")
-    a.mkdir(here + "/directory")
-    a.symlink("me", here + "/link")
-    p.run(one, 'rmdir "$D"/directory; rm "$D"/*', D=here)
-    t.same(two.ls(p.LOCKFILES), [], "and goes on its own node")
+    a.mkdir(one.path("files", "errors"))
+    a.chdir(one.path("files", "errors"))
+    b.chdir(two.path("files", "errors"))
+    make = "set -Ce; mkdir directory.lock; echo $PPID >directory.lock/pid; ln -s $PPID link.lock"
+    a.shell(make + "; echo $PPID >file.lock")
+    for name in ("directory.lock/pid", "link.lock", "file.lock"):
+        t.fails("EBUSY", "unlink of another node's " + name, b.unlink, name)
+    t.fails("EBUSY", "rename of another node's directory", b.rename, "directory.lock", "moved")
+    t.fails("EEXIST", "a symlink in the place of another node's file", b.symlink, "you", "file.lock")
+    t.fails("EBUSY", "a write to it", b.put, "file.lock", "x")
+    t.same(sorted(b.listdir(".")), ["directory.lock", "file.lock", "link.lock"], "all is there still")
+    for name in ("directory.lock", "link.lock"):
+        t.note(b.shell("'%s/lockfs' release --force %s" % (t.BUILD, name)).stderr)
+    t.same(a.listdir("."), ["file.lock"], "lockfs release --force takes them from anywhere")
+    t.same((a.shell(make + "; rm -r ./*").returncode, b.listdir(".")), (0, []), "their own node removes them")
     a.kill()
     b.kill()
 
 
 def changes_hands(one, two):
     """Who looks at a name, or opens it, while others take it in turn is never told ESTALE."""
-    file, directory = ("job", "x"), (p.LOCKFILES, "d")
+    file, directory = ("job", "x"), ("files", "d.lock")
     lock, in_root = ("made",), lambda path: ("mkdir", path)
     looker = one.agent()
     for name, take, give_back, looks in (
             (file, lambda path: ("open", path, t.CLAIM), ("close",),
              (("open", os.O_RDONLY), ("open", os.O_RDWR | os.O_CREAT), ("stat",))),
             (directory, lambda path: ("mkdir", path), ("rmdir",),
-             (("open", os.O_RDONLY | os.O_DIRECTORY), ("open", os.O_RDONLY | os.O_CREAT),
-              ("stat",), ("listdir",))),
+             (("open", os.O_RDONLY | os.O_DIRECTORY), ("stat",), ("listdir",),
+              ("open", os.O_RDONLY | os.O_CREAT))),
             (lock, in_root, ("rmdir",), (("listdir",), ("open", os.O_RDONLY | os.O_DIRECTORY)))):
         takers = [node.agent() for node in (one, two)]
         for node, taker in zip((one, two), takers):
@@ -207,7 +201,7 @@ def test():
     one.init.run("mount", "--bind", file.name, "/proc/sys/fs/fuse/max_request_timeout")
     cluster.start()
     one.make_unlimited()
-    for part in (held, names, changes_hands, lost, waits_for_long, stops):
+    for part in (held, lockfiles, changes_hands, lost, waits_for_long, stops):
         t.note(part.__name__)
         part(one, two)
     one.start()

@@ -8,6 +8,7 @@ a held lock have a lock for each place.
 """
 
 FLOCK = "flock a/b/x true"
+FLOCK_IN_ROOT = "flock x true"
 NOCLOBBER = "set -C; exec 9>dir/x"
 RUN = "lockfs run x"
 ONCE_PER = "lockfs run --once-per"
@@ -17,6 +18,7 @@ LOCKFS_LS = "lockfs ls"
 
 LINES = {
     FLOCK: "flock $M/a/b/x true",
+    FLOCK_IN_ROOT: "flock $M/x true",
     NOCLOBBER: "set -C; exec 9>$M/dir-$PLACE/x",
     RUN: "$LOCKFS run $M/x -- true",
     ONCE_PER: "$LOCKFS run --once-per month $M/once-$PLACE -- true",

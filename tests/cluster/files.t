@@ -94,12 +94,12 @@ def kinds(one):
     t.same(sh(one, "$L create --files ../more && touch ../more/x").returncode, 0, "create --files")
     t.same(sh(one, "$L create --files --limit 2 ../no").returncode, 64, "it has no limit")
     t.same(sh(one, "$L create lock || test -e lock").returncode, 1, "and no locks in it")
-    for other in ("../more/y", "../lockfiles/y", "../%s/y" % t.UNLIMITED):
+    for other in ("../more/y", "../y", "../%s/y" % t.UNLIMITED):
         t.fails("EBUSY", "rename to " + other, a.rename, "F", other)
         t.fails("EBUSY", "link to " + other, a.link, "F", other)
     t.fails("EINVAL", "with files it keeps its kind", one.put, "close", "more", ".release")
     t.fails("EINVAL", "and its limit", one.put, "1", "more", ".limit")
-    t.fails("EINVAL", "the root is none", one.put, "never", ".release")
+    t.fails("EINVAL", "the root keeps its kind", one.put, "close", ".release")
     t.fails("ENOTEMPTY", "rmdir", a.rmdir, "../more")
     t.same(sh(one, "rm -r ../more").returncode, 0, "rm -r")
     t.fails("EPERM", "a named pipe", a.mkfifo, "pipe")
@@ -178,23 +178,6 @@ def moved_cwd(one, two):
     t.fails("ENOENT", "and removed", a.mkdir, "again")
 
 
-def claimed(one, two):
-    a, b = inside(one), inside(two)
-    path = "../lockfiles/d/in/pid"
-    a.makedirs("../lockfiles/d/in")
-    fd = a.open(path, CREATE)
-    a.write(fd, b"1")
-    a.flock(fd, TRY)
-    t.same(([row.file for row in two.rows("lockfiles", "holders")], two.ls("lockfiles")),
-           (["d", "d/in/pid"], ["d"]), "a claimed directory has directories and locks")
-    t.same(b.cat(path), "1", "another node reads there")
-    t.fails("EBUSY", "but removes nothing", b.unlink, path)
-    t.fails("EBUSY", "and locks nothing", b.flock_file, path, fcntl.LOCK_SH)
-    sh(two, "$L break ../lockfiles/d")
-    t.ok(a.poll_loss(fd, 30000), "a lock below it is lost with the claim")
-    t.ok(t.wait_until(lambda: two.cat("lockfiles", "holders") == ""), "and ends")
-
-
 def cut_off(cluster):
     victim, other = cluster.followers()
     a, b = inside(victim), inside(other)
@@ -223,7 +206,6 @@ def body():
     lock_times(one, two)
     attributes(one, two)
     moved_cwd(one, two)
-    claimed(one, two)
     cut_off(cluster)
 
 

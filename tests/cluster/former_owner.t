@@ -37,7 +37,8 @@ def test():
         return user.acquire(two.path(name))
 
     for kind, make, folder in (("lock", lock, ""), ("directory for files", top, ""),
-                               ("claim", created, t.UNLIMITED + "/"), ("file", created, "files/")):
+                               ("claim", created, t.UNLIMITED + "/"), ("file", created, "files/"),
+                               ("file in the root", created, "")):
         for call, arguments in (("fchmod", (0o777,)), ("fchown", (NOBODY, DAEMON))):
             name = folder + call + " " + kind
             fd = make(name)
@@ -55,7 +56,7 @@ def test():
             handed_over(fd, "files/times"), (2, 2))
     user.close(fd)
 
-    for setting, value in ((".limit", "9"), (".ttl", "1h"), (".delay", "1d"), (".release", "unlink")):
+    for setting, value in ((".limit", "9"), (".ttl", "1h"), (".delay", "1d"), (".release", "never")):
         name = "set" + setting
         user.mkdir(two.path(name))
         before = one.cat(name, setting)

@@ -77,7 +77,7 @@ def test():
     node.put("%ds\n" % (6 * t.SLOW), "short", ".ttl")
     (short, short_fd), (asker, fd), (dead, dead_fd), _ = (
         hold(node, *names) for names in (("short", "a"), ("promised",), ("dead",), ("silent",)))
-    asker.close(asker.acquire(node.path("lockfiles", "kept")))
+    asker.close(asker.acquire(node.path("kept.lock")))
     asker.lease_of(fd)
     dead.lease_of(dead_fd)
     promised_until = time.monotonic() + short.lease_of(short_fd) / 1000
@@ -92,14 +92,7 @@ def test():
          "a promised claim ends when its lease has run out, and not before")
     die_and_start(node)
     t.ok(not is_free(other, "promised"), "a promised claim outlasts a second restart")
-    t.same(node.eye().unlink(node.path("lockfiles", "kept")), None, "a lockfile survives beside promised claims")
-
-    asker = node.agent()
-    asker.lease_of(asker.acquire(node.path("lockfiles", "twice")))
-    die_and_start(node)
-    os.unlink(node.data + "/resume")  # as when the daemon has told anybody of a loss
-    die_and_start(node)
-    t.ok("twice" in other.ls("lockfiles"), "a promised lockfile outlasts a second restart that no claim survives")
+    t.same(node.eye().unlink(node.path("kept.lock")), None, "a lockfile survives beside promised claims")
 
     converted(node, other)
 

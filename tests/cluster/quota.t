@@ -3,6 +3,7 @@
 
 import errno
 import os
+import resource
 
 import cluster_test as c
 import lockfs_test as t
@@ -18,15 +19,13 @@ def become(uid):
 
 
 def fill(prefix):
-    """Makes lockfiles of the largest size, and returns why there are no more of them."""
+    """Holds claims of the largest size, and returns why there are no more of them."""
     for i in range(SHARE // CONTENT + 1):
         fd = os.open("%s-%d" % (prefix, i), os.O_WRONLY | os.O_CREAT | os.O_EXCL)
         try:
             os.ftruncate(fd, CONTENT)
         except OSError as error:
             return errno.errorcode[error.errno]
-        finally:
-            os.close(fd)
     return None
 
 
@@ -41,12 +40,13 @@ def writes(agent, path):
 
 
 def test():
+    resource.setrlimit(resource.RLIMIT_NOFILE, (resource.getrlimit(resource.RLIMIT_NOFILE)[1],) * 2)
     t.ACTS.update(become=become, fill=fill)
     cluster = c.Cluster("--ttl", "60", "--election-ms", "2000", always=("--op-timeout", "60")).start()
     one = cluster.leader().make_unlimited()
     two, three = cluster.others(one)
     writers = [user(one, GREEDY) for _ in range(WRITERS)]
-    calls = [agent.begin("fill", one.path("lockfiles", str(i))) for i, agent in enumerate(writers)]
+    calls = [agent.begin("fill", one.unlimited(str(i))) for i, agent in enumerate(writers)]
     t.same({call.finish(300) for call in calls}, {"EDQUOT"}, "a greedy user gets EDQUOT")
     greedy, other = user(two, GREEDY), user(two, OTHER)
     t.same(writes(greedy, two.unlimited("more")), "EDQUOT", "on another node, too")
@@ -60,7 +60,7 @@ def test():
     line = "user %d has %d bytes of contents" % (GREEDY, SHARE)
     t.ok(t.wait_until(lambda: line in one.log()) and one.log().count(line) < WRITERS,
          "the log names him, but not each time")
-    writers[0].unlink(one.path("lockfiles", "0-0"))
+    writers[0].unlink(one.unlimited("0-0"))
     t.same(writes(greedy, two.unlimited("again")), 1, "when he removes a file he can write again")
     for agent in (greedy, other, *writers):
         agent.kill()

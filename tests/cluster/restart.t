@@ -13,25 +13,18 @@ def test():
     dice = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2")).start()
     one = cluster.nodes[0]
-    for name in ("close", "unlink", "exit"):
-        one.eye().mkdir(one.path(name))
-        one.put(name, name, ".release")
-        one.put("unlimited", name, ".limit")
+    one.make_unlimited()
     highest = 0
     for turn in range(1, ROUNDS + 1):
         name = "time %d" % turn
         agents = [node.agent() for node in cluster]
-        claims = {"close": [], "unlink": [], "exit": []}
-        for kind, numbers in claims.items():
-            for agent, node in zip(agents, cluster):
-                fd = agent.acquire(node.path(kind, "of-%d" % node.number))
-                numbers.append(agent.token_of(fd))
-                if kind != "close":
-                    agent.close(fd)
+        numbers = []
+        for agent, node in zip(agents, cluster):
+            numbers.append(agent.token_of(agent.acquire(node.unlimited("of-%d" % node.number))))
+            agent.put(node.path(node.name + ".lock"), str(agent.pid), t.CLAIM)
         waiter = one.agent()
-        waiter.begin("flock_file", one.path("close", "of-2"), t.EXCLUSIVE)
-        t.ok(t.wait_until(lambda: one.rows("close", "waiters")), name + ": one waits")
-        numbers = [number for some in claims.values() for number in some]
+        waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)
+        t.ok(t.wait_until(lambda: one.rows(t.UNLIMITED, "waiters")), name + ": one waits")
         t.ok(min(numbers) > highest, name + ": numbers are larger than all before")
         highest = max(numbers)
         order = list(cluster)
@@ -47,22 +40,21 @@ def test():
             node.spawn()
         cluster.wait_ready()
         three = cluster.nodes[2]
-        t.ok(t.wait_until(lambda: not three.rows("close", "holders"), 3 * c.TTL_S),
-             name + ": claims that end with their handles have ended")
-        for kind in ("unlink", "exit"):
-            t.same([sorted(int(row.token) for row in node.rows(kind, "holders"))
-                    for node in cluster], [sorted(claims[kind])] * 3,
-                   name + ": those that last until " + kind + " go on, as all nodes say")
-        fd, _ = c.acquires_within(waiter, one.path("close", "of-2"), 3 * c.TTL_S)
+        t.ok(t.wait_until(lambda: not three.rows(t.UNLIMITED, "holders"), 3 * c.TTL_S),
+             name + ": the claims have ended")
+        t.same([sorted((row.node, row.file) for row in node.rows("holders") if row.mode == "lockfile")
+                for node in cluster], [[(node.name, node.name + ".lock") for node in cluster]] * 3,
+               name + ": the lockfiles stay, as all nodes say")
+        fd, _ = c.acquires_within(waiter, one.unlimited("of-2"), 3 * c.TTL_S)
         t.ok(isinstance(fd, int) and waiter.token_of(fd) > highest,
              name + ": the next number is larger")
         highest = waiter.token_of(fd)
         for node in cluster:
-            node.eye().unlink(node.path("unlink", "of-%d" % node.number))
+            node.eye().unlink(node.path(node.name + ".lock"))
         for agent in agents:
             agent.kill()
         waiter.kill()
-        t.ok(t.wait_until(lambda: not any(three.rows(kind, "holders") for kind in claims)),
+        t.ok(t.wait_until(lambda: not three.rows("holders") + three.rows(t.UNLIMITED, "holders")),
              name + ": all of it can be given back")
     c.check_equal(cluster)
 

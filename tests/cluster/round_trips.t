@@ -26,6 +26,7 @@ TRYING_S = 120
 # counted too, although the command does not wait for it.
 MOST = {
     everyday.FLOCK: (1, 2),
+    everyday.FLOCK_IN_ROOT: (1, 2),
     everyday.NOCLOBBER: (1, 2),
     everyday.RUN: (1, 2),
     everyday.ONCE_PER: (1, 3),

@@ -30,25 +30,6 @@ def make_short_lock(node, name):
     node.put("%ds\n" % SHORT_S, name, ".ttl")
 
 
-def await_renewal(agent, fd):
-    """Waits for one that is sent from now on."""
-    since = time.monotonic()
-    t.wait_until(lambda: time.monotonic() + agent.lease_of(fd) / 1000 > since + 120 / 1.05 + 0.1, 60)
-
-
-def touch_that_is_not_needed(node):
-    agent, fd = hold(node, t.UNLIMITED, "held")
-    make_short_lock(node, "touch")
-    node.put("touch\n", "touch", ".release")
-    agent.close(agent.acquire(node.path("touch", "a")))
-    agent.unlink(node.path("touch", "a"))
-    await_renewal(agent, fd)
-    s.stall(node)()
-    time.sleep(SHORT_S)
-    os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(isinstance(c.held(agent, fd), int), "the deadline of a touch claim that is gone ends no other claim")
-
-
 def stopped_server(node):
     make_short_lock(node, "short")
     (long, long_fd), (short, short_fd) = hold(node, t.UNLIMITED, "long"), hold(node, "short", "a")
@@ -142,7 +123,6 @@ def test():
     one, two, three = cluster
     one.make_unlimited()
     stopped_server(two)
-    touch_that_is_not_needed(three)
     death_before_the_signal(two, one)
     new_key(one, three)
     successor_without_supervisor(cluster, three)

@@ -9,7 +9,6 @@ import os
 import re
 import select
 import signal
-import time
 
 import cluster_test as c
 import supervised_test as s
@@ -103,11 +102,8 @@ def groups():
 
 def what_callers_wait_for():
     node = s.Lone().start().make_unlimited()
-    holder, interrupted, killed, patient, maker, reader = (node.agent() for _ in range(6))
-    for name in ("lock", "by_exit"):
-        holder.mkdir(node.path(name))
-    node.put("exit\n", "by_exit", ".release")
-    maker.close(maker.acquire(node.path("by_exit", "made")))
+    holder, interrupted, killed, patient, reader = (node.agent() for _ in range(5))
+    holder.mkdir(node.path("lock"))
     fd = holder.acquire(node.path("lock", "held"))
     for waiter in (interrupted, killed, patient):
         waiter.begin("flock_file", node.path("lock", "waits"), t.EXCLUSIVE)
@@ -128,9 +124,6 @@ def what_callers_wait_for():
     t.fails("EINTR", "a signal interrupts a wait", interrupted.finish)
     killed.kill()
     t.ok(t.wait_until(lambda: len(node.rows("lock", "waiters")) == 1), "a killed waiter leaves the queue")
-    t.same(len(node.rows("by_exit", "holders")), 1, "a claim that ends with its process is still held")
-    maker.kill()
-    t.ok(t.wait_until(lambda: not node.rows("by_exit", "holders")), "until the process ends")
     node.eye().force(node.path("lock", "held"))
     t.same(holder.finish(), select.POLLERR | select.POLLHUP, "a poll(2) from before is woken by a loss")
     t.ok(patient.token_of(patient.finish()), "and the last waiter gets the lock")
@@ -190,19 +183,6 @@ def shared_file_in_use():
     t.ok(node.says("the last server still runs") and t.wait_until(lambda: s.starts(node) == 2), "it starts over")
 
 
-def touch_on_a_single_node():
-    node = s.Lone("--ttl", "600s").start()
-    agent = node.agent()
-    agent.mkdir(node.path("lock"))
-    node.put("touch\n", "lock", ".release")
-    fd = agent.acquire(node.path("lock", "a"))
-    time.sleep(0.5)  # between the two moments from which the TTL could count
-    killed = time.monotonic()
-    s.crash(node)
-    t.ok(agent.lease_of(fd) / 1000 + time.monotonic() > killed + 600 / 1.05 - 0.1,
-         "where nobody else can have ended a claim, a takeover counts as a touch")
-
-
 def without_majority():
     cluster = c.Cluster("--ttl", "120s", always=("--op-timeout", "2s"))
     for node in cluster:
@@ -227,7 +207,7 @@ def without_majority():
 
 def test():
     for part in (every_point, groups, what_callers_wait_for, cannot_take_over, shared_file_in_use,
-                 touch_on_a_single_node, without_majority):
+                 without_majority):
         t.note(part.__name__)
         part()
 

@@ -1,6 +1,6 @@
 #!/usr/bin/python3 -B
-"""Three nodes are upgraded one after another, while a lock is held and others are taken. The cluster
-changes its format when the last one is new; from then on older versions are refused."""
+"""Three nodes are upgraded one after another, while a lockfile is held and locks are taken. The
+cluster changes its format when the last one is new; from then on older versions are refused."""
 
 import cluster_test as c
 import lockfs_test as t
@@ -14,13 +14,8 @@ def test():
     cluster.start(*nodes)
     t.ok(t.wait_until(lambda: one.state()["format"] != "0"), "a new cluster has a format")
     old = int(one.state()["format"])
-    one.eye().mkdir(one.path("kept"))
-    one.put("unlink", "kept", ".release")
-    name = one.path("kept", "job")
     holder = one.agent()
-    fd = holder.acquire(name)
-    number = holder.token_of(fd)
-    holder.close(fd)
+    holder.put(one.path("job.lock"), str(holder.pid), t.CLAIM)
 
     for node in nodes:
         t.same([each.state()["format"] for each in nodes], [str(old)] * 3,
@@ -29,11 +24,12 @@ def test():
         node.program = AHEAD
         node.start()
         cluster.wait_ready(*nodes)
-        t.same([t.outcome(each.eye().acquire, each.path("kept", "job")) for each in nodes],
-               ["EEXIST"] * 3, "node %d is new, and the lock is held" % node.number)
+        t.same([t.outcome(each.eye().acquire, each.path("job.lock")) for each in nodes],
+               ["EEXIST"] * 3, "node %d is new, and the lockfile is there" % node.number)
     t.ok(t.wait_until(lambda: [int(each.state()["format"]) for each in nodes] == [old + 1] * 3),
          "when the last one is new, all use the new format")
-    t.same([int(row.token) for row in two.rows("kept", "holders")], [number], "the lock is held")
+    t.same([(row.node, row.pid) for row in two.rows("holders") if row.file == "job.lock"],
+           [(one.name, holder.pid)], "the lockfile still belongs to its maker")
     c.check_equal(nodes)
 
     four.unmount()

@@ -71,7 +71,7 @@ def boot(box):
         box.check("findmnt -t fuse.lockfs /mnt/locks; flock /mnt/locks/x true", "a boot mounts what fstab says")
     box.soon("test -e locked", "the first job of cron gets its lock")
     box.check("systemctl restart mnt-locks.mount; flock /mnt/locks/x test -d /mnt/locks/.lockfs")
-    box.check("systemctl start plocate-updatedb; plocate sbin/lockfsd; ! plocate locks/lockfiles",
+    box.check("systemctl start plocate-updatedb; plocate sbin/lockfsd; ! plocate locks/files",
               "updatedb leaves both mounts out")
 
 

@@ -347,7 +347,10 @@ class Client:
         self.hold_shortly("%s.unlimited/short", ["flock", "ofd", "posix", "excl"])
 
     def root_lock(self):
+        """Many scripts remove the file that they lock. In the root that must let no second holder in."""
         self.hold_shortly("%s.short", ["flock", "ofd", "posix"])
+        if self.dice.random() < 0.3 and self.choose_node():
+            t.outcome(os.unlink, self.key("%s.short", LOCK_PERIOD_S), dir_fd=self.mount.fd)
 
     def long_lock(self):
         key = self.key("%%s.long%d" % self.dice.randrange(2), 4 * LOCK_PERIOD_S)
