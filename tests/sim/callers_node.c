@@ -37,12 +37,6 @@ struct process desk_process(const struct server *server, uint32_t pid)
         .pid = pid, .start = 1000 * desk_of(server)->lives[pid - 1] + pid, .comm = "caller"};
 }
 
-uint32_t desk_passer_by(struct server *server)
-{
-    desk_of(server)->lives[DESK_PASSER_BY - 1]++;
-    return DESK_PASSER_BY;
-}
-
 int desk_error(const struct node_reply *reply)
 {
     if (reply->uncommitted)
@@ -74,10 +68,7 @@ static bool may_hold_more(const struct desk *desk, const struct process *process
         if (file->used && i != but && file->pid == process->pid)
             return true;
     }
-    for (int i = 0; i < DESK_DIRECTORIES; i++)
-        if (desk->directories[i].used)
-            return true;
-    return desk->left_count > 0;
+    return false;
 }
 
 /* Who is waited for by those before him does not wait for his turn. Nobody here knows who waits for
@@ -233,23 +224,12 @@ void desk_ready(struct server *server)
     while (node_next_lost_process(node_of(server), &cursor, &process))
         if (!desk_is_alive(server, &process))
             say_ended(server, &process);
-    if (desk_renames(sim) && world->names_from != 0)
+    if (desk_keeps_locks(sim) && world->names_from != 0)
         return;
     /* What others left behind blocks the names that they used, and locks; for some time. */
     world->names_from++;
     if (rng_below(&sim->rng, 4) == 0)
         world->dirs[1 + rng_below(&sim->rng, WORLD_DIRS - 1)].usable = false;
-}
-
-/* What it has not told yet may have been done. */
-static void leave_asked(struct server *server, const struct desk_ask *asked)
-{
-    if (!desk_renames(server->sim) || !asked->used || asked->place.dir == 0)
-        return;
-    if (asked->op == NODE_OP_RENAME)
-        desk_leave(server, &asked->from, asked->left.by_mkdir);
-    desk_leave(server, &asked->place,
-               asked->left.by_mkdir || asked->op == NODE_OP_MKDIR || asked->op == NODE_OP_RMDIR);
 }
 
 void desk_daemon_gone(struct server *server)
@@ -269,17 +249,10 @@ void desk_daemon_gone(struct server *server)
             linear_unanswered(linear, file->claim);
         else if (linear != NULL && file->claim >= 0)
             linear_ends(linear, file->claim, false);
-        if (file->outlives && (file->mode != 0 || (file->doubtful && desk_renames(sim))))
-            desk_leave(server, &file->place, false);
     }
-    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++) {
+    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++)
         if (desk->asks[slot].used && desk->asks[slot].look >= 0)
             desk_did_not_see(server, &desk->asks[slot]);
-        leave_asked(server, &desk->asks[slot]);
-    }
-    for (int i = 0; i < DESK_DIRECTORIES; i++)
-        if (desk->directories[i].used)
-            desk_leave(server, &desk->directories[i].claim.place, true);
     for (unsigned i = 0; i < WORLD_LOOKS; i++)
         linear_node_gone(&world_of(sim)->looked[i].linear, server->id);
     memset(&next, 0, sizeof(next));
@@ -288,11 +261,6 @@ void desk_daemon_gone(struct server *server)
         for (unsigned i = 0; i < DESK_PIDS; i++)
             next.lives[i]++;
     } else {
-        memcpy(next.left, desk->left, sizeof(next.left));
-        next.left_count = desk->left_count;
-        for (uint32_t i = 0; i < next.left_count; i++)
-            next.left[i].handle = 0;
-        sim->stats->callers_orphaned += next.left_count;
         next.lives[rng_below(&sim->rng, DESK_PIDS)]++; /* somebody goes meanwhile */
     }
     *desk = next;
@@ -323,16 +291,6 @@ void desk_notice(struct server *server, const struct node_notice *notice)
             sim_fail(sim, SIM_LIVENESS,
                      "claim %" PRIu64 " of server %" PRIu64 " runs out, and nothing is wrong",
                      notice->token, server->id);
-        break;
-    case NODE_NOTICE_UNTOUCHED:
-        sim->stats->claims_untouched++;
-        desk_untouched(server, notice->token);
-        break;
-    case NODE_NOTICE_SURVIVED:
-        sim->stats->claims_survived++;
-        if (notice->unanswered)
-            desk_leave_untold(server, notice->path);
-        oracle_survives(server, notice->token);
         break;
     case NODE_NOTICE_LOST_BY_RESTART:
         sim->stats->claims_lost_by_restart++;
@@ -366,7 +324,7 @@ void desk_act(struct server *server)
     if (siege_silences(server))
         return;
     if (!desk->ready) {
-        if (!desk_renames(server->sim) || what < 10)
+        if (!desk_keeps_locks(server->sim) || what < 10)
             knock(server);
         return;
     }
@@ -378,8 +336,6 @@ void desk_act(struct server *server)
         desk_files_act(server);
         return;
     }
-    if (desk_act_on_names(server))
-        return;
     if (what < 35)
         desk_claim(server);
     else if (what < 78) {
@@ -395,8 +351,6 @@ void desk_act(struct server *server)
         desk_change_setting(server);
     else if (what < 94)
         desk_read_control(server);
-    else if (what == 94)
-        desk_unlink_left(server);
     else if (what < 97)
         oracle_present_old(server->sim);
     else if (what == 97)
@@ -420,8 +374,6 @@ void desk_wind_down(struct server *server)
         desk->lives[pid - 1]++;
     tell_of_dead(server);
     desk_files_wind_down(server);
-    desk_wind_down_within(server);
-    desk_unlink_left(server);
 }
 
 bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size)
@@ -483,23 +435,15 @@ void desk_reply(struct server *server, const struct node_reply *reply)
         desk_files_told(server, asked.program, asked.op, reply);
         return;
     }
-    if (asked.directory == 0 &&
-        (asked.op == NODE_OP_UNLINK || (asked.op == NODE_OP_RMDIR && asked.place.name != 0)))
-        desk_unlinked(server, &asked, error);
-    if (asked.directory != 0)
-        desk_within_told(server, &asked, reply);
-    else if (asked.names)
-        desk_name_told(server, &asked, reply);
-    else if (asked.job >= 0)
+    if (asked.op == NODE_OP_UNLINK)
+        desk->unlinking = false;
+    if (asked.job >= 0)
         desk_job_told(server, &asked, reply);
     else if (asked.look >= 0)
         desk_looked(server, &asked, reply);
     else if (asked.file >= 0)
         desk_file_told(server, &asked, reply);
-    else if (asked.op == NODE_OP_RENAME)
-        desk_left_renamed(server, &asked, reply);
-    else if (asked.op == NODE_OP_MKDIR || (asked.op == NODE_OP_RMDIR && asked.place.name == 0) ||
-             asked.op == NODE_OP_LOOKUP)
+    else if (asked.op == NODE_OP_MKDIR || asked.op == NODE_OP_RMDIR || asked.op == NODE_OP_LOOKUP)
         desk_dir_told(server, &asked, reply);
     else
         desk_give_back(server, &asked, reply);
@@ -509,7 +453,6 @@ void desk_lost(struct server *server, uint64_t handle)
 {
     struct desk *desk = desk_of(server);
 
-    assert(node_is_open_handle(handle));
     for (uint32_t slot = 1; slot < DESK_SLOTS; slot++)
         if (desk->asks[slot].closed_handle == handle)
             desk->asks[slot].closes = 0; /* a close does not wait for the end of a lost claim */

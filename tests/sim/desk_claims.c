@@ -72,25 +72,11 @@ void desk_close(struct server *server, struct desk_file *file)
     memset(file, 0, sizeof(*file));
     if (closed.handle == 0)
         return;
-    if (closed.outlives && (closed.mode != 0 || (closed.doubtful && desk_renames(server->sim))))
-        desk_leave(server, &closed.place, false);
     if (closed.owner != 0)
         flush(server, &closed);
     desk_ask_handle(server, NODE_OP_RELEASE, closed.inode, closed.handle, closed.pid);
     desk_forget_inode(server, closed.inode);
     server->sim->stats->closes++;
-}
-
-/* Whether the claim has ended with the process that made it. That is no loss: until its END is in
- * the log another daemon may let it go on, and ends it when it hears that the process is no more.
- * A claim that ran out before was told lost at once, with its process alive. */
-static bool ended_with_process(const struct server *server, const struct desk_file *file)
-{
-    struct claim_view claim;
-
-    return file->kind == CLAIM_CREATE &&
-           lock_table_find_token(node_table(node_of(server)), file->token, &claim) &&
-           claim.release == RELEASE_EXIT && !desk_is_alive(server, &claim.process);
 }
 
 void desk_file_lost(struct server *server, struct desk_file *file)
@@ -99,8 +85,6 @@ void desk_file_lost(struct server *server, struct desk_file *file)
 
     if (!file->lost)
         server->sim->stats->claims_lost++;
-    if (!ended_with_process(server, file))
-        oracle_told_lost(server->sim, file->token);
     file->lost = true;
     file->mode = 0;
     linear = desk_linear(server, file->looked, file->looked_number);
@@ -264,23 +248,40 @@ void desk_create(struct server *server, struct desk_file file, uint64_t parent)
     }
 }
 
-uint64_t desk_draw_name(struct server *server)
+static uint64_t draw_name(struct server *server)
 {
     return world_of(server->sim)->names_from +
-           desk_draw(server, desk_renames(server->sim) ? 2 * NAMES : NAMES);
+           desk_draw(server, desk_keeps_locks(server->sim) ? 2 * NAMES : NAMES);
+}
+
+/* What becomes of a request comes to its server inside a snapshot: what it is sent meanwhile is
+ * lost, and others make snapshots of that. */
+static void lag(struct server *server)
+{
+    struct sim *sim = server->sim;
+    const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
+    const uint64_t until_us =
+        sim->now_us + rng_between(&sim->rng, election_us / 4, 2 * election_us);
+
+    if (sim->recovering || server_leads(server))
+        return;
+    world_of(sim)->lag_until_us = until_us;
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
+        if (slot != server->slot)
+            network_cut(sim, slot, server->slot, until_us);
 }
 
 void desk_claim(struct server *server)
 {
     const bool in_root = are_waits_watched(server) && desk_draw(server, 4) != 0;
-    const bool renames = desk_renames(server->sim);
-    const unsigned dir = in_root   ? 0
-                         : renames ? 1 + (unsigned)desk_draw(server, 2)
-                                   : (unsigned)desk_draw(server, WORLD_DIRS);
+    const bool are_kept = desk_keeps_locks(server->sim);
+    const unsigned dir = in_root    ? 0
+                         : are_kept ? 1 + (unsigned)desk_draw(server, 2)
+                                    : (unsigned)desk_draw(server, WORLD_DIRS);
     const struct world_dir *of = &world_of(server->sim)->dirs[dir];
     const uint64_t parent = desk_dir(server, dir);
     struct desk_file file = {
-        .place = {.dir = of->number, .name = desk_draw_name(server)},
+        .place = {.dir = of->number, .name = draw_name(server)},
         .kind = (enum claim_kind)(CLAIM_CREATE + desk_draw(server, 3)),
         .pid = 1 + (uint32_t)desk_draw(server, DESK_PIDS),
         .wish = WISH_LOCK,
@@ -289,15 +290,9 @@ void desk_claim(struct server *server)
         .claim = -1,
     };
 
-    if (of->names && desk_draw(server, 2) == 0) {
-        desk_claim_name(server, &file.place, parent);
-        return;
-    }
-    if (of->outlives && (!renames || file.kind == CLAIM_CREATE || desk_draw(server, 2) == 0)) {
-        file.kind = CLAIM_CREATE;
-        file.outlives = true;
-        file.touches = of->touches;
-    } else if (desk_draw(server, 24) == 0) {
+    if (are_kept && parent != 0 && desk_draw(server, 60) == 0)
+        lag(server);
+    if (desk_draw(server, 24) == 0) {
         file.kind = CLAIM_FLOCK;
         file.wish = WISH_FORCE;
     }
@@ -320,16 +315,10 @@ void desk_contend(struct server *server, const struct place *place)
 
     if (dir == WORLD_DIRS || (place->name & PLACE_LOOKED) != 0)
         return;
-    if (world->dirs[dir].outlives) {
-        file.kind = CLAIM_CREATE;
-        file.outlives = true;
-        file.touches = world->dirs[dir].touches;
-    } else {
-        for (int i = 0; i < DESK_FILES; i++) /* one is enough */
-            if (desk_of(server)->files[i].used && desk_of(server)->files[i].slot != 0 &&
-                place_is_same_resource(server->sim, &desk_of(server)->files[i].place, place))
-                return;
-    }
+    for (int i = 0; i < DESK_FILES; i++) /* one is enough */
+        if (desk_of(server)->files[i].used && desk_of(server)->files[i].slot != 0 &&
+            place_is_same_resource(server->sim, &desk_of(server)->files[i].place, place))
+            return;
     desk_create(server, file, desk_dir(server, dir));
 }
 
@@ -383,22 +372,15 @@ static void set_attr(struct server *server, int at, uint32_t valid)
     asked.place = file->place;
     if (valid == NODE_SET_SIZE)
         file->marker = 0;
-    else
-        server->sim->stats->touches++;
     desk_send(server, &asked, &request);
-}
-
-void desk_touch(struct server *server, int at)
-{
-    set_attr(server, at, NODE_SET_TIMES);
 }
 
 static bool mark_forced(struct server *server, struct desk_file *file, void *context)
 {
     const struct desk_file *forcing = context;
 
-    if (file->place.dir == forcing->place.dir &&
-        (file->place.name == forcing->place.name || desk_renames(server->sim)))
+    (void)server;
+    if (file->place.dir == forcing->place.dir && file->place.name == forcing->place.name)
         file->forced = true;
     return true;
 }
@@ -427,9 +409,25 @@ static void force(struct server *server, int at)
 
 static void unlink_own(struct server *server, int at)
 {
-    struct desk_file *file = &desk_of(server)->files[at];
+    struct desk *desk = desk_of(server);
+    struct desk_file *file = &desk->files[at];
+    const unsigned dir = desk_dir_of(world_of(server->sim), &file->place);
+    struct desk_ask asked = no_ask;
+    struct node_request request = {.op = NODE_OP_UNLINK,
+                                   .process = desk_process(server, file->pid)};
+    struct name name = {.text = ""};
 
-    if (!desk_unlink_place(server, &file->place, file->pid, at, false))
+    if (dir == WORLD_DIRS || desk->unlinking)
+        return;
+    request.inode = desk_dir(server, dir);
+    if (request.inode == 0)
+        return;
+    asked.file = at;
+    asked.place = file->place;
+    desk_file_name(&name, &file->place);
+    request.name = name.span;
+    desk->unlinking = desk_send(server, &asked, &request) != 0;
+    if (!desk->unlinking)
         return;
     file->mode = 0;
     file->ended = true;
@@ -450,8 +448,6 @@ void desk_use(struct server *server, int at)
     if (server->sim->plan.profile == PROFILE_SIEGE && !server->sim->recovering && file->mode != 0 &&
         desk_draw(server, 16) != 0)
         return; /* they are patient */
-    if (desk_use_name(server, at))
-        return;
     if (file->mode != 0 && file->unsure && what < 14) {
         oracle_ask_held(server, file, &known);
         return;
@@ -470,8 +466,6 @@ void desk_use(struct server *server, int at)
         force(server, at);
     else if (file->kind == CLAIM_CREATE && what == 12)
         unlink_own(server, at);
-    else if (file->touches)
-        set_attr(server, at, NODE_SET_TIMES);
     else if (file->kind == CLAIM_FCNTL && what < 15 && uses_ranges(server, &file->place))
         unlock_part(server, at);
     else if (file->kind != CLAIM_CREATE && what < 17)
@@ -487,6 +481,18 @@ void desk_use(struct server *server, int at)
 
 /* Answers */
 
+/* Somebody here wants it gone already: nothing can be said of it. */
+static bool is_being_unlinked(const struct server *server, const struct place *place)
+{
+    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++) {
+        const struct desk_ask *ask = &desk_of(server)->asks[slot];
+        if (ask->used && ask->op == NODE_OP_UNLINK && ask->place.dir == place->dir &&
+            ask->place.name == place->name)
+            return true;
+    }
+    return false;
+}
+
 static void told_of_claim(struct server *server, const struct desk_ask *asked,
                           const struct node_reply *reply)
 {
@@ -500,10 +506,7 @@ static void told_of_claim(struct server *server, const struct desk_ask *asked,
         file->handle = reply->handle;
         file->inode = reply->inode;
     }
-    file->place = asked->place; /* it may be renamed */
-    if (file->kind == CLAIM_CREATE &&
-        (desk_is_being_unlinked(server, &file->place) ||
-         (asked->op == NODE_OP_RENAME && desk_is_being_unlinked(server, &asked->from)))) {
+    if (file->kind == CLAIM_CREATE && is_being_unlinked(server, &file->place)) {
         file->ended = file->doubtful = true;
         file_ends(server, file, false);
         if (asked->interrupted)
@@ -527,8 +530,6 @@ static void told_of_claim(struct server *server, const struct desk_ask *asked,
     file->mode = asked->how;
     file->token = number.number;
     file->lost = file->woken = file->doubtful = false;
-    desk_find_place(server, file);
-    server->sim->stats->claims_renamed += asked->op == NODE_OP_RENAME;
     if (asked->downgrades == 0)
         oracle_told(server, file, asked, number.number);
     else if (number.number != asked->downgrades)
@@ -586,10 +587,6 @@ static void refused(struct server *server, const struct desk_ask *asked, int err
         refused_create(server, asked, error);
         return;
     }
-    if (file->kind == CLAIM_CREATE && asked->acquires) {
-        desk_rename_refused(server, asked, error);
-        return;
-    }
     if (error == -ETIMEDOUT || error == -EINTR)
         file->given_up = true;
     if (error == -EDEADLK)
@@ -635,8 +632,7 @@ static void check_content(struct server *server, struct desk_file *file, struct 
                  server->id, file->marker);
 }
 
-/* Whether an owner may have this very file open already. Where the limit is a number, no file is
- * renamed. */
+/* Whether an owner may have this very file open already. */
 static bool may_have_file(const struct server *server, uint64_t owner, const struct place *place)
 {
     for (int i = 0; i < DESK_FILES; i++) {
@@ -674,7 +670,7 @@ static void opened(struct server *server, const struct desk_ask *asked,
         file->owner = draw_owner(server, file);
     if (asked->interrupted)
         desk_close(server, file);
-    else if (file->wish == WISH_LOCK && !desk_locks_later(server))
+    else if (file->wish == WISH_LOCK)
         desk_lock(server, asked->file, file->wanted, file->waits);
     else if (file->wish == WISH_FORCE)
         force(server, asked->file);
@@ -690,12 +686,8 @@ void desk_file_told(struct server *server, const struct desk_ask *asked,
     if (asked->how == NODE_FLOCK_UNLOCK && reply->error == -ESTALE)
         sim_fail(server->sim, SIM_SAFETY, "an unlock on server %" PRIu64 " fails with ESTALE",
                  server->id);
-    if (asked->stat != 0)
-        desk_stat_told(server, asked, reply);
-    else if (error != 0)
+    if (error != 0)
         refused(server, asked, error);
-    else if (asked->op == NODE_OP_RENAME && reply->handle == 0)
-        desk_rename_refused(server, asked, 0); /* both are names of one file: nothing is done */
     else if (asked->acquires)
         told_of_claim(server, asked, reply);
     else if (asked->op == NODE_OP_CREATE)
@@ -704,8 +696,6 @@ void desk_file_told(struct server *server, const struct desk_ask *asked,
         check_content(server, file, reply->data);
     else if (asked->op == NODE_OP_WRITE)
         file->marker = asked->marker;
-    if (error == 0 && (asked->op == NODE_OP_WRITE || asked->op == NODE_OP_SETATTR))
-        file->touched_us = asked->began_us;
 }
 
 void desk_give_back(struct server *server, const struct desk_ask *asked,

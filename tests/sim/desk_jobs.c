@@ -8,6 +8,19 @@
 
 static const struct desk_ask no_ask = {.file = -1, .job = -1, .claim = -1, .look = -1};
 
+unsigned desk_dir_of(const struct world *world, const struct place *place)
+{
+    for (unsigned dir = 0; dir < WORLD_DIRS; dir++)
+        if (world->dirs[dir].number == place->dir && (dir == 0) == (place->dir == 0))
+            return dir;
+    return WORLD_DIRS;
+}
+
+bool desk_keeps_locks(const struct sim *sim)
+{
+    return sim->plan.workload == PROFILE_NAMES;
+}
+
 uint64_t desk_dir(struct server *server, unsigned at)
 {
     struct desk *desk = desk_of(server);
@@ -33,10 +46,9 @@ uint64_t desk_dir(struct server *server, unsigned at)
     return 0;
 }
 
-/* A directory for old programs, in which all is to be given back in the end. */
 static bool is_kept(struct sim *sim, unsigned at)
 {
-    return desk_renames(sim) && world_of(sim)->dirs[at].usable && world_of(sim)->dirs[at].names;
+    return desk_keeps_locks(sim) && world_of(sim)->dirs[at].usable;
 }
 
 void desk_remove_dir(struct server *server)
@@ -186,28 +198,11 @@ static void set_ttl(struct server *server, unsigned at, bool last)
     go(server, job);
 }
 
-/* What ends a claim in a lock, besides unlink. */
-static void set_release(struct server *server, unsigned at)
-{
-    static const char *const releases[] = {"exit\n", "unlink\n", "touch\n", "touch\n"};
-    struct world_dir *dir = &world_of(server->sim)->dirs[at];
-    struct desk_job *job = begin(server, at, ".release", true);
-    const uint64_t which = dir->names ? 1 + desk_draw(server, 2) : desk_draw(server, 4);
-
-    if (job == NULL)
-        return;
-    job->last = true;
-    snprintf(job->text, sizeof(job->text), "%s", releases[which]);
-    dir->outlives = true;
-    dir->touches = which >= 2;
-    go(server, job);
-}
-
 /* What a new lock is for, before anybody uses it. */
 static void set_up_lock(struct server *server, unsigned at)
 {
     struct world_dir *dir = &world_of(server->sim)->dirs[at];
-    const uint64_t what = desk_renames(server->sim) ? 7 : desk_draw(server, 12);
+    const uint64_t what = desk_keeps_locks(server->sim) ? 7 : desk_draw(server, 9);
     struct desk_job *job;
 
     if ((server->sim->plan.profile == PROFILE_SIEGE ||
@@ -224,15 +219,10 @@ static void set_up_lock(struct server *server, unsigned at)
         set_ttl(server, at, true);
         return;
     }
-    if (what >= 8 && what < 11) {
-        set_release(server, at);
-        return;
-    }
     job = begin(server, at, what < 8 ? ".limit" : ".delay", true);
     if (job == NULL)
         return;
-    dir->names = what == 7; /* for old programs: its release mode comes next */
-    job->last = !dir->names;
+    job->last = true;
     if (what < 8) {
         job->limit = 0;
         snprintf(job->text, sizeof(job->text), "unlimited\n");
@@ -273,7 +263,7 @@ void desk_change_setting(struct server *server)
         set_ttl(server, at, false);
         return;
     }
-    if (world->limits[dir->number] == 0 || dir->outlives)
+    if (world->limits[dir->number] == 0)
         return;
     job = begin(server, at, ".limit", true);
     if (job == NULL)
@@ -395,8 +385,6 @@ static void end_job(struct server *server, struct desk_job *job, int error)
         world->limits[job->number] = job->limit;
     if (job->last)
         dir->usable = !dir->removed;
-    else if (dir->names && !dir->usable)
-        set_release(server, job->dir);
 }
 
 void desk_job_told(struct server *server, const struct desk_ask *asked,

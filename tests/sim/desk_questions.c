@@ -50,7 +50,7 @@ static uint64_t hash_lock(const struct lock_table *table, uint64_t id)
         return 0;
     if (lock.release == RELEASE_NEVER)
         return hash_ordinary(table, id);
-    return mix(mix(id, lock.mode), lock.locks_count + lock.directories_count);
+    return mix(mix(id, lock.mode), lock.locks_count);
 }
 
 static uint64_t hash_name(const struct lock_table *table, uint64_t lock, struct span name)
@@ -64,8 +64,7 @@ static uint64_t hash_name(const struct lock_table *table, uint64_t lock, struct 
     if (!lock_table_get_file(table, lock, name, &file) ||
         !lock_table_prev_claim_on(table, lock, name, 0, &newest))
         return hash_ordinary(table, lock_table_look_up(table, lock, name));
-    return mix(mix(mix(mix(file.create_token, newest.token), file.links), file.content_len),
-               file.mode);
+    return mix(mix(mix(file.create_token, newest.token), file.content_len), file.mode);
 }
 
 static uint64_t hash_contents(const struct lock_table *table, const struct lock_view *lock)

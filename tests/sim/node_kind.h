@@ -7,9 +7,6 @@
  *     desk_claims.c    what they do with claims
  *     desk_looks.c     looks that are checked
  *     desk_questions.c reads of just what a node has not applied yet
- *     desk_names.c     claims by link, symlink and mkdir, and unlink
- *     desk_renames.c   claims that go on under another name
- *     desk_within.c    files in directories that are claims
  *     desk_jobs.c      locks, their settings, and reads of control files, step by step
  *     oracles_claims.c what must hold of claims, in true time, whichever server told of them
  *     oracles_table.c  what must hold of the lock tables
@@ -33,11 +30,8 @@ enum {
     DESK_FILES = 24,
     DESK_SLOTS = 64, /* the first is for what is answered at once */
     DESK_PIDS = 6,   /* processes at a time; the first never dies */
-    DESK_PASSER_BY,  /* see desk_passer_by() */
     DESK_WATCHED = 64,
     DESK_JOBS = 4,
-    DESK_DIRECTORIES = 3, /* with files in them, at a time */
-    DIRECTORY_FILES = 3,
     WORLD_DIRS = 7,  /* that callers use at a time; the first is the root */
     WORLD_LOOKS = 3, /* files whose looks are checked, at a time */
     WORLD_OLD_CLAIMS = 64,
@@ -62,9 +56,6 @@ struct world_dir {
     bool usable;     /* made, and its settings are known */
     bool removed;    /* somebody has asked for that */
     bool setting;    /* a change of them is under way, or nobody knows what came of it */
-    bool outlives;   /* its claims by creating end by more than close; there are no others */
-    bool touches;
-    bool names; /* are claimed by link, symlink and mkdir, too */
 };
 
 struct known_table {
@@ -147,28 +138,17 @@ struct desk_file {
     uint64_t token;
     uint64_t index;       /* the claim is in every table that has applied so much */
     uint64_t answered_us; /* its node has said then that it is held */
-    bool outlives;        /* ends by more than close */
-    bool touches;         /* and must be touched */
-    uint64_t touched_us;  /* when the last touch was asked for that is done; 0: there is none */
     bool ended;           /* unlinked or forced: it is of no more use */
     bool forced;          /* somebody has asked for that */
     bool given_up;        /* a request of it was */
     bool unsure;   /* a conversion was given up: its number may be the old one, or a new one */
     bool doubtful; /* it may hold what its caller does not rely on */
-    bool relocked; /* what it has claimed by creating it has locked, too */
     bool lost;     /* its node has said so, or ESTALE, which it also says of a removed lock */
     bool woken;    /* its node has told those who poll it of a loss */
     int claim;     /* of the checker of looks; -1: none */
     unsigned looked;
     uint64_t looked_number;
     uint64_t marker; /* the last that was surely written; 0: none */
-};
-
-/* A claim without a descriptor, which a process may still unlink. */
-struct claimed_name {
-    struct place place;
-    bool by_mkdir;
-    uint64_t handle; /* of its node for it, as long as a caller relies on it; 0: nobody does */
 };
 
 /* A request under way. */
@@ -181,20 +161,10 @@ struct desk_ask {
     enum node_flock how;
     bool acquires;
     bool waits;
-    bool names;               /* claims a name by link, symlink or mkdir */
-    struct place from;        /* of RENAME: the old name; `place` is the new one */
-    struct claimed_name left; /* of RENAME: what it was, where nobody has it open */
-    uint64_t holder;          /* of RENAME by another process: the descriptor of who has it open */
-    uint64_t stat;            /* the claim that is looked at by name and by descriptor; 0: none */
-    uint64_t ino;             /* what the name leads to */
-    uint64_t may_have;        /* the number that a lost descriptor may have still; 0: none */
-    unsigned program;         /* of desk_files.c, counted from 1; 0: none */
-    unsigned directory;       /* with files in it, counted from 1; 0: none */
-    unsigned within;          /* which of the files */
-    unsigned within_to;       /* that it is renamed to */
-    enum node_flock was;      /* fcntl: held meanwhile; 0: nothing */
-    uint64_t downgrades;      /* flock: the token of the claim that it keeps; 0: none */
-    uint64_t closes;          /* FLUSH: the token of the claim that it ends; 0: none */
+    unsigned program;    /* of desk_files.c, counted from 1; 0: none */
+    enum node_flock was; /* fcntl: held meanwhile; 0: nothing */
+    uint64_t downgrades; /* flock: the token of the claim that it keeps; 0: none */
+    uint64_t closes;     /* FLUSH: the token of the claim that it ends; 0: none */
     uint64_t closed_handle;
     bool passes;     /* it need not wait for its turn */
     bool has_more;   /* its owner has something, or asks for it */
@@ -240,35 +210,9 @@ struct desk_job {
     uint64_t looked_number;
 };
 
-/* A directory that is a claim, on the files in which a caller works with one request at a time. */
-struct desk_directory {
-    bool used;
-    enum directory_use {
-        DIRECTORY_HOLDS,  /* its caller has claimed it */
-        DIRECTORY_CLEARS, /* it is to be removed, with whatever is in it */
-        DIRECTORY_VISITS, /* it is somebody's, maybe: a file in it is read */
-    } use;
-    struct claimed_name claim;
-    uint64_t inode; /* 0: not looked up */
-    uint32_t slot;  /* of its request under way; 0: none */
-    struct {
-        enum within_state {
-            WITHIN_ABSENT,
-            WITHIN_PRESENT,
-            WITHIN_UNKNOWN,
-        } state;
-        uint64_t marker; /* that was surely written last, and is all there is; 0: not known */
-    } files[DIRECTORY_FILES];
-    unsigned open; /* which file is, counted from 1; 0: none */
-    uint64_t open_inode;
-    uint64_t open_handle;
-};
-
 struct desk {
     /* Of the machine's processes: they outlive the daemon. */
-    uint64_t lives[DESK_PASSER_BY]; /* of each pid, counted */
-    struct claimed_name left[DESK_FILES];
-    uint32_t left_count;
+    uint64_t lives[DESK_PIDS]; /* of each pid, counted */
     /* Of the daemon, and its handles. */
     bool ready;
     bool unlinking;
@@ -282,7 +226,6 @@ struct desk {
     struct desk_file files[DESK_FILES];
     struct desk_ask asks[DESK_SLOTS];
     struct desk_job jobs[DESK_JOBS];
-    struct desk_directory directories[DESK_DIRECTORIES];
     struct desk_files ordinary;
     struct process watched[DESK_WATCHED];
     size_t watched_count;
@@ -310,9 +253,6 @@ void desk_set_name(struct name *name, char letter, uint64_t number);
 void desk_file_name(struct name *name, const struct place *place);
 uint64_t desk_draw(struct server *server, uint64_t count);
 struct process desk_process(const struct server *server, uint32_t pid);
-/* The pid of a process that begins now, as rm(1) does: it has lost nothing, and so it may remove
- * and rename what others have claimed. */
-uint32_t desk_passer_by(struct server *server);
 int desk_error(const struct node_reply *reply);
 void desk_forget_inode(struct server *server, uint64_t inode);
 /* What is answered at once, of a handle. */
@@ -340,13 +280,11 @@ bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size);
 void desk_claim(struct server *server);
 /* Opens the file, and claims it where that is how. */
 void desk_create(struct server *server, struct desk_file file, uint64_t parent);
-uint64_t desk_draw_name(struct server *server);
 /* By flock or fcntl, as the descriptor is used for. */
 void desk_lock(struct server *server, int at, enum node_flock how, bool wait);
 /* A caller wants what another one holds. */
 void desk_contend(struct server *server, const struct place *place);
 void desk_use(struct server *server, int at);
-void desk_touch(struct server *server, int at);
 void desk_close(struct server *server, struct desk_file *file);
 /* An answer to a request that concerns a descriptor. */
 void desk_file_told(struct server *server, const struct desk_ask *asked,
@@ -382,63 +320,10 @@ void desk_question_others(struct server *server);
 void desk_question_answered(struct server *server, const struct desk_ask *asked,
                             const struct node_reply *reply);
 
-/* desk_names.c */
-unsigned desk_dir_of(const struct world *world, const struct place *place); /* WORLD_DIRS: none */
-/* False: not now. `at`: the descriptor that it is for, or -1. */
-bool desk_unlink_place(struct server *server, const struct place *place, uint32_t pid, int at,
-                       bool by_mkdir);
-bool desk_is_being_unlinked(const struct server *server, const struct place *place);
-void desk_unlink_left(struct server *server);
-/* Somebody may still unlink it. NULL: there is no room to remember that. */
-struct claimed_name *desk_leave(struct server *server, const struct place *place, bool by_mkdir);
-/* What came of an unlink, or a rmdir of what is claimed: in profile `names` others try again. */
-void desk_unlinked(struct server *server, const struct desk_ask *asked, int error);
-/* The node's for its claim on the file; 0: there is none. */
-uint64_t desk_handle_on(struct server *server, const struct place *place);
-/* The claims without descriptors that callers may rely on, one after another; NULL at the end. */
-struct claimed_name *desk_next_name(struct desk *desk, uint32_t *at);
-/* By link, symlink or mkdir, in a lock whose names these claim. */
-void desk_claim_name(struct server *server, const struct place *place, uint64_t parent);
-void desk_name_told(struct server *server, const struct desk_ask *asked,
-                    const struct node_reply *reply);
-
-/* desk_renames.c */
-/* Whether claims are renamed, as in profile `names`, where all is given back in the end. */
-bool desk_renames(const struct sim *sim);
-/* What callers do in that profile only. False: they do something else. */
-bool desk_act_on_names(struct server *server);
-/* The same of one who has a file open. */
-bool desk_use_name(struct server *server, int at);
-/* Who has opened a file there may lock it when it has another name. */
-bool desk_locks_later(struct server *server);
-/* Its node's word for which file it has locked, which may have been renamed since it was opened. */
-void desk_find_place(struct server *server, struct desk_file *file);
-void desk_rename_refused(struct server *server, const struct desk_ask *asked, int error);
-/* Its node has ended a claim for lack of a touch. */
-void desk_untouched(struct server *server, uint64_t token);
-/* A claim survives a restart that maybe nobody was told of: whoever reads the log removes it.
- */
-void desk_leave_untold(struct server *server, struct span path);
-/* Of a claim that nobody has open (any more). */
-void desk_left_renamed(struct server *server, const struct desk_ask *asked,
-                       const struct node_reply *reply);
-void desk_stat_told(struct server *server, const struct desk_ask *asked,
-                    const struct node_reply *reply);
-
-/* desk_within.c */
-/* A directory was made that is a claim. False: nobody works on it. */
-bool desk_begin_directory(struct server *server, const struct claimed_name *claim, uint64_t inode);
-/* Removes one with all that is in it. */
-bool desk_clear_directory(struct server *server, const struct place *place);
-/* Reads a file in one that may be of any node. */
-void desk_visit_directory(struct server *server);
-void desk_work_within(struct server *server);
-void desk_within_told(struct server *server, const struct desk_ask *asked,
-                      const struct node_reply *reply);
-/* All that callers have there is to be removed. */
-void desk_wind_down_within(struct server *server);
-
 /* desk_jobs.c */
+unsigned desk_dir_of(const struct world *world, const struct place *place); /* WORLD_DIRS: none */
+/* Whether all locks are unlimited and stay, so that all is given back there in the end. */
+bool desk_keeps_locks(const struct sim *sim);
 /* The inode of a lock that callers use; 0: none, or not known yet. */
 uint64_t desk_dir(struct server *server, unsigned at);
 void desk_make_dir(struct server *server);
@@ -496,17 +381,12 @@ void oracle_each_claim(struct sim *sim, claim_check *check, void *context);
 bool oracle_is_held(struct sim *sim, const struct place *place);
 /* Whether its node says so, just now; where it cannot be asked, true, and `ret_known` is false. */
 bool oracle_ask_held(struct server *server, struct desk_file *file, bool *ret_known);
-/* The same of a claim without a descriptor. */
-bool oracle_ask_name(struct server *server, struct claimed_name *name, bool *ret_known);
 /* Asks everybody who relies on something there. */
 void oracle_place(struct sim *sim, const struct place *place);
 /* The server goes on, and is asked what it holds. */
 void oracle_look_again(struct server *server);
 void oracle_told(struct server *server, struct desk_file *file, const struct desk_ask *ask,
                  uint64_t token);
-/* A caller learns of a loss; and what survives a restart is none of those. */
-void oracle_told_lost(struct sim *sim, uint64_t token);
-void oracle_survives(struct server *server, uint64_t token);
 void oracle_removed(struct server *server, uint64_t dir);
 /* Holders, and who once held something, present their numbers. */
 void oracle_present(struct server *server, struct desk_file *file);

@@ -25,20 +25,7 @@ uint64_t node_look_held_ms(const struct node *node, uint64_t handle)
 
     if (held == NULL || !requests__handle_holds(held))
         return 0;
-    return requests__valid_ms(node->requests, held);
-}
-
-uint64_t node_look_touched_ms(const struct node *node)
-{
-    uint64_t latest_ms = 0;
-
-    for (uint32_t slot = 1; slot <= node->requests->handles.touched; slot++) {
-        const struct handle *handle = requests__handle_at(node->requests, slot);
-        if (handle->type == HANDLE_FILE && requests__touch_due_ms(node->requests, handle) != 0 &&
-            handle->touched_ms > latest_ms)
-            latest_ms = handle->touched_ms;
-    }
-    return latest_ms;
+    return session_lease_left_ms(node->session, held->ttl_ms);
 }
 
 /* How many locks keep the inode of a name as their own name. */
@@ -118,17 +105,13 @@ uint64_t node_look_incarnation(const struct node *node)
     return session_incarnation(node->session);
 }
 
-bool node_look_keeps_back(const struct node *node, uint64_t *ret_queued_ms)
+uint64_t node_look_kept_back(const struct node *node)
 {
     const struct session *session = node->session;
     const struct own_session *own = &session->own;
     const uint64_t seq = 1 + (own->due > own->applied ? own->due : own->applied);
 
-    if (seq > session->seq)
-        return false;
-    *ret_queued_ms =
-        session->outbox[(seq - NODE_NUMBERS_BEGIN) % node->step.limits.pending_entries].queued_ms;
-    return true;
+    return seq <= session->seq ? seq : 0;
 }
 
 bool node_look_has_batch(const struct node *node)

@@ -16,8 +16,6 @@ struct raft *node_look_raft(const struct node *node);
 bool node_look_keeps_entries(const struct node *node);
 /* For how long it would call a claim held if it heard nothing more, by its count. */
 uint64_t node_look_held_ms(const struct node *node, uint64_t handle);
-/* The latest touch of a claim that must be touched; 0: there is none. */
-uint64_t node_look_touched_ms(const struct node *node);
 /* Open files, and inodes of files. */
 uint32_t node_look_files(const struct node *node);
 /* Whether what users have adds up to what there is. */
@@ -35,8 +33,8 @@ bool node_look_caches_locks(const struct node *node);
 /* Whether it has given up waiting for a majority. */
 bool node_look_is_stalled(const struct node *node);
 uint64_t node_look_incarnation(const struct node *node);
-/* Whether it has commands that it does not try to send yet, and when it numbered the first. */
-bool node_look_keeps_back(const struct node *node, uint64_t *ret_queued_ms);
+/* The number of the first command that it does not try to send yet; 0: there is none. */
+uint64_t node_look_kept_back(const struct node *node);
 /* Whether a batch of its commands is under way. */
 bool node_look_has_batch(const struct node *node);
 /* Returns the lock of an open file. Its name is put into `buffer`, which has LIMIT_NAME_BYTES. */

@@ -41,12 +41,8 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
         const struct server *server = &sim->servers[slot];
         if (server->state != SERVER_UP || !desk_of(server)->ready)
             continue;
-        if (desk_of(server)->left_count > 0) {
-            snprintf(ret_why, why_size, "server %" PRIu64 " has names to unlink", server->id);
-            return false;
-        }
         for (unsigned dir = 1; dir < WORLD_DIRS; dir++)
-            if (world->dirs[dir].usable && world->dirs[dir].names &&
+            if (world->dirs[dir].usable &&
                 !is_lock_free(server, world->dirs[dir].number, ret_why, why_size))
                 return false;
         if (node_look_files(node_of(server)) > 0) {

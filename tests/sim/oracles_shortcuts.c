@@ -22,19 +22,21 @@
 
 void oracle_kept_back(struct server *server)
 {
-    const struct node_server *own = node_kind_of(server);
-    uint64_t queued_ms;
+    struct node_server *own = node_kind_of(server);
+    const uint64_t seq = node_look_kept_back(own->node);
 
-    if (own->failed || node_wants_turn_end(own->node) ||
-        !node_look_keeps_back(own->node, &queued_ms))
+    if (seq != own->kept_seq)
+        own->kept_ms = own->now_ms;
+    own->kept_seq = seq;
+    if (own->failed || node_wants_turn_end(own->node) || seq == 0)
         return;
     server->sim->stats->turns_keeping_back++;
     server->sim->stats->turns_behind_batch += node_look_has_batch(own->node);
-    if (own->timer_at_ms == 0 || own->timer_at_ms > queued_ms + LIMIT_DEFERRED_MS)
+    if (own->timer_at_ms == 0 || own->timer_at_ms > own->kept_ms + LIMIT_DEFERRED_MS)
         sim_fail(server->sim, SIM_LIVENESS,
                  "server %" PRIu64 " keeps a command back since %" PRIu64
                  " ms, and its timer is set to %" PRIu64 " ms",
-                 server->id, queued_ms, own->timer_at_ms);
+                 server->id, own->kept_ms, own->timer_at_ms);
 }
 
 /* Refusals without a log entry */

@@ -21,7 +21,6 @@ struct takeover {
     struct mirror_image *inherited;
     size_t image_bytes;
     bool catches_up;       /* callers wait for the next server */
-    uint64_t died_ms;      /* the last server */
     uint64_t writes;       /* of the last commit */
     uint64_t deadly_write; /* 0: none */
     struct kept_action *held;
@@ -36,7 +35,8 @@ struct node_server {
     size_t actions_count, actions_capacity;
     size_t next;
     uint64_t now_ms;
-    uint64_t timer_at_ms; /* 0: none */
+    uint64_t timer_at_ms;       /* 0: none */
+    uint64_t kept_seq, kept_ms; /* the first command that is kept back, and since when */
     bool failed;
     bool heard_of_full; /* the last answer to a renewal said that the leader has no room */
     bool restored;      /* in this step, from the newest snapshot */
@@ -63,7 +63,6 @@ struct node_server {
     /* Of the machine: they outlive the node. */
     uint8_t boot_id[BOOT_ID_BYTES];
     uint64_t file_inode;              /* of the data directory's locked file */
-    bool trusted;                     /* the file that DISTRUST removes is there */
     struct promised_handles promised; /* the file `promises` */
     uint32_t format;                  /* that its daemon knows; 0: it says nothing of any */
 

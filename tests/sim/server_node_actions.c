@@ -291,16 +291,6 @@ static void send_session(struct server *server, struct kept_action *kept)
     network_send(server, message);
 }
 
-static void trust(struct server *server, bool trusted)
-{
-    struct sim *sim = server->sim;
-
-    trace_say(sim, server, "  . the data directory is trusted: %llu", trusted, 0, 0);
-    node_kind_of(server)->trusted = trusted;
-    if (!trusted)
-        sim->stats->distrusts++;
-}
-
 static void carry(struct server *server, struct kept_action *kept)
 {
     struct sim *sim = server->sim;
@@ -347,10 +337,6 @@ static void carry(struct server *server, struct kept_action *kept)
         break;
     case NODE_ACTION_SEND_SESSION:
         send_session(server, kept);
-        break;
-    case NODE_ACTION_REMOVE_RESUME:
-    case NODE_ACTION_MAKE_RESUME:
-        trust(server, action->type == NODE_ACTION_MAKE_RESUME);
         break;
     case NODE_ACTION_FORGET_PROMISES:
         node_kind_of(server)->promised.len = 0;

@@ -237,7 +237,7 @@ static void begin_moved(struct server *victim)
             !oracle_ask_held(victim, file, &known) || !known)
             continue;
         left_ms = node_look_held_ms(own->node, file->handle);
-        if (left_ms < 2 || (!moves && file->outlives))
+        if (left_ms < 2)
             continue;
         if (!moves)
             promised_add(&own->promised, file->handle);
@@ -341,7 +341,6 @@ void siege_event(struct sim *sim)
         go_on_ttl(sim);
         break;
     case SIEGE_IDLE:
-    case SIEGE_UNTOUCHED:
     case SIEGE_UNLEARNED:
         siege__go_on_expiry(sim);
         break;

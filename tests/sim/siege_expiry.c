@@ -1,9 +1,8 @@
 /*
- * A siege of what a leader logs without having applied what is in its log (rules C1, C3, C11):
+ * A siege of what a leader logs without having applied what is in its log (rules C1, C3):
  * the disks of others are stuck for a while, which answer heartbeats all the same.
  *
  *     idle       a node without claims is not heard, but for a late request right before its end
- *     untouched  the last touch comes right before the deadline
  *     unlearned  a node does not learn of a grant before its end is logged, and then renews
  */
 #include <inttypes.h>
@@ -100,47 +99,6 @@ static void go_on_idle(struct sim *sim)
     }
 }
 
-/* A claim of the victim's that must be touched; -1: none. */
-static int find_touched(const struct server *victim)
-{
-    const struct desk *desk = desk_of(victim);
-
-    for (int i = 0; i < DESK_FILES; i++)
-        if (desk->files[i].used && desk->files[i].touches && desk->files[i].mode != 0 &&
-            !desk->files[i].ended && desk->files[i].slot == 0)
-            return i;
-    return -1;
-}
-
-static void go_on_untouched(struct sim *sim)
-{
-    struct siege *siege = siege__of(sim);
-    struct server *victim = &sim->servers[siege->slot];
-    const struct desk_file *file = &desk_of(victim)->files[siege->file];
-    uint64_t left_us;
-
-    switch (siege->step) {
-    case 0:
-        if (!file->used || file->mode == 0) {
-            siege__end(sim);
-            break;
-        }
-        left_us = 1000 * node_look_held_ms(node_of(victim), file->handle);
-        if (left_us > siege__part(sim, siege__election_us(sim), 60, 150))
-            break;
-        siege->step = 1;
-        stick_disks(sim, sim->now_us + left_us + siege__part(sim, siege__ttl_us(sim), 10, 35));
-        desk_touch(victim, siege->file);
-        server_post(victim, (struct item){.type = ITEM_NONE});
-        break;
-    default: /* that the claim is lost is not heard */
-        cut_for_now(sim);
-        if (sim->now_us > siege->stuck_until)
-            siege__end(sim);
-        break;
-    }
-}
-
 /* As the leader knows it. */
 static bool get_lock(const struct sim *sim, uint64_t number, struct lock_view *ret_lock)
 {
@@ -167,8 +125,8 @@ static bool find_short(const struct sim *sim, struct place *ret_place, uint64_t 
 
     for (unsigned at = 1; at < WORLD_DIRS; at++) {
         const struct world_dir *dir = &world->dirs[at];
-        if (!dir->usable || dir->outlives || !get_lock(sim, dir->number, &lock) ||
-            lock.ttl_ms == 0 || !is_free(&lock))
+        if (!dir->usable || !get_lock(sim, dir->number, &lock) || lock.ttl_ms == 0 ||
+            !is_free(&lock))
             continue;
         *ret_ttl_us = 1000 * (uint64_t)lock.ttl_ms;
         *ret_place = (struct place){.dir = dir->number, .name = world->names_from};
@@ -251,8 +209,6 @@ void siege__go_on_expiry(struct sim *sim)
     }
     if (sim->siege->kind == SIEGE_IDLE)
         go_on_idle(sim);
-    else if (sim->siege->kind == SIEGE_UNTOUCHED)
-        go_on_untouched(sim);
     else
         go_on_unlearned(sim);
 }
@@ -287,8 +243,7 @@ void siege__begin_expiry(struct sim *sim, enum siege_kind kind)
     struct server *victim = &sim->servers[rng_below(&sim->rng, SIM_SERVERS_MAX)];
 
     if (leader == NULL || victim == leader || victim->state != SERVER_UP ||
-        !node_kind_can_be_asked(victim) || victim->in_turn ||
-        (kind == SIEGE_UNTOUCHED && find_touched(victim) < 0))
+        !node_kind_can_be_asked(victim) || victim->in_turn)
         return;
     trace_say(sim, victim, "is besieged (%llu)", (uint64_t)kind, 0, 0);
     siege->kind = kind;
@@ -298,7 +253,6 @@ void siege__begin_expiry(struct sim *sim, enum siege_kind kind)
     siege->slot = victim->slot;
     siege->leader = leader->slot;
     siege->places_count = 0;
-    siege->file = find_touched(victim);
     siege->until_us = sim->now_us + 3 * siege__ttl_us(sim);
     siege__look_again(sim, siege__election_us(sim) / 4);
 }

@@ -21,7 +21,6 @@ enum siege_kind {
     SIEGE_TTL,
     /* Of PROFILE_EXPIRY. */
     SIEGE_IDLE,
-    SIEGE_UNTOUCHED,
     SIEGE_UNLEARNED,
 };
 
@@ -50,7 +49,6 @@ struct siege {
     uint64_t stuck_until;    /* so long nothing of these is committed */
     uint64_t from_us;        /* IDLE: its last renewal; UNLEARNED: when its claim ends */
     uint64_t lasts_us;       /* UNLEARNED: its claim */
-    int file;                /* UNTOUCHED: of the victim's */
     /* By slot: the first words of its daemon, and of the one before. */
     struct message *begins[SIM_SERVERS_MAX];
     struct message *older[SIM_SERVERS_MAX];

@@ -142,7 +142,6 @@ enum sim_exit {
     X(invariants_broken, 0)                                                                        \
     X(connections, 2)                                                                              \
     X(sessions_said, 2)                                                                            \
-    X(distrusts, 2)                                                                                \
     X(reboots, 2)                                                                                  \
     X(copies, 2)                                                                                   \
     X(probes, 2)                                                                                   \
@@ -157,22 +156,6 @@ enum sim_exit {
     X(delays_checked, 2)                                                                           \
     X(deadlocks_told, 0)                                                                           \
     X(cluster_ttls_set, 0)                                                                         \
-    X(names_claimed, 2)                                                                            \
-    X(claims_renamed, 2)                                                                           \
-    X(renames_refused, 2)                                                                          \
-    X(renames_given_up, 2)                                                                         \
-    X(names_renamed, 2)                                                                            \
-    X(renamed_by_others, 0)                                                                        \
-    X(lags, 0)                                                                                     \
-    X(locked_elsewhere, 0)                                                                         \
-    X(stats_compared, 2)                                                                           \
-    X(losses_asked_for, 2)                                                                         \
-    X(directories_used, 2)                                                                         \
-    X(directories_renamed, 2)                                                                      \
-    X(directories_not_empty, 2)                                                                    \
-    X(directories_lost, 0)                                                                         \
-    X(files_within_checked, 2)                                                                     \
-    X(files_visited, 2)                                                                            \
     X(looks, 2)                                                                                    \
     X(looks_checked, 2)                                                                            \
     X(lists_checked, 2)                                                                            \
@@ -181,14 +164,10 @@ enum sim_exit {
     X(controls_read, 2)                                                                            \
     X(settings_changed, 2)                                                                         \
     X(contents_read, 2)                                                                            \
-    X(touches, 2)                                                                                  \
     X(claims_lost, 2)                                                                              \
     X(claims_told_late, 0)                                                                         \
     X(claims_forced, 2)                                                                            \
-    X(claims_untouched, 2)                                                                         \
-    X(claims_survived, 2)                                                                          \
     X(claims_lost_by_restart, 2)                                                                   \
-    X(callers_orphaned, 2)                                                                         \
     X(processes_ended, 2)                                                                          \
     X(sessions_lapsed, 2)                                                                          \
     X(leases_ran_out, 2)                                                                           \
@@ -513,7 +492,7 @@ enum profile {
                       */
     PROFILE_SIEGE,   /* what rules of leases prevent is built on purpose */
     PROFILE_EXPIRY,  /* the same of ends that are logged without knowing what is in the log */
-    PROFILE_NAMES,   /* as `leases`, in directories for old programs, where claims are renamed */
+    PROFILE_NAMES,   /* as `leases`, in unlimited locks, where nothing may be left in the end */
     PROFILE_RESTORE, /* of nodes: the majority is lost, and a new cluster begins: disaster.c */
     PROFILE_FILES,   /* the faults of `names`, in a file directory: see files.h */
     PROFILE_OPERATOR, /* of nodes: members are invited, replaced and drained: members.c */

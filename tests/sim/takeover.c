@@ -75,7 +75,6 @@ void takeover_server_gone(struct server *server, bool for_good)
         return;
     }
     hold_replies(own);
-    takeover->died_ms = server_clock_ms(server);
     takeover->catches_up = true;
     own->desk.watched_count = 0;
     own->desk.probing = false;
@@ -194,14 +193,13 @@ static uint64_t steps_of_death(const struct node_server *own)
     return 60;
 }
 
-/* No other node can have confirmed a renewal or a touch in the step that took over. */
+/* No other node can have confirmed a renewal in the step that took over. */
 static void check_lease(struct server *server)
 {
     const struct takeover *takeover = &node_kind_of(server)->takeover;
     const uint64_t before_ms = mirror_peek(takeover->inherited, "session", "own.lease_from_ms");
     if (!node_is_only_voter(node_of(server)) &&
-        (mirror_peek(takeover->image, "session", "own.lease_from_ms") > before_ms ||
-         node_look_touched_ms(node_of(server)) > takeover->died_ms))
+        mirror_peek(takeover->image, "session", "own.lease_from_ms") > before_ms)
         sim_fail(server->sim, SIM_SAFETY, "server %u extends its lease by taking over",
                  (unsigned)server->id);
 }
