@@ -42,7 +42,7 @@ const char *fuzz_file_name(uint8_t which)
                                         ".lockfs", "settings",
                                         "members", "status",
                                         "locks",   "events",
-                                        "metrics", "files",
+                                        "metrics", "a.lock",
                                         "files",   "users",
                                         "backup",  "user.lockfs.token"};
     return names[which % (sizeof names / sizeof *names)];

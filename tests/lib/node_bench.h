@@ -18,8 +18,7 @@ struct bench {
     void *memory;
     size_t memory_bytes;
     uint64_t incarnation;
-    bool creates_default_directory; /* the next start makes `files`, and the root a directory for
-                                       files */
+    bool creates_default_directory; /* at the next start, as a daemon does */
     bool log_grows;
     uint64_t now_ms;
     int64_t wall_ms;

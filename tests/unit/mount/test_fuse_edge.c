@@ -25,7 +25,6 @@ enum {
     SLOTS = 32,
     WAITS = SLOTS - SLOTS / 16, /* what waits leaves some room */
     FILE_INODE = 2,
-    CLAIM_HANDLE = 77,
     PATIENCE_S = 60,
     USER = 1000,
     OF_USER = WAITS / 2, /* what one greedy user gets: as many as he leaves */
@@ -53,9 +52,8 @@ struct world {
     uv_loop_t loop;
     uv_signal_t child_ended;
     uint64_t handles;
-    uint64_t given_back; /* handle of the last GIVE_BACK */
-    uint64_t forgotten;  /* inode of the last FORGET */
-    int refused;         /* requests for the sake of a share */
+    uint64_t forgotten; /* inode of the last FORGET */
+    int refused;        /* requests for the sake of a share */
     bool gone_wanted;
     int lost_ended;  /* processes that are to be reported as ended */
     int lost_alive;  /* and others, which live */
@@ -119,10 +117,6 @@ static void on_request(struct world *world, const struct node_request *request)
         umount2(world->mount, MNT_FORCE);
         reply.type = NODE_REPLY_ENTRY;
         reply.inode = FILE_INODE + 1;
-        reply.handle = CLAIM_HANDLE;
-        break;
-    case NODE_OP_GIVE_BACK:
-        world->given_back = request->handle;
         break;
     default:
         reply = (struct node_reply){.type = NODE_REPLY_ERROR, .error = -EIO};
@@ -369,15 +363,14 @@ static void make_directory(const struct world *world)
     _exit(0);
 }
 
-/* What a mkdir claimed whose caller will never know is given back. The mount is gone then. */
+/* The inode of a mkdir whose caller will never know is given back. The mount is gone then. */
 static void test_answer_to_nobody(struct world *world)
 {
     tap_ok(in_child(world, make_directory), "a process whose answer does not arrive");
     tap_ok(world->shared->error_of_mkdir != 0, "errno %d", world->shared->error_of_mkdir);
-    for (int i = 0; i < 100 && !world->given_back; i++)
+    for (int i = 0; i < 100 && world->forgotten != FILE_INODE + 1; i++)
         uv_run(&world->loop, UV_RUN_NOWAIT);
-    tap_equal((long long)world->given_back, CLAIM_HANDLE, "the claim is given back");
-    tap_equal((long long)world->forgotten, FILE_INODE + 1, "and so is the inode");
+    tap_equal((long long)world->forgotten, FILE_INODE + 1, "the inode is forgotten");
 }
 
 /* What a server is told that wants to take over now. */

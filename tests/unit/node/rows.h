@@ -25,15 +25,6 @@ static inline struct nodes *rows_begin(uint32_t ttl_ms)
     return nodes;
 }
 
-/* Lock `l` takes any number of claims, which last until they are unlinked, and can be renamed.
- * Returns its inode on N. */
-static inline uint64_t rows_keep_claims(struct nodes *nodes)
-{
-    nodes_set(nodes, N, "l", ".limit", "unlimited\n");
-    nodes_set(nodes, N, "l", ".release", "unlink\n");
-    return nodes_lock(nodes, N, "l");
-}
-
 /* A claim on lock `l` by creating, under watch. */
 static inline void rows_claim(struct nodes *nodes, uint32_t at, const char *name, uint32_t pid,
                               struct nodes_file *ret_file)
@@ -88,17 +79,6 @@ static inline int rows_token(struct nodes *nodes, const struct nodes_file *file)
 static inline bool rows_is_lost(struct nodes *nodes, const void *file)
 {
     return rows_token(nodes, file) == -ESTALE;
-}
-
-/* N renames a file. */
-static inline uint32_t rows_ask_rename(struct nodes *nodes, uint64_t lock, const char *from,
-                                       const char *to)
-{
-    struct node_request request = {.op = NODE_OP_RENAME,
-                                   .inode = lock,
-                                   .name = {from, strlen(from)},
-                                   .rename = {.inode = lock, .name = {to, strlen(to)}}};
-    return nodes_ask(nodes, N, request, 7);
 }
 
 /* There is a connection anew: a node renews at once, and has the acknowledgement. */

@@ -326,22 +326,16 @@ static void test_depth(void)
     world_close(world);
 }
 
-/* Ordinary files and their bytes, here in a claimed directory. */
-static void test_directory_files(void)
+/* Ordinary files and their bytes. */
+static void test_ordinary_files(void)
 {
     struct world *world = world_open(&lock_table_limits_default);
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = LOCK_TABLE_ROOT,
                                   .attributes = ATTRIBUTE_RELEASE,
-                                  .release = RELEASE_UNLINK});
+                                  .release = RELEASE_NEVER});
     char name[16];
-    struct file_view view;
-    apply(world, (struct command){.type = COMMAND_MKDIR,
-                                  .kind = CLAIM_CREATE,
-                                  .lock = LOCK_TABLE_ROOT,
-                                  .name = span_of("d")});
-    lock_table_get_file(world->table, LOCK_TABLE_ROOT, span_of("d"), &view);
-    struct command file = {.type = COMMAND_FILE_CREATE, .inode = view.inode};
+    struct command file = {.type = COMMAND_FILE_CREATE, .inode = LOCK_TABLE_ROOT};
     struct command grow = {
         .type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE, .offset = LIMIT_FILE_BYTES};
     uint32_t made = 0;
@@ -355,8 +349,6 @@ static void test_directory_files(void)
     tap_equal(apply(world, file).error, 0, "one goes");
     file.type = COMMAND_FILE_CREATE;
     tap_equal(apply(world, file).error, 0, "another comes");
-    tap_equal(start(world, 1, false), 0, "all go with their node's claims");
-    tap_ok(!counts(world).directory_files && !counts(world).names_bytes, "and nothing is left");
     world_close(world);
 }
 
@@ -399,7 +391,7 @@ static void test_delayed_files(void)
     world_close(world);
 }
 
-/* Thousands of lockfiles, all delayed: to go from one to the next, or to one by its id, is no walk
+/* Thousands of names, all delayed: to go from one to the next, or to one by its id, is no walk
  * past all others, during which the daemon would serve nobody. */
 static void test_many_delays(void)
 {
@@ -426,7 +418,7 @@ static void test_many_delays(void)
     clock_t start = clock();
     while (ids && count < FILES && lock_table_next_delay(world->table, delay.id, &delay))
         ids[count++] = delay.id;
-    tap_equal(count, FILES, "all lockfiles are delayed");
+    tap_equal(count, FILES, "all names are delayed");
     for (uint32_t left = count; left; left--) {
         bool found = lock_table_next_delay(world->table, ids[left - 1] - 1, &delay);
         count -= found && delay.id == ids[left - 1];
@@ -793,7 +785,7 @@ int main(void)
     test_sessions();
     test_results();
     test_depth();
-    test_directory_files();
+    test_ordinary_files();
     test_delayed_files();
     test_many_delays();
     test_handles();

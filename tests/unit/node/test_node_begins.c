@@ -204,78 +204,6 @@ static void test_given_back(void)
     nodes_close(nodes);
 }
 
-/* A claim that survives a start, while others, and its own process, ask for its name. */
-static void test_survived(void)
-{
-    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
-    struct nodes_file file;
-    nodes_lead(nodes, B);
-    tap_equal(nodes_set(nodes, A, "", ".release", "unlink\n"), 0, "claims last until unlinked");
-    tap_equal(nodes_claim(nodes, A, "", "web", 7, &file), 0, "one is made");
-    tap_equal(nodes_claim(nodes, A, "", "db", 7, &file), 0, "and another one");
-    nodes_run(nodes, 100);
-    nodes_crash(nodes, A, false);
-    nodes_lose(nodes, 0, A, NODES_ALL);
-    nodes_start(nodes, A);
-    nodes_run(nodes, 500);
-    tap_ok(!nodes_at(nodes, A)->ready, "its daemon starts anew, and hears nobody");
-
-    struct nodes_file waiter;
-    struct nodes_file closed;
-    uint32_t again = nodes_ask_create(nodes, A, NODE_ROOT_INODE, "web", true, 8);
-    uint32_t open = nodes_ask_create(nodes, A, NODE_ROOT_INODE, "web", false, 8);
-    nodes_file_of(nodes, A, open, &waiter);
-    nodes_file_of(nodes, A, nodes_ask_create(nodes, A, NODE_ROOT_INODE, "db", false, 9), &closed);
-    uint32_t wait = nodes_ask_flock(nodes, &waiter, NODE_FLOCK_EXCLUSIVE, true, 8);
-    nodes_ask_flock(nodes, &closed, NODE_FLOCK_EXCLUSIVE, true, 9);
-    nodes_release(nodes, &closed);
-    struct node_request unlink = {
-        .op = NODE_OP_UNLINK, .inode = NODE_ROOT_INODE, .name = {"db", 2}};
-    uint32_t unlinked = nodes_ask(nodes, A, unlink, 7);
-    nodes_run(nodes, 500);
-    join_up(nodes);
-    nodes_run(nodes, 500);
-    tap_ok(nodes_noticed(nodes, A, NODE_NOTICE_SURVIVED), "the claims go on");
-    tap_equal(nodes_answer(nodes, A, again), -EEXIST, "O_EXCL of the name: EEXIST");
-    tap_equal(nodes_answer(nodes, A, wait), -EINPROGRESS, "flock of it waits");
-    tap_equal(nodes_waiters(nodes, B, "", A), 1, "in the queue");
-    tap_equal(nodes_answer(nodes, A, unlinked), 0, "the other one is unlinked");
-    tap_equal(nodes_claims(nodes, B, "", A), 1, "and is gone");
-    tap_equal(nodes_unlink(nodes, A, "", "web", 7), 0, "unlink of the first");
-    tap_equal(nodes_wait(nodes, A, wait, 1000), 0, "lets in who waits");
-    tap_equal(rows_token(nodes, &waiter), 0, "who holds");
-    nodes_close(nodes);
-}
-
-/* It has room, whatever was opened meanwhile. */
-static void test_survived_beside_many(void)
-{
-    struct nodes *nodes = nodes_open(3, 0, NODES_TTL_MS);
-    struct nodes_file file;
-    nodes_lead(nodes, B);
-    nodes_set(nodes, A, "", ".release", "unlink\n");
-    tap_equal(nodes_claim(nodes, A, "", "web", 7, &file), 0, "a claim");
-    nodes_run(nodes, 100);
-    nodes_crash(nodes, A, false);
-    nodes_lose(nodes, 0, A, NODES_ALL);
-    nodes_start(nodes, A);
-    uint32_t opened = 0;
-    int error = 0;
-    while (!error) {
-        uint32_t slot = nodes_ask_create(nodes, A, NODE_ROOT_INODE, "db", false, 8);
-        error = nodes_answer(nodes, A, slot);
-        opened += !error;
-    }
-    tap_equal(error, -ENOLCK, "before its session begins, %u files are opened", (unsigned)opened);
-    join_up(nodes);
-    nodes_run(nodes, 500);
-    tap_ok(!nodes_at(nodes, A)->failed && nodes_noticed(nodes, A, NODE_NOTICE_SURVIVED),
-           "the claim goes on");
-    tap_equal(nodes_unlink(nodes, A, "", "web", 7), 0, "and is unlinked");
-    tap_equal(nodes_open_file(nodes, A, "", "more", 9, &file), -ENOLCK, "no more files are opened");
-    nodes_close(nodes);
-}
-
 static void test_drain(void)
 {
     struct nodes *nodes = begin_apart();
@@ -359,8 +287,6 @@ int main(void)
     test_too_late();
     test_flock_waits();
     test_given_back();
-    test_survived();
-    test_survived_beside_many();
     test_drain();
     test_lapsed();
     test_many_starts();

@@ -234,33 +234,6 @@ static void test_fcntl(void)
     bench_close(bench);
 }
 
-static void test_exit(void)
-{
-    struct bench *bench = bench_open(&bench_limits);
-    uint64_t lock, limit;
-    struct file claim, waiter;
-    bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    bench_lookup(bench, lock, ".release", &limit);
-    struct node_request open = {.op = NODE_OP_OPEN, .inode = limit, .open = {.write = true}};
-    const struct node_reply *reply = bench_request(bench, open, 0, 7);
-    tap_equal(bench_write(bench, limit, reply ? reply->handle : 0, "exit\n"), 0, "set to exit");
-    struct node_event ended = {.type = NODE_EVENT_PROCESS_ENDED,
-                               .process_ended = {.pid = 8, .start = 80}};
-    for (int awaited = 0; awaited < 2; awaited++) {
-        bench->auto_persist = true;
-        bench_create(bench, lock, "f", true, 8, &claim.inode, &claim.handle);
-        waiter = open_file(bench, lock, "g");
-        if (awaited)
-            flock_file(bench, 2, waiter, exclusive);
-        settle(bench);
-        bench_step(bench, &ended);
-        tap_equal(take_urgent(bench), awaited, "the end of a process hurries where it is awaited");
-        settle(bench);
-    }
-    tap_ok(bench_reply(bench, 2) != NULL, "and hands the lock over");
-    bench_close(bench);
-}
-
 static void test_drain(void)
 {
     struct bench *bench = bench_open(&bench_limits);
@@ -303,7 +276,6 @@ int main(void)
     test_conversion();
     test_one_resource();
     test_fcntl();
-    test_exit();
     test_drain();
     test_answers();
     return tap_done();

@@ -271,48 +271,12 @@ static void test_room_for_delays(void)
     bench_close(bench);
 }
 
-/* A mkdir that was to make a lock makes no claim, nor the other way round. */
-static void test_mkdir_among_lockfiles(void)
-{
-    struct bench *bench = bench_open(&bench_limits);
-    uint64_t lock;
-    bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    set(bench, lock, ".limit", "unlimited");
-    static const char *const releases[] = {"unlink", "touch"};
-    for (int i = 0; i < 2; i++) {
-        bench->auto_persist = false;
-        tap_equal(try_setting(bench, lock, ".release", releases[i]), -EINPROGRESS,
-                  "%s is on its way", releases[i]);
-        struct node_request mkdir = {.op = NODE_OP_MKDIR, .inode = lock, .name = {"d", 1}};
-        tap_ok(!bench_request(bench, mkdir, 1, 1), "and a mkdir behind it");
-        bench->auto_persist = true;
-        bench_persist(bench);
-        tap_equal(result(bench, 1), -EOPNOTSUPP, "which is refused: EOPNOTSUPP");
-        tap_equal(bench_lookup(bench, lock, "d", NULL), -ENOENT, "nothing was made");
-        bench->auto_persist = false;
-        tap_equal(try_setting(bench, lock, ".release", "close"), -EINPROGRESS, "and back");
-        tap_ok(!bench_request(bench, mkdir, 1, 1), "a mkdir behind it");
-        bench->auto_persist = true;
-        bench_persist(bench);
-        tap_equal(result(bench, 1), -EOPNOTSUPP, "claims nothing: EOPNOTSUPP");
-        tap_equal(bench_lookup(bench, lock, "d", NULL), -ENOENT, "nothing was made");
-        const char name[] = {'d', (char)('0' + i), 0};
-        tap_equal(bench_mkdir(bench, lock, name, NULL), 0, "here mkdir makes locks");
-    }
-    bench_restart(bench, &bench_limits);
-    tap_ok(!bench->failed, "and a restart finds nothing odd");
-    bench_close(bench);
-}
-
 /* Rule A2: closing any descriptor of a file drops what the process has on it by fcntl. */
 static void test_fcntl_by_creator(void)
 {
     struct bench *bench = bench_open(&bench_limits);
-    uint64_t lock, inode;
+    uint64_t lock;
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    bench_lookup(bench, lock, ".release", &inode);
-    struct node_request open = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = true}};
-    bench_write(bench, inode, bench_request(bench, open, 0, 1)->handle, "exit");
     struct node_request create = {.op = NODE_OP_CREATE,
                                   .inode = lock,
                                   .name = {"f", 1},
@@ -326,8 +290,8 @@ static void test_fcntl_by_creator(void)
         flush(bench, made.inode, made.handle, 1);
     bench_step(bench, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
                                            .process_ended = {.pid = 1, .start = 10}});
-    tap_equal(bench_create(bench, lock, "g", true, 2, NULL, NULL), 0,
-              "after its end the lock is free");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 2), 0, "the child removes the file");
+    tap_equal(bench_create(bench, lock, "g", true, 2, NULL, NULL), 0, "then the lock is free");
     bench_close(bench);
 }
 
@@ -709,7 +673,6 @@ static void test_refused_unlock(void)
 
 int main(void)
 {
-    test_mkdir_among_lockfiles();
     test_setlkw_stalled();
     test_pid_again();
     test_delay_without_room();

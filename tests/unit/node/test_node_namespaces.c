@@ -1,5 +1,5 @@
 /* Claims of other pid namespaces: who may end or change them, and when anybody may. */
-#include "lockfiles.h"
+#include "bench_calls.h"
 
 enum { HERE = 1, CONTAINER = 20 };
 
@@ -30,36 +30,21 @@ static bool wants(struct bench *bench, const struct node_request *request, uint3
 }
 
 /* Each way to end or change what a container has claimed. */
-static void test_out_of_reach(const char *release)
+static void test_out_of_reach(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world(release, &lock);
+    struct bench *bench = open_world("close", &lock);
     struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
-    tap_ok(wants(bench, &create, 0), "%s: whose a claim will be counts", release);
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "made in a container: a file");
-    tap_equal(by(bench, mkdir_of(lock, "d"), CONTAINER, 0), 0, "and a directory");
+    tap_ok(wants(bench, &create, 0), "whose a claim will be counts");
+    tap_equal(by(bench, create, CONTAINER, 0), 0, "made in a container");
     const uint64_t file = inode_of(bench, lock, "f");
-    const uint64_t directory = inode_of(bench, lock, "d");
-    create.inode = directory;
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "with a file in it");
-    const uint64_t within = inode_of(bench, directory, "f");
-    create.name = span_of("x");
     const struct {
         struct node_request request;
         int error;
     } cases[] = {
         {{.op = NODE_OP_UNLINK, .inode = lock, .name = span_of("f")}, -EBUSY},
-        {{.op = NODE_OP_RMDIR, .inode = lock, .name = span_of("d")}, -EBUSY},
-        {rename_of(lock, "f", lock, "g"), -EBUSY},
-        {link_of(lock, file, "g"), -EBUSY},
         {{.op = NODE_OP_SETATTR, .inode = file, .setattr = {.valid = NODE_SET_TIMES}}, -EPERM},
-        {create, -EBUSY},
-        {{.op = NODE_OP_MKNOD, .inode = directory, .name = span_of("x")}, -EBUSY},
-        {{.op = NODE_OP_UNLINK, .inode = directory, .name = span_of("f")}, -EBUSY},
-        {rename_of(directory, "f", directory, "g"), -EBUSY},
-        {{.op = NODE_OP_OPEN, .inode = within, .open = {.write = true}}, -EBUSY},
-        {{.op = NODE_OP_SETATTR, .inode = within, .setattr = {.valid = NODE_SET_SIZE}}, -EBUSY},
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct node_request *request = &cases[i].request;
@@ -81,9 +66,9 @@ static void test_out_of_reach(const char *release)
     tap_equal(bench_write(bench, file, own, "1"), 0, "which the container can");
     bench_release(bench, file, own);
 
-    tap_equal(by(bench, cases[7].request, HERE, CONTAINER), 0, "when it has ended, anybody may");
-    tap_equal(by(bench, cases[1].request, HERE, CONTAINER), 0, "remove all");
-    tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "as the container might have");
+    tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "the container may remove it");
+    tap_equal(by(bench, create, CONTAINER, 0), 0, "it claims the name again");
+    tap_equal(by(bench, cases[0].request, HERE, CONTAINER), 0, "when it has ended, anybody may");
     bench_close(bench);
 }
 
@@ -91,43 +76,19 @@ static void test_out_of_reach(const char *release)
 static void test_unknown(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world("unlink", &lock);
-    const struct node_request rmdir = {.op = NODE_OP_RMDIR, .inode = lock, .name = span_of("d")};
-    tap_equal(by(bench, mkdir_of(lock, "d"), 0, 0), 0, "made by somebody outside");
-    tap_equal(by(bench, rmdir, HERE, 0), -EBUSY, "who may live");
-    tap_equal(by(bench, rmdir, 0, 0), 0, "others outside may remove it");
-    bench_close(bench);
-}
-
-/* What liblockfile leaves behind when it cannot remove a lock that it takes for stale. */
-static void test_temporary_file(void)
-{
-    uint64_t lock;
-    struct bench *bench = open_world("unlink", &lock);
-    struct node_request create = {
+    struct bench *bench = open_world("close", &lock);
+    const struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
-    const struct node_request take = {.op = NODE_OP_UNLINK, .inode = lock, .name = span_of("f")};
-    tap_equal(by(bench, create, HERE, 0), 0, "there is a lock");
-    create.name = span_of(".lk000017vm");
-    const struct node_request remove = {.op = NODE_OP_UNLINK, .inode = lock, .name = create.name};
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "a container makes a file for the next one");
-    tap_equal(by(bench, take, CONTAINER, 0), -EBUSY, "and cannot take it");
-    tap_equal(by(bench, remove, CONTAINER, 0), 0, "its file may be removed");
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "it tries again");
-    tap_equal(by(bench, take, CONTAINER, 0), -EBUSY, "in vain");
-    struct node_event ended = {.type = NODE_EVENT_PROCESS_ENDED,
-                               .process_ended = {.pid = 7, .start = 70}};
-    bench_step(bench, &ended);
-    uint64_t inode;
-    tap_equal(bench_lookup(bench, lock, ".lk000017vm", &inode), -ENOENT, "its file ends with it");
+    const struct node_request removal = {.op = NODE_OP_UNLINK, .inode = lock, .name = create.name};
+    tap_equal(by(bench, create, 0, 0), 0, "made by somebody outside");
+    tap_equal(by(bench, removal, HERE, 0), -EBUSY, "who may live");
+    tap_equal(by(bench, removal, 0, 0), 0, "others outside may remove it");
     bench_close(bench);
 }
 
 int main(void)
 {
-    test_temporary_file();
-    test_out_of_reach("unlink");
-    test_out_of_reach("touch");
+    test_out_of_reach();
     test_unknown();
     return tap_done();
 }

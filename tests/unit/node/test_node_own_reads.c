@@ -112,34 +112,11 @@ static void test_ended(const struct way *way, bool with_takeover)
     nodes_close(nodes);
 }
 
-static void test_survivor_without_lease(void)
-{
-    struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    struct nodes_file file;
-    rows_keep_claims(nodes);
-    rows_hold(nodes, N, "a", CLAIM_CREATE, HOLDER, &file);
-    nodes_crash(nodes, N, false);
-    nodes_lose(nodes, 0, N, NODES_RENEWED);
-    nodes_start(nodes, N);
-    nodes_run(nodes, NODES_ELECTION_MS);
-    const struct node_request lookup = {
-        .op = NODE_OP_LOOKUP, .inode = nodes_lock(nodes, N, "l"), .name = {"a", 1}};
-    nodes_end_loans(nodes);
-    nodes_lose(nodes, 0, N, NODES_LOOKED);
-    tap_equal(ask(nodes, lookup), -EINPROGRESS,
-              "a claim that has survived a restart needs the leader until there is a lease");
-    nodes_let_go(nodes, 0, N, NODES_RENEWED);
-    rows_renew(nodes, N, A);
-    tap_equal(ask(nodes, lookup), 0, "under the new lease that claim needs no leader");
-    nodes_close(nodes);
-}
-
 int main(void)
 {
     for (const struct way *way = ways; way < ways + sizeof ways / sizeof *ways; way++) {
         test_ended(way, false);
         test_ended(way, true);
     }
-    test_survivor_without_lease();
     return tap_done();
 }

@@ -491,94 +491,6 @@ static void test_pending_over_snapshot(void)
     nodes_close(nodes);
 }
 
-/* A claim that is renamed, while its file is open or not; what becomes of it. */
-enum renamed_while {
-    RENAMED_IN_SNAPSHOT,
-    RENAMED_AND_FORCED_IN_SNAPSHOT,
-    RENAMED_INTERRUPTED_IN_SNAPSHOT,
-    RENAMED_PENDING,
-    RENAMED_INTERRUPTED,
-    RENAMED_AND_FORCED,
-};
-
-static void test_renamed(enum renamed_while is, bool open)
-{
-    static const struct {
-        const char *name;
-        int error;
-    } cases[] = {{"in a snapshot", 0},
-                 {"and forced in a snapshot", -ESTALE},
-                 {"and interrupted in a snapshot", -EINTR},
-                 {"no lease covers it", 0},
-                 {"and interrupted meanwhile", -EINTR},
-                 {"and forced meanwhile", -ESTALE}};
-    const bool in_snapshot = is <= RENAMED_INTERRUPTED_IN_SNAPSHOT;
-    struct nodes *nodes = rows_begin(30000);
-    struct nodes_file file;
-    struct nodes_file other;
-    uint64_t lock = rows_keep_claims(nodes);
-    rows_claim(nodes, N, "a", 7, &file);
-    nodes_open_file(nodes, C, "l", "b", 8, &other);
-    if (!open)
-        nodes_release(nodes, &file);
-    nodes_set(nodes, N, "l", ".ttl", "5\n");
-    if (in_snapshot)
-        hide_log(nodes);
-    else
-        let_lease_grow_old(nodes);
-    uint32_t slot = rows_ask_rename(nodes, lock, "a", "b");
-    nodes_run(nodes, 100);
-    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "renamed, %s, open: %d", cases[is].name,
-              open);
-    if (cases[is].error == -EINTR)
-        nodes_interrupt(nodes, N, slot);
-    if (is == RENAMED_AND_FORCED || is == RENAMED_AND_FORCED_IN_SNAPSHOT)
-        nodes_ask_force(nodes, &other, 0);
-    nodes_run(nodes, 100);
-    if (in_snapshot)
-        rows_give_snapshot(nodes);
-    nodes_let_go_all(nodes);
-    nodes_run(nodes, LATER_MS);
-    tap_equal(nodes_answer(nodes, N, slot), cases[is].error, "its answer");
-    const bool held = !cases[is].error;
-    tap_equal(claims_of(nodes, N), held, "what is held");
-    tap_equal(node_claims_held(nodes_at(nodes, N)->node), 0, "a drain waits for nothing");
-    if (open)
-        tap_equal(rows_token(nodes, &file), held ? 0 : -ESTALE, "the handle knows");
-    for (size_t i = 0; i < nodes_at(nodes, N)->notices_count; i++)
-        if (nodes_at(nodes, N)->notices[i] == NODE_NOTICE_LEASE_RAN_OUT)
-            tap_ok(false, "no lease has run out");
-    if (held)
-        tap_equal(nodes_unlink(nodes, N, "l", "b", 7), 0, "unlink ends it");
-    tap_equal(nodes_claim(nodes, C, "l", "b", 8, &other), 0, "others can claim the new name");
-    tap_equal(nodes_claim(nodes, C, "l", "a", 8, &other), 0, "and the old one");
-    nodes_close(nodes);
-}
-
-/* A touch claim that nobody knows of yet is over with its first touch, which was the request. */
-static void test_untouched(bool lease_is_old)
-{
-    struct nodes *nodes = rows_begin(30000);
-    struct nodes_file file;
-    uint32_t kinds = lease_is_old ? NODES_ENTRIES : NODES_COMMANDS;
-    uint64_t lock = nodes_lock(nodes, N, "l");
-    tap_equal(nodes_set(nodes, A, "l", ".release", "touch\n"), 0, "touch claims");
-    tap_equal(nodes_set(nodes, A, "l", ".ttl", "5\n"), 0, "and a short TTL");
-    nodes_run(nodes, 100);
-    nodes_hold(nodes, lease_is_old ? A : N, lease_is_old ? N : A, kinds);
-    uint32_t slot = nodes_ask_create(nodes, N, lock, "web", true, 7);
-    nodes_run(nodes, 4780);
-    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "a claim that its node does not see");
-    rows_renew(nodes, N, A);
-    nodes_let_go_all(nodes);
-    nodes_run(nodes, 100);
-    tap_equal(nodes_answer(nodes, N, slot), -ETIMEDOUT, "has not been touched for too long");
-    tap_equal(nodes_at(nodes, N)->losses, 0, "and nobody has lost it");
-    tap_equal(nodes_claims(nodes, A, "l", N), 0, "it ends at once");
-    tap_equal(nodes_claim(nodes, N, "l", "web", 7, &file), 0, "it can be claimed again");
-    nodes_close(nodes);
-}
-
 /* Many grants become pending, one after another, while acknowledgements take a while. */
 static void test_many_pending(void)
 {
@@ -586,7 +498,7 @@ static void test_many_pending(void)
     struct nodes_file file;
     char name[16];
     struct nodes *nodes = rows_begin(30000);
-    tap_equal(nodes_set(nodes, A, "l", ".limit", "unlimited\n"), 0, "a directory of lockfiles");
+    tap_equal(nodes_set(nodes, A, "l", ".limit", "unlimited\n"), 0, "an unlimited lock");
     tap_equal(nodes_set(nodes, A, "l", ".ttl", "5\n"), 0, "a short TTL");
     nodes_open_file(nodes, N, "l", "f", 7, &file);
     uint64_t lock = nodes_lock(nodes, N, "l");
@@ -757,12 +669,6 @@ int main(void)
     test_forced_in_snapshot(FORCED_ASKING, false);
     test_forced_in_snapshot(FORCED_ASKING, true);
     test_pending_over_snapshot();
-    for (int is = 0; is <= RENAMED_AND_FORCED; is++) {
-        test_renamed((enum renamed_while)is, false);
-        test_renamed((enum renamed_while)is, true);
-    }
-    test_untouched(false);
-    test_untouched(true);
     test_many_pending();
     test_order_of_asking();
     return tap_done();

@@ -91,7 +91,7 @@ struct asked {
 };
 
 static const char *const names[NAMES] = {"one", "two"};
-static const char *const dir_names[DIRS] = {"", "close", "exit"};
+static const char *const dir_names[DIRS] = {"", "first", "second"};
 
 static uint64_t dirs[DIRS];
 static uint32_t limit_max[DIRS];
@@ -225,6 +225,17 @@ static void check_exclusion(void)
                 check_byte(dir, name, byte);
 }
 
+static bool loss_is_under_way(struct session *session)
+{
+    struct command command;
+    for (uint64_t seq = session_applied_seq(session) + 1; seq <= session_seq(session); seq++) {
+        session_get_command(session, seq, &command);
+        if (command.type == COMMAND_LOSE)
+            return true;
+    }
+    return false;
+}
+
 /* Whether there is a delay, or a loss is under way that may begin one in this directory. */
 static bool may_be_delayed(int dir)
 {
@@ -233,8 +244,8 @@ static bool may_be_delayed(int dir)
     struct delay_view delay;
     struct lock_view lock;
     return lock_table_next_delay(node->table, 0, &delay) ||
-           (node->session->own.losses && lock_table_get_lock(node->table, inode->lock, &lock) &&
-            lock.delay_ms);
+           (loss_is_under_way(node->session) &&
+            lock_table_get_lock(node->table, inode->lock, &lock) && lock.delay_ms);
 }
 
 static bool nobody_can_hold(int dir, int name)
@@ -459,8 +470,6 @@ static void end_process(int pid)
             continue;
         if (!files[i].requests && one_in(2))
             close_file(&files[i]);
-        else if (files[i].dir == 2)
-            files[i].created = false;
     }
     struct process process = {.pid = pids[pid], .start = (uint64_t)pids[pid] * 10};
     memset(outlives[pid], 0, sizeof outlives[pid]);
@@ -722,8 +731,6 @@ static void run_round(void)
         if (dir && bench_mkdir(run.bench, NODE_ROOT_INODE, dir_names[dir], &dirs[dir]))
             fail("mkdir");
     }
-    if (set(2, ".release", "exit\n"))
-        fail("no exit claims");
     run.bench->auto_persist = false;
     for (int i = 0; i < 4000 && run.step_number < run.steps_max; i++, run.step_number++)
         random_step();

@@ -99,24 +99,6 @@ static void test_lease_runs_on(const char *what, const char *ttl, uint64_t pause
     nodes_close(nodes);
 }
 
-/* A server can die between its commit of the mirror and its change of the file `resume`. */
-static void test_resume(void)
-{
-    struct nodes *nodes = begin_mirrored();
-    struct nodes_server *server = nodes_at(nodes, N);
-    struct nodes_file held;
-    server->trusted = false;
-    nodes_take_over(nodes, N, 0);
-    rows_claim(nodes, N, "a", 1, &held);
-    tap_ok(server->trusted, "the next server makes a missing `resume` if nothing is lost");
-    nodes_cut(nodes, N);
-    nodes_run_until(nodes, rows_is_lost, &held, NODES_TTL_MS);
-    server->trusted = true;
-    nodes_take_over(nodes, N, 0);
-    tap_ok(!server->trusted, "the next server removes a `resume` that has outlasted a loss");
-    nodes_close(nodes);
-}
-
 /* The kernel may send no FLUSH for a lock that follows one, so the node watches its process. */
 static uint32_t lock_after_flush(struct nodes *nodes, const char *name, uint32_t pid,
                                  struct nodes_file *ret_file)
@@ -200,7 +182,6 @@ int main(void)
     test_lease_runs_on("a lease", "10\n", 0);
     test_lease_runs_on("the lease of a short TTL", "5\n", 0);
     test_lease_runs_on("a lease that a pause has shortened", "10\n", NODES_TTL_MS / 2);
-    test_resume();
     test_processes();
     test_old_read_index();
     test_command_under_way("the leader never got", NODES_COMMANDS);

@@ -2,13 +2,6 @@
  * then that it is still there. */
 #include "rows.h"
 
-static uint32_t links_of(struct nodes *nodes, uint64_t inode)
-{
-    struct node_request request = {.op = NODE_OP_GETATTR, .inode = inode};
-    uint32_t slot = nodes_ask(nodes, N, request, 7);
-    return nodes_answer(nodes, N, slot) ? 0 : nodes_reply(nodes, N, slot)->attr.nlink;
-}
-
 /* Another one's claim is granted while nothing of the log reaches N, by whom the old one is watched
  * all the time. */
 static void check_next_one(struct nodes *nodes, const char *name)
@@ -33,61 +26,128 @@ static void test_unlock_by_fcntl(void)
     nodes_close(nodes);
 }
 
-static void test_rename(void)
+/* A claim is unlinked by another process of its node, and somebody else is granted it, while the
+ * log of its node lags: nobody there is told any more that it is held. */
+static void unlinked_while_log_lags(void)
 {
-    struct nodes *nodes = rows_begin(30000);
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file;
-    uint64_t lock = rows_keep_claims(nodes);
-    rows_claim(nodes, N, "a", 7, &file);
-    nodes_run(nodes, 300);
-    nodes_lose(nodes, A, N, NODES_ALL);
-    rows_ask_rename(nodes, lock, "a", "b");
-    check_next_one(nodes, "a");
+    struct nodes_file other = {C, 0, 0};
+    uint64_t token;
+    uint64_t left_ms;
+    rows_claim(nodes, N, "web", 7, &file);
+    const uint64_t lock = nodes_lock(nodes, N, "l");
+    const uint32_t found = nodes_ask_lookup(nodes, N, lock, "token");
+    nodes_run(nodes, 100);
+    struct node_request open = {.op = NODE_OP_OPEN, .inode = nodes_reply(nodes, N, found)->inode};
+    const uint32_t opened = nodes_ask(nodes, N, open, 7);
+    nodes_run(nodes, 100);
+    nodes->watched_count = 0; /* they are asked below */
+    nodes_hold(nodes, A, N, NODES_ENTRIES);
+    const struct node_request unlink = {
+        .op = NODE_OP_UNLINK, .inode = lock, .name = {"web", strlen("web")}};
+    const uint32_t slot = nodes_ask(nodes, N, unlink, 8);
+    nodes_run(nodes, 100);
+    tap_equal(nodes_claim(nodes, C, "l", "web", 9, &other), 0, "it is unlinked, and claimed again");
+    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "its node has not applied that");
+    tap_equal(nodes_token(nodes, &file, &token), -EINPROGRESS, "and gives no number");
+    tap_equal(nodes_lease(nodes, &file, &left_ms), -EINPROGRESS, "nor a lease");
+    const struct process holder = {.pid = 7, .start = 70};
+    const struct node_request read = {.op = NODE_OP_READ,
+                                      .inode = open.inode,
+                                      .handle = nodes_reply(nodes, N, opened)->handle,
+                                      .ancestors = &holder,
+                                      .ancestors_count = 1,
+                                      .read = {.size = 64}};
+    const uint32_t number = nodes_ask(nodes, N, read, 7);
+    nodes_run(nodes, 100);
+    tap_equal(nodes_answer(nodes, N, number), -EINPROGRESS, "nor is `token` read");
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, 100);
+    tap_equal(nodes_answer(nodes, N, slot), 0, "who unlinked it is told");
+    tap_equal(rows_token(nodes, &file), -ESTALE, "and its handle is stale");
+    tap_equal(nodes_answer(nodes, N, number), -ESTALE, "as `token` says, too");
     nodes_close(nodes);
 }
 
-/* A link(2) is interrupted. Programs look at the number of links next, as open(2) advises: 2 would
- * mean to them that they have the lock. */
-static void test_interrupted_link(void)
+/* The same where another process of its node unlocks or upgrades it, by a copy of its descriptor.
+ */
+static void unlocked_while_log_lags(enum node_flock how)
 {
-    struct nodes *nodes = rows_begin(30000);
-    struct nodes_file file, other;
-    uint64_t lock = rows_keep_claims(nodes);
-    rows_claim(nodes, N, "tmp", 7, &file);
-    nodes_run(nodes, 300);
-    nodes_hold(nodes, A, N, NODES_ENTRIES);
-    uint32_t slot =
-        nodes_ask(nodes, N,
-                  (struct node_request){
-                      .op = NODE_OP_LINK, .inode = lock, .name = {"lock", 4}, .link = {file.inode}},
-                  7);
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    struct nodes_file other;
+    uint64_t token;
+    uint64_t left_ms;
+    nodes_open_file(nodes, N, "l", "f", 7, &file);
+    nodes_open_file(nodes, C, "l", "f", 8, &other);
+    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_SHARED, true, 7), 0, "one holds by flock");
+    const uint32_t waits = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8);
     nodes_run(nodes, 100);
-    nodes_hold(nodes, N, A, NODES_COMMANDS);
-    nodes_interrupt(nodes, N, slot);
-    tap_equal(nodes_answer(nodes, N, slot), -EINTR, "a link is interrupted");
-    tap_equal(links_of(nodes, file.inode), 1, "links");
-    nodes_let_go(nodes, A, N, NODES_ENTRIES);
-    nodes_run(nodes, 200);
-    tap_equal(links_of(nodes, file.inode), 1, "links, when it is applied");
-    tap_equal(nodes_lookup(nodes, N, lock, "lock"), -ENOENT, "nor is its name there");
+    nodes_hold(nodes, A, N, NODES_ENTRIES);
+    const uint32_t slot = nodes_ask_flock(nodes, &file, how, true, 9);
+    tap_equal(nodes_wait(nodes, C, waits, 1000), 0, "a copy gives it up, and another one gets it");
+    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "its node has not applied that");
+    tap_equal(nodes_token(nodes, &file, &token), -EINPROGRESS, "and gives no number");
+    tap_equal(nodes_lease(nodes, &file, &left_ms), -EINPROGRESS, "nor a lease");
     nodes_let_go_all(nodes);
-    nodes_run(nodes, 200);
-    tap_equal(nodes_claim(nodes, C, "l", "lock", 8, &other), 0, "another one claims the name");
-    tap_equal(links_of(nodes, file.inode), 1, "links, after that");
-    slot = nodes_ask(
-        nodes, N,
-        (struct node_request){
-            .op = NODE_OP_LINK, .inode = lock, .name = {"second", 6}, .link = {file.inode}},
-        7);
-    tap_equal(nodes_wait(nodes, N, slot, 1000), 0, "a link that is made");
-    tap_equal(links_of(nodes, file.inode), 2, "links");
+    nodes_run(nodes, 100);
+    tap_equal(nodes_token(nodes, &file, &token), -ENODATA, "then it knows");
+    nodes_close(nodes);
+}
+
+static void downgrade_times_out(void)
+{
+    struct nodes *nodes = rows_begin(3 * NODES_TTL_MS);
+    struct nodes_file file;
+    struct nodes_file other;
+    uint64_t before;
+    uint64_t after = 0;
+    nodes_open_file(nodes, N, "l", "f", 7, &file);
+    nodes_open_file(nodes, C, "l", "f", 8, &other);
+    nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);
+    nodes_token(nodes, &file, &before);
+    const uint32_t waits = nodes_ask_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, true, 8);
+    nodes_run(nodes, 100);
+    nodes_hold(nodes, A, N, NODES_ENTRIES);
+    const uint32_t slot = nodes_ask_flock(nodes, &file, NODE_FLOCK_SHARED, false, 7);
+    tap_equal(nodes_wait(nodes, N, slot, 2 * (uint64_t)NODES_OP_TIMEOUT_MS), -ETIMEDOUT,
+              "a downgrade times out while its node's log lags");
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, 1000);
+    tap_ok(nodes_token(nodes, &file, &after) == 0 && after == before,
+           "the downgrade that was given up has kept the claim");
+    tap_equal(nodes_answer(nodes, C, waits), -EINPROGRESS, "and the writer still waits");
+    nodes_close(nodes);
+}
+
+/* What came of an unlink is found in a snapshot: who held the file has given it up, not lost it. */
+static void unlinked_by_snapshot(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    struct nodes_file other;
+    uint64_t lock = nodes_lock(nodes, N, "l");
+    rows_claim(nodes, N, "web", 7, &file);
+    nodes_run(nodes, 300);
+    nodes_lose(nodes, 0, N, NODES_ENTRIES);
+    struct node_request request = {.op = NODE_OP_UNLINK, .inode = lock, .name = {"web", 3}};
+    uint32_t unlink = nodes_ask(nodes, N, request, 7);
+    rows_give_snapshot(nodes);
+    tap_equal(nodes_answer(nodes, N, unlink), 0, "unlinked, says a snapshot");
+    tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_LEASE_RAN_OUT), "nothing is called lost");
+    tap_equal(node_claims_held(nodes_at(nodes, N)->node), 0, "a drain waits for nothing");
+    tap_equal(nodes_claim(nodes, N, "l", "web", 7, &other), 0, "the same process can claim anew");
     nodes_close(nodes);
 }
 
 int main(void)
 {
     test_unlock_by_fcntl();
-    test_rename();
-    test_interrupted_link();
+    unlinked_while_log_lags();
+    unlocked_while_log_lags(NODE_FLOCK_UNLOCK);
+    unlocked_while_log_lags(NODE_FLOCK_EXCLUSIVE);
+    downgrade_times_out();
+    unlinked_by_snapshot();
     return tap_done();
 }

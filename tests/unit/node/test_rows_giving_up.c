@@ -6,41 +6,6 @@ static bool is_timed_out(struct nodes *nodes, const void *slot)
     return nodes_answer(nodes, N, *(const uint32_t *)slot) == -ETIMEDOUT;
 }
 
-/* A rename that claims times out, and commits later: nobody holds either name. `open`: the file is
- * while that happens. */
-static void row_16_late_rename(bool open)
-{
-    struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    struct nodes_file file;
-    struct nodes_file other;
-    uint64_t lock = rows_keep_claims(nodes);
-    rows_claim(nodes, N, "f.lock", 7, &file);
-    if (!open)
-        nodes_release(nodes, &file);
-    nodes_run(nodes, 300);
-
-    nodes_hold(nodes, A, N, NODES_ENTRIES);
-    uint32_t slot = rows_ask_rename(nodes, lock, "f.lock", "f");
-    nodes_run(nodes, 100);
-    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "renamed, and its node does not know");
-    tap_equal(nodes_claim(nodes, C, "l", "f", 8, &other), -EEXIST, "others see the new name held");
-    nodes_hold(nodes, N, A, NODES_COMMANDS);
-    tap_ok(nodes_run_until(nodes, is_timed_out, &slot, NODES_OP_TIMEOUT_MS + 100), "ETIMEDOUT");
-    nodes_let_go(nodes, N, A, NODES_COMMANDS);
-    nodes_settle(nodes);
-    tap_equal(nodes_claims(nodes, A, "l", 0), 0, "the CANCEL ends it, under either name");
-    rows_claim(nodes, C, "f", 8, &other);
-    tap_ok(!open || rows_token(nodes, &file) != 0, "who has it open is not told that it is held");
-    nodes_let_go_all(nodes);
-    nodes_run(nodes, 500);
-    tap_equal(node_claims_held(nodes_at(nodes, N)->node), 0, "the late claim is nobody's");
-    tap_ok(!open || rows_token(nodes, &file) == -ESTALE, "and its handle knows");
-    tap_equal(rows_token(nodes, &other), 0, "the other one holds");
-    tap_equal(nodes_unlink(nodes, N, "l", "f", 7), -EBUSY, "whom this node does not unlink");
-    tap_equal(nodes_claim(nodes, N, "l", "f.lock", 7, &file), 0, "the old name is free");
-    nodes_close(nodes);
-}
-
 /* A claim is granted; its caller's timeout and the CANCEL cross the grant; the next one is granted;
  * then the grant arrives. */
 static void row_23_cancel_crosses_grant(void)
@@ -415,8 +380,6 @@ int main(void)
     row_14_heard_without_room();
     row_14_suspected_by_shortest_ttl(0);
     row_14_suspected_by_shortest_ttl(1);
-    row_16_late_rename(false);
-    row_16_late_rename(true);
     row_23_cancel_crosses_grant();
     row_23_grant_before_cancel();
     row_24_ghost_of_timeout();

@@ -1,5 +1,4 @@
-/* Rows of README.md about incarnations: what the start of a daemon proves, what it ends, and which
- * claims survive it. */
+/* Rows of README.md about incarnations: what the start of a daemon proves, and what it ends. */
 #include "rows.h"
 
 static bool is_ready(struct nodes *nodes, const void *at)
@@ -296,40 +295,6 @@ static void row_27_late_copy_of_incarnation(void)
     nodes_close(nodes);
 }
 
-/* A daemon says ESTALE, and dies before that is in the log. */
-static void row_36_lost_and_restarted(void)
-{
-    struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    struct nodes_file file;
-    struct command command = {.claims_survive = true};
-    nodes_run(nodes, 500);
-    tap_ok(nodes_at(nodes, N)->trusted, "the file is there");
-    tap_equal(nodes_set(nodes, A, "l", ".release", "unlink\n"), 0, "what would go on:");
-    rows_claim(nodes, N, "web", 7, &file);
-    nodes_hold(nodes, A, N, NODES_RENEWED);
-    nodes_hold(nodes, N, A, NODES_COMMANDS);
-    tap_ok(nodes_run_until(nodes, rows_is_lost, &file, NODES_TTL_MS), "the daemon says ESTALE");
-    tap_ok(!nodes_at(nodes, N)->trusted, "the file is gone");
-    tap_equal(nodes_at(nodes, N)->losses_trusted, 0, "before anybody was told");
-    nodes->watched_count = 0;
-    nodes_crash(nodes, N, false);
-    nodes_let_go_all(nodes);
-    nodes_start(nodes, N);
-    tap_ok(wait_ready(nodes, N, 3000), "it starts anew within the TTL");
-    tap_ok(nodes_last_logged(nodes, A, COMMAND_INCARNATION, N, &command) && !command.claims_survive,
-           "its incarnation says that nothing goes on");
-    tap_equal(nodes_claims(nodes, A, "l", N), 0, "and nothing does");
-    nodes_run(nodes, 500);
-    tap_ok(nodes_at(nodes, N)->trusted, "when that is applied, the file is made anew");
-
-    nodes_crash(nodes, N, false);
-    nodes_start(nodes, N);
-    tap_ok(wait_ready(nodes, N, 3000), "a third daemon");
-    tap_ok(nodes_last_logged(nodes, A, COMMAND_INCARNATION, N, &command) && command.claims_survive,
-           "by which claims may go on");
-    nodes_close(nodes);
-}
-
 /* An incarnation is logged, and its session expires before its node has applied it. */
 static void row_44_expires_unapplied(void)
 {
@@ -354,6 +319,30 @@ static void row_44_expires_unapplied(void)
     nodes_close(nodes);
 }
 
+/* A daemon starts anew while disks are slow. Its session has a whole TTL from when the leader
+ * applied the start, not from when it heard of it (rule C1). */
+static void counted_from_applied_start(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_make_snapshot(nodes, N); /* so that the next daemon knows at once what it replaces */
+    nodes_crash(nodes, N, false);
+    rows_hold_disks(nodes);
+    const uint32_t before = nodes_logged(nodes, A, COMMAND_INCARNATION, N);
+    nodes_start(nodes, N);
+    nodes_run(nodes, NODES_TTL_MS - 2000);
+    tap_ok(nodes_logged(nodes, A, COMMAND_INCARNATION, N) > before, "a start is in the log");
+    nodes_lose(nodes, N, A, NODES_RENEW);
+    rows_let_disks_go(nodes);
+    tap_ok(wait_ready(nodes, N, 500), "it is applied much later");
+    nodes_run(nodes, NODES_TTL_MS - 1000);
+    tap_equal(nodes_logged(nodes, A, COMMAND_EXPIRE_SESSION, N), 0,
+              "the session has a whole TTL from then");
+    nodes_run(nodes, 2000);
+    tap_equal(nodes_logged(nodes, A, COMMAND_EXPIRE_SESSION, N), 1,
+              "and no more, without a renewal");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     row_05_volume_on_another_host();
@@ -366,7 +355,7 @@ int main(void)
     row_07_replaying_daemon();
     row_27_late_copy_of_incarnation();
     row_28_copied_directory();
-    row_36_lost_and_restarted();
     row_44_expires_unapplied();
+    counted_from_applied_start();
     return tap_done();
 }

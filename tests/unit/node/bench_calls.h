@@ -1,6 +1,6 @@
-/* For the tests of directories for old programs on one node: requests that claim names there. */
-#ifndef TESTS_UNIT_LOCKFILES_H
-#define TESTS_UNIT_LOCKFILES_H
+/* Requests on names and files, for the tests of one node. */
+#ifndef TESTS_UNIT_BENCH_CALLS_H
+#define TESTS_UNIT_BENCH_CALLS_H
 
 #include <errno.h>
 #include <string.h>
@@ -62,12 +62,6 @@ static inline struct node_request rename_of(uint64_t from, const char *name, uin
                                  .inode = from,
                                  .name = span_of(name),
                                  .rename = {.inode = to, .name = span_of(new_name)}};
-}
-
-static inline int renamed(struct bench *bench, uint64_t from, const char *name, uint64_t to,
-                          const char *new_name)
-{
-    return error_of(bench_request(bench, rename_of(from, name, to, new_name), 3, 1));
 }
 
 static inline struct node_attr attr_of(struct bench *bench, uint64_t inode)
