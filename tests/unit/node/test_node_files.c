@@ -1,6 +1,7 @@
 /* Which file it is that somebody has open, or was told of, when its claim has ended and its name
  * is another one's. And what becomes of changes to ordinary files that are given up. */
 #include "bench_calls.h"
+#include "fs/requests/requests_internal.h"
 
 /* The claim on a file has ended, and another one has its name: who had the first open, or looks at
  * it by that, reaches nothing of the second. */

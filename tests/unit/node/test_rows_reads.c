@@ -220,7 +220,7 @@ static void look_past_own_unlink(void)
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file file;
     struct nodes_file other;
-    uint64_t lock = rows_keep_claims(nodes);
+    uint64_t lock = nodes_lock(nodes, N, "l");
     nodes_run(nodes, 300);
     rows_claim(nodes, N, "web", 7, &file);
     nodes_run(nodes, 1000);
@@ -243,7 +243,8 @@ static void look_waits_for_all_of_it(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     struct nodes_file files[2];
-    uint64_t lock = rows_keep_claims(nodes);
+    nodes_set(nodes, N, "l", ".limit", "unlimited\n");
+    uint64_t lock = nodes_lock(nodes, N, "l");
     nodes_run(nodes, 300);
     nodes_hold(nodes, A, N, NODES_ENTRIES | NODES_HEARTBEAT);
     tap_equal(nodes_claim(nodes, C, "l", "one", 8, &files[0]), 0, "C claims");
