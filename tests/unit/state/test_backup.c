@@ -78,11 +78,9 @@ static struct lock_table *table_with_locks(void)
     const uint64_t within = make(table, second, "within");
     apply(table, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = within,
-                                  .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL |
-                                                ATTRIBUTE_RELEASE | ATTRIBUTE_DELAY,
+                                  .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL | ATTRIBUTE_DELAY,
                                   .limit = 3,
                                   .ttl_ms = 60000,
-                                  .release = RELEASE_TOUCH,
                                   .delay_ms = 1500});
     apply(table, (struct command){.type = COMMAND_ACQUIRE,
                                   .lock = within,
@@ -140,7 +138,7 @@ static void test_same(void)
                strcmp(lock.name, odd_name) == 0,
            "with locks of any name");
     tap_ok(lock_table_next_lock(twin, lock.id, 0, &lock) && lock.limit == 3 &&
-               lock.ttl_ms == 60000 && lock.release == RELEASE_TOUCH && lock.delay_ms == 1500 &&
+               lock.ttl_ms == 60000 && lock.release == RELEASE_CLOSE && lock.delay_ms == 1500 &&
                lock.name_len == 6 && !lock.claims_count,
            "and with their settings, but without claims");
     lock_table_get_settings(twin, &settings);
@@ -341,7 +339,7 @@ static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
 {
     struct table_bench *bench = table_bench_open();
     struct delay_view delay = {.id = 0};
-    table_bench_start(bench, 1, 1, false);
+    table_bench_start(bench, 1, 1);
     const uint64_t lock = table_bench_mkdir(bench, "slow");
     table_bench_say(bench, 1,
                     (struct command){.type = COMMAND_SET_LOCK,

@@ -34,7 +34,7 @@ static void begin(uint32_t limit, uint32_t delay_ms)
 {
     bench = table_bench_open();
     for (uint8_t node = 1; node <= 3; node++)
-        table_bench_start(bench, node, node, false);
+        table_bench_start(bench, node, node);
     lock = table_bench_mkdir(bench, "l");
     table_bench_say(bench, 1,
                     (struct command){.type = COMMAND_SET_LOCK,

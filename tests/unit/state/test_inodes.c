@@ -32,20 +32,20 @@ static int64_t say(uint64_t node, struct command command)
     return result.error ? result.error : (int64_t)(result.lock | result.token);
 }
 
-static void begin(enum release_mode release)
+static void begin(void)
 {
     if (bench)
         table_bench_close(bench);
     bench = table_bench_open();
     user = 0;
-    table_bench_start(bench, 1, 1, false);
-    table_bench_start(bench, 2, 2, false);
+    table_bench_start(bench, 1, 1);
+    table_bench_start(bench, 2, 2);
     top = table_bench_mkdir(bench, "files");
     say(1, (struct command){.type = COMMAND_SET_LOCK,
                             .lock = top,
                             .attributes = ATTRIBUTE_RELEASE | ATTRIBUTE_LIMIT | ATTRIBUTE_MODE,
                             .mode = 01777,
-                            .release = release});
+                            .release = RELEASE_NEVER});
 }
 
 static struct command on_name(enum command_type type, const char *name)
@@ -115,7 +115,7 @@ static int64_t fill(void)
 
 static void test_orphans(void)
 {
-    begin(RELEASE_NEVER);
+    begin();
     const int64_t locked = make_orphan();
     const int64_t used = make_orphan();
     const int64_t idle = make_orphan();
@@ -144,7 +144,7 @@ static void test_orphans(void)
 
 static void test_locks(void)
 {
-    begin(RELEASE_NEVER);
+    begin();
     const int64_t file = make("f");
     struct command elsewhere = locking(file, 9, CLAIM_FLOCK);
     elsewhere.lock = LOCK_TABLE_ROOT;
@@ -184,7 +184,7 @@ static void test_void_changes(const char *lock, enum claim_kind kind, enum claim
         {"ftruncate", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE}},
         {"fchmod", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_MODE}},
     };
-    begin(RELEASE_NEVER);
+    begin();
     const int64_t file = make("f");
     struct command acquire = locking(file, 1, kind);
     acquire.claim_mode = mode;
@@ -226,7 +226,7 @@ static struct command use_of(int64_t inode, enum use use)
 /* A name whose maker got an error goes, unless another node has begun to use it (rule C19). */
 static void test_undo(const char *what, enum use use)
 {
-    begin(RELEASE_NEVER);
+    begin();
     make("other");
     struct command create = on_name(COMMAND_FILE_CREATE, "f");
     create.file_type = use == BY_FILLING ? FILE_DIRECTORY : FILE_PLAIN;
@@ -236,7 +236,7 @@ static void test_undo(const char *what, enum use use)
                                  .target = table_bench_seq(bench, 1)};
     if (use != UNUSED)
         say(2, use_of(inode, use));
-    table_bench_start(bench, 1, 1, false); /* the undo outlasts the session that made the name */
+    table_bench_start(bench, 1, 1); /* the undo outlasts the session that made the name */
     say(1, undo);
     tap_equal(lock_table_look_up(bench->table, top, span_of("f")) != 0, use != UNUSED,
               "an undo %s a name that is %s", use == UNUSED ? "removes" : "leaves", what);
@@ -248,7 +248,7 @@ static void test_undo(const char *what, enum use use)
 /* Another node has made the name since the kernel looked. */
 static void test_rights(void)
 {
-    begin(RELEASE_NEVER);
+    begin();
     user = 1000;
     const int64_t file = make("f");
     struct command open = on_name(COMMAND_FILE_CREATE, "f");
@@ -268,7 +268,7 @@ static uint32_t share_of(uint32_t account)
 
 static void test_shares(void)
 {
-    begin(RELEASE_NEVER);
+    begin();
     user = 1000;
     make("given up");
     say(1, (struct command){.type = COMMAND_FILE_UNDO,
@@ -301,7 +301,7 @@ static void test_shares(void)
 static void test_links_of_others(void)
 {
     char name[16];
-    begin(RELEASE_NEVER);
+    begin();
     struct command link = on_name(COMMAND_FILE_LINK, "");
     link.target = (uint64_t)make("root's");
     user = 1000;
@@ -313,37 +313,6 @@ static void test_links_of_others(void)
     tap_ok(make("next") > 0, "a user's links to root's file leave room for the next user");
     user = 0;
     tap_ok(say(1, link) > 0, "its owner can give it more names");
-}
-
-static void test_claimed_directory(void)
-{
-    begin(RELEASE_UNLINK);
-    struct file_view claimed;
-    say(1, (struct command){
-               .type = COMMAND_MKDIR, .kind = CLAIM_CREATE, .lock = top, .name = span_of("d")});
-    lock_table_get_file(bench->table, top, span_of("d"), &claimed);
-    struct command create = on_name(COMMAND_FILE_CREATE, "in");
-    create.inode = claimed.inode;
-    create.file_type = FILE_DIRECTORY;
-    tap_equal(say(2, create), -EBUSY, "another node makes nothing in a claimed directory");
-    create.inode = (uint64_t)say(1, create);
-    create.file_type = FILE_PLAIN;
-    const int64_t file = say(1, create);
-    struct command lock = locking(file, 1, CLAIM_FCNTL);
-    tap_equal(say(2, lock), -EBUSY, "and locks nothing");
-    tap_ok(say(1, lock) > 0, "its own node does both");
-    lock = locking(file, 2, CLAIM_FCNTL);
-    lock.wait = true;
-    say(1, lock);
-    tap_ok(table_bench_restore(bench) && counts().directory_files == 2, "a snapshot has it all");
-    say(1, (struct command){.type = COMMAND_LOSE, .token = claimed.create_token});
-    tap_ok(table_bench_effect(bench, EFFECT_REVOKED) && table_bench_effect(bench, EFFECT_DROPPED),
-           "locks and waits below it end with the claim");
-    tap_equal(resize(file, 1), -ESTALE, "its files cannot be changed any more");
-    tap_equal(say(1, create), -ENOENT, "nor its directories");
-    say(1, (struct command){.type = COMMAND_RELEASE, .handle = 1});
-    tap_ok(table_bench_restore(bench) && !counts().files && !counts().directory_files,
-           "nothing is left but orphans");
 }
 
 static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
@@ -358,7 +327,7 @@ static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool f
 
 static void test_long_writes(void)
 {
-    begin(RELEASE_NEVER);
+    begin();
     user = 1000;
     const int64_t file = make("f");
     tap_equal(write_piece(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG, "a write is too long");
@@ -461,7 +430,7 @@ static uint64_t saved_bytes(void)
 
 static const char *run_randomly(unsigned *done)
 {
-    begin(RELEASE_NEVER);
+    begin();
     uint64_t known[] = {top, top, top, top, top, top, top, top};
     struct naive_files *naive = naive_files_open(top);
     const char *wrong = NULL;
@@ -522,7 +491,6 @@ int main(void)
     test_rights();
     test_shares();
     test_links_of_others();
-    test_claimed_directory();
     test_random();
     table_bench_close(bench);
     return tap_done();

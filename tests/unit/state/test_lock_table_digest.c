@@ -14,6 +14,7 @@ static const struct lock_table_limits limits = {
     .results = 500,
     .names_bytes = 1000,
     .contents_bytes = 20000,
+    .files = 4,
 };
 
 struct world {
@@ -93,7 +94,6 @@ enum variation {
     LOCK_RELEASE,
     LOCK_DELAY,
     CLAIM_TTL,
-    CLAIM_RELEASE,
     FCNTL_KIND,
     FCNTL_MODE,
     FCNTL_OWNER,
@@ -119,7 +119,6 @@ enum variation {
     EXPIRED,
     OLDER,
     REVOKED,
-    TOUCHED,
     VARIATIONS,
 };
 
@@ -157,7 +156,6 @@ static const char *const variation_names[VARIATIONS] = {
     "its release mode",
     "its delay",
     "the TTL of a claim",
-    "its release mode",
     "that a claim is by fcntl",
     "its mode",
     "its owner",
@@ -174,6 +172,7 @@ static const char *const variation_names[VARIATIONS] = {
     "its election timeout",
     "its heartbeat",
     "its drift",
+    "that the default directory was made",
     "the device of a node's file",
     "its inode",
     "what was acknowledged",
@@ -182,7 +181,6 @@ static const char *const variation_names[VARIATIONS] = {
     "that it has expired",
     "that another one is not current",
     "which claim was revoked",
-    "which claim was touched last",
 };
 
 static void world_init(struct world *world)
@@ -213,11 +211,11 @@ static uint64_t add_lock(struct world *world, struct command settings, const cha
 static void add_settings(struct world *world, enum variation v)
 {
     struct command settings = {
-        .limit = v == LOCK_UNLIMITED ? 0
-                 : v == LOCK_LIMIT   ? 3
-                                     : 2,
+        .limit = v == LOCK_UNLIMITED || v == LOCK_RELEASE ? 0
+                 : v == LOCK_LIMIT                        ? 3
+                                                          : 2,
         .ttl_ms = v == LOCK_TTL ? 20000 : 0,
-        .release = v == LOCK_RELEASE ? RELEASE_EXIT : RELEASE_CLOSE,
+        .release = v == LOCK_RELEASE ? RELEASE_NEVER : RELEASE_CLOSE,
         .delay_ms = v == LOCK_DELAY ? 1000 : 0,
     };
     add_lock(world, settings, "settings");
@@ -225,7 +223,7 @@ static void add_settings(struct world *world, enum variation v)
     settings = (struct command){
         .limit = 1,
         .ttl_ms = v == CLAIM_TTL ? 30000 : 20000,
-        .release = v == CLAIM_RELEASE ? RELEASE_EXIT : RELEASE_CLOSE,
+        .release = RELEASE_CLOSE,
     };
     uint64_t lock = add_lock(world, settings, "kept");
     apply(world, (struct command){.type = COMMAND_ACQUIRE,
@@ -343,9 +341,8 @@ static void add_session(struct world *world, enum variation v)
                                   .max_drift_permille = v == SETTINGS_DRIFT});
     /* The name is taken: nothing is made but the mark. */
     if (v == DEFAULT_DIRECTORY_CREATED)
-        apply(world, (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORY,
-                                      .name = span_of("a"),
-                                      .release = RELEASE_CLOSE});
+        apply(world,
+              (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("a")});
 }
 
 /* Node 3 starts once more, and then ends what it held before, or knows nothing of that. */
@@ -370,22 +367,16 @@ static void add_older(struct world *world, enum variation v)
 
 static void add_marks(struct world *world, enum variation v)
 {
-    struct command settings = {.limit = 0, .release = RELEASE_TOUCH};
-    uint64_t lock = add_lock(world, settings, "touched");
-    uint64_t tokens[2];
+    struct command settings = {.limit = 0, .release = RELEASE_CLOSE};
+    uint64_t lock = add_lock(world, settings, "marked");
     for (uint64_t i = 0; i < 2; i++)
-        tokens[i] = apply(world, (struct command){.type = COMMAND_ACQUIRE,
-                                                  .node = 1,
-                                                  .handle = 40 + i,
-                                                  .lock = lock,
-                                                  .name = span_of(i ? "f" : "g"),
-                                                  .kind = CLAIM_CREATE,
-                                                  .claim_mode = CLAIM_EXCLUSIVE})
-                        .token;
-    for (int i = 0; i < 2; i++)
-        apply(world, (struct command){.type = COMMAND_TOUCH,
+        apply(world, (struct command){.type = COMMAND_ACQUIRE,
                                       .node = 1,
-                                      .token = tokens[v == TOUCHED ? 1 - i : i]});
+                                      .handle = 40 + i,
+                                      .lock = lock,
+                                      .name = span_of(i ? "f" : "g"),
+                                      .kind = CLAIM_CREATE,
+                                      .claim_mode = CLAIM_EXCLUSIVE});
     apply(world, (struct command){.type = COMMAND_FORCE,
                                   .node = 1,
                                   .lock = lock,

@@ -30,7 +30,6 @@ struct past {
     uint64_t step;
     struct command command;
     char name[LIMIT_NAME_BYTES];
-    char from[LIMIT_NAME_BYTES];
     struct command_result result;
 };
 
@@ -62,43 +61,13 @@ struct run {
 static const char *type_name(enum command_type type)
 {
     static const char *const names[COMMAND_TYPES] = {
-        "?",
-        "INCARNATION",
-        "MKDIR",
-        "RMDIR",
-        "ACQUIRE",
-        "RELEASE",
-        "UNLOCK",
-        "UNLINK",
-        "CANCEL",
-        "WRITE",
-        "TRUNCATE",
-        "SET_LOCK",
-        "SET_CLAIM",
-        "END",
-        "FORCE",
-        "END_DELAY",
-        "LOSE",
-        "REFUSED",
-        "TOUCH",
-        "SET_TTL",
-        "EXPIRE_CLAIM",
-        "EXPIRE_SESSION",
-        "SUSPECT",
-        "SOUND",
-        "EXPIRE_TOUCH",
-        "SETTINGS",
-        "TOKEN_FLOOR",
+        "?",        "INCARNATION", "MKDIR",     "RMDIR",        "ACQUIRE",
+        "RELEASE",  "UNLOCK",      "UNLINK",    "CANCEL",       "WRITE",
+        "TRUNCATE", "SET_LOCK",    "SET_CLAIM", "FORCE",        "END_DELAY",
+        "LOSE",     "REFUSED",     "SET_TTL",   "EXPIRE_CLAIM", "EXPIRE_SESSION",
+        "SUSPECT",  "SOUND",       "SETTINGS",  "TOKEN_FLOOR",
     };
     return names[type];
-}
-
-static const char *lockfiles_name(enum command_type type)
-{
-    return type == COMMAND_LINK      ? "LINK"
-           : type == COMMAND_SYMLINK ? "SYMLINK"
-           : type == COMMAND_RENAME  ? "RENAME"
-                                     : "CREATE_DEFAULT_DIRECTORY";
 }
 
 static const char *kind_name(enum claim_kind kind)
@@ -131,13 +100,12 @@ static void print_past(const struct past *past)
 {
     const struct command *c = &past->command;
     printf("# %" PRIu64 ": %s node %" PRIu64 " incarnation %" PRIu64 " seq %" PRIu64, past->step,
-           c->type >= COMMAND_LINK ? lockfiles_name(c->type) : type_name(c->type), c->node,
-           c->incarnation, c->seq);
+           type_name(c->type), c->node, c->incarnation, c->seq);
     switch (c->type) {
     case COMMAND_INCARNATION:
-        printf(" replaces %" PRIu64 " boot %02x%02x file %" PRIu64 ":%" PRIu64 "%s%s", c->replaces,
+        printf(" replaces %" PRIu64 " boot %02x%02x file %" PRIu64 ":%" PRIu64 "%s", c->replaces,
                c->boot_id[0], c->boot_id[1], c->file_device, c->file_inode,
-               c->claims_survive ? " goes on" : "", c->lapsed ? " lapsed" : "");
+               c->lapsed ? " lapsed" : "");
         break;
     case COMMAND_ACQUIRE:
         printf(" handle %" PRIx64 " owner %" PRIx64 " %s %s %" PRIu64 "-%" PRIu64 " ttl %" PRIu32
@@ -147,9 +115,7 @@ static void print_past(const struct past *past)
         break;
     case COMMAND_UNLINK:
     case COMMAND_SET_CLAIM:
-    case COMMAND_END:
     case COMMAND_FORCE:
-    case COMMAND_TOUCH:
     case COMMAND_TOKEN_FLOOR:
         printf(" token %" PRIu64, c->token);
         break;
@@ -194,9 +160,6 @@ static void print_past(const struct past *past)
         printf(" token %" PRIu64 " of node %" PRIu64 " incarnation %" PRIu64, c->token, c->of_node,
                c->of_incarnation);
         break;
-    case COMMAND_EXPIRE_TOUCH:
-        printf(" token %" PRIu64 " target %" PRIu64, c->token, c->target);
-        break;
     case COMMAND_SETTINGS:
     case COMMAND_SET_TTL:
         printf(" ttl %" PRIu32, c->ttl_ms);
@@ -209,8 +172,6 @@ static void print_past(const struct past *past)
     }
     printf(" lock %" PRIu64, c->lock);
     print_name(past->name, c->name.len);
-    if (c->from.len)
-        print_name(past->from, c->from.len);
     printf(" -> %s", error_name(past->result.error));
     if (past->result.token)
         printf(" token %" PRIu64, past->result.token);
@@ -222,21 +183,20 @@ static void print_past(const struct past *past)
 
 static void print_effects(const char *whose, const struct effects *effects)
 {
-    static const char *const types[] = {"?",       "GRANTED",  "DROPPED", "ENDED",   "DELAYED",
-                                        "REVOKED", "SURVIVED", "TOUCHED", "DEADLOCK"};
-    static const char *const causes[] = {
-        "",       "released", "converted", "unlinked",  "cancelled", "incarnation",   "exited",
-        "forced", "lost",     "expired",   "untouched", "renamed",   "lost untouched"};
+    static const char *const types[] = {"?",       "GRANTED", "DROPPED",  "ENDED",
+                                        "DELAYED", "REVOKED", "DEADLOCK", "DOWNGRADED"};
+    static const char *const causes[] = {"",         "released",  "converted",
+                                         "unlinked", "cancelled", "incarnation",
+                                         "forced",   "lost",      "expired"};
     for (size_t i = 0; i < effects->count; i++) {
         const struct effect *e = &effects->items[i];
         printf("# %s %s %s node %" PRIu64 " handle %" PRIx64 " seq %" PRIu64 " token %" PRIu64
-               " owner %" PRIx64 " ttl %" PRIu32 " release %d lock %" PRIu64 " %s %s pid %" PRIu32
-               "%s%s%s%s%s incarnation %" PRIu64 " target %" PRIu64 "\n",
+               " owner %" PRIx64 " ttl %" PRIu32 " lock %" PRIu64 " %s %s pid %" PRIu32
+               "%s%s%s%s incarnation %" PRIu64 " target %" PRIu64 "\n",
                whose, types[e->type], causes[e->cause], e->node, e->handle, e->seq, e->token,
-               e->owner, e->ttl_ms, (int)e->release, e->lock, kind_name(e->kind),
-               mode_name(e->claim_mode), e->process.pid, e->same_boot ? " same boot" : "",
-               e->already_held ? " again" : "", e->converted ? " converted" : "",
-               e->unclean ? " unclean" : "", e->unanswered ? " unanswered" : "", e->incarnation,
+               e->owner, e->ttl_ms, e->lock, kind_name(e->kind), mode_name(e->claim_mode),
+               e->process.pid, e->same_boot ? " same boot" : "", e->already_held ? " again" : "",
+               e->converted ? " converted" : "", e->unclean ? " unclean" : "", e->incarnation,
                e->target);
     }
 }
@@ -320,8 +280,6 @@ static void keep_effect(void *context, const struct effect *effect)
         kept->token = kept->ttl_ms = 0;
     if (effect->kind != CLAIM_FCNTL)
         kept->owner = 0;
-    if (effect->kind != CLAIM_CREATE)
-        kept->release = 0;
     if (effect->type != EFFECT_ENDED || effect->cause != CAUSE_INCARNATION)
         kept->same_boot = false;
 }
@@ -330,14 +288,12 @@ static bool same_effect(const struct effect *a, const struct effect *b)
 {
     return a->type == b->type && a->cause == b->cause && a->node == b->node &&
            a->handle == b->handle && a->seq == b->seq && a->token == b->token &&
-           a->owner == b->owner && a->ttl_ms == b->ttl_ms && a->release == b->release &&
-           a->already_held == b->already_held && a->converted == b->converted &&
-           a->lock == b->lock && a->name.len == b->name.len && a->uid == b->uid &&
-           a->kind == b->kind && a->claim_mode == b->claim_mode &&
+           a->owner == b->owner && a->ttl_ms == b->ttl_ms && a->already_held == b->already_held &&
+           a->converted == b->converted && a->lock == b->lock && a->name.len == b->name.len &&
+           a->uid == b->uid && a->kind == b->kind && a->claim_mode == b->claim_mode &&
            a->process.pid == b->process.pid && a->process.start == b->process.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->same_boot == b->same_boot &&
-           a->incarnation == b->incarnation && a->target == b->target && a->unclean == b->unclean &&
-           a->unanswered == b->unanswered;
+           a->incarnation == b->incarnation && a->target == b->target && a->unclean == b->unclean;
 }
 
 static bool same_effects_in_order(const struct effects *a, const struct effects *b)
@@ -383,8 +339,7 @@ static bool same_result(const struct command_result *a, const struct command_res
 {
     return a->error == b->error && a->queued == b->queued && a->already_held == b->already_held &&
            a->converted == b->converted && a->token == b->token && a->lock == b->lock &&
-           a->forced == b->forced &&
-           (a->token == 0 || (a->ttl_ms == b->ttl_ms && a->release == b->release));
+           a->forced == b->forced && (a->token == 0 || a->ttl_ms == b->ttl_ms);
 }
 
 /* Gives the delays that have begun in the model the ids that the table chose: those of its last
@@ -462,11 +417,10 @@ static void compare_answers(struct run *run, const struct command_result *result
         report(run, "two tables with the same past differ");
     if (!same_result(result, expected)) {
         report(run, "the result");
-        tap_note("the table's result: %s%s%s%s token %" PRIu64 " lock %" PRIu64 " ttl %" PRIu32
-                 " release %d",
+        tap_note("the table's result: %s%s%s%s token %" PRIu64 " lock %" PRIu64 " ttl %" PRIu32,
                  error_name(result->error), result->queued ? " queued" : "",
                  result->already_held ? " again" : "", result->converted ? " converted" : "",
-                 result->token, result->lock, result->ttl_ms, (int)result->release);
+                 result->token, result->lock, result->ttl_ms);
     }
     adopt_delays(run);
     if (!same_effects(&run->effects, &run->expected))
@@ -482,14 +436,11 @@ static void step(struct run *run)
     random_commands_next(&run->commands, &command);
     command.name = copy_span(command.name);
     command.data = copy_span(command.data);
-    command.from = copy_span(command.from);
     struct past *past = &run->history[run->step % HISTORY];
     past->step = run->step;
     past->command = command;
     if (command.name.len)
         memcpy(past->name, command.name.data, command.name.len);
-    if (command.from.len)
-        memcpy(past->from, command.from.data, command.from.len);
 
     run->effects.count = run->twin_effects.count = run->expected.count = 0;
     uint64_t highest_lock = model->highest_lock;
@@ -515,7 +466,6 @@ static void step(struct run *run)
                        run->expected.count);
     free((void *)(uintptr_t)command.name.data);
     free((void *)(uintptr_t)command.data.data);
-    free((void *)(uintptr_t)command.from.data);
     if (!run->failed && run->step % run->profile->check_steps == 0)
         check_state(run);
     run->step++;

@@ -17,6 +17,7 @@ static const struct lock_table_limits limits = {
     .results = 4 * 4,
     .names_bytes = 1000,
     .contents_bytes = 20000,
+    .files = 4,
 };
 
 struct world {
@@ -24,8 +25,7 @@ struct world {
     struct lock_table *table;
     uint64_t seqs[NODES + 1]; /* by node */
     uint64_t incarnations[NODES + 1];
-    uint64_t lock;    /* unlimited, with a delay */
-    size_t result_at; /* how many effects came before the result */
+    uint64_t lock; /* unlimited, with a delay */
     size_t effects_count;
     struct effect effects[EFFECTS_MAX]; /* of the last command */
 };
@@ -46,8 +46,7 @@ static struct command_result last_result;
 
 static void keep_result(void *context, const struct command_result *result)
 {
-    struct world *world = context;
-    world->result_at = world->effects_count;
+    (void)context;
     last_result = *result;
 }
 
@@ -103,13 +102,6 @@ static int start_as(struct world *world, uint64_t node, struct command command)
 
 static const struct command proved = {.boot_id = {1}, .file_device = 5, .file_inode = 6};
 
-static int start_proved(struct world *world, uint64_t node, bool claims_survive)
-{
-    struct command command = proved;
-    command.claims_survive = claims_survive;
-    return start_as(world, node, command);
-}
-
 static struct command_result claim(struct world *world, uint64_t node, const char *name,
                                    uint64_t handle, enum claim_kind kind)
 {
@@ -125,14 +117,6 @@ static struct command_result claim(struct world *world, uint64_t node, const cha
                                          .wait = kind != CLAIM_CREATE});
 }
 
-static void set_release(struct world *world, enum release_mode release)
-{
-    apply(world, (struct command){.type = COMMAND_SET_LOCK,
-                                  .lock = world->lock,
-                                  .attributes = ATTRIBUTE_RELEASE,
-                                  .release = release});
-}
-
 static void set_delay(struct world *world, uint32_t delay_ms)
 {
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
@@ -141,10 +125,8 @@ static void set_delay(struct world *world, uint32_t delay_ms)
                                   .delay_ms = delay_ms});
 }
 
-static uint64_t created(struct world *world, const char *name, uint64_t handle,
-                        enum release_mode release)
+static uint64_t created(struct world *world, const char *name, uint64_t handle)
 {
-    set_release(world, release);
     return claim(world, 1, name, handle, CLAIM_CREATE).token;
 }
 
@@ -189,7 +171,7 @@ static struct world *world_open(void)
     world->memory = calloc(1, lock_table_size(&limits));
     world->table = lock_table_init(world->memory, &limits);
     for (uint64_t node = 1; node <= NODES; node++)
-        start_proved(world, node, false);
+        start_as(world, node, proved);
     world->lock = apply(world, (struct command){.type = COMMAND_MKDIR,
                                                 .lock = LOCK_TABLE_ROOT,
                                                 .name = span_of("lock")})
@@ -238,7 +220,7 @@ static void test_results(void)
     struct command_result result;
     uint64_t token = claim(world, 2, "f", 1, CLAIM_CREATE).token;
     tap_ok(lock_table_get_result(world->table, 2, 1, &result) && result.token == token &&
-               result.ttl_ms == 10000 && result.release == RELEASE_CLOSE && !result.error,
+               result.ttl_ms == 10000 && !result.error,
            "the result of a claim is kept");
     tap_ok(claim(world, 2, "f", 1, CLAIM_CREATE).error == -EEXIST &&
                lock_table_get_result(world->table, 2, 2, &result) && result.error == -EEXIST,
@@ -259,7 +241,7 @@ static void test_results(void)
     tap_ok(!lock_table_get_result(world->table, 3, 1, &result) &&
                lock_table_get_result(world->table, 3, 2, &result),
            "the oldest goes where there is no more room");
-    start_proved(world, 3, false);
+    start_as(world, 3, proved);
     tap_ok(!lock_table_get_result(world->table, 3, 2, &result), "and all, with their session");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 3});
     tap_ok(!lock_table_get_result(world->table, 3, 2, &result) &&
@@ -298,33 +280,24 @@ static void test_void_incarnations(void)
     world_close(world);
 }
 
-static void test_proved_dead(bool claims_survive)
+static void test_proved_dead(void)
 {
     struct world *world = world_open();
-    const char *how = claims_survive ? "goes on" : "does not go on";
     struct claim_view view;
     set_delay(world, 1000);
-    uint64_t closes = created(world, "close", 1, RELEASE_CLOSE);
-    uint64_t exits = created(world, "exit", 2, RELEASE_EXIT);
-    uint64_t unlinks = created(world, "unlink", 3, RELEASE_UNLINK);
-    uint64_t touches = created(world, "touch", 4, RELEASE_TOUCH);
-    uint64_t revoked = created(world, "revoked", 5, RELEASE_UNLINK);
-    uint64_t flock = claim(world, 1, "exit", 2, CLAIM_FLOCK).token;
+    uint64_t closes = created(world, "close", 1);
+    uint64_t revoked = created(world, "revoked", 5);
+    uint64_t flock = claim(world, 1, "flock", 2, CLAIM_FLOCK).token;
     claim(world, 2, "close", 1, CLAIM_FLOCK);
     claim(world, 2, "busy", 2, CLAIM_FLOCK);
     claim(world, 1, "busy", 6, CLAIM_FLOCK);
     apply(world,
           (struct command){
               .type = COMMAND_FORCE, .node = 2, .lock = world->lock, .name = span_of("revoked")});
-    is_held(world, unlinks, &view);
-    apply(world, (struct command){.type = COMMAND_RELEASE, .handle = 99, .acked = view.seq});
-    is_held(world, touches, &view);
-    uint64_t touch = view.touch;
     uint64_t older = world->incarnations[1];
 
-    tap_equal(start_proved(world, 1, claims_survive), 0, "%s: proved dead", how);
-    tap_equal(count_effects(world, EFFECT_ENDED), claims_survive ? 3 : 6, "%s: as many claims end",
-              how);
+    tap_equal(start_as(world, 1, proved), 0, "a daemon is proved dead");
+    tap_equal(count_effects(world, EFFECT_ENDED), 3, "proved dead: its claims end");
     bool unclean = true;
     for (size_t i = 0; i < world->effects_count; i++) {
         const struct effect *effect = &world->effects[i];
@@ -332,57 +305,18 @@ static void test_proved_dead(bool claims_survive)
             unclean = unclean && effect->unclean && effect->cause == CAUSE_INCARNATION &&
                       effect->same_boot && effect->incarnation == older;
     }
-    tap_ok(unclean, "%s: as unclean, and of the older one", how);
+    tap_ok(unclean, "proved dead: as unclean, and of the older one");
     tap_ok(!exists(world, closes) && !exists(world, flock) && !exists(world, revoked),
-           "%s: what ends with its handle, and what was revoked", how);
-    tap_equal(count_effects(world, EFFECT_DELAYED), claims_survive ? 3 : 5, "%s: leaves delays",
-              how);
-    tap_equal(count_effects(world, EFFECT_GRANTED), 0, "%s: so nobody gains by it", how);
+           "proved dead: what ends with its handle, and what was revoked");
+    tap_equal(count_effects(world, EFFECT_DELAYED), 3, "proved dead: leaves delays");
+    tap_equal(count_effects(world, EFFECT_GRANTED), 0, "proved dead: so nobody gains by it");
     const struct effect *dropped = find_effect(world, EFFECT_DROPPED, 0);
     tap_ok(dropped && dropped->incarnation == older && dropped->cause == CAUSE_INCARNATION,
-           "%s: the wait is over", how);
-    tap_equal(count_effects(world, EFFECT_SURVIVED), claims_survive ? 3 : 0, "%s: others", how);
-    if (claims_survive) {
-        const struct effect *went = find_effect(world, EFFECT_SURVIVED, exits);
-        tap_ok(went && went->incarnation == world->incarnations[1] && went->seq == 0 &&
-                   went->handle == lock_table_handle_of(exits) && !went->unanswered,
-               "until exit, answered");
-        went = find_effect(world, EFFECT_SURVIVED, touches);
-        tap_ok(went && went->unanswered, "until touched, not yet answered");
-        const struct effect *touched = find_effect(world, EFFECT_TOUCHED, touches);
-        tap_ok(touched && touched->target > touch && is_held(world, touches, &view) &&
-                   view.touch == touched->target,
-               "which is touched by that");
-        tap_ok(is_held(world, unlinks, &view) && view.incarnation == world->incarnations[1] &&
-                   view.current && view.handle == lock_table_handle_of(unlinks) && view.seq == 0,
-               "they are the new one's");
-        tap_equal(apply(world, (struct command){.type = COMMAND_WRITE,
-                                                .handle = lock_table_handle_of(touches),
-                                                .data = span_of("x")})
-                      .error,
-                  0, "written to by their new handle");
-        tap_equal(start_proved(world, 1, true), 0, "they go on once more");
-        tap_equal(count_effects(world, EFFECT_SURVIVED), 3, "all of them");
-        tap_equal(claim(world, 2, "unlink", 7, CLAIM_CREATE).error, -EEXIST, "they are held");
-        tap_equal(apply(world, (struct command){.type = COMMAND_UNLINK,
-                                                .node = 2,
-                                                .lock = world->lock,
-                                                .name = span_of("unlink"),
-                                                .token = unlinks})
-                      .error,
-                  -EBUSY, "unlinked by nobody else");
-        tap_equal(apply(world, (struct command){.type = COMMAND_UNLINK,
-                                                .lock = world->lock,
-                                                .name = span_of("unlink"),
-                                                .token = unlinks})
-                      .error,
-                  0, "but by the new one");
-        tap_equal(claim(world, 2, "unlink", 7, CLAIM_CREATE).error, 0, "and free then");
-    }
+           "proved dead: the wait is over");
     struct session_view session;
     tap_ok(lock_table_get_session(world->table, 1, &session) && session.current &&
                !lock_table_next_claim_of(world->table, 1, older, 0, &view),
-           "%s: nothing is left of the older one", how);
+           "proved dead: nothing is left of the older one");
     world_close(world);
 }
 
@@ -402,7 +336,7 @@ static void test_not_proved(void)
         struct world *world = world_open();
         struct claim_view view;
         set_delay(world, 1000);
-        uint64_t held = created(world, "f", 1, RELEASE_UNLINK);
+        uint64_t held = created(world, "f", 1);
         uint64_t other = claim(world, 1, "g", 2, CLAIM_FLOCK).token;
         claim(world, 2, "f", 1, CLAIM_FLOCK);
         claim(world, 2, "h", 2, CLAIM_FLOCK);
@@ -410,8 +344,7 @@ static void test_not_proved(void)
         uint64_t older = world->incarnations[1];
         const struct command starts = {.boot_id = {otherwise[i].boot_id},
                                        .file_device = otherwise[i].file_device,
-                                       .file_inode = otherwise[i].file_inode,
-                                       .claims_survive = true};
+                                       .file_inode = otherwise[i].file_inode};
         tap_equal(start_as(world, 1, starts), 0, "%zu: nothing is proved", i);
         tap_ok(world->effects_count == 1 && world->effects[0].type == EFFECT_DROPPED,
                "%zu: it only waits no more", i);
@@ -419,7 +352,6 @@ static void test_not_proved(void)
                    view.handle == 1,
                "%zu: what it held it holds", i);
         apply(world, (struct command){.type = COMMAND_RELEASE, .handle = 1});
-        apply(world, (struct command){.type = COMMAND_END, .token = held});
         apply(world, (struct command){.type = COMMAND_LOSE, .token = held});
         tap_equal(apply(world, (struct command){.type = COMMAND_UNLINK,
                                                 .lock = world->lock,
@@ -428,7 +360,7 @@ static void test_not_proved(void)
                       .error,
                   -EBUSY, "%zu: and the new one does not reach it", i);
         tap_ok(exists(world, held), "%zu: by no command", i);
-        tap_equal(start_proved(world, 1, true), 0, "%zu: the next one", i);
+        tap_equal(start_as(world, 1, proved), 0, "%zu: the next one", i);
         tap_ok(exists(world, held) && exists(world, other), "%zu: proves nothing of it either", i);
         tap_equal(expire(world, held, 1, world->incarnations[1]), -ESTALE,
                   "%zu: an expiry must name the session", i);
@@ -461,10 +393,9 @@ static void test_not_proved(void)
 static void test_lapsed(void)
 {
     struct world *world = world_open();
-    uint64_t held = created(world, "f", 1, RELEASE_UNLINK);
-    uint64_t untold = created(world, "g", 2, RELEASE_UNLINK);
-    struct command command = {
-        .boot_id = {9}, .lapsed = true, .claims_survive = true, .token = held};
+    uint64_t held = created(world, "f", 1);
+    uint64_t untold = created(world, "g", 2);
+    struct command command = {.boot_id = {9}, .lapsed = true, .token = held};
     tap_equal(start_as(world, 1, command), 0, "a session has lapsed");
     const struct effect *ended = find_effect(world, EFFECT_ENDED, held);
     tap_ok(ended && ended->unclean && !ended->same_boot, "all that it held ends, as unclean");
@@ -538,7 +469,7 @@ static void test_force(void)
 {
     struct world *world = world_open();
     set_delay(world, 1000);
-    uint64_t token = created(world, "f", 1, RELEASE_TOUCH);
+    uint64_t token = created(world, "f", 1);
     uint64_t flock = claim(world, 1, "f", 1, CLAIM_FLOCK).token;
     struct command wait = {.type = COMMAND_ACQUIRE,
                            .node = 2,
@@ -567,8 +498,6 @@ static void test_force(void)
         apply(world, (struct command){.type = COMMAND_WRITE, .handle = 1, .data = span_of("x")})
             .error,
         -EPERM, "they are written to no more");
-    tap_equal(apply(world, (struct command){.type = COMMAND_TOUCH, .token = token}).error, -EPERM,
-              "and touched no more");
     apply(world, (struct command){.type = COMMAND_LOSE, .token = flock});
     apply(world, (struct command){.type = COMMAND_LOSE, .token = token});
     const struct effect *ended = find_effect(world, EFFECT_ENDED, token);
@@ -645,62 +574,6 @@ static void test_lose(void)
     world_close(world);
 }
 
-static int expire_touch(struct world *world, uint64_t token, uint64_t touch)
-{
-    return apply(world,
-                 (struct command){.type = COMMAND_EXPIRE_TOUCH, .token = token, .target = touch})
-        .error;
-}
-
-static void test_touches(void)
-{
-    struct world *world = world_open();
-    set_delay(world, 1000);
-    uint64_t token = created(world, "f", 1, RELEASE_TOUCH);
-    struct claim_view view;
-    const struct effect *touched = find_effect(world, EFFECT_TOUCHED, token);
-    tap_ok(touched && world->result_at == 1 && is_held(world, token, &view) &&
-               view.touch == touched->target && view.release == RELEASE_TOUCH,
-           "a grant is a touch, told before its result");
-    uint64_t first = view.touch;
-    apply(world, (struct command){.type = COMMAND_RELEASE, .handle = 1});
-    tap_ok(exists(world, token), "it outlives its handle");
-    tap_equal(apply(world, (struct command){.type = COMMAND_TOUCH, .token = token}).error, 0,
-              "a touch");
-    is_held(world, token, &view);
-    uint64_t second = view.touch;
-    tap_ok(second > first, "has a number of its own");
-    tap_equal(
-        apply(world, (struct command){.type = COMMAND_TOUCH, .node = 2, .token = token}).error,
-        -EPERM, "nobody touches another one's claim");
-    apply(world, (struct command){.type = COMMAND_WRITE, .handle = 1, .data = span_of("x")});
-    is_held(world, token, &view);
-    uint64_t third = view.touch;
-    apply(world, (struct command){.type = COMMAND_TRUNCATE, .handle = 1});
-    is_held(world, token, &view);
-    tap_ok(second < third && third < view.touch, "so have writes and cuts");
-    third = view.touch;
-    tap_equal(apply(world, (struct command){.type = COMMAND_WRITE,
-                                            .handle = 1,
-                                            .offset = LIMIT_CONTENT_BYTES,
-                                            .data = span_of("x")})
-                  .error,
-              -EFBIG, "a write that fails");
-    is_held(world, token, &view);
-    tap_equal(view.touch, third, "is none");
-    tap_equal(expire_touch(world, token, second), -ESTALE, "a touch was overtaken");
-    tap_equal(expire_touch(world, token, third), 0, "the last one was not");
-    const struct effect *ended = find_effect(world, EFFECT_ENDED, token);
-    tap_ok(ended && ended->cause == CAUSE_UNTOUCHED && ended->unclean && delays_count(world) == 1,
-           "it ends unclean");
-    tap_equal(expire_touch(world, token, third), -ESTALE, "once");
-    token = created(world, "g", 2, RELEASE_UNLINK);
-    tap_equal(expire_touch(world, token, 0), -ESTALE, "what needs no touch lacks none");
-    tap_equal(apply(world, (struct command){.type = COMMAND_TOUCH, .token = token}).error, -EPERM,
-              "and gets none");
-    world_close(world);
-}
-
 static int set_ttl(struct world *world, uint32_t ttl_ms)
 {
     return apply(world, (struct command){.type = COMMAND_SET_TTL, .ttl_ms = ttl_ms}).error;
@@ -710,21 +583,13 @@ static void test_default_directory(void)
 {
     struct world *world = world_open();
     struct lock_view lock;
-    struct command command = {.type = COMMAND_CREATE_DEFAULT_DIRECTORY,
-                              .name = {"f", 1},
-                              .mode = 01777,
-                              .uid = 5,
-                              .release = RELEASE_UNLINK,
-                              .delay_ms = 15000};
-    struct command bad = command;
-    bad.release = 0;
-    tap_equal(apply(world, bad).error, -EINVAL, "a lock that cannot be");
-    const struct command_result result = apply(world, command);
-    tap_equal(result.error, 0, "a lock that a cluster begins with");
-    tap_ok(lock_table_get_lock(world->table, result.lock, &lock) && lock.mode == 01777 &&
-               lock.uid == 5 && !lock.limit && lock.release == RELEASE_UNLINK &&
-               lock.delay_ms == 15000 && lock.parent == LOCK_TABLE_ROOT,
-           "with settings");
+    struct command command = {
+        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = {"f", 1}, .mode = 01777, .uid = 5};
+    tap_equal(apply(world, command).error, 0, "a directory that a cluster begins with");
+    const uint64_t made = lock_table_find(world->table, LOCK_TABLE_ROOT, command.name);
+    tap_ok(lock_table_get_lock(world->table, made, &lock) && lock.mode == 01777 && lock.uid == 5 &&
+               lock.release == RELEASE_NEVER,
+           "is one for files");
     tap_equal(apply(world, (struct command){.type = COMMAND_RMDIR,
                                             .node = 1,
                                             .lock = LOCK_TABLE_ROOT,
@@ -825,8 +690,7 @@ int main(void)
     test_sequence();
     test_results();
     test_void_incarnations();
-    test_proved_dead(true);
-    test_proved_dead(false);
+    test_proved_dead();
     test_not_proved();
     test_lapsed();
     test_expired_session();
@@ -834,7 +698,6 @@ int main(void)
     test_force();
     test_force_drops_waits();
     test_lose();
-    test_touches();
     test_default_directory();
     test_settings();
     test_finds();

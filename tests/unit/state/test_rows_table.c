@@ -1,5 +1,5 @@
 /* Rows of tests/unit/node/README.md that concern the lock table alone: which commands it ignores,
- * what they end, and which claims survive a restart. */
+ * and what they end. */
 #include <errno.h>
 #include <string.h>
 
@@ -11,18 +11,16 @@ static struct table_bench *begin(uint64_t *ret_lock)
 {
     struct table_bench *bench = table_bench_open();
     for (uint64_t node = 1; node <= 3; node++)
-        table_bench_start(bench, node, (uint8_t)node, false);
+        table_bench_start(bench, node, (uint8_t)node);
     *ret_lock = table_bench_mkdir(bench, "l");
     return bench;
 }
 
-static void set_release(struct table_bench *bench, uint64_t lock, enum release_mode release,
-                        uint32_t delay_ms)
+static void set_delay(struct table_bench *bench, uint64_t lock, uint32_t delay_ms)
 {
     struct command command = {.type = COMMAND_SET_LOCK,
                               .lock = lock,
-                              .attributes = ATTRIBUTE_RELEASE | ATTRIBUTE_DELAY,
-                              .release = release,
+                              .attributes = ATTRIBUTE_DELAY,
                               .delay_ms = delay_ms};
     tap_equal(table_bench_say(bench, 1, command).error, 0, "settings");
 }
@@ -136,73 +134,6 @@ static void row_18_upgrade_past_waiting_writer(void)
     table_bench_close(bench);
 }
 
-/* A link() commits, and its daemon dies before anybody is told. */
-static void row_12_survives_unanswered(void)
-{
-    uint64_t lock;
-    struct table_bench *bench = begin(&lock);
-    struct claim_view claim;
-    const struct effect *effect;
-    set_release(bench, lock, RELEASE_UNLINK, 0);
-    uint64_t told = table_bench_say(bench, 2, create_of(lock, "told", 1)).token;
-    tap_ok(told != 0, "a claim");
-    struct command other =
-        table_bench_acquire(LOCK_TABLE_ROOT, "x", 9, CLAIM_FLOCK, CLAIM_EXCLUSIVE, false);
-    other.acked = table_bench_seq(bench, 2);
-    table_bench_say(bench, 2, other); /* acknowledges it */
-    tap_equal(table_bench_start(bench, 2, 2, true), 0, "its daemon starts anew");
-    effect = table_bench_effect(bench, EFFECT_SURVIVED);
-    tap_ok(effect && effect->token == told && !effect->unanswered,
-           "the claim goes on, named, and was answered");
-
-    table_bench_say(
-        bench, 2,
-        (struct command){.type = COMMAND_UNLINK, .lock = lock, .name = {"told", 4}, .token = told});
-    uint64_t token = table_bench_say(bench, 2, create_of(lock, "untold", 3)).token;
-    tap_ok(token > told, "another claim, and nobody is told");
-    tap_equal(table_bench_start(bench, 2, 2, true), 0, "its daemon starts anew");
-    effect = table_bench_effect(bench, EFFECT_SURVIVED);
-    tap_ok(effect && effect->token == token && effect->unanswered,
-           "the claim goes on, with the mark");
-    tap_equal(table_bench_start(bench, 2, 2, true), 0, "and once more");
-    effect = table_bench_effect(bench, EFFECT_SURVIVED);
-    tap_ok(effect && effect->token == token && effect->unanswered, "which does not take it away");
-    tap_ok(is_there(bench, token, &claim) && claim.current, "under the new incarnation");
-    tap_equal(table_bench_say(
-                  bench, 1,
-                  (struct command){
-                      .type = COMMAND_FORCE, .lock = lock, .name = {"untold", 6}, .token = token})
-                  .forced,
-              1, "force revokes it");
-    table_bench_say(bench, 2, (struct command){.type = COMMAND_LOSE, .token = token});
-    tap_ok(!is_there(bench, token, &claim), "and it ends");
-    table_bench_close(bench);
-}
-
-/* A flock in a directory where creating holds until unlink. */
-static void row_13_flock_where_release_is_unlink(void)
-{
-    uint64_t lock;
-    struct table_bench *bench = begin(&lock);
-    struct claim_view claim;
-    set_release(bench, lock, RELEASE_UNLINK, 0);
-    struct command flock = table_bench_acquire(lock, "f", 1, CLAIM_FLOCK, CLAIM_EXCLUSIVE, false);
-    uint64_t token = table_bench_say(bench, 2, flock).token;
-    tap_ok(token != 0, "a flock");
-    table_bench_say(bench, 2, (struct command){.type = COMMAND_RELEASE, .handle = 1});
-    tap_ok(!is_there(bench, token, &claim), "ends with its handle");
-    token = table_bench_say(bench, 2, flock).token;
-    tap_ok(token != 0, "another one");
-    table_bench_start(bench, 2, 2, true);
-    tap_ok(!is_there(bench, token, &claim), "does not outlive its daemon");
-    tap_ok(table_bench_effect(bench, EFFECT_SURVIVED) == NULL, "nothing goes on");
-
-    token = table_bench_say(bench, 2, create_of(lock, "f", 3)).token;
-    table_bench_say(bench, 2, (struct command){.type = COMMAND_RELEASE, .handle = 3});
-    tap_ok(is_there(bench, token, &claim), "a claim by creating outlives its handle");
-    table_bench_close(bench);
-}
-
 /* A mark "suspect" is taken back by whichever leader, and the place in the queue is the old one. */
 static void row_14_suspect_passed_over(void)
 {
@@ -283,7 +214,6 @@ static void row_27_older_daemon_is_fenced(void)
     uint64_t lock;
     struct table_bench *bench = begin(&lock);
     struct claim_view claim;
-    set_release(bench, lock, RELEASE_UNLINK, 0);
     uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
     struct command unlink = {.type = COMMAND_UNLINK,
                              .node = 2,
@@ -292,7 +222,7 @@ static void row_27_older_daemon_is_fenced(void)
                              .lock = lock,
                              .name = {"f", 1},
                              .token = token};
-    tap_equal(table_bench_start(bench, 2, 9, false), 0, "a daemon starts elsewhere");
+    tap_equal(table_bench_start(bench, 2, 9), 0, "a daemon starts elsewhere");
     tap_equal(table_bench_apply(bench, &unlink).error, -ESTALE,
               "what the older one says now is void");
     tap_ok(is_there(bench, token, &claim), "and ends nothing");
@@ -323,7 +253,7 @@ static void row_27_copy_of_incarnation(void)
     uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
     tap_equal(table_bench_apply(bench, &copy).error, -ESTALE, "a copy of it is void");
     tap_ok(is_there(bench, token, &claim), "and ends nothing");
-    table_bench_start(bench, 2, 2, false);
+    table_bench_start(bench, 2, 2);
     token = table_bench_say(bench, 2, create_of(lock, "f", 2)).token;
     tap_equal(table_bench_apply(bench, &copy).error, -ESTALE, "so is one that was replaced");
     tap_ok(is_there(bench, token, &claim), "and ends nothing");
@@ -336,10 +266,9 @@ static void rows_05_28_not_proved_dead(void)
     uint64_t lock;
     struct table_bench *bench = begin(&lock);
     struct claim_view claim;
-    set_release(bench, lock, RELEASE_UNLINK, 0);
     uint64_t old = incarnation_of(bench, 2);
     uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
-    tap_equal(table_bench_start(bench, 2, 9, true), 0, "a daemon starts elsewhere");
+    tap_equal(table_bench_start(bench, 2, 9), 0, "a daemon starts elsewhere");
     tap_ok(is_there(bench, token, &claim) && !claim.current && claim.incarnation == old,
            "the claims of the older one stay its own");
     tap_equal(
@@ -359,38 +288,9 @@ static void rows_05_28_not_proved_dead(void)
                             .replaces = incarnation_of(bench, 3),
                             .boot_id = {3, 1},
                             .file_device = 8,
-                            .file_inode = 999, /* of the copy */
-                            .claims_survive = true};
+                            .file_inode = 999}; /* of the copy */
     tap_equal(table_bench_apply(bench, &moved).error, 0, "the same boot, another file");
     tap_ok(is_there(bench, token, &claim) && !claim.current, "proves nothing either");
-    table_bench_close(bench);
-}
-
-/* An incarnation is a touch of what goes on by it, in the table as in the node. */
-static void row_31_restart_is_a_touch(void)
-{
-    uint64_t lock;
-    struct table_bench *bench = begin(&lock);
-    struct claim_view claim;
-    set_release(bench, lock, RELEASE_TOUCH, 0);
-    uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
-    tap_ok(is_there(bench, token, &claim) && claim.touch != 0, "a claim by touching");
-    uint64_t touch = claim.touch;
-    table_bench_start(bench, 2, 2, true);
-    tap_ok(is_there(bench, token, &claim) && claim.touch != touch, "its daemon starts anew");
-    tap_equal(table_bench_say(
-                  bench, 0,
-                  (struct command){.type = COMMAND_EXPIRE_TOUCH, .token = token, .target = touch})
-                  .error,
-              -ESTALE, "a deadline that names the touch before is void");
-    tap_ok(is_there(bench, token, &claim), "and ends nothing");
-    tap_equal(
-        table_bench_say(
-            bench, 0,
-            (struct command){.type = COMMAND_EXPIRE_TOUCH, .token = token, .target = claim.touch})
-            .error,
-        0, "one that names it ends the claim");
-    tap_ok(!is_there(bench, token, &claim), "which is gone");
     table_bench_close(bench);
 }
 
@@ -399,7 +299,7 @@ static void row_39_untold_grant_ends_clean(void)
 {
     uint64_t lock;
     struct table_bench *bench = begin(&lock);
-    set_release(bench, lock, RELEASE_CLOSE, 60000);
+    set_delay(bench, lock, 60000);
     uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
     table_bench_say(bench, 2,
                     (struct command){.type = COMMAND_LOSE, .token = token, .clean = true});
@@ -435,29 +335,6 @@ static void row_40_expiry_of_session_with_claim(void)
     table_bench_close(bench);
 }
 
-/* A leader that has not applied the new incarnation logs the expiry of what goes on by it. */
-static void row_41_expiry_of_what_survives(void)
-{
-    uint64_t lock;
-    struct table_bench *bench = begin(&lock);
-    struct claim_view claim;
-    set_release(bench, lock, RELEASE_UNLINK, 0);
-    uint64_t token = table_bench_say(bench, 2, create_of(lock, "f", 1)).token;
-    uint64_t seen = incarnation_of(bench, 2);
-    table_bench_start(bench, 2, 2, true);
-    tap_equal(table_bench_say(bench, 0, expire_of(COMMAND_EXPIRE_CLAIM, 2, seen, token)).error,
-              -ESTALE, "void, since another incarnation has it by now");
-    tap_ok(is_there(bench, token, &claim), "the claim stays");
-
-    /* Row 45: the next expiry names what there is, and ends it. */
-    tap_equal(table_bench_say(bench, 0,
-                              expire_of(COMMAND_EXPIRE_CLAIM, 2, incarnation_of(bench, 2), token))
-                  .error,
-              0, "an expiry that names the new one counts");
-    tap_ok(!is_there(bench, token, &claim), "and ends the claim");
-    table_bench_close(bench);
-}
-
 /* A session expires before its node has applied that it began: the node logs another one. */
 static void row_44_expired_session_is_replaced(void)
 {
@@ -472,7 +349,7 @@ static void row_44_expired_session_is_replaced(void)
     struct command again = {.type = COMMAND_INCARNATION, .node = 2, .incarnation = expired};
     again.replaces = expired;
     tap_equal(table_bench_apply(bench, &again).error, -ESTALE, "it is never resumed");
-    tap_equal(table_bench_start(bench, 2, 2, false), 0, "another one that names it is taken");
+    tap_equal(table_bench_start(bench, 2, 2), 0, "another one that names it is taken");
     tap_equal(table_bench_say(bench, 2, create_of(lock, "f", 1)).error, 0, "and claims");
     table_bench_close(bench);
 }
@@ -480,8 +357,6 @@ static void row_44_expired_session_is_replaced(void)
 int main(void)
 {
     row_04_cancelled_upgrade();
-    row_12_survives_unanswered();
-    row_13_flock_where_release_is_unlink();
     row_14_suspect_passed_over();
     row_17_snapshot_keeps_revocations();
     row_18_upgrade_past_waiting_writer();
@@ -490,10 +365,8 @@ int main(void)
     row_27_older_daemon_is_fenced();
     row_27_copy_of_incarnation();
     rows_05_28_not_proved_dead();
-    row_31_restart_is_a_touch();
     row_39_untold_grant_ends_clean();
     row_40_expiry_of_session_with_claim();
-    row_41_expiry_of_what_survives();
     row_44_expired_session_is_replaced();
     return tap_done();
 }

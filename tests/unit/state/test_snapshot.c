@@ -121,17 +121,17 @@ static bool is_same_effect(const struct effect *a, const struct effect *b)
     return a->type == b->type && a->cause == b->cause && a->node == b->node &&
            a->handle == b->handle && a->seq == b->seq && a->token == b->token &&
            a->lock == b->lock && a->kind == b->kind && a->claim_mode == b->claim_mode &&
-           a->ttl_ms == b->ttl_ms && a->release == b->release && a->same_boot == b->same_boot &&
+           a->ttl_ms == b->ttl_ms && a->same_boot == b->same_boot &&
            a->process.pid == b->process.pid && a->process.start == b->process.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->incarnation == b->incarnation &&
-           a->target == b->target && a->unclean == b->unclean && a->unanswered == b->unanswered;
+           a->target == b->target && a->unclean == b->unclean;
 }
 
 static bool is_same_result(const struct command_result *a, const struct command_result *b)
 {
     return a->error == b->error && a->queued == b->queued && a->token == b->token &&
            a->lock == b->lock && a->ttl_ms == b->ttl_ms && a->already_held == b->already_held &&
-           a->converted == b->converted && a->release == b->release && a->forced == b->forced;
+           a->converted == b->converted && a->forced == b->forced;
 }
 
 struct life {
@@ -219,7 +219,6 @@ static struct {
     uint64_t older; /* sessions */
     uint64_t suspects;
     uint64_t revoked;
-    uint64_t touched;
     uint64_t settings;
     uint64_t commands;
     uint64_t damages;
@@ -249,7 +248,6 @@ static void count(const struct lock_table *table)
     uint32_t steps = UINT32_MAX;
     while (lock_table_walk_claims(table, &cursor, &steps, &claim) == WALK_FOUND) {
         seen.revoked += claim.revoked;
-        seen.touched += claim.touch != 0;
     }
     struct settings_view settings;
     lock_table_get_settings(table, &settings);
@@ -522,11 +520,10 @@ int main(void)
              seen.records, seen.claims, seen.waiters, seen.contents, seen.delays, seen.commands,
              seen.damages, seen.refused);
     tap_note("%" PRIu64 " results, %" PRIu64 " older sessions, %" PRIu64 " suspects, %" PRIu64
-             " revoked, %" PRIu64 " with a touch, %" PRIu64 " with settings",
-             seen.results, seen.older, seen.suspects, seen.revoked, seen.touched, seen.settings);
-    tap_ok(seen.results && seen.older && seen.suspects && seen.revoked && seen.touched &&
-               seen.settings && seen.claims && seen.waiters && seen.contents && seen.delays &&
-               seen.refused,
+             " revoked, %" PRIu64 " with settings",
+             seen.results, seen.older, seen.suspects, seen.revoked, seen.settings);
+    tap_ok(seen.results && seen.older && seen.suspects && seen.revoked && seen.settings &&
+               seen.claims && seen.waiters && seen.contents && seen.delays && seen.refused,
            "there was something of everything");
     return tap_done();
 }

@@ -43,8 +43,8 @@ static struct command_result take(uint32_t account, enum table_pool pool)
 static void begin(void)
 {
     bench = table_bench_open();
-    table_bench_start(bench, 1, 1, false);
-    table_bench_start(bench, 2, 2, false);
+    table_bench_start(bench, 1, 1);
+    table_bench_start(bench, 2, 2);
     handles = 0;
 }
 

@@ -37,7 +37,7 @@ static struct command full_command(char *name, char *data)
         .uid = UINT32_MAX,
         .gid = 17,
         .limit = 18,
-        .release = RELEASE_EXIT,
+        .release = RELEASE_NEVER,
         .delay_ms = 19,
         .offset = 20,
         .append = true,
@@ -45,11 +45,9 @@ static struct command full_command(char *name, char *data)
         .of_incarnation = UINT64_MAX - 2,
         .error = -22,
         .clean = true,
-        .untouched = true,
         .by_holder = true,
         .file_device = 23,
         .file_inode = UINT64_MAX - 3,
-        .claims_survive = true,
         .lapsed = true,
         .election_ms = 24,
         .heartbeat_ms = 25,
@@ -84,9 +82,8 @@ static bool is_same(const struct command *a, const struct command *b)
            a->release == b->release && a->delay_ms == b->delay_ms && a->offset == b->offset &&
            a->acked == b->acked && a->of_node == b->of_node &&
            a->of_incarnation == b->of_incarnation && a->error == b->error && a->clean == b->clean &&
-           a->untouched == b->untouched && a->by_holder == b->by_holder &&
-           a->file_device == b->file_device && a->file_inode == b->file_inode &&
-           a->claims_survive == b->claims_survive && a->lapsed == b->lapsed &&
+           a->by_holder == b->by_holder && a->file_device == b->file_device &&
+           a->file_inode == b->file_inode && a->lapsed == b->lapsed &&
            a->election_ms == b->election_ms && a->heartbeat_ms == b->heartbeat_ms &&
            a->max_drift_permille == b->max_drift_permille && a->append == b->append &&
            is_same_span(a->name, b->name) && is_same_span(a->from, b->from) &&
@@ -175,16 +172,11 @@ int main(void)
         const char *what;
         struct command command;
     } wholes[] = {
-        {"a link", {.type = COMMAND_LINK, .name = {"b", 1}, .from = {"a", 1}}},
-        {"a rename", {.type = COMMAND_RENAME, .name = {"b", 1}, .from = {"a", 1}}},
-        {"a symlink", {.type = COMMAND_SYMLINK, .name = {"b", 1}, .data = {"t", 1}}},
-        {"an ordinary symlink",
+        {"a symlink",
          {.type = COMMAND_FILE_CREATE,
           .file_type = FILE_SYMLINK,
           .name = {"b", 1},
           .data = {"t", 1}}},
-        {"a write without a handle", {.type = COMMAND_WRITE, .name = {"f", 1}}},
-        {"a truncate without a handle", {.type = COMMAND_TRUNCATE, .name = {"f", 1}}},
     };
     for (size_t i = 0; i < sizeof wholes / sizeof *wholes; i++) {
         command = wholes[i].command;
