@@ -22,7 +22,7 @@ static const struct node_limits limits = {
             .sessions = 16,
             .results = 8 * LIMIT_WINDOW,
             .files = 256,
-            .file_bytes = 64 << 10,
+            .file_bytes = LIMIT_FILE_BYTES,
             .names_bytes = 256 << 10,
             .contents_bytes = 256 << 10,
         },

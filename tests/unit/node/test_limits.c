@@ -330,18 +330,19 @@ static void test_depth(void)
 static void test_ordinary_files(void)
 {
     struct world *world = world_open(&lock_table_limits_default);
+    const uint64_t top = make(world, LOCK_TABLE_ROOT, span_of("d")).lock;
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
-                                  .lock = LOCK_TABLE_ROOT,
+                                  .lock = top,
                                   .attributes = ATTRIBUTE_RELEASE,
                                   .release = RELEASE_NEVER});
     char name[16];
-    struct command file = {.type = COMMAND_FILE_CREATE, .inode = LOCK_TABLE_ROOT};
+    struct command file = {.type = COMMAND_FILE_CREATE, .inode = top};
     struct command grow = {
         .type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE, .offset = LIMIT_FILE_BYTES};
     uint32_t made = 0;
     for (; file.name = numbered(name, made, 0), (grow.inode = apply(world, file).lock); made++)
         apply(world, grow);
-    tap_equal(made, LIMIT_FILES, "there can be %u ordinary files", made);
+    tap_equal(made + 1, LIMIT_FILES, "there can be %u ordinary files beside their directory", made);
     tap_equal(apply(world, file).error, -ENOSPC, "one too many: ENOSPC");
     tap_equal(counts(world).file_bytes, LIMIT_ALL_FILES_BYTES, "with as many bytes as may be");
     file.name = numbered(name, 0, 0);

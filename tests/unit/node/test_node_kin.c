@@ -33,26 +33,15 @@ static int token(struct bench *bench, uint64_t lock)
     return bench_control(bench, lock, "token", STRANGER, 0, text, sizeof text);
 }
 
+/* A claim is given back only by the process that made it. */
 static void test_is_release(void)
 {
     uint64_t lock, inode, handle, number;
     struct bench *bench = open_world("close", &lock);
-    struct node_request request = unlink_of(lock, "f");
-    tap_ok(!node_wants_ancestors(bench->node, &request), "nobody's: no need to know who asks");
+    const struct node_request request = unlink_of(lock, "f");
     make(bench, lock, "f", SHELL);
-    tap_ok(node_wants_ancestors(bench->node, &request), "another's claim: who asks counts");
-    request.process = (struct process){.pid = SHELL, .start = SHELL * 10};
-    tap_ok(!node_wants_ancestors(bench->node, &request), "but not for one's own");
-    tap_equal(by_child(bench, request), 0, "a child removes it");
-    tap_equal(token(bench, lock), -ENODATA, "for its parent, who has lost nothing");
-
-    make(bench, lock, "f", OTHER);
-    struct process holder;
-    tap_ok(node_removes_of(bench->node, &request, &holder) && holder.pid == OTHER,
-           "it counts whether its maker lives");
-    request.holder_ended = true;
-    tap_equal(error_of(bench_request(bench, request, 3, STRANGER)), 0, "he has ended");
-    tap_equal(token(bench, lock), -ENODATA, "and left it for others to remove");
+    tap_equal(error_of(bench_request(bench, request, 3, SHELL)), 0, "its holder removes it");
+    tap_equal(token(bench, lock), -ENODATA, "and has lost nothing");
     tap_equal(bench->node->requests->counts.lost_unlinked, 0, "no claim was taken from its holder");
 
     make(bench, lock, "f", SHELL);

@@ -64,11 +64,11 @@ static void test_undone(const struct way *way, bool session_ends)
     nodes_close(nodes);
 }
 
-/* A snapshot brings the result of the first piece together with the loss, so the lock table would
+/* A snapshot brings the results of the first batch together with the loss, so the lock table would
  * take the next piece for one that knows of the loss. */
 static void test_long_write(void)
 {
-    static const char data[2 * LIMIT_CONTENT_BYTES];
+    static const char data[LIMIT_WRITE_BATCH_BYTES + LIMIT_CONTENT_BYTES];
     struct nodes_file file;
     struct nodes *nodes = begin(&file);
     nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, CALLER);
@@ -83,9 +83,9 @@ static void test_long_write(void)
         nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
     rows_give_snapshot(nodes);
     tap_ok(!nodes_answer(nodes, N, slot) &&
-               nodes_reply(nodes, N, slot)->number == LIMIT_CONTENT_BYTES,
-           "a long write is a short one if its lock is lost after the first piece");
-    tap_equal(attr_at(nodes, A, file.inode).size, LIMIT_CONTENT_BYTES,
+               nodes_reply(nodes, N, slot)->number == LIMIT_WRITE_BATCH_BYTES,
+           "a long write is a short one if its lock is lost after the first batch");
+    tap_equal(attr_at(nodes, A, file.inode).size, LIMIT_WRITE_BATCH_BYTES,
               "no piece is written after the loss");
     nodes_close(nodes);
 }

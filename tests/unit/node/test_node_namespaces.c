@@ -61,10 +61,6 @@ static void test_out_of_reach(void)
     tap_equal(bench_flock(bench, 5, file, handle, NODE_FLOCK_EXCLUSIVE, false, 7), -EWOULDBLOCK,
               "though its name may be locked, when it is free");
     bench_release(bench, file, handle);
-    writes.pid_namespace = space(CONTAINER);
-    const uint64_t own = bench_request(bench, writes, 4, 8)->handle;
-    tap_equal(bench_write(bench, file, own, "1"), 0, "which the container can");
-    bench_release(bench, file, own);
 
     tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "the container may remove it");
     tap_equal(by(bench, create, CONTAINER, 0), 0, "it claims the name again");

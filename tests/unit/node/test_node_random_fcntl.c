@@ -1,5 +1,5 @@
 /*
- * The node under random requests for fcntl claims, claims that outlive their descriptor, force,
+ * The node under random requests for fcntl claims, force,
  * settings and delays: by what its callers were told, and by what it counts.
  *
  * A process is an owner. It uses its own descriptors and inherited ones, with several threads;
@@ -96,8 +96,6 @@ static const char *const dir_names[DIRS] = {"", "first", "second"};
 static uint64_t dirs[DIRS];
 static uint32_t limit_max[DIRS];
 static struct lock locks[PIDS][DIRS][NAMES][BYTES];
-static int outlives[PIDS][DIRS][NAMES];     /* claims whose descriptor is closed */
-static bool may_outlive[PIDS][DIRS][NAMES]; /* or claims that may have been taken away */
 static uint64_t taken_away[DIRS][NAMES];
 static struct file files[FILES];
 static struct asked slots[SLOTS];
@@ -105,7 +103,7 @@ static uint32_t pids[PIDS];
 static uint32_t next_pid;
 static uint64_t order;
 static bool draining;
-static uint64_t granted, refused, interrupted, ended, forced, restarts, quiets, outlived, parts;
+static uint64_t granted, refused, interrupted, ended, forced, restarts, quiets, parts;
 
 static struct random_node run;
 
@@ -199,7 +197,7 @@ static enum node_flock relies_on(int pid, int dir, int name, int byte)
         if (files[i].used && files[i].created && files[i].pid == pid && files[i].dir == dir &&
             files[i].name == name)
             return NODE_FLOCK_EXCLUSIVE;
-    return outlives[pid][dir][name] ? NODE_FLOCK_EXCLUSIVE : locks[pid][dir][name][byte].mode;
+    return locks[pid][dir][name][byte].mode;
 }
 
 static void check_byte(int dir, int name, int byte)
@@ -259,10 +257,6 @@ static bool nobody_can_hold(int dir, int name)
     for (int slot = 1; slot < SLOTS; slot++)
         if (slots[slot].used && slots[slot].dir == dir)
             return false;
-    for (int pid = 0; pid < PIDS; pid++)
-        for (int i = 0; i < NAMES; i++)
-            if (is_at(dir, name, i) && may_outlive[pid][dir][i])
-                return false;
     return true;
 }
 
@@ -439,12 +433,6 @@ static void close_file(struct file *file)
         flush(file, pid);
     struct node_request request = {
         .op = NODE_OP_RELEASE, .slot = NODE_NO_SLOT, .inode = file->inode, .handle = file->number};
-    if (file->created && file->dir == 2) {
-        outlives[file->pid][file->dir][file->name]++;
-        outlived++;
-    }
-    if (file->asked && file->dir == 2)
-        may_outlive[file->pid][file->dir][file->name] = true;
     file->used = false;
     step((struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
     step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {file->inode, 1}});
@@ -472,8 +460,6 @@ static void end_process(int pid)
             close_file(&files[i]);
     }
     struct process process = {.pid = pids[pid], .start = (uint64_t)pids[pid] * 10};
-    memset(outlives[pid], 0, sizeof outlives[pid]);
-    memset(may_outlive[pid], 0, sizeof may_outlive[pid]);
     step((struct node_event){.type = NODE_EVENT_PROCESS_ENDED, .process_ended = process});
     for (int i = 0; i < FILES; i++) /* children have inherited what is open */
         if (files[i].used && files[i].pid == pid && files[i].created)
@@ -489,7 +475,6 @@ static void take_away(int dir, int name)
     for (int pid = 0; pid < PIDS; pid++) {
         for (int byte = 0; byte < BYTES; byte++)
             locks[pid][dir][name][byte].mode = 0;
-        outlives[pid][dir][name] = 0;
     }
     for (int i = 0; i < FILES; i++)
         if (files[i].used && files[i].dir == dir && files[i].name == name)
@@ -581,8 +566,6 @@ static void forget_all(void)
     memset(files, 0, sizeof files);
     memset(slots, 0, sizeof slots);
     memset(locks, 0, sizeof locks);
-    memset(outlives, 0, sizeof outlives);
-    memset(may_outlive, 0, sizeof may_outlive);
     draining = false;
 }
 
@@ -747,11 +730,9 @@ int main(void)
     while (run.step_number < run.steps_max)
         run_round();
     tap_ok(true, "%" PRIu64 " random steps", run.step_number);
-    tap_ok(granted && refused && interrupted && ended && forced && restarts && quiets && outlived &&
-               parts,
+    tap_ok(granted && refused && interrupted && ended && forced && restarts && quiets && parts,
            "granted %" PRIu64 ", refused %" PRIu64 ", interrupted %" PRIu64 ", ended %" PRIu64
-           ", forced %" PRIu64 ", restarts %" PRIu64 ", quiet %" PRIu64 ", outlived %" PRIu64
-           ", parts of files %" PRIu64,
-           granted, refused, interrupted, ended, forced, restarts, quiets, outlived, parts);
+           ", forced %" PRIu64 ", restarts %" PRIu64 ", quiet %" PRIu64 ", parts of files %" PRIu64,
+           granted, refused, interrupted, ended, forced, restarts, quiets, parts);
     return tap_done();
 }
