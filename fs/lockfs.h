@@ -34,6 +34,10 @@
  * time, so its claim stays until its TTL has passed. */
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
 
+/* On `holders`, LOCKFS_IOC_FORCE with this bit and an inode number removes that lockfile. Its owner
+ * may do so, too. ENODATA: it is no lockfile. */
+#define LOCKFS_LOCKFILE ((__u64)1 << 63)
+
 /* Like LOCKFS_IOC_FORCE for one number, but it does not wait for the end of the claim. The number
  * is replaced by the claim's TTL in milliseconds, or by 0 if the claim has ended already. */
 #define LOCKFS_IOC_REVOKE _IOWR('L', 5, __u64)

@@ -83,6 +83,12 @@
     X(UNDO_TAKES_LOCKED, "a name is undone although somebody has locked its file (C19)")           \
     X(UNDONE_CAN_BE_LOCKED, "a file whose name was undone can still be locked (C19)")              \
     X(UNDO_ENDS_WITH_SESSION, "a name is not undone if the session ends first (C19)")              \
+    X(LOCKED_LOCKFILE_EXPIRES, "a lockfile goes with its machine although it is locked (C21)")     \
+    X(EXPIRED_CAN_BE_LOCKED, "a lockfile that has gone can still be locked (C21)")                 \
+    X(LOCKFILES_END_WITH_LEASE, "lockfiles go when the TTL has passed (C21)")                      \
+    X(LOCKFILES_STAY_BEHIND, "lockfiles go after a restart of the daemon on the same boot (C21)")  \
+    X(FLOCK_FILE_FORGOTTEN, "a flock file that is made again is another inode (C22)")              \
+    X(SUPERSEDED_CAN_BE_LOCKED, "a flock file can be locked when another one has its name (C22)")  \
     X(FORMAT_TOO_EARLY, "the cluster changes to a format that a member does not know (C16)")
 
 #ifdef RAFT_MUTANTS

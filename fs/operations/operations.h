@@ -15,6 +15,8 @@ bool requests__ordinary_needs_leader(const struct requests *requests,
 /* operations/ordinary_changes.c */
 int requests__change_ordinary(struct requests *requests, const struct node_request *request,
                               uint64_t id);
+void requests__break_lockfile(struct requests *requests, const struct node_request *request,
+                              uint64_t lock);
 void requests__ordinary_applied(struct requests *requests, const struct command *command,
                                 const struct command_result *result, uint32_t slot);
 
@@ -46,6 +48,17 @@ void requests__add_dirent(struct requests *requests, size_t at, struct span name
 /* Entries with this id or a higher one were made after the listing began. */
 uint64_t requests__end_of_list(const struct requests *requests, const struct node_request *request);
 void requests__statfs(struct requests *requests, const struct node_request *request);
+
+/* operations/liblockfile.c */
+/* Is called for each request on the ordinary file or directory `id`. */
+void requests__watch_liblockfile(struct requests *requests, const struct node_request *request,
+                                 uint64_t id);
+/* The only inode that a process may unlink in a directory; 0: any. */
+uint64_t requests__only_inode_to_unlink(struct requests *requests, const struct process *process,
+                                        uint64_t directory);
+/* If these programs cannot remove a lockfile that they take for stale, they end and leave their
+ * temporary file. This removes it. */
+void requests__clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
 
 /* operations/xattr.c */
 void requests__getxattr(struct requests *requests, const struct node_request *request);

@@ -90,6 +90,19 @@ static bool is_older(const struct lock_table *table, const struct backup_cursor 
     return dentry && dentry_at(table, dentry)->id < cursor->next_id;
 }
 
+/* The name of an inode, from `slot` on, that a backup has. Lockfiles and what is in them are left
+ * out, since no machine of the old cluster would ever remove them. */
+static uint32_t saved_name_from(const struct lock_table *table, uint32_t slot)
+{
+    for (; slot; slot = dentry_at(table, slot)->in_inode.next) {
+        const struct dentry *dentry = dentry_at(table, slot);
+        const uint32_t above = inode_at(table, dentry->directory)->names.head;
+        if (!dentry->lockfile.session && !dentry_at(table, above)->lockfile.session)
+            break;
+    }
+    return slot;
+}
+
 /* Adds a `data` or a `link` line of the last file. False if there are no more. */
 static bool add_rest_of_file(const struct lock_table *table, struct backup_cursor *cursor,
                              struct text *line)
@@ -102,13 +115,14 @@ static bool add_rest_of_file(const struct lock_table *table, struct backup_curso
     const size_t len = lock_table_read_inode(table, inode_at(table, dentry->inode)->id,
                                              cursor->offset, data, sizeof data);
     cursor->offset = len == sizeof data ? cursor->offset + (uint32_t)len : LIMIT_FILE_BYTES;
-    const bool has_link = is_older(table, cursor, dentry->in_inode.next);
+    const uint32_t link = saved_name_from(table, dentry->in_inode.next);
+    const bool has_link = is_older(table, cursor, link);
     if (len) {
         text_string(line, "data ");
         text_field(line, (struct span){data, len});
     } else if (has_link) {
-        cursor->link = dentry_at(table, dentry->in_inode.next)->id;
-        add_file_path(table, "link ", dentry->in_inode.next, line);
+        cursor->link = dentry_at(table, link)->id;
+        add_file_path(table, "link ", link, line);
     }
     return len || has_link;
 }
@@ -121,7 +135,7 @@ static bool add_next_file(const struct lock_table *table, struct backup_cursor *
          slot = dentry_at(table, slot)->in_order.next) {
         const struct dentry *dentry = dentry_at(table, slot);
         const struct inode *inode = inode_at(table, dentry->inode);
-        if (dentry->id <= cursor->file || inode->names.head != slot)
+        if (dentry->id <= cursor->file || saved_name_from(table, inode->names.head) != slot)
             continue;
         cursor->file = cursor->link = dentry->id;
         cursor->offset = 0;
@@ -330,8 +344,10 @@ static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct
     struct applying applying = {.table = table, .command = &command};
     if (lock->release == RELEASE_NEVER)
         return true; /* the lock was removed and made again while the backup was read */
-    if (release == RELEASE_NEVER &&
-        (numbers[2] || !lock->parent || lock->locks_count || lock_table__make_top(&applying, lock)))
+    if (!lock->parent)
+        release = table->settings.default_directory_created ? RELEASE_NEVER : RELEASE_CLOSE;
+    if (release == RELEASE_NEVER && (numbers[2] || (lock->parent && lock->locks_count) ||
+                                     lock_table__make_top(&applying, lock)))
         return false;
     lock->limit = (uint32_t)numbers[2];
     lock->ttl_ms = (uint32_t)numbers[3];
@@ -375,7 +391,7 @@ static bool make_path(struct lock_table *table, struct span path, struct command
         last.inode = on_the_way.inode = at.lock;
         if (!has_slash || !last.name.len)
             return false;
-        if (lock_table__ordinary(table, at.lock))
+        if (lock_table__ordinary(table, at.lock) && !lock_table_find(table, at.lock, last.name))
             at = make_name(table, path.len ? &on_the_way : &last);
         else
             at.lock = path.len ? lock_table_find(table, at.lock, last.name) : 0;

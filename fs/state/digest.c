@@ -89,6 +89,19 @@ static uint64_t mix_file(const struct lock_table *table, uint64_t digest, const 
     return mix(digest, (uint64_t)file->stamp_ms);
 }
 
+static uint64_t mix_lockfile(const struct lock_table *table, uint64_t digest,
+                             const struct lockfile *lockfile)
+{
+    if (!lockfile->session)
+        return digest;
+    const struct session *session = session_at(table, lockfile->session);
+    const struct process *process = &lockfile->process;
+    digest =
+        mix(mix(mix(digest, session->node), session->incarnation), (uint64_t)lockfile->stamp_ms);
+    digest = mix(mix(digest, lockfile->pid_namespace.pid), lockfile->pid_namespace.start);
+    return mix(digest, hash_bytes(process->pid, process->comm, strlen(process->comm)));
+}
+
 static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t digest,
                                    bytes_hash *hash_content)
 {
@@ -100,6 +113,7 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(mix(digest, inode->maker), inode->last_use);
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
         digest = mix(digest, (uint64_t)inode->account << 32 | inode->losses);
+        digest = mix(digest, (uint64_t)inode->role << 1 | inode->was_locked);
         char page[LIMIT_CONTENT_BYTES];
         for (size_t at = 0, len = sizeof page; len == sizeof page; at += len) {
             len = lock_table_read_inode(table, inode->id, at, page, sizeof page);
@@ -112,6 +126,7 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(digest, inode_at(table, dentry->inode)->id);
         digest = mix(mix(digest, dentry->maker_incarnation), dentry->maker_seq);
         digest = mix_chunks(table, digest, dentry->name, dentry->name_len);
+        digest = mix_lockfile(table, mix(digest, dentry->is_former), &dentry->lockfile);
         slot = dentry->in_order.next;
     }
     return digest;

@@ -77,10 +77,12 @@ void lock_table__list_inode(struct lock_table *table, uint32_t slot)
         lock_table__charge(table, inode->account, POOL_FILES, files_of(inode));
         lock_table__charge(table, inode->account, POOL_FILE_BYTES, inode->content_len);
     }
+    lock_table__list_if_idle(table, slot);
 }
 
 void lock_table__begin_change(struct lock_table *table, uint32_t slot)
 {
+    lock_table__unlist_if_idle(table, slot);
     const struct inode *inode = inode_at(table, slot);
     struct inode_list *list = &table->inode_lists[inode->list];
     list_remove(&table->inodes, in_list, &list->inodes, slot);
@@ -169,6 +171,8 @@ void lock_table__end_inode(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);
     assert(!inode->dentries.head);
+    if (inode->former_name)
+        lock_table__drop_dentry(table, inode->former_name);
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
     index_remove(&table->inodes_by_id, hash_number(inode->id), slot);
@@ -270,6 +274,9 @@ int lock_table__check_lockable(struct applying *applying, const struct lock *loc
     const struct inode *inode = inode_at(applying->table, slot);
     if (!slot || inode->lock != lock->id || lock->limit || command->kind == CLAIM_CREATE)
         return -ESTALE;
+    if (inode->role == ROLE_SUPERSEDED && inode->list != INODES_IN_USE &&
+        !FS_MUTANT(SUPERSEDED_CAN_BE_LOCKED))
+        return -ESTALE;
     /* An orphan that is locked cannot give way, so it counts for its owner again. */
     if (inode->list != INODES_IN_USE &&
         lock_table__check_file_room(applying, inode->account, 1, inode->content_len))
@@ -280,9 +287,11 @@ int lock_table__check_lockable(struct applying *applying, const struct lock *loc
 void lock_table__locks_changed(struct lock_table *table, struct span name)
 {
     const uint32_t slot = lock_table__ordinary(table, inode_of_lock_name(name));
-    if (!slot || inode_at(table, slot)->links)
+    if (!slot)
         return;
     lock_table__begin_change(table, slot);
+    inode_at(table, slot)->was_locked = true;
+    lock_table__review_lockfiles(table, inode_at(table, slot));
     lock_table__end_change(table, slot);
 }
 
@@ -327,8 +336,11 @@ int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size
     const int error = check_size(applying, inode, size);
     if (error)
         return error;
+    if ((size || inode->content_len) && lock_table__is_protected(applying, inode))
+        return -EBUSY;
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, (uint32_t)size);
+    lock_table__review_lockfiles(table, inode);
     /* A user's bytes must not run with the owner's rights. With direct I/O the kernel leaves it to
      * the filesystem to clear these bits. */
     if (command->account)
@@ -402,6 +414,8 @@ int lock_table__set_file(struct applying *applying)
     const struct permissions permissions = {inode->mode, inode->uid, inode->gid};
     if (!lock_table__may_set(permissions, inode->account, command))
         return -EPERM;
+    if (!(command->attributes & ATTRIBUTE_SIZE) && lock_table__is_protected(applying, inode))
+        return -EBUSY;
     if (command->attributes & ATTRIBUTE_SIZE)
         error = lock_table__truncate(applying, slot, command->offset);
     if (error)

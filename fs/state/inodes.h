@@ -7,7 +7,13 @@
  *
  * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
  * the lock of the top, on a name that no file can have: a slash and the inode's id.
- * There, as on a local disk, flock and fcntl do not conflict with each other.
+ * As on a local disk, flock and fcntl do not conflict with each other, except in the root.
+ *
+ * The root is a top directory from CREATE_DEFAULT_DIRECTORY on. It is the only one that contains
+ * locks, and it contains no ordinary directories. flock_files.c has rules for its files.
+ *
+ * Lockfiles. A name that looks like a lock belongs to the session that made it, and goes when that
+ * has been silent for long: see lockfiles.c.
  *
  * Orphans. An inode without a name that nobody locks or waits for is an *orphan*. The table does
  * not know who has it open, so it stays until END_ORPHANS, or until its room is needed, the least
@@ -64,6 +70,30 @@ size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64
                              char *buffer, size_t size);
 /* When the oldest orphan was last used, as a value of `next_id`; 0: there are no orphans. */
 uint64_t lock_table_oldest_orphan(const struct lock_table *table);
+
+struct lockfile_view {
+    uint64_t id; /* of its name */
+    uint64_t lock;
+    uint64_t node;
+    uint32_t uid;
+    int64_t stamp_ms;
+    struct process process;
+    size_t path_len;
+    char path[LIMIT_PATH_BYTES]; /* from the lock on */
+};
+
+/* Whether a name is that of a lockfile, if O_EXCL, link, symlink or mkdir makes it. */
+bool lockfile_has_name(struct span name);
+/* The first lockfile of a lock (0: of any) with an id above `after`. Fast if that still exists. */
+bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
+                              struct lockfile_view *ret_view);
+/* Whether an inode is a lockfile of a node, or a file in one, and in which namespace that was made.
+ */
+bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
+                                   struct pid_namespace *ret_namespace);
+/* After how much silence the first lockfile of a session goes. It looks at all lockfiles. */
+uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
+                                          uint64_t incarnation);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };
 

@@ -138,6 +138,7 @@ struct lock_table_limits {
     uint32_t results;  /* of all nodes together: each keeps its part of them */
     uint32_t files;    /* ordinary ones, see inodes.h */
     uint32_t file_bytes;
+    uint32_t idle_files; /* of each user */
     uint64_t names_bytes;
     uint64_t contents_bytes;
 };
@@ -165,7 +166,8 @@ enum effect_type {
                         the older one that it replaces, or 0 */
     EFFECT_REVOKED,  /* a claim was revoked; its node must send LOSE */
     EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
-    EFFECT_DOWNGRADED, /* an exclusive flock claim has become shared */
+    EFFECT_DOWNGRADED,       /* an exclusive flock claim has become shared */
+    EFFECT_LOCKFILE_REMOVED, /* by expiry or by force; `name` is its path */
 };
 
 enum effect_cause {
@@ -323,6 +325,7 @@ struct session_view {
     uint32_t format; /* the latest one that its daemon knows */
     uint32_t claims_count;
     uint32_t waiters_count;
+    uint32_t lockfiles_count;
 };
 
 /* The settings of the cluster: those of its first leader, with the latest TTL. */
@@ -579,6 +582,7 @@ struct lock_table_counts {
     uint32_t files; /* ordinary ones, and their bytes, without orphans */
     uint32_t file_bytes;
     uint32_t orphans;
+    uint32_t lockfiles;
     uint32_t pieces;        /* of claims and waiters, see byte_ranges.c */
     uint64_t token;         /* the highest that was ever granted */
     uint32_t quarantine_ms; /* for this long a restored cluster still grants nothing (rule C14) */

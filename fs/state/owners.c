@@ -3,6 +3,12 @@
 
 #include "lock_table_internal.h"
 
+/* Whether flock and fcntl ignore each other on a file, as they do on a disk. */
+static bool separates_kinds(const struct lock_table *table, const struct file *file)
+{
+    return file->locks_inode && lock_at(table, file->lock)->parent;
+}
+
 /* Finding claims */
 
 uint64_t lock_table__owner_hash(uint32_t session, uint64_t handle_or_owner)
@@ -147,7 +153,7 @@ struct queue *lock_table__queue_of(const struct lock_table *table, uint32_t file
     struct file *of = file_at(table, file);
     if (lock->limit)
         return &lock->queue;
-    return of->locks_inode && kind == CLAIM_FCNTL ? &of->fcntl_queue : &of->queue;
+    return separates_kinds(table, of) && kind == CLAIM_FCNTL ? &of->fcntl_queue : &of->queue;
 }
 
 /* An fcntl owner counts once for each file, so that the limit of a lock binds it, too. */
@@ -274,7 +280,7 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
                            uint64_t start, uint64_t end)
 {
     uint32_t slot = 0;
-    if (request->file && file_at(table, request->file)->locks_inode)
+    if (request->file && separates_kinds(table, file_at(table, request->file)))
         return false; /* flock and fcntl have different resources there */
     if (next_but_fcntl(table, request->session, request->handle, 0))
         return true;

@@ -73,11 +73,14 @@ uint32_t lock_table__put_session(struct lock_table *table, const struct session 
 void lock_table__drop_empty_sessions(struct applying *applying)
 {
     struct lock_table *table = applying->table;
-    uint32_t slot = applying->session_emptied ? table->sessions_in_order.head : 0;
+    const bool is_due = applying->session_emptied || table->has_spent_session;
+    uint32_t slot = is_due ? table->sessions_in_order.head : 0;
+    table->has_spent_session = false;
     while (slot) {
         struct session *session = session_at(table, slot);
         uint32_t next = session->in_order.next;
-        if (!session->current && !session->claims_count && !session->waiters_count) {
+        if (!session->current && !session->claims_count && !session->waiters_count &&
+            !session->lockfiles_count) {
             index_remove(&table->sessions_by_node, hash_number(session->node), slot);
             list_remove(&table->sessions, in_order, &table->sessions_in_order, slot);
             session->node = 0;
@@ -212,6 +215,7 @@ static void take_over(struct lock_table *table, struct session *session,
 {
     struct session anew = session_from(command);
     anew.window = session->window;
+    anew.lockfiles_count = session->lockfiles_count;
     anew.by_node = session->by_node;
     anew.in_order = session->in_order;
     *session = anew;
@@ -322,16 +326,23 @@ int lock_table__incarnation(struct applying *applying)
 
     struct session *session = session_at(table, slot);
     bool dead = is_proof(session, command) || FS_MUTANT(INCARNATION_ENDS_LIVE);
+    const bool keeps_lockfiles = memcmp(session->boot_id, command->boot_id, BOOT_ID_BYTES) == 0 &&
+                                 !FS_MUTANT(LOCKFILES_STAY_BEHIND);
     const bool keeps_older =
-        dead ? any_stays(applying, session) : session->claims_count && !command->lapsed;
+        (dead ? any_stays(applying, session) : session->claims_count && !command->lapsed) ||
+        (session->lockfiles_count && !keeps_lockfiles);
     if (keeps_older && table->sessions.used == table->sessions.capacity)
         return -EAGAIN;
-    if (keeps_older && !dead) {
+    if (keeps_older && !dead && !command->lapsed) {
         retire(applying, slot, CAUSE_INCARNATION);
-        return begin_session(applying);
+        const int error = begin_session(applying);
+        assert(!error);
+    } else {
+        lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
+        replace_dead(applying, slot, keeps_older);
     }
-    lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
-    replace_dead(applying, slot, keeps_older);
+    if (keeps_older && keeps_lockfiles)
+        lock_table__pass_lockfiles_on(table, slot, lock_table__session(table, command->node));
     return 0;
 }
 

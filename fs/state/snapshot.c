@@ -538,7 +538,7 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
     case COMMAND_MEMBER:
         return MEMBER_BYTES;
     case COMMAND_CREATE_DEFAULT_DIRECTORY:
-        return LOCK_BYTES + INODE_BYTES + command->name.len;
+        return LOCK_BYTES + 2 * INODE_BYTES + command->name.len;
     case COMMAND_SET_LOCK:
         return command->release == RELEASE_NEVER ? INODE_BYTES : 0;
     case COMMAND_FILE_CREATE:

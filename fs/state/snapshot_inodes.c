@@ -1,5 +1,7 @@
 /* Ordinary files as records of a snapshot, and back: first the inodes, in the order of their lists,
  * then all names, in the order of their ids. snapshot.c and restore.c have the other parts. */
+#include <string.h>
+
 #include "snapshot.h"
 
 static_assert(sizeof(((lockfs_SnapshotInode *)0)->content.bytes) == LIMIT_CONTENT_BYTES &&
@@ -22,6 +24,8 @@ bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cu
     ret_message->links = inode->links;
     ret_message->losses = inode->losses;
     ret_message->maker = inode->maker;
+    ret_message->role = inode->role;
+    ret_message->was_locked = inode->was_locked;
     ret_message->last_use = inode->last_use;
     ret_message->mtime_ns = (uint64_t)inode->mtime_ns;
     ret_message->ctime_ms = (uint64_t)inode->stamp_ms;
@@ -50,6 +54,16 @@ bool lock_table__save_dentry(const struct lock_table *table, struct lock_table_c
     ret_message->maker_seq = dentry->maker_seq;
     ret_message->name.size = (pb_size_t)dentry->name_len;
     chunks_read(&table->chunks, dentry->name, 0, (char *)ret_message->name.bytes, dentry->name_len);
+    ret_message->is_former = dentry->is_former;
+    const struct lockfile *lockfile = &dentry->lockfile;
+    ret_message->node = session_at(table, lockfile->session)->node;
+    ret_message->incarnation = session_at(table, lockfile->session)->incarnation;
+    ret_message->stamp_ms = (uint64_t)lockfile->stamp_ms;
+    ret_message->pid = lockfile->process.pid;
+    ret_message->comm.size = (pb_size_t)strlen(lockfile->process.comm);
+    memcpy(ret_message->comm.bytes, lockfile->process.comm, ret_message->comm.size);
+    ret_message->namespace_pid = lockfile->pid_namespace.pid;
+    ret_message->namespace_start = lockfile->pid_namespace.start;
     return true;
 }
 
@@ -64,6 +78,8 @@ static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode 
     return message->id && message->id < table->next_id && message->lock &&
            message->last_use < table->next_id && !lock_table__ordinary(table, message->id) &&
            message->type <= FILE_DIRECTORY && message->mode <= 07777 &&
+           message->role <= ROLE_SUPERSEDED &&
+           (!message->role || (message->type == FILE_PLAIN && message->links <= 1)) &&
            (message->type != FILE_DIRECTORY || message->links <= 1) &&
            message->size <= inode_size_max(message->type) && all.files < table->limits.files &&
            message->links <= table->limits.files - all.files &&
@@ -83,6 +99,8 @@ static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *mess
     inode->links = message->links;
     inode->losses = message->losses;
     inode->maker = message->maker;
+    inode->role = (uint8_t)message->role;
+    inode->was_locked = message->was_locked;
     inode->last_use = message->last_use;
     inode->mtime_ns = (int64_t)message->mtime_ns;
     inode->stamp_ms = (int64_t)message->ctime_ms;
@@ -113,6 +131,7 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
 {
     const struct span name = {(const char *)message->name.bytes, message->name.size};
     const struct dentry dentry = {.id = message->id,
+                                  .is_former = message->is_former,
                                   .maker_incarnation = message->maker_incarnation,
                                   .maker_seq = message->maker_seq,
                                   .directory = lock_table__ordinary(table, message->directory),
@@ -122,9 +141,22 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
     if (!dentry.directory || !dentry.inode || !name.len || dentry.id >= table->next_id ||
         directory->type != FILE_DIRECTORY || !directory->links || inode->id == inode->lock ||
         inode->lock != directory->lock || table->dentries.used == table->dentries.capacity ||
-        lock_table__dentry(table, dentry.directory, name))
+        lock_table__dentry(table, dentry.directory, name) ||
+        lock_table__former_name(table, dentry.directory, name))
         return false;
-    lock_table__put_dentry(table, &dentry, name);
+    struct lockfile lockfile = {
+        .session = lock_table__session_of(table, message->node, message->incarnation),
+        .stamp_ms = (int64_t)message->stamp_ms,
+        .process = {.pid = message->pid},
+        .pid_namespace = {message->namespace_pid, message->namespace_start}};
+    memcpy(lockfile.process.comm, message->comm.bytes, message->comm.size);
+    if (!message->node != !lockfile.session ||
+        (dentry.is_former &&
+         (message->node || inode->links || inode->former_name || directory->id != LOCK_TABLE_ROOT)))
+        return false;
+    const uint32_t slot = lock_table__put_dentry(table, &dentry, name);
+    if (lockfile.session)
+        lock_table__put_lockfile(table, slot, &lockfile);
     return true;
 }
 
@@ -138,6 +170,7 @@ bool lock_table__are_inodes_restored(const struct lock_table *table,
             links++;
         /* Directories that contain each other are too deep, too. */
         if (links != inode->links ||
+            (inode->subdirectories && dentry_at(table, inode->names.head)->lockfile.session) ||
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))
             return false;
     }

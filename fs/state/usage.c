@@ -60,6 +60,11 @@ static uint32_t find(const struct lock_table *table, uint32_t account)
     return slot;
 }
 
+struct usage *lock_table__usage(const struct lock_table *table, uint32_t account)
+{
+    return usage_at(table, find(table, account));
+}
+
 uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, enum table_pool pool)
 {
     const uint32_t slot = find(table, account);

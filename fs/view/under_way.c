@@ -8,7 +8,7 @@
  */
 #include "view.h"
 
-enum subject { SUBJECT_LOCK, SUBJECT_NAME, SUBJECT_HANDLE };
+enum subject { SUBJECT_LOCK, SUBJECT_NAME, SUBJECT_HANDLE, SUBJECT_INODE };
 
 static size_t place_of(enum subject subject, uint64_t id, struct span name)
 {
@@ -18,6 +18,11 @@ static size_t place_of(enum subject subject, uint64_t id, struct span name)
 static size_t place_of_lock(uint64_t lock)
 {
     return place_of(SUBJECT_LOCK, lock, (struct span){"", 0});
+}
+
+static size_t place_of_inode(uint64_t id)
+{
+    return place_of(SUBJECT_INODE, id, (struct span){"", 0});
 }
 
 static size_t place_of_handle(const struct command *command)
@@ -77,8 +82,13 @@ static bool mark(struct requests *requests, const struct command *command, uint6
     default:
         if (!command_is_for_files(command->type))
             return FS_MUTANT(UNAFFECTED_BY_OTHERS);
-        if (!FS_MUTANT(UNAFFECTED_BY_FILES))
-            requests->under_way.files = index;
+        if (FS_MUTANT(UNAFFECTED_BY_FILES))
+            return true;
+        requests->under_way.files = index;
+        if (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_SETATTR)
+            requests->under_way.marks[place_of_inode(command->inode)] = index;
+        else
+            requests->under_way.names = index;
         return true;
     }
 }
@@ -120,4 +130,10 @@ bool requests__name_may_change(const struct requests *requests, uint64_t lock, s
 bool requests__files_may_change(const struct requests *requests)
 {
     return is_unapplied(requests, requests->under_way.files);
+}
+
+bool requests__inode_may_change(const struct requests *requests, uint64_t id)
+{
+    return is_unapplied(requests, requests->under_way.names) ||
+           is_marked(requests, place_of_inode(id));
 }
