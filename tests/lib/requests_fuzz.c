@@ -260,6 +260,10 @@ static void happen(struct run *run, uint8_t what)
 void fuzz_requests(const uint8_t *data, size_t size)
 {
     struct run run = {.bench = bench_open(&bench_limits), .input = {data, size}};
+    if (size % 2) { /* the root holds files, as in a daemon; otherwise it takes claims */
+        run.bench->creates_default_directory = true;
+        bench_restart(run.bench, &bench_limits);
+    }
     while (run.input.size && !run.bench->failed) {
         const uint8_t what = next(&run.input);
         if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_POLL)

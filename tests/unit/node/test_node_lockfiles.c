@@ -1,0 +1,243 @@
+/* Lockfiles in a cluster (rule C19): when they go with their machine, and who may remove them. */
+#include "bench_calls.h"
+#include "rows.h"
+
+enum {
+    MAKER = 7,
+    OTHER = 8,
+    MACHINE = 1, /* the first processes of two pid namespaces */
+    CONTAINER = 30,
+    SILENCE_MS = NODES_TTL_MS + 15000, /* after which a node loses its lockfiles */
+    SLACK_MS = 1000,
+};
+
+static int ask(struct nodes *nodes, uint32_t at, struct node_request request, uint32_t pid,
+               const struct node_reply **ret_reply)
+{
+    if (!request.pid_namespace.pid)
+        request.pid_namespace = (struct pid_namespace){MACHINE, 10};
+    const uint32_t slot = nodes_ask(nodes, at, request, pid);
+    const int error = nodes_wait(nodes, at, slot, NODES_PATIENCE_MS);
+    if (ret_reply)
+        *ret_reply = nodes_reply(nodes, at, slot);
+    return error;
+}
+
+static struct node_request named(struct nodes *nodes, uint32_t at, enum node_op op,
+                                 const char *name)
+{
+    return (struct node_request){
+        .op = op, .inode = nodes_lock(nodes, at, "l"), .name = span_of(name), .mode = 0644};
+}
+
+/* Creates a file by O_EXCL that holds a process number, and closes it. Returns its inode. */
+static uint64_t make(struct nodes *nodes, uint32_t at, const char *name, uint32_t pid)
+{
+    const struct node_reply *reply;
+    struct node_request create = named(nodes, at, NODE_OP_CREATE, name);
+    create.open.exclusive = create.open.write = true;
+    if (!tap_ok(!ask(nodes, at, create, pid, &reply), "server %u makes %s", (unsigned)at, name))
+        return 0;
+    const struct nodes_file file = {at, reply->inode, reply->handle};
+    const struct node_request write = {.op = NODE_OP_WRITE,
+                                       .inode = file.inode,
+                                       .handle = file.handle,
+                                       .write.data = span_of("7\n")};
+    tap_equal(ask(nodes, at, write, pid, NULL), 0, "and writes a process number into it");
+    nodes_release(nodes, &file);
+    return file.inode;
+}
+
+static int remove_name(struct nodes *nodes, uint32_t at, const char *name, uint32_t pid)
+{
+    return ask(nodes, at, named(nodes, at, NODE_OP_UNLINK, name), pid, NULL);
+}
+
+static int look(struct nodes *nodes, const char *name)
+{
+    return nodes_lookup(nodes, C, nodes_lock(nodes, C, "l"), name);
+}
+
+/* N has the lockfile `j.lock` and the ordinary file `data` in the directory for files `l`. */
+static struct nodes *begin(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, "l", ".release", "never");
+    make(nodes, N, "j.lock", MAKER);
+    make(nodes, N, "data", MAKER);
+    rows_renew(nodes, N, A);
+    return nodes;
+}
+
+/* Checks that the lockfile goes `after_ms` from now, and ends the test. */
+static void check_goes(struct nodes *nodes, uint64_t after_ms, const char *when)
+{
+    nodes_run(nodes, after_ms - SLACK_MS);
+    tap_equal(look(nodes, "j.lock"), 0, "%s, a lockfile is there a second before its time", when);
+    nodes_run(nodes, 2 * (uint64_t)SLACK_MS);
+    tap_equal(look(nodes, "j.lock"), -ENOENT, "%s, it is gone a second after its time", when);
+    tap_equal(look(nodes, "data"), 0, "%s, an ordinary file stays", when);
+    nodes_close(nodes);
+}
+
+static void test_silence(void)
+{
+    struct nodes *nodes = begin();
+    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    tap_equal(look(nodes, "j.lock"), 0, "a node that is heard keeps its lockfile");
+    rows_renew(nodes, N, A);
+    nodes_cut(nodes, N);
+    nodes_run(nodes, SILENCE_MS - 3000);
+    nodes_heal(nodes, N);
+    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    tap_equal(look(nodes, "j.lock"), 0, "so does one that is back in time, without its lease");
+    rows_renew(nodes, N, A);
+    nodes_crash(nodes, N, true);
+    check_goes(nodes, SILENCE_MS, "after a machine's death");
+}
+
+static void test_longer(const char *setting, uint64_t after_ms)
+{
+    struct nodes *nodes = begin();
+    tap_equal(nodes_set(nodes, A, "l", setting, "40"), 0, "%s is 40 s", setting);
+    nodes_crash(nodes, N, true);
+    check_goes(nodes, after_ms, setting);
+}
+
+static void test_new_leader(void)
+{
+    struct nodes *nodes = begin();
+    nodes_crash(nodes, N, true);
+    nodes_run(nodes, SILENCE_MS - 5000);
+    nodes_crash(nodes, A, true);
+    tap_ok(nodes_elect(nodes, A) != 0, "another server leads");
+    check_goes(nodes, SILENCE_MS, "under a new leader");
+}
+
+/* All voters are paused together, so that the leader may stay. */
+static void test_paused_leader(void)
+{
+    struct nodes *nodes = begin();
+    nodes_cut(nodes, N);
+    for (uint32_t at = A; at <= C; at++)
+        nodes_stop(nodes, at);
+    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    for (uint32_t at = A; at <= C; at++)
+        nodes_continue(nodes, at);
+    tap_ok(nodes_elect(nodes, 0) != 0, "a server leads after the pause");
+    check_goes(nodes, SILENCE_MS, "after a pause of the voters");
+}
+
+static void test_restart(void)
+{
+    struct nodes *nodes = begin();
+    nodes_crash(nodes, N, false);
+    nodes_run(nodes, NODES_TTL_MS + 5000);
+    nodes_start(nodes, N);
+    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    tap_equal(look(nodes, "j.lock"), 0, "a restart on the same boot keeps a lockfile");
+    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY, "and its protection");
+    rows_renew(nodes, N, A);
+    nodes_crash(nodes, N, true);
+    nodes_start(nodes, N);
+    check_goes(nodes, SILENCE_MS, "after a reboot");
+}
+
+static void test_removed_member(void)
+{
+    struct nodes *nodes = begin();
+    for (uint32_t at = A; at <= N; at++) { /* the leader then logs a record of each member */
+        nodes_at(nodes, A)->peers[at - 1].identity = at;
+        nodes_at(nodes, A)->peers[at - 1].address = "192.0.2.1:7101";
+    }
+    nodes_run(nodes, NODES_TTL_MS);
+    rows_renew(nodes, N, A);
+    nodes_crash(nodes, N, true);
+    const struct command leave = {.type = COMMAND_LEAVE, .target = N};
+    nodes_event(nodes, A,
+                &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &leave});
+    nodes_run(nodes, SILENCE_MS + SLACK_MS);
+    tap_equal(look(nodes, "j.lock"), -ENOENT, "the lockfile of a removed member goes");
+    tap_ok(node_member_has_left(nodes_at(nodes, A)->node, N), "and the member has left");
+    nodes_close(nodes);
+}
+
+static void test_protection(void)
+{
+    struct nodes *nodes = begin();
+    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY, "another node cannot remove it");
+    struct node_request removal = named(nodes, N, NODE_OP_UNLINK, "j.lock");
+    struct pid_namespace makers;
+    tap_ok(node_wants_namespace(nodes_at(nodes, N)->node, &removal, &makers) &&
+               makers.pid == MACHINE,
+           "its node asks whether the maker's pid namespace lives");
+    removal.pid_namespace = (struct pid_namespace){CONTAINER, 300};
+    tap_equal(ask(nodes, N, removal, OTHER, NULL), -EBUSY,
+              "another pid namespace cannot remove it");
+    removal.ended_namespace = makers;
+    tap_equal(ask(nodes, N, removal, OTHER, NULL), 0, "unless the maker's has ended");
+    make(nodes, N, "j.lock", MAKER);
+    tap_equal(remove_name(nodes, N, "j.lock", OTHER), 0,
+              "any process of the maker's namespace can");
+    nodes_close(nodes);
+}
+
+/* dotlockfile(1) makes a temporary file, links it to the name, and removes what it takes for stale.
+ */
+static void test_liblockfile(uint32_t at)
+{
+    struct nodes *nodes = begin();
+    const struct node_reply *reply;
+    make(nodes, at, ".lk000080vm", OTHER);
+    tap_equal(remove_name(nodes, at, "j.lock", OTHER), -ENOENT,
+              "server %u: liblockfile does not find a lockfile that it has never opened",
+              (unsigned)at);
+    tap_equal(look(nodes, "j.lock"), 0, "which stays");
+    ask(nodes, at, named(nodes, at, NODE_OP_LOOKUP, "j.lock"), OTHER, &reply);
+    const struct node_request open = {.op = NODE_OP_OPEN, .inode = reply->inode};
+    tap_equal(ask(nodes, at, open, OTHER, &reply), 0, "it opens the lockfile");
+    nodes_release(nodes, &(struct nodes_file){at, open.inode, reply->handle});
+    tap_equal(remove_name(nodes, at, "j.lock", OTHER), at == N ? 0 : -EBUSY,
+              "then it can remove it, but only on the maker's node");
+    if (at != N) {
+        nodes_process_ended(nodes, at, OTHER);
+        nodes_run(nodes, SLACK_MS);
+        tap_equal(look(nodes, ".lk000080vm"), -ENOENT, "after EBUSY, its temporary file goes");
+    }
+    nodes_close(nodes);
+}
+
+static void test_default_directory(void)
+{
+    uint64_t lock;
+    struct bench *bench = bench_open(&bench_limits);
+    bench->creates_default_directory = true;
+    bench_restart(bench, &bench_limits);
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", &lock), 0, "a cluster gets `files`");
+    tap_equal(attr_of(bench, lock).mode, 01777, "for everybody");
+    tap_equal(error_of(bench_request(bench, symlink_of(NODE_ROOT_INODE, "t", "s"), 1, 1)), 0,
+              "and its root takes a symbolic link");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), 0,
+              "`files` is removed");
+    bench_restart(bench, &bench_limits);
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", NULL), -ENOENT,
+              "a restart does not make it again");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "s", NULL), 0, "and keeps the link");
+    bench_close(bench);
+}
+
+int main(void)
+{
+    test_default_directory();
+    test_silence();
+    test_longer(".ttl", 40000 + 15000);
+    test_longer(".delay", NODES_TTL_MS + 40000);
+    test_new_leader();
+    test_paused_leader();
+    test_restart();
+    test_removed_member();
+    test_protection();
+    test_liblockfile(N);
+    test_liblockfile(B);
+    return tap_done();
+}
