@@ -286,6 +286,8 @@ static const char *compare(struct naive_files *files)
     struct lock_table_counts counts;
     struct inode_view view;
     lock_table_get_counts(files->table, &counts);
+    if (files->bodies[0].id != LOCK_TABLE_ROOT) /* the root may be a top directory, too */
+        counts.files -= lock_table_get_inode(files->table, LOCK_TABLE_ROOT, &view);
     EACH_PATH(path)
     {
         if (resolve(files, path->text) != path->body->id)

@@ -336,6 +336,10 @@ void desk_act(struct server *server)
         desk_files_act(server);
         return;
     }
+    if (server->sim->plan.workload == PROFILE_ROOT) {
+        desk_root_act(server);
+        return;
+    }
     if (what < 35)
         desk_claim(server);
     else if (what < 78) {
@@ -373,7 +377,10 @@ void desk_wind_down(struct server *server)
     for (uint32_t pid = 2; pid <= DESK_PIDS; pid++)
         desk->lives[pid - 1]++;
     tell_of_dead(server);
-    desk_files_wind_down(server);
+    if (server->sim->plan.workload == PROFILE_ROOT)
+        desk_root_wind_down(server);
+    else
+        desk_files_wind_down(server);
 }
 
 bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size)
@@ -429,6 +436,10 @@ void desk_reply(struct server *server, const struct node_reply *reply)
     count_answer(server, &asked, error);
     if (asked.question.inode != 0) {
         desk_question_answered(server, &asked, reply);
+        return;
+    }
+    if (asked.program != 0 && sim->plan.workload == PROFILE_ROOT) {
+        desk_root_told(server, asked.program, asked.op, reply);
         return;
     }
     if (asked.program != 0) {

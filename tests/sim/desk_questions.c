@@ -48,7 +48,8 @@ static uint64_t hash_lock(const struct lock_table *table, uint64_t id)
 
     if (!lock_table_get_lock(table, id, &lock))
         return 0;
-    if (lock.release == RELEASE_NEVER)
+    /* The time of the root is the present one while its files may change. */
+    if (lock.release == RELEASE_NEVER && id != LOCK_TABLE_ROOT)
         return hash_ordinary(table, id);
     return mix(mix(id, lock.mode), lock.locks_count);
 }
@@ -163,6 +164,8 @@ static void offer_names(struct choice *choice, const struct lock_table *table,
     struct lock_view child = {.id = 0};
     struct file_view file = {.id = 0};
 
+    while (lock_table_next_lock(table, lock->id, child.id, &child))
+        offer(choice, QUESTION_LOOKUP, lock->id, inode, (struct span){child.name, child.name_len});
     if (lock->release == RELEASE_NEVER) {
         while (lock_table_next_dentry(table, lock->id, dentry.id, &dentry)) {
             const struct span name = {dentry.name, dentry.name_len};
@@ -172,8 +175,6 @@ static void offer_names(struct choice *choice, const struct lock_table *table,
         }
         return;
     }
-    while (lock_table_next_lock(table, lock->id, child.id, &child))
-        offer(choice, QUESTION_LOOKUP, lock->id, inode, (struct span){child.name, child.name_len});
     while (lock_table_next_file(table, lock->id, file.id, &file)) {
         const struct span name = {file.name, file.name_len};
         offer(choice, QUESTION_LOOKUP, lock->id, inode, name);

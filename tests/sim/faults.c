@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "members.h"
+#include "root.h"
 #include "sim.h"
 
 static struct server *random_server(struct sim *sim)
@@ -206,6 +207,27 @@ static void restart_daemon(struct sim *sim, struct server *server, bool reboots)
     server_crash(server, sim->now_us + rng_skewed(&sim->rng, 100, 500 * sim->plan.election_ms));
 }
 
+/* A server is cut off, stopped or down, or all the others are stopped. */
+static void be_absent(struct sim *sim, struct server *server)
+{
+    const uint64_t kept_ms = sim->plan.ttl_ms + ROOT_GRACE_MS;
+    const uint64_t until_us = sim->now_us + rng_between(&sim->rng, 700 * kept_ms, 1300 * kept_ms);
+    const uint64_t how = rng_below(&sim->rng, 6);
+
+    if (sim->now_us < sim->absent_until_us)
+        return;
+    sim->absent_until_us = until_us;
+    if (how < 2)
+        adversary_isolate(server, until_us);
+    else if (how == 2)
+        server_pause(server, until_us);
+    else if (how < 5)
+        server_crash(server, until_us);
+    for (unsigned slot = 0; how == 5 && slot < SIM_SERVERS_MAX; slot++)
+        if (slot != server->slot)
+            server_pause(&sim->servers[slot], until_us);
+}
+
 /* What only nodes have. */
 static void strike_node(struct sim *sim, enum fault fault)
 {
@@ -239,6 +261,9 @@ static void strike_node(struct sim *sim, enum fault fault)
                                     .slot = server->slot,
                                     .boot = server->boot,
                                     .strike = STRIKE_SILENCE});
+        break;
+    case FAULT_ABSENCE:
+        be_absent(sim, server);
         break;
     case FAULT_SILENCE:
         waits_silence(server);

@@ -25,7 +25,9 @@ struct program {
         PROGRAM_ENDS, /* after its last request */
     } step;
     bool asks;
-    bool must_fail; /* it removes the file on which it had lost its lock before */
+    bool links;         /* `root`: it makes a temporary name, and links `old_name` to that */
+    bool is_flock_file; /* `root`: it has opened by O_CREAT what was made in that way */
+    bool must_fail;     /* it removes the file on which it had lost its lock before */
     uint64_t asked_us;
     uint64_t name;     /* its number */
     uint64_t old_name; /* during a rename */
@@ -44,6 +46,7 @@ struct desk_files {
     uint64_t given_up[FILES_GIVEN_UP]; /* names whose maker got ETIMEDOUT */
     size_t given_up_count;
     uint64_t given_up_us; /* of the last one */
+    uint64_t cleaned_us;  /* `root`: when it last removed a name in the end */
 };
 
 /* desk_files.c */

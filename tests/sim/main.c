@@ -55,7 +55,7 @@ static const char usage[] =
     "  --servers N       voters at the beginning, 1 to 7 (default: the seed's choice)\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond damage\n"
     "                    loans, of nodes also leases storm waits siege expiry names restore\n"
-    "                    files operator busy (default: the seed's choice)\n"
+    "                    files root operator busy (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
     "                    seed chooses\n"
     "  --kind KIND       of servers: raft, the consensus core (default), or node, with callers\n"

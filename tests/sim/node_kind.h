@@ -15,6 +15,7 @@
  *     oracles_shortcuts.c commands that are kept back, and refusals without a log entry
  *     oracles_left.c   nothing is left of what was given back
  *     files.h          programs in a file directory, and their oracles
+ *     root.h           programs with lockfiles and flock files, and their oracles
  *     linear.h         a checker for looks
  */
 #ifndef TESTS_SIM_NODE_KIND_H
@@ -24,6 +25,7 @@
 #include "fs/node.h"
 #include "fs/wire/peer_codec.h"
 #include "linear.h"
+#include "root.h"
 #include "sim.h"
 
 enum {
@@ -112,6 +114,7 @@ struct world {
     struct ledger *ledger;         /* oracles_ledger.c */
     struct membership *membership; /* members.c */
     struct files_oracle *files;
+    struct root_oracle *root;
 };
 
 /* What a caller wants to do with a descriptor when it has it. */

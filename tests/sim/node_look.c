@@ -28,6 +28,11 @@ uint64_t node_look_held_ms(const struct node *node, uint64_t handle)
     return session_lease_left_ms(node->session, held->ttl_ms);
 }
 
+uint64_t node_look_lease_left_ms(const struct node *node, uint32_t ttl_ms)
+{
+    return session_lease_left_ms(node->session, ttl_ms);
+}
+
 /* How many locks keep the inode of a name as their own name. */
 static uint32_t locks_named(const struct node *node, uint32_t name)
 {

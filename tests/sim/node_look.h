@@ -16,6 +16,8 @@ struct raft *node_look_raft(const struct node *node);
 bool node_look_keeps_entries(const struct node *node);
 /* For how long it would call a claim held if it heard nothing more, by its count. */
 uint64_t node_look_held_ms(const struct node *node, uint64_t handle);
+/* The same of any claim with this TTL. */
+uint64_t node_look_lease_left_ms(const struct node *node, uint32_t ttl_ms);
 /* Open files, and inodes of files. */
 uint32_t node_look_files(const struct node *node);
 /* Whether what users have adds up to what there is. */

@@ -220,7 +220,8 @@ bool oracle_no_files_left(struct sim *sim, char *ret_why, size_t why_size)
     if (leader != NULL)
         lock_table_get_counts(node_table(node_of(leader)), &counts);
     snprintf(ret_why, why_size,
-             "%" PRIu32 " files with the top, %" PRIu32 " bytes and %" PRIu32 " orphans are left",
+             "%" PRIu32 " files with the two tops, %" PRIu32 " bytes and %" PRIu32
+             " orphans are left",
              counts.files, counts.file_bytes, counts.orphans);
-    return counts.files == 1 && counts.file_bytes == 0 && counts.orphans == 0;
+    return counts.files == 2 && counts.file_bytes == 0 && counts.orphans == 0;
 }

@@ -33,7 +33,7 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
 {
     const struct world *world = world_of(sim);
 
-    if (sim->plan.profile == PROFILE_FILES)
+    if (sim->plan.profile == PROFILE_FILES || sim->plan.profile == PROFILE_ROOT)
         return oracle_no_files_left(sim, ret_why, why_size);
     if (sim->plan.profile != PROFILE_NAMES)
         return true;

@@ -38,6 +38,7 @@ void world_end(struct sim *sim)
     free(world->membership);
     ledger_destroy(world->ledger);
     files_oracle_destroy(world->files);
+    root_oracle_destroy(world->root);
     free(world);
     sim->world = NULL;
 }

@@ -12,6 +12,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_SIEGE] = "siege",     [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
     [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage", [PROFILE_LOANS] = "loans",
+    [PROFILE_ROOT] = "root",
 };
 
 /* How often a seed has which profile. */
@@ -145,6 +146,19 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                        [FAULT_TRANSFER] = 3,
                        [FAULT_ONE_WAY_CUT] = 2,
                        [FAULT_SNAPSHOT] = 4},
+    [PROFILE_ROOT] = {[FAULT_ABSENCE] = 6,
+                      [FAULT_LONG_PAUSE] = 1,
+                      [FAULT_LONG_CUT] = 2,
+                      [FAULT_RESTART_DAEMON] = 4,
+                      [FAULT_REBOOT] = 2,
+                      [FAULT_LAG] = 3,
+                      [FAULT_LATE_WORD] = 1,
+                      [FAULT_STALL] = 2,
+                      [FAULT_SLOW_DISK] = 1,
+                      [FAULT_FULL_DISK] = 1,
+                      [FAULT_RATE] = 1,
+                      [FAULT_TRANSFER] = 1,
+                      [FAULT_SNAPSHOT] = 3},
     [PROFILE_BUSY] = {[FAULT_LONG_PAUSE] = 1,
                       [FAULT_LONG_CUT] = 1,
                       [FAULT_RESTART_DAEMON] = 1,
@@ -276,10 +290,23 @@ static void make_names(struct plan *plan, struct rng *rng)
     plan->call_us /= 2;
 }
 
+/* Time passes quickly, so that lockfiles expire several times in a run, and leaders last for that
+ * long. */
+static void make_root(struct plan *plan, struct rng *rng)
+{
+    plan->election_ms = (uint32_t)rng_between(rng, 300, 500);
+    plan->heartbeat_ms = plan->election_ms / 2 - 1;
+    plan->ttl_ms = plan->election_ms * (uint32_t)rng_between(rng, 10, 20);
+    plan->fault_us = 1000000 * rng_between(rng, 2, 8);
+    plan->call_us = 1000 * plan->election_ms / rng_between(rng, 2, 8);
+    plan->batch_max = 8;
+}
+
 /* Each server reads several times in a loan, and the cluster mostly recovers between two faults. */
 static void make_loans(struct plan *plan, struct rng *rng)
 {
-    static const enum profile workloads[] = {PROFILE_LOANS, PROFILE_NAMES, PROFILE_FILES};
+    static const enum profile workloads[] = {PROFILE_LOANS, PROFILE_NAMES, PROFILE_FILES,
+                                             PROFILE_ROOT};
 
     plan->workload = workloads[rng_below(rng, sizeof(workloads) / sizeof(workloads[0]))];
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 15, 60);
@@ -306,6 +333,8 @@ static void choose_for_nodes(struct plan *plan, struct rng *rng)
         plan->call_us *= 10; /* nodes are heard by their renewals alone, mostly */
     if (plan->profile == PROFILE_NAMES || plan->profile == PROFILE_FILES)
         make_names(plan, rng);
+    if (plan->profile == PROFILE_ROOT)
+        make_root(plan, rng);
     if (plan->profile == PROFILE_STORM)
         make_storm(plan, rng);
     if (plan->profile == PROFILE_BUSY)

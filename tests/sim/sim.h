@@ -156,6 +156,12 @@ enum sim_exit {
     X(delays_checked, 2)                                                                           \
     X(deadlocks_told, 0)                                                                           \
     X(cluster_ttls_set, 0)                                                                         \
+    X(lockfiles_made, 0)                                                                           \
+    X(lockfiles_locked, 0)                                                                         \
+    X(lockfiles_expired, 0)                                                                        \
+    X(expired_asked_for, 0)                                                                        \
+    X(flock_files_locked, 0)                                                                       \
+    X(flock_files_evicted, 0)                                                                      \
     X(looks, 2)                                                                                    \
     X(looks_checked, 2)                                                                            \
     X(lists_checked, 2)                                                                            \
@@ -471,6 +477,7 @@ enum fault {
     FAULT_SIEGE,       /* siege.c */
     FAULT_DAMAGE,      /* damage.c; also of the core */
     FAULT_LOANS,       /* adversary_loans.c; likewise */
+    FAULT_ABSENCE,     /* for about as long as lockfiles outlast it */
     FAULTS_COUNT,
 };
 
@@ -497,6 +504,7 @@ enum profile {
     PROFILE_FILES,   /* the faults of `names`, in a file directory: see files.h */
     PROFILE_OPERATOR, /* of nodes: members are invited, replaced and drained: members.c */
     PROFILE_BUSY,     /* of nodes: callers are so many that commands go in batches, under faults */
+    PROFILE_ROOT, /* of nodes: lockfiles and flock files, and absences that outlast them: root.h */
     PROFILES_COUNT,
 };
 
@@ -777,7 +785,8 @@ struct sim {
     struct plan plan;
     struct rng rng;
     uint64_t now_us;
-    bool recovering; /* the second phase */
+    bool recovering;          /* the second phase */
+    uint64_t absent_until_us; /* of FAULT_ABSENCE, of which there is one at a time */
     uint64_t recovering_us;
     uint64_t phase_done;
     struct schedule schedule;

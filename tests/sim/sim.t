@@ -86,6 +86,17 @@ def test_nodes():
     ok(result.returncode == 0, "a restored cluster beside the survivors of the old one", result.stdout)
 
 
+def test_root():
+    counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for", "flock_files_locked",
+                "flock_files_evicted")
+    for takeovers, events in (([], "300000"), (["--takeovers"], "100000")):
+        result = run(SIM, "--kind", "node", "--profile", "root", *takeovers, "--seed", "1",
+                     "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+        ok(result.returncode == 0 and (tried or takeovers),
+           " ".join(["lockfiles go with their machines, and flock files exclude", *takeovers]), result.stdout)
+
+
 def test_operator():
     result = run(SIM, "--kind", "node", "--profile", "operator", "--seed", "1", "--total-events", "300000")
     ok(result.returncode == 0 and re.search(r"members_replaced +[1-9]", result.stdout),
@@ -132,6 +143,7 @@ test_usage()
 test_all_profiles()
 test_runs()
 test_nodes()
+test_root()
 test_operator()
 test_busy()
 test_damage()

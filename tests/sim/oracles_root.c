@@ -1,0 +1,255 @@
+/*
+ * What must hold of lockfiles and flock files. Which names are lockfiles, and whose, is concluded
+ * here from the commands, and not read from the lock table.
+ *  - A name goes only if somebody removes it, if it is undone, if it is a lockfile that expires, or
+ *    if it is a flock file that nobody locks and makes room for another one.
+ *  - No name expires whose inode was ever locked, and no inode is locked after its name has
+ * expired.
+ *  - A lockfile stays for the TTL and 15 seconds, in true time, after its maker asked for it and
+ *    after its machine was last heard, by whichever daemon of the same boot.
+ *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
+ *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/view/tree.h"
+#include "server_node.h"
+
+/* A machine between its start and its end. */
+struct boot {
+    uint64_t node;
+    uint8_t id[BOOT_ID_BYTES];
+    uint64_t kept_until_us; /* its lockfiles */
+};
+
+struct known_name {
+    uint64_t inode; /* 0: there is no such name */
+    enum name_type {
+        NAME_ORDINARY,
+        NAME_FLOCK_FILE,
+        NAME_LOCKFILE,
+        NAME_IN_DOUBT, /* a lockfile for which a lock was refused */
+    } type;
+    size_t boot;
+    uint64_t kept_until_us;
+};
+
+struct root_oracle {
+    struct known_name names[ROOT_NAMES];
+    struct boot *boots;
+    size_t boots_count, boots_capacity;
+    size_t logged_boots[SIM_IDS_MAX]; /* by node: of its last incarnation */
+    uint64_t *expired;                /* inodes */
+    size_t expired_count, expired_capacity;
+};
+
+static struct root_oracle *oracle_of(struct sim *sim)
+{
+    struct world *world = world_of(sim);
+
+    if (world->root == NULL) {
+        world->root = sim_alloc(sizeof(*world->root));
+        memset(world->root, 0, sizeof(*world->root));
+    }
+    return world->root;
+}
+
+void root_oracle_destroy(struct root_oracle *oracle)
+{
+    if (oracle == NULL)
+        return;
+    free(oracle->boots);
+    free(oracle->expired);
+    free(oracle);
+}
+
+static size_t find_boot(struct root_oracle *oracle, uint64_t node, const uint8_t *id)
+{
+    for (size_t i = oracle->boots_count; i > 0; i--)
+        if (oracle->boots[i - 1].node == node &&
+            memcmp(oracle->boots[i - 1].id, id, BOOT_ID_BYTES) == 0)
+            return i - 1;
+    oracle->boots = sim_grow(oracle->boots, &oracle->boots_capacity, oracle->boots_count + 1,
+                             sizeof(*oracle->boots));
+    oracle->boots[oracle->boots_count] = (struct boot){.node = node};
+    memcpy(oracle->boots[oracle->boots_count].id, id, BOOT_ID_BYTES);
+    return oracle->boots_count++;
+}
+
+/* As the fastest clock counts it. */
+static uint64_t with_grace_us(const struct sim *sim, uint64_t ms)
+{
+    return 1000 * (ms + ROOT_GRACE_MS - 2) * 1000000 / sim->plan.rate_max;
+}
+
+void oracle_root_note_lease(struct server *server)
+{
+    struct sim *sim = server->sim;
+
+    if (sim->plan.workload != PROFILE_ROOT || !server->in_turn ||
+        node_look_was_paused(node_of(server)) || server->stopped_clock_us != 0)
+        return;
+    struct root_oracle *oracle = oracle_of(sim);
+    const uint64_t left_ms = node_look_lease_left_ms(node_of(server), sim->plan.ttl_ms);
+    const uint64_t until_us = server->turn_us + with_grace_us(sim, left_ms);
+    const size_t at = find_boot(oracle, server->id, node_kind_of(server)->boot_id);
+    if (left_ms != 0 && !node_is_only_voter(node_of(server)) &&
+        oracle->boots[at].kept_until_us < until_us)
+        oracle->boots[at].kept_until_us = until_us;
+}
+
+bool oracle_has_expired(struct sim *sim, uint64_t inode)
+{
+    const struct root_oracle *oracle = oracle_of(sim);
+
+    for (size_t i = 0; i < oracle->expired_count; i++)
+        if (oracle->expired[i] == inode)
+            return true;
+    return false;
+}
+
+bool oracle_is_abandoned(struct sim *sim, uint64_t inode)
+{
+    const struct root_oracle *oracle = oracle_of(sim);
+
+    for (unsigned i = 0; i < ROOT_NAMES; i++) {
+        const struct known_name *name = &oracle->names[i];
+        if (name->inode != inode || name->type < NAME_LOCKFILE)
+            continue;
+        const struct boot *boot = &oracle->boots[name->boot];
+        const struct server *server = server_by_id(sim, boot->node);
+        return name->type == NAME_LOCKFILE &&
+               (server == NULL || server->held_down ||
+                memcmp(node_kind_of(server)->boot_id, boot->id, BOOT_ID_BYTES) != 0);
+    }
+    return false;
+}
+
+static void check_expiry(struct sim *sim, unsigned number)
+{
+    struct root_oracle *oracle = oracle_of(sim);
+    const struct known_name *name = &oracle->names[number];
+
+    if (name->type < NAME_LOCKFILE)
+        sim_fail(sim, SIM_SAFETY, "name %u expires, although it was locked or never a lockfile",
+                 number);
+    const struct boot *boot = &oracle->boots[name->boot];
+    const uint64_t until_us =
+        boot->kept_until_us > name->kept_until_us ? boot->kept_until_us : name->kept_until_us;
+    if (sim->now_us < until_us)
+        sim_fail(sim, SIM_SAFETY,
+                 "lockfile %u of server %" PRIu64 " expires %" PRIu64 " ms too early", number,
+                 boot->node, (until_us - sim->now_us) / 1000);
+    oracle->expired = sim_grow(oracle->expired, &oracle->expired_capacity,
+                               oracle->expired_count + 1, sizeof(*oracle->expired));
+    oracle->expired[oracle->expired_count++] = name->inode;
+    sim->stats->lockfiles_expired++;
+}
+
+static bool is_locked(const struct lock_table *table, uint64_t inode)
+{
+    char buffer[INODE_LOCK_NAME_BYTES];
+    struct claim_view claim;
+
+    return lock_table_prev_claim_on(table, LOCK_TABLE_ROOT, inode_lock_name(inode, buffer), 0,
+                                    &claim);
+}
+
+static void check_gone(struct sim *sim, const struct lock_table *table,
+                       const struct command *command, unsigned number)
+{
+    const struct known_name *name = &oracle_of(sim)->names[number];
+
+    if (command->type == COMMAND_EXPIRE_LOCKFILES)
+        check_expiry(sim, number);
+    else if (command->type == COMMAND_FILE_CREATE && name->type == NAME_FLOCK_FILE &&
+             !is_locked(table, name->inode))
+        sim->stats->flock_files_evicted++;
+    else if (command->type != COMMAND_FILE_UNLINK && command->type != COMMAND_FILE_UNDO)
+        sim_fail(sim, SIM_SAFETY, "name %u goes by command %d", number, (int)command->type);
+}
+
+static struct known_name name_made(struct sim *sim, const struct command *command, unsigned number,
+                                   uint64_t inode)
+{
+    if (command->type == COMMAND_FILE_CREATE && !command->exclusive)
+        return (struct known_name){.inode = inode, .type = NAME_FLOCK_FILE};
+    if (number == 0)
+        return (struct known_name){.inode = inode, .type = NAME_ORDINARY};
+    sim->stats->lockfiles_made++;
+    return (struct known_name){.inode = inode,
+                               .type = NAME_LOCKFILE,
+                               .boot = oracle_of(sim)->logged_boots[command->node],
+                               .kept_until_us =
+                                   command->process.start + with_grace_us(sim, sim->plan.ttl_ms)};
+}
+
+static void note_acquire(struct sim *sim, uint64_t inode, int error)
+{
+    struct root_oracle *oracle = oracle_of(sim);
+
+    if (oracle_has_expired(sim, inode)) {
+        sim->stats->expired_asked_for++;
+        if (error == 0)
+            sim_fail(sim, SIM_SAFETY, "inode %" PRIu64 " is locked after its name has expired",
+                     inode);
+    }
+    for (unsigned i = 0; i < ROOT_NAMES; i++) {
+        struct known_name *name = &oracle->names[i];
+        if (name->inode != inode || name->type < NAME_LOCKFILE)
+            continue;
+        name->type = error == 0 ? NAME_ORDINARY : NAME_IN_DOUBT;
+        sim->stats->lockfiles_locked += error == 0;
+    }
+}
+
+void oracle_root_entry(struct sim *sim, const struct lock_table *table,
+                       const struct command *command, const struct command_result *result)
+{
+    if (sim->plan.workload != PROFILE_ROOT)
+        return;
+    struct root_oracle *oracle = oracle_of(sim);
+    if (command->type == COMMAND_INCARNATION && result->error == 0)
+        oracle->logged_boots[command->node] = find_boot(oracle, command->node, command->boot_id);
+    if (command->type == COMMAND_ACQUIRE)
+        note_acquire(sim, inode_of_lock_name(command->name), result->error);
+    for (unsigned i = 0; i < ROOT_NAMES; i++) {
+        struct name name = {.text = ""};
+        root_set_name(&name, i);
+        const uint64_t inode = lock_table_look_up(
+            table, root_is_in_files(i) ? files_top(table) : LOCK_TABLE_ROOT, name.span);
+        if (inode == oracle->names[i].inode)
+            continue;
+        if (oracle->names[i].inode != 0)
+            check_gone(sim, table, command, i);
+        oracle->names[i] = (struct known_name){.inode = 0};
+        if (inode != 0)
+            oracle->names[i] = name_made(sim, command, i, inode);
+    }
+}
+
+void oracle_root_locked(struct server *server, const struct program *program)
+{
+    struct sim *sim = server->sim;
+
+    if (oracle_has_expired(sim, tree_ordinary_id(program->inode)))
+        sim_fail(sim, SIM_SAFETY,
+                 "a program on server %" PRIu64 " locks a file whose name has expired", server->id);
+    sim->stats->flock_files_locked += program->is_flock_file;
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX && program->is_flock_file; slot++) {
+        struct server *there = &sim->servers[slot];
+        for (unsigned i = 0; there->state == SERVER_UP && i < FILES_PROGRAMS; i++) {
+            const struct program *other = &desk_of(there)->ordinary.programs[i];
+            if (other != program && other->step == PROGRAM_INSIDE && other->is_flock_file &&
+                other->name == program->name && oracle_program_holds(there, other) &&
+                oracle_program_holds(server, program))
+                sim_fail(sim, SIM_SAFETY,
+                         "programs on servers %" PRIu64 " and %" PRIu64
+                         " both hold flock file %" PRIu64,
+                         server->id, there->id, program->name);
+        }
+    }
+}

@@ -1,0 +1,42 @@
+/* The profile `root`: programs with lockfiles, and with flock files in the root, and what must hold
+ * of them. They take the places of the programs of files.h. */
+#ifndef TESTS_SIM_ROOT_H
+#define TESTS_SIM_ROOT_H
+
+#include "files.h"
+
+/* Names are numbered: flock files in the root, lockfiles in the root, and lockfiles in `files`.
+ * Each name behind these is in the root, and is used only once. */
+enum {
+    ROOT_FLOCK_NAMES = 3,
+    ROOT_NAMES_IN_FILES = ROOT_FLOCK_NAMES + 4,
+    ROOT_NAMES = ROOT_NAMES_IN_FILES + 4,
+    ROOT_GRACE_MS = 15000, /* for which a lockfile outlasts the TTL */
+};
+
+struct name;
+
+/* desk_root.c */
+void root_set_name(struct name *name, uint64_t number);
+bool root_is_in_files(uint64_t number);
+void desk_root_act(struct server *server);
+void desk_root_told(struct server *server, unsigned at, enum node_op op,
+                    const struct node_reply *reply);
+/* All is closed and removed, but for the lockfiles of dead machines. */
+void desk_root_wind_down(struct server *server);
+
+/* oracles_root.c */
+struct root_oracle;
+void root_oracle_destroy(struct root_oracle *oracle); /* NULL is fine */
+/* The first server has applied a command. */
+void oracle_root_entry(struct sim *sim, const struct lock_table *table,
+                       const struct command *command, const struct command_result *result);
+/* After each step of a node: as long as its lease is valid, it has been heard. */
+void oracle_root_note_lease(struct server *server);
+bool oracle_has_expired(struct sim *sim, uint64_t inode);
+/* Whether an inode is that of a lockfile which has to go by itself. */
+bool oracle_is_abandoned(struct sim *sim, uint64_t inode);
+/* A program is told that it has its lock. */
+void oracle_root_locked(struct server *server, const struct program *program);
+
+#endif
