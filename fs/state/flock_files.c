@@ -56,7 +56,7 @@ int lock_table__meet_former_name(struct applying *applying, uint32_t directory, 
 void lock_table__list_if_idle(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);
-    inode->is_idle = inode->lock == LOCK_TABLE_ROOT && inode->was_locked && inode->links == 1 &&
+    inode->is_idle = inode->role == ROLE_FLOCK_FILE && inode->was_locked && inode->links == 1 &&
                      !inode->content_len && !lock_table__locks_of(table, inode);
     if (!inode->is_idle)
         return;
