@@ -48,7 +48,7 @@ static uint64_t hash_lock(const struct lock_table *table, uint64_t id)
 
     if (!lock_table_get_lock(table, id, &lock))
         return 0;
-    /* The time of the root is the present one while its files may change. */
+    /* The times of the root are not promised to be the latest. */
     if (lock.release == RELEASE_NEVER && id != LOCK_TABLE_ROOT)
         return hash_ordinary(table, id);
     return mix(mix(id, lock.mode), lock.locks_count);

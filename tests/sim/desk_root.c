@@ -162,8 +162,9 @@ static void use_open_file(struct server *server, struct program *program)
     const bool waits = desk_draw(server, 2) == 0;
 
     if (is_patient(server, program)) {
-        if (!oracle_has_expired(server->sim, tree_ordinary_id(program->inode)) &&
-            desk_draw(server, 40) != 0)
+        const bool has_expired = oracle_has_expired(server->sim, tree_ordinary_id(program->inode));
+        server->sim->stats->expired_asked_for += has_expired;
+        if (!has_expired && desk_draw(server, 40) != 0)
             return;
     } else if (program->name >= ROOT_FLOCK_NAMES && !program->is_flock_file &&
                desk_draw(server, 4) != 0) {

@@ -191,12 +191,8 @@ static void note_acquire(struct sim *sim, uint64_t inode, int error)
 {
     struct root_oracle *oracle = oracle_of(sim);
 
-    if (oracle_has_expired(sim, inode)) {
-        sim->stats->expired_asked_for++;
-        if (error == 0)
-            sim_fail(sim, SIM_SAFETY, "inode %" PRIu64 " is locked after its name has expired",
-                     inode);
-    }
+    if (error == 0 && oracle_has_expired(sim, inode))
+        sim_fail(sim, SIM_SAFETY, "inode %" PRIu64 " is locked after its name has expired", inode);
     for (unsigned i = 0; i < ROOT_NAMES; i++) {
         struct known_name *name = &oracle->names[i];
         if (name->inode != inode || name->type < NAME_LOCKFILE)
