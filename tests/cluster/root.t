@@ -1,0 +1,123 @@
+#!/usr/bin/python3 -B
+"""Files in the root, from two nodes: they behave as on a shared disk, a lockfile goes when its
+machine does, and a flock file excludes whoever removes it."""
+
+import os
+import time
+
+import cluster_test as c
+import lockfs_test as t
+import programs_test as p
+
+TTL_S = 3
+GRACE_S = 15
+
+# Ways to take a lock $F and to give it back, around `work`.
+MANNERS = {
+    "flock, then rm": '(exec 9>$F; flock 9 && work || echo >>$T/failed; rm -f $F)',
+    "rm in a trap": '(exec 9>$F; trap "rm -f $F" EXIT; flock -n 9 && work)',
+    "dotlockfile": 'dotlockfile -r 0 -l $F && { work; dotlockfile -u $F; }',
+    "dotlockfile that tries again": 'dotlockfile -r 1 -i 0 -l $F && { work; dotlockfile -u $F; }',
+    "noclobber": '(set -C; echo $$ >$F) && { work; rm -f $F; }',
+}
+LOCKFILES = ("a.lock", "files/a.lock", "files/d.lock", "hard.lck", "files/soft.PID", "LCK..tty")
+
+
+def sh(node, script):
+    return p.run(node, 'cd "$D" && ' + script, D=node.path())
+
+
+def says(node, script):
+    done = sh(node, script)
+    return done.stdout + done.stderr
+
+
+def existing(node, names):
+    return says(node, "for f in %s; do test -e $f -o -L $f && echo $f; done" % " ".join(names)).split()
+
+
+def like_a_disk(one, two):
+    sh(one, "exec 9>>n; flock 9; echo 1 >&9")
+    t.same(says(two, "cat n"), "1\n", "what is written under flock stays")
+    sh(one, "touch j; mkdir lock")
+    t.same(says(two, "test -f j && ls"), "files\nj\nlock\nn\n", "files and locks are listed together")
+    t.same(says(two, "cat lock/.limit"), "1\n", "mkdir makes a lock")
+    t.ok("File exists" in says(two, "mkdir j"), "a file keeps mkdir out")
+    t.ok(sh(two, "mv -T j lock").returncode != 0, "a file does not replace a lock")
+    t.same(says(one, "set -C; exec 9>lock/me; test $(cat lock/token) -gt 0 && ls lock | grep me"),
+           "me\n", "O_EXCL acquires in the lock")
+
+
+def protection(one, two):
+    sh(one, "set -C; echo $$ >files/j.pid; echo host:1 >files/other.lock")
+    for change in ("rm", "echo 2 >", "echo 2 >>", "touch", "mv files/other.lock"):
+        t.ok("busy" in says(two, change + " files/j.pid"), "another node's pid file: no " + change)
+    t.same(says(two, "rm files/other.lock"), "", "a lockfile without a process can be taken over")
+    t.same([(row.mode, row.file) for row in two.rows("files", "holders")], [("lockfile", "j.pid")],
+           "holders shows a lockfile")
+    t.same(says(one, "rm files/j.pid"), "", "its own machine removes it")
+
+
+def removed_flock_file(one, two):
+    holder = one.agent()
+    fd = holder.flock_file(one.path("f"), t.fcntl.LOCK_EX)
+    t.same(says(two, "rm f; test -e f || echo gone"), "gone\n", "a held flock file can be removed")
+    t.ok("exists" in says(two, "ln -s x f"), "nothing else gets its name while it is held")
+    t.same(sh(two, "flock -n f true").returncode, 1, "who makes it again is kept out")
+    holder.flock(fd, t.fcntl.LOCK_UN)
+    t.same(sh(two, "flock -n f true").returncode, 0, "and gets it after the holder")
+
+
+def contention(one, two, place, manner):
+    counts = "%s/%s-%d" % (t.base(), place, list(MANNERS).index(manner))
+    os.mkdir(counts)
+    script = """touch $T/held $T/beside $T/failed
+        work() { mkdir $T/in && { sleep .005; rmdir $T/in; } || echo >>$T/beside; echo >>$T/held; }
+        loop() { while [ $(wc -l <$T/held) -lt 40 -a $SECONDS -lt 40 ]; do %s; done 2>/dev/null; }
+        loop & loop; wait""" % MANNERS[manner]
+    agents = {node: node.agent() for node in (one, two)}
+    for node, agent in agents.items():
+        agent.begin("run_script", script, {"T": counts, "F": node.path(place, "contended.lock")})
+    for agent in agents.values():
+        agent.finish()
+    held, beside, failed = (len(t.cat(counts + "/" + name)) for name in ("held", "beside", "failed"))
+    t.same((held >= 10, beside, failed), (True, 0, 0), "%s in %s: one at a time" % (manner, place))
+
+
+def with_its_machine(cluster, dying, living):
+    made = sh(dying, "set -e -C; echo $$ >a.lock; : >files/a.lock; mkdir files/d.lock; "
+              "echo $$ >files/d.lock/pid; echo $$ >t; ln t hard.lck; ln -s $$ files/soft.PID; "
+              "echo $$ >LCK..tty; : >flocked.lock; flock flocked.lock true; : >moved.lock; "
+              "mv moved.lock kept.lock; head -c 2000 /dev/zero >Cargo.lock; touch touched.lock")
+    t.same(made.stderr, "", "lockfiles are made in every way")
+    ordinary = ["t", "flocked.lock", "kept.lock", "Cargo.lock", "touched.lock"]
+    dying.kill()
+    dying.start()
+    cluster.wait_ready()
+    sh(living, "set -C; echo $$ >living.lock")
+    began = time.monotonic()
+    dying.die()
+    t.same(existing(living, LOCKFILES), list(LOCKFILES), "lockfiles outlast a restart of the daemon")
+    t.ok(t.wait_until(lambda: time.sleep(0.2) or not existing(living, LOCKFILES), 90),
+         "they go with their machine")
+    t.ok(time.monotonic() - began > GRACE_S + TTL_S / 2, "not before the TTL and 15 seconds")
+    t.same(existing(living, ordinary), ordinary, "ordinary files stay")
+    t.same(existing(living, ["living.lock"]), ["living.lock"], "so do a living machine's lockfiles")
+    t.same(living.cat(".lockfs", "events").count('"lockfile_removed"'), len(LOCKFILES),
+           "an event reports each")
+
+
+def body():
+    cluster = c.Cluster(*c.QUICK).start()
+    one, two = cluster.followers()[0], cluster.leader()
+    like_a_disk(one, two)
+    protection(one, two)
+    removed_flock_file(one, two)
+    for manner in MANNERS:
+        contention(one, two, ".", manner)
+    for manner in list(MANNERS)[2:]:
+        contention(one, two, "files", manner)
+    with_its_machine(cluster, one, two)
+
+
+t.main(body)
