@@ -169,6 +169,25 @@ def operate(machines, blocks):
         t.ok(t.wait_until(machine.serves), "and start the daemon again")
 
 
+def two_sentences(machines, blocks):
+    """The first screen: three lines for files, and three for a lock."""
+    first, second = machines[:2]
+    lock, make_lockfile, remove_lockfile = blocks.take("# lockfs").splitlines()
+    t.same(first.run(lock, "flock of a file"), "one machine at a time\n", "runs its command")
+    first.run(make_lockfile, "a lockfile is made")
+    t.same(second.agent.run_script(second.root, make_lockfile)[0], 75, "and keeps another machine out")
+    first.run(remove_lockfile, "the lockfile is removed")
+    second.run(make_lockfile + "\n" + remove_lockfile, "the other machine makes the lockfile")
+
+    script = blocks.take("# lockfs")
+    tokens = []
+    for machine in (first, second):
+        tokens.append(int(machine.run(script, "a directory is a lock")))
+        # Other machines see a close a moment later.
+        second.run("lockfs wait /locks/db", "the lock ends with the script")
+    t.ok(tokens[0] < tokens[1], "the token grows with each holder")
+
+
 def crontab(machines, blocks):
     """The same line on all of them: one runs the job, and the others have given up when it ends.
     PATH is that of cron."""
@@ -199,6 +218,7 @@ def test():
     as_installed(machines, blocks)
     one_machine(machines[0], blocks)
     three_machines(machines, blocks)
+    two_sentences(machines, blocks)
     crontab(machines, blocks)
     operate(machines, blocks)
     blocks.take("How it works", "text")

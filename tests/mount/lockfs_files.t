@@ -93,9 +93,9 @@ def cluster(node):
                         ("lead 2\n", "ENOENT"), ("remove %s\n" % HOST, "EBUSY")):
         t.fails(error, "members does not take %r" % line, t.put, path, line)
     t.same((t.status(node)["role"], t.status(node)["leader"]), ("leader", HOST), "status")
-    manual = t.cat(t.REPOSITORY + "/client-tools/lockfs.5")
+    manual = t.cat(t.REPOSITORY + "/client-tools/lockfs.7")
     explained = " ".join(re.findall(r"^\.It Cm (.+)", manual, re.M)).split()
-    t.same(sorted(set(t.status(node)) - set(explained)), [], "lockfs(5) explains each line of it")
+    t.same(sorted(set(t.status(node)) - set(explained)), [], "lockfs(7) explains each line of it")
 
 
 # ---- what events say
