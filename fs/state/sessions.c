@@ -243,7 +243,7 @@ static void retire(struct applying *applying, uint32_t slot, enum effect_cause c
 {
     struct session *session = session_at(applying->table, slot);
     lock_table__drop_waits(applying, slot, cause);
-    session->current = false;
+    session->current = session->ended = false;
     slab_give(&applying->table->windows, session->window);
     session->window = 0;
 }
