@@ -1,40 +1,29 @@
-"""How the tests call the programs that lock, by the directory in which each belongs."""
+"""
+How the tests call the programs that lock. The table in lockfs(5) gives each a place by these names.
+"""
 
 import os
 
 import lockfs_test as t
 import programs_test as p
 
-# ---- in the root
 
-NOCLOBBER = 'set -C; exec 9>"$F" && exec $HOLD'
-FD = 'exec 9>"$F" && flock -n 9 && exec $HOLD'
+def python(module, take, give="lock.release()"):
+    """A script in which a library of Python takes `lock` on F, or raises an exception."""
+    return ("exec /usr/bin/python3 -c 'import os, %s; F = os.environ[\"F\"]; %s; "
+            "os.system(os.environ[\"HOLD\"]); %s'" % (module, take, give))
 
-# Its configuration script runs while dpkg has its lock.
-DPKG = """
-dir=$(mktemp -d "$HOLD-XXXXXX") && mkdir "$dir/info" "$dir/updates" &&
-touch "$dir/status" "$dir/available" && ln -s "$F" "$dir/lock-frontend" &&
-exec dpkg --admindir="$dir" --install "${HOLD%/*}/holds.deb"
-"""
 
-IN_ROOT = [
-    p.Way("flock -n", 'exec flock -n "$F" $HOLD'),
-    p.Way("flock -n -F", 'exec flock -n -F "$F" $HOLD'),
-    p.Way("flock -n -o", 'exec flock -n -o "$F" $HOLD'),
-    # Long enough for what is free, however busy the machine.
-    p.Way("flock -w -c", 'exec flock -w 2 "$F" -c $HOLD'),
-    p.Way("flock 9 in bash", FD, shell="bash"),
-    p.Way("flock 9 in dash", FD, shell="dash"),
-    p.Way("noclobber in bash", NOCLOBBER, shell="bash"),
-    p.Way("noclobber in dash", NOCLOBBER, shell="dash"),
-    p.Way("with-lock-ex", 'exec with-lock-ex -f "$F" $HOLD'),
-    p.Way("daemon", 'exec daemon --unsafe --foreground --inherit --pidfile="$F" -- $HOLD'),
-    # The journal in memory, since a file of it would not be held. Of two at once that do not wait,
-    # each can be in the other's way.
-    p.Way("sqlite3", 'exec sqlite3 -bail "$F" ".timeout 2000" "PRAGMA journal_mode=memory" '
-                     '"BEGIN EXCLUSIVE" ".shell $HOLD"'),
-    p.Way("dpkg", DPKG),
-]
+def perl(module, take, give="", waits=False):
+    """A script in which a library of Perl locks $F, and `take` is true if it has."""
+    return ("exec %s perl -M%s -e '$F = $ENV{F}; %s or die; system $ENV{HOLD}; %s'"
+            % ("$IMPATIENT" if waits else "", module, take, give))
+
+
+def borg(exclusive):
+    """borg tells machines apart by an id, for which the node's own path to the lock serves here."""
+    return 'export BORG_HOST_ID=$(echo "$F" | tr -c a-z0-9 _); ' + python(
+        "borg.locking", "lock = borg.locking.Lock(F + \"/lock\", %s, timeout=0).acquire()" % exclusive)
 
 
 def make_package():
@@ -50,9 +39,90 @@ def make_package():
     t.same(result.returncode, 0, "a package is made")
 
 
-# ---- in a directory for lockfiles
+# ---- programs that lock an open file by flock or fcntl
 
-CLOSED = 'set -C; : >"$F" && exec $HOLD'
+FD = 'exec 9>"$F" && flock -n 9 && exec $HOLD'
+
+# Its configuration script runs while dpkg has its lock.
+DPKG = """
+dir=$(mktemp -d "$HOLD-XXXXXX") && mkdir "$dir/info" "$dir/updates" &&
+touch "$dir/status" "$dir/available" && ln -s "$F" "$dir/lock-frontend" &&
+exec dpkg --admindir="$dir" --install "${HOLD%/*}/holds.deb"
+"""
+
+# Each node sees the mount under another path, so each call has a repository with its own link.
+SVN = """
+svnadmin create "$SAYS.svn" && ln -sf "$F" "$SAYS.svn/db/write-lock" &&
+exec $IMPATIENT svnadmin freeze "$SAYS.svn" $HOLD
+"""
+
+LOGROTATE = """
+printf '%s {\nfirstaction\n%s\nendscript\n}\n' "$SAYS.old" "$HOLD" >"$SAYS.conf" && echo >"$SAYS.old" &&
+exec logrotate --force --state "$F" "$SAYS.conf"
+"""
+
+FCNTL_LOCK = perl("File::FcntlLock", 'open(F, ">>", $F) && '
+                                     'File::FcntlLock->new(l_type => F_WRLCK)->lock(\\*F, F_SETLK)')
+
+PHP = """
+exec php -r '$file = fopen(getenv("F"), "c"); flock($file, LOCK_EX | LOCK_NB) && system(getenv("HOLD"));'
+"""
+
+# Of two at once that do not wait, each can be in the other's way.
+SQLITE = """
+exec sqlite3 -bail "$F" ".timeout 500" BEGIN "INSERT INTO t VALUES (1)" ".shell $HOLD" COMMIT
+"""
+
+RUBY = """
+exec ruby -e 'file = File.open(ENV["F"], "a")
+file.flock(File::LOCK_EX | File::LOCK_NB) and system(ENV["HOLD"]); file.close'
+"""
+
+TDB = r"""printf 'transaction_start\n! %s\ntransaction_cancel\n' "$HOLD" | $IMPATIENT tdbtool "$F" """
+
+OPEN_FILES = [
+    p.Way("daemon", 'exec daemon --unsafe --foreground --inherit --pidfile="$F" -- $HOLD', suffix=".pid"),
+    p.Way("dpkg", DPKG),
+    p.Way("fasteners", python("fasteners", "lock = fasteners.InterProcessLock(F); "
+                                           "assert lock.acquire(False)")),
+    p.Way("File::FcntlLock", FCNTL_LOCK),
+    p.Way("File::Flock::Retry", perl("File::Flock::Retry",
+                                     "$lock = File::Flock::Retry->lock($F, {retries => 0})")),
+    p.Way("FileLock", python("filelock", "lock = filelock.FileLock(F); lock.acquire(0)")),
+    p.Way("flock", 'exec flock -n "$F" $HOLD'),
+    p.Way("flock", 'exec flock -n -F "$F" $HOLD', form="-F"),
+    p.Way("flock", 'exec flock -n -o "$F" $HOLD', form="-o"),
+    p.Way("flock", 'exec flock -w 0.5 "$F" -c $HOLD', form="-w -c"),
+    p.Way("flock", FD, form="9 in bash", shell="bash"),
+    p.Way("flock", FD, form="9 in dash", shell="dash"),
+    p.Way("IO::LockedFile", perl("IO::LockedFile", '$lock = IO::LockedFile->new({block => 0}, ">>$F")')),
+    p.Way("lckdo", 'exec lckdo "$F" $HOLD'),
+    p.Way("locket", python("locket", "lock = locket.lock_file(F, timeout=0); lock.acquire()")),
+    p.Way("logrotate", LOGROTATE, suffix=".status"),
+    p.Way("Path::Tiny", perl("Path::Tiny", '$file = path($F)->opena({locked => 1})', waits=True)),
+    p.Way("perl", perl("Fcntl=:flock", 'open(F, ">>", $F) && flock(F, LOCK_EX | LOCK_NB)')),
+    p.Way("php", PHP),
+    p.Way("portalocker", python("portalocker", "lock = portalocker.Lock(F, timeout=0); "
+                                               "lock.acquire()")),
+    p.Way("python", python("fcntl", 'file = open(F, "w"); '
+                                    "fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB)", "file.close()")),
+    p.Way("ruby", RUBY),
+    p.Way("runlock", 'exec runlock -t 1 -f "$F" $HOLD', suffix=".pid"),
+    p.Way("s6-setlock", 'exec s6-setlock -n "$F" $HOLD'),
+    p.Way("setlock", 'exec setlock -n "$F" $HOLD'),
+    p.Way("sqlite3", SQLITE, prepare='sqlite3 "$F" "CREATE TABLE t (a)"', suffix=".db"),
+    p.Way("svnadmin", SVN, prepare='touch "$F"'),
+    p.Way("tdbtool", TDB, prepare='tdbtool "$F" create "$F"', suffix=".tdb"),
+    p.Way("with-lock-ex", 'exec with-lock-ex -f "$F" $HOLD'),
+    p.Way("zc.lockfile", python("zc.lockfile", "lock = zc.lockfile.LockFile(F)", "lock.close()")),
+    p.Way("zsystem", 'zmodload zsh/system; zsystem flock -t 0 "$F" && $HOLD; exit', shell="zsh",
+          prepare='touch "$F"'),
+]
+
+# ---- programs whose lock is the name of a file
+
+REMOVE = 'rm -f "$F"'
+NOCLOBBER = '(set -C; echo $$ >"$F") && exec $HOLD'
 
 # A server's pid file: made, written anew through a second descriptor, and taken over from the dead.
 POSTMASTER = """
@@ -66,52 +136,56 @@ ln -s "$me" "$F" || { to=$(readlink "$F"); [ "${to%.*}" = "${me%.*}" ] && ! kill
     rm "$F" && ln -s "$me" "$F"; } && exec $HOLD
 """
 
-PROPER_LOCKFILE = """
-NODE_PATH=/usr/share/nodejs exec node -e '
-const { spawn } = require("child_process");
-const options = { realpath: false, lockfilePath: process.env.F, stale: 10000, update: 1000 };
-require("proper-lockfile").lock("x", options).then((release) => {
-    spawn(process.env.HOLD).on("exit", () => release().then(() => process.exit(0)));
-}, (error) => { console.log(error.message); process.exit(1); });'
+RSNAPSHOT = r"""
+printf 'config_version\t1.2\nsnapshot_root\t%s\ncmd_rsync\t/usr/bin/rsync\nretain\tdaily\t1
+lockfile\t%s\ncmd_preexec\t%s\nbackup\t%s\there/\n' "$SAYS.root" "$F" "$HOLD" "$HOLD" >"$SAYS.conf" &&
+exec rsnapshot -c "$SAYS.conf" daily
 """
-proper_lockfile = p.Way("proper-lockfile", PROPER_LOCKFILE, 'rmdir "$F"', stays=True)
 
-IN_LOCKFILES = [
-    p.Way("closed, bash", CLOSED, 'rm "$F"', stays=True, shell="bash"),
-    p.Way("closed, dash", CLOSED, 'rm "$F"', stays=True, shell="dash"),
-    p.Way("lockfile", 'lockfile -r 0 "$F" && exec $HOLD', 'rm -f "$F"', stays=True),
-    p.Way("dotlockfile", 'dotlockfile -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"',
-          stays=True),
+# xauth has its lock while it reads commands, and so as long as the pipe is open.
+XAUTH = """
+mkfifo "$SAYS.pipe" && { $HOLD >"$SAYS.pipe" & } && $IMPATIENT xauth -f "$F" source "$SAYS.pipe"
+kill $!
+"""
+
+NAMES = [
+    p.Way("Celery", python("celery.platforms", "lock = celery.platforms.create_pidlock(F)", ""),
+          suffix=".pid"),
+    p.Way("dotlockfile", 'dotlockfile -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"'),
+    p.Way("dotlockfile", 'dotlockfile -p -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"', form="-p"),
+    p.Way("flufl.lock", python("flufl.lock", "lock = flufl.lock.Lock(F, 3600); lock.lock(0)",
+                               "lock.unlock()")),
+    p.Way("LinkLockFile", python("lockfile.linklockfile",
+                                 "lock = lockfile.linklockfile.LinkLockFile(F); lock.acquire(0)")),
+    p.Way("ln", 'echo $$ >"$F.$$" && ln "$F.$$" "$F"; got=$?; rm "$F.$$"; [ $got = 0 ] && exec $HOLD',
+          REMOVE),
+    p.Way("ln", 'ln -s $$ "$F" && exec $HOLD', REMOVE, form="-s"),
+    p.Way("ln", EMACS, REMOVE, form="-s in the manner of emacs"),
+    p.Way("lockfile", 'lockfile -r 0 "$F" && exec $HOLD', REMOVE),
     p.Way("lockfile-create", 'lockfile-create -r 0 -l "$F" && exec $HOLD',
-          'lockfile-check -l "$F" && lockfile-touch -o -l "$F" && lockfile-remove -l "$F"',
-          stays=True),
-    p.Way("mkdir", 'mkdir "$F" && exec $HOLD', 'rmdir "$F"', stays=True),
-    p.Way("emacs", EMACS, 'rm "$F"', stays=True, again=True),
-    p.Way("postmaster", POSTMASTER, 'rm "$F"', stays=True, again=True),
-    proper_lockfile,
+          'lockfile-check -l "$F" && lockfile-touch -o -l "$F" && lockfile-remove -l "$F"'),
+    p.Way("mailbox", python("mailbox", "lock = mailbox.mbox(F); lock.lock()", "lock.close()"), suffix=""),
+    *(p.Way("noclobber", NOCLOBBER, REMOVE, form="in " + shell, shell=shell)
+      for shell in ("bash", "dash", "mksh", "zsh")),
+    p.Way("noclobber", "exec busybox sh -c '%s'" % NOCLOBBER, REMOVE, form="in busybox"),
+    p.Way("noclobber", 'set -C; : >"$F" && exec $HOLD', REMOVE, form="empty"),
+    p.Way("noclobber", 'set -C; exec 9>"$F" && exec $HOLD', REMOVE, form="kept open"),
+    p.Way("noclobber", POSTMASTER, REMOVE, form="in the manner of PostgreSQL", suffix=".pid"),
+    p.Way("PIDLockFile", python("lockfile.pidlockfile",
+                                "lock = lockfile.pidlockfile.PIDLockFile(F); lock.acquire(0)"),
+          suffix=".pid"),
+    p.Way("SoftFileLock", python("filelock", "lock = filelock.SoftFileLock(F); lock.acquire(0)")),
+    p.Way("File::NFSLock", perl("File::NFSLock", '$lock = File::NFSLock->new($F, "NONBLOCKING")')),
+    p.Way("rlock", 'exec rlock --retries=0 --poll_retries=1 --max_age=nil "$F" -- $HOLD'),
+    p.Way("rsnapshot", RSNAPSHOT, suffix=".pid"),
+    p.Way("xauth", XAUTH, suffix=""),
+    # These two look for the file before they create it: findings/lockfile-simple-root.sh.
+    p.Way("LockFile::Simple", perl("LockFile::Simple", "$lock = LockFile::Simple->make->trylock($F)",
+                                   "$lock->release"), suffix="", atomic=False),
+    p.Way("touch", '[ -f "$F" ] && exit; touch "$F" && exec $HOLD', REMOVE, atomic=False),
 ]
 
-
-# ---- in a directory for files
-
-
-def python(module, take, give="lock.release()"):
-    """A script in which a library of Python takes `lock` on F, or raises an exception."""
-    return ("exec /usr/bin/python3 -c 'import os, %s; F = os.environ[\"F\"]; %s; "
-            "os.system(os.environ[\"HOLD\"]); %s'" % (module, take, give))
-
-
-def borg(exclusive):
-    """borg tells machines apart by an id, for which the node's own path to the lock serves here."""
-    return 'export BORG_HOST_ID=$(echo "$F" | tr -c a-z0-9 _); ' + python(
-        "borg.locking", "lock = borg.locking.Lock(F + \"/lock\", %s, timeout=0).acquire()" % exclusive)
-
-
-# Each node sees the mount under another path, so each call has a repository with its own link.
-SVN = """
-svnadmin create "$SAYS.svn" && ln -sf "$F" "$SAYS.svn/db/write-lock" &&
-exec svnadmin freeze "$SAYS.svn" $HOLD
-"""
+# ---- programs that make directories
 
 APT = """
 echo 'Dir::Etc "/nonexistent"; Dir::State::status "/dev/null";' >"$SAYS.conf"
@@ -124,10 +198,6 @@ GIT = """
 GIT_EDITOR=$HOLD exec git -C "$F" -c user.name=a -c user.email=a@localhost commit -a --allow-empty
 """
 
-HG = 'exec hg -R "$F" --config ui.timeout=0 --config hooks.pretxnopen=$HOLD bookmark -f mark'
-
-PERL = """exec perl -e 'open(F, ">>", $ENV{F}) && flock(F, 6) or die $!; system $ENV{HOLD}'"""
-
 # cvs would try again every 30 seconds.
 CVS = """
 export CVSROOT=$SAYS.cvs && cvs init && mkdir "$CVSROOT/m" && cvs checkout -d "$SAYS.work" m &&
@@ -136,47 +206,40 @@ echo "LockDir=$F" >>"$CVSROOT/CVSROOT/config" && echo "ALL $HOLD %s" >"$CVSROOT/
 cvs commit -m m 2>&1 | { grep -m 1 "waiting for .* lock" && kill -9 0; }
 """
 
-LOGROTATE = """
-printf '%s {\nfirstaction\n%s\nendscript\n}\n' "$SAYS.old" "$HOLD" >"$SAYS.conf" && echo >"$SAYS.old" &&
-exec logrotate --force --state "$F" "$SAYS.conf"
-"""
-
-SEM = 'PARALLEL_HOME=$F exec sem --will-cite --fg --semaphore-timeout -2 --id one $HOLD'
-
 SYMFONY = """
 exec php -r 'require "Symfony/Component/Lock/autoload.php"; use Symfony\\Component\\Lock as L;
 $lock = (new L\\LockFactory(new L\\Store\\FlockStore(getenv("F"))))->createLock("one");
 $lock->acquire() && system(getenv("HOLD"));'
 """
 
-IN_FILES = [
-    p.Way("apt-get update", APT, prepare='mkdir "$F"'),
-    p.Way("borg.locking", borg(True), prepare='mkdir "$F"'),
-    p.Way("cvs commit", CVS, prepare='mkdir "$F"'),
-    p.Way("fasteners", python("fasteners", "lock = fasteners.InterProcessLock(F); "
-                                           "assert lock.acquire(False)")),
-    p.Way("filelock.FileLock", python("filelock", "lock = filelock.FileLock(F); lock.acquire(0)")),
-    p.Way("filelock.SoftFileLock",
-          python("filelock", "lock = filelock.SoftFileLock(F); lock.acquire(0)")),
-    p.Way("flufl.lock", python("flufl.lock", "lock = flufl.lock.Lock(F, 3600); lock.lock(0)",
-                               "lock.unlock()")),
-    p.Way("git commit", GIT, prepare='git init --template= "$F"'),
-    p.Way("hg", HG, prepare='hg init "$F"'),
-    p.Way("lckdo", 'exec lckdo "$F" $HOLD'),
-    p.Way("lockfile.LockFile", python("lockfile", "lock = lockfile.LockFile(F); lock.acquire(0)")),
-    p.Way("logrotate", LOGROTATE),
-    p.Way("mailbox.mbox", python("mailbox", "lock = mailbox.mbox(F); lock.lock()", "lock.close()")),
-    p.Way("flock in perl", PERL),
-    p.Way("portalocker", python("portalocker", "lock = portalocker.Lock(F, timeout=0); "
-                                               "lock.acquire()")),
-    p.Way("s6-setlock", 'exec s6-setlock -n "$F" $HOLD'),
-    p.Way("sem", SEM, prepare='mkdir "$F"'),
-    p.Way("setlock", 'exec setlock -n "$F" $HOLD'),
-    p.Way("sqlite3", 'exec sqlite3 -bail "$F" BEGIN "INSERT INTO t VALUES (1)" ".shell $HOLD" COMMIT',
-          prepare='sqlite3 "$F" "CREATE TABLE t (a)"'),
-    p.Way("svnadmin freeze", SVN, prepare='touch "$F"'),
-    p.Way("Symfony FlockStore", SYMFONY, prepare='mkdir "$F"'),
-    p.Way("zc.lockfile", python("zc.lockfile", "lock = zc.lockfile.LockFile(F)", "lock.close()")),
-    p.Way("zsystem flock in zsh", 'zmodload zsh/system; zsystem flock -t 0 "$F" && $HOLD; exit',
-          shell="zsh", prepare='touch "$F"'),
+PROPER_LOCKFILE = """
+NODE_PATH=/usr/share/nodejs exec node -e '
+const { spawn } = require("child_process");
+const options = { realpath: false, lockfilePath: process.env.F, stale: 3600000, update: 1000 };
+require("proper-lockfile").lock("x", options).then((release) => {
+    spawn(process.env.HOLD).on("exit", () => release().then(() => process.exit(0)));
+}, (error) => { console.log(error.message); process.exit(1); });'
+"""
+
+HG = 'exec hg -R "$F" --config ui.timeout=0 --config hooks.pretxnopen=$HOLD bookmark -f mark'
+
+SEM = 'PARALLEL_HOME=$F exec sem --will-cite --fg --semaphore-timeout -2 --id one $HOLD'
+
+FOLDER = {"prepare": 'mkdir "$F"', "suffix": ""}
+
+DIRECTORIES = [
+    p.Way("apt-get", APT, **FOLDER),
+    p.Way("borg", borg(True), **FOLDER),
+    p.Way("cvs", CVS, **FOLDER),
+    p.Way("git", GIT, prepare='git init --template= "$F"', suffix=""),
+    p.Way("hg", HG, prepare='hg init "$F"', suffix=""),
+    p.Way("mkdir", 'mkdir "$F" && exec $HOLD', 'rmdir "$F"'),
+    p.Way("mkdir", 'mkdir "$F" && echo $$ >"$F/pid" && exec $HOLD', 'rm -r "$F"', form="with a pid file"),
+    p.Way("MkdirLockFile", python("lockfile.mkdirlockfile",
+                                  "lock = lockfile.mkdirlockfile.MkdirLockFile(F); lock.acquire(0)")),
+    p.Way("proper-lockfile", PROPER_LOCKFILE),
+    p.Way("sem", SEM, **FOLDER),
+    p.Way("Symfony", SYMFONY, **FOLDER),
 ]
+
+WAYS = OPEN_FILES + NAMES + DIRECTORIES

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
 """
 The table in the section PROGRAMS of lockfs(5): each row is read from the manual, and tried with the
-real program on two nodes.
+real programs on two nodes. They keep a second one out, also under contention, and after the death of
+a process or a machine their locks are as the table says.
 
-Debian 12 has no ccache 4.8. It is tried as well if the variable NEW_CCACHE has its path.
+PLACE=files tries all programs in that directory. PROGRAMS="a b" tries only those.
 """
 
 import collections
@@ -15,160 +16,165 @@ import known_programs as k
 import lockfs_test as t
 import programs_test as p
 
-WAYS = {"": k.IN_ROOT, p.LOCKFILES: k.IN_LOCKFILES, "files": k.IN_FILES}
 AT_ONCE = 4  # More programs that start together could starve the daemons of a small machine.
+HOLDS = 4  # So often each node gets the lock of each program under contention.
 
-Row = collections.namedtuple("Row", "way where process machine")
+# A script that takes and gives a lock until it has had it HOLDS times. Some programs kill their
+# process group, so each try has its own.
+CONTENDER = """
+for ((tries = 0, holds = 0; holds < HOLDS && SECONDS < 120; tries++)); do
+    export SAYS=$COUNTS/$HOSTNAME-$tries
+    setsid -w "$WAY_SHELL" -c "$TAKE"
+    if [ -e "$SAYS" ]; then
+        sh -c "$GIVE" || exit
+        holds=$((holds + 1))
+    fi
+    sleep 0.0$((RANDOM % 5))
+done
+[ $holds = "$HOLDS" ]
+"""
+
+# What a contender does under the lock. $COUNTS is on a disk.
+COUNT = """#!/bin/sh
+echo held >"$SAYS"
+mkdir "$COUNTS/inside" || { echo "$SAYS" >>"$COUNTS/overlaps"; exit 0; }
+sleep 0.1
+rmdir "$COUNTS/inside"
+"""
+
+
+class Row(collections.namedtuple("Row", "way place process machine")):
+    """A way with what the manual says of it. Each part of the test has a file of its own."""
+
+    def file(self, part):
+        return part + "-" + self.way.file
+
+    def path(self, node, part):
+        return node.path(self.place, self.file(part))
 
 
 def read_table():
     with open(t.REPOSITORY + "/client-tools/lockfs.5") as file:
-        lines = re.findall(r"^\.It (.*) Ta /locks/?(\w*) Ta (\w+) Ta (\w+)$", file.read(), re.M)
-    return [Row({way.name: way for way in WAYS[where]}[name], where, process, machine)
-            for name, where, process, machine in lines]
+        text = file.read().replace("\\\n", "")
+    table = {name: results
+             for *results, names in re.findall(r"^\.It /locks/?(\w*) Ta (\w+) Ta (\w+) Ta (.*)$", text, re.M)
+             for name in names.split(", ")}
+    t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
+    t.ok(len(table) >= 50, "the manual lists at least 50 programs")
+    rows = [Row(way, *table[way.name]) for way in k.WAYS
+            if way.name in os.environ.get("PROGRAMS", way.name).split()]
+    return [row._replace(place=os.environ.get("PLACE", row.place)) for row in rows]
 
 
-def listed(node, row, control):
-    """The lines of `holders` or `waiters` that belong to a row's program, with delays."""
-    return [line for line in node.cat(row.where, control).splitlines()
-            if line.split()[6].split("/")[0] == row.way.file]
+def side_by_side(rows, start, has_ended):
+    """Yields each row with what start(row) has returned, once has_ended() says so of these two."""
+    left, running = list(rows), []
+    while left or running:
+        while left and len(running) < AT_ONCE:
+            row = left.pop(0)
+            running.append((row, start(row)))
+        ended = t.wait_until(lambda: [pair for pair in running if has_ended(*pair)], 150)
+        if not ended:
+            raise TimeoutError("these hang: %s" % [row.way.label for row, _ in running])
+        for pair in ended:
+            running.remove(pair)
+            yield pair
 
 
-def attempt(rows, node, holds_s):
-    """Yields each row with its run, once that has got the lock, has failed, or was seen to wait."""
-    for first in range(0, len(rows), AT_ONCE):
-        runs = [(row, row.way.start(node, row.where, holds_s=holds_s))
-                for row in rows[first:first + AT_ONCE]]
-        for row, run in runs:
-            if not t.wait_until(lambda: os.path.exists(run.says) or run.process.poll() is not None
-                                or listed(node, row, "waiters"), 120):
-                t.ok(False, row.way.name + " hangs")
-            if listed(node, row, "waiters"):
-                run.kill()
-                t.wait_until(lambda: not listed(node, row, "waiters"))
-            yield row, run
+def prepare(rows, node, part):
+    results = [(row, p.run(node, row.way.prepare, F=row.path(node, part)))
+               for row in rows if row.way.prepare]
+    t.same([(row.way.label, result.stderr) for row, result in results if result.returncode != 0], [],
+           part + ": the files of the programs are prepared")
 
 
-def hold(rows, node):
+def hold(rows, node, part):
+    prepare(rows, node, part)
     runs = []
-    for row, run in attempt(rows, node, 1000):
-        if t.ok(run.got(), row.way.name + " holds"):
+    for row, run in side_by_side(rows, lambda row: row.way.start(node, row.path(node, part), 1000),
+                                 lambda _, run: os.path.exists(run.says) or run.process.poll() is not None):
+        if t.ok(run.got(), "%s: %s gets a free lock" % (part, row.way.label)):
             runs.append(run)
         else:
             t.note(run.said())
     return runs
 
 
-def expect(rows, node, when, wanted):
-    """Each program tries once on a node, and must find its lock as wanted(row) says."""
+def try_once(rows, node, part):
+    """Yields each row with its run, which has ended."""
+    return side_by_side(rows, lambda row: row.way.start(node, row.path(node, part)),
+                        lambda _, run: run.process.poll() is not None)
+
+
+def expect(rows, node, part, when, wanted):
+    """The locks that become free are awaited first, so the others have had as much time."""
+    refused = {row: None for row in rows if wanted(row) == "free"}
+
+    def all_are_free():
+        for row, run in try_once(list(refused), node, part):
+            refused[row] = run
+            if run.got():
+                del refused[row]
+        return not refused
+    t.wait_until(all_are_free, 60)
     for row in rows:
-        if wanted(row) == "free":
-            t.wait_until(lambda: not listed(node, row, "holders"), 60)
-    for row, run in attempt(rows, node, 0):
-        run.process.wait()
-        if not t.same("free" if run.got() else "stays", wanted(row),
-                      "%s, %s: %s" % (row.way.name, when, wanted(row))):
+        if wanted(row) == "free" and not t.ok(row not in refused, "%s is free %s" % (row.way.label, when)):
+            t.note(refused[row].said())
+    for row, run in try_once([row for row in rows if wanted(row) == "stays"], node, part):
+        if not t.ok(not run.got(), "%s keeps another node out %s" % (row.way.label, when)):
             t.note(run.said())
 
 
-def sh(node, script, name):
-    result = p.run(node, script, F=node.path("files", name), T=t.base())
-    if result.returncode != 0:
-        t.note(result.stderr)
-    return result
+def contend(rows, nodes):
+    """Both nodes get each lock, which also shows that they were refused for no other reason."""
+    count = t.base() + "/count"
+    with open(count, "w") as file:
+        file.write(COUNT)
+    os.chmod(count, 0o755)
+
+    def counts(row):
+        return t.base() + "/" + row.file("counts")
+
+    def start(row):
+        os.mkdir(counts(row))
+        return [c.Process(node.init, ["bash", "-c", CONTENDER], counts(row) + "/log",
+                          {"F": row.path(node, "contention"), "HOLD": count, "HOLDS": str(HOLDS),
+                           "COUNTS": counts(row), "WAY_SHELL": row.way.shell, "TAKE": row.way.take,
+                           "GIVE": row.way.give}) for node in nodes]
+
+    prepare(rows, nodes[0], "contention")
+    for row, contenders in side_by_side(rows, start,
+                                        lambda _, contenders: None not in [one.poll() for one in contenders]):
+        if not t.same(([one.returncode for one in contenders], os.path.exists(counts(row) + "/overlaps")),
+                      ([0, 0], False),
+                      row.way.label + " under contention: both nodes hold, and never beside each other"):
+            t.note(t.cat(counts(row) + "/log")[-1000:])
 
 
-def prepare(rows, node):
-    for row in rows:
-        if row.way.prepare:
-            t.same(sh(node, row.way.prepare, row.way.file).returncode, 0, row.way.name + ": prepared")
-
-
-def table(one, two):
-    rows = read_table()
-    t.ok(len(rows) >= 25, "the manual lists %d programs" % len(rows))
-    prepare(rows, one)
-    runs = hold(rows, one)
-    expect(rows, two, "while it is held", lambda row: "stays")
-    for run in runs:
-        run.kill()
-    expect(rows, two, "after its process", lambda row: row.process)
-
-    # The other locks are still those of the killed processes.
-    freed = [row for row in rows if row.process == "free"]
-    t.wait_until(lambda: not any(listed(one, row, "holders") for row in freed))
-    hold(freed, one)
-    one.die()
-    expect(rows, two, "after its machine", lambda row: row.machine)
-
-    # This shows that the programs were refused for their locks, and for no other reason.
-    sh(two, 'cd "$F" && rm -r borg-locking/* cvs-commit/* filelock-SoftFileLock flufl-lock '
-            "git-commit/.git/index.lock hg/.hg/wlock hg/.hg/store/lock lockfile-LockFile.lock "
-            "mailbox-mbox.lock sem/semaphores", "")
-    expect([row for row in rows if row.machine == "stays"], two, "after rm", lambda row: "free")
-
-
-def shared(one, two, name, reads, writes):
-    reader, writer = p.Way(name, reads), p.Way(name, writes)
-    held = reader.start(one, "files", holds_s=1000)
-    t.same((held.got(), reader.gets(two, "files"), writer.gets(two, "files")), (True, True, False),
-           name + ": readers on two nodes keep a writer out")
-    held.kill()
-
-
-def together(nodes, script, name):
-    agents = [node.agent().begin("run_script", script, {"F": node.path("files", name), "T": t.base(),
-                                                        "N": str(node.number)}) for node in nodes]
-    results = [agent.finish() for agent in agents]
-    for result in results:
-        if result.returncode != 0:
-            t.note(result.stderr)
-    return results
-
-
-def committers(one, two):
-    """The link leads each committer through its working directory to the mount of its own node."""
-    sh(one, 'touch "$F/write-lock" && svnadmin create "$T/r" && '
-            'ln -sf /proc/self/cwd/write-lock "$T/r/db/write-lock"', "")
-    before = int(one.cat("files", "last"))
-    together((one, two), 'cd "$F" && for i in 1 2 3; do '
-                         'svn --config-dir "$T/svn$N" mkdir -m m "file://$T/r/$N-$i"; done', "")
-    t.same(sh(one, 'svnadmin verify -q "$T/r" && svnlook youngest "$T/r"', "").stdout, "6\n",
-           "svn: two committers lose no revision")
-    t.ok(int(one.cat("files", "last")) >= before + 6, "and each commit took the lock")
-
-
-def ping_pong(one, two):
-    way = p.Way("ping_pong", 'exec stdbuf -o0 ping_pong -rw "$F" 3')
-    runs = [way.start(node, "files") for node in (one, two)]
-    t.ok(t.wait_until(lambda: all("data increment = 2" in run.said() for run in runs)),
-         "ping_pong: data increment = 2 on both nodes")
-    for run in runs:
-        run.kill()
-
-
-def ccache(one, two, program):
-    sh(one, 'mkdir "$F" "$T/cache" && ln -s /proc/self/cwd "$T/cache/lock"', "ccache")
-    results = together((one, two), 'cd "$F" && export CCACHE_DIR=$T/cache CCACHE_LOGFILE=$T/log$N && '
-                       'echo "int a$N;" >"$T/$N.c" && {0} cc -c "$T/$N.c" -o "$T/$N.o" && '
-                       '{0} --cleanup && grep -q "Acquired.*/lock/" "$T/log$N"'.format(program), "ccache")
-    t.same([result.returncode for result in results], [0, 0], "ccache compiles and cleans up")
-    t.same(two.ls("files", "ccache"), [], "and leaves no lock")
+def separate_process_numbers(cluster):
+    """A program that looks for another machine's process must not find one of its own by chance."""
+    step = int(t.cat("/proc/sys/kernel/pid_max")) // 4
+    for node in cluster:
+        node.eye().put("/proc/sys/kernel/ns_last_pid", str(node.number * step))
 
 
 def body():
+    rows = read_table()
     cluster = c.Cluster(*p.TTL).start()
-    one, two = cluster.followers()[0], cluster.leader()
+    (one, victim), two = cluster.followers(), cluster.leader()
+    separate_process_numbers(cluster)
     k.make_package()
-    p.prepare_lockfiles(one)
-    shared(one, two, "shared s6", 'exec s6-setlock -r -n "$F" $HOLD', 'exec s6-setlock -n "$F" $HOLD')
-    sh(one, 'mkdir "$F"', "shared-borg")
-    shared(one, two, "shared borg", k.borg(False), k.borg(True))
-    committers(one, two)
-    ping_pong(one, two)
-    if "NEW_CCACHE" in os.environ:
-        ccache(one, two, os.environ["NEW_CCACHE"])
-    table(one, two)
+
+    # The machine dies first, so that its locks expire during the other parts.
+    hold(rows, victim, "machine")
+    expect(rows, two, "machine", "while it holds", lambda row: "stays")
+    victim.die()
+
+    for run in hold(rows, one, "process"):
+        run.kill()
+    expect(rows, two, "process", "after its process was killed", lambda row: row.process)
+    contend([row for row in rows if row.way.atomic], (one, two))
+    expect(rows, two, "machine", "after its machine has died", lambda row: row.machine)
 
 
-t.main(body)
+t.main(body, limit_s=480)

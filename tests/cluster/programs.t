@@ -1,8 +1,12 @@
 #!/usr/bin/python3 -B
 """
-Programs that keep what they lock open, unmodified, on the nodes of a cluster: the end of the
-process releases. They lock files in the root, each for itself.
+What unmodified programs do on the nodes of a cluster beyond the one exclusive lock of
+program_table.t: shared locks, options, and data that they change under their locks.
+
+Debian 12 has no ccache 4.8. It is tried as well if the variable NEW_CCACHE has its path.
 """
+
+import os
 
 import cluster_test as c
 import known_programs as k
@@ -10,37 +14,126 @@ import lockfs_test as t
 import programs_test as p
 
 
+def sh(node, script, name):
+    result = p.run(node, script, F=node.path("files", name), T=t.base())
+    if result.returncode != 0:
+        t.note(result.stderr)
+    return result
+
+
 def flock_options(one, two):
     """What flock(1) can say, while another node holds."""
     def says(node, options, command="true"):
         return p.run(node, 'flock %s "$F" %s' % (options, command), F=node.path("opt")).returncode
 
-    held = p.Way("opt", 'exec flock "$F" $HOLD').start(one, holds_s=1000)
+    held = p.Way("opt", 'exec flock "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock: held exclusively")
     for options, code in (("-n", 1), ("-x -n", 1), ("-s -n", 1), ("-n -E 9", 9), ("-w 0.1", 1),
                           ("-w 0.1 -E 9", 9), ("--verbose -n", 1)):
         t.same(says(two, options), code, "flock %s on the other node: %d" % (options, code))
     held.kill()
-    held = p.Way("opt", 'exec flock -s "$F" $HOLD').start(one, holds_s=1000)
+    held = p.Way("opt", 'exec flock -s "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock -s: held by one node")
     t.same((says(two, "-s -n"), says(two, "-n"), says(two, "-x -w 0.1")), (0, 1, 1),
            "the other one may share it, and nothing else")
     held.kill()
     script = 'exec 9>"$F"; flock 9; flock -u 9; $HOLD'
-    held = p.Way("opt", script).start(one, holds_s=1000)
+    held = p.Way("opt", script).start(one, one.path("opt"), holds_s=1000)
     t.ok(held.got(), "flock -u: released, with the file open still")
     t.same(says(two, "-n"), 0, "the other node gets it")
     held.kill()
 
 
+def shared(one, two, name, reads, writes):
+    reader, writer = p.Way(name, reads), p.Way(name, writes)
+    held = reader.start(one, one.path("files", name), holds_s=1000)
+    there = two.path("files", name)
+    t.same((held.got(), reader.gets(two, there), writer.gets(two, there)), (True, True, False),
+           name + ": readers on two nodes keep a writer out")
+    held.kill()
+
+
+def together(nodes, script, name):
+    agents = [node.agent().begin("run_script", script, {"F": node.path("files", name), "T": t.base(),
+                                                        "N": str(node.number)}) for node in nodes]
+    results = [agent.finish() for agent in agents]
+    for result in results:
+        if result.returncode != 0:
+            t.note(result.stderr)
+    return results
+
+
+def committers(one, two):
+    """The link leads each committer through its working directory to the mount of its own node."""
+    sh(one, 'touch "$F/write-lock" && svnadmin create "$T/r" && '
+            'ln -sf /proc/self/cwd/write-lock "$T/r/db/write-lock"', "")
+    before = int(one.cat("files", "last"))
+    together((one, two), 'cd "$F" && for i in 1 2 3; do '
+                         'svn --config-dir "$T/svn$N" mkdir -m m "file://$T/r/$N-$i"; done', "")
+    t.same(sh(one, 'svnadmin verify -q "$T/r" && svnlook youngest "$T/r"', "").stdout, "6\n",
+           "svn: two committers lose no revision")
+    t.ok(int(one.cat("files", "last")) >= before + 6, "and each commit took the lock")
+
+
+def ping_pong(one, two):
+    way = p.Way("ping_pong", 'exec stdbuf -o0 ping_pong -rw "$F" 3')
+    runs = [way.start(node, node.path("files", "ping-pong")) for node in (one, two)]
+    t.ok(t.wait_until(lambda: all("data increment = 2" in run.said() for run in runs)),
+         "ping_pong: data increment = 2 on both nodes")
+    for run in runs:
+        run.kill()
+
+
+def ccache(one, two, program):
+    sh(one, 'mkdir "$F" "$T/cache" && ln -s /proc/self/cwd "$T/cache/lock"', "ccache")
+    results = together((one, two), 'cd "$F" && export CCACHE_DIR=$T/cache CCACHE_LOGFILE=$T/log$N && '
+                       'echo "int a$N;" >"$T/$N.c" && {0} cc -c "$T/$N.c" -o "$T/$N.o" && '
+                       '{0} --cleanup && grep -q "Acquired.*/lock/" "$T/log$N"'.format(program), "ccache")
+    t.same([result.returncode for result in results], [0, 0], "ccache compiles and cleans up")
+    t.same(two.ls("files", "ccache"), [], "and leaves no lock")
+
+
+def history(one, two):
+    """zsh locks by a symbolic link for each line that it adds, and cannot be made to keep the lock."""
+    script = ('export HISTFILE=$F; zsh -f -i -c "HISTSIZE=99 SAVEHIST=99; '
+              'for i in {1..10}; do print -s $N-\\$i; fc -AI; done"')
+    agents = [node.agent().begin("run_script", script, {"F": node.path("history"),
+                                                        "N": str(node.number)}) for node in (one, two)]
+    for agent in agents:
+        agent.finish()
+    t.same(len(set(two.cat("history").split())), 20, "zsh: a shared history loses no line")
+
+
+def swap_files(one, two):
+    """vim, told to keep its swap files here, meets those of other machines."""
+    with open(t.base() + "/text", "w") as file:
+        file.write("text\n")
+    vim = p.Way("vim", """exec vim.tiny -es --cmd "set directory=$F" -c '!$HOLD' -c q! """
+                       '"${HOLD%/*}/text"')
+    sh(one, 'mkdir "$F"', "vim")
+    first = vim.start(one, one.path("files", "vim"), holds_s=1000)
+    t.ok(first.got(), "vim edits a file")
+    t.same(two.ls("files", "vim"), ["text.swp"], "its swap file is seen on another node")
+    second = vim.start(two, two.path("files", "vim"), holds_s=1000)
+    t.ok(second.got(), "where vim, which nobody can ask,")
+    t.same(two.ls("files", "vim"), ["text.swo", "text.swp"], "takes the next name for its own")
+    first.kill()
+    second.kill()
+
+
 def test():
     cluster = c.Cluster(*p.TTL).start()
-    k.make_package()
-    one, two, three = cluster
-    for way in k.IN_ROOT:
-        p.contend(way, one, two)
+    one, two = cluster.followers()[0], cluster.leader()
     flock_options(one, two)
-    p.outlive(k.IN_ROOT, three, one)
+    shared(one, two, "s6", 'exec s6-setlock -r -n "$F" $HOLD', 'exec s6-setlock -n "$F" $HOLD')
+    sh(one, 'mkdir "$F"', "borg")
+    shared(one, two, "borg", k.borg(False), k.borg(True))
+    committers(one, two)
+    ping_pong(one, two)
+    history(one, two)
+    swap_files(one, two)
+    if "NEW_CCACHE" in os.environ:
+        ccache(one, two, os.environ["NEW_CCACHE"])
 
 
 t.main(test)
