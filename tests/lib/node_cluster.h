@@ -131,6 +131,7 @@ struct nodes_server {
     /* The disk. */
     uint8_t host; /* of the machine, and which boot of it */
     uint8_t boot;
+    bool log_grows;
     uint64_t term;
     uint64_t vote;
     struct nodes_log log; /* as written */
@@ -146,7 +147,6 @@ struct nodes_server {
     uint64_t file_device;
     uint64_t file_inode;
     uint64_t log_room;
-    bool log_grows;
     uint64_t snapshot_room;
 
     /* What is to be done behind a step. */

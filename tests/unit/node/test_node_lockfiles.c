@@ -59,14 +59,21 @@ static int look(struct nodes *nodes, const char *name)
 }
 
 /* N has the lockfile `j.lock` and the ordinary file `data` in the directory for files `l`. */
-static struct nodes *begin(void)
+static struct nodes *begin_with(uint32_t voters)
 {
-    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes *nodes = nodes_open(voters, N - voters, NODES_TTL_MS);
+    nodes_lead(nodes, A);
+    nodes_mkdir(nodes, A, "l");
     nodes_set(nodes, A, "l", ".release", "never");
     make(nodes, N, "j.lock", MAKER);
     make(nodes, N, "data", MAKER);
     rows_renew(nodes, N, A);
     return nodes;
+}
+
+static struct nodes *begin(void)
+{
+    return begin_with(3);
 }
 
 /* Checks that the lockfile goes `after_ms` from now, and ends the test. */
@@ -114,18 +121,19 @@ static void test_new_leader(void)
     check_goes(nodes, SILENCE_MS, "under a new leader");
 }
 
-/* All voters are paused together, so that the leader may stay. */
-static void test_paused_leader(void)
+/* All voters are paused together. If there is only one, it still leads afterwards. */
+static void test_paused_leader(uint32_t voters)
 {
-    struct nodes *nodes = begin();
+    struct nodes *nodes = begin_with(voters);
     nodes_cut(nodes, N);
-    for (uint32_t at = A; at <= C; at++)
+    for (uint32_t at = A; at <= voters; at++)
         nodes_stop(nodes, at);
     nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
-    for (uint32_t at = A; at <= C; at++)
+    for (uint32_t at = A; at <= voters; at++)
         nodes_continue(nodes, at);
     tap_ok(nodes_elect(nodes, 0) != 0, "a server leads after the pause");
-    check_goes(nodes, SILENCE_MS, "after a pause of the voters");
+    check_goes(nodes, SILENCE_MS,
+               voters == 1 ? "after a pause of the only voter" : "after a pause of all voters");
 }
 
 static void test_restart(void)
@@ -233,7 +241,8 @@ int main(void)
     test_longer(".ttl", 40000 + 15000);
     test_longer(".delay", NODES_TTL_MS + 40000);
     test_new_leader();
-    test_paused_leader();
+    test_paused_leader(1);
+    test_paused_leader(3);
     test_restart();
     test_removed_member();
     test_protection();
