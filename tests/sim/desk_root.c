@@ -1,7 +1,8 @@
 /*
  * Programs in the root. Some make lockfiles by O_EXCL, link, symlink or mkdir, also in `files`, and
- * mostly leave them there. Others open a name by O_CREAT, lock it without comparing stat and fstat,
- * and unlink it at any time. Now and then such a name is made in another way.
+ * mostly leave them there; a directory gets a file, and some are renamed. Others open a name by
+ * O_CREAT, lock it without comparing stat and fstat, and unlink it at any time. Now and then such a
+ * name is made in another way.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -94,6 +95,18 @@ static void open_name(struct server *server, struct program *program, bool exclu
                                        .open = {.exclusive = exclusive, .write = true}});
 }
 
+/* Removes the file in a directory that is a lockfile. Returns false if there is none. */
+static bool remove_within(struct server *server, struct program *program, enum program_step step,
+                          uint64_t directory)
+{
+    if (lock_table_look_up(node_table(node_of(server)), directory, ROOT_NAME_WITHIN) == 0)
+        return false;
+    send(server, program, step,
+         (struct node_request){
+             .op = NODE_OP_UNLINK, .inode = directory | TREE_ORDINARY, .name = ROOT_NAME_WITHIN});
+    return true;
+}
+
 /* `step` is where the program goes on afterwards. */
 static void remove_name(struct server *server, struct program *program, enum program_step step)
 {
@@ -104,10 +117,25 @@ static void remove_name(struct server *server, struct program *program, enum pro
 
     root_set_name(&name, program->name);
     lock_table_get_inode(table, lock_table_look_up(table, directory, name.span), &inode);
+    if (remove_within(server, program, step, inode.id))
+        return;
     const bool is_directory =
         inode.type == FILE_DIRECTORY || lock_table_find(table, directory, name.span) != 0;
     send_by_name(server, program, step,
                  (struct node_request){.op = is_directory ? NODE_OP_RMDIR : NODE_OP_UNLINK});
+}
+
+static void rename_lockfile(struct server *server, struct program *program)
+{
+    const bool in_files = root_is_in_files(program->name);
+    struct name to = {.text = ""};
+
+    root_set_name(&to, in_files ? ROOT_NAMES - 1 : ROOT_NAMES_IN_FILES - 1);
+    send_by_name(server, program, PROGRAM_ENDS,
+                 (struct node_request){
+                     .op = NODE_OP_RENAME,
+                     .rename = {.inode = in_files ? desk_of(server)->ordinary.top : NODE_ROOT_INODE,
+                                .name = to.span}});
 }
 
 static void make_name(struct server *server, struct program *program)
@@ -139,7 +167,8 @@ static bool is_patient(const struct server *server, const struct program *progra
 
 static void begin(struct server *server, struct program *program)
 {
-    const uint64_t what = desk_draw(server, is_patient(server, program) ? 10 : 40);
+    const uint64_t what =
+        is_patient(server, program) ? 5 + desk_draw(server, 4) : desk_draw(server, 40);
 
     program->name = what < 10 ? ROOT_FLOCK_NAMES + desk_draw(server, ROOT_NAMES - ROOT_FLOCK_NAMES)
                               : desk_draw(server, ROOT_FLOCK_NAMES);
@@ -148,7 +177,9 @@ static void begin(struct server *server, struct program *program)
     } else if (what < 9) {
         send_by_name(server, program, PROGRAM_COMPARES,
                      (struct node_request){.op = NODE_OP_LOOKUP});
-    } else if (what == 9 || what < 18) {
+    } else if (what == 9 && desk_draw(server, 4) == 0) {
+        rename_lockfile(server, program);
+    } else if (what < 18) {
         remove_name(server, program, PROGRAM_ENDS);
     } else {
         if (what < 21)
@@ -162,9 +193,9 @@ static void use_open_file(struct server *server, struct program *program)
     const bool waits = desk_draw(server, 2) == 0;
 
     if (is_patient(server, program)) {
-        const bool has_expired = oracle_has_expired(server->sim, tree_ordinary_id(program->inode));
-        server->sim->stats->expired_asked_for += has_expired;
-        if (!has_expired && desk_draw(server, 40) != 0)
+        const uint64_t inode = tree_ordinary_id(program->inode);
+        server->sim->stats->expired_asked_for += oracle_has_expired(server->sim, inode);
+        if (oracle_is_lockfile(server->sim, inode) && desk_draw(server, 200) != 0)
             return;
     } else if (program->name >= ROOT_FLOCK_NAMES && !program->is_flock_file &&
                desk_draw(server, 4) != 0) {
@@ -227,6 +258,13 @@ static void made(struct server *server, struct program *program, enum node_op op
     }
     if (!program->links && program->name < ROOT_FLOCK_NAMES && op != NODE_OP_CREATE) {
         remove_name(server, program, PROGRAM_ENDS);
+    } else if (op == NODE_OP_MKDIR && desk_draw(server, 4) != 0) {
+        send(server, program, PROGRAM_OPENS,
+             (struct node_request){.op = NODE_OP_CREATE,
+                                   .inode = reply->inode,
+                                   .name = ROOT_NAME_WITHIN,
+                                   .mode = MODE_OF_OTHERS,
+                                   .open.write = true});
     } else if (!program->links && op != NODE_OP_CREATE) {
         end(server, program);
     } else if (program->links) {
@@ -294,7 +332,7 @@ static void clean(struct server *server, struct program *cleaner, uint64_t direc
     while (lock_table_next_dentry(table, directory, dentry.id, &dentry))
         if (!oracle_is_abandoned(server->sim, dentry.inode) && desk_draw(server, ++count) == 0)
             chosen = dentry;
-    if (count != 0)
+    if (count != 0 && !remove_within(server, cleaner, PROGRAM_ENDS, chosen.inode))
         send(server, cleaner, PROGRAM_ENDS,
              (struct node_request){.op = chosen.type == FILE_DIRECTORY ? NODE_OP_RMDIR
                                                                        : NODE_OP_UNLINK,

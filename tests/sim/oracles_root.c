@@ -1,10 +1,11 @@
 /*
  * What must hold of lockfiles and flock files. Which names are lockfiles, and whose, is concluded
  * here from the commands, and not read from the lock table.
- *  - A name goes only if somebody removes it, if it is undone, if it is a lockfile that expires, or
- *    if it is a flock file that nobody locks and makes room for another one.
+ *  - A name goes only if somebody removes or renames it, if it is undone, if it is a lockfile that
+ * expires, or if it is a flock file that nobody locks and makes room for another one.
  *  - No name expires whose inode was ever locked, and no inode is locked after its name has
  * expired.
+ *    For a directory the same holds of the file in it.
  *  - A lockfile stays for the TTL and 15 seconds, in true time, after its maker asked for it and
  *    after its machine was last heard, by whichever daemon of the same boot.
  *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
@@ -26,7 +27,8 @@ struct boot {
 };
 
 struct known_name {
-    uint64_t inode; /* 0: there is no such name */
+    uint64_t inode;  /* 0: there is no such name */
+    uint64_t within; /* the inode of the file in it; 0: none */
     enum name_type {
         NAME_ORDINARY,
         NAME_FLOCK_FILE,
@@ -111,21 +113,32 @@ bool oracle_has_expired(struct sim *sim, uint64_t inode)
     return false;
 }
 
+/* NULL: there is none. */
+static struct known_name *find_lockfile(struct sim *sim, uint64_t inode)
+{
+    struct known_name *names = oracle_of(sim)->names;
+
+    for (unsigned i = 0; i < ROOT_NAMES && inode != 0; i++)
+        if ((names[i].inode == inode || names[i].within == inode) && names[i].type >= NAME_LOCKFILE)
+            return &names[i];
+    return NULL;
+}
+
+bool oracle_is_lockfile(struct sim *sim, uint64_t inode)
+{
+    return find_lockfile(sim, inode) != NULL;
+}
+
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode)
 {
-    const struct root_oracle *oracle = oracle_of(sim);
+    const struct known_name *name = find_lockfile(sim, inode);
 
-    for (unsigned i = 0; i < ROOT_NAMES; i++) {
-        const struct known_name *name = &oracle->names[i];
-        if (name->inode != inode || name->type < NAME_LOCKFILE)
-            continue;
-        const struct boot *boot = &oracle->boots[name->boot];
-        const struct server *server = server_by_id(sim, boot->node);
-        return name->type == NAME_LOCKFILE &&
-               (server == NULL || server->held_down ||
-                memcmp(node_kind_of(server)->boot_id, boot->id, BOOT_ID_BYTES) != 0);
-    }
-    return false;
+    if (name == NULL || name->type == NAME_IN_DOUBT)
+        return false;
+    const struct boot *boot = &oracle_of(sim)->boots[name->boot];
+    const struct server *server = server_by_id(sim, boot->node);
+    return server == NULL || server->held_down ||
+           memcmp(node_kind_of(server)->boot_id, boot->id, BOOT_ID_BYTES) != 0;
 }
 
 static void check_expiry(struct sim *sim, unsigned number)
@@ -144,8 +157,10 @@ static void check_expiry(struct sim *sim, unsigned number)
                  "lockfile %u of server %" PRIu64 " expires %" PRIu64 " ms too early", number,
                  boot->node, (until_us - sim->now_us) / 1000);
     oracle->expired = sim_grow(oracle->expired, &oracle->expired_capacity,
-                               oracle->expired_count + 1, sizeof(*oracle->expired));
+                               oracle->expired_count + 2, sizeof(*oracle->expired));
     oracle->expired[oracle->expired_count++] = name->inode;
+    if (name->within != 0)
+        oracle->expired[oracle->expired_count++] = name->within;
     sim->stats->lockfiles_expired++;
 }
 
@@ -168,7 +183,8 @@ static void check_gone(struct sim *sim, const struct lock_table *table,
     else if (command->type == COMMAND_FILE_CREATE && name->type == NAME_FLOCK_FILE &&
              !is_locked(table, name->inode))
         sim->stats->flock_files_evicted++;
-    else if (command->type != COMMAND_FILE_UNLINK && command->type != COMMAND_FILE_UNDO)
+    else if (command->type != COMMAND_FILE_UNLINK && command->type != COMMAND_FILE_UNDO &&
+             command->type != COMMAND_FILE_RENAME)
         sim_fail(sim, SIM_SAFETY, "name %u goes by command %d", number, (int)command->type);
 }
 
@@ -177,7 +193,7 @@ static struct known_name name_made(struct sim *sim, const struct command *comman
 {
     if (command->type == COMMAND_FILE_CREATE && !command->exclusive)
         return (struct known_name){.inode = inode, .type = NAME_FLOCK_FILE};
-    if (number == 0)
+    if (number == 0 || command->type == COMMAND_FILE_RENAME)
         return (struct known_name){.inode = inode, .type = NAME_ORDINARY};
     sim->stats->lockfiles_made++;
     return (struct known_name){.inode = inode,
@@ -189,17 +205,26 @@ static struct known_name name_made(struct sim *sim, const struct command *comman
 
 static void note_acquire(struct sim *sim, uint64_t inode, int error)
 {
-    struct root_oracle *oracle = oracle_of(sim);
+    struct known_name *name = find_lockfile(sim, inode);
 
     if (error == 0 && oracle_has_expired(sim, inode))
         sim_fail(sim, SIM_SAFETY, "inode %" PRIu64 " is locked after its name has expired", inode);
-    for (unsigned i = 0; i < ROOT_NAMES; i++) {
-        struct known_name *name = &oracle->names[i];
-        if (name->inode != inode || name->type < NAME_LOCKFILE)
-            continue;
-        name->type = error == 0 ? NAME_ORDINARY : NAME_IN_DOUBT;
-        sim->stats->lockfiles_locked += error == 0;
-    }
+    if (name == NULL)
+        return;
+    name->type = error == 0 ? NAME_ORDINARY : NAME_IN_DOUBT;
+    sim->stats->lockfiles_locked += error == 0;
+}
+
+/* A directory in which another machine makes a name is no lockfile any more. */
+static void note_within(const struct root_oracle *oracle, const struct lock_table *table,
+                        const struct command *command, struct known_name *name)
+{
+    const uint64_t within = lock_table_look_up(table, name->inode, ROOT_NAME_WITHIN);
+
+    if (within != 0 && within != name->within && name->type >= NAME_LOCKFILE &&
+        oracle->logged_boots[command->node] != name->boot)
+        name->type = NAME_ORDINARY;
+    name->within = within;
 }
 
 void oracle_root_entry(struct sim *sim, const struct lock_table *table,
@@ -217,8 +242,10 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
         root_set_name(&name, i);
         const uint64_t inode = lock_table_look_up(
             table, root_is_in_files(i) ? files_top(table) : LOCK_TABLE_ROOT, name.span);
-        if (inode == oracle->names[i].inode)
+        if (inode == oracle->names[i].inode) {
+            note_within(oracle, table, command, &oracle->names[i]);
             continue;
+        }
         if (oracle->names[i].inode != 0)
             check_gone(sim, table, command, i);
         oracle->names[i] = (struct known_name){.inode = 0};

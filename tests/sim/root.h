@@ -14,6 +14,9 @@ enum {
     ROOT_GRACE_MS = 15000, /* for which a lockfile outlasts the TTL */
 };
 
+/* The file in a directory that is a lockfile. */
+#define ROOT_NAME_WITHIN ((struct span){"pid", 3})
+
 struct name;
 
 /* desk_root.c */
@@ -34,6 +37,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
 /* After each step of a node: as long as its lease is valid, it has been heard. */
 void oracle_root_note_lease(struct server *server);
 bool oracle_has_expired(struct sim *sim, uint64_t inode);
+/* Whether an inode is that of a lockfile, or of the file in one. */
+bool oracle_is_lockfile(struct sim *sim, uint64_t inode);
 /* Whether an inode is that of a lockfile which has to go by itself. */
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode);
 /* A program is told that it has its lock. */
