@@ -6,7 +6,6 @@
  */
 #include <inttypes.h>
 #include <stdio.h>
-#include <sys/stat.h>
 
 #include "fs/view/tree.h"
 #include "node_kind.h"
@@ -159,7 +158,8 @@ static void make_name(struct server *server, struct program *program)
     }
 }
 
-/* The first program of a node keeps a lockfile open for long, and at last locks it. */
+/* The first program of a node keeps the lockfile of a silent machine open, and locks it when it has
+ * expired. */
 static bool is_patient(const struct server *server, const struct program *program)
 {
     return place_of(server, program) == 1 && !server->sim->recovering;
@@ -195,13 +195,16 @@ static void use_open_file(struct server *server, struct program *program)
     if (is_patient(server, program)) {
         const uint64_t inode = tree_ordinary_id(program->inode);
         server->sim->stats->expired_asked_for += oracle_has_expired(server->sim, inode);
-        if (oracle_is_lockfile(server->sim, inode) && desk_draw(server, 200) != 0)
+        if (oracle_may_expire(server->sim, inode))
             return;
-    } else if (program->name >= ROOT_FLOCK_NAMES && !program->is_flock_file &&
-               desk_draw(server, 4) != 0) {
+    }
+    if (program->name >= ROOT_FLOCK_NAMES && !program->is_flock_file &&
+        !oracle_has_expired(server->sim, tree_ordinary_id(program->inode)) &&
+        desk_draw(server, 8) != 0) {
         end(server, program);
         return;
-    } else if (program->name < ROOT_FLOCK_NAMES && desk_draw(server, 4) == 0) {
+    }
+    if (program->name < ROOT_FLOCK_NAMES && desk_draw(server, 4) == 0) {
         remove_name(server, program, PROGRAM_OPENS);
         return;
     }
@@ -299,7 +302,7 @@ void desk_root_told(struct server *server, unsigned at, enum node_op op,
         end(server, program);
     } else if (program->step == PROGRAM_MAKES) {
         made(server, program, op, reply);
-    } else if (program->step == PROGRAM_COMPARES && S_ISREG(reply->attr.mode)) {
+    } else if (program->step == PROGRAM_COMPARES && reply->attr.type == NODE_FILE) {
         program->inode = reply->inode;
         send_by_handle(server, program, PROGRAM_OPENS,
                        (struct node_request){.op = NODE_OP_OPEN, .open.write = true});
@@ -308,7 +311,7 @@ void desk_root_told(struct server *server, unsigned at, enum node_op op,
     } else if (op == NODE_OP_CREATE) {
         program->inode = reply->inode;
         program->handle = reply->handle;
-        program->is_flock_file = (reply->attr.mode & 0777) == MODE_OF_FLOCK_FILE;
+        program->is_flock_file = reply->attr.mode == MODE_OF_FLOCK_FILE;
     } else if (program->step == PROGRAM_LOCKS) {
         program->step = PROGRAM_INSIDE;
         oracle_root_locked(server, program);

@@ -124,9 +124,12 @@ static struct known_name *find_lockfile(struct sim *sim, uint64_t inode)
     return NULL;
 }
 
-bool oracle_is_lockfile(struct sim *sim, uint64_t inode)
+bool oracle_may_expire(struct sim *sim, uint64_t inode)
 {
-    return find_lockfile(sim, inode) != NULL;
+    const struct known_name *name = find_lockfile(sim, inode);
+
+    return name != NULL &&
+           oracle_of(sim)->boots[name->boot].kept_until_us < sim->now_us + with_grace_us(sim, 0);
 }
 
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode)

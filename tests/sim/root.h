@@ -37,8 +37,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
 /* After each step of a node: as long as its lease is valid, it has been heard. */
 void oracle_root_note_lease(struct server *server);
 bool oracle_has_expired(struct sim *sim, uint64_t inode);
-/* Whether an inode is that of a lockfile, or of the file in one. */
-bool oracle_is_lockfile(struct sim *sim, uint64_t inode);
+/* Whether an inode is a lockfile, or the file in one, whose machine has no lease. */
+bool oracle_may_expire(struct sim *sim, uint64_t inode);
 /* Whether an inode is that of a lockfile which has to go by itself. */
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode);
 /* A program is told that it has its lock. */
