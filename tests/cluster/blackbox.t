@@ -109,7 +109,8 @@ class Rounds:
             if history is None:
                 self.keep(directory, name)
         shutil.rmtree(directory)
-        self.shell("%s; rm -rf files/%s; rm -df %s.*" % (faults.DROP_BALLAST, name, name))
+        self.shell("%s; rm -rf files/%s; for f in %s.*; do if test -d $f; then rmdir $f; else rm -f $f; fi; done" %
+                   (faults.DROP_BALLAST, name, name))
         return history
 
     def keep(self, directory, name):
