@@ -1,0 +1,88 @@
+#!/usr/bin/python3 -B
+"""The root holds files and locks, and rm of a file that is locked there lets nobody in (rule A6)."""
+
+import os
+
+import lockfs_test as t
+
+NOBODY, DAEMON = 65534, 1
+TRY = t.EXCLUSIVE | t.NONBLOCK
+
+
+def files_and_locks(node):
+    for program in ("bash", "dash"):
+        result = t.shell('exec 9>>"$F"; flock 9; echo 1 >&9; exec 9>&-; cat "$F"', program, F=node.path(program))
+        t.same(result.stdout, "1\n", program + ": what a holder writes outlasts its flock")
+        result = t.shell('(set -C; echo $$ >"$F") && ! (set -C; echo $$ >"$F")', program,
+                         F=node.path(program + ".lock"))
+        t.same(result.returncode, 0, program + ": a lockfile keeps the next one out after its close")
+    os.mkdir(node.path("made.lock"))
+    t.same(t.cat(node.path("made.lock", ".limit")), "1\n", "mkdir makes a lock, also under a lockfile's name")
+    t.fails("EEXIST", "mkdir on the name of a file", os.mkdir, node.path("bash"))
+    t.fails("EEXIST", "O_EXCL on the name of a lock", t.acquire, node.path("made.lock"))
+    t.fails("EEXIST", "symlink on the name of a lock", os.symlink, "x", node.path("made.lock"))
+    t.fails("EISDIR", "rename of a file over a lock", os.rename, node.path("bash"), node.path("made.lock"))
+    t.fails(("EPERM", "EBUSY"), "rename of a file over a control file", os.rename, node.path("bash"),
+            node.path("holders"))
+    t.fails(("EPERM", "EBUSY"), "rename of a file into a lock", os.rename, node.path("bash"),
+            node.path("made.lock", "x"))
+    names = sorted(os.listdir(node.mount))
+    t.same(names, [".lockfs", "bash", "bash.lock", "dash", "dash.lock", "files", "made.lock"],
+           "ls shows files and locks")
+    node.kill()
+    node.start()
+    t.same((sorted(os.listdir(node.mount)), t.cat(node.path("bash"))), (names, "1\n"), "all outlive kill -9")
+
+
+def removed_while_locked(node):
+    """`exec 9>F; flock 9; rm -f F`, which lets two in on a disk."""
+    path = node.path("removed")
+    a, b, c = t.Agent(), t.Agent(), t.Agent()
+    fa, fb = a.flock_file(path, t.EXCLUSIVE), b.plain(path)
+    b.begin("flock", fb, t.EXCLUSIVE)
+    t.wait_until(lambda: t.pids(node.path("waiters")) == [b.pid])
+    a.unlink(path)
+    t.same((os.path.exists(path), "removed" in os.listdir(node.mount), a.fstat(fa).st_nlink), (False, False, 0),
+           "unlink of a locked file takes its name away")
+    for what, call, *args in (("O_EXCL", c.acquire), ("mkdir", c.mkdir), ("symlink", c.symlink, "x")):
+        t.fails("EEXIST", what + " of that name while the file is locked", call, *args, path)
+    fc = c.plain(path)
+    t.fails("EAGAIN", "flock by who has created the name anew", c.flock, fc, TRY)
+    a.close(fa)
+    b.finish()
+    t.fails("EAGAIN", "flock by him when the old waiter holds", c.flock, fc, TRY)
+    b.unlink(path)
+    b.flock(fb, t.UNLOCK)
+    fa = a.flock_file(path, TRY)
+    t.fails("EAGAIN", "flock by an old descriptor while a new one holds", c.flock, fc, TRY)
+    a.unlink(path)
+    a.flock(fa, t.UNLOCK)
+    a.acquire(path)
+    t.fails("ESTALE", "flock by an old descriptor after O_EXCL has made the name", c.flock, fc, TRY)
+    for agent in (a, b, c):
+        agent.kill()
+
+
+def two_users(node):
+    path = node.path("shared")
+    first, second = t.Agent(uid=NOBODY), t.Agent(uid=DAEMON)
+    with t.setting("fs.protected_regular", 0):
+        fd = first.flock_file(path, t.EXCLUSIVE)
+        t.fails("EAGAIN", "flock by a second user", second.flock_file, path, TRY)
+        t.fails("EPERM", "unlink by a second user", second.unlink, path)
+        first.unlink(path)
+        t.fails("EAGAIN", "flock by a second user after the holder's unlink", second.flock_file, path, TRY)
+        first.close(fd)
+        t.ok(isinstance(t.outcome(second.flock_file, path, TRY), int), "the second user locks after the release")
+    first.kill()
+    second.kill()
+
+
+def test():
+    node = t.Node().start()
+    for part in (files_and_locks, removed_while_locked, two_users):
+        t.note(part.__name__)
+        part(node)
+
+
+t.main(test)
