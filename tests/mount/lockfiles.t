@@ -132,17 +132,18 @@ def in_containers(node):
     t.ok(t.wait_until(lambda: os.listdir(path) == ["x.lock"]), "its temporary file goes with it")
     t.ok(t.wait_until(lambda: "was made in another pid namespace" in node.log()), "the log says why")
     busy = "Device or resource busy"
-    for command, why in (("rm -f L", busy), ("mv L L2", busy), ("ln L L2", busy),
-                         ("echo 1 >>L", "I/O error"), ("touch L", "not permitted")):
+    for command, why in (("rm -f L", busy), ("mv L L2", busy), ("echo 1 >>L", "I/O error"),
+                         ("touch L", busy), ("chmod 0 L", busy), ("ln L L2 && truncate -s0 L2", busy)):
         t.ok(why in one.runs(command.replace("L", lock)), "%s: %s" % (command, why))
     t.same(t.cat(lock), written, "nothing has changed")
+    os.unlink(lock + "2")
     holder.communicate("\n")
     t.ok(not one.does(take), "nor when that process has ended: who knows that there")
     t.same(t.run(["sh", "-c", take]).returncode, 0, "but here it is known")
     os.unlink(lock)
 
     t.ok(one.does("mkdir %s && echo 1 >%s/pid" % (lock, lock)), "a container takes it by mkdir")
-    for command in ("rmdir L", "rm L/pid", "echo 2 >L/pid", "echo 2 >L/new"):
+    for command in ("rmdir L", "rm L/pid", "echo 2 >L/pid", "mv L L2"):
         t.ok(busy in two.runs(command.replace("L", lock)), "another one: " + command)
     t.fails("EBUSY", "and we ourselves", os.unlink, lock + "/pid")
     node.kill()

@@ -45,6 +45,7 @@ def is_refused(backup, why, what):
 def test():
     node = machine().start()
     os.rmdir(node.path("files"))
+    os.mkdir(node.path("lock"))
     node.stop()
     oldest, _ = live(node)
     node = machine()

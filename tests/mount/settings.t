@@ -118,17 +118,18 @@ def who(node):
 
 
 def of_the_root(node):
-    t.same(settings(node.mount), dict(DEFAULTS, **{".limit": "unlimited\n"}),
-           "the root has settings, too; its limit is unlimited")
+    t.same(settings(node.mount), dict(DEFAULTS, **{".limit": "unlimited\n", ".release": "never\n"}),
+           "the root has the settings of a directory for files")
+    refused(node.mount, ".release", "EINVAL", ("close",))
     refused(node.mount, ".limit", "EPERM", ("1", "5", "unlimited", "x"))
     nobody = t.Agent(uid=NOBODY)
     for name in DEFAULTS:
         t.fails(("EACCES", "EPERM"), "a user does not set the root's " + name, nobody.put,
                 node.path(name), "5")
     t.same([put(node.mount, ".ttl", "30"), put(node.mount, ".delay", "2")], [3, 2], "root sets the others")
-    t.same(settings(node.mount), {".limit": "unlimited\n", ".ttl": "30\n", ".release": "close\n",
+    t.same(settings(node.mount), {".limit": "unlimited\n", ".ttl": "30\n", ".release": "never\n",
                                   ".delay": "2\n"}, "and they are so")
-    for name in (".ttl", ".delay", ".release"):
+    for name in (".ttl", ".delay"):
         put(node.mount, name, DEFAULTS[name].strip())
     nobody.kill()
 
