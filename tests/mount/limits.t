@@ -194,12 +194,13 @@ def ancestors(node):
 def file_size():
     """Where a file of the daemon may not grow further, the disk counts as full."""
     soft, hard = resource.getrlimit(resource.RLIMIT_FSIZE)
-    resource.setrlimit(resource.RLIMIT_FSIZE, (8 << 20, hard))
+    resource.setrlimit(resource.RLIMIT_FSIZE, (1 << 20, hard))
     node = t.Node()
     result = t.attempt(node)
     t.same((result.returncode, "ulimit -f" in result.stderr), (t.EXIT_REFUSED, True),
            "a file size limit that is too low for the supervisor is named")
-    node.alone = ["--alone"]  # the supervisor's file in memory is larger than this limit
+    resource.setrlimit(resource.RLIMIT_FSIZE, (8 << 20, hard))
+    node.alone = ["--alone"]  # the state that is kept for a takeover is larger than this limit
     node.start().make_unlimited()
     resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     user = t.Agent()
