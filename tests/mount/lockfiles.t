@@ -130,7 +130,8 @@ def in_containers(node):
     t.ok(not one.does(take), "in a container it finds the process dead, and does not get the lock")
     t.same(t.cat(lock), written, "which is as it was")
     t.ok(t.wait_until(lambda: os.listdir(path) == ["x.lock"]), "its temporary file goes with it")
-    t.ok(t.wait_until(lambda: "was made in another pid namespace" in node.log()), "the log says why")
+    t.ok(node.says("(dotlockfile) was kept from removing a lockfile") and "files/contained/x.lock: " in node.log(),
+         "the log says why, and names the lockfile")
     busy = "Device or resource busy"
     for command, why in (("rm -f L", busy), ("mv L L2", busy), ("echo 1 >>L", "I/O error"),
                          ("touch L", busy), ("chmod 0 L", busy), ("ln L L2 && truncate -s0 L2", busy)):
@@ -164,8 +165,8 @@ def in_containers(node):
     two.end()
     t.ok(three.does(take), "the container has ended: dotlockfile -p finds so, and takes it")
     t.fails("EBUSY", "out of reach", os.unlink, lock)
-    t.same(t.run([t.BUILD + "/lockfs", "break", lock]).returncode, 0,
-           "but not for lockfs break")
+    t.break_lockfile(node.path("files"), lock)
+    t.ok(not os.path.exists(lock), "a protected lockfile is removed by force")
     three.end()
     t.same(t.run(["rm", "-rf", path]).returncode, 0, "all can be removed")
 
