@@ -296,7 +296,7 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
             return 0;
         /* A directory for lockfiles could have locks in it, and then stays a lock. */
         const uint32_t top = lock_table__ordinary(table, lock_at(table, lock)->id);
-        if (top && !inode_at(table, top)->dentries.head) {
+        if (top && lock_at(table, lock)->parent && !inode_at(table, top)->dentries.head) {
             lock_table__end_inode(table, top);
             lock_at(table, lock)->release = RELEASE_CLOSE;
         }
