@@ -77,7 +77,8 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
     lock_table_get_lock(table, inode_at(table, dentry_at(table, dentry)->inode)->lock, &lock);
     lock_table__add_path(table, dentry, &path);
     text_string(line, word);
-    add_path(table, &lock, line);
+    if (lock.parent)
+        add_path(table, &lock, line);
     text_string(line, "/");
     text_field(line, (struct span){buffer, path.len});
 }
