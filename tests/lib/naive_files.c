@@ -277,7 +277,10 @@ static int change(struct naive_files *files, const struct command *command, uint
         return add_link(files, text, command);
     if (command->type == COMMAND_FILE_RENAME)
         return move(files, text, command);
-    return remove_path(files, find(files, text), command->file_type);
+    struct path *path = find(files, text);
+    if (path && command->target && command->target != path->body->id)
+        return -ENOENT;
+    return remove_path(files, path, command->file_type);
 }
 
 static const char *compare(struct naive_files *files)

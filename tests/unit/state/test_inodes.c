@@ -415,6 +415,8 @@ static struct command draw_command(const uint64_t *known, size_t count)
         return (struct command){.type = COMMAND_RELEASE, .handle = 1 + random_below(4)};
     if (what == 9)
         command.type = COMMAND_FILE_UNLINK;
+    if (command.type == COMMAND_FILE_UNLINK && random_below(4))
+        command.target = 0;
     return command;
 }
 

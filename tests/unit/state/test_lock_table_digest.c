@@ -110,7 +110,6 @@ enum variation {
     SETTINGS_ELECTION,
     SETTINGS_HEARTBEAT,
     SETTINGS_DRIFT,
-    DEFAULT_DIRECTORY_CREATED,
     FILE_DEVICE,
     FILE_INODE,
     ACKED,
@@ -138,6 +137,10 @@ static const char *const variation_names[VARIATIONS] = {
     "its stamp",
     "its pid",
     "its start time",
+    "its opener",
+    "its opener's start time",
+    "its pid namespace",
+    "the start of that",
     "its comm",
     "a byte of content",
     "the length of content",
@@ -172,7 +175,6 @@ static const char *const variation_names[VARIATIONS] = {
     "its election timeout",
     "its heartbeat",
     "its drift",
-    "that the default directory was made",
     "the device of a node's file",
     "its inode",
     "what was acknowledged",
@@ -339,10 +341,6 @@ static void add_session(struct world *world, enum variation v)
                                   .election_ms = v == SETTINGS_ELECTION,
                                   .heartbeat_ms = v == SETTINGS_HEARTBEAT,
                                   .max_drift_permille = v == SETTINGS_DRIFT});
-    /* The name is taken: nothing is made but the mark. */
-    if (v == DEFAULT_DIRECTORY_CREATED)
-        apply(world,
-              (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("a")});
 }
 
 /* Node 3 starts once more, and then ends what it held before, or knows nothing of that. */
