@@ -22,6 +22,7 @@ static const struct lock_table_limits limits = {
     .results = 64,
     .files = 8,
     .file_bytes = 8192,
+    .idle_files = 2,
     .names_bytes = 4096,
     .contents_bytes = 16384,
 };

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct lock_table_limits limits = {
+const struct lock_table_limits table_bench_limits = {
     .locks = 16,
     .claims = 64,
     .waiters = 32,
@@ -15,21 +15,28 @@ static const struct lock_table_limits limits = {
     .contents_bytes = 65536,
     .files = 32,
     .file_bytes = 96 << 10,
+    .idle_files = 4,
 };
 
 static void begin_table(struct table_bench *bench)
 {
-    bench->memory = calloc(1, lock_table_size(&limits));
+    bench->memory = calloc(1, lock_table_size(&bench->limits));
     assert(bench->memory);
-    bench->table = lock_table_init(bench->memory, &limits);
+    bench->table = lock_table_init(bench->memory, &bench->limits);
+}
+
+struct table_bench *table_bench_open_with(const struct lock_table_limits *limits)
+{
+    struct table_bench *bench = calloc(1, sizeof *bench);
+    assert(bench);
+    bench->limits = *limits;
+    begin_table(bench);
+    return bench;
 }
 
 struct table_bench *table_bench_open(void)
 {
-    struct table_bench *bench = calloc(1, sizeof *bench);
-    assert(bench);
-    begin_table(bench);
-    return bench;
+    return table_bench_open_with(&table_bench_limits);
 }
 
 void table_bench_close(struct table_bench *bench)

@@ -6,7 +6,10 @@
 
 enum { TABLE_BENCH_NODES = 4, TABLE_BENCH_EFFECTS = 32 };
 
+extern const struct lock_table_limits table_bench_limits;
+
 struct table_bench {
+    struct lock_table_limits limits;
     void *memory;
     struct lock_table *table;
     uint64_t incarnations[TABLE_BENCH_NODES + 1]; /* by node; 0: it has begun none */
@@ -16,6 +19,7 @@ struct table_bench {
 };
 
 struct table_bench *table_bench_open(void);
+struct table_bench *table_bench_open_with(const struct lock_table_limits *limits);
 void table_bench_close(struct table_bench *bench);
 
 /* As it is. */

@@ -1,0 +1,238 @@
+/* A lock table as a cluster begins with it: see root_rig.h. */
+#include "root_rig.h"
+
+#include <string.h>
+
+#include "fs/state/backup.h"
+
+struct root_rig root;
+unsigned root_wrong_snapshots;
+
+static struct span span_of(const char *text)
+{
+    return (struct span){text, strlen(text)};
+}
+
+static void start_nodes(void)
+{
+    for (uint8_t node = 1; node <= ROOT_NODES; node++)
+        table_bench_start(root.bench, node, node);
+}
+
+void root_begin(const struct lock_table_limits *limits)
+{
+    root_end();
+    root = (struct root_rig){.bench = table_bench_open_with(limits), .node = 1, .now_ms = 1000000};
+    root_say((struct command){.type = COMMAND_SETTINGS, .ttl_ms = ROOT_TTL_MS});
+    root_say((struct command){
+        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("files"), .mode = 01777});
+    start_nodes();
+    root.user = 1000;
+}
+
+void root_end(void)
+{
+    if (root.bench)
+        table_bench_close(root.bench);
+    root.bench = NULL;
+}
+
+bool root_restore_backup(void)
+{
+    static char buffer[LIMIT_CONTROL_LINE_BYTES];
+    struct table_bench *copy = table_bench_open_with(&root.bench->limits);
+    struct backup_cursor cursor = {0};
+    struct backup_restoring restoring = {0};
+    struct text line = {.data = buffer, .size = sizeof buffer};
+    while (backup_save(root.bench->table, &cursor, root.now_ms, &line) &&
+           backup_restore(copy->table, &restoring, (struct span){buffer, line.len}))
+        line.len = 0;
+    table_bench_close(root.bench);
+    root.bench = copy;
+    start_nodes();
+    return restoring.is_whole && !restoring.left_out;
+}
+
+static uint64_t saved_bytes(void)
+{
+    static char record[LIMIT_SNAPSHOT_RECORD_BYTES];
+    struct lock_table_cursor cursor = {0};
+    uint64_t bytes = 0;
+    for (size_t len; (len = lock_table_save(root.bench->table, &cursor, record));)
+        bytes += len + LIMIT_SNAPSHOT_FRAME_BYTES;
+    return bytes;
+}
+
+int64_t root_say(struct command command)
+{
+    command.uid = command.gid = command.account = root.user;
+    command.owner = command.owner ? command.owner : root.user;
+    command.process = (struct process){.pid = 42, .comm = "program"};
+    command.pid_namespace = root.pid_namespace;
+    command.stamp_ms = root.now_ms;
+    const struct command_result result =
+        table_bench_say(root.bench, command_is_leaders(command.type) ? 0 : root.node, command);
+    if (!root.skips_snapshots)
+        root_wrong_snapshots += saved_bytes() > lock_table_snapshot_bytes(root.bench->table) ||
+                                !table_bench_restore(root.bench);
+    return result.error ? result.error : (int64_t)(result.lock | result.token);
+}
+
+static uint64_t find_in(uint64_t directory, struct span name)
+{
+    const uint64_t lock = lock_table_find(root.bench->table, directory, name);
+    return lock ? lock : lock_table_look_up(root.bench->table, directory, name);
+}
+
+struct command root_naming(enum command_type type, const char *path)
+{
+    uint64_t directory = LOCK_TABLE_ROOT;
+    for (const char *slash; (slash = strchr(path, '/')); path = slash + 1)
+        directory = find_in(directory, (struct span){path, (size_t)(slash - path)});
+    return (struct command){
+        .type = type, .lock = directory, .inode = directory, .name = span_of(path), .mode = 0666};
+}
+
+int64_t root_open(const char *path)
+{
+    return root_say(root_naming(COMMAND_FILE_CREATE, path));
+}
+
+static int64_t make(const char *path, enum file_type type, const char *content)
+{
+    struct command command = root_naming(COMMAND_FILE_CREATE, path);
+    command.exclusive = true;
+    command.file_type = type;
+    command.data = span_of(content);
+    return root_say(command);
+}
+
+int64_t root_create(const char *path)
+{
+    return make(path, FILE_PLAIN, "");
+}
+
+int64_t root_mkdir(const char *path)
+{
+    if (strchr(path, '/'))
+        return make(path, FILE_DIRECTORY, "");
+    return root_say(root_naming(COMMAND_MKDIR, path));
+}
+
+int64_t root_symlink(const char *target, const char *path)
+{
+    return make(path, FILE_SYMLINK, target);
+}
+
+int64_t root_link(int64_t inode, const char *path)
+{
+    struct command command = root_naming(COMMAND_FILE_LINK, path);
+    command.target = (uint64_t)inode;
+    return root_say(command);
+}
+
+int64_t root_rename(const char *from, const char *to)
+{
+    const struct command source = root_naming(COMMAND_FILE_RENAME, from);
+    struct command command = root_naming(COMMAND_FILE_RENAME, to);
+    command.target = source.inode;
+    command.from = source.name;
+    return root_say(command);
+}
+
+int64_t root_unlink(const char *path)
+{
+    return root_say(root_naming(COMMAND_FILE_UNLINK, path));
+}
+
+int64_t root_rmdir(const char *path)
+{
+    struct command command =
+        root_naming(strchr(path, '/') ? COMMAND_FILE_UNLINK : COMMAND_RMDIR, path);
+    command.file_type = FILE_DIRECTORY;
+    return root_say(command);
+}
+
+int64_t root_write(int64_t inode, const char *text)
+{
+    return root_say((struct command){
+        .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .data = span_of(text)});
+}
+
+int64_t root_truncate(int64_t inode, uint64_t size)
+{
+    return root_say((struct command){.type = COMMAND_FILE_SETATTR,
+                                     .inode = (uint64_t)inode,
+                                     .attributes = ATTRIBUTE_SIZE,
+                                     .offset = size});
+}
+
+int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool waits)
+{
+    char buffer[INODE_LOCK_NAME_BYTES];
+    const uint64_t lock = root_stat(inode).lock;
+    struct command command = table_bench_acquire(lock ? lock : LOCK_TABLE_ROOT, "", handle, kind,
+                                                 CLAIM_EXCLUSIVE, waits);
+    command.name = inode_lock_name((uint64_t)inode, buffer);
+    command.owner = handle;
+    command.range_end = UINT64_MAX;
+    return root_say(command);
+}
+
+int64_t root_flock(int64_t inode, uint64_t handle)
+{
+    return root_lock(inode, handle, CLAIM_FLOCK, false);
+}
+
+void root_close(uint64_t handle)
+{
+    root_say((struct command){.type = COMMAND_RELEASE, .handle = handle});
+}
+
+int64_t root_expire(uint64_t node, uint32_t silent_ms)
+{
+    return root_say((struct command){.type = COMMAND_EXPIRE_LOCKFILES,
+                                     .of_node = node,
+                                     .of_incarnation = root.bench->incarnations[node],
+                                     .ttl_ms = silent_ms});
+}
+
+int64_t root_break(const char *path)
+{
+    const int64_t inode = root_find(path);
+    return root_say((struct command){
+        .type = COMMAND_FILE_BREAK, .lock = root_stat(inode).lock, .inode = (uint64_t)inode});
+}
+
+int64_t root_find(const char *path)
+{
+    const struct command command = root_naming(COMMAND_FILE_CREATE, path);
+    return (int64_t)find_in(command.inode, command.name);
+}
+
+struct inode_view root_stat(int64_t inode)
+{
+    struct inode_view view = {0};
+    lock_table_get_inode(root.bench->table, (uint64_t)inode, &view);
+    return view;
+}
+
+bool root_is_lockfile(const char *path)
+{
+    static struct lockfile_view lockfile;
+    const uint64_t lock = root_stat(root_find(path)).lock;
+    const struct span within = span_of(lock > LOCK_TABLE_ROOT ? strchr(path, '/') + 1 : path);
+    for (uint64_t after = 0;
+         lock && lock_table_next_lockfile(root.bench->table, lock, after, &lockfile);
+         after = lockfile.id)
+        if (lockfile.path_len == within.len && memcmp(lockfile.path, within.data, within.len) == 0)
+            return true;
+    return false;
+}
+
+struct lock_table_counts root_counts(void)
+{
+    struct lock_table_counts counts;
+    lock_table_get_counts(root.bench->table, &counts);
+    return counts;
+}

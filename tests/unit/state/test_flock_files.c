@@ -1,0 +1,325 @@
+/* The root as a directory for files, and its flock files (rule C22): an unlink never gives a name
+ * two holders, and idle files do not pile up. */
+#include <errno.h>
+
+#include "tests/lib/root_rig.h"
+#include "tests/lib/tap.h"
+
+static void begin(void)
+{
+    root_begin(&table_bench_limits);
+}
+
+static const char *numbered(unsigned number)
+{
+    static char name[16];
+    snprintf(name, sizeof name, "n%u", number);
+    return name;
+}
+
+/* As `flock PATH true` does it. Returns the inode, or a negative errno. */
+static int64_t lock_once(const char *path)
+{
+    const int64_t inode = root_open(path);
+    const int64_t token = inode > 0 ? root_flock(inode, 99) : inode;
+    root_close(99);
+    return token > 0 ? inode : token;
+}
+
+/* The root */
+
+static void test_namespace(void)
+{
+    struct lock_view view;
+    begin();
+    const int64_t lock = root_mkdir("lock");
+    const int64_t file = root_open("file");
+    tap_ok(lock_table_get_lock(root.bench->table, (uint64_t)lock, &view) && view.limit == 1 &&
+               view.release == RELEASE_CLOSE,
+           "mkdir in the root makes a lock");
+    tap_equal(root_mkdir("file"), -EEXIST, "mkdir does not take the name of a file");
+    tap_equal(root_create("lock"), -EEXIST, "O_EXCL does not take the name of a lock");
+    tap_equal(root_link(file, "lock"), -EEXIST, "link does not take the name of a lock");
+    tap_equal(root_symlink("x", "lock"), -EEXIST, "symlink does not take the name of a lock");
+    tap_equal(root_open("lock"), -EISDIR, "O_CREAT does not open a lock");
+    tap_equal(root_rename("file", "lock"), -EISDIR, "rename does not replace a lock");
+    tap_equal(root_unlink("lock"), -EISDIR, "unlink does not remove a lock");
+    tap_ok(!root_rmdir("lock") && root_open("lock") > 0,
+           "a file can have the name of a removed lock");
+
+    struct command directory = root_naming(COMMAND_FILE_CREATE, "directory");
+    directory.file_type = FILE_DIRECTORY;
+    directory.exclusive = true;
+    tap_equal(root_say(directory), -EPERM, "the root has no ordinary directories");
+    tap_equal(root_say(table_bench_acquire(LOCK_TABLE_ROOT, "name", 1, CLAIM_FLOCK, CLAIM_EXCLUSIVE,
+                                           false)),
+              -ESTALE, "the root has no claims by name");
+    root.user = 0;
+    tap_equal(root_say((struct command){.type = COMMAND_SET_LOCK,
+                                        .lock = LOCK_TABLE_ROOT,
+                                        .attributes = ATTRIBUTE_RELEASE,
+                                        .release = RELEASE_CLOSE}),
+              -EINVAL, "the root stays a directory for files");
+}
+
+static void test_kinds(void)
+{
+    begin();
+    const int64_t in_root = root_open("f");
+    const int64_t below = root_open("files/f");
+    root_flock(in_root, 1);
+    root_flock(below, 2);
+    root.node = 2;
+    tap_ok(root_lock(below, 2, CLAIM_FCNTL, false) > 0, "outside the root, fcntl ignores flock");
+    tap_equal(root_lock(in_root, 1, CLAIM_FCNTL, false), -EWOULDBLOCK,
+              "in the root, flock excludes fcntl");
+    root_lock(in_root, 1, CLAIM_FCNTL, true);
+    root.node = 1;
+    root_close(1);
+    tap_ok(table_bench_effect(root.bench, EFFECT_GRANTED) != NULL,
+           "in the root, fcntl is granted when the flock ends");
+    tap_equal(root_flock(in_root, 1), -EWOULDBLOCK, "in the root, fcntl excludes flock");
+}
+
+/* Former names */
+
+static void test_unlink_while_locked(void)
+{
+    struct dentry_view listed;
+    begin();
+    const int64_t inode = root_open("f");
+    root_flock(inode, 1);
+    root_write(inode, "42\n");
+    tap_equal(root_unlink("f"), 0, "a locked flock file can be unlinked");
+    tap_ok(!root_find("f") && !root_stat(inode).links &&
+               !lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, 0, &listed),
+           "an unlinked flock file is neither found nor listed");
+    tap_equal(root_unlink("f"), -ENOENT, "a flock file cannot be unlinked twice");
+    root.node = 2;
+    tap_equal(root_open("f"), inode, "O_CREAT of the former name gives the same inode");
+    tap_ok(root_stat(inode).links == 1 && !root_stat(inode).size, "the inode comes back empty");
+    tap_equal(root_flock(inode, 1), -EWOULDBLOCK, "the old holder excludes the new one");
+}
+
+static void test_unlink_while_open(void)
+{
+    begin();
+    const int64_t inode = root_open("f");
+    root_unlink("f");
+    tap_ok(root_flock(inode, 1) > 0, "an old descriptor of an unlinked flock file can be locked");
+    root.node = 2;
+    tap_equal(root_flock(root_open("f"), 1), -EWOULDBLOCK, "an old descriptor excludes a new one");
+
+    const int64_t ended = root_open("g");
+    root_unlink("g");
+    root_say((struct command){.type = COMMAND_END_ORPHANS, .target = UINT64_MAX});
+    tap_ok(root_open("g") > ended, "a former name ends with its orphan");
+    tap_equal(root_flock(ended, 2), -ESTALE, "an orphan that has ended cannot be locked");
+}
+
+static bool comes_back(const char *path)
+{
+    const int64_t inode = root_find(path);
+    return !root_unlink(path) && root_open(path) == inode;
+}
+
+static void test_which_files(void)
+{
+    begin();
+    root_create("exclusive");
+    tap_ok(!comes_back("exclusive"), "a file that O_EXCL has made is no flock file");
+    root_open("files/f");
+    tap_ok(!comes_back("files/f"), "a file outside the root is no flock file");
+    root_link(root_open("linked"), "second");
+    root_unlink("second");
+    tap_ok(!comes_back("linked"), "a file that was linked is no flock file");
+    root_write(root_open("data"), "text");
+    tap_ok(!comes_back("data"), "a file with content that was never locked is no flock file");
+    root_write(root_open("a.pid"), "42");
+    tap_ok(comes_back("a.pid"), "a file with content and a lockfile's name is a flock file");
+    root_truncate(lock_once("small"), LIMIT_LOCKFILE_BYTES);
+    tap_ok(comes_back("small"), "a file of 1 KiB that was locked is a flock file");
+    root_truncate(lock_once("large.lock"), LIMIT_LOCKFILE_BYTES + 1);
+    tap_ok(!comes_back("large.lock"), "a larger file is no flock file");
+
+    const int64_t temporary = root_open("temporary");
+    root_unlink("temporary");
+    root_write(temporary, "text");
+    tap_ok(root_open("temporary") != temporary && root_stat(temporary).size == 4,
+           "a file that was filled after its unlink keeps its content");
+}
+
+enum way { BY_O_EXCL, BY_LINK, BY_SYMLINK, BY_RENAME, BY_MKDIR };
+
+static int64_t take_name(enum way way)
+{
+    switch (way) {
+    case BY_O_EXCL:
+        return root_create("f");
+    case BY_LINK:
+        return root_link(root_find("other"), "f");
+    case BY_SYMLINK:
+        return root_symlink("other", "f");
+    case BY_RENAME:
+        return root_rename("other", "f");
+    default:
+        return root_mkdir("f");
+    }
+}
+
+static void test_other_way(const char *what, enum way way)
+{
+    begin();
+    root_create("other");
+    const int64_t inode = root_open("f");
+    root_flock(inode, 1);
+    root_lock(inode, 2, CLAIM_FLOCK, true);
+    root_unlink("f");
+    tap_equal(take_name(way), -EEXIST, "%s fails while the former name is locked", what);
+    root_close(1);
+    tap_equal(take_name(way), -EEXIST, "%s fails while the waiter has its turn", what);
+    root_close(2);
+    tap_ok(take_name(way) >= 0 && root_find("f") != inode, "%s takes an idle former name", what);
+    tap_equal(root_flock(inode, 1), -ESTALE, "after %s the old inode cannot be locked", what);
+}
+
+static void test_other_user(void)
+{
+    begin();
+    const int64_t locked = root_open("locked");
+    const int64_t idle = root_open("idle");
+    struct command create = root_naming(COMMAND_FILE_CREATE, "private");
+    create.mode = 0600;
+    root_flock(root_say(create), 2);
+    root_flock(locked, 1);
+    root_unlink("locked");
+    root_unlink("idle");
+    root_unlink("private");
+    root.user = 1001;
+    tap_equal(root_open("locked"), locked, "another user gets the same inode while it is locked");
+    tap_equal(root_stat(locked).uid, 1000, "the inode stays with its owner");
+    tap_equal(root_open("private"), -EACCES, "another user gets no inode that he may not open");
+    tap_equal(root_stat(root_open("idle")).uid, 1001,
+              "another user gets his own in place of an idle one");
+    tap_equal(root_flock(idle, 3), -ESTALE, "the first user's inode cannot be locked then");
+}
+
+static void test_delay(void)
+{
+    begin();
+    root.user = 0;
+    root_say((struct command){.type = COMMAND_SET_LOCK,
+                              .lock = LOCK_TABLE_ROOT,
+                              .attributes = ATTRIBUTE_DELAY,
+                              .delay_ms = 1000});
+    const int64_t token = root_flock(root_open("f"), 1);
+    root_say((struct command){.type = COMMAND_LOSE, .token = (uint64_t)token});
+    root_unlink("f");
+    tap_equal(root_flock(root_open("f"), 2), -EWOULDBLOCK, "an unlink does not end a delay");
+}
+
+/* Idle files */
+
+static void test_idle_files(void)
+{
+    const unsigned most = table_bench_limits.idle_files;
+    begin();
+    root_open("never locked");
+    root_write(lock_once("filled"), "text");
+    root_flock(root_open("held"), 1);
+    lock_once("files/below");
+    root.user = 1001;
+    lock_once("another user's");
+    root.user = 1000;
+    for (unsigned i = 0; i < most; i++)
+        lock_once(numbered(i));
+    const int64_t oldest = root_find(numbered(1));
+    tap_ok(root_find(numbered(0)) && oldest, "a user keeps as many idle files as the limit says");
+    lock_once(numbered(0));
+    lock_once("one more");
+    tap_ok(!root_find(numbered(1)) && root_find(numbered(0)) && root_find(numbered(2)),
+           "a further file removes the least recently locked one, and no other");
+    tap_ok(root_flock(oldest, 2) > 0 && root_open(numbered(1)) == oldest,
+           "a file that was removed as idle remembers its name");
+    for (unsigned i = most; i < 100; i++)
+        lock_once(numbered(i));
+    tap_ok(root_find("never locked") != 0, "a file that was never locked is not idle");
+    tap_ok(root_find("filled") != 0, "a file with content is not idle");
+    tap_ok(root_find("held") != 0, "a file that is held is not idle");
+    tap_ok(root_find("files/below") != 0, "a file outside the root is not idle");
+    tap_ok(root_find("another user's") != 0, "no user removes another one's idle files");
+}
+
+static void test_share(void)
+{
+    struct lock_table_limits limits = table_bench_limits;
+    unsigned failures = 0;
+    unsigned number = 0;
+    int64_t error;
+    limits.idle_files = LIMIT_IDLE_FILES;
+    root_begin(&limits);
+    for (; number < 3 * limits.files; number++)
+        failures += lock_once(numbered(number)) < 0;
+    tap_equal(failures, 0, "idle files give way when the user's share is full");
+    while ((error = root_open(numbered(number))) > 0)
+        number++;
+    tap_equal(error, -EDQUOT, "files that were never locked fill the user's share");
+    root.user = 1001;
+    tap_ok(lock_once("next") > 0, "the next user finds room");
+}
+
+static void test_million_names(void)
+{
+    enum { NAMES = 1000 * 1000 };
+    unsigned failures = 0;
+    root_begin(&lock_table_limits_default);
+    root.skips_snapshots = true;
+    const uint32_t before = root_counts().files;
+    for (unsigned i = 0; i < NAMES; i++)
+        failures += lock_once(numbered(i)) < 0;
+    tap_equal(failures, 0, "a million names are each locked once");
+    tap_equal(root_counts().files - before, LIMIT_IDLE_FILES, "10,000 of a million files are left");
+    tap_ok(root_find(numbered(NAMES - LIMIT_IDLE_FILES)) != 0,
+           "those that are left are the newest");
+    tap_ok(table_bench_restore(root.bench),
+           "a snapshot after a million names gives the same table");
+}
+
+static void test_backup(void)
+{
+    begin();
+    root_mkdir("lock");
+    root_write(root_open("data"), "text");
+    lock_once("idle");
+    root_flock(root_open("former"), 1);
+    root_unlink("former");
+    tap_ok(root_restore_backup(), "a backup of the root is restored");
+    tap_ok(root_stat(root_find("data")).size == 4 && root_find("lock") && root_find("idle") &&
+               root_stat(root_find("files")).type == FILE_DIRECTORY,
+           "a backup has the files and the locks of the root");
+    tap_ok(!root_find("former"), "a backup has no former names");
+    tap_ok(comes_back("idle"), "a flock file is one again after a restoration");
+}
+
+int main(void)
+{
+    test_namespace();
+    test_kinds();
+    test_unlink_while_locked();
+    test_unlink_while_open();
+    test_which_files();
+    test_other_way("O_EXCL", BY_O_EXCL);
+    test_other_way("link", BY_LINK);
+    test_other_way("symlink", BY_SYMLINK);
+    test_other_way("rename", BY_RENAME);
+    test_other_way("mkdir", BY_MKDIR);
+    test_other_user();
+    test_delay();
+    test_idle_files();
+    test_share();
+    test_million_names();
+    test_backup();
+    tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
+    root_end();
+    return tap_done();
+}

@@ -1,0 +1,212 @@
+/* Random system calls on lockfiles and flock files, in a table with little room. SEED=n repeats
+ * them. */
+#include <string.h>
+#include <time.h>
+
+#include "tests/lib/dice.h"
+#include "tests/lib/root_rig.h"
+#include "tests/lib/tap.h"
+
+enum { RUNS = 40, STEPS = 400, HANDLES = 6 };
+
+/* The first ones are only opened, locked and removed, or taken by O_EXCL or mkdir for a moment. */
+enum { FLOCK_PATHS = 2, PATHS = 11 };
+static const char *const paths[PATHS] = {"f",
+                                         "g",
+                                         "a",
+                                         "a.lock",
+                                         "b.pid",
+                                         "files/a",
+                                         "files/a.lock",
+                                         "files/d.lock",
+                                         "files/d.lock/a",
+                                         "files/d.lock/b.pid",
+                                         "files/d.lock/a/c"};
+
+/* What a descriptor was opened as. Each belongs to the node of its number. */
+struct descriptor {
+    size_t path;
+    int64_t inode;
+    int64_t token;
+};
+
+static struct descriptor descriptors[HANDLES];
+static uint64_t earlier[ROOT_NODES + 1]; /* the incarnation that each node had before */
+static struct {
+    unsigned lockfiles_removed;
+    unsigned unlinked_holders;
+} seen;
+
+static bool holds(const struct descriptor *descriptor)
+{
+    struct claim_view claim;
+    return descriptor->token > 0 &&
+           lock_table_find_token(root.bench->table, (uint64_t)descriptor->token, &claim);
+}
+
+static void use_descriptor(size_t handle)
+{
+    struct descriptor *descriptor = &descriptors[handle];
+    if (descriptor->inode > 0 && descriptor->token <= 0 && random_below(4)) {
+        descriptor->token = root_lock(descriptor->inode, handle + 1,
+                                      random_below(2) ? CLAIM_FLOCK : CLAIM_FCNTL, false);
+        return;
+    }
+    root_close(handle + 1);
+    const size_t path = random_below(random_below(2) ? FLOCK_PATHS : PATHS);
+    *descriptor = (struct descriptor){.path = path, .inode = root_open(paths[path])};
+}
+
+static void change_flock_path(const char *path)
+{
+    if (random_below(3))
+        root_unlink(path);
+    else if (random_below(2) && root_create(path) > 0)
+        root_unlink(path);
+    else if (root_mkdir(path) > 0)
+        root_rmdir(path);
+}
+
+static const char *draw_path(void)
+{
+    return paths[FLOCK_PATHS + random_below(PATHS - FLOCK_PATHS)];
+}
+
+static void change_path(const char *path)
+{
+    switch (random_below(12)) {
+    case 0:
+    case 1:
+        root_create(path);
+        break;
+    case 2:
+        root_mkdir(random_below(2) ? path : "files/d.lock");
+        break;
+    case 3:
+        root_symlink(random_below(2) ? "42" : "host", path);
+        break;
+    case 4:
+        root_link(root_find(draw_path()), path);
+        break;
+    case 5:
+        root_rename(draw_path(), path);
+        break;
+    case 6:
+        root_write(root_find(path), "42");
+        break;
+    case 7:
+        root_truncate(root_find(path), random_below(2) * (LIMIT_LOCKFILE_BYTES + 1));
+        break;
+    case 8:
+        root_break(path);
+        break;
+    default:
+        if (root_unlink(path) != 0)
+            root_rmdir(path);
+    }
+}
+
+static void disturb(void)
+{
+    const uint64_t *incarnation = random_below(2) ? root.bench->incarnations : earlier;
+    struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
+                              .of_node = root.node,
+                              .of_incarnation = incarnation[root.node],
+                              .ttl_ms = UINT32_MAX};
+    switch (random_below(5)) {
+    case 0:
+        earlier[root.node] = root.bench->incarnations[root.node];
+        table_bench_start(root.bench, root.node, (uint8_t)random_below(2));
+        return;
+    case 1:
+        command.type = COMMAND_END_ORPHANS;
+        command.target = UINT64_MAX;
+        break;
+    case 2:
+        command.type = COMMAND_FILE_UNDO;
+        command.target = table_bench_seq(root.bench, root.node) - random_below(3);
+        break;
+    default:
+        break;
+    }
+    root_say(command);
+    seen.lockfiles_removed += table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED) != NULL;
+}
+
+static void step(void)
+{
+    const size_t handle = random_below(HANDLES);
+    const uint64_t what = random_below(10);
+    root.node = 1 + handle % ROOT_NODES;
+    root.user = random_below(4) ? 1000 : 1001 * (uint32_t)random_below(2);
+    root.now_ms += (int64_t)random_below(500);
+    if (what < 3)
+        use_descriptor(handle);
+    else if (what < 4)
+        change_flock_path(paths[random_below(FLOCK_PATHS)]);
+    else if (what < 9)
+        change_path(draw_path());
+    else
+        disturb();
+}
+
+static const char *check_holders(void)
+{
+    unsigned holders[PATHS] = {0};
+    for (const struct descriptor *one = descriptors; one < descriptors + HANDLES; one++) {
+        if (!holds(one))
+            continue;
+        if (!root_stat(one->inode).id)
+            return "a locked inode has lost its id";
+        if (root_find(paths[one->path]) == one->inode && root_is_lockfile(paths[one->path]))
+            return "a locked file is a lockfile";
+        if (one->path < FLOCK_PATHS && holders[one->path]++)
+            return "a flock file has two holders";
+        seen.unlinked_holders += one->path < FLOCK_PATHS && !root_stat(one->inode).links;
+    }
+    return NULL;
+}
+
+/* Returns what went wrong, or NULL. */
+static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest)
+{
+    struct lock_table_limits limits = table_bench_limits;
+    const char *wrong = NULL;
+    random_state = seed;
+    limits.files = 8 + (uint32_t)random_below(16);
+    limits.idle_files = 1 + (uint32_t)random_below(3);
+    root_begin(&limits);
+    root.skips_snapshots = skips_snapshots;
+    memset(descriptors, 0, sizeof descriptors);
+    memset(earlier, 0, sizeof earlier);
+    for (int i = 0; i < STEPS && !wrong; i++) {
+        step();
+        wrong = root_wrong_snapshots ? "a snapshot gives another table" : check_holders();
+    }
+    *ret_digest = lock_table_digest(root.bench->table);
+    if (!wrong && !(root_restore_backup() && table_bench_restore(root.bench)))
+        wrong = "a backup is not restored";
+    return wrong;
+}
+
+int main(void)
+{
+    const char *text = getenv("SEED");
+    const uint64_t seed = text ? strtoull(text, NULL, 10) : (uint64_t)time(NULL);
+    const char *wrong = NULL;
+    tap_note("SEED=%llu", (unsigned long long)seed);
+    for (uint64_t i = 1; i <= RUNS && !wrong; i++) {
+        uint64_t digests[2];
+        wrong = run(seed * RUNS + i, true, &digests[0]);
+        if (!wrong)
+            wrong = run(seed * RUNS + i, false, &digests[1]);
+        if (!wrong && digests[0] != digests[1])
+            wrong = "a table goes on differently after a snapshot";
+    }
+    tap_ok(!wrong, "random calls: %s", wrong ? wrong : "no rule is broken");
+    tap_ok(seen.lockfiles_removed && seen.unlinked_holders,
+           "lockfiles expired %u times, and an unlinked file was held after %u steps",
+           seen.lockfiles_removed, seen.unlinked_holders);
+    root_end();
+    return tap_done();
+}
