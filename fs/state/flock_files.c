@@ -53,11 +53,21 @@ int lock_table__meet_former_name(struct applying *applying, uint32_t directory, 
 
 /* Idle files */
 
+static bool is_only_for_locking(const struct inode *inode)
+{
+    return inode->role == ROLE_FLOCK_FILE && inode->was_locked && inode->links == 1 &&
+           !inode->content_len;
+}
+
+bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id)
+{
+    return is_only_for_locking(inode_at(table, lock_table__ordinary(table, id)));
+}
+
 void lock_table__list_if_idle(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);
-    inode->is_idle = inode->role == ROLE_FLOCK_FILE && inode->was_locked && inode->links == 1 &&
-                     !inode->content_len && !lock_table__locks_of(table, inode);
+    inode->is_idle = is_only_for_locking(inode) && !lock_table__locks_of(table, inode);
     if (!inode->is_idle)
         return;
     struct usage *usage = lock_table__usage(table, inode->account);

@@ -91,6 +91,10 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
  */
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace);
+bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
+/* Whether an inode is an empty flock file that has been locked, and so serves nothing else.
+ */
+bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
 /* After how much silence the first lockfile of a session goes. It looks at all lockfiles. */
 uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
                                           uint64_t incarnation);

@@ -247,6 +247,11 @@ int lock_table__break_lockfile(struct applying *applying)
 
 /* Queries */
 
+bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id)
+{
+    return lockfile_of(table, inode_at(table, lock_table__ordinary(table, id)));
+}
+
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace)
 {
