@@ -17,7 +17,7 @@ static const struct {
     const char *option;
     const char *values;
 } known_values[] = {
-    {"--release", "close|exit|unlink|touch"},
+    {"--release", "close|never"},
     {"--once-per", "hour|day|week|month"},
 };
 

@@ -13,6 +13,7 @@
 static const char help[] =
     "Usage: lockfs create [options] LOCK\n"
     "Makes the lock LOCK, a directory, as mkdir does, and sets what the options say.\n"
+    "An empty file that flock or 'lockfs run' has left under that name makes way.\n"
     "Where a setting is refused, the lock is removed again.\n"
     "\n"
     "      --files               a directory of ordinary files, as on a local disk\n"
@@ -130,6 +131,10 @@ static int make(const struct options *options, struct failure *ret_failure)
     path[length] = '\0';
     if (place_find(path, &place, ret_failure) != 0)
         return ret_failure->code;
+    /* flock(1) and `lockfs run` leave their file behind. If somebody locks it before the unlink, he
+     * keeps the name, and mkdir fails (rule C22). */
+    if (place.file[0] != '\0' && file_has_role(path, -1, "idle"))
+        unlink(path);
     /* With --mode, only the owner has access until all settings are written. */
     if (mkdir(path, options->has_mode ? options->mode & 0700 : 0777) != 0) {
         int error = errno;

@@ -17,12 +17,15 @@ struct keeper {
     int socket; /* carries its messages; end of file means that it has exited */
 };
 
+#define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"
+
 enum keeper_news {
     KEEPER_FOUND = 1, /* `place`: now open the file, and call keeper_lock() */
     KEEPER_WAITS,     /* it asks for the lock */
     KEEPER_GRANTED,   /* `token`, `lease_ms`: now start CMD, and call keeper_watch() */
     KEEPER_DONE,      /* `failure`: the command has succeeded in this period; it ends */
     KEEPER_FAILED,    /* `failure`: the lock is not acquired; it ends */
+    KEEPER_REPLACED,  /* the file has lost its name, so the name is not locked; it ends */
     KEEPER_LOST,      /* `failure`: CMD has been told to end, by SIGTERM */
     KEEPER_KILLED,    /* CMD has been killed */
     KEEPER_FORGETS,   /* `failure`: CMD's success could not be recorded */

@@ -14,9 +14,9 @@
 
 static const char help[] =
     "Usage: lockfs ls [--json] [PATH]\n"
-    "Lists all locks below PATH, one on each line: lock directories, and lockfiles\n"
-    "that somebody holds or waits for. Without PATH: those of the only lockfs that\n"
-    "is mounted.\n"
+    "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
+    "files that somebody has locked or waits for. Without PATH: those of the only\n"
+    "lockfs that is mounted. Of another file it says which node has made it.\n"
     "\n"
     "      --json  print an array with an object for each lock\n"
     "  -h, --help  print this, and exit\n"
@@ -61,12 +61,13 @@ int ls_main(int argc, char *argv[])
     if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
         return failure_tell(&failure);
     const char *path = optind < argc ? argv[optind] : mount;
-    /* A lockfile need not exist, but whoever mistypes the mount point wants to know. */
-    if (place_find(path, &place, &failure) != 0 && access(path, F_OK) != 0 && errno == ENOENT) {
+    /* A file need not exist, but whoever mistypes the mount point wants to know. */
+    const bool is_found = place_find(path, &place, &failure) == 0;
+    if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
         tell("%s: there is no such file or directory", path);
         return failure.code;
     }
-    if (failure.code != 0 || place_refuse_reserved(path, &place, &failure) != 0)
+    if (!is_found || place_refuse_reserved(path, &place, &failure) != 0)
         return failure_tell(&failure);
     if (listing.as_json)
         json_open(&listing.json, NULL, '[');
@@ -78,35 +79,41 @@ int ls_main(int argc, char *argv[])
 }
 
 static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
-                       const struct rows *waiters);
-static void print_files(struct listing *listing, const char *directory, const struct rows *holders,
-                        const struct rows *waiters);
+                       const struct rows *waiters, const struct presence *presence);
+static size_t print_files(struct listing *listing, const struct place *place,
+                          const struct rows *holders, const struct rows *waiters);
 
-/* Lists a lock, or each lockfile of an unlimited directory, and then the subdirectories. */
+/* Lists a lock, or each held file of an unlimited directory, and then the subdirectories. */
 static void list(struct listing *listing, const struct place *place)
 {
     struct rows holders = {.text = NULL};
     struct rows waiters = {.text = NULL};
+    struct place lock = *place;
     char path[PATH_MAX];
+    const struct presence presence = place_presence(place);
     bool is_file = place->file[0] != '\0';
 
     if (!is_file)
         strcpy(path, place->directory);
+    if (presence.is_directory)
+        lock.file[0] = '\0'; /* the rows of what is in an ordinary directory are wanted, too */
     int error = is_file && !place_join(place, place->file, path, sizeof path) ? -ENAMETOOLONG : 0;
     if (error == 0)
-        error = rows_read(place, "holders", &holders);
+        error = rows_read(&lock, "holders", &holders);
     if (error == 0)
-        error = rows_read(place, "waiters", &waiters);
+        error = rows_read(&lock, "waiters", &waiters);
     if (error == 0)
         rows_find_ended(place, &holders);
     have_answers();
     if (error != 0) {
         tell("%s: %s", path, explain(-error));
         listing->code = exit_code_of(-error);
-    } else if (place->unlimited && !is_file) {
-        print_files(listing, path, &holders, &waiters);
+    } else if (place->unlimited && presence.is_directory) {
+        const struct rows none = {.text = NULL};
+        if (print_files(listing, place, &holders, &waiters) == 0 && is_file)
+            print_lock(listing, path, &none, &none, &presence);
     } else {
-        print_lock(listing, path, &holders, &waiters);
+        print_lock(listing, path, &holders, &waiters, &presence);
     }
     rows_free(&holders);
     rows_free(&waiters);
@@ -144,8 +151,7 @@ static void list_below(struct listing *listing, const char *directory)
         if (length >= (int)sizeof path)
             continue; /* no lock is so deep */
         int code = place_find(path, &place, &failure);
-        /* Skips directories that are claims, which were listed as files, and those removed
-         * meanwhile. */
+        /* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
         if (code == 0 && place.file[0] == '\0') {
             list(listing, &place);
         } else if (code != 0 && code != EXIT_NO_LOCK) {
@@ -192,9 +198,12 @@ static struct rows split_off(struct rows *rows, const char *file)
     return found;
 }
 
-static void print_files(struct listing *listing, const char *directory, const struct rows *holders,
-                        const struct rows *waiters)
+/* Prints the files at and below the place that have rows, and returns how many. */
+static size_t print_files(struct listing *listing, const struct place *place,
+                          const struct rows *holders, const struct rows *waiters)
 {
+    const size_t length = strlen(place->file);
+    size_t count = 0;
     struct rows holders_left = *holders;
     struct rows waiters_left = *waiters;
     const char *file;
@@ -210,9 +219,19 @@ static void print_files(struct listing *listing, const char *directory, const st
         char path[PATH_MAX];
         snprintf(name, sizeof name, "%s", file);
         field_decode(name);
-        if (snprintf(path, sizeof path, "%s/%s", directory, name) < (int)sizeof path)
-            print_lock(listing, path, &file_holders, &file_waiters);
+        if ((length > 0 && (strncmp(name, place->file, length) != 0 ||
+                            (name[length] != '\0' && name[length] != '/'))) ||
+            !place_join(place, name, path, sizeof path))
+            continue;
+        struct presence presence = {.type = NULL};
+        struct place named = *place;
+        if (file_holders.count == 0 &&
+            snprintf(named.file, sizeof named.file, "%s", name) < (int)sizeof named.file)
+            presence = place_presence(&named);
+        print_lock(listing, path, &file_holders, &file_waiters, &presence);
+        count++;
     }
+    return count;
 }
 
 /* Prints a path with unprintable characters and backslashes escaped as \ooo. */
@@ -228,7 +247,7 @@ static void print_path(const char *path)
 }
 
 static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
-                       const struct rows *waiters)
+                       const struct rows *waiters, const struct presence *presence)
 {
     struct json *json = &listing->json;
     char text[512];
@@ -236,12 +255,13 @@ static void print_lock(struct listing *listing, const char *path, const struct r
     if (listing->as_json) {
         json_open(json, NULL, '{');
         json_string(json, "lock", path);
+        presence_print_json(json, presence);
         rows_print_json(json, "holders", holders);
         rows_print_json(json, "waiters", waiters);
         json_close(json, '}');
         return;
     }
-    rows_describe(holders, waiters, text, sizeof text);
+    rows_describe(holders, waiters, presence, text, sizeof text);
     print_path(path);
     printf(": %s\n", text);
 }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -21,6 +22,7 @@ static const char help[] =
     "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
     "not notice at once: only a resource that compares fencing numbers is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
+    "A lockfile is removed at once, and its maker is not told.\n"
     "If a holder's machine does not answer, the lock is free only after its TTL and\n"
     "delay. This command waits if that is a minute at most, and says how long it is.\n"
     "'lockfs break' and 'lockfs release --force' are the same.\n"
@@ -209,12 +211,27 @@ static int revoke_claim(struct breaking *breaking, uint64_t token)
     return 0;
 }
 
+/* Returns 0 or a negative errno; -ENODATA if the lockfile has gone meanwhile. */
+static int remove_lockfile(const struct breaking *breaking)
+{
+    char path[PATH_MAX];
+    struct stat status;
+
+    if (!place_join(&breaking->place, breaking->place.file, path, sizeof path))
+        return -ENAMETOOLONG;
+    if (lstat(path, &status) != 0)
+        return errno == ENOENT ? -ENODATA : -errno;
+    __u64 argument = status.st_ino | LOCKFS_LOCKFILE;
+    return ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
+}
+
 /* Returns 0 or a negative errno; -ENODATA if nothing was held. */
 static int revoke_claims(struct breaking *breaking)
 {
     const uint64_t only = breaking->options->token;
     char path[PATH_MAX];
     struct rows rows;
+    bool has_lockfile = false;
 
     if (!place_join(&breaking->place, "holders", path, sizeof path))
         return -ENAMETOOLONG;
@@ -229,6 +246,7 @@ static int revoke_claims(struct breaking *breaking)
     for (size_t i = 0; i < rows.count && error == 0; i++) {
         const uint64_t token = token_of(&rows.rows[i]);
         breaking->is_delayed = breaking->is_delayed || is_delay(&rows.rows[i]);
+        has_lockfile = has_lockfile || row_is_lockfile(&rows.rows[i]);
         if (token == 0 || (only != 0 && token != only))
             continue;
         error = revoke_claim(breaking, token);
@@ -238,6 +256,8 @@ static int revoke_claims(struct breaking *breaking)
             error = 0;
     }
     rows_free(&rows);
+    if (error == 0 && has_lockfile && only == 0)
+        return remove_lockfile(breaking);
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
 }
 

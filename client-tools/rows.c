@@ -72,6 +72,13 @@ bool row_parse(char *line, struct row *ret_row)
     return true;
 }
 
+bool row_is_lockfile(const struct row *row)
+{
+    const char *mode = row->columns[COLUMN_MODE];
+
+    return mode != NULL && strcmp(mode, "lockfile") == 0;
+}
+
 bool row_is_of(const struct row *row, const struct place *place)
 {
     if (place->file[0] == '\0')
@@ -111,7 +118,7 @@ bool row_has_ended(const struct row *row, struct own_node *own)
 {
     const pid_t pid = (pid_t)strtol(row->columns[COLUMN_PID], NULL, 10);
 
-    if (pid <= 0 || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
+    if (pid <= 0 || row_is_lockfile(row) || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
         strcmp(row->columns[COLUMN_NODE], own->name) != 0)
         return false;
     if (pid != own->last_pid)
@@ -157,15 +164,18 @@ void rows_free(struct rows *rows)
     *rows = (struct rows){.text = NULL};
 }
 
-void rows_describe(const struct rows *holders, const struct rows *waiters, char *ret_text,
-                   size_t size)
+void rows_describe(const struct rows *holders, const struct rows *waiters,
+                   const struct presence *presence, char *ret_text, size_t size)
 {
     struct text text = {.data = ret_text, .size = size - 1};
     const struct row *row = holders->rows;
     bool deadlock = false;
 
     if (holders->count == 0) {
-        text_string(&text, "free");
+        text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
+        text_string(&text, presence->type != NULL ? presence->type : "");
+        text_string(&text, presence->maker[0] != '\0' ? " made on node " : "");
+        text_string(&text, presence->maker);
     } else if (row->note != NULL) {
         text_string(&text, row->note);
     } else if (strcmp(row->columns[COLUMN_MODE], "delay") == 0) {
@@ -173,7 +183,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters, char 
         text_string(&text, row->columns[COLUMN_SECONDS]);
         text_string(&text, " s so far");
     } else {
-        const char *const words[] = {"held by ",
+        const char *const words[] = {row_is_lockfile(row) ? "held by a lockfile of " : "held by ",
                                      row->columns[COLUMN_COMMAND],
                                      " (process ",
                                      row->columns[COLUMN_PID],
@@ -251,6 +261,14 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
         json_close(json, '}');
     }
     json_close(json, ']');
+}
+
+void presence_print_json(struct json *json, const struct presence *presence)
+{
+    if (presence->type != NULL)
+        json_string(json, "exists", presence->type);
+    if (presence->maker[0] != '\0')
+        json_number_or_string(json, "maker", presence->maker);
 }
 
 static bool is_octal(char c)

@@ -41,6 +41,8 @@ struct rows {
  * are kept. Returns 0 or a negative errno. */
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows);
 void rows_free(struct rows *rows);
+/* Whether a line of `holders` is that of a lockfile. It has no token, and outlives its process. */
+bool row_is_lockfile(const struct row *row);
 /* Whether a row of the place's directory concerns the place. */
 bool row_is_of(const struct row *row, const struct place *place);
 
@@ -65,12 +67,15 @@ void row_find_openers(const struct place *place, struct row *row);
  * has another form. */
 bool row_parse(char *line, struct row *ret_row);
 
-/* Who holds a lock and how many wait, in words: "held by cp (process 7 on node 1) for 3 s". */
-void rows_describe(const struct rows *holders, const struct rows *waiters, char *ret_text,
-                   size_t size);
+/* Who holds a lock and how many wait, in words: "held by cp (process 7 on node 1) for 3 s". Of a
+ * free lock it also says what has its name. */
+void rows_describe(const struct rows *holders, const struct rows *waiters,
+                   const struct presence *presence, char *ret_text, size_t size);
 
 /* An array with an object for each row. */
 void rows_print_json(struct json *json, const char *key, const struct rows *rows);
+/* The keys "exists" and "maker", where they are known. */
+void presence_print_json(struct json *json, const struct presence *presence);
 struct json json_to_stdout(void);
 /* Writes a decimal integer as a number, and anything else as a string. */
 void json_number_or_string(struct json *json, const char *key, const char *value);

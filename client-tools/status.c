@@ -105,11 +105,12 @@ static int show_node(const char *path, char *text, bool as_json)
 
 struct lock {
     char path[PATH_MAX];
-    /* Empty strings are not shown. That goes for the limit and `last` of a lockfile, because they
+    /* Empty strings are not shown. That goes for the limit and `last` of a file, because they
      * describe its whole directory. */
     char settings[SETTINGS_COUNT][64];
     char last[32];
     char token[32]; /* of the only claim there can be */
+    struct presence presence;
     struct rows holders;
     struct rows waiters;
 };
@@ -144,7 +145,7 @@ static int read_lock(const struct place *place, struct lock *lock, struct failur
 {
     char path[PATH_MAX];
     int error = 0;
-    bool is_lockfile = place->file[0] != '\0' && place->unlimited;
+    bool is_own_lock = place->file[0] != '\0' && place->unlimited;
 
     if (place->file[0] == '\0')
         strcpy(lock->path, place->directory);
@@ -152,9 +153,9 @@ static int read_lock(const struct place *place, struct lock *lock, struct failur
         error = -ENAMETOOLONG;
     for (size_t i = 0; i < SETTINGS_COUNT && error == 0; i++)
         error = setting_read(place, settings_names[i], lock->settings[i], sizeof lock->settings[i]);
-    if (is_lockfile)
+    if (is_own_lock)
         lock->settings[0][0] = '\0';
-    if (error == 0 && !is_lockfile && place_join(place, "last", path, sizeof path)) {
+    if (error == 0 && !is_own_lock && place_join(place, "last", path, sizeof path)) {
         ssize_t length = read_file(path, lock->last, sizeof lock->last);
         lock->last[strcspn(lock->last, "\n")] = '\0';
         error = length < 0 ? (int)length : 0;
@@ -167,12 +168,13 @@ static int read_lock(const struct place *place, struct lock *lock, struct failur
         rows_find_ended(place, &lock->holders);
     if (error != 0)
         return fail(ret_failure, exit_code_of(-error), "%s: %s", lock->path, explain(-error));
+    lock->presence = place_presence(place);
     /* The token comes from `holders`, because `token` answers differently for each caller. Of
      * shared claims the last one is shown. */
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
         bool single = place->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
-        if (single && row->note == NULL)
+        if (single && row->note == NULL && strcmp(row->columns[COLUMN_TOKEN], "-") != 0)
             snprintf(lock->token, sizeof lock->token, "%s", row->columns[COLUMN_TOKEN]);
     }
     return 0;
@@ -224,6 +226,10 @@ static void print_rows(const char *title, const struct rows *rows)
 static void print_lock(const struct lock *lock)
 {
     printf("%-8s %s\n", "lock", lock->path);
+    if (lock->presence.type != NULL)
+        printf("%-8s as a %s\n", "exists", lock->presence.type);
+    if (lock->presence.maker[0] != '\0')
+        printf("%-8s %s\n", "maker", lock->presence.maker);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
         if (lock->settings[i][0] != '\0')
             printf("%-8s %s\n", settings_names[i], lock->settings[i]);
@@ -240,6 +246,7 @@ static void print_lock_json(const struct lock *lock)
 
     json_open(&json, NULL, '{');
     json_string(&json, "lock", lock->path);
+    presence_print_json(&json, &lock->presence);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
         if (lock->settings[i][0] != '\0')
             json_number_or_string(&json, settings_names[i], lock->settings[i]);

@@ -42,6 +42,12 @@ int token_main(int argc, char *argv[])
             tell("descriptor %s is not open", argv[optind]);
             return EXIT_USAGE;
         }
+        if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
+            tell("descriptor %s is of a lockfile, which has no fencing number: use flock, or a "
+                 "lock that mkdir has made",
+                 argv[optind]);
+            return EXIT_NO_LOCK;
+        }
         if (error == EINVAL || error == ENOSYS)
             error = ENOTTY; /* what other filesystems and devices say */
         if (error == ENOTCONN || error == ECONNABORTED) {

@@ -375,14 +375,17 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
         print_time(held, sizeof held, lock->held_s);
     if (lock->holders > 1)
         snprintf(more, sizeof more, " +%zu", lock->holders - 1);
-    if (lock->token == 0)
+    const bool is_lockfile = lock->holders > 0 && row_is_lockfile(row);
+    if (lock->token == 0 && !is_lockfile)
         add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%5s %5zu %5s  %-*s  (%s)", waited,
-            lock->waiters, held, width, name, lock->holders == 0 ? "free" : "delayed after a loss");
+            lock->waiters, held, width, name,
+            lock->holders == 0 ? "only waited for" : "delayed after a loss");
     else
         add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%5s %5zu %5s  %-*s  %-12.12s %7s %s%.15s%s",
             waited, lock->waiters, held, width, name, row->columns[COLUMN_NODE],
             row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
+            : is_lockfile  ? "lockfile: "
             : row->ended   ? "ended: "
                            : "",
             row->columns[COLUMN_COMMAND], more);
@@ -539,6 +542,10 @@ enum top_action top_press(const struct top *top, struct top_view *view, int key)
     case 'b':
         view->asked = lock != NULL ? lock->token : 0;
         view->asking = view->asked != 0;
+        /* Without a token, the answer might remove a later lockfile than the one on the screen. */
+        if (lock != NULL && row_is_lockfile(&top->claims[lock->begin].row))
+            snprintf(view->message, sizeof view->message,
+                     "This is a lockfile: lockfs break removes it");
         break;
     case TOP_KEY_ENTER:
         view->queue = !view->queue && lock != NULL;

@@ -127,8 +127,7 @@ static int fail_as_replaced(const char *path, struct failure *ret_failure)
 static int check_file(const struct walk *walk, const char *file, const struct place *place,
                       int held, struct failure *ret_failure)
 {
-    struct stat named;
-    struct stat opened;
+    struct stat status;
     char release[16];
 
     if (strchr(place->file, '/') == NULL) {
@@ -137,16 +136,12 @@ static int check_file(const struct walk *walk, const char *file, const struct pl
         if (is_known ? strcmp(release, "never") != 0 : held < 0)
             return 0;
     }
-    if (lstat(file, &named) != 0) {
-        if (errno != ENOENT)
-            return fail_at(file, errno, ret_failure);
-        return held < 0 ? 0 : fail_as_replaced(file, ret_failure);
-    }
-    if (held >= 0 && fstat(held, &opened) != 0)
-        return fail_at(file, errno, ret_failure);
-    if (held >= 0 && opened.st_ino != named.st_ino)
-        return fail_as_replaced(file, ret_failure);
-    return check_owner(walk, file, named.st_uid, ret_failure);
+    if ((held >= 0 ? fstat(held, &status) : lstat(file, &status)) != 0)
+        return held < 0 && errno == ENOENT ? 0 : fail_at(file, errno, ret_failure);
+    /* Another user's lockfile merely holds the name, and is never locked by `run`. */
+    if (held < 0 && (!S_ISREG(status.st_mode) || file_has_role(file, -1, "lockfile")))
+        return 0;
+    return check_owner(walk, file, status.st_uid, ret_failure);
 }
 
 int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure)

@@ -13,7 +13,8 @@
 /*
  * Checks the lock that place_find() has found at the absolute `path`. Returns 0 or an exit code.
  *
- * `held` is the descriptor by which the caller holds the lock, or -1. Only a check with it is
+ * `held` is the descriptor by which the caller holds the lock, or -1. The caller has checked that
+ * its file still has the name. Only a check with it is
  * certain, since anybody can make a free name his lock between an earlier check and the grant.
  */
 int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure);

@@ -36,7 +36,10 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
     error = rows_read(&lock, "waiters", &waiters);
     if (error == 0) {
         rows_find_ended(&lock, &holders);
-        rows_describe(&holders, &waiters, ret_text, size);
+        struct presence presence = {.type = NULL};
+        if (holders.count == 0)
+            presence = place_presence(&lock);
+        rows_describe(&holders, &waiters, &presence, ret_text, size);
         /* Searching all descriptors of a busy machine takes longer than `run` waits for us. */
         size_t used = strlen(ret_text);
         if (holders.count > 0 && holders.rows[0].ended)

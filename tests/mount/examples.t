@@ -148,13 +148,14 @@ def paused_holder(node, title, break_lock):
 def demo(node):
     directory = t.base() + "/tmp"
     os.mkdir(directory)
+    before = os.listdir(node.mount)
     result = t.run([FENCED + "demo.sh", node.mount], env=dict(os.environ, TMPDIR=directory))
     t.note(result.stdout + result.stderr)
     t.same(result.returncode, 0, "demo.sh: goes as it should")
     lines = result.stdout.splitlines()
     t.ok(lines and lines[-1].endswith(" B's line"), "demo.sh: B's line is in the database")
     t.ok("is stale" in result.stderr, "demo.sh: A's late write was refused")
-    t.same(os.listdir(node.mount), [".lockfs", "lockfiles", "files"], "demo.sh: no lock is left")
+    t.same(os.listdir(node.mount), before, "demo.sh: no lock is left")
     t.same(os.listdir(directory), [], "demo.sh: no database is left")
     result = t.run([FENCED + "demo.sh", t.base()])
     t.same((result.returncode, result.stdout), (1, ""), "demo.sh: 1 where no lockfs is")
@@ -195,7 +196,7 @@ def three_nodes():
                                   for mount in mounts)), "each knows one leader and all the others")
     # As it says itself.
     os.mkdir(mounts[0] + "/backup")
-    t.same([os.listdir(mount) for mount in mounts[1:]], [[".lockfs", "lockfiles", "files", "backup"]] * 2,
+    t.same([os.listdir(mount) for mount in mounts[1:]], [[".lockfs", "files", "backup"]] * 2,
            "one tree")
     locks = [mount + "/backup" for mount in mounts]
     holder = subprocess.Popen(["flock", locks[0] + "/web1", "sleep", "1000"],

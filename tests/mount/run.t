@@ -184,7 +184,7 @@ def plainly(node):
                     node.mount)
     lines = result.stdout.splitlines()
     t.same((lines[0], t.Row(lines[1]).file), (os.path.realpath(path), "nightly.lock"),
-           "a lockfile in the root")
+           "a file in the root")
     result = lockfs("run", "nightly.lock", "--", "sh", "-c", 'echo "$LOCKFS_LOCK"; pwd',
                     cwd=node.mount)
     t.same(result.stdout.split(), [os.path.realpath(path), os.path.realpath(node.mount)],
@@ -226,7 +226,7 @@ def refusals(node):
     t.same(lockfs("run", node.path("none", "x"), "--", "true").returncode, 66, "no such lock: 66")
     link = os.path.join(t.base(), "link")
     os.symlink(node.path("linked.lock"), link)
-    t.same(lockfs("run", link, "--", "true").returncode, 66, "a symbolic link to a lockfile: 66")
+    t.same(lockfs("run", link, "--", "true").returncode, 66, "a symbolic link to a file: 66")
     os.mkdir(node.path("private"), 0o700)
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' run '%s' -- true" % (t.for_all_users(LOCKFS), node.path("private")))
@@ -636,13 +636,28 @@ def slots(node):
     t.same(lockfs("run", "--slots", "1", node.mount, "true").returncode, 66, "the root is no such lock")
 
 
+def left_files(node):
+    """--slots and --once-per need the name of a file that an earlier run has left."""
+    for options in (("--slots", "8"), ("--once-per", "month")):
+        lock = node.path("left" + options[0])
+        holder = t.flock_file(lock, t.EXCLUSIVE)
+        result = lockfs("run", *options, lock, "true")
+        t.same((result.returncode, "a file has this name" in result.stderr, os.fstat(holder).st_nlink),
+               (66, True, 1), options[0] + " leaves a file that is locked, and says so")
+        os.close(holder)
+        crowd = [subprocess.Popen([LOCKFS, "run", *options, lock, "true"]) for _ in range(4)]
+        t.same((sorted(process.wait() for process in crowd), os.path.isdir(lock)),
+               ([0] * 4 if options[0] == "--slots" else [0, 75, 75, 75], True),
+               options[0] + " replaces an idle file, also if four do so at once")
+
+
 def directory_goes(node):
-    """A claim by mkdir may end at any moment at which `run` looks at it."""
-    claimed = node.path("lockfiles", "fleeting")
+    """A lockfile that is a directory may go at any moment at which `run` looks at it."""
+    claimed = node.path("files", "fleeting.lock")
     script = ("import os, sys\n"
               "while True:\n"
               "    try: os.mkdir(sys.argv[1]); os.rmdir(sys.argv[1])\n"
-              "    except OSError: pass\n")
+              "    except FileExistsError: os.unlink(sys.argv[1])\n")
     maker = subprocess.Popen([sys.executable, "-c", script, claimed])
     results = [lockfs("run", "-n", claimed, "true") for _ in range(200 // t.SLOW)]
     maker.kill()
@@ -654,13 +669,13 @@ def directory_goes(node):
 
 def retries(node):
     """--retry-every outlives a restart of the daemon, and what nobody can wait for."""
-    claimed = node.path("lockfiles", "claimed")
+    claimed = node.path("files", "claimed.lock")
     os.mkdir(claimed)
     process = subprocess.Popen([LOCKFS, "run", "--retry-every", "200ms", claimed, "--", "echo", "ran"],
                                stdout=subprocess.PIPE, text=True)
     result = lockfs("run", "--retry-every", "100ms", "-w", "500ms", claimed, "true")
     t.same(result.returncode, 75, "--timeout ends it")
-    t.same(process.poll(), None, "held by mkdir: it is tried again")
+    t.same(process.poll(), None, "held by a lockfile: it is tried again")
     os.rmdir(claimed)
     t.same((process.communicate()[0], process.returncode), ("ran\n", 0), "until it is free")
     node.kill()
@@ -769,8 +784,8 @@ def terminal(node):
 def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
-                 terminal, left_behind, cut_short, once_per, slots, directory_goes, retries, killed_runner,
-                 killed_daemon, stopped_daemon, stopped_service):
+                 terminal, left_behind, cut_short, once_per, slots, left_files, directory_goes, retries,
+                 killed_runner, killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)
         part(node)
 

@@ -50,9 +50,9 @@ def locks(node, user):
 
 
 def held_is_not_owned(node, user):
-    for name in ("plain.lock", "lockfiles/plain.lock"):
+    for name in (t.UNLIMITED + "/plain.lock", "plain.lock", "files/plain.lock"):
         fd = user.acquire(node.path(name))
-        t.same(run("--try", node.path(name)).returncode, 75, "a user's claim on %s only holds it" % name)
+        t.same(run("--try", node.path(name)).returncode, 75, "a user's claim or lockfile %s only holds it" % name)
         user.unlink(node.path(name))
         user.close(fd)
 
@@ -71,6 +71,24 @@ def links_and_files(node, user):
     user.close(user.plain(file))
     refused("a user's ordinary file, which he can replace", run(file), file)
     runs("run makes an ordinary file of its own", run(node.path("files", "own")))
+
+
+def files_in_root(node, user):
+    his, roots = node.path("his"), node.path("roots-file")
+    runs("a user makes a file in the root", run_as(user, his))
+    refused("a user's file in the root, which he can rename", run(his), his)
+    runs("root makes a file in the root", run(roots))
+    traced = t.run(["strace", "-o", t.base() + "/trace", "-P", his, LOCKFS, "run", "--any-owner", his, "true"],
+                   env=dict(os.environ, ASAN_OPTIONS="detect_leaks=0"))
+    opens = [line for line in t.cat(t.base() + "/trace").splitlines() if line.startswith("open")]
+    t.same((traced.returncode, ["O_CREAT" in line for line in opens]), (0, [False]),
+           "--any-owner opens a user's file without O_CREAT, which fs.protected_regular refuses")
+    runs("--any-owner runs under a file that may only be read", run_as(t.Agent(uid=DAEMON), "--any-owner", his))
+    runs("a user runs under root's file", run_as(user, roots))
+    os.chmod(roots, 0o600)
+    result = run_as(user, roots)
+    t.same((result.returncode, "read permission" in result.stderr), (77, True), "77 for a file that he cannot read")
+    runs("a user's idle file makes way for root's --slots", run("--slots", "2", his))
 
 
 def records(node, user):
@@ -99,19 +117,26 @@ def while_waiting(node, path, change):
     return subprocess.CompletedProcess(job.args, job.returncode, out, err)
 
 
-def races(node, _):
+def races(node, user):
     lock, file = node.path("changes"), node.path("files", "replaced")
     os.mkdir(lock)
     refused("a lock that has become a user's while it waited",
             while_waiting(node, lock + "/x", lambda: os.chown(lock, NOBODY, NOBODY)), lock)
-    result = while_waiting(node, file, lambda: os.unlink(file))
-    t.same((result.returncode, result.stdout), (69, ""), "run refuses a file that has lost its name while it waited")
+    for path in (file, node.path("replaced")):
+        runs("run begins again if %s is removed while it waits" % os.path.relpath(path, node.mount),
+             while_waiting(node, path, lambda: os.unlink(path)))
+        t.ok(os.path.exists(path), "and has locked a file that has the name")
+
+    def replace():
+        os.rename(path, path + "-old")
+        user.close(user.plain(path))
+    refused("a user's file that has got the name while it waited", while_waiting(node, path, replace), path)
 
 
 def test():
-    node = t.Node().start()
+    node = t.Node().start().make_unlimited()
     user = t.Agent(uid=NOBODY)
-    for part in (locks, held_is_not_owned, links_and_files, records, races):
+    for part in (locks, held_is_not_owned, links_and_files, files_in_root, records, races):
         t.note(part.__name__)
         part(node, user)
 

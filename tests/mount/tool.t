@@ -56,7 +56,7 @@ def wrong_usage(node):
                  ("init", "a"), ("init", "--timeout", "1"), ("join",), ("join", "a", "b"),
                  ("wait", "a", "b"), ("wait", "--timeout", "x", node.path("x"))):
         t.same(code(*args), 64, "64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
-    t.same(os.listdir(node.mount), [".lockfs", "lockfiles", "files"], "and nothing was made")
+    t.same(os.listdir(node.mount), [".lockfs", "files"], "and nothing was made")
     here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     with here, there:
         lockfs("status", "/", stderr=there)
@@ -87,7 +87,8 @@ def elsewhere(node):
 
 
 def dead(node):
-    fd = t.acquire(node.path("held"))
+    node.make_unlimited()
+    fd = t.acquire(node.unlimited("held"))
     node.kill()
     for when in ("has died", "was restarted"):
         result = lockfs("token", str(fd), pass_fds=[fd])
@@ -139,8 +140,8 @@ def status(node):
     lock = node.path("shown")
     os.mkdir(lock)
     shown = json.loads(lockfs("status", "--json", lock).stdout)
-    t.same(shown, {"lock": lock, "limit": 1, "ttl": 10, "release": "close", "delay": 0, "last": 0,
-                   "token": None, "holders": [], "waiters": []}, "a free lock")
+    t.same(shown, {"lock": lock, "exists": "directory", "limit": 1, "ttl": 10, "release": "close", "delay": 0,
+                   "last": 0, "token": None, "holders": [], "waiters": []}, "a free lock")
     t.same(code("status", lock + "/holders"), 66, "66: a control file is no lock")
     name = 'odd "na\\me\n\t\x01é' + "\udcff"
     a, b = t.Agent(), t.Agent()
@@ -174,15 +175,15 @@ def status(node):
     fd, other = a.flock_file(node.path("one"), t.SHARED), a.flock_file(node.path("two"), t.SHARED)
     shown = json.loads(lockfs("status", "--json", node.path("one")).stdout)
     t.same(([row["file"] for row in shown["holders"]], shown["token"]), (["one"], a.token_of(fd)),
-           "of a lockfile in the root: itself only")
+           "of a file in the root: itself only")
     t.same([key for key in shown if key in ("limit", "last")], [],
-           "without what belongs to all lockfiles there")
+           "without what belongs to all files there")
     t.ok("last" not in lockfs("status", node.path("one")).stdout, "as a table, too")
     a.close(other)
     a.kill()
     b.kill()
     t.same(json.loads(lockfs("status", "--json", node.path("never")).stdout)["holders"], [],
-           "of a lockfile that nobody holds")
+           "of a file that nobody holds")
     mounted = [mount for mount in t.run(["findmnt", "-nlo", "TARGET", "-t", "fuse.lockfs"])
                .stdout.split()]
     result = lockfs("status")
@@ -217,7 +218,7 @@ def token_and_check(node):
     result = lockfs("token", str(fd), pass_fds=[fd])
     t.same((result.returncode, result.stdout), (0, number + "\n"), "token FD")
     script = 'set -C; command exec 9>"$F" && "$LOCKFS" token 9'
-    t.ok(t.shell(script, F=node.path("scripted"), LOCKFS=LOCKFS).stdout.strip().isdigit(),
+    t.ok(t.shell(script, F=node.unlimited("scripted"), LOCKFS=LOCKFS).stdout.strip().isdigit(),
          "in a script")
     t.same(lockfs("check", lock, number).returncode, 0, "check: held")
     t.same(code("check", lock, "999999"), 1, "check: another number")
@@ -231,10 +232,10 @@ def token_and_check(node):
     os.close(fd)
     t.same(code("check", lock, number), 1, "check: released")
     fd = t.flock_file(node.path("file.lock"), t.EXCLUSIVE)
-    t.same(code("check", node.path("file.lock"), str(t.token_of(fd))), 0, "check of a lockfile")
+    t.same(code("check", node.path("file.lock"), str(t.token_of(fd))), 0, "check of a file")
     other = t.flock_file(node.path("other.lock"), t.EXCLUSIVE)
     t.same(code("check", node.path("file.lock"), str(t.token_of(other))), 1,
-           "check of a lockfile with the number of another one: not held")
+           "check of a file with the number of another one: not held")
     os.close(other)
     os.close(fd)
 
@@ -246,19 +247,26 @@ def create(node):
     t.same(code("create", lock), 75, "75: it exists")
     t.same(code("create", "--mode", "1777", node.path("mode") + "/"), 0, "--mode")
     t.same(os.stat(node.path("mode")).st_mode & 0o7777, 0o1777, "whatever the umask")
-    for options, wanted in ((), ["unlimited", "unlink", 15]), (("--delay", "0"), ["unlimited", "unlink", 0]):
-        name = node.path("old%d" % len(options))
-        t.same(code("create", "--lockfiles", *options, name), 0, "create --lockfiles")
-        shown = json.loads(lockfs("status", "--json", name).stdout)
-        t.same([shown[key] for key in ("limit", "release", "delay")], wanted, "as /locks/lockfiles is")
-    result = lockfs("create", "--limit", "3", "--ttl", "7000ms", "--release", "exit", "--delay", "2",
+    left = node.path("left")
+    fd = t.flock_file(left, t.SHARED)
+    t.same((code("create", left), os.fstat(fd).st_nlink), (75, 1), "create leaves a file that is locked")
+    t.put(left, "1")
+    os.close(fd)
+    t.same((code("create", left), t.cat(left)), (75, "1"), "create leaves a file with content")
+    os.close(t.plain(node.path("marker")))
+    t.same(code("create", node.path("marker")), 75, "create leaves an empty file that was never locked")
+    os.truncate(left, 0)
+    t.same((code("create", left), os.path.isdir(left)), (0, True), "create replaces an idle flock file")
+    result = lockfs("create", "--release", "exit", node.path("refused"))
+    t.same((result.returncode, "NAME.lock" in result.stderr), (64, True), "a former release mode: what to do")
+    result = lockfs("create", "--limit", "3", "--ttl", "7000ms", "--release", "close", "--delay", "2",
                     node.path("all"))
     t.same((result.returncode, result.stderr), (0, ""), "all settings")
     shown = json.loads(lockfs("status", "--json", node.path("all")).stdout)
-    t.same([shown[key] for key in ("limit", "ttl", "release", "delay")], [3, 7, "exit", 2],
+    t.same([shown[key] for key in ("limit", "ttl", "release", "delay")], [3, 7, "close", 2],
            "are as told")
     for setting, says in (("--ttl=4", "5s to 1h"), ("--delay=86401", "0 to 1d"),
-                          ("--limit=1048577", "1 to 1048576"), ("--release=later", "exit")):
+                          ("--limit=1048577", "1 to 1048576"), ("--release=later", "never")):
         result = lockfs("create", setting, node.path("refused"))
         t.ok(says in result.stderr and "waited" not in result.stderr,
              "%s: told what can be: %s" % (setting, result.stderr.strip()))
@@ -279,7 +287,7 @@ def set_settings(node):
     t.same(code("set", lock, "limit=2", "delay=1"), 0, "set")
     t.same((t.cat(lock + "/.limit"), t.cat(lock + "/.delay")), ("2\n", "1\n"), "is done")
     t.same(code("set", lock, "limit=-2"), 64, "64: a bad value")
-    t.same(code("set", node.path("file"), "limit=2"), 66, "66: of a lockfile")
+    t.same(code("set", node.path("file"), "limit=2"), 66, "66: of a file")
     t.same(code("set", lock, "delay=0", "colour=blue"), 64, "64: a setting that is none")
     t.same(t.cat(lock + "/.delay"), "1\n", "and the others are left alone")
     result = lockfs("set", node.path(), "limit=3")
@@ -329,7 +337,7 @@ def release(node):
     t.ok(b.token_of(fb) > 0, "and no other")
     b.close(fb)
     a.close(fd)
-    fd = a.acquire(node.path("root-file"))
+    fd = a.flock_file(node.path("root-file"), t.EXCLUSIVE)
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' release --force '%s'" %
                           (t.for_all_users(LOCKFS), node.path("root-file")))
@@ -353,15 +361,15 @@ def release(node):
 
 def break_lock(node):
     """The name that people look for."""
-    fd = t.acquire(node.path("held"))
-    result = lockfs("release", node.path("held"))
+    fd = t.acquire(node.unlimited("held"))
+    result = lockfs("release", node.unlimited("held"))
     t.same((result.returncode, "lockfs break" in result.stderr), (64, True),
            "release without --force names break")
     t.ok(t.token_of(fd) > 0, "and takes nothing away")
-    t.same(code("break", "--token", "999999", node.path("held")), 66, "break --token: another number")
-    t.same(code("break", node.path("held")), 0, "break")
+    t.same(code("break", "--token", "999999", node.unlimited("held")), 66, "break --token: another number")
+    t.same(code("break", node.unlimited("held")), 0, "break")
     t.fails("ESTALE", "the holder has lost it", t.token_of, fd)
-    t.same(code("break", node.path("held")), 66, "break: nothing is held")
+    t.same(code("break", node.unlimited("held")), 66, "break: nothing is held")
     os.close(fd)
 
 
@@ -402,28 +410,29 @@ def ls(_):
     for path in ("b.lock", "a.lock", "db/shard-1/x"):
         a.flock_file(node.path(path), t.SHARED)
     b.begin("flock_file", node.path("a.lock"), t.EXCLUSIVE)
-    os.mkdir(node.path("lockfiles", "made"))
+    os.mkdir(node.path("files", "made.lock"))
     t.wait_until(lambda: t.cat(node.path("waiters")))
     result = lockfs("ls", node.mount)
     t.same((result.returncode, result.stderr), (0, ""), "ls")
     t.note(result.stdout)
     lines = [line[len(node.mount):].split(": ") for line in result.stdout.splitlines()]
     t.same([line[0] for line in lines],
-           ["/a.lock", "/b.lock", "/db", "/db/shard-1", "/lockfiles/made", "/odd\\012name",
+           ["/a.lock", "/b.lock", "/db", "/db/shard-1", "/files/made.lock", "/odd\\012name",
             "/private"], "ls: a line for each lock")
-    t.same([line[0] for line in lines if line[1] == "free"], ["/db", "/odd\\012name", "/private"],
+    t.same([line[0] for line in lines if line[1] == "free, but exists as a directory"],
+           ["/db", "/odd\\012name", "/private"],
            "ls: which are free")
     t.ok("process %d " % a.pid in lines[0][1] and lines[0][1].endswith(", 1 waiting"),
          "ls: who holds the others, and how many wait")
     t.same(lockfs("ls", node.path("db")).stdout.splitlines(),
            [line for line in result.stdout.splitlines() if "/db" in line], "ls of a part")
-    t.same(len(lockfs("ls", node.path("b.lock")).stdout.splitlines()), 1, "ls of a lockfile")
+    t.same(len(lockfs("ls", node.path("b.lock")).stdout.splitlines()), 1, "ls of a file")
     shown = json.loads(lockfs("ls", "--json", node.mount).stdout)
     t.same([(lock["lock"][len(node.mount):], [row["pid"] for row in lock["holders"]],
              [row["pid"] for row in lock["waiters"]]) for lock in shown[:3]],
            [("/a.lock", [a.pid], [b.pid]), ("/b.lock", [a.pid], []), ("/db", [], [])], "ls --json")
-    t.same(json.loads(lockfs("ls", "--json", node.path("lockfiles")).stdout)[0]["lock"],
-           node.path("lockfiles", "made"), "ls --json of a directory of lockfiles")
+    t.same(json.loads(lockfs("ls", "--json", node.path("files")).stdout)[0]["lock"],
+           node.path("files", "made.lock"), "ls --json of a directory for files")
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' ls '%s'" % (t.for_all_users(LOCKFS), node.mount))
     t.same((result.returncode, len(result.stdout.splitlines()), "private" in result.stderr),
@@ -476,44 +485,70 @@ def living_holder(node):
     holder.kill()
 
 
-def names_without_a_file(node):
-    """Claims by mkdir and symlink, in a directory for lockfiles."""
-    lockfiles = node.path("lockfiles")
-    directory, link = lockfiles + "/directory", lockfiles + "/link"
-    os.mkdir(lockfiles + "/1234")
-    os.mkdir(directory)
-    os.symlink("1234", link)
-    tokens = {}
-    for path in (directory, link):
-        name = os.path.basename(path)
-        shown = json.loads(lockfs("status", "--json", path).stdout)
-        t.same((shown["lock"], [holder["file"] for holder in shown["holders"]]), (path, [name]),
-               "status of a claimed %s shows its holder" % name)
-        tokens[path] = str(shown["token"])
-        t.same((code("check", path, tokens[path]), code("check", path, "999999")), (0, 1), "check")
-        t.same(code("run", path, "--", "true"), 75, "run: held, and does not wait")
-        t.same(code("set", path, "ttl=20"), 66, "set: it has no settings")
-        t.same(code("create", path), 75, "create: it exists")
-    result = lockfs("create", lockfiles + "/new")
-    t.same((result.returncode, "mkdir" in result.stderr, sorted(os.listdir(lockfiles))),
-           (66, True, ["1234", "directory", "link"]), "create: a name there is claimed, not made")
-    t.same(code("release", "--force", "--token", tokens[link], directory), 66,
-           "release: the number of another one")
+def lockfiles(node):
+    """Each kind of lockfile is held, in the root and at any depth in `files`."""
+    deep = node.path("files", "deep")
+    os.makedirs(deep + "/1234")
     nobody = t.Agent(uid=65534)
-    for path in (directory, link):
-        result = nobody.shell("'%s' release --force '%s'" % (t.for_all_users(LOCKFS), path))
-        t.same(result.returncode, 77, "release: 77: not the owner of the lock")
-        t.same(code("release", "--force", path), 0, "release --force")
-        t.same(code("release", "--force", path), 66, "and nothing is held")
-    t.same(os.listdir(lockfiles), ["1234"], "they are gone, and what the link named is not")
-    os.rmdir(lockfiles + "/1234")
+    makers = {"file": lambda path: t.put(path, "1234\n", t.CLAIM), "directory": os.mkdir,
+              "symbolic link": lambda path: os.symlink("1234", path)}
+    for kind, directory in [(kind, directory) for kind in makers for directory in (node.mount, deep)
+                            if (kind, directory) != ("directory", node.mount)]:
+        path = directory + "/job.lock"
+        name = "a %s in %s: " % (kind, "files" if directory == deep else "the root")
+        makers[kind](path)
+        shown = json.loads(lockfs("status", "--json", path).stdout)
+        t.same((shown["lock"], shown["exists"], shown["token"], [row["mode"] for row in shown["holders"]]),
+               (path, kind, None, ["lockfile"]), name + "status")
+        for asked in (path, directory):
+            t.ok(path + ": held by a lockfile of " in lockfs("ls", asked).stdout,
+                 name + "ls of " + ("it" if asked == path else "its directory"))
+        t.ok(any("job.lock" in line and " lockfile: " in line
+                 for line in lockfs("top", "--mount", node.mount).stdout.splitlines()), name + "top")
+        t.same(lockfs("wait", "-w", "0", path).returncode, 75, name + "wait")
+        result = lockfs("run", path, "--", "true")
+        t.same((result.returncode, "lockfile" in result.stderr), (75, True), name + "run does not get in")
+        t.same(code("set", path, "ttl=20"), 66, name + "it has no settings")
+        t.same(code("create", path), 75, name + "create")
+        t.same(code("break", "--token", "999999", path), 66, name + "break --token leaves it")
+        result = nobody.shell("'%s' break '%s'" % (t.for_all_users(LOCKFS), path))
+        t.same(result.returncode, 77, name + "another user cannot break it")
+        t.same((code("break", path), os.path.lexists(path)), (0, False), name + "break removes it")
+        t.same(code("break", path), 66, name + "nothing is held then")
+    t.same(os.listdir(deep), ["1234"], "break does not follow a link")
+    fd = t.acquire(node.path("open.lock"))
+    result = lockfs("token", str(fd), pass_fds=[fd])
+    t.same((result.returncode, "lockfile" in result.stderr), (66, True), "token says that a lockfile has none")
+    os.close(fd)
+    nobody.kill()
+
+
+def ordinary_names(node):
+    """A name that nobody holds, and that mkdir cannot make."""
+    maker = t.status(node)["node"]
+    os.mkdir(node.path("files", "folder"))
+    os.symlink(".", node.path("files", "folder", "link"))
+    os.symlink("nowhere", node.path("link"))
+    t.put(node.path("data"), "x", t.PLAIN)
+    for name, kind in (("files/folder", "directory"), ("files/folder/link", "symbolic link"),
+                       ("link", "symbolic link"), ("data", "file")):
+        path = node.path(name)
+        t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s made on node %s\n" % (path, kind, maker),
+               "ls of " + name)
+        shown = pairs(lockfs("status", path).stdout.split("\n\n")[0])
+        t.same((shown["exists"], shown["maker"]), ("as a " + kind, maker), "status of " + name)
+        t.same((code("break", path), os.path.lexists(path)), (66, True), "break leaves " + name)
+        t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66, "run -n of " + name)
+    t.same(lockfs("ls", node.path("absent")).stdout, node.path("absent") + ": free\n", "ls of a name that is free")
+    result = lockfs("create", node.path("files", "new"))
+    t.same((result.returncode, os.path.exists(node.path("files", "new"))), (66, False),
+           "create makes no lock in a directory for files")
     path = node.path(".lockfs")
     for args in (("status", path), ("check", path, "1"), ("run", path, "true"),
                  ("release", "--force", path)):
         result = lockfs(*args)
         t.same((result.returncode, "tells of the node" in result.stderr), (66, True),
                ".lockfs is no lock: lockfs %s: 66" % args[0])
-    nobody.kill()
 
 
 def installs(_):
@@ -560,7 +595,8 @@ def installs(_):
 def test():
     node = t.Node().start()
     for part in (helps, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
-                 set_settings, release, break_lock, wait, ls, ended_holder, living_holder, names_without_a_file, installs):
+                 set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles, ordinary_names,
+                 installs):
         t.note(part.__name__)
         part(node)
 
