@@ -101,7 +101,10 @@ void node_kind_sink(void *context, const struct node_action *action)
         return;
     }
     if (action->type == NODE_ACTION_NOTICE &&
-        (action->notice.type == NODE_NOTICE_DEADLOCK || action->notice.type == NODE_NOTICE_CLOCK))
+        (action->notice.type == NODE_NOTICE_DEADLOCK || action->notice.type == NODE_NOTICE_CLOCK ||
+         action->notice.type == NODE_NOTICE_NAME_REFUSED ||
+         action->notice.type == NODE_NOTICE_SECOND_NAME ||
+         (action->notice.type == NODE_NOTICE_SHORT_CLAIM && !action->notice.token)))
         return; /* for people only: nobody here draws a number because of it */
     if (action->type == NODE_ACTION_NOTICE && action->notice.type == NODE_NOTICE_STATE_DIFFERS)
         sim_fail(server->sim, SIM_SAFETY, "server %u finds that states differ",
