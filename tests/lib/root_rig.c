@@ -15,8 +15,8 @@ static struct span span_of(const char *text)
 
 static void start_nodes(void)
 {
-    for (uint8_t node = 1; node <= ROOT_NODES; node++)
-        table_bench_start(root.bench, node, node);
+    for (uint64_t node = 1; node <= ROOT_NODES; node++)
+        table_bench_start(root.bench, node, (uint8_t)node);
 }
 
 void root_begin(const struct lock_table_limits *limits)

@@ -59,9 +59,7 @@ static void use_descriptor(size_t handle)
 
 static void change_flock_path(const char *path)
 {
-    if (random_below(3))
-        root_unlink(path);
-    else if (random_below(2) && root_create(path) > 0)
+    if (random_below(3) || (random_below(2) && root_create(path) > 0))
         root_unlink(path);
     else if (root_mkdir(path) > 0)
         root_rmdir(path);
