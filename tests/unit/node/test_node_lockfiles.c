@@ -215,6 +215,15 @@ static void test_liblockfile(uint32_t at)
     nodes_close(nodes);
 }
 
+static void test_like_liblockfile(void)
+{
+    struct nodes *nodes = begin();
+    make(nodes, N, ".lkm.c.Ab12Cd", OTHER);
+    tap_equal(remove_name(nodes, N, "j.lock", OTHER), 0,
+              "rsync's temporary file for lkm.c does not keep it from removing files");
+    nodes_close(nodes);
+}
+
 static void test_default_directory(void)
 {
     uint64_t lock;
@@ -236,6 +245,7 @@ static void test_default_directory(void)
 
 int main(void)
 {
+    test_like_liblockfile();
     test_default_directory();
     test_silence();
     test_longer(".ttl", 40000 + 15000);
