@@ -24,6 +24,19 @@ bool lock_table__keeps_former_name(const struct inode *inode, struct span name)
            !FS_MUTANT(FLOCK_FILE_FORGOTTEN);
 }
 
+/* Whether somebody who has the old inode open could do what the mode of a new file would forbid
+ * him: read it, or change it as its owner. */
+static bool is_exposed(const struct applying *applying, const struct inode *directory,
+                       const struct inode *inode)
+{
+    const struct command *command = applying->command;
+    const struct permissions above = lock_table__permissions(applying->table, directory);
+    const uint32_t gid = above.mode & MODE_SETGID ? above.gid : command->gid;
+    const uint32_t of_old_owner = command->mode >> (inode->gid == gid ? 3 : 0);
+    return inode->mode & ~command->mode & MODE_OTHERS_READ ||
+           (inode->uid != command->uid && inode->uid != 0 && (of_old_owner & 6) != 6);
+}
+
 int lock_table__meet_former_name(struct applying *applying, uint32_t directory, uint32_t *ret_inode)
 {
     struct lock_table *table = applying->table;
@@ -36,10 +49,14 @@ int lock_table__meet_former_name(struct applying *applying, uint32_t directory, 
     const bool is_locked = lock_table__locks_of(table, inode);
     /* A file that has been filled since its unlink is somebody's temporary file. */
     if (looks_like_flock_file(inode, command->name)) {
+        const bool opens = command->type == COMMAND_FILE_CREATE &&
+                           command->file_type == FILE_PLAIN && !command->exclusive;
+        const bool exposes = is_exposed(applying, inode_at(table, directory), inode);
         /* Another user's old descriptors must not lead to a file that seems private to its maker.
          */
-        if (command->type == COMMAND_FILE_CREATE && command->file_type == FILE_PLAIN &&
-            !command->exclusive && (is_locked || inode->uid == command->uid)) {
+        if (opens && is_locked && exposes && command->writes)
+            return -EACCES;
+        if (opens && (is_locked || (inode->uid == command->uid && !exposes))) {
             *ret_inode = dentry_at(table, slot)->inode;
             return 0;
         }

@@ -204,6 +204,40 @@ static void test_other_user(void)
     tap_equal(root_flock(idle, 3), -ESTALE, "the first user's inode cannot be locked then");
 }
 
+static int64_t open_with(const char *path, uint32_t mode, bool writes)
+{
+    struct command create = root_naming(COMMAND_FILE_CREATE, path);
+    create.mode = mode;
+    create.writes = writes;
+    return root_say(create);
+}
+
+static void test_private_file(void)
+{
+    begin();
+    const int64_t idle = root_open("idle");
+    const int64_t locked = root_open("locked");
+    root_flock(locked, 1);
+    root_unlink("idle");
+    root_unlink("locked");
+    tap_ok(open_with("idle", 0600, true) > locked,
+           "a private file is not the inode that others could open");
+    tap_equal(root_flock(idle, 2), -ESTALE, "the public inode cannot be locked then");
+    tap_equal(open_with("locked", 0600, true), -EACCES,
+              "a private file is not written while the public one is locked");
+    tap_equal(open_with("locked", 0600, false), locked, "it can be opened for a lock");
+    tap_equal(root_stat(locked).mode, 0644, "its mode then shows who may have it open");
+    root_unlink("locked");
+    tap_equal(open_with("locked", 0664, true), locked, "a wider mode gives the same inode");
+    root_unlink("locked");
+    tap_equal(open_with("locked", 0644, true), locked, "so does one with fewer writers");
+    root_unlink("locked");
+    root.user = 0;
+    tap_equal(open_with("locked", 0644, true), -EACCES,
+              "root does not write its file into an inode that a user has removed and locked");
+    tap_equal(open_with("locked", 0666, true), locked, "unless that user may write the file");
+}
+
 static void test_delay(void)
 {
     begin();
@@ -314,6 +348,7 @@ int main(void)
     test_other_way("rename", BY_RENAME);
     test_other_way("mkdir", BY_MKDIR);
     test_other_user();
+    test_private_file();
     test_delay();
     test_idle_files();
     test_share();
