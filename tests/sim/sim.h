@@ -536,8 +536,8 @@ struct plan {
     uint32_t heartbeat_ms;
     uint32_t ttl_ms; /* of nodes' sessions */
     uint32_t max_drift_permille;
-    uint64_t rate_min, rate_max;
     bool clocks_beyond; /* the bound does not hold: looks are not promised */
+    uint64_t rate_min, rate_max;
 
     uint64_t delay_min_us, delay_max_us;
     uint64_t loss, repeat, late; /* of a million */
@@ -561,8 +561,8 @@ struct plan {
     uint32_t snapshot_bytes_min, snapshot_bytes_max;
     uint32_t chunk_bytes;
 
-    uint64_t fault_us;
     uint32_t weights[FAULTS_COUNT];
+    uint64_t fault_us;
 };
 
 void plan_make(struct plan *plan, const struct options *options);
