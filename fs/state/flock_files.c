@@ -56,7 +56,8 @@ int lock_table__meet_former_name(struct applying *applying, uint32_t directory, 
          */
         if (opens && is_locked && exposes && command->writes)
             return -EACCES;
-        if (opens && (is_locked || (inode->uid == command->uid && !exposes))) {
+        /* A file that nobody has ever locked may be a temporary one that is still empty. */
+        if (opens && (is_locked || (inode->was_locked && inode->uid == command->uid && !exposes))) {
             *ret_inode = dentry_at(table, slot)->inode;
             return 0;
         }

@@ -126,17 +126,23 @@ static bool comes_back(const char *path)
 static void test_which_files(void)
 {
     begin();
-    root_create("exclusive");
+    root_flock(root_create("exclusive"), 1);
+    root_close(1);
     tap_ok(!comes_back("exclusive"), "a file that O_EXCL has made is no flock file");
-    root_open("files/f");
+    lock_once("files/f");
     tap_ok(!comes_back("files/f"), "a file outside the root is no flock file");
-    root_link(root_open("linked"), "second");
+    root_link(lock_once("linked"), "second");
     root_unlink("second");
     tap_ok(!comes_back("linked"), "a file that was linked is no flock file");
     root_write(root_open("data"), "text");
     tap_ok(!comes_back("data"), "a file with content that was never locked is no flock file");
-    root_write(root_open("a.pid"), "42");
-    tap_ok(comes_back("a.pid"), "a file with content and a lockfile's name is a flock file");
+    const int64_t named = root_open("a.pid");
+    root_write(named, "42");
+    tap_ok(!comes_back("a.pid") && root_flock(named, 1) == -ESTALE,
+           "a file with content and a lockfile's name is a flock file");
+    const int64_t empty = root_open("empty");
+    tap_ok(!comes_back("empty") && !root_write(empty, "text") && root_flock(empty, 1) == -ESTALE,
+           "two temporary files of one name share neither content nor lock");
     root_truncate(lock_once("small"), LIMIT_LOCKFILE_BYTES);
     tap_ok(comes_back("small"), "a file of 1 KiB that was locked is a flock file");
     root_truncate(lock_once("large.lock"), LIMIT_LOCKFILE_BYTES + 1);
@@ -187,7 +193,7 @@ static void test_other_user(void)
 {
     begin();
     const int64_t locked = root_open("locked");
-    const int64_t idle = root_open("idle");
+    const int64_t idle = lock_once("idle");
     struct command create = root_naming(COMMAND_FILE_CREATE, "private");
     create.mode = 0600;
     root_flock(root_say(create), 2);
@@ -215,7 +221,7 @@ static int64_t open_with(const char *path, uint32_t mode, bool writes)
 static void test_private_file(void)
 {
     begin();
-    const int64_t idle = root_open("idle");
+    const int64_t idle = lock_once("idle");
     const int64_t locked = root_open("locked");
     root_flock(locked, 1);
     root_unlink("idle");
@@ -332,7 +338,8 @@ static void test_backup(void)
                root_stat(root_find("files")).type == FILE_DIRECTORY,
            "a backup has the files and the locks of the root");
     tap_ok(!root_find("former"), "a backup has no former names");
-    tap_ok(comes_back("idle"), "a flock file is one again after a restoration");
+    tap_ok(lock_once("idle") > 0 && comes_back("idle"),
+           "a flock file is one again after a restoration");
 }
 
 int main(void)
