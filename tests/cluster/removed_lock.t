@@ -37,15 +37,17 @@ def test():
         "mkdir in a lock that was made again": (True, "mkdir", [], None),
     }
     names = {what: ["%d-%d" % (case, n) for n in range(LOCKS)] for case, what in enumerate(cases)}
-    for name in sum(names.values(), []) + ["token-owner"]:
+    owners = ["token-owner-%d" % n for n in range(40 * LOCKS)]
+    for name in sum(names.values(), []) + owners:
         os.mkdir(here + name)
     time.sleep(1.1)  # the kernel may trust only the name of a lock that is a second old
     for what, (again, call, args, wanted) in cases.items():
         got = {_race(there + name, here + name, again, call, *args, here + name + "/x")
                for name in names[what]}
         t.same(got, {wanted}, what)
-    got = _race(there + "token-owner", here + "token-owner", True, "stat", here + "token-owner/token")
-    t.ok(not isinstance(got, str), "what the new lock has is found")
+    # The follower may learn of a commit before the leader does.
+    got = [_race(there + name, here + name, True, "stat", here + name + "/token") for name in owners]
+    t.same({error for error in got if isinstance(error, str)}, set(), "what the new lock has is found")
     os.close(claim)
 
 
