@@ -337,6 +337,9 @@ class Node:
     def path(self, *names):
         return os.path.join(self.mount, *names)
 
+    def cat(self, *names):
+        return cat(self.path(*names))
+
     def unlimited(self, *names):
         return self.path(UNLIMITED, *names)
 
@@ -418,7 +421,8 @@ class Node:
     def begin_drain(self):
         """SIGTERM, and it drains when this returns: new claims are refused."""
         self.process.terminate()
-        return wait_until(lambda: outcome(_probe, self.path("drain-probe")) is not None)
+        if not wait_until(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
+            raise RuntimeError("lockfsd does not drain")
 
     def server_pid(self):
         return int(cat(os.path.join(self.data, "lock")))
@@ -477,10 +481,6 @@ def daemon_pids(directory):
                 any((word + "/").startswith(directory + "/") for word in words):
             found.append(int(name))
     return found
-
-
-def _probe(path):
-    os.close(flock_file(path, EXCLUSIVE | NONBLOCK))
 
 
 def attempt(node, *options, timeout_s=20):
