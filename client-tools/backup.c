@@ -13,9 +13,10 @@
 
 static const char help[] =
     "Usage: lockfs backup [--mount DIR] FILE\n"
-    "Writes all locks with their settings, and the highest number that was granted,\n"
+    "Writes all locks with their settings, and the highest token that was granted,\n"
     "to FILE, or to standard output if it is '-'. 'lockfsd --restore FILE' begins a\n"
-    "new cluster from it. Who holds what is not in it.\n"
+    "new cluster from it. It has the records of jobs and what 'lockfs lock' holds,\n"
+    "but not what programs hold, nor the history.\n"
     "\n"
     "      --mount DIR  where lockfs is mounted; else the only mount there is\n"
     "  -h, --help       print this, and exit\n"

@@ -1,4 +1,4 @@
-/* lockfs check: is the claim with this number held? */
+/* lockfs check: is the claim with this token held? */
 #include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
@@ -8,8 +8,8 @@
 
 static const char help[] =
     "Usage: lockfs check LOCK TOKEN\n"
-    "Asks whether the claim of LOCK with the fencing number TOKEN is held. The\n"
-    "answer is of the moment when it was asked: advice, not a fence.\n"
+    "Asks whether the holder with this TOKEN still holds LOCK. The answer may be\n"
+    "out of date as soon as it is given.\n"
     "\n"
     "  -h, --help  print this, and exit\n"
     "\n"
@@ -49,12 +49,12 @@ int check_main(int argc, char *argv[])
     if (option != -1)
         return help_or_usage_error(option, help, argv[0]);
     if (optind + 2 != argc) {
-        tell(optind + 2 > argc ? "the lock or the number is missing" : "too many arguments");
+        tell(optind + 2 > argc ? "the lock or the token is missing" : "too many arguments");
         return usage_error(argv[0]);
     }
     const char *number = argv[optind + 1];
     if (!parse_number(number, &token)) {
-        tell("'%s' is not a fencing number", number);
+        tell("'%s' is not a token", number);
         return usage_error(argv[0]);
     }
     if (place_find(argv[optind], &place, &failure) != 0 ||

@@ -1,7 +1,7 @@
 /*
  * `lockfs --complete PROGRAM WORD...` tells bash, zsh and fish how the last word of a command line
- * of lockfs or lockfsd may go on. Each line has a candidate, a tab and a description; or the only
- * line is ":files" or ":commands".
+ * of lockfs or lockfsd can be completed. Each line has a candidate, a tab and a description; or the
+ * only line is ":files" or ":commands".
  *
  * The candidates come from --help, so that there is no second list of commands and options.
  */
@@ -18,7 +18,9 @@ static const struct {
     const char *values;
 } known_values[] = {
     {"--release", "close|never"},
-    {"--once-per", "hour|day|week|month"},
+    {"--once-per", "minute|hour|day|week|month"},
+    {"--uses", "unlimited"},
+    {"--valid", "unlimited"},
 };
 
 struct completion {
@@ -127,7 +129,7 @@ int complete_main(int count, char *words[])
         .current = words[count - 1],
         .previous = words[count - 2],
         .command = is_daemon || count == 2 ? "" : words[1],
-        .wants_files = is_daemon || count > 2,
+        .wants_files = is_daemon || (count > 2 && strcmp(words[1], "member") != 0),
     };
     read_help(&completion, is_daemon ? "lockfsd" : "lockfs");
     if (completion.wants_files && !completion.has_offered)

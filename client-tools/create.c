@@ -17,8 +17,8 @@ static const char help[] =
     "Where a setting is refused, the lock is removed again.\n"
     "\n"
     "      --files               a directory of ordinary files, as on a local disk\n"
-    "      --limit N|unlimited   so many claims may be held at once (default 1)\n"
-    "      --ttl TIME            claims end this long after a crash\n"
+    "      --limit N|unlimited   so many may hold the lock at once (default 1)\n"
+    "      --ttl TIME            the length of a holder's lease\n"
     "      --release MODE        close (default), or never, which is --files\n"
     "      --delay TIME          so long nobody gets it after an unclean end\n"
     "      --mode MODE           permissions, in octal, whatever the umask\n"
@@ -55,7 +55,7 @@ int create_main(int argc, char *argv[])
     return make(&options, &failure) == 0 ? 0 : failure_tell(&failure);
 }
 
-/* Returns the exit code, or -1 to go on. */
+/* Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *ret_options)
 {
     enum { OPTION_SETTING = 256, OPTION_MODE = 300, OPTION_FILES };
@@ -131,8 +131,8 @@ static int make(const struct options *options, struct failure *ret_failure)
     path[length] = '\0';
     if (place_find(path, &place, ret_failure) != 0)
         return ret_failure->code;
-    /* flock(1) and `lockfs run` leave their file behind. If somebody locks it before the unlink, he
-     * keeps the name, and mkdir fails (rule C22). */
+    /* flock(1) and `lockfs run` leave their file behind. If another process locks it before the
+     * unlink, the name stays, and mkdir fails (rule C22). */
     if (place.file[0] != '\0' && file_has_role(path, -1, "idle"))
         unlink(path);
     /* With --mode, only the owner has access until all settings are written. */

@@ -85,8 +85,10 @@ static void mark(struct listed *processes, size_t count, pid_t keeper)
     }
 }
 
-/* Counts the processes left behind, and sends each the signal `number` unless that is 0. */
-static size_t visit(pid_t command, pid_t keeper, int number, char *ret_name, size_t size)
+/* Counts the processes left behind, and sends each the signal `number` unless that is 0, or the
+ * process is in the group `spared`. */
+static size_t visit(pid_t command, pid_t keeper, int number, pid_t spared, char *ret_name,
+                    size_t size)
 {
     struct listed *processes;
     siginfo_t info;
@@ -107,7 +109,7 @@ static size_t visit(pid_t command, pid_t keeper, int number, char *ret_name, siz
                 waitpid(process->pid, NULL, WNOHANG);
             continue;
         }
-        if (number != 0)
+        if (number != 0 && process->group != spared)
             kill(process->pid, number);
         if (found++ == 0 && ret_name != NULL)
             snprintf(ret_name, size, "%s (%d)", process->name, (int)process->pid);
@@ -118,10 +120,21 @@ static size_t visit(pid_t command, pid_t keeper, int number, char *ret_name, siz
 
 size_t left_count(pid_t command, pid_t keeper, char *ret_name, size_t size)
 {
-    return visit(command, keeper, 0, ret_name, size);
+    return visit(command, keeper, 0, -1, ret_name, size);
 }
 
 void left_signal(pid_t command, pid_t keeper, int number)
 {
-    visit(command, keeper, number, NULL, 0);
+    visit(command, keeper, number, -1, NULL, 0);
+}
+
+void left_signal_outside_group(pid_t command, pid_t keeper, int number)
+{
+    visit(command, keeper, number, command, NULL, 0);
+}
+
+void left_signal_with_group(pid_t command, pid_t keeper, int number)
+{
+    kill(-command, number);
+    left_signal_outside_group(command, keeper, number);
 }

@@ -13,6 +13,10 @@ void left_adopt(void);
 size_t left_count(pid_t command, pid_t keeper, char *ret_name, size_t size);
 /* Sends each of them a signal. */
 void left_signal(pid_t command, pid_t keeper, int number);
+/* Sends it only to those that are outside the process group of `command`. */
+void left_signal_outside_group(pid_t command, pid_t keeper, int number);
+/* Sends it to those, and to that group. */
+void left_signal_with_group(pid_t command, pid_t keeper, int number);
 /* Reaps those that have ended while the command runs. */
 void left_reap(pid_t command, pid_t keeper);
 

@@ -6,6 +6,7 @@
 #include <linux/magic.h>
 #include <poll.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -17,6 +18,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
 
 #define UNIT "lockfsd.service"
@@ -31,6 +33,71 @@ void local_daemon_status(const struct local_daemon *daemon, const char *key, cha
     status_value(read_file(path, text, sizeof text) < 0 ? "" : text, key, ret_value, size);
 }
 
+bool local_daemon_has_data(const struct local_daemon *daemon)
+{
+    char path[PATH_MAX + 32];
+    char text[64];
+
+    snprintf(path, sizeof path, "%s/lock", daemon->data);
+    if (read_file(path, text, sizeof text) <= 0)
+        return false;
+    snprintf(path, sizeof path, "/proc/%ld/comm", strtol(text, NULL, 10));
+    return read_file(path, text, sizeof text) > 0 && strstr(text, "lockfsd");
+}
+
+static const char *daemon_program(void);
+
+/* Leaves `ret_line` as it is if there is no further line. */
+static void read_line(FILE *lines, char ret_line[PATH_MAX])
+{
+    if (fgets(ret_line, PATH_MAX, lines))
+        ret_line[strcspn(ret_line, "\n")] = '\0';
+}
+
+void local_daemon_configured(const char *config, struct configured *ret_configured)
+{
+    const char *const argv[] = {daemon_program(), "--prepare=show", "--config", config, NULL};
+    char *const *arguments;
+    posix_spawn_file_actions_t actions;
+    int ends[2];
+    pid_t child = 0;
+
+    *ret_configured = (struct configured){.mount = DEFAULT_MOUNT};
+    if (pipe2(ends, O_CLOEXEC) < 0)
+        return;
+    memcpy(&arguments, &(const char *const *){argv}, sizeof arguments); /* as in become() */
+    posix_spawn_file_actions_init(&actions);
+    posix_spawn_file_actions_adddup2(&actions, ends[1], STDOUT_FILENO);
+    posix_spawn_file_actions_addopen(&actions, STDERR_FILENO, "/dev/null", O_WRONLY, 0);
+    const bool runs = posix_spawnp(&child, argv[0], &actions, NULL, arguments, environ) == 0;
+    posix_spawn_file_actions_destroy(&actions);
+    close(ends[1]);
+    FILE *lines = fdopen(ends[0], "r");
+    if (lines) {
+        read_line(lines, ret_configured->mount);
+        read_line(lines, ret_configured->data);
+        read_line(lines, ret_configured->invitation);
+        fclose(lines);
+    }
+    if (runs)
+        waitpid(child, NULL, 0);
+}
+
+/* A mount point that does not exist yet keeps its name. */
+static void resolve(const char *mount, char ret_path[PATH_MAX])
+{
+    if (!realpath(mount, ret_path))
+        snprintf(ret_path, PATH_MAX, "%s", mount);
+}
+
+static const char *configured_mount(const char *config)
+{
+    static struct configured configured;
+
+    local_daemon_configured(config, &configured);
+    return configured.mount;
+}
+
 static const char *proc_path(const struct local_daemon *daemon, const char *name)
 {
     static char path[64];
@@ -39,19 +106,26 @@ static const char *proc_path(const struct local_daemon *daemon, const char *name
     return path;
 }
 
-/* Whether this argument, which follows `previous`, names a file by a relative path. */
-static bool is_relative(const char *previous, const char *argument)
+/* The value that this argument, which follows `previous`, gives to `option`; or NULL. */
+static const char *value_of(const char *option, const char *previous, const char *argument)
 {
-    static const char *const options[] = {"--data", "--config"};
+    const size_t len = strlen(option);
 
-    for (size_t i = 0; i < sizeof options / sizeof *options; i++) {
-        const size_t len = strlen(options[i]);
-        if (strcmp(previous, options[i]) == 0)
-            return argument[0] != '/';
-        if (strncmp(argument, options[i], len) == 0 && argument[len] == '=')
-            return argument[len + 1] != '/';
-    }
-    return false;
+    if (strcmp(previous, option) == 0)
+        return argument;
+    return strncmp(argument, option, len) == 0 && argument[len] == '=' ? argument + len + 1 : NULL;
+}
+
+static bool is_relative(const char *path)
+{
+    return path && path[0] != '/';
+}
+
+static bool is_mount(const struct local_daemon *daemon, const char *path)
+{
+    char real[PATH_MAX];
+
+    return path && path[0] == '/' && realpath(path, real) && strcmp(real, daemon->mount) == 0;
 }
 
 static bool read_arguments(struct local_daemon *daemon)
@@ -59,7 +133,6 @@ static bool read_arguments(struct local_daemon *daemon)
     char *const line = daemon->command_line;
     const ssize_t len = read_file(proc_path(daemon, "cmdline"), line, sizeof daemon->command_line);
     const char *previous = "";
-    char real[PATH_MAX];
     bool names_mount = false;
     size_t count = 0;
 
@@ -70,8 +143,11 @@ static bool read_arguments(struct local_daemon *daemon)
             return false;
         if (strcmp(word, "-f") != 0 && strcmp(word, "--foreground") != 0)
             daemon->arguments[count++] = word;
-        daemon->has_relative_paths |= is_relative(previous, word);
-        names_mount |= word[0] == '/' && realpath(word, real) && strcmp(real, daemon->mount) == 0;
+        const char *config = value_of("--config", previous, word);
+        daemon->has_relative_paths |=
+            is_relative(config) || is_relative(value_of("--data", previous, word));
+        names_mount |= is_mount(daemon, word) || is_mount(daemon, value_of("--mount", "", word)) ||
+                       (config && is_mount(daemon, configured_mount(config)));
         previous = word;
     }
     daemon->has_relative_paths |= !names_mount;
@@ -98,11 +174,14 @@ static int find_running(struct local_daemon *daemon, struct failure *ret_failure
     return 0;
 }
 
-/* A mount point that does not exist yet keeps its name. */
-static void resolve(const char *mount, char ret_path[PATH_MAX])
+static int take_service(struct local_daemon *daemon, struct failure *ret_failure)
 {
-    if (!realpath(mount, ret_path))
-        snprintf(ret_path, PATH_MAX, "%s", mount);
+    if (geteuid() != 0)
+        return fail(ret_failure, EXIT_NO_PERMISSION, "only root may do this");
+    daemon->is_service = access("/run/systemd/system", F_OK) == 0;
+    daemon->arguments[0] = "--config";
+    daemon->arguments[1] = SERVICE_CONFIG;
+    return 0;
 }
 
 static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
@@ -114,26 +193,28 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type == FUSE_SUPER_MAGIC)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s is mounted, but its .lockfs/status cannot be read", daemon->mount);
-    resolve(SERVICE_MOUNT, service_mount);
+    resolve(configured_mount(SERVICE_CONFIG), service_mount);
     if (strcmp(daemon->mount, service_mount) != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: no lockfsd runs there: first mount it, or start 'lockfsd "
                     "--wait-for-cluster' on it",
                     daemon->mount);
-    if (geteuid() != 0)
-        return fail(ret_failure, EXIT_NO_PERMISSION, "only root may do this");
-    daemon->is_service = access("/run/systemd/system", F_OK) == 0;
-    daemon->arguments[0] = "--config";
-    daemon->arguments[1] = SERVICE_CONFIG;
-    daemon->arguments[2] = SERVICE_MOUNT;
-    return 0;
+    return take_service(daemon, ret_failure);
 }
 
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure)
 {
+    static struct configured service;
     char state[64];
 
-    resolve(mount, daemon->mount);
+    if (!mount)
+        local_daemon_configured(SERVICE_CONFIG, &service);
+    if (!mount && !service.mount[0]) {
+        strcpy(daemon->data, service.data);
+        daemon->state = local_daemon_has_data(daemon) ? DAEMON_SERVES : DAEMON_ABSENT;
+        return take_service(daemon, ret_failure);
+    }
+    resolve(mount ? mount : service.mount, daemon->mount);
     local_daemon_status(daemon, "state", state, sizeof state);
     daemon->state = strcmp(state, "-") == 0                ? DAEMON_ABSENT
                     : strcmp(state, NO_CLUSTER_STATE) == 0 ? DAEMON_WAITS
@@ -142,7 +223,8 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
                                           : find_running(daemon, ret_failure);
 }
 
-/* The child ends with this process, so that no join goes on after it has seemed to fail. */
+/* The child ends with this process, so that a join cannot continue after it was reported as failed.
+ */
 _Noreturn static void become(const char *const argv[], int input, int64_t timeout_ms, pid_t parent)
 {
     const struct itimerval timer = {.it_value = {timeout_ms / 1000, timeout_ms % 1000 * 1000}};
@@ -234,13 +316,7 @@ bool local_daemon_start(const struct local_daemon *daemon)
     if (daemon->is_service)
         return run_program((const char *[]){"systemctl", "enable", "--now", UNIT, NULL}, "", 0) ==
                0;
-    const bool is_made = mkdir(daemon->mount, 0755) == 0;
-    if (run_daemon(daemon, "--wait-for-cluster", "", 0) == 0)
-        return true;
-    /* Without a guard, locks in it would be local ones. With one it cannot be removed. */
-    if (is_made)
-        rmdir(daemon->mount);
-    return false;
+    return run_daemon(daemon, "--wait-for-cluster", "", 0) == 0;
 }
 
 bool local_daemon_reload(const struct local_daemon *daemon)

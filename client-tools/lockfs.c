@@ -1,4 +1,4 @@
-/* lockfs: the tool. Except for init and join, it works through the mount alone. */
+/* lockfs: the tool. Except for init, join and doctor, it works through the mount alone. */
 #include <stdio.h>
 #include <string.h>
 
@@ -11,34 +11,35 @@ static const struct command {
     const char *summary;
 } commands[] = {
     {"run", run_main, "run a command while holding a lock"},
+    {"lock", lock_main, "take a lock by hand, with a reason; it outlives reboots"},
+    {"unlock", unlock_main, "give such a lock back"},
     {"wait", wait_main, "wait until a lock is free, without acquiring it"},
     {"ls", ls_main, "list all locks below a path, and who holds them"},
-    {"status", status_main, "show a node, or a lock with its holders and waiters"},
+    {"status", status_main, "show this machine, or a lock with its holders and waiters"},
     {"top", top_main, "show all locks and the cluster, live"},
-    {"token", token_main, "print the fencing number of an open descriptor"},
-    {"check", check_main, "ask whether the claim with that number is held"},
+    {"jobs", jobs_main, "show whether jobs ran, where, and how they ended"},
+    {"log", log_main, "show who held, lost or broke which lock, and when"},
+    {"token", token_main, "print the token of an open descriptor"},
+    {"check", check_main, "ask whether the holder with a token still holds its lock"},
     {"break", break_main, "take a lock away from its holder"},
     {"release", release_main, "the same, with --force"},
     {"create", create_main, "make a lock, with settings"},
     {"set", set_main, "change the settings of a lock"},
     {"init", init_main, "begin a cluster with this machine"},
     {"join", join_main, "let this machine join a cluster"},
-    {"member", member_main, "show, add, replace or remove members of the cluster"},
+    {"member", member_main, "show, add, replace or remove machines of the cluster"},
+    {"doctor", doctor_main, "check this machine and its cluster, and say what to do"},
     {"backup", backup_main, "save all locks, with their settings, in a file"},
 };
 
 static int print_help(void)
 {
     printf("Usage: lockfs COMMAND [ARGUMENT...]\n"
-           "Example: lockfs run --try /locks/nightly.lock -- ./nightly.sh\n\n");
+           "Example: lockfs run --try /locks/nightly.lock -- ./nightly.sh\n");
     for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
         printf("  %-10s %s\n", commands[i].name, commands[i].summary);
     printf("  -h, --help     print this, and exit; 'lockfs COMMAND --help' tells more\n"
-           "      --version  print the version, and exit\n"
-           "\n"
-           "Exit status: 0 done, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-           "gone, 70 the claim was lost, 71 the machine is short of something, 75 held by\n"
-           "somebody else, 77 permission denied; run and check have more.\n");
+           "      --version  print the version, and exit\n");
     return finish_output();
 }
 
@@ -62,7 +63,9 @@ int main(int argc, char *argv[])
         if (strcmp(argv[1], commands[i].name) == 0) {
             snprintf(name, sizeof name, "lockfs %s", commands[i].name);
             argv[1] = name; /* getopt_long() prefixes its messages with this */
-            if (commands[i].main != run_main)
+            /* These three have deadlines of their own. */
+            if (commands[i].main != run_main && commands[i].main != lock_main &&
+                commands[i].main != doctor_main)
                 expect_answers();
             return commands[i].main(argc - 1, argv + 1);
         }

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "fs/base/json.h"
-#include "once.h"
 #include "rows.h"
 #include "tool.h"
 
@@ -16,7 +15,7 @@ static const char help[] =
     "Usage: lockfs ls [--json] [PATH]\n"
     "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
     "files that somebody has locked or waits for. Without PATH: those of the only\n"
-    "lockfs that is mounted. Of another file it says which node has made it.\n"
+    "lockfs that is mounted. Of another file it says which machine has made it.\n"
     "\n"
     "      --json  print an array with an object for each lock\n"
     "  -h, --help  print this, and exit\n"
@@ -61,7 +60,7 @@ int ls_main(int argc, char *argv[])
     if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
         return failure_tell(&failure);
     const char *path = optind < argc ? argv[optind] : mount;
-    /* A file need not exist, but whoever mistypes the mount point wants to know. */
+    /* A file need not exist, but a mistyped mount point must be reported. */
     const bool is_found = place_find(path, &place, &failure) == 0;
     if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
         tell("%s: there is no such file or directory", path);
@@ -129,8 +128,7 @@ static int compare_entries(const struct dirent **a, const struct dirent **b)
 static int is_directory(const struct dirent *entry)
 {
     return entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 &&
-           strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, ".lockfs") != 0 &&
-           !once_is_record(entry->d_name);
+           strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, ".lockfs") != 0;
 }
 
 static void list_below(struct listing *listing, const char *directory)
@@ -250,7 +248,7 @@ static void print_lock(struct listing *listing, const char *path, const struct r
                        const struct rows *waiters, const struct presence *presence)
 {
     struct json *json = &listing->json;
-    char text[512];
+    char text[ROWS_WORDS_BYTES];
 
     if (listing->as_json) {
         json_open(json, NULL, '{');

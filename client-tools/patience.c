@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
@@ -36,7 +37,8 @@ static bool find_mount_point(const char *path, char *ret_point)
     return found;
 }
 
-/* The path is followed only until it enters a lockfs, since a lookup there may stand in line. */
+/* The path is followed only until it enters a lockfs, since a lookup there may be queued behind
+ * others. */
 static bool node_answers(const char *path)
 {
     char begun[PATH_MAX];
@@ -71,26 +73,21 @@ static pid_t start_probe(const char *path)
     _exit(getppid() == parent && node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 
-static int64_t min(int64_t a, int64_t b)
-{
-    return a < b ? a : b;
-}
-
 struct patience patience_begin(const char *path, int64_t silence_ms, int64_t end_ms)
 {
     return (struct patience){
-        .path = path, .silence_ms = silence_ms, .end_ms = end_ms, .heard_ms = now_ms()};
+        .path = path, .silence_ms = silence_ms, .end_ms = end_ms, .answered_ms = now_ms()};
 }
 
 void patience_renew(struct patience *patience)
 {
-    patience->heard_ms = now_ms();
+    patience->answered_ms = now_ms();
 }
 
 static int64_t next_probe_ms(const struct patience *patience)
 {
     const int64_t last_ms =
-        patience->heard_ms > patience->probed_ms ? patience->heard_ms : patience->probed_ms;
+        patience->answered_ms > patience->probed_ms ? patience->answered_ms : patience->probed_ms;
 
     return patience->probe != 0 ? INT64_MAX : last_ms + patience->silence_ms / PROBE_PARTS;
 }
@@ -103,9 +100,9 @@ enum patience_verdict patience_check(struct patience *patience, int64_t *ret_nex
     if (patience->probe != 0 && waitpid(patience->probe, &status, WNOHANG) > 0) {
         patience->probe = 0;
         if (status == 0)
-            patience->heard_ms = time_ms;
+            patience->answered_ms = time_ms;
     }
-    const int64_t silent_ms = patience->heard_ms + patience->silence_ms;
+    const int64_t silent_ms = patience->answered_ms + patience->silence_ms;
     if (time_ms >= silent_ms)
         return PATIENCE_NO_ANSWER;
     if (time_ms >= patience->end_ms)
@@ -115,7 +112,7 @@ enum patience_verdict patience_check(struct patience *patience, int64_t *ret_nex
         patience->probed_ms = time_ms;
         patience->probe = start_probe(patience->path);
     }
-    *ret_next_ms = min(next_probe_ms(patience), min(silent_ms, patience->end_ms));
+    *ret_next_ms = MIN(next_probe_ms(patience), MIN(silent_ms, patience->end_ms));
     return PATIENCE_LASTS;
 }
 

@@ -2,8 +2,8 @@
  * How long `lockfs run` waits for a call on the mount that does not wait for a lock.
  *
  * The kernel lets one caller at a time create a name in a directory. When hundreds of jobs begin at
- * once, a call can therefore stand in line for a long time although the cluster is healthy. So a
- * late call is given up only if the node does not answer a probe either. The probe is a question
+ * once, a call can therefore be queued for a long time although the cluster is healthy. So a
+ * late call is given up only if the node does not answer a probe either. The probe is a request
  * that needs a leader, and for which the kernel locks no directory.
  */
 #ifndef PATIENCE_H
@@ -14,12 +14,12 @@
 #include <sys/types.h>
 
 struct patience {
-    const char *path; /* it leads into the mount that is probed */
+    const char *path; /* any path in the mount that is probed */
     int64_t silence_ms;
     int64_t end_ms;
-    int64_t heard_ms;  /* when the node has last answered */
-    int64_t probed_ms; /* when the last probe began */
-    pid_t probe;       /* 0: none is under way */
+    int64_t answered_ms; /* when the node has last answered */
+    int64_t probed_ms;   /* when the last probe began */
+    pid_t probe;         /* 0: none is under way */
 };
 
 enum patience_verdict {

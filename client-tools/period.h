@@ -1,4 +1,4 @@
-/* The periods of `lockfs run --once-per`. Pure, but for the time zone. */
+/* The periods of `lockfs run --once-per`. Pure, except for the time zone and period_now(). */
 #ifndef PERIOD_H
 #define PERIOD_H
 
@@ -11,18 +11,36 @@ struct period {
     time_t seconds;
 };
 
-/* "hour", "day", "week", "month", or a duration of whole seconds. */
+/* "minute", "hour", "day", "week", "month", or a duration of whole seconds. */
 bool period_parse(const char *text, struct period *ret_period);
 
-/* The size of the longest name, including its NUL. */
-#define PERIOD_NAME_SIZE 40
+/* Writes a text that period_parse() reads. */
+void period_write(const struct period *period, char *ret_text, size_t size);
+
+/* Unix seconds. `end` is the first second of the next period. */
+struct interval {
+    time_t begin;
+    time_t end;
+};
 
 /*
- * Writes the name of the period that contains `now`. Names sort in chronological order. Periods of
- * whole days and months begin at local midnight, so a job at 00:30 gets one period per night even
- * when daylight saving time changes. Weeks begin on Monday. Other periods are counted in UTC, where
- * no hour occurs twice.
+ * Returns the period that contains `at`. Periods follow the local clock, as cron does, and each
+ * second belongs to exactly one. Days begin at midnight and weeks on Monday. If the clock skips the
+ * beginning of a period, the period begins when the clock jumps. If the clock repeats an hour,
+ * periods of up to an hour are repeated too, and a longer one lasts longer.
  */
-void period_name(const struct period *period, time_t now, char ret_name[PERIOD_NAME_SIZE]);
+struct interval period_around(const struct period *period, time_t at);
+/* Returns the time that decides the period of a job that was started at `now`. That is `now`, or
+ * the beginning of the next period if that is only a moment away: the clock of a scheduler may be a
+ * little ahead of the machine on which it starts the job. */
+time_t period_due(const struct period *period, time_t now);
+/* Whether the period is the same in all time zones. */
+bool period_ignores_zone(const struct period *period);
+
+/* A time by which the period of a job that was started at `now` is over in every time zone. */
+time_t period_latest_end(const struct period *period, time_t now);
+
+/* The wall clock. time(2) may lag by a tick, and so still show the period before. */
+time_t period_now(void);
 
 #endif

@@ -1,4 +1,4 @@
-/* What /proc tells of the processes of this machine. See processes.h. */
+/* Reads the processes of this machine from /proc. See processes.h. */
 #include "processes.h"
 
 #include <limits.h>

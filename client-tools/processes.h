@@ -1,4 +1,4 @@
-/* What /proc tells of the processes of this machine. */
+/* Reads the processes of this machine from /proc. */
 #ifndef PROCESSES_H
 #define PROCESSES_H
 
@@ -12,7 +12,7 @@ struct process {
     pid_t parent;
     pid_t group;
     char name[16]; /* printable ASCII */
-    bool ended;    /* all its threads have ended, and nobody has reaped it yet */
+    bool ended;    /* all its threads have ended, and it is not reaped yet */
 };
 
 /* Returns false if there is no such process, or if /proc hides it. */

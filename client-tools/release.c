@@ -20,14 +20,14 @@
 static const char help[] =
     "Usage: %s [options] PATH\n"
     "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
-    "not notice at once: only a resource that compares fencing numbers is safe from\n"
+    "not notice at once: only a resource that compares tokens is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
-    "A lockfile is removed at once, and its maker is not told.\n"
+    "A lockfile, or a lock of 'lockfs lock', ends at once, and nobody is told.\n"
     "If a holder's machine does not answer, the lock is free only after its TTL and\n"
     "delay. This command waits if that is a minute at most, and says how long it is.\n"
     "'lockfs break' and 'lockfs release --force' are the same.\n"
     "\n"
-    "      --token TOKEN   only the claim with this number\n"
+    "      --token TOKEN   only the holder with this token\n"
     "  -w, --timeout TIME  wait so long for the lock to be free, such as 2h\n"
     "      --dead          the holder's machine is dead: free the lock at once. If it\n"
     "                      lives, two hold the lock. For root on a machine that votes\n"
@@ -67,7 +67,8 @@ struct breaking {
     size_t count;
     uint64_t ttl_ms; /* the longest of their TTLs */
     bool is_delayed;
-    char node[80]; /* where one of them is still held; empty: all have ended */
+    char node[80];    /* where one of them is still held; empty: all have ended */
+    char holder[400]; /* its command and its user */
 };
 
 static int take_away(int argc, char *argv[], bool force);
@@ -119,18 +120,18 @@ static int tell_error(const struct breaking *breaking, int error)
     if (error == -ENOTTY)
         error = -EOPNOTSUPP;
     if (error == -ENODATA && options->token != 0)
-        tell("%s: no claim with the number %" PRIu64, options->path, options->token);
+        tell("%s: no holder with the token %" PRIu64, options->path, options->token);
     else if (error == -ENODATA && breaking->is_delayed)
         tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
              options->path);
     else if (error == -EPERM && options->dead)
-        tell("%s: only root on a machine that votes may declare a machine dead", options->path);
+        tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
     else
         tell("%s: %s", options->path, explain_change(-error));
     return exit_code_of(-error);
 }
 
-/* Returns the exit code, or -1 to go on. */
+/* Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options)
 {
     enum { OPTION_FORCE = 256, OPTION_TOKEN, OPTION_DEAD };
@@ -152,7 +153,7 @@ static int parse(int argc, char *argv[], struct options *options)
             break;
         case OPTION_TOKEN:
             if (!parse_number(optarg, &options->token) || options->token == 0) {
-                tell("--token: '%s' is not a fencing number", optarg);
+                tell("--token: '%s' is not a token", optarg);
                 return usage_error(argv[0]);
             }
             break;
@@ -225,6 +226,20 @@ static int remove_lockfile(const struct breaking *breaking)
     return ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
 }
 
+/* On a terminal, prints whose claim was revoked. A manual claim is always printed, since its holder
+ * has no process that would notice. */
+static void tell_revoked(const struct breaking *breaking, const struct row *row)
+{
+    char words[ROWS_WORDS_BYTES];
+    struct text text = {words, sizeof words, 0};
+
+    if (!isatty(STDERR_FILENO) && !row_is_manual(row))
+        return;
+    row_describe(row, &text);
+    row_describe_reason(row, &text);
+    tell("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
+}
+
 /* Returns 0 or a negative errno; -ENODATA if nothing was held. */
 static int revoke_claims(struct breaking *breaking)
 {
@@ -250,10 +265,12 @@ static int revoke_claims(struct breaking *breaking)
         if (token == 0 || (only != 0 && token != only))
             continue;
         error = revoke_claim(breaking, token);
-        if (error == 0)
+        if (error == 0) {
             breaking->tokens[breaking->count++] = token;
-        else if (error == -ENODATA)
+            tell_revoked(breaking, &rows.rows[i]);
+        } else if (error == -ENODATA) {
             error = 0;
+        }
     }
     rows_free(&rows);
     if (error == 0 && has_lockfile && only == 0)
@@ -287,15 +304,18 @@ static int look(struct breaking *breaking)
         if (is_delay(row) && row_is_of(row, &breaking->place))
             breaking->is_delayed = true;
         if (bsearch(&token, breaking->tokens, breaking->count, sizeof token, compare_tokens) !=
-            NULL)
+            NULL) {
             snprintf(breaking->node, sizeof breaking->node, "%s", row->columns[COLUMN_NODE]);
+            snprintf(breaking->holder, sizeof breaking->holder, "%s, user %s",
+                     row->columns[COLUMN_COMMAND], row_user(row));
+        }
     }
     rows_free(&rows);
     return 0;
 }
 
 /* Returns 0 when no revoked claim and no delay is left, -EBUSY at `end_ms`, or another negative
- * errno. It looks at least once. */
+ * errno. It checks at least once. */
 static int wait_until(struct breaking *breaking, int64_t end_ms)
 {
     for (int64_t pause_ms = 1;;
@@ -314,7 +334,8 @@ static int wait_until(struct breaking *breaking, int64_t end_ms)
     }
 }
 
-/* A machine that answers tells its holders first, so that a mistaken --dead does no harm there. */
+/* A machine that still answers gets time to notify its holders, so that a mistaken --dead does no
+ * harm. */
 static int end_as_dead(struct breaking *breaking)
 {
     const int error = wait_until(breaking, now_ms() + CONFIRM_MS);
@@ -354,9 +375,10 @@ static void tell_how_long(const struct breaking *breaking)
     else
         snprintf(duration, sizeof duration, "%" PRIu64 " h", minutes / 60);
     if (breaking->node[0] != '\0')
-        tell("%s: not free for up to %s: the holder on %s has not confirmed its loss; if it is "
-             "surely dead, root can use --dead",
-             breaking->options->path, duration, breaking->node);
+        tell(
+            "%s: not free for up to %s: the holder on %s (%s) has not confirmed its loss; if it is "
+            "surely dead, root can use --dead",
+            breaking->options->path, duration, breaking->node, breaking->holder);
     else
         tell("%s: not free for up to %s: nobody gets it before its delay is over",
              breaking->options->path, duration);

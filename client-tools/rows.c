@@ -8,16 +8,41 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "display.h"
 #include "fs/base/text.h"
 #include "processes.h"
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
 
+static bool stat_name(const struct place *place, const char *name, struct stat *ret_status)
+{
+    char path[PATH_MAX];
+
+    return place_join(place, name, path, sizeof path) && lstat(path, ret_status) == 0;
+}
+
+/* A row has only one of the names of an ordinary file. `own` is the status of the place's file,
+ * which is looked up when it is first needed: until then it has no links. */
+static bool is_of_link(const struct row *row, const struct place *place, struct stat *own)
+{
+    char name[4 * NAME_MAX + 1];
+    struct stat other;
+
+    if (!own->st_nlink && !(place->unlimited && stat_name(place, place->file, own)))
+        own->st_nlink = 1;
+    if (own->st_nlink < 2)
+        return false;
+    snprintf(name, sizeof name, "%s", row->columns[COLUMN_FILE]);
+    field_decode(name);
+    return stat_name(place, name, &other) && other.st_ino == own->st_ino;
+}
+
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
 {
     struct rows rows = {.text = NULL};
     char path[PATH_MAX];
+    struct stat own = {.st_nlink = 0};
     size_t lines = 1;
 
     if (!place_join(place, name, path, sizeof path))
@@ -40,7 +65,7 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
             continue;
         if (!row_parse(line, row))
             *row = (struct row){.note = line};
-        else if (!row_is_of(row, place))
+        else if (!row_is_of(row, place) && !is_of_link(row, place, &own))
             continue;
         rows.count++;
     }
@@ -48,28 +73,56 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
     return 0;
 }
 
+int rows_read_holders(const struct place *place, struct rows *ret_rows)
+{
+    struct place lock = *place;
+
+    if (!lock.unlimited)
+        lock.file[0] = '\0';
+    return rows_read(&lock, "holders", ret_rows);
+}
+
+/* Takes a word behind the columns. One that only later versions know is ignored. */
+static void take_word(struct row *row, char *word)
+{
+    const char *key = strsep(&word, "=");
+
+    if (word == NULL) {
+        row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
+        return;
+    }
+    field_make_readable(word);
+    if (strcmp(key, "reason") == 0)
+        row->reason = word;
+    else if (strcmp(key, "holder") == 0)
+        row->holder = word;
+    else if (strcmp(key, "left") == 0)
+        parse_number(word, &row->left_s);
+}
+
 bool row_parse(char *line, struct row *ret_row)
 {
-    static const char mark[] = "deadlock";
     struct row row = {.note = NULL};
-    char *last = line;
     size_t blanks = 0;
 
-    for (char *c = line; *c != '\0'; c++) {
-        if (*c == ' ') {
-            blanks++;
-            last = c + 1;
-        }
-    }
-    row.deadlock = blanks == COLUMN_COUNT && strcmp(last, mark) == 0;
-    if (row.deadlock)
-        last[-1] = '\0';
-    else if (blanks != COLUMN_COUNT - 1)
+    for (const char *c = line; *c != '\0'; c++)
+        blanks += *c == ' ';
+    if (blanks < COLUMN_COUNT - 1)
         return false;
     for (size_t i = 0; i < COLUMN_COUNT; i++)
         row.columns[i] = strsep(&line, " ");
+    field_make_readable(row.columns[COLUMN_COMMAND]);
+    while (line != NULL)
+        take_word(&row, strsep(&line, " "));
     *ret_row = row;
     return true;
+}
+
+const char *row_user(const struct row *row)
+{
+    uint64_t uid;
+
+    return parse_number(row->columns[COLUMN_UID], &uid) ? user_name((uid_t)uid) : "-";
 }
 
 bool row_is_lockfile(const struct row *row)
@@ -77,6 +130,38 @@ bool row_is_lockfile(const struct row *row)
     const char *mode = row->columns[COLUMN_MODE];
 
     return mode != NULL && strcmp(mode, "lockfile") == 0;
+}
+
+bool row_is_manual(const struct row *row)
+{
+    return row->holder != NULL;
+}
+
+const struct row *rows_find_manual(const struct rows *holders)
+{
+    for (size_t i = 0; i < holders->count; i++) {
+        if (row_is_manual(&holders->rows[i]))
+            return &holders->rows[i];
+    }
+    return NULL;
+}
+
+bool row_has_holder(const struct row *row, const char *holder)
+{
+    char decoded[ROWS_WORDS_BYTES];
+
+    if (!row_is_manual(row))
+        return false;
+    snprintf(decoded, sizeof decoded, "%s", row->holder);
+    field_decode(decoded);
+    return strcmp(decoded, holder) == 0;
+}
+
+bool row_is_of_user(const struct row *row, uid_t uid)
+{
+    uint64_t number;
+
+    return row->note == NULL && parse_number(row->columns[COLUMN_UID], &number) && number == uid;
 }
 
 bool row_is_of(const struct row *row, const struct place *place)
@@ -164,11 +249,56 @@ void rows_free(struct rows *rows)
     *rows = (struct rows){.text = NULL};
 }
 
+void row_describe(const struct row *row, struct text *text)
+{
+    text_string(text, row_is_manual(row) ? row->holder : row->columns[COLUMN_COMMAND]);
+    text_string(text, " (user ");
+    text_string(text, row_user(row));
+    if (!row_is_manual(row)) {
+        text_string(text, ", process ");
+        text_string(text, row->columns[COLUMN_PID]);
+    }
+    text_string(text, " on node ");
+    text_string(text, row->columns[COLUMN_NODE]);
+    text_string(text, row->ended ? ", which has ended)" : ")");
+}
+
+static void add_duration(struct text *text, uint64_t seconds)
+{
+    const struct words words =
+        display_duration(seconds < INT64_MAX / 1000 ? (int64_t)seconds * 1000 : INT64_MAX);
+
+    /* These times are whole seconds, so tenths would be made up. */
+    if (seconds < 10)
+        text_number(text, seconds);
+    text_string(text, seconds < 10 ? "s" : words.text);
+}
+
+void row_describe_times(const struct row *row, struct text *text)
+{
+    text_string(text, " for ");
+    add_duration(text, strtoull(row->columns[COLUMN_SECONDS], NULL, 10));
+    text_string(text, row->left_s != 0 ? ", " : ", until it is unlocked");
+    if (row->left_s != 0) {
+        add_duration(text, row->left_s);
+        text_string(text, " left");
+    }
+}
+
+void row_describe_reason(const struct row *row, struct text *text)
+{
+    if (row->reason == NULL)
+        return;
+    text_string(text, "; reason: ");
+    text_string(text, row->reason);
+}
+
 void rows_describe(const struct rows *holders, const struct rows *waiters,
                    const struct presence *presence, char *ret_text, size_t size)
 {
     struct text text = {.data = ret_text, .size = size - 1};
-    const struct row *row = holders->rows;
+    const struct row *manual = rows_find_manual(holders);
+    const struct row *row = manual != NULL ? manual : holders->rows;
     bool deadlock = false;
 
     if (holders->count == 0) {
@@ -182,18 +312,21 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, "delayed after a loss, for ");
         text_string(&text, row->columns[COLUMN_SECONDS]);
         text_string(&text, " s so far");
+    } else if (manual != NULL) {
+        text_string(&text, "held by hand by ");
+        row_describe(row, &text);
+        row_describe_times(row, &text);
+        if (holders->count > 1) {
+            text_string(&text, ", and by ");
+            text_number(&text, holders->count - 1);
+            text_string(&text, " more");
+        }
     } else {
-        const char *const words[] = {row_is_lockfile(row) ? "held by a lockfile of " : "held by ",
-                                     row->columns[COLUMN_COMMAND],
-                                     " (process ",
-                                     row->columns[COLUMN_PID],
-                                     " on node ",
-                                     row->columns[COLUMN_NODE],
-                                     row->ended ? ", which has ended) for " : ") for ",
-                                     row->columns[COLUMN_SECONDS],
-                                     " s"};
-        for (size_t i = 0; i < sizeof words / sizeof *words; i++)
-            text_string(&text, words[i]);
+        text_string(&text, row_is_lockfile(row) ? "held by a lockfile of " : "held by ");
+        row_describe(row, &text);
+        text_string(&text, " for ");
+        text_string(&text, row->columns[COLUMN_SECONDS]);
+        text_string(&text, " s");
         if (holders->count > 1) {
             text_string(&text, " and ");
             text_number(&text, holders->count - 1);
@@ -207,6 +340,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_number(&text, waiters->count);
         text_string(&text, deadlock ? " waiting, deadlock" : " waiting");
     }
+    if (holders->count > 0)
+        row_describe_reason(row, &text);
     ret_text[text.len] = '\0';
 }
 
@@ -231,6 +366,30 @@ void json_number_or_string(struct json *json, const char *key, const char *value
         json_string(json, key, value);
 }
 
+/* A reason or a holder is plain text, so JSON has it as it was given. */
+static void print_text_json(struct json *json, const char *key, const char *readable)
+{
+    char text[ROWS_WORDS_BYTES];
+
+    if (readable == NULL)
+        return;
+    snprintf(text, sizeof text, "%s", readable);
+    field_decode(text);
+    json_string(json, key, text);
+}
+
+static void print_names_json(struct json *json, const struct row *row)
+{
+    if (strcmp(row->columns[COLUMN_UID], "-") == 0)
+        json_literal(json, "user", "null");
+    else
+        json_string(json, "user", row_user(row));
+    print_text_json(json, "reason", row->reason);
+    print_text_json(json, "holder", row->holder);
+    if (row->left_s != 0)
+        json_number(json, "left", row->left_s);
+}
+
 void rows_print_json(struct json *json, const char *key, const struct rows *rows)
 {
     json_open(json, key, '[');
@@ -248,6 +407,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
             else
                 json_number_or_string(json, column_names[column], field);
         }
+        if (row->note == NULL)
+            print_names_json(json, row);
         if (row->deadlock)
             json_literal(json, "deadlock", "true");
         if (row->ended)
@@ -269,25 +430,4 @@ void presence_print_json(struct json *json, const struct presence *presence)
         json_string(json, "exists", presence->type);
     if (presence->maker[0] != '\0')
         json_number_or_string(json, "maker", presence->maker);
-}
-
-static bool is_octal(char c)
-{
-    return c >= '0' && c <= '7';
-}
-
-void field_decode(char *field)
-{
-    char *out = field;
-
-    while (*field != '\0') {
-        if (field[0] == '\\' && is_octal(field[1]) && is_octal(field[2]) && is_octal(field[3])) {
-            int byte = (field[1] - '0') * 64 + (field[2] - '0') * 8 + (field[3] - '0');
-            *out++ = (char)(unsigned char)byte;
-            field += 4;
-        } else {
-            *out++ = *field++;
-        }
-    }
-    *out = '\0';
 }

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "fields.h"
 #include "fs/base/json.h"
 #include "tool.h"
 
@@ -15,8 +16,8 @@ enum column {
     COLUMN_PID,
     COLUMN_UID,
     COLUMN_SECONDS,
-    COLUMN_FILE, /* odd characters as \ooo */
-    COLUMN_COMMAND,
+    COLUMN_FILE,    /* odd characters as \ooo */
+    COLUMN_COMMAND, /* see field_make_readable() */
     COLUMN_COUNT,
 };
 
@@ -24,6 +25,9 @@ extern const char *const column_names[COLUMN_COUNT];
 
 struct row {
     char *columns[COLUMN_COUNT]; /* into the text of the file */
+    const char *reason;          /* readable, as the command is; NULL: none was given */
+    const char *holder;          /* of a manual claim, readable; else NULL */
+    uint64_t left_s;             /* until a manual claim ends by itself; 0: it does not */
     bool deadlock;               /* a waiter that closes a cycle of waits */
     char *note;                  /* a line of another kind; the columns are NULL */
     bool ended;                  /* a holder whose process is gone, see rows_find_ended() */
@@ -40,14 +44,22 @@ struct rows {
 /* Reads the control file `name`, "holders" or "waiters". If the place names a file, only its rows
  * are kept. Returns 0 or a negative errno. */
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows);
+/* Reads the holders that keep others out of the place. Where the limit is a number, those are the
+ * claims on any file of the lock. */
+int rows_read_holders(const struct place *place, struct rows *ret_rows);
 void rows_free(struct rows *rows);
 /* Whether a line of `holders` is that of a lockfile. It has no token, and outlives its process. */
 bool row_is_lockfile(const struct row *row);
+bool row_is_manual(const struct row *row);
+/* The first manual claim, or NULL. */
+const struct row *rows_find_manual(const struct rows *holders);
+bool row_has_holder(const struct row *row, const char *holder);
+bool row_is_of_user(const struct row *row, uid_t uid);
 /* Whether a row of the place's directory concerns the place. */
 bool row_is_of(const struct row *row, const struct place *place);
 
-/* The node whose processes this one can look at, and the latest answer, since a process may hold
- * many locks. */
+/* The node whose pids are valid in this process. The latest lookup is cached, since one process may
+ * hold many locks. */
 struct own_node {
     char name[80]; /* empty: none, as in a container, where processes have other numbers */
     pid_t last_pid;
@@ -57,7 +69,7 @@ struct own_node {
 void own_node_init(struct own_node *own, const char *status);
 /* Whether the process of a holder is known to have ended. */
 bool row_has_ended(const struct row *row, struct own_node *own);
-/* Marks the holders of which that is true. */
+/* Sets `ended` in each holder whose process is known to have ended. */
 void rows_find_ended(const struct place *place, struct rows *holders);
 /* Finds the processes that keep the claim of such a holder alive through an inherited descriptor.
  * It reads all descriptors of the machine. */
@@ -67,20 +79,30 @@ void row_find_openers(const struct place *place, struct row *row);
  * has another form. */
 bool row_parse(char *line, struct row *ret_row);
 
-/* Who holds a lock and how many wait, in words: "held by cp (process 7 on node 1) for 3 s". Of a
- * free lock it also says what has its name. */
+/* The name of its user, as user_name() gives it, or "-" for a delay. */
+const char *row_user(const struct row *row);
+
+/* Room for the words of the following functions. */
+enum { ROWS_WORDS_BYTES = 2048 };
+
+/* Adds the holder in words: "cp (user ann, process 7 on node web1)", or for a manual claim
+ * "ann@web1 (user ann on node web1)". */
+void row_describe(const struct row *row, struct text *text);
+/* Adds the age of a manual claim, and the time that it has left. */
+void row_describe_times(const struct row *row, struct text *text);
+/* Adds "; reason: " and its reason, if it has one. */
+void row_describe_reason(const struct row *row, struct text *text);
+/* Describes the holders of a lock, with ages and reasons, and counts its waiters. For a free lock
+ * it describes the file that has its name. */
 void rows_describe(const struct rows *holders, const struct rows *waiters,
                    const struct presence *presence, char *ret_text, size_t size);
 
-/* An array with an object for each row. */
+/* Prints an array with an object for each row. */
 void rows_print_json(struct json *json, const char *key, const struct rows *rows);
-/* The keys "exists" and "maker", where they are known. */
+/* Prints the keys "exists" and "maker", where they are known. */
 void presence_print_json(struct json *json, const struct presence *presence);
 struct json json_to_stdout(void);
 /* Writes a decimal integer as a number, and anything else as a string. */
 void json_number_or_string(struct json *json, const char *key, const char *value);
-
-/* Turns \ooo into the character it stands for, in place. */
-void field_decode(char *field);
 
 #endif

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 const char *const settings_names[SETTINGS_COUNT] = {"limit", "ttl", "release", "delay"};
 
@@ -39,6 +40,13 @@ static bool path_of(const struct place *place, const char *name, char *ret_path,
     return place_join(place, file, ret_path, size);
 }
 
+static bool is_root(const struct place *place)
+{
+    char path[PATH_MAX];
+
+    return place_join(place, ".lockfs/status", path, sizeof path) && access(path, F_OK) == 0;
+}
+
 int setting_write(const struct place *place, const char *name, const char *value, bool is_new,
                   struct failure *ret_failure)
 {
@@ -61,7 +69,9 @@ int setting_write(const struct place *place, const char *name, const char *value
                         ? "; not below what is held, and while anything is held or waited for "
                           "not between a number and unlimited"
                         : "");
-    if (error == -EPERM && strcmp(name, "limit") == 0) /* who may not write cannot open it */
+    /* A caller without write permission fails at the open. So EPERM here means the root directory,
+     * or that this node is a learner. */
+    if (error == -EPERM && strcmp(name, "limit") == 0 && is_root(place))
         return fail(
             ret_failure, EXIT_NO_PERMISSION,
             "limit=%s: %s is the root, whose limit is fixed; that of a lock below it is not "

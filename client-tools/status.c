@@ -14,8 +14,8 @@
 
 static const char help[] =
     "Usage: lockfs status [--json] [PATH]\n"
-    "Shows the node that is mounted on PATH, or the lock that PATH is, with its\n"
-    "settings, holders and waiters. Without PATH: the only node that is mounted.\n"
+    "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
+    "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
     "\n"
     "      --json  print a JSON object\n"
     "  -h, --help  print this, and exit\n"
@@ -192,6 +192,25 @@ static void print_ended(const struct row *row)
     putchar('\n');
 }
 
+static void print_manual(const struct row *row)
+{
+    char words[ROWS_WORDS_BYTES];
+    struct text text = {words, sizeof words, 0};
+
+    row_describe_times(row, &text);
+    printf("    holder: %s, by hand%.*s\n", row->holder, (int)text.len, words);
+}
+
+/* What the table shows of a row, or its heading if `row` is NULL. */
+static const char *cell_of(const struct row *row, size_t column)
+{
+    if (row == NULL)
+        return column == COLUMN_UID ? "user" : column_names[column];
+    if (row->note != NULL)
+        return "";
+    return column == COLUMN_UID ? row_user(row) : row->columns[column];
+}
+
 static void print_rows(const char *title, const struct rows *rows)
 {
     int widths[COLUMN_COUNT - 1];
@@ -202,22 +221,26 @@ static void print_rows(const char *title, const struct rows *rows)
     }
     printf("\n%s:\n", title);
     for (size_t column = 0; column < COLUMN_COUNT - 1; column++) {
-        widths[column] = (int)strlen(column_names[column]);
+        widths[column] = (int)strlen(cell_of(NULL, column));
         for (size_t i = 0; i < rows->count; i++) {
-            const char *field = rows->rows[i].columns[column];
-            if (field != NULL && (int)strlen(field) > widths[column])
+            const char *field = cell_of(&rows->rows[i], column);
+            if ((int)strlen(field) > widths[column])
                 widths[column] = (int)strlen(field);
         }
     }
     for (size_t column = 0; column < COLUMN_COUNT - 1; column++)
-        printf("  %-*s", widths[column], column_names[column]);
+        printf("  %-*s", widths[column], cell_of(NULL, column));
     printf("  %s\n", column_names[COLUMN_COUNT - 1]);
     for (size_t i = 0; i < rows->count; i++) {
         const struct row *row = &rows->rows[i];
         for (size_t column = 0; column < COLUMN_COUNT - 1 && row->note == NULL; column++)
-            printf("  %-*s", widths[column], row->columns[column]);
+            printf("  %-*s", widths[column], cell_of(row, column));
         printf("  %s%s\n", row->note != NULL ? row->note : row->columns[COLUMN_COMMAND],
                row->deadlock ? "  deadlock" : "");
+        if (row_is_manual(row))
+            print_manual(row);
+        if (row->reason != NULL)
+            printf("    reason: %s\n", row->reason);
         if (row->ended)
             print_ended(row);
     }

@@ -1,4 +1,4 @@
-/* lockfs token: the fencing number of a descriptor that this process has inherited. */
+/* lockfs token: the token of a descriptor that this process has inherited. */
 #include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
@@ -9,14 +9,14 @@
 
 static const char help[] =
     "Usage: lockfs token FD\n"
-    "Prints the fencing number of the claim that the open descriptor FD has:\n"
+    "Prints the token of the lock that the open descriptor FD holds:\n"
     "\n"
-    "    command exec 9> /locks/backup/web1 && number=$(lockfs token 9)\n"
+    "    command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n"
     "\n"
     "  -h, --help  print this, and exit\n"
     "\n"
     "Exit status: 0 printed, 64 wrong usage, 66 FD holds nothing, 69 FD is on no\n"
-    "lockfs, 70 the claim was lost, also because lockfsd was stopped.\n";
+    "lockfs, 70 the lock was lost, also because lockfsd was stopped.\n";
 
 int token_main(int argc, char *argv[])
 {
@@ -43,13 +43,13 @@ int token_main(int argc, char *argv[])
             return EXIT_USAGE;
         }
         if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
-            tell("descriptor %s is of a lockfile, which has no fencing number: use flock, or a "
+            tell("descriptor %s is of a lockfile, which has no token: use flock, or a "
                  "lock that mkdir has made",
                  argv[optind]);
             return EXIT_NO_LOCK;
         }
         if (error == EINVAL || error == ENOSYS)
-            error = ENOTTY; /* what other filesystems and devices say */
+            error = ENOTTY; /* the error of other filesystems and devices */
         if (error == ENOTCONN || error == ECONNABORTED) {
             tell("descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
                  "is lost",

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
+#include <pwd.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -12,6 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/base/learner_refusal.h"
 #include "fs/base/no_cluster.h"
 #include "fs/base/text.h"
 #include "fs/lockfs.h"
@@ -50,6 +52,14 @@ int64_t now_ms(void)
     return lockfs_clock_ns() / 1000000;
 }
 
+int64_t wall_ms(void)
+{
+    struct timespec now;
+
+    clock_gettime(CLOCK_REALTIME, &now);
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+}
+
 int exit_code_of(int error)
 {
     switch (error) {
@@ -86,20 +96,22 @@ const char *explain(int error)
     case ENOTCONN:
     case ECONNABORTED:
     case EROFS:
-        return "lockfsd is not running there";
+        return "lockfsd is not running there (lockfs doctor tells what to do)";
     case NO_CLUSTER_ERROR:
         return NO_CLUSTER_REASON;
     case ENOTTY:
         return "this is not on a lockfs";
     case ETIMEDOUT:
         return "no majority of the nodes, or no disk, has answered in time; nothing was done "
-               "(lockfs status and lockfs member tell why)";
+               "(lockfs doctor tells why)";
     case ENOLCK:
         return "this node is being stopped or removed (lockfs status tells), or lockfsd or this "
                "user has reached a limit";
     case ESTALE:
         return "the claim was lost, perhaps by a parent process that still has the file open, or "
                "the lock was removed";
+    case EPERM:
+        return "Operation not permitted. Even for root, " LEARNER_REFUSAL;
     case ENODATA:
         return "nothing is held";
     case EOPNOTSUPP:
@@ -119,10 +131,13 @@ const char *explain_change(int error)
     switch (error) {
     case ETIMEDOUT:
         return "no majority of the nodes, or no disk, has answered in time; it may still be done "
-               "later (lockfs status and lockfs member tell why)";
+               "later (lockfs doctor tells why)";
     case EACCES:
-    case EPERM:
         return "only the owner of the lock, and root, may do that";
+    case EPERM:
+        return geteuid() == 0
+                   ? explain(error)
+                   : "only the owner of the lock, and root, may do that; and " LEARNER_REFUSAL;
     default:
         return explain(error);
     }
@@ -224,11 +239,56 @@ bool parse_duration(const char *option, const char *text, int64_t *ret_ms)
     uint64_t ms;
 
     if (!text_parse_duration((struct span){text, strlen(text)}, &ms)) {
-        tell("%s: '%s' is not a duration, such as 10s, 500ms or 2h", option, text);
+        tell(
+            "%s: '%s' is not a duration: give one number and its unit, such as 500ms, 10s, 90m, 2h "
+            "or 7d",
+            option, text);
         return false;
     }
     *ret_ms = (int64_t)ms;
     return true;
+}
+
+/* The messages do not repeat the text, which may be huge or command the terminal. */
+bool parse_text(const char *option, const char *text, char *ret_text, size_t size)
+{
+    const size_t length = strlen(text);
+
+    if (length >= size) {
+        tell("%s: the text has %zu bytes, and at most %zu are allowed", option, length, size - 1);
+        return false;
+    }
+    if (!text_is_plain((struct span){text, length})) {
+        tell("%s: the text must be one line of UTF-8, without tabs, escapes or other control "
+             "characters",
+             option);
+        return false;
+    }
+    memcpy(ret_text, text, length + 1);
+    return true;
+}
+
+/* A list may name a few users a million times, and each lookup may ask a server. */
+const char *user_name(uid_t uid)
+{
+    static struct {
+        uid_t uid;
+        char name[64];
+    } known[251];
+    const size_t at = uid % (sizeof known / sizeof *known);
+
+    if (known[at].name[0] != '\0' && known[at].uid == uid)
+        return known[at].name;
+    const struct passwd *user = getpwuid(uid);
+    const char *name = user != NULL ? user->pw_name : "";
+    const size_t length = strlen(name);
+    known[at].uid = uid;
+    if (length > 0 && length < sizeof known[at].name && strchr(name, ' ') == NULL &&
+        text_is_plain((struct span){name, length}))
+        memcpy(known[at].name, name, length + 1);
+    else
+        snprintf(known[at].name, sizeof known[at].name, "%lu", (unsigned long)uid);
+    return known[at].name;
 }
 
 /* Reads until the end or until `size` bytes are there: the kernel gives a control file in pieces.
@@ -265,24 +325,37 @@ ssize_t read_file(const char *path, char *buffer, size_t size)
     return length;
 }
 
+ssize_t read_to_end(int fd, char **ret_text)
+{
+    char *text = NULL;
+    size_t length = 0;
+
+    for (size_t size = 4096;; size *= 2) {
+        char *larger = size < SIZE_MAX / 4 ? realloc(text, size) : NULL;
+        text = larger != NULL ? larger : text;
+        const ssize_t got = larger != NULL ? read_up_to(fd, text + length, size - length) : -ENOMEM;
+        if (got < 0) {
+            free(text);
+            return got;
+        }
+        length += (size_t)got;
+        if (length < size)
+            break;
+    }
+    text[length] = '\0';
+    *ret_text = text;
+    return (ssize_t)length;
+}
+
 ssize_t read_whole_file(const char *path, char **ret_text)
 {
-    size_t size = 4096;
+    int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
 
-    for (;;) {
-        char *text = malloc(size);
-        if (text == NULL)
-            return -ENOMEM;
-        ssize_t length = read_file(path, text, size);
-        if (length >= 0) {
-            *ret_text = text;
-            return length;
-        }
-        free(text);
-        if (length != -EFBIG || size > SIZE_MAX / 4)
-            return length;
-        size *= 4;
-    }
+    if (fd < 0)
+        return -errno;
+    const ssize_t length = read_to_end(fd, ret_text);
+    close(fd);
+    return length;
 }
 
 int write_file(const char *path, const char *text)

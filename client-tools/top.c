@@ -77,6 +77,11 @@ static void read_locks(struct top *top, char *text)
     }
 }
 
+static const char *name_of(const struct row *row)
+{
+    return row_is_manual(row) ? row->holder : row->columns[COLUMN_COMMAND];
+}
+
 static const char *file_of(const struct top_claim *claim)
 {
     return claim->row.columns[COLUMN_FILE];
@@ -224,7 +229,9 @@ static bool is_shown(const struct top *top, const struct top_view *view,
         return true;
     for (size_t i = lock->begin; i < lock->begin + lock->holders + lock->waiters; i++) {
         const struct row *row = &top->claims[i].row;
-        if (strstr(row->columns[COLUMN_COMMAND], view->filter) != NULL ||
+        if (strstr(name_of(row), view->filter) != NULL ||
+            (row->reason != NULL && strstr(row->reason, view->filter) != NULL) ||
+            strcmp(row_user(row), view->filter) == 0 ||
             strcmp(row->columns[COLUMN_NODE], view->filter) == 0)
             return true;
     }
@@ -282,7 +289,25 @@ struct page {
     size_t count;
     size_t max;
     int width;
+    int name_width;
 };
+
+/* How many bytes of a text fit into so many columns, in whole characters. Without a locale their
+ * widths are not known, but only those of three or four bytes can take two columns. */
+static size_t fitting_length(const char *text, int columns)
+{
+    size_t at = 0;
+
+    while (text[at] != '\0') {
+        uint32_t character;
+        const size_t length = text_utf8_length(text + at, &character);
+        columns -= length > 2 ? 2 : 1;
+        if (length == 0 || columns < 0)
+            break;
+        at += length;
+    }
+    return at;
+}
 
 /* Cuts what is too long, and marks that with a +. */
 __attribute__((format(printf, 3, 4))) static void add(struct page *page, enum top_look look,
@@ -295,12 +320,10 @@ __attribute__((format(printf, 3, 4))) static void add(struct page *page, enum to
     struct top_line *line = &page->lines[page->count++];
     line->look = look;
     va_start(args, format);
-    int length = vsnprintf(line->text, sizeof line->text, format, args);
+    int length = vsnprintf(line->text, sizeof line->text - 1, format, args);
     va_end(args);
-    if (length > page->width) {
-        line->text[page->width - 1] = '+';
-        line->text[page->width] = '\0';
-    }
+    if ((size_t)length > fitting_length(line->text, page->width))
+        strcpy(line->text + fitting_length(line->text, page->width - 1), "+");
     for (length = (int)strlen(line->text); length > 0 && line->text[length - 1] == ' '; length--)
         line->text[length - 1] = '\0';
 }
@@ -348,12 +371,30 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         add(page, TOP_PLAIN, "%s", "");
 }
 
-/* The columns after WAIT, QUEUE and HELD get what is left of the width. */
-static int name_width(int width)
+/* The names get the width that the longest one needs, as long as the holder keeps some. */
+static int name_width(const struct top *top, size_t shown, int width)
 {
-    int left = width - 63;
+    const int most = width - 63 < 17 ? 17 : width - 63 > 80 ? 80 : width - 63;
+    int longest = (int)strlen("LOCK");
 
-    return left < 17 ? 17 : left > 80 ? 80 : left;
+    for (size_t i = 0; i < shown && longest < most; i++) {
+        char name[600];
+        top_name(top, &top->locks[i], name, sizeof name);
+        longest = (int)strlen(name) > longest ? (int)strlen(name) : longest;
+    }
+    return longest < most ? longest : most;
+}
+
+/* What stands before the holder of a manual claim; nothing for another row. */
+static void print_manual(char *ret_text, size_t size, const struct row *row)
+{
+    char left[24];
+
+    print_time(left, sizeof left, row->left_s);
+    if (row->left_s != 0)
+        snprintf(ret_text, size, "by hand, %s left: ", left);
+    else
+        snprintf(ret_text, size, "%s", row_is_manual(row) ? "by hand: " : "");
 }
 
 static void add_lock(struct page *page, const struct top *top, const struct top_lock *lock,
@@ -364,7 +405,8 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
     char waited[24] = "-";
     char held[24] = "-";
     char more[24] = "";
-    int width = name_width(page->width);
+    char manual[48];
+    const int width = page->name_width;
 
     top_name(top, lock, name, sizeof name);
     if ((int)strlen(name) > width)
@@ -375,40 +417,46 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
         print_time(held, sizeof held, lock->held_s);
     if (lock->holders > 1)
         snprintf(more, sizeof more, " +%zu", lock->holders - 1);
+    print_manual(manual, sizeof manual, row);
     const bool is_lockfile = lock->holders > 0 && row_is_lockfile(row);
     if (lock->token == 0 && !is_lockfile)
         add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%5s %5zu %5s  %-*s  (%s)", waited,
             lock->waiters, held, width, name,
             lock->holders == 0 ? "only waited for" : "delayed after a loss");
     else
-        add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%5s %5zu %5s  %-*s  %-12.12s %7s %s%.15s%s",
-            waited, lock->waiters, held, width, name, row->columns[COLUMN_NODE],
-            row->columns[COLUMN_PID],
+        add(page, selected ? TOP_REVERSE : TOP_PLAIN,
+            "%5s %5zu %5s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited, lock->waiters, held, width,
+            name, row->columns[COLUMN_NODE], row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
             : is_lockfile  ? "lockfile: "
             : row->ended   ? "ended: "
-                           : "",
-            row->columns[COLUMN_COMMAND], more);
+                           : manual,
+            name_of(row), row_user(row), more, row->reason != NULL ? ": " : "",
+            row->reason != NULL ? row->reason : "");
 }
 
 static void add_queue(struct page *page, const struct top *top, const struct top_lock *lock,
                       size_t end)
 {
-    add(page, TOP_BOLD, "%-7s %5s %-9s  %-12s %7s %6s  %-15s  %s", "", "SINCE", "MODE", "MACHINE",
-        "PID", "UID", "COMMAND", "TOKEN");
+    add(page, TOP_BOLD, "%-7s %5s %-9s  %-12s %7s %-8s %6s  %s", "", "SINCE", "MODE", "MACHINE",
+        "PID", "USER", "TOKEN", "COMMAND");
     for (size_t i = lock->begin;
          i < lock->begin + lock->holders + lock->waiters && page->count < end; i++) {
         const struct top_claim *claim = &top->claims[i];
         char *const *columns = claim->row.columns;
         char since[24];
+        char manual[48];
+        print_manual(manual, sizeof manual, &claim->row);
         print_time(since, sizeof since, strtoull(columns[COLUMN_SECONDS], NULL, 10));
-        add(page, TOP_PLAIN, "%-7s %5s %-9s  %-12.12s %7s %6s  %-15.15s  %s%s",
+        add(page, TOP_PLAIN, "%-7s %5s %-9s  %-12.12s %7s %-8s %6s  %s%s%s",
             claim->waits ? "waits" : "holds", since, columns[COLUMN_MODE], columns[COLUMN_NODE],
-            columns[COLUMN_PID], columns[COLUMN_UID], columns[COLUMN_COMMAND],
-            columns[COLUMN_TOKEN],
+            columns[COLUMN_PID], row_user(&claim->row), columns[COLUMN_TOKEN], manual,
+            name_of(&claim->row),
             claim->row.deadlock ? " deadlock"
             : claim->row.ended  ? " ended"
                                 : "");
+        if (claim->row.reason != NULL && page->count < end)
+            add(page, TOP_PLAIN, "%-7s reason: %s", "", claim->row.reason);
     }
 }
 
@@ -445,7 +493,7 @@ static void add_foot(struct page *page, const struct top_view *view)
         add(page, TOP_REVERSE, "Take %s away from its holders? They may go on working. y/n",
             view->selected);
     else if (view->filtering)
-        add(page, TOP_REVERSE, "Show names, commands and machines with: %s_", view->filter);
+        add(page, TOP_REVERSE, "Show names, holders and reasons with: %s_", view->filter);
     else if (view->message[0] != '\0')
         add(page, TOP_REVERSE, "%s", view->message);
     else if (view->queue)
@@ -462,6 +510,7 @@ size_t top_draw(struct top *top, struct top_view *view, const char *problem, int
     size_t shown = arrange(top, view);
 
     page.width = width < 20 ? 20 : width >= TOP_WIDTH_MAX ? TOP_WIDTH_MAX - 1 : width;
+    page.name_width = name_width(top, shown, page.width);
     if (height > 0 && (size_t)height < page.max)
         page.max = (size_t)height;
     size_t room = height == 0 ? shown : page.max > 5 ? page.max - 5 : 0;
@@ -474,7 +523,7 @@ size_t top_draw(struct top *top, struct top_view *view, const char *problem, int
         add_queue(&page, top, lock, page.max - 1);
     } else {
         add(&page, TOP_BOLD, "%5s %5s %5s  %-*s  %-12s %7s %s", "WAIT", "QUEUE", "HELD",
-            name_width(page.width), "LOCK", "MACHINE", "PID", "HOLDER");
+            page.name_width, "LOCK", "MACHINE", "PID", "HOLDER");
         for (size_t i = view->first; i < shown && i < view->first + room; i++)
             add_lock(&page, top, &top->locks[i], height > 0 && i == at);
     }

@@ -1,6 +1,7 @@
 /*
  * The frames of `lockfs top`: what they show is computed here, without a screen, a clock or a
  * mount. Names are printable ASCII, since the control files write everything else as \ooo.
+ * Commands, users and reasons may be UTF-8.
  */
 #ifndef TOP_H
 #define TOP_H
@@ -13,7 +14,7 @@
 
 #define TOP_WIDTH_MAX 512
 
-/* What the files of `.lockfs` say. */
+/* The contents of the files of `.lockfs`. */
 struct top_texts {
     char *status;
     char *members;
@@ -21,7 +22,7 @@ struct top_texts {
     char *locks; /* top_read() modifies this text */
 };
 
-/* A lock with those who hold it or wait for it: claims[begin] and so on, holders first. */
+/* A lock. Its holders and then its waiters are in `claims`, from the index `begin` on. */
 struct top_lock {
     size_t begin;
     size_t holders;
@@ -51,7 +52,7 @@ struct top {
     char leader[80];
     char state[16];
     char members[200]; /* in words */
-    uint64_t age_ms;   /* since the last entry of the log came, which is long in an idle cluster */
+    uint64_t age_ms;   /* since the last entry of the log arrived; large in an idle cluster */
 };
 
 enum top_sort { TOP_BY_WAIT, TOP_BY_AGE, TOP_BY_QUEUE, TOP_BY_NAME, TOP_SORTS };
@@ -64,7 +65,7 @@ struct top_view {
     bool queue;         /* the queue of the selected lock is shown */
     bool filtering;     /* keys belong to the filter */
     bool asking;        /* whether to break the selected lock */
-    uint64_t asked;     /* its token when the question was put */
+    uint64_t asked;     /* its token when the user was asked */
     char message[200];
 };
 

@@ -1,4 +1,4 @@
-/* lockfs top: a live screen of all locks. What it shows is computed in top.c. */
+/* lockfs top: a live screen of all locks. top.c computes its contents. */
 #include <curses.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -327,6 +327,9 @@ static int run_screen(struct reader *reader, struct top *top, struct top_texts *
         tell("cannot make a process: %s", strerror(error));
         return EXIT_SYSTEM;
     }
+    /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
+    if (setlocale(LC_CTYPE, "") == NULL)
+        setlocale(LC_CTYPE, "C.UTF-8");
     initscr();
     cbreak();
     noecho();
@@ -375,7 +378,7 @@ static int print_once(struct top *top)
         tell("%s", strerror(ENOMEM));
         return EXIT_SYSTEM;
     }
-    size_t count = top_draw(top, &view, NULL, 132, 0, lines, max);
+    size_t count = top_draw(top, &view, NULL, TOP_WIDTH_MAX, 0, lines, max);
     for (size_t i = 0; i < count; i++)
         puts(lines[i].text);
     free(lines);

@@ -1,8 +1,7 @@
-/* Whom `lockfs run` trusts with its lock. See trust.h. */
+/* Which users `lockfs run` trusts with its lock. See trust.h. */
 #include "trust.h"
 
 #include <errno.h>
-#include <pwd.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -10,10 +9,11 @@
 
 #include "settings.h"
 
-/* The kernel follows as many symbolic links. */
+/* The kernel's limit for symbolic links in one path. */
 enum { LINKS_MAX = 40 };
 
-/* A path is resolved name by name, since realpath(3) does not tell through whose links it led. */
+/* A path is resolved name by name, since realpath(3) does not reveal the links that it has
+ * followed. */
 struct walk {
     char done[PATH_MAX]; /* without symbolic links; empty for the root */
     char rest[PATH_MAX];
@@ -33,17 +33,13 @@ static int fail_at(const char *path, int error, struct failure *ret_failure)
 static int check_owner(const struct walk *walk, const char *path, uid_t owner,
                        struct failure *ret_failure)
 {
-    char number[24];
-
     if (owner == 0 || owner == geteuid() || owner == walk->administrator)
         return 0;
-    const struct passwd *user = getpwuid(owner);
-    snprintf(number, sizeof number, "%lu", (unsigned long)owner);
     return fail(
         ret_failure, EXIT_NO_PERMISSION,
         "%s belongs to the user %s, who could let the command run twice or never: remove it, or "
         "share the lock by --any-owner",
-        path, user != NULL ? user->pw_name : number);
+        path, user_name(owner));
 }
 
 /* Puts the target of the link at the end of `done` before the rest. Returns 0 or an errno. */
@@ -160,11 +156,4 @@ int trust_check(const char *path, const struct place *place, int held, struct fa
     return place->file[0] != '\0' && place->unlimited
                ? check_file(&walk, locked, place, held, ret_failure)
                : 0;
-}
-
-int trust_check_record(const char *record, const struct place *place, struct failure *ret_failure)
-{
-    struct walk walk = {.links = 0};
-
-    return check_way(&walk, record, place, ret_failure);
 }

@@ -40,26 +40,31 @@ static int count_holders(const struct place *place)
 static int wait_until_free(const char *path, const struct place *place, int64_t end_ms)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
-    int64_t tell_ms = isatty(STDERR_FILENO) ? now_ms() + TELL_FIRST_MS : INT64_MAX;
+    int64_t tell_ms = now_ms() + TELL_FIRST_MS;
 
     for (;;) {
         int count = count_holders(place);
         have_answers();
         int64_t left_ms = end_ms - now_ms();
-        /* Like flock(2), it goes on waiting while no majority answers. */
+        /* Like flock(2), it keeps waiting while no majority answers. */
         if (count < 0 && (count != -ETIMEDOUT || left_ms <= 0)) {
             tell("%s: %s", path, explain(-count));
             return exit_code_of(-count);
         }
         if (count == 0)
             return 0;
-        if (left_ms <= 0)
+        if (left_ms <= 0) {
+            who_print_manual(path, place);
             return EXIT_NOT_ACQUIRED;
+        }
         if (now_ms() >= tell_ms) {
             char words[PATH_MAX + 32];
             snprintf(words, sizeof words, "waiting for %s", path);
-            who_print(words, place, false);
             tell_ms = now_ms() + TELL_AGAIN_MS;
+            if (isatty(STDERR_FILENO))
+                who_print(words, place, WHO_ALL);
+            else if (count > 0 && who_print_manual(words, place))
+                tell_ms = INT64_MAX;
         }
         pause_ms = pause_ms < left_ms ? pause_ms : left_ms;
         const struct timespec pause = {.tv_sec = pause_ms / 1000,

@@ -1,4 +1,4 @@
-/* Tells who has a lock. See who.h. */
+/* Prints the holders of a lock. See who.h. */
 #include "who.h"
 
 #include <errno.h>
@@ -40,7 +40,8 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
         if (holders.count == 0)
             presence = place_presence(&lock);
         rows_describe(&holders, &waiters, &presence, ret_text, size);
-        /* Searching all descriptors of a busy machine takes longer than `run` waits for us. */
+        /* Searching all descriptors of a busy machine takes longer than `run` waits for this
+         * process. */
         size_t used = strlen(ret_text);
         if (holders.count > 0 && holders.rows[0].ended)
             snprintf(ret_text + used, size - used, "; lockfs status tells who has the file open");
@@ -50,17 +51,38 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
     return error;
 }
 
-int who_print(const char *words, const struct place *place, bool is_quiet)
+bool who_print_manual(const char *words, const struct place *place)
 {
-    char text[512];
+    const struct rows none = {.text = NULL};
+    const struct presence presence = {.type = NULL};
+    char text[ROWS_WORDS_BYTES];
+    struct rows holders;
+
+    if (rows_read_holders(place, &holders) != 0)
+        return false;
+    const bool found = rows_find_manual(&holders) != NULL;
+    if (found) {
+        rows_describe(&holders, &none, &presence, text, sizeof text);
+        tell("%s: %s", words, text);
+    }
+    rows_free(&holders);
+    return found;
+}
+
+int who_print(const char *words, const struct place *place, enum who_detail detail)
+{
+    char text[ROWS_WORDS_BYTES];
     const char *problem = find_problem(place);
 
     if (problem != NULL) {
         tell("%s: %s", words, problem);
         return EXIT_UNAVAILABLE;
     }
-    if (is_quiet)
+    if (detail != WHO_ALL) {
+        while (!who_print_manual(words, place) && detail == WHO_LASTING_LATER)
+            sleep(TELL_AGAIN_MS / 1000);
         return EXIT_NOT_ACQUIRED;
+    }
     int error = find_holders(place, text, sizeof text);
     if (error != 0) {
         tell("%s: %s", words, explain(-error));
@@ -70,7 +92,7 @@ int who_print(const char *words, const struct place *place, bool is_quiet)
     return EXIT_NOT_ACQUIRED;
 }
 
-pid_t who_tell(const char *words, const struct place *place, bool is_quiet)
+pid_t who_tell(const char *words, const struct place *place, enum who_detail detail)
 {
     sigset_t none;
     pid_t parent = getpid();
@@ -83,5 +105,5 @@ pid_t who_tell(const char *words, const struct place *place, bool is_quiet)
         _exit(EXIT_SYSTEM);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    _exit(who_print(words, place, is_quiet));
+    _exit(who_print(words, place, detail));
 }

@@ -1,4 +1,4 @@
-/* Tells who has a lock that `lockfs run` or `lockfs wait` waits for, or did not get. */
+/* Prints the holders of a lock that `lockfs run` or `lockfs wait` waits for, or did not get. */
 #ifndef WHO_H
 #define WHO_H
 
@@ -9,14 +9,24 @@
 #define TELL_FIRST_MS 1000
 #define TELL_AGAIN_MS 60000
 
+/* Without a terminal, only obstacles that may last for days are printed: a manual claim, or a node
+ * that grants no locks. */
+enum who_detail {
+    WHO_ALL,
+    WHO_LASTING,
+    WHO_LASTING_LATER, /* also checks every TELL_AGAIN_MS, until there is a manual claim
+                        */
+};
+
 /*
  * Forks a process that prints "lockfs: ", `words` and the lock's holders on stderr. A separate
  * process can be killed if the mount hangs. It normally exits with EXIT_NOT_ACQUIRED. If the node
- * can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE; with `is_quiet` that is
- * its only message. Returns its pid, or -1.
+ * can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE. Returns its pid, or -1.
  */
-pid_t who_tell(const char *words, const struct place *place, bool is_quiet);
+pid_t who_tell(const char *words, const struct place *place, enum who_detail detail);
 /* The same in this process. Returns the exit status. */
-int who_print(const char *words, const struct place *place, bool is_quiet);
+int who_print(const char *words, const struct place *place, enum who_detail detail);
+/* Prints the holders only if a manual claim is among them. Returns whether it has printed them. */
+bool who_print_manual(const char *words, const struct place *place);
 
 #endif

@@ -1,22 +1,22 @@
 #!/bin/sh
-# Shows a cron job that runs on one machine at a time: every machine that mounts the lockfs has the
+# Shows a cron job that runs on only one machine: every machine that mounts the lockfs has the
 # same line in its crontab, the first one runs the job, the others see that and leave.
 #
 #   cron-job.sh flock|run|once [MOUNT [COMMAND [ARGUMENT...]]]
 #
 # `flock` needs nothing but flock(1). `run` needs lockfs(1); it also ends the job when its lock is
 # lost, and refuses a MOUNT that is a plain directory, from which only lockfsd's guard keeps flock.
-# The two exclude each other.
 #
 # "At a time" is not "once": where the clocks of two machines are further apart than the job takes,
-# `flock` and `run` let it run twice. `once` runs it until it has succeeded once on this day, on
-# whichever machine. It has a lock of its own.
+# `flock` and `run` let it run twice, and if its machine dies nobody takes over. With `once` the
+# others wait, and the job gets two attempts to succeed on each day. All three use the same file.
 #
 # Exit status: the job's own, or
 #   64  wrong usage
 #   69  no lock to be had: no lockfs there, or its daemon does not run, or refuses
 #   70  `run`: the lock was lost, and the job has been ended
 #   75  the job runs already, or is done (`once`); nothing was done
+#   76  `once`: both attempts have failed, or the lock was held until the day was over
 # and what else lockfs(1) lists. Let the job itself use small numbers.
 set -u
 
@@ -52,7 +52,7 @@ run)
     exec lockfs run --try "$lock" -- "$@"
     ;;
 once)
-    exec lockfs run --once-per day "$mount/cron-job" -- "$@"
+    exec lockfs run --once-per day "$lock" -- "$@"
     ;;
 *)
     echo "usage: cron-job.sh flock|run|once [MOUNT [COMMAND [ARGUMENT...]]]" >&2

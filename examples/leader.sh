@@ -9,7 +9,7 @@
 # the others. `lockfs break LOCK` works from any machine, but the next one starts at once, while the old
 # COMMAND has a second to end: for that long there may be two.
 #
-# COMMAND finds a number in LOCKFS_TOKEN, which is larger with each leader. Whatever it writes to
+# COMMAND finds a token in LOCKFS_TOKEN, which is larger with each leader. Whatever it writes to
 # should refuse smaller ones: see fenced-write/.
 #
 # Exit status: 64, 66, 77, 126 or 127 as lockfs(1) lists them, since those do not pass by themselves.

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Shows the life of a cluster, on one machine: one node grows to three, one of them dies for good and
 # is replaced, all of them are lost, and the cluster is restored from a backup. After each step a job
-# takes a lock, and its fencing number must be larger than the one before.
+# takes a lock, and its token must be larger than the one before.
 #
 #   life.sh
 #
@@ -9,7 +9,7 @@
 # address. On real machines the commands are the ones that this script prints. Nothing is left behind.
 # Members are named after their host, so here they are HOST, HOST-2 and HOST-3.
 #
-# Exit status: 0 the numbers have only grown, 1 something has failed, 64 wrong usage.
+# Exit status: 0 the tokens have only grown, 1 something has failed, 64 wrong usage.
 set -u
 
 fail()
@@ -84,18 +84,18 @@ is_complete()
         grep -q '^lockfs_failures_tolerated 1' "$dir/$1/.lockfs/metrics"
 }
 
-take_number()
+take_token()
 {
-    number=$(lockfs run "$dir/$1/nightly" -- printenv LOCKFS_TOKEN 2>>"$dir/job.log")
+    token=$(lockfs run "$dir/$1/nightly" -- printenv LOCKFS_TOKEN 2>>"$dir/job.log")
 }
 
 # The job runs on machine $1. During an election it may have to try again.
 job()
 {
-    before=$number
-    await take_number "$1"
-    echo "the job on $(name "$1") has number $number"
-    [ "$number" -gt "$before" ] || fail "that is not above $before"
+    before=$token
+    await take_token "$1"
+    echo "the job on $(name "$1") has token $token"
+    [ "$token" -gt "$before" ] || fail "that is not above $before"
 }
 
 [ $# = 0 ] || { echo "usage: life.sh" >&2 && exit 64; }
@@ -104,7 +104,7 @@ dir=$(mktemp -d) || exit 1
 trap 'lose 1 2 3 4 5 6 7; rm -rf "$dir"' EXIT
 trap 'exit 1' HUP INT TERM PIPE
 address=127.$(od -An -N3 -tu1 /dev/urandom | awk '{ print $1 "." $2 "." $3 % 254 + 1 }')
-number=0
+token=0
 
 echo "== One node"
 start 1
@@ -127,7 +127,7 @@ await is_complete 2
 lockfs member --mount "$dir/2"
 job 4
 
-echo "== A backup, which does not have the number that comes next"
+echo "== A backup, which does not have the token that comes next"
 echo "$(name 3)# lockfs backup $dir/backup"
 lockfs backup --mount "$dir/3" "$dir/backup" || fail "no backup"
 job 2
@@ -143,4 +143,4 @@ await is_complete 5
 lockfs member --mount "$dir/5"
 job 7
 
-echo "The numbers have only grown."
+echo "The tokens have only grown."

@@ -12,11 +12,11 @@
 #include <linux/types.h>
 #include <time.h>
 
-/* The fencing number of this handle's claim. ESTALE: the claim was lost. ENODATA: this handle never
+/* The token of this handle's claim. ESTALE: the claim was lost. ENODATA: this handle never
  * held one, or has released it. */
 #define LOCKFS_IOC_TOKEN _IOR('L', 1, __u64)
 
-/* Milliseconds for which this node still counts the claim of this handle as valid without hearing
+/* Milliseconds for which this node still counts the claim of this handle as valid without a message
  * from the cluster. ESTALE and ENODATA as above. Read lockfs_clock_ns() before asking, and count
  * from there. */
 #define LOCKFS_IOC_LEASE _IOR('L', 2, __s64)
@@ -27,9 +27,9 @@
  * replaces it. It is sent only if the user who asked may then still send signals to the process. */
 #define LOCKFS_IOC_ON_LOSS _IOW('L', 3, __s32)
 
-/* Revoke every claim on this file, or the one with this number if it is not 0. Only for root and
+/* Revoke every claim on this file, or the one with this token if it is not 0. Only for root and
  * the owner of the lock, else EPERM. ENODATA: there is no such claim. On the file `holders` of a
- * lock: revoke the claim of that lock with this number, whatever its file. It returns when the
+ * lock: revoke the claim of that lock with this token, whatever its file. It returns when the
  * claims have ended. EINPROGRESS: they are revoked, but a holder's node has not confirmed that in
  * time, so its claim stays until its TTL has passed. */
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
@@ -38,14 +38,83 @@
  * may do so, too. ENODATA: it is no lockfile. */
 #define LOCKFS_LOCKFILE ((__u64)1 << 63)
 
-/* Like LOCKFS_IOC_FORCE for one number, but it does not wait for the end of the claim. The number
+/* Like LOCKFS_IOC_FORCE for one token, but it does not wait for the end of the claim. The token
  * is replaced by the claim's TTL in milliseconds, or by 0 if the claim has ended already. */
 #define LOCKFS_IOC_REVOKE _IOWR('L', 5, __u64)
 
-/* Declare the machine that holds the revoked claim with this number dead. The claim and all waits
+/* Declare the machine that holds the revoked claim with this token dead. The claim and all waits
  * of that machine end at once, and no delay follows. If the machine lives, two may hold the lock.
  * Only for root on a node that votes, else EPERM. EBUSY: the claim is not revoked. */
 #define LOCKFS_IOC_DEAD _IOW('L', 6, __u64)
+
+/* Each text in the structures below ends with a NUL and has no control characters, else EINVAL. */
+
+/* The label that others see on the claims and waits that this handle asks for from now on. The
+ * request stays on this node, and so costs no round trip. An empty text is left out. */
+struct lockfs_label {
+    char command[64]; /* is shown instead of the name of the process */
+    char reason[256];
+};
+
+#define LOCKFS_IOC_LABEL _IOW('L', 7, struct lockfs_label)
+
+/* A run of the job that has the path of this handle's lock or file. Times are Unix seconds. */
+struct lockfs_run {
+    __s64 due;          /* when the run was asked for; within the period, if there is one */
+    __s64 period_begin; /* both are 0 for a run that is only recorded */
+    __s64 period_end;   /* the first second of the next period */
+    __u32 attempts;     /* how many runs may be due in the period */
+    __u32 flags;
+    char period[16]; /* such as "day" or "15m"; the job remembers it */
+    char zone[64];   /* the time zone of the period; the job remembers it */
+};
+
+#define LOCKFS_RUN_SETS_ZONE 1 /* `zone` replaces another one that the job remembers */
+#define LOCKFS_RUN_ANY_OWNER 2 /* the job may belong to another user */
+
+/* Records that a run begins under this handle's claim. EALREADY: a run that was due in the period
+ * has succeeded. ECANCELED: the attempts of the period are used up. EBUSY: such a run is under way.
+ * ETIME: the period is so long past that it is not known any more. EXDEV: the job remembers another
+ * zone. EPERM: the job, or a run in the period, belongs to another user. EACCES: the caller may
+ * only read the file. EMLINK: the file has several names. ENOSPC, EDQUOT: there is no room for
+ * another job. ESTALE and ENODATA as above. A request that fails costs no attempt. */
+#define LOCKFS_IOC_BEGIN_RUN _IOW('L', 8, struct lockfs_run)
+
+/* Records how that run has ended: by an exit status from 0 to 255, or by LOCKFS_END_SIGNAL with the
+ * number of a signal. It does not wait: an unlock of the handle returns after both are committed. A
+ * run whose claim ends without this request is recorded with the cause of that end. */
+#define LOCKFS_IOC_END_RUN _IOW('L', 9, __u32)
+
+#define LOCKFS_END_SIGNAL   0x100
+#define LOCKFS_END_OVERTIME 0x200 /* with either: it took too long, and so is no success */
+#define LOCKFS_END_LOST     0x400 /* it was ended because its claim was about to be lost */
+
+/* A manual claim belongs to no process and no node, but to the caller's user and to `holder`. */
+struct lockfs_manual {
+    __u64 duration_ms; /* 0: until it is unlocked */
+    __u64 token;       /* is filled in; see also LOCKFS_IOC_GIVE_BACK */
+    char holder[128];  /* not empty */
+    char reason[256];
+};
+
+/* If this user and holder have a manual claim on the handle's lock or file, gives it the new reason
+ * and duration, and ends the handle's own claim. Otherwise turns the handle's exclusive flock claim
+ * into a manual one with the same token. ENODATA: there is neither. ESTALE: the handle's claim was
+ * lost, or its file in the root was replaced. EBUSY: the handle holds more than that, or waits.
+ * EOPNOTSUPP: the file is in a directory for files. EACCES: the caller may not claim there. EPERM:
+ * this node is a learner, and may not. ENOSPC, EDQUOT: there is no room. ETIMEDOUT: the outcome is
+ * not known. Once the cluster is asked, the handle has no flock claim, whatever the outcome. */
+#define LOCKFS_IOC_KEEP _IOWR('L', 10, struct lockfs_manual)
+
+/* Ends the manual claim of this user and holder on the handle's lock or file. ENODATA: there is
+ * none. Root may set `token` to end that claim of `holder`, whoever its user is; else it is 0.
+ * EOPNOTSUPP, EACCES, EPERM and ETIMEDOUT as above. */
+#define LOCKFS_IOC_GIVE_BACK _IOWR('L', 11, struct lockfs_manual)
+
+/* The TTL, in milliseconds, of the claims that this handle asks for from now on; 0 cancels. It
+ * changes no setting, and costs no round trip. EINVAL: `.ttl` could not have this value. EPERM: the
+ * lock's owner has set another `.ttl`, which always comes first. */
+#define LOCKFS_IOC_TTL _IOW('L', 12, __u32)
 
 #ifdef CLOCK_BOOTTIME /* not where a program restricts <time.h> to the C standard */
 

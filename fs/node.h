@@ -10,8 +10,8 @@
  *     each of its records. Then send the NODE_EVENT_RECOVERED_* events and NODE_EVENT_START. Each
  *     NODE_ACTION_REPLAY asks for entries, to be sent as NODE_EVENT_REPLAYED. Requests may be sent
  *     from START on. Those for `.lockfs` are answered at once. The others wait until
- *     NODE_ACTION_READY says that the session has begun, or time out as they do without a majority
- *     (rule A5).
+ *     NODE_ACTION_READY reports that the session has begun, or time out as they do without a
+ *     majority (rule A5).
  *  3. Carry out actions when they are emitted, or keep copies: what they point to is valid until
  *     the next step. Never call node_step() while carrying out an action.
  *  4. Make PERSIST actions durable in their order (raft.h, duties 4 and 5).
@@ -27,7 +27,8 @@
  *  8. Keep a file in the data directory locked while the node lives, and name that file in the
  *     config. A daemon that can lock it knows that no other one is using the directory.
  *  9. Send NODE_EVENT_TIMER when its time has come, before any other event of that turn of the
- *     loop. So what ran out while the process was stopped is lost before anything is answered.
+ *     loop. Claims whose lease expired while the process was stopped are then lost before any
+ * request is answered.
  */
 #ifndef FS_NODE_H
 #define FS_NODE_H
@@ -65,32 +66,19 @@ bool node_copy_entry(const struct node *node, uint64_t index, char *buffer, size
  * the claim and adds it to `.lockfs/events`. May be called while the notice is emitted. */
 void node_short_claim(struct node *node, const struct node_notice *notice);
 
-/* Whether a FLUSH ends fcntl claims. If it has a slot, its answer then waits for the commit. */
-bool node_flush_unlocks(const struct node *node, const struct node_request *request);
+/* What the edge must add to a request before it sends it. Each fact costs a read of /proc, so the
+ * node asks only for those on which the result depends. */
+struct node_needs node_needs_of(const struct node *node, const struct node_request *request);
 
-/* Whether the caller's groups decide if the request is allowed. */
-bool node_wants_groups(const struct node *node, const struct node_request *request);
-
-/* Whether the result of the request depends on the caller's ancestors. Before such a READ, check
- * the process that node_lost_process() names, and report PROCESS_ENDED if it has ended. Repeat this
- * until one is still running, or none is left. */
-bool node_wants_ancestors(const struct node *node, const struct node_request *request);
-/* Whether the request is an UNLINK or RMDIR that would end the claim of another process on this
- * node, or removes or moves an ordinary file on which such a process has lost a lock. That process
- * is then `ret_holder`. */
-bool node_removes_of(const struct node *node, const struct node_request *request,
-                     struct process *ret_holder);
-/* Whether the result of the request depends on the caller's pid namespace. `ret_makers` is the
- * namespace in which the claim was made that the request would end or change; its pid is 0 if there
- * is no such claim, or if the namespace is unknown. */
-bool node_wants_namespace(const struct node *node, const struct node_request *request,
-                          struct pid_namespace *ret_makers);
-/* One of the processes that lost a claim in this lock and may still live. */
-bool node_lost_process(const struct node *node, uint64_t inode, struct process *ret_process);
-
-/* All such processes of the node, one after another; `cursor` is 0 at first. The edges check them
- * once, when the node is ready. */
+/* All processes that have lost a claim and may still live, one after another; `cursor` is 0 at
+ * first. The edges check them once, when the node is ready. */
 bool node_next_lost_process(const struct node *node, uint32_t *cursor, struct process *ret_process);
+
+/* Calls `note` for each process that has lost a claim, or loses one when this daemon ends. It may
+ * name one twice, and a pid may be 0. */
+void node_list_losers(const struct node *node, node_note_loser *note, void *context);
+/* Passes one of these processes to the node of the next daemon, before NODE_EVENT_START. */
+void node_add_loser(struct node *node, const struct node_loser *loser);
 
 /* Bytes of the log that must stay free for releasing what is held and requested. */
 uint64_t node_log_reserve(const struct node *node);
@@ -112,27 +100,33 @@ size_t node_save(const struct node *node, struct node_cursor *cursor, char *buff
  * there were a newer snapshot. */
 bool node_is_sending_snapshot(const struct node *node);
 
-/* Whether a node that joins waits for this one's first snapshot. */
+/* Whether a joining node is waiting for this node's first snapshot. */
 bool node_wants_snapshot(const struct node *node);
 
-/* Whether this node needs no other one to commit anything. */
+/* Whether this node can commit entries without any other node. */
 bool node_is_only_voter(const struct node *node);
 
 /* Whether the cluster has no other member, and whether a node votes, by the latest configuration,
  * committed or not. */
 bool node_is_alone(const struct node *node);
 bool node_has_voter(const struct node *node, uint64_t id);
+/* Whether a drain still waits for a spare to take the vote of this node. That wait is bounded. */
+bool node_hands_vote_over(const struct node *node);
+/* Whether a leader is known, or a majority of the voters is connected. */
+bool node_reaches_majority(const struct node *node);
 
 /* Whether a node was a member, and is known to have been removed. */
 bool node_member_has_left(const struct node *node, uint64_t id);
-/* Whether to accept a node with the key whose address is not known yet. Its record need not be
- * here: it may have joined while this node was away, and may now be the leader from which the
- * record is to come (rule C15). */
+/* Whether to accept a node with the key whose address is not known yet. This node may lack the
+ * member's record: the member may have joined while this node was down, and may now be the leader
+ * that must send the record (rule C15). */
 bool node_accepts_stranger(const struct node *node, uint64_t id);
 
 /* The largest size that a snapshot file can have once all commands under way are applied. New work
  * is refused before this exceeds snapshot_room. Releases do not increase it. */
 uint64_t node_snapshot_bytes(const struct node *node);
+/* About how much of a snapshot the history takes now. */
+uint64_t node_history_bytes(const struct node *node);
 
 /* Restores the next record. Returns false if it is invalid or does not fit. Before START the record
  * becomes part of the node's state, and a failure leaves the node unusable. After START it goes to
@@ -141,9 +135,9 @@ uint64_t node_snapshot_bytes(const struct node *node);
 bool node_restore(struct node *node, struct node_restoring *restoring, struct span record);
 /* After START, before the first record: empties the second table. */
 void node_begin_restore(struct node *node);
-/* Reads the Raft configuration, up to RAFT_MEMBERS_MAX members, from a snapshot record. Returns
- * false if this record does not contain it. */
-bool node_read_members(struct span record, struct raft_member *ret_members, size_t *ret_count);
+/* Appends the part of the Raft configuration that a snapshot record has to `members`, which has
+ * room for RAFT_MEMBERS_MAX. Returns false if this record has none. */
+bool node_read_members(struct span record, struct raft_member *members, size_t *count);
 /* Call this after the last record. Returns whether the snapshot was complete. */
 bool node_is_restored(struct node *node, const struct node_restoring *restoring);
 /* Empties the second table, and returns its memory, of which any part may be zeroed until the next
@@ -160,11 +154,14 @@ size_t node_write_metrics(const struct node *node, char *buffer);
 
 /* Why this node cannot grant locks now, as a static sentence; NULL: it can. */
 const char *node_problem(const struct node *node);
-/* The same for having a command committed, which works during a quarantine too. */
+/* Why this node cannot get a command committed now; NULL: it can. Unlike in node_problem(), a
+ * quarantine is no obstacle. */
 const char *node_log_problem(const struct node *node);
 enum disk_health node_disk_health(const struct node *node);
 
 bool node_is_leader(const struct node *node);
+/* Returns 0 if no leader is known. */
+uint64_t node_leader(const struct node *node);
 uint64_t node_term(const struct node *node);
 
 /* A restart that loses nothing (rule C18) */
@@ -176,7 +173,7 @@ uint64_t node_term(const struct node *node);
 void node_mirror(struct node *node, struct mirror *mirror);
 
 /* Before the first step: lets the node write the text of `.lockfs/events` where the next server
- * finds it. In the mirror, that text would cost as much as all the rest. */
+ * finds it. In the mirror, that text would cost as much as all other mirrored data together. */
 void node_keep_events(struct node *node, struct node_event_lines *lines);
 
 /* Before the first step: continues the work of the last server, from its recovered image. That
@@ -185,7 +182,7 @@ void node_keep_events(struct node *node, struct node_event_lines *lines);
  * edges send no requests, commit nothing, and keep the image. */
 void node_take_over(struct node *node, const struct mirror_image *image);
 
-/* What the supervisor must know in case the node makes no more steps. */
+/* What the supervisor must know in case the server hangs or dies. */
 struct node_lease {
     uint64_t from_ms; /* when the last renewal that is confirmed was sent */
     uint64_t

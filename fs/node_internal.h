@@ -6,7 +6,7 @@
 #include "node.h"
 
 struct node {
-    struct step step; /* what they share */
+    struct step step; /* what the parts share */
     struct lock_table *table;
     struct lock_table *other_table; /* where a leader's snapshot is restored */
     bool other_is_whole;            /* other_table is completely restored */
@@ -15,7 +15,7 @@ struct node {
     struct requests *requests;
     struct mirror *mirror;                /* NULL: no other server will take over */
     const struct mirror_image *inherited; /* while step.catches_up */
-    /* The entry that was applied last when the mirrored state was as it is. */
+    /* The last entry that was applied when the mirror was committed. */
     struct {
         uint64_t index;
         uint64_t term;

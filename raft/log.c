@@ -53,7 +53,7 @@ static size_t find_run(const struct raft__log *log, uint64_t index)
     size_t low = 0;
     size_t high = log->runs_count;
 
-    /* It is in [low, high). */
+    /* The wanted run is in [low, high). */
     while (high - low > 1) {
         size_t middle = low + (high - low) / 2;
         if (log->runs[middle].first <= index)

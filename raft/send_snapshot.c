@@ -16,7 +16,7 @@ static void resume_at(struct raft__outgoing *outgoing, uint64_t offset)
     outgoing->fastest_ms = UINT64_MAX;
 }
 
-void raft__send_snapshot(struct raft__peer *peer)
+void raft__begin_snapshot(struct raft__peer *peer)
 {
     peer->progress = RAFT__SNAPSHOT;
     peer->outgoing = (struct raft__outgoing){.index = 0};
@@ -43,7 +43,7 @@ void raft__send_chunk(struct raft *raft, struct raft__peer *peer, struct raft_ac
         raft__send(raft, RAFT_MESSAGE_SNAPSHOT, peer->member.id, actions);
 
     if (outgoing->index != raft->snapshot_index) {
-        raft__send_snapshot(peer);
+        raft__begin_snapshot(peer);
         outgoing->index = raft->snapshot_index;
     }
     message->confirmed = peer->match;
@@ -94,8 +94,9 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
 
     if (outgoing->index != message->snapshot_reply.index)
         return;
-    /* The answer to a heartbeat that followed the last chunk shows that nothing is under way any
-     * more. Only such an answer can take back what was acknowledged: others may be old. */
+    /* The answer to a heartbeat that followed the last chunk shows that no chunk is under way any
+     * more. Only such an answer may lower the acknowledged offset, because any other may be
+     * outdated. */
     if (message->snapshot_reply.round > outgoing->round && needed < outgoing->next) {
         if (needed < outgoing->offset && outgoing->setbacks < RAFT_SETBACKS_MAX)
             outgoing->setbacks++;

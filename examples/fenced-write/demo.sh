@@ -1,5 +1,5 @@
 #!/bin/sh
-# Shows why a lock needs fencing numbers: holder A is paused right before it writes, loses the lock,
+# Shows why a lock needs tokens: holder A is paused right before it writes, loses the lock,
 # and wakes up when B has written; its late write is refused.
 #
 #   demo.sh [MOUNT]     MOUNT: of a lockfs, by default /locks

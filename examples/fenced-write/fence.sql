@@ -5,7 +5,7 @@
 --   INSERT INTO reports ...;
 --   COMMIT;
 --
--- The row of the lock stays locked until the transaction ends. So whoever has a larger number waits
+-- The row of the lock stays locked until the transaction ends. So whoever has a larger token waits
 -- for a write that has begun, and nobody with a smaller one can write after it.
 
 CREATE TABLE IF NOT EXISTS fence (lock text PRIMARY KEY, token bigint NOT NULL);
@@ -15,6 +15,6 @@ BEGIN
     INSERT INTO fence VALUES (name, number)
         ON CONFLICT (lock) DO UPDATE SET token = excluded.token WHERE fence.token <= excluded.token;
     IF NOT FOUND THEN
-        RAISE EXCEPTION 'the lock % was lost: number % is stale', name, number;
+        RAISE EXCEPTION 'the lock % was lost: token % is stale', name, number;
     END IF;
 END $$;

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Shows a holder as a script should be: it acquires, reads its fencing number at once, works, and
-# hands the number to the resource with every write.
+# Shows a holder as a script should be: it acquires, reads its token at once, works, and
+# hands the token to the resource with every write.
 #
 #   holder.sh LOCK NAME DB TEXT     holds the lock LOCK by the file NAME, and writes TEXT to DB
 #
@@ -8,7 +8,7 @@
 # before the write would not help: a real pause (swap, a suspended machine) may come after the
 # answer.
 #
-# Exit status: 69 no number to be had, 75 not acquired, else that of write.py.
+# Exit status: 69 no token to be had, 75 not acquired, else that of write.py.
 set -u
 lock=$1 name=$2 db=$3 text=$4
 here=$(dirname "$0")

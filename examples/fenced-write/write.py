@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """
-Shows a resource that fences: a database that refuses whoever writes with a fencing number (token)
-smaller than one it has seen. It compares and remembers the number in the transaction of the write,
+Shows a resource that fences: a database that refuses whoever writes with a token
+smaller than one it has seen. It compares and remembers the token in the transaction of the write,
 so nothing can come between.
 
 Exit status: 0 written, 1 the database failed, 2 wrong usage, 3 refused: the token is stale.

@@ -32,6 +32,16 @@ groups:
             {{ $labels.instance }} reaches just enough nodes for a majority, or fewer. The file
             .lockfs/members says which nodes are down. A node whose disk is full does not count itself.
 
+      - alert: LockfsZoneLossNotSurvived
+        # Only a cluster whose machines name their zones has this metric.
+        expr: max by (job) (lockfs_zone_loss_survived) == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: The loss of one zone would stop all locks
+          description: The command "lockfs member" names the zone. Voters must be up in three zones.
+
       - alert: LockfsClaimsLost
         # Each node counts the losses of the whole cluster.
         expr: max by (job, cause) (increase(lockfs_losses_total{cause!="forced"}[5m])) > 0
@@ -74,13 +84,33 @@ groups:
             machines, or raise --election-ms.
 
       - alert: LockfsNearLimit
-        expr: lockfs_used / lockfs_limit > 0.8
+        expr: lockfs_used{what!="members"} / lockfs_limit > 0.8
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: lockfsd on {{ $labels.instance }} has used {{ $value | humanizePercentage }} of its {{ $labels.what }}
           description: Requests that need more than the limit are refused. lockfs(5) lists the limits.
+
+      - alert: LockfsManyMembers
+        # Each node counts the members of the whole cluster.
+        expr: max by (job) (lockfs_used{what="members"} / lockfs_limit) > 0.8
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The cluster has {{ $value | humanizePercentage }} of the members that it can have
+          description: >-
+            "lockfs member" shows which are silent, and "lockfs member remove" takes them out.
+            Machines that are invited with --ephemeral leave by themselves.
+
+      - alert: LockfsMembersFull
+        expr: max by (job) (lockfs_used{what="members"} / lockfs_limit) >= 1
+        labels:
+          severity: critical
+        annotations:
+          summary: No further machine can join the cluster
+          description: Remove members that are gone, or shorten the setting "away".
 
       - alert: LockfsClock
         expr: lockfs_clocks_wrong > 0
@@ -100,3 +130,42 @@ groups:
         annotations:
           summary: The nodes of a cluster do not have the same locks
           description: The log of lockfsd on {{ $labels.instance }} says which node is wrong.
+
+      # When the next success of a job is overdue: a period after the last one, and an hour more for
+      # summer time. A run that is under way gets half a period on top. A job that has never
+      # succeeded is overdue at once, unless its first run is under way and younger than a period.
+      # The node that knows most decides. While no node serves, the last deadline stays.
+      - record: job_path:lockfs_job_deadline:seconds
+        expr: |
+          max by (job, path) (
+            (
+                (lockfs_job_last_success_time_seconds != 0)
+                + lockfs_job_period_seconds * (1 + lockfs_job_running / 2)
+                + 3600 * (lockfs_job_period_seconds > bool 3600)
+              or
+                lockfs_job_last_start_time_seconds
+                + lockfs_job_period_seconds * lockfs_job_running * (lockfs_job_runs_total == bool 1)
+            )
+            and on (job, instance) topk by (job) (1, lockfs_applied_index and lockfs_serving == 1)
+          )
+          or (job_path:lockfs_job_deadline:seconds unless on (job) lockfs_serving == 1)
+
+      - alert: LockfsJobOverdue
+        expr: time() - job_path:lockfs_job_deadline:seconds > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: The job {{ $labels.path }} has had no success for longer than its period, or never
+          description: >-
+            "lockfs jobs NAME" shows whether it failed, hangs or was not started.
+            "lockfs jobs --forget NAME" is for a job that is no longer wanted.
+
+      - alert: LockfsJobsLeftOut
+        expr: max by (job) (lockfs_jobs_left_out) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: No alert watches {{ $value }} of the jobs, since they are too many for the metrics
+          description: Remove the records of old jobs with "lockfs jobs --forget NAME".

@@ -57,6 +57,21 @@ tests:
                 a:7102 reaches just enough nodes for a majority, or fewer. The file
                 .lockfs/members says which nodes are down. A node whose disk is full does not count itself.
 
+  - name: the only machine of a zone reboots, and later is gone
+    interval: 1m
+    input_series:
+      - series: lockfs_zone_loss_survived{job="lockfs", instance="a:7102"}
+        values: 1 0x5 1x10 0x30
+    alert_rule_test:
+      - {eval_time: 6m, alertname: LockfsZoneLossNotSurvived, exp_alerts: []}
+      - eval_time: 40m
+        alertname: LockfsZoneLossNotSurvived
+        exp_alerts:
+          - exp_labels: {job: lockfs, severity: warning}
+            exp_annotations:
+              summary: The loss of one zone would stop all locks
+              description: The command "lockfs member" names the zone. Voters must be up in three zones.
+
   - name: a lease runs out; an administrator breaks a lock
     interval: 15s
     input_series:
@@ -153,6 +168,38 @@ tests:
               summary: lockfsd on a:7102 has used 95% of its claims
               description: Requests that need more than the limit are refused. lockfs(5) lists the limits.
 
+  - name: the members reach their limit, which each node reports
+    interval: 1m
+    input_series:
+      - series: lockfs_used{job="lockfs", instance="a:7102", what="members"}
+        values: 0+25x40
+      - series: lockfs_limit{job="lockfs", instance="a:7102", what="members"}
+        values: 1000x40
+      - series: lockfs_used{job="lockfs", instance="b:7102", what="members"}
+        values: 0+25x40
+      - series: lockfs_limit{job="lockfs", instance="b:7102", what="members"}
+        values: 1000x40
+    alert_rule_test:
+      - {eval_time: 30m, alertname: LockfsManyMembers, exp_alerts: []}
+      - {eval_time: 38m, alertname: LockfsNearLimit, exp_alerts: []}
+      - {eval_time: 38m, alertname: LockfsMembersFull, exp_alerts: []}
+      - eval_time: 38m
+        alertname: LockfsManyMembers
+        exp_alerts:
+          - exp_labels: {job: lockfs, severity: warning}
+            exp_annotations:
+              summary: The cluster has 95% of the members that it can have
+              description: >-
+                "lockfs member" shows which are silent, and "lockfs member remove" takes them out.
+                Machines that are invited with --ephemeral leave by themselves.
+      - eval_time: 40m
+        alertname: LockfsMembersFull
+        exp_alerts:
+          - exp_labels: {job: lockfs, severity: critical}
+            exp_annotations:
+              summary: No further machine can join the cluster
+              description: Remove members that are gone, or shorten the setting "away".
+
   - name: a clock runs too fast, and one lock table is wrong
     interval: 1m
     input_series:
@@ -179,3 +226,144 @@ tests:
             exp_annotations:
               summary: The nodes of a cluster do not have the same locks
               description: The log of lockfsd on a:7102 says which node is wrong.
+
+  # The clock of a test begins at 0, so earlier times are negative. A day has 86400 seconds.
+  - name: a daily job is overdue an hour after the run that it missed, in one alert for all nodes
+    interval: 1m
+    input_series:
+      - {series: 'lockfs_serving{instance="a"}', values: 1x40}
+      - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
+      - {series: 'lockfs_serving{instance="b"}', values: 1x40}
+      - {series: 'lockfs_applied_index{instance="b"}', values: 9x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/nightly.lock"}', values: -89400x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/nightly.lock"}', values: -90000x40}
+      - {series: 'lockfs_job_running{instance="a", path="/nightly.lock"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/nightly.lock"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/nightly.lock"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="b", path="/nightly.lock"}', values: -89400x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="b", path="/nightly.lock"}', values: -90000x40}
+      - {series: 'lockfs_job_running{instance="b", path="/nightly.lock"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="b", path="/nightly.lock"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="b", path="/nightly.lock"}', values: 86400x40}
+    alert_rule_test:
+      - {eval_time: 14m, alertname: LockfsJobOverdue, exp_alerts: []}
+      - eval_time: 16m
+        alertname: LockfsJobOverdue
+        exp_alerts:
+          - exp_labels: {path: /nightly.lock, severity: warning}
+            exp_annotations:
+              summary: The job /nightly.lock has had no success for longer than its period, or never
+              description: >-
+                "lockfs jobs NAME" shows whether it failed, hangs or was not started.
+                "lockfs jobs --forget NAME" is for a job that is no longer wanted.
+
+  - name: a day of 25 hours, a month of 31 days, a slow run, a first run, and a job without a period
+    interval: 1m
+    input_series:
+      - {series: 'lockfs_serving{instance="a"}', values: 1x40}
+      - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/25-hours"}', values: -88800x20 1260x20}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/25-hours"}', values: -90000x40}
+      - {series: 'lockfs_job_running{instance="a", path="/25-hours"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/25-hours"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/25-hours"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/month"}', values: -2676600x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/month"}', values: -2678400x40}
+      - {series: 'lockfs_job_running{instance="a", path="/month"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/month"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/month"}', values: 2678400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/slow"}', values: -122400x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/slow"}', values: -36000x40}
+      - {series: 'lockfs_job_running{instance="a", path="/slow"}', values: 1x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/slow"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/slow"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/first"}', values: 0x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/first"}', values: -72000x40}
+      - {series: 'lockfs_job_running{instance="a", path="/first"}', values: 1x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/first"}', values: 1x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/first"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/recorded"}', values: 0x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/recorded"}', values: -777600x40}
+      - {series: 'lockfs_job_running{instance="a", path="/recorded"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/recorded"}', values: 9x40}
+    promql_expr_test:
+      - eval_time: 20m
+        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+        exp_samples: []
+      - eval_time: 30m
+        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+        exp_samples: []
+
+  - name: jobs that hang, have never succeeded, or have missed a short period
+    interval: 1m
+    input_series:
+      - {series: 'lockfs_serving{instance="a"}', values: 1x40}
+      - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/hangs"}', values: -133200x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/hangs"}', values: -46800x40}
+      - {series: 'lockfs_job_running{instance="a", path="/hangs"}', values: 1x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/hangs"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/hangs"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/first-hangs"}', values: 0x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/first-hangs"}', values: -86400x40}
+      - {series: 'lockfs_job_running{instance="a", path="/first-hangs"}', values: 1x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/first-hangs"}', values: 1x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/first-hangs"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/never"}', values: 0x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/never"}', values: -60x40}
+      - {series: 'lockfs_job_running{instance="a", path="/never"}', values: 1x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/never"}', values: 2x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/never"}', values: 86400x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/15m"}', values: -900x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/15m"}', values: -900x40}
+      - {series: 'lockfs_job_running{instance="a", path="/15m"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/15m"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/15m"}', values: 900x40}
+    promql_expr_test:
+      - eval_time: 6m
+        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+        exp_samples:
+          - {labels: '{path="/hangs"}', value: 1}
+          - {labels: '{path="/first-hangs"}', value: 1}
+          - {labels: '{path="/never"}', value: 1}
+          - {labels: '{path="/15m"}', value: 1}
+
+  - name: a node that lags raises no alert, and the deadline of a job passes while all nodes are down
+    interval: 1m
+    input_series:
+      - {series: 'lockfs_serving{instance="a"}', values: 1x9 stale}
+      - {series: 'lockfs_applied_index{instance="a"}', values: 9x9 stale}
+      - {series: 'lockfs_serving{instance="b"}', values: 1x9 0x30}
+      - {series: 'lockfs_applied_index{instance="b"}', values: 5x40}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/15m"}', values: -60x9 stale}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/15m"}', values: -60x9 stale}
+      - {series: 'lockfs_job_running{instance="a", path="/15m"}', values: 0x9 stale}
+      - {series: 'lockfs_job_runs_total{instance="a", path="/15m"}', values: 9x9 stale}
+      - {series: 'lockfs_job_period_seconds{instance="a", path="/15m"}', values: 900x9 stale}
+      - {series: 'lockfs_job_last_success_time_seconds{instance="b", path="/forgotten"}', values: -777600x40}
+      - {series: 'lockfs_job_last_start_time_seconds{instance="b", path="/forgotten"}', values: -777600x40}
+      - {series: 'lockfs_job_running{instance="b", path="/forgotten"}', values: 0x40}
+      - {series: 'lockfs_job_runs_total{instance="b", path="/forgotten"}', values: 9x40}
+      - {series: 'lockfs_job_period_seconds{instance="b", path="/forgotten"}', values: 86400x40}
+    promql_expr_test:
+      - eval_time: 18m
+        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+        exp_samples: []
+      - eval_time: 30m
+        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+        exp_samples:
+          - {labels: '{path="/15m"}', value: 1}
+
+  - name: there are more jobs than the metrics show
+    interval: 1m
+    input_series:
+      - {series: 'lockfs_jobs_left_out{instance="a"}', values: 0x9 3x20}
+    alert_rule_test:
+      - {eval_time: 9m, alertname: LockfsJobsLeftOut, exp_alerts: []}
+      - eval_time: 16m
+        alertname: LockfsJobsLeftOut
+        exp_alerts:
+          - exp_labels: {severity: warning}
+            exp_annotations:
+              summary: No alert watches 3 of the jobs, since they are too many for the metrics
+              description: Remove the records of old jobs with "lockfs jobs --forget NAME".

@@ -5,16 +5,20 @@
 
 enum exit_code {
     EXIT_DONE = 0,
-    EXIT_NOT_HELD = 1,       /* `lockfs check`: the claim with that number is not held */
+    EXIT_NOT_HELD = 1,       /* `lockfs check`: the claim with that token is not held */
+    EXIT_WARNINGS = 1,       /* `lockfs doctor` has found no fault, but warns */
     EXIT_USAGE = 64,         /* wrong command line */
+    EXIT_DAMAGED = 65,       /* a record cannot be read */
     EXIT_NO_LOCK = 66,       /* there is no such lock, or it cannot be named so */
     EXIT_UNAVAILABLE = 69,   /* lockfsd cannot start, does not run, or refuses */
     EXIT_LOST = 70,          /* the claim was lost while it was needed */
     EXIT_FAILED = EXIT_LOST, /* lockfsd had to stop, and all claims of its machine are lost */
     EXIT_SYSTEM = 71,        /* the machine is short of something, or a file cannot be written */
     EXIT_NOT_ACQUIRED = 75,  /* held by somebody else */
-    EXIT_NO_PERMISSION = 77, /* the modes forbid it */
+    EXIT_NOT_DONE = 76,      /* `lockfs run --once-per`: no success, and no attempt left */
+    EXIT_NO_PERMISSION = 77, /* the permissions forbid it */
     EXIT_REMOVED = 78,       /* lockfsd is no longer a member: starting it again is of no use */
+    EXIT_OVERTIME = 124,     /* `lockfs run --max-time`, as with timeout(1) */
     EXIT_CANNOT_EXECUTE = 126,
     EXIT_NO_COMMAND = 127,
     EXIT_SIGNAL_BASE = 128,

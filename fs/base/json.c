@@ -31,8 +31,11 @@ static void put_string(struct json *json, const char *string)
         const size_t len = text_utf8_length(string, &code);
         if (len == 0)
             put(json, "\xef\xbf\xbd", 3);
-        else if (code < 0x20 || code == 0x7f)
-            put(json, (char[]){'\\', 'u', '0', '0', hex[code >> 4], hex[code & 15]}, 6);
+        else if (text_is_control(code))
+            put(json,
+                (char[]){'\\', 'u', hex[code >> 12], hex[code >> 8 & 15], hex[code >> 4 & 15],
+                         hex[code & 15]},
+                6);
         else if (code == '"' || code == '\\')
             put(json, (char[]){'\\', *string}, 2);
         else

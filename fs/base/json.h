@@ -1,4 +1,5 @@
-/* Writes JSON, without allocating. The caller says where objects and arrays begin and end. Pure. */
+/* Writes JSON, without allocating. The caller decides where objects and arrays begin and end.
+ * Pure. */
 #ifndef FS_BASE_JSON_H
 #define FS_BASE_JSON_H
 
@@ -6,8 +7,8 @@
 
 struct json {
     struct text text;
-    /* Takes away what is written, when `text` is full and at the end. If it is NULL, everything
-     * must fit, except that a last json_string() is shortened so that its object can be closed. */
+    /* Consumes the text when `text` is full and at the end. If it is NULL, everything must fit,
+     * except that a last json_string() is shortened so that its object can be closed. */
     void (*flush)(struct text *text);
     bool indents; /* else all is one line, and keys are written without escaping */
     bool has_members;

@@ -1,7 +1,7 @@
 /*
- * Memory for the pure part. All of it is taken from one piece at the start. Objects refer to each
- * other by slot numbers (uint32_t, 0 for none), so the same events lead to the same bytes on every
- * node.
+ * Memory for the pure part. All of it is allocated from one block at the start. Objects refer to
+ * each other by slot numbers (uint32_t, 0 for none), so the same events lead to the same bytes on
+ * every node.
  */
 #ifndef FS_BASE_MEMORY_H
 #define FS_BASE_MEMORY_H
@@ -10,9 +10,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "hash.h"
 #include "span.h"
 
-/* Gives out a piece of memory from its start. If `base` is NULL it only counts, so a layout
+/* Allocates consecutively from a block of memory. If `base` is NULL it only counts, so a layout
  * function runs once to find the size and once to place the objects. */
 struct arena {
     char *base;
@@ -50,6 +51,9 @@ static inline void *slab_at(const struct slab *slab, uint32_t slot)
     return slab->items + (size_t)slot * slab->item_bytes;
 }
 
+/* Like slab_at(), but faster, for a slab without a mirror whose items are of this type. */
+#define SLAB_ITEM(type, slab, slot) ((type *)(void *)(slab)->items + (slot))
+
 /* Doubly linked lists through items of a slab. `offset` is the position of a struct link in the
  * item. */
 struct link {
@@ -82,7 +86,7 @@ struct shared_chain {
     uint32_t before; /* 0: the first of its bucket */
 };
 
-/* A mirror takes so many heads for one item. */
+/* The number of bucket heads that a mirror treats as one item. */
 enum { INDEX_HEADS_OF_ITEM = 2 };
 
 struct index {
@@ -102,7 +106,8 @@ void index_layout_shared(struct index *index, struct arena *arena, const struct 
                          size_t offset);
 /* Removes all items. */
 void index_clear(struct index *index);
-/* Lets an empty table take so many items without growing, which costs more than adding them. */
+/* Sizes an empty table for `count` items. Growing step by step would cost more than adding the
+ * items. */
 void index_expect(struct index *index, uint64_t count);
 void index_add(struct index *index, uint64_t hash, uint32_t slot);
 void index_remove(struct index *index, uint64_t hash, uint32_t slot);
@@ -112,9 +117,6 @@ uint32_t index_next(const struct index *index, uint32_t slot);
 /* The item whose uint64_t at `key_offset` is `key`, and that was added with hash_number(key); 0:
  * there is none. */
 uint32_t index_find(const struct index *index, size_t key_offset, uint64_t key);
-
-uint64_t hash_number(uint64_t number);
-uint64_t hash_bytes(uint64_t seed, const void *data, size_t len);
 
 /* Byte strings, such as names and contents, as chains of small chunks. There is no fragmentation,
  * so whether a string fits does not depend on earlier ones. The owner keeps the head and the

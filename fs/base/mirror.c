@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "limits.h"
-#include "mutants.h"
 
 /* These numbers and the three structures below are the format of the image. */
 enum { FORMAT = 1, ARRAYS = 128, VALUES = 256, FIELDS = 768 };
@@ -47,7 +46,7 @@ struct mirror_image {
     uint64_t words[];
 };
 
-/* As undo_count: the commit under way cannot be undone. */
+/* A value of `undo_count`: the commit under way cannot be undone. */
 #define UNDO_OVERFLOW UINT64_MAX
 
 /* If more items are marked than are listed, a commit searches the bits of all arrays. */
@@ -102,7 +101,8 @@ struct mirror *mirror_init(void *memory)
 
 /* What is mirrored */
 
-/* Indexes use the same hash function. So a build with another one knows no name of the image. */
+/* Indexes use the same hash function. So a build with another hash function recognizes no name, and
+ * refuses the image. */
 static uint64_t name_of(const char *scope, const char *name)
 {
     return hash_bytes(hash_bytes(0, scope, strlen(scope)), name, strlen(name));
@@ -306,8 +306,6 @@ static inline void put_words(struct mirror *mirror, uint64_t at, const char *fro
         if (undo_count >= LIMIT_MIRROR_UNDO_WORDS) {
             store(mirror, &image->undo_count, UNDO_OVERFLOW);
         } else if (mirror->logs_undo) {
-            if (FS_MUTANT(WRITE_BEFORE_UNDO))
-                store(mirror, &image->words[at], value);
             store(mirror, &undo[2 * undo_count], at);
             store(mirror, &undo[2 * undo_count + 1], before);
             store(mirror, &image->undo_count, ++undo_count);
@@ -430,7 +428,8 @@ bool mirror_recover(struct mirror_image *image, size_t size)
     if (!has_layout(image, size) ||
         image->undo_count > ((size - sizeof *image) / 8 - layout->undo_at) / 2)
         return false;
-    /* The log stays, so a process that dies here leaves the same work to the next one. */
+    /* The undo log is not cleared, so a process that dies here leaves the same work to the next
+     * one. */
     for (uint64_t i = image->undo_count; i > 0; i--) {
         const uint64_t *undo = &image->words[layout->undo_at + 2 * (i - 1)];
         if (undo[0] >= layout->undo_at)
@@ -500,7 +499,7 @@ void mirror_load(struct mirror *mirror, const struct mirror_image *image)
     take_marked(mirror, clear_item);
     for (uint32_t i = 0; i < mirror->layout.fields_count; i++) {
         const struct field *field = &mirror->layout.fields[i];
-        /* A value that the image lacks keeps what it was at first. */
+        /* A value that the image lacks keeps its initial value. */
         if (field->array == ARRAYS && find(&image->layout, field->name))
             set_value(mirror->values[field->offset].at, field->bytes, peek(image, field->name));
     }

@@ -7,9 +7,9 @@
  * them need not know of the mirror. It must not keep a pointer to an item across a commit, and
  * nothing that is mirrored may contain a pointer.
  *
- * The image names each value and each member of an item. So another build can load it although it
- * has more members, which are then zero, or has them in another order. It refuses an image with a
- * name that it does not know.
+ * The image names each value and each member of an item. So another build can load the image even
+ * if that build orders the members differently or has more of them, which are then zero. A build
+ * refuses an image with a name that it does not know.
  */
 #ifndef FS_BASE_MIRROR_H
 #define FS_BASE_MIRROR_H
@@ -62,21 +62,24 @@ void mirror_add_constant(struct mirror *mirror, uint64_t number);
 
 /* The size of an image. Most of it is never touched. */
 size_t mirror_image_size(const struct mirror *mirror);
-/* Always with the same image, which is zeroed at first. It is valid when the first commit has
- * returned. A commit of more than LIMIT_MIRROR_UNDO_WORDS makes it invalid until it returns. */
+/* Copies all changes to the image. Each call must pass the same image, which is zeroed at first.
+ * The image is valid when the first commit has returned. A commit of more than
+ * LIMIT_MIRROR_UNDO_WORDS makes it invalid until it returns. */
 void mirror_commit(struct mirror *mirror, struct mirror_image *image);
 /* For tests: `wrote` is called after each single write to a valid image, and need not return. */
 void mirror_observe(struct mirror *mirror, void (*wrote)(void *context), void *context);
 
 /* Reading the image of another process, which has `size` bytes */
 
-/* Whether this build knows all that the image has. The other process may still be running. */
+/* Whether this build knows every name in the image. The other process may still be running. */
 bool mirror_can_load(const struct mirror *mirror, const struct mirror_image *image, size_t size);
 /* Undoes an unfinished commit. Returns false if the image is invalid or damaged. */
 bool mirror_recover(struct mirror_image *image, size_t size);
-/* After both have returned true: returns one value, or 0 if the image lacks it. */
+/* Returns one value, or 0 if the image lacks it. mirror_can_load() and mirror_recover() must have
+ * returned true. */
 uint64_t mirror_peek(const struct mirror_image *image, const char *scope, const char *name);
-/* After both have returned true, and before the first commit: replaces all that is mirrored. */
+/* Replaces all that is mirrored. Call this before the first commit, after mirror_can_load() and
+ * mirror_recover() have returned true. */
 void mirror_load(struct mirror *mirror, const struct mirror_image *image);
 
 #endif

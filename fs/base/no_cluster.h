@@ -11,6 +11,11 @@
 /* The `state` in .lockfs/status. */
 #define NO_CLUSTER_STATE "no_cluster"
 
+/* The `join` in .lockfs/status of such a machine. The key is absent if no join has begun. */
+#define JOIN_TRYING     "trying"     /* the daemon has an invitation, and no answer yet */
+#define JOIN_REFUSED    "refused"    /* its last attempt was refused, and its log says why */
+#define JOIN_UNFINISHED "unfinished" /* `lockfs join` still runs, or has failed */
+
 #define NO_CLUSTER_REASON                                                                          \
     "this machine belongs to no cluster, so it grants no locks. As root, run 'lockfs init' to "    \
     "begin a cluster, or 'lockfs join INVITATION' to join one"

@@ -93,7 +93,7 @@ void quota_give(struct quota *quota, uint32_t uid, uint32_t count)
         quota->used_by_root -= count;
         return;
     }
-    /* What he took while there was no room for him was counted with the crowd. */
+    /* Whatever the user took while `users` was full was counted in `used_by_crowd`. */
     const uint32_t own = slot ? user_at(quota, slot)->used : 0;
     const uint32_t of_own = own < count ? own : count;
     assert(quota->used_by_crowd >= count - of_own);

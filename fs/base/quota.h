@@ -1,7 +1,7 @@
 /*
  * Quotas: each user's share of a limited resource, such as open files. Pure.
  *
- * An ordinary user gets one more only while he has fewer than are free (a dynamic threshold:
+ * An ordinary user gets one more only while that user has fewer than are free (a dynamic threshold:
  * Choudhury and Hahne, IEEE/ACM Transactions on Networking, 1998). So a single greedy user gets
  * half, two get a third each, and the next user always finds some. The last sixteenth is reserved
  * for root, and does not count as free.
@@ -16,11 +16,11 @@ struct quota {
     uint32_t used;          /* by everybody */
     uint32_t used_by_root;  /* uid 0, and the node itself */
     uint32_t used_by_crowd; /* by users for whom `users` had no room; they share as one user */
-    struct slab users;      /* those who have any */
+    struct slab users;      /* the users who have any */
     struct index by_uid;
 };
 
-/* A part of the capacity that ordinary users never get. */
+/* One part in this many is reserved for root. */
 enum { QUOTA_RESERVED_PART = 16 };
 
 void quota_layout(struct quota *quota, struct arena *arena, uint32_t capacity);

@@ -35,7 +35,7 @@ static void reach_of(struct range_node *node, const struct range_node *child)
     node->any_exclusive = node->any_exclusive || child->any_exclusive;
 }
 
-/* Sums up what is below a node. */
+/* Recomputes the maxima of a node from its children. */
 static void sum_up(const struct slab *slab, enum range_tree tree, uint32_t slot)
 {
     const struct range *range = range_at(slab, slot);
@@ -65,7 +65,7 @@ static uint32_t merge(const struct slab *slab, enum range_tree tree, uint32_t le
     return right;
 }
 
-/* Parts a tree into what is before `slot`, and what is behind. */
+/* Splits a tree into the ranges before `slot` and those after it. */
 static void split(const struct slab *slab, enum range_tree tree, uint32_t root, uint32_t slot,
                   uint32_t *ret_left, uint32_t *ret_right)
 {

@@ -1,6 +1,6 @@
 /*
  * Ranges of bytes in search trees. These are treaps (Aragon and Seidel 1989) whose priorities are
- * hashes of slot numbers, and whose nodes know the last byte of their subtrees. Finding an
+ * hashes of slot numbers, and whose nodes store the last byte of their subtrees. Finding an
  * overlapping range takes a logarithmic number of steps. Which ranges are found does not depend on
  * their slots, but the order of those that begin at the same byte does.
  */

@@ -45,6 +45,12 @@ void text_number(struct text *text, uint64_t number)
     text_add(text, (struct span){digits, (size_t)(text_put_number(digits, number) - digits)});
 }
 
+void text_next_number(struct text *text, uint64_t number)
+{
+    text_string(text, " ");
+    text_number(text, number);
+}
+
 void text_seconds(struct text *text, uint64_t ms)
 {
     text_number(text, ms / 1000);
@@ -78,6 +84,27 @@ void text_field(struct text *text, struct span span)
             text_add(text, (struct span){octal, sizeof octal});
         }
     }
+}
+
+bool text_parse_field(struct span field, struct text *text)
+{
+    for (size_t i = 0; i < field.len; i++) {
+        unsigned byte = (unsigned char)field.data[i];
+        if (byte <= ' ' || text->len == text->size)
+            return false;
+        if (byte == '\\') {
+            byte = 0;
+            for (int digits = 0; digits < 3; digits++) {
+                if (++i == field.len || field.data[i] < '0' || field.data[i] > '7')
+                    return false;
+                byte = byte * 8 + (unsigned)(field.data[i] - '0');
+            }
+        }
+        if (!byte || byte > UINT8_MAX)
+            return false;
+        text->data[text->len++] = (char)byte;
+    }
+    return true;
 }
 
 static bool is_space(char c)
@@ -180,4 +207,42 @@ size_t text_utf8_length(const char *string, uint32_t *ret_character)
         return 0;
     *ret_character = character;
     return len;
+}
+
+bool text_is_control(uint32_t character)
+{
+    return character < ' ' || (character >= 0x7f && character <= 0x9f) ||
+           (character >= 0x2028 && character <= 0x202e) ||
+           (character >= 0x2066 && character <= 0x2069);
+}
+
+bool text_is_plain(struct span span)
+{
+    for (size_t at = 0; at < span.len;) {
+        char bytes[4] = {0}; /* the span need not end with a NUL */
+        uint32_t character;
+        memcpy(bytes, span.data + at, span.len - at < sizeof bytes ? span.len - at : sizeof bytes);
+        const size_t len = text_utf8_length(bytes, &character);
+        if (!len || text_is_control(character))
+            return false;
+        at += len;
+    }
+    return true;
+}
+
+bool text_from_array(const char *array, size_t size, struct span *ret_text)
+{
+    const char *end = memchr(array, '\0', size);
+    *ret_text = (struct span){array, end ? (size_t)(end - array) : 0};
+    return end && text_is_plain(*ret_text);
+}
+
+bool text_begins_with_word(struct span line, const char *word, struct span *ret_rest)
+{
+    const size_t len = strlen(word);
+    if (line.len <= len || memcmp(line.data, word, len) != 0 ||
+        (line.data[len] != ' ' && line.data[len] != '\t'))
+        return false;
+    *ret_rest = (struct span){line.data + len, line.len - len};
+    return true;
 }

@@ -18,11 +18,15 @@ void text_add(struct text *text, struct span span);
 void text_string(struct text *text, const char *string);
 void text_number(struct text *text, uint64_t number);
 
-/* The same where there is room for TEXT_NUMBER_BYTES. Returns the end of the digits. */
+/* Adds a space and a number, as the next field of a line. */
+void text_next_number(struct text *text, uint64_t number);
+
+/* Writes a number to a buffer that has room for TEXT_NUMBER_BYTES. Returns the end of the digits.
+ */
 enum { TEXT_NUMBER_BYTES = 20 };
 char *text_put_number(char *to, uint64_t number);
 
-/* The ending of a noun behind this number. */
+/* The plural ending of a noun that follows this number. */
 static inline const char *text_plural(uint64_t count)
 {
     return count == 1 ? "" : "s";
@@ -37,15 +41,29 @@ void text_micros(struct text *text, uint64_t us);
 /* Adds a name as one field of a line. Space, backslash and whatever is not printable ASCII become a
  * backslash and three octal digits, as in /proc/self/mountinfo. */
 void text_field(struct text *text, struct span span);
+/* Reverses text_field(). False if `field` is no such field, has a NUL, or does not fit. */
+bool text_parse_field(struct span field, struct text *text);
 
 /* The bytes of the first character of `string`. 0 if it is no UTF-8: an overlong form, a surrogate,
  * or beyond the last character. */
 size_t text_utf8_length(const char *string, uint32_t *ret_character);
 
-/* Whether both are the same. */
+/* Whether a character can move the cursor, command a terminal, or reorder the text around it. */
+bool text_is_control(uint32_t character);
+
+/* Whether a text is UTF-8 without control characters. All texts of lockfs.h must be. */
+bool text_is_plain(struct span span);
+
+/* Finds the text in an array of `size` bytes. False unless it ends with a NUL and is plain. */
+bool text_from_array(const char *array, size_t size, struct span *ret_text);
+
+/* Whether a span has the same bytes as a string. */
 bool text_equals(struct span span, const char *string);
 
-/* Without white space at its ends. */
+/* Whether a line begins with this word and a blank. `ret_rest` is the rest from the blank on. */
+bool text_begins_with_word(struct span line, const char *word, struct span *ret_rest);
+
+/* Returns the span without white space at its ends. */
 struct span text_trim(struct span span);
 
 /* A duration as people write it: 500ms, 10s, 2.5m, 2h, 1d; without a unit in seconds. False if it

@@ -1,6 +1,7 @@
-/* What the daemon is told on its command line, and in its configuration file. See config.h. */
+/* The options of the daemon, from its command line and its configuration files. See config.h. */
 #include "config.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <getopt.h>
 #include <inttypes.h>
@@ -11,130 +12,191 @@
 #include <unistd.h>
 
 #include "config_file.h"
+#include "fs/base/defaults.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"
 #include "fs/net/peer_address.h"
 #include "fs/os/mounts.h"
 
-static const char help[] =
-    "Usage: lockfsd [options] MOUNT\n"
-    "       lockfsd --reload PID\n"
-    "       lockfsd --remove-guard MOUNT\n"
-    "Serves locks as files in the empty directory MOUNT. For a cluster of several\n"
-    "machines see lockfs(7).\n"
-    "\n"
-    "      --config FILE            read options from FILE, one a line: 'ttl 20'\n"
-    "      --data DIR               the data directory, not below MOUNT (default:\n"
-    "                               /var/lib/lockfs for root, else\n"
-    "                               $XDG_STATE_HOME/lockfs or ~/.local/state/lockfs)\n"
-    "      --join INVITATION        join the cluster where 'lockfs member add' has\n"
-    "                               printed this; '-' reads it from standard input\n"
-    "      --wait-for-cluster       begin no cluster: refuse every lock until\n"
-    "                               'lockfs init' or 'lockfs join' has succeeded\n"
-    "      --prepare STEP           do a step of those two commands, and exit\n"
-    "      --listen ADDR:PORT       where other nodes connect (default: none while\n"
-    "                               this node is alone, then 0.0.0.0:7101)\n"
-    "      --address ADDR:PORT      where they reach that port, if NAT is in the way\n"
-    "      --ttl TIME               end the claims of a node silent for this: ten\n"
-    "                               times --election-ms to 1h (default 10s)\n"
-    "      --election-ms N          replace a leader silent for this (default 500)\n"
-    "      --heartbeat-ms N         interval of a leader's messages, less than half\n"
-    "                               of --election-ms (default 100)\n"
-    "      --max-drift PERCENT      difference in the rates of clocks (default 5)\n"
-    "      --op-timeout TIME        longest wait for other nodes (default 5s)\n"
-    "      --drain-timeout TIME     longest wait for claims at SIGTERM (default 30s)\n"
-    "      --snapshot-log-bytes N   snapshot after so much log (default 67108864)\n"
-    "      --metrics-listen PORT    HTTP port of /metrics and /healthz, or ADDR:PORT\n"
-    "      --restore FILE           begin a new cluster from a backup\n"
-    "      --recover                go on alone when the majority is lost for good\n"
-    "      --others-stopped         with these two: grant at once, not in an hour\n"
-    "      --ignore-clock           and go on if the data are ahead of the clock\n"
-    "      --log-format text|json   the form of messages (default text)\n"
-    "      --unguarded              work without the guard, which needs root: while\n"
-    "                               lockfsd is not running, locks are silently local\n"
-    "      --remove-guard           remove the guard from MOUNT, and exit\n"
-    "      --reload PID             upgrade that daemon, and reread its options\n"
-    "      --alone                  no supervisor: a crash ends this machine's locks\n"
-    "  -f, --foreground             stay in the foreground, with messages on stderr\n"
-    "  -h, --help                   print this, and exit\n"
-    "      --version                print the version, and exit\n"
-    "\n"
-    "A TIME is 500ms, 10s, 5m, 2h or 1d. Exit status: 0 stopped by a signal,\n"
-    "64 wrong usage, 69 could not start, 70 something has failed, 71 cannot write,\n"
-    "78 no longer a member.\n";
+/* The variable in which a daemon passes its invitation to its next program. */
+#define HANDOVER "LOCKFSD_HANDOVER_INVITATION"
+
+/* How the value of an option is parsed. */
+enum value_kind {
+    KIND_NONE, /* nothing is stored */
+    KIND_FLAG,
+    KIND_COUNT,         /* a whole number of `unit` */
+    KIND_DURATION,      /* stored in milliseconds; a bare number means seconds */
+    KIND_MILLISECONDS,  /* the same, but a bare number means milliseconds */
+    KIND_PERCENT,       /* stored in permille */
+    KIND_NAME,          /* letters, digits and ._- */
+    KIND_FILE,          /* stored as it is given */
+    KIND_DIRECTORY,     /* stored as a real path */
+    KIND_NODE_ADDRESS,  /* HOST:PORT, to which other nodes connect */
+    KIND_LOCAL_ADDRESS, /* HOST:PORT, or a port of the loopback interface */
+    /* Each of these belongs to one option. */
+    KIND_MOUNT_POINT,
+    KIND_JOIN,
+    KIND_JOIN_FILE,
+    KIND_STEP,
+    KIND_LOG_FORMAT,
+};
+
+struct option_row {
+    const char *name;
+    const char *value; /* what --help calls the value; NULL: the option takes none */
+    const char *help;  /* lines of at most 48 characters */
+    const char *unit;
+    size_t offset; /* of the member of struct config that stores the value */
+    size_t size;   /* of that member, if it is a string */
+    enum value_kind kind;
+    uint32_t min;
+    uint32_t max;
+    uint32_t initial;
+    enum config_named setting; /* not 0: this is a setting of the whole cluster */
+    enum config_action action; /* not 0: config_parse() returns this at once */
+    bool is_command_line_only;
+    char letter;
+};
+
+/* clang-format off */
+/* The compiler refuses a member of the wrong type. */
+#define MEMBER(name) (((struct config *)0)->name)
+#define FLAG(name) .kind = KIND_FLAG, \
+    .offset = _Generic(MEMBER(name), bool: offsetof(struct config, name))
+#define NUMBER(how, name) .kind = (how), \
+    .offset = _Generic(MEMBER(name), uint32_t: offsetof(struct config, name))
+#define TEXT(how, name) .kind = (how), .size = sizeof MEMBER(name), \
+    .offset = _Generic(MEMBER(name), char *: offsetof(struct config, name))
+/* Names three constants of config.h. */
+#define RANGE(prefix) .min = prefix##_MIN, .max = prefix##_MAX, .initial = prefix##_DEFAULT
+
+/* All options, in the order of --help. */
+static const struct option_row rows[] = {
+    {"config", "FILE", .kind = KIND_NONE, .is_command_line_only = true,
+     .help = "options from FILE and conf.d/*.conf: 'ttl 20'"},
+    {"mount", "DIR", TEXT(KIND_MOUNT_POINT, mount_point),
+     .help = "MOUNT as an option (" DEFAULT_MOUNT " with --config)"},
+    {"no-mount", NULL, FLAG(no_mount),
+     .help = "only vote, as the third of two machines"},
+    {"data", "DIR", TEXT(KIND_DIRECTORY, data),
+     .help = "the data directory (default: /var/lib/lockfs for\n"
+             "root, else lockfs in $XDG_STATE_HOME)"},
+    {"name", "NAME", TEXT(KIND_NAME, name),
+     .help = "of a new machine (default: its host name)"},
+    {"zone", "NAME", TEXT(KIND_NAME, zone),
+     .help = "its rack or site; votes are spread over zones"},
+    {"join", "INVITATION", .kind = KIND_JOIN,
+     .help = "join the cluster where 'lockfs member add' has\n"
+             "printed this; '-' reads it from standard input"},
+    {"join-file", "FILE", TEXT(KIND_JOIN_FILE, join_file),
+     .help = "the same from FILE; or set " INVITATION_VARIABLE},
+    {"wait-for-cluster", NULL, FLAG(waits_for_cluster),
+     .help = "begin no cluster: refuse every lock until\n"
+             "'lockfs init' or 'lockfs join' has succeeded"},
+    {"prepare", "STEP", .kind = KIND_STEP, .is_command_line_only = true,
+     .help = "do a step of those two commands, and exit"},
+    {"listen", "ADDR:PORT", TEXT(KIND_NODE_ADDRESS, cluster.listen),
+     .help = "where others connect (default: none while this\n"
+             "machine is alone, then 0.0.0.0:7101)"},
+    {"address", "ADDR:PORT", TEXT(KIND_NODE_ADDRESS, cluster.address),
+     .help = "where they reach that port, if NAT is in the way"},
+    {"ttl", "TIME", NUMBER(KIND_DURATION, cluster.settings.ttl_ms),
+     RANGE(CONFIG_TTL_MS), .setting = CONFIG_NAMED_TTL,
+     .help = "the length of a lease: from ten\n"
+             "times --election-ms to 1h (default 10s)"},
+    {"election-ms", "N", NUMBER(KIND_MILLISECONDS, cluster.settings.election_ms),
+     RANGE(CONFIG_ELECTION_MS), .setting = CONFIG_NAMED_ELECTION,
+     .help = "replace a leader silent for this (default 500)"},
+    {"heartbeat-ms", "N", NUMBER(KIND_MILLISECONDS, cluster.settings.heartbeat_ms),
+     RANGE(CONFIG_HEARTBEAT_MS), .setting = CONFIG_NAMED_HEARTBEAT,
+     .help = "interval of a leader's messages (default 100)"},
+    {"max-drift", "PERCENT", NUMBER(KIND_PERCENT, cluster.settings.max_drift_permille),
+     RANGE(CONFIG_MAX_DRIFT_PERMILLE), .setting = CONFIG_NAMED_MAX_DRIFT,
+     .help = "difference in the rates of clocks (default 5)"},
+    {"op-timeout", "TIME", NUMBER(KIND_DURATION, op_timeout_ms), RANGE(CONFIG_OP_TIMEOUT_MS),
+     .help = "longest wait for a majority (default 5s)"},
+    {"drain-timeout", "TIME", NUMBER(KIND_DURATION, drain_timeout_ms),
+     RANGE(CONFIG_DRAIN_TIMEOUT_MS),
+     .help = "longest wait for locks at SIGTERM (default 30s)"},
+    {"snapshot-log-bytes", "N", NUMBER(KIND_COUNT, snapshot_log_bytes), .unit = "bytes",
+     RANGE(CONFIG_SNAPSHOT_LOG_BYTES),
+     .help = "snapshot after so much log (default 67108864)"},
+    {"metrics-listen", "PORT", TEXT(KIND_LOCAL_ADDRESS, metrics_listen),
+     .help = "HTTP port of /metrics and /healthz, or ADDR:PORT"},
+    {"restore", "FILE", TEXT(KIND_FILE, restore), .is_command_line_only = true,
+     .help = "begin a new cluster from a backup"},
+    {"recover", NULL, FLAG(recover), .is_command_line_only = true,
+     .help = "go on alone when the majority is lost for good"},
+    {"others-stopped", NULL, FLAG(others_stopped), .is_command_line_only = true,
+     .help = "with these two: grant at once, not in an hour"},
+    {"ignore-clock", NULL, FLAG(ignores_clock), .is_command_line_only = true,
+     .help = "and go on if the data are ahead of the clock"},
+    {"log-format", "text|json", .kind = KIND_LOG_FORMAT,
+     .help = "the form of messages (default text)"},
+    {"unguarded", NULL, FLAG(unguarded),
+     .help = "work without the guard, which needs root: while\n"
+             "lockfsd is not running, locks are silently local"},
+    {"remove-guard", NULL, FLAG(removes_guard), .is_command_line_only = true,
+     .help = "remove the guard from MOUNT, and exit"},
+    {"reload", "PID", NUMBER(KIND_COUNT, reload_pid), .unit = "a process", .min = 1,
+     .max = INT32_MAX, .action = CONFIG_RELOAD, .is_command_line_only = true,
+     .help = "upgrade that daemon, and reread its options"},
+    {"alone", NULL, FLAG(alone),
+     .help = "no supervisor: a crash ends this machine's locks"},
+    {"foreground", NULL, .letter = 'f', FLAG(foreground),
+     .help = "stay in the foreground, with messages on stderr"},
+    {"help", NULL, .letter = 'h', .action = CONFIG_HELP, .is_command_line_only = true,
+     .help = "print this, and exit"},
+    {"version", NULL, .action = CONFIG_VERSION, .is_command_line_only = true,
+     .help = "print the version, and exit"},
+};
+/* clang-format on */
+
+enum {
+    ROWS = sizeof rows / sizeof *rows,
+    FIRST_CODE = UCHAR_MAX + 1, /* getopt_long() returns this for rows[0], unless it has a letter */
+    HELP_COLUMN = 31,
+};
+
+static void add_help(struct text *text, const struct option_row *row)
+{
+    char usage[64];
+    const char letter[] = {'-', row->letter, ',', '\0'};
+
+    snprintf(usage, sizeof usage, "%5s --%s %s", row->letter ? letter : "", row->name,
+             row->value ? row->value : "");
+    for (const char *line = row->help; *line; usage[0] = '\0') {
+        char whole[128];
+        const int len = (int)strcspn(line, "\n");
+        snprintf(whole, sizeof whole, "%-*s%.*s\n", HELP_COLUMN, usage, len, line);
+        text_string(text, whole);
+        line += len + (line[len] == '\n');
+    }
+}
 
 const char *config_help(void)
 {
-    return help;
+    static char buffer[8192];
+    struct text text = {.data = buffer, .size = sizeof buffer - 1};
+
+    text_string(
+        &text,
+        "Usage: lockfsd [options] MOUNT\n"
+        "Serves locks as files in the empty directory MOUNT. For clusters see lockfs(7).\n\n");
+    for (const struct option_row *row = rows; row < rows + ROWS; row++)
+        add_help(&text, row);
+    text_string(&text,
+                "\nA TIME is 500ms, 10s, 5m, 2h or 1d. Exit status: 0 stopped by a signal,\n"
+                "64 wrong usage, 69 could not start, 70 something has failed, 71 cannot write,\n"
+                "78 no longer in its cluster.\n");
+    return buffer;
 }
 
 const char *config_version(void)
 {
     return "lockfsd " LOCKFS_VERSION "\n";
 }
-
-/* Options without a letter have numbers that no letter has. */
-enum option_code {
-    OPTION_CONFIG = 256,
-    OPTION_DATA,
-    OPTION_LISTEN,
-    OPTION_ADDRESS,
-    OPTION_JOIN,
-    OPTION_WAIT_FOR_CLUSTER,
-    OPTION_PREPARE,
-    OPTION_TTL,
-    OPTION_ELECTION,
-    OPTION_HEARTBEAT,
-    OPTION_MAX_DRIFT,
-    OPTION_OP_TIMEOUT,
-    OPTION_DRAIN_TIMEOUT,
-    OPTION_SNAPSHOT_LOG_BYTES,
-    OPTION_METRICS_LISTEN,
-    OPTION_RESTORE,
-    OPTION_RECOVER,
-    OPTION_OTHERS_STOPPED,
-    OPTION_IGNORE_CLOCK,
-    OPTION_LOG_FORMAT,
-    OPTION_UNGUARDED,
-    OPTION_REMOVE_GUARD,
-    OPTION_RELOAD,
-    OPTION_ALONE,
-    OPTION_VERSION,
-    OPTION_INVALID_LINE, /* of the file; the complaint is written */
-    OPTION_FOREGROUND = 'f',
-    OPTION_HELP = 'h',
-};
-
-static const struct option options[] = {
-    {"config", required_argument, NULL, OPTION_CONFIG},
-    {"data", required_argument, NULL, OPTION_DATA},
-    {"listen", required_argument, NULL, OPTION_LISTEN},
-    {"address", required_argument, NULL, OPTION_ADDRESS},
-    {"join", required_argument, NULL, OPTION_JOIN},
-    {"wait-for-cluster", no_argument, NULL, OPTION_WAIT_FOR_CLUSTER},
-    {"prepare", required_argument, NULL, OPTION_PREPARE},
-    {"ttl", required_argument, NULL, OPTION_TTL},
-    {"election-ms", required_argument, NULL, OPTION_ELECTION},
-    {"heartbeat-ms", required_argument, NULL, OPTION_HEARTBEAT},
-    {"max-drift", required_argument, NULL, OPTION_MAX_DRIFT},
-    {"op-timeout", required_argument, NULL, OPTION_OP_TIMEOUT},
-    {"drain-timeout", required_argument, NULL, OPTION_DRAIN_TIMEOUT},
-    {"snapshot-log-bytes", required_argument, NULL, OPTION_SNAPSHOT_LOG_BYTES},
-    {"metrics-listen", required_argument, NULL, OPTION_METRICS_LISTEN},
-    {"restore", required_argument, NULL, OPTION_RESTORE},
-    {"recover", no_argument, NULL, OPTION_RECOVER},
-    {"others-stopped", no_argument, NULL, OPTION_OTHERS_STOPPED},
-    {"ignore-clock", no_argument, NULL, OPTION_IGNORE_CLOCK},
-    {"log-format", required_argument, NULL, OPTION_LOG_FORMAT},
-    {"unguarded", no_argument, NULL, OPTION_UNGUARDED},
-    {"remove-guard", no_argument, NULL, OPTION_REMOVE_GUARD},
-    {"reload", required_argument, NULL, OPTION_RELOAD},
-    {"alone", no_argument, NULL, OPTION_ALONE},
-    {"version", no_argument, NULL, OPTION_VERSION},
-    {"foreground", no_argument, NULL, OPTION_FOREGROUND},
-    {"help", no_argument, NULL, OPTION_HELP},
-    {NULL, 0, NULL, 0},
-};
 
 struct problem {
     char *message;
@@ -153,532 +215,104 @@ __attribute__((format(printf, 2, 3))) static bool complain(const struct problem 
     return false;
 }
 
-/* Options come from the lines of a file first, and then from the command line, which thus wins. */
-struct source {
-    const char *path; /* of the file; NULL: there is none, or all of it is read */
-    struct config_file lines;
-};
+/* Values */
 
-static bool open_source(int argc, char *argv[], struct source *source,
-                        const struct problem *problem);
-static int next_option(struct source *source, int argc, char *argv[],
-                       const struct problem *problem);
-static void close_source(struct source *source, bool fine, const struct problem *problem);
-static void complain_option(const struct problem *problem, int code, const char *argument);
-static bool set_duration(const char *option, const char *text, uint32_t min_ms, uint32_t max_ms,
-                         uint32_t *ret_ms, const struct problem *problem);
-static bool set_number(const char *option, const char *unit, const char *text, uint32_t min,
-                       uint32_t max, uint32_t *ret_number, const struct problem *problem);
-static bool set_milliseconds(const char *option, const char *text, uint32_t min, uint32_t max,
-                             uint32_t *ret_ms, const struct problem *problem);
-static bool set_max_drift(const char *text, uint32_t *ret_permille, const struct problem *problem);
-static bool set_node_address(const char *option, const char *text, char *ret_address,
-                             const struct problem *problem);
-static bool set_join(char *text, struct config *config, const struct problem *problem);
-static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem);
-static bool set_metrics_listen(const char *text, char *ret_address, const struct problem *problem);
-static bool check_cluster(const struct config *config, const struct problem *problem);
-static bool set_mount_point(const char *const *arguments, int count, struct config *config,
-                            const struct problem *problem);
-static bool set_data(const char *data, struct config *config, const struct problem *problem);
-static bool check_data(struct config *config, const struct problem *problem);
-
-enum config_action config_parse(int argc, char *argv[], struct config *ret_config, char *message,
-                                size_t message_size)
-{
-    const struct problem problem = {message, message_size};
-    struct config config = {
-        .cluster.settings = {CONFIG_TTL_MS_DEFAULT, CONFIG_ELECTION_MS_DEFAULT,
-                             CONFIG_HEARTBEAT_MS_DEFAULT, CONFIG_MAX_DRIFT_PERMILLE_DEFAULT},
-        .op_timeout_ms = CONFIG_OP_TIMEOUT_MS_DEFAULT,
-        .drain_timeout_ms = CONFIG_DRAIN_TIMEOUT_MS_DEFAULT,
-        .snapshot_log_bytes = LIMIT_SNAPSHOT_LOG_BYTES,
-    };
-    struct cluster_settings *settings = &config.cluster.settings;
-    struct source source = {.path = NULL};
-    bool remove_guard = false;
-    bool fine = open_source(argc, argv, &source, &problem);
-    int code;
-
-    while (fine && (code = next_option(&source, argc, argv, &problem)) != -1) {
-        switch (code) {
-        case OPTION_CONFIG: /* it is read already */
-            break;
-        case OPTION_DATA:
-            fine = set_data(optarg, &config, &problem);
-            break;
-        case OPTION_LISTEN:
-            fine = set_node_address("--listen", optarg, config.cluster.listen, &problem);
-            break;
-        case OPTION_ADDRESS:
-            fine = set_node_address("--address", optarg, config.cluster.address, &problem);
-            break;
-        case OPTION_JOIN:
-            fine = set_join(optarg, &config, &problem);
-            break;
-        case OPTION_WAIT_FOR_CLUSTER:
-            config.waits_for_cluster = true;
-            break;
-        case OPTION_PREPARE:
-            fine = set_step(optarg, &config.prepare, &problem);
-            break;
-        case OPTION_TTL:
-            fine = set_duration("--ttl", optarg, CONFIG_TTL_MS_MIN, CONFIG_TTL_MS_MAX,
-                                &settings->ttl_ms, &problem);
-            config.named |= CONFIG_NAMED_TTL;
-            break;
-        case OPTION_ELECTION:
-            fine = set_milliseconds("--election-ms", optarg, CONFIG_ELECTION_MS_MIN,
-                                    CONFIG_ELECTION_MS_MAX, &settings->election_ms, &problem);
-            config.named |= CONFIG_NAMED_ELECTION;
-            break;
-        case OPTION_HEARTBEAT:
-            fine = set_milliseconds("--heartbeat-ms", optarg, CONFIG_HEARTBEAT_MS_MIN,
-                                    CONFIG_ELECTION_MS_MAX, &settings->heartbeat_ms, &problem);
-            config.named |= CONFIG_NAMED_HEARTBEAT;
-            break;
-        case OPTION_MAX_DRIFT:
-            fine = set_max_drift(optarg, &settings->max_drift_permille, &problem);
-            config.named |= CONFIG_NAMED_MAX_DRIFT;
-            break;
-        case OPTION_OP_TIMEOUT:
-            fine = set_duration("--op-timeout", optarg, CONFIG_OP_TIMEOUT_MS_MIN,
-                                CONFIG_OP_TIMEOUT_MS_MAX, &config.op_timeout_ms, &problem);
-            break;
-        case OPTION_DRAIN_TIMEOUT:
-            fine = set_duration("--drain-timeout", optarg, CONFIG_DRAIN_TIMEOUT_MS_MIN,
-                                CONFIG_DRAIN_TIMEOUT_MS_MAX, &config.drain_timeout_ms, &problem);
-            break;
-        case OPTION_SNAPSHOT_LOG_BYTES:
-            fine =
-                set_number("--snapshot-log-bytes", "bytes", optarg, CONFIG_SNAPSHOT_LOG_BYTES_MIN,
-                           CONFIG_SNAPSHOT_LOG_BYTES_MAX, &config.snapshot_log_bytes, &problem);
-            break;
-        case OPTION_METRICS_LISTEN:
-            fine = set_metrics_listen(optarg, config.metrics_listen, &problem);
-            break;
-        case OPTION_RESTORE:
-            if (!*optarg || snprintf(config.restore, PATH_MAX, "%s", optarg) >= PATH_MAX)
-                fine = complain(&problem, "--restore needs the name of a file");
-            break;
-        case OPTION_RECOVER:
-            config.recover = true;
-            break;
-        case OPTION_OTHERS_STOPPED:
-            config.others_stopped = true;
-            break;
-        case OPTION_IGNORE_CLOCK:
-            config.ignores_clock = true;
-            break;
-        case OPTION_LOG_FORMAT:
-            config.log_format = strcmp(optarg, "json") == 0 ? REPORT_JSON : REPORT_TEXT;
-            fine = config.log_format == REPORT_JSON || strcmp(optarg, "text") == 0 ||
-                   complain(&problem, "--log-format: '%s' is neither text nor json", optarg);
-            break;
-        case OPTION_UNGUARDED:
-            config.unguarded = true;
-            break;
-        case OPTION_REMOVE_GUARD:
-            remove_guard = true;
-            break;
-        case OPTION_RELOAD:
-            return set_number("--reload", "a process", optarg, 1, INT32_MAX,
-                              &ret_config->reload_pid, &problem)
-                       ? CONFIG_RELOAD
-                       : CONFIG_USAGE_ERROR;
-        case OPTION_ALONE:
-            config.alone = true;
-            break;
-        case OPTION_FOREGROUND:
-            config.foreground = true;
-            break;
-        case OPTION_HELP:
-            return CONFIG_HELP;
-        case OPTION_VERSION:
-            return CONFIG_VERSION;
-        case OPTION_INVALID_LINE:
-            fine = false;
-            break;
-        default:
-            complain_option(&problem, code, argv[optind - 1]);
-            fine = false;
-            break;
-        }
-    }
-    close_source(&source, fine, &problem);
-    if (fine && remove_guard && config.unguarded)
-        fine = complain(&problem, "--remove-guard and --unguarded do not go together");
-    if (fine && config.restore[0] && config.recover)
-        fine = complain(&problem, "--restore and --recover do not go together");
-    if (fine && config.joins && (config.restore[0] || config.recover))
-        fine = complain(&problem, "--restore and --recover begin a new cluster: leave --join out");
-    if (fine && config.prepare && (config.joins || config.restore[0] || config.recover))
-        fine = complain(&problem, "'lockfs init' and 'lockfs join' are not for a lockfsd that has "
-                                  "the option --join, --restore or --recover");
-    config.joins |= config.prepare == CONFIG_STEP_LEAVE || config.prepare == CONFIG_STEP_JOIN;
-    if (fine && (config.others_stopped || config.ignores_clock) && !config.restore[0] &&
-        !config.recover)
-        fine = complain(&problem,
-                        "--others-stopped and --ignore-clock are for --restore and --recover");
-    if (fine && !remove_guard)
-        fine = check_cluster(&config, &problem);
-    if (fine)
-        fine =
-            set_mount_point((const char *const *)argv + optind, argc - optind, &config, &problem);
-    if (fine && !remove_guard)
-        fine = check_data(&config, &problem);
-    if (!fine)
-        return CONFIG_USAGE_ERROR;
-    *ret_config = config;
-    return remove_guard ? CONFIG_REMOVE_GUARD : CONFIG_RUN;
-}
-
-static void begin_command_line(void)
-{
-    optind = 0; /* glibc: begin anew, with all that it remembers */
-    opterr = 0;
-}
-
-static bool open_source(int argc, char *argv[], struct source *source,
-                        const struct problem *problem)
-{
-    int code;
-
-    begin_command_line();
-    while ((code = getopt_long(argc, argv, ":fh", options, NULL)) != -1 && code != '?' &&
-           code != ':' && code != OPTION_HELP && code != OPTION_VERSION)
-        if (code == OPTION_CONFIG)
-            source->path = optarg;
-    begin_command_line();
-    if (!source->path)
-        return true;
-    source->lines.file = fopen(source->path, "re");
-    if (source->lines.file)
-        return true;
-    complain(problem, "--config: %s: %s", strerror(errno), source->path);
-    source->path = NULL;
-    return false;
-}
-
-static int next_line(struct source *source, const struct problem *problem);
-
-static int next_option(struct source *source, int argc, char *argv[], const struct problem *problem)
-{
-    const int code = source->path ? next_line(source, problem) : -1;
-    return code != -1 ? code : getopt_long(argc, argv, ":fh", options, NULL);
-}
-
-/* Returns the code of the next option in the file, or -1 at its end. */
-static int next_line(struct source *source, const struct problem *problem)
-{
-    const struct option *option = options;
-    const char *name;
-
-    const int got = config_file_next(&source->lines, &name, &optarg);
-    if (got == 0) {
-        close_source(source, true, problem);
-        return -1;
-    }
-    if (got < 0) {
-        complain(problem, "%s", got == -E2BIG ? "this line is too long" : strerror(-got));
-        return OPTION_INVALID_LINE;
-    }
-    while (option->name && strcmp(option->name, name) != 0)
-        option++;
-    switch (option->val) {
-    case 0:
-        complain(problem, "there is no option '%s'", name);
-        return OPTION_INVALID_LINE;
-    case OPTION_CONFIG:
-    case OPTION_REMOVE_GUARD:
-    case OPTION_RELOAD:
-    case OPTION_PREPARE:
-    case OPTION_VERSION:
-    case OPTION_RESTORE:
-    case OPTION_RECOVER:
-    case OPTION_OTHERS_STOPPED:
-    case OPTION_IGNORE_CLOCK:
-    case OPTION_HELP:
-        complain(problem, "'%s' is for the command line only", name);
-        return OPTION_INVALID_LINE;
-    default:
-        if (!optarg == !option->has_arg)
-            return option->val;
-        complain(problem, "'%s' %s", name, optarg ? "takes no value" : "needs a value");
-        return OPTION_INVALID_LINE;
-    }
-}
-
-/* Closes the file. After an error, puts the file's name and line number before the message. */
-static void close_source(struct source *source, bool fine, const struct problem *problem)
-{
-    char complaint[512];
-
-    if (!source->path)
-        return;
-    if (!fine) {
-        snprintf(complaint, sizeof complaint, "%s", problem->message);
-        complain(problem, "%s:%u: %s", source->path, source->lines.line, complaint);
-    }
-    fclose(source->lines.file);
-    source->path = NULL;
-}
-
-static void complain_option(const struct problem *problem, int code, const char *argument)
-{
-    if (code == ':')
-        complain(problem, "option '%s' needs a value", argument);
-    else if (optopt > UCHAR_MAX || optopt == OPTION_FOREGROUND || optopt == OPTION_HELP)
-        complain(problem, "option '%s' takes no value", argument);
-    else if (optopt != 0)
-        complain(problem, "unknown option '-%c'", optopt);
-    else
-        complain(problem, "unknown option '%s'", argument);
-}
-
-static bool set_duration(const char *option, const char *text, uint32_t min_ms, uint32_t max_ms,
-                         uint32_t *ret_ms, const struct problem *problem)
+static bool set_duration(const struct option_row *row, const char *text, uint32_t *ret_ms,
+                         const struct problem *problem)
 {
     uint64_t ms;
 
     if (!text_parse_duration((struct span){text, strlen(text)}, &ms))
-        return complain(problem, "%s: '%s' is not a duration, such as 10s, 500ms or 2h", option,
-                        text);
-    if (ms < min_ms || ms > max_ms)
-        return complain(problem, "%s: %s is out of range: %g to %g seconds", option, text,
-                        min_ms / 1000.0, max_ms / 1000.0);
+        return complain(problem, "--%s: '%s' is not a duration, such as 10s, 500ms or 2h",
+                        row->name, text);
+    if (ms < row->min || ms > row->max)
+        return complain(problem, "--%s: %s is out of range: %g to %g seconds", row->name, text,
+                        row->min / 1000.0, row->max / 1000.0);
     *ret_ms = (uint32_t)ms;
     return true;
 }
 
-static bool set_number(const char *option, const char *unit, const char *text, uint32_t min,
-                       uint32_t max, uint32_t *ret_number, const struct problem *problem)
+static bool set_count(const struct option_row *row, const char *unit, const char *text,
+                      uint32_t *ret_number, const struct problem *problem)
 {
     size_t len = strspn(text, "0123456789");
 
     if (len == 0 || len > 15 || text[len] != '\0')
-        return complain(problem, "%s: '%s' is not a number of %s, such as 1000", option, text,
+        return complain(problem, "--%s: '%s' is not a number of %s, such as 1000", row->name, text,
                         unit);
     uint64_t number = strtoull(text, NULL, 10);
-    if (number < min || number > max)
-        return complain(problem, "%s: %s is out of range: %u to %u %s", option, text, min, max,
-                        unit);
+    if (number < row->min || number > row->max)
+        return complain(problem, "--%s: %s is out of range: %u to %u %s", row->name, text, row->min,
+                        row->max, unit);
     *ret_number = (uint32_t)number;
     return true;
 }
 
-/* A duration in which a number without a unit counts milliseconds. */
-static bool set_milliseconds(const char *option, const char *text, uint32_t min, uint32_t max,
-                             uint32_t *ret_ms, const struct problem *problem)
-{
-    if (strpbrk(text, "smhd") != NULL)
-        return set_duration(option, text, min, max, ret_ms, problem);
-    return set_number(option, "milliseconds", text, min, max, ret_ms, problem);
-}
-
-static bool set_max_drift(const char *text, uint32_t *ret_permille, const struct problem *problem)
+static bool set_percent(const struct option_row *row, const char *text, uint32_t *ret_permille,
+                        const struct problem *problem)
 {
     uint64_t thousandths;
 
     if (!text_parse_decimal((struct span){text, strlen(text)}, &thousandths) ||
-        thousandths % 100 != 0 || thousandths / 100 > CONFIG_MAX_DRIFT_PERMILLE_MAX)
-        return complain(problem, "--max-drift: '%s' is not a percentage up to %d, such as 5 or 0.5",
-                        text, CONFIG_MAX_DRIFT_PERMILLE_MAX / 10);
+        thousandths % 100 != 0 || thousandths / 100 < row->min || thousandths / 100 > row->max)
+        return complain(problem, "--%s: '%s' is not a percentage up to %u, such as 5 or 0.5",
+                        row->name, text, row->max / 10);
     *ret_permille = (uint32_t)(thousandths / 100);
     return true;
 }
 
-/* The cluster */
-
-static bool set_address(const char *option, const char *text, size_t len, char *ret_address,
-                        const struct problem *problem)
+static bool set_name(const struct option_row *row, const char *text, char *ret_name,
+                     const struct problem *problem)
 {
-    char address[CLUSTER_ADDRESS_BYTES];
-    char why[256];
-    struct peer_address parsed;
+    static const char plain[] = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789._-";
+    const size_t len = strlen(text);
 
-    if (len >= sizeof address)
-        return complain(problem, "%s: an address has at most %zu characters", option,
-                        sizeof address - 1);
-    memcpy(address, text, len);
-    address[len] = '\0';
-    if (peer_address_parse(address, &parsed, why, sizeof why) != 0)
-        return complain(problem, "%s: %s", option, why);
-    strcpy(ret_address, address);
+    if (!len || len >= row->size || strspn(text, plain) != len || text[0] == '-')
+        return complain(problem, "--%s: '%s' is not a name of up to %zu letters, digits and ._-",
+                        row->name, text, row->size - 1);
+    strcpy(ret_name, text);
     return true;
 }
 
-/* A bare port means the loopback interface, so metrics are public only if the operator says so. */
-static bool set_metrics_listen(const char *text, char *ret_address, const struct problem *problem)
+/* `host` is put before `text`. */
+static bool set_address(const struct option_row *row, const char *host, const char *text,
+                        char *ret_address, const struct problem *problem)
 {
-    char address[CLUSTER_ADDRESS_BYTES];
-    const bool is_port = *text && strspn(text, "0123456789") == strlen(text);
-    const int len = snprintf(address, sizeof address, "%s%s", is_port ? "127.0.0.1:" : "", text);
-    return set_address("--metrics-listen", address, (size_t)len, ret_address, problem);
+    char why[256];
+    struct peer_address parsed;
+
+    if ((size_t)snprintf(ret_address, row->size, "%s%s", host, text) >= row->size)
+        return complain(problem, "--%s: an address has at most %zu characters", row->name,
+                        row->size - 1);
+    if (peer_address_parse(ret_address, &parsed, why, sizeof why) != 0)
+        return complain(problem, "--%s: %s", row->name, why);
+    return true;
 }
 
-static bool set_node_address(const char *option, const char *text, char *ret_address,
+/* A bare port means the loopback interface, so a service is public only if the operator names a
+ * host. */
+static bool set_local_address(const struct option_row *row, const char *text, char *ret_address,
+                              const struct problem *problem)
+{
+    const bool is_port = *text && strspn(text, "0123456789") == strlen(text);
+    return set_address(row, is_port ? "127.0.0.1:" : "", text, ret_address, problem);
+}
+
+static bool set_node_address(const struct option_row *row, const char *text, char *ret_address,
                              const struct problem *problem)
 {
     struct peer_address parsed;
 
     if (peer_address_parse(text, &parsed, NULL, 0) == 0 && !parsed.port)
-        return complain(problem, "%s: other nodes cannot connect to port 0", option);
-    return set_address(option, text, strlen(text), ret_address, problem);
+        return complain(problem, "--%s: other nodes cannot connect to port 0", row->name);
+    return set_address(row, "", text, ret_address, problem);
 }
 
-/* Every user of the machine can read the command line, so the secret is wiped from it. */
-static bool set_join(char *text, struct config *config, const struct problem *problem)
+static bool set_file(const struct option_row *row, const char *text, char *ret_path,
+                     const struct problem *problem)
 {
-    config->joins = true;
-    config->invitation.number = 0;
-    if (strcmp(text, "-") == 0)
-        return true;
-    if (!invitation_parse(text, &config->invitation))
-        return complain(problem, "--join: this is not a whole invitation: 'lockfs member add' "
-                                 "prints one on a machine of the cluster");
-    invitation_wipe(text);
-    return true;
-}
-
-static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem)
-{
-    *ret_step = strcmp(text, "init") == 0    ? CONFIG_STEP_INIT
-                : strcmp(text, "leave") == 0 ? CONFIG_STEP_LEAVE
-                : strcmp(text, "join") == 0  ? CONFIG_STEP_JOIN
-                                             : CONFIG_STEP_NONE;
-    return *ret_step || complain(problem, "--prepare: '%s' is not init, leave or join", text);
-}
-
-bool config_agrees(const struct cluster_settings *settings, char *message, size_t message_size)
-{
-    const struct problem problem = {message, message_size};
-
-    if (settings->heartbeat_ms * CONFIG_ELECTION_HEARTBEATS >= settings->election_ms)
-        return complain(&problem,
-                        "--heartbeat-ms: %" PRIu32 " is not less than half of --election-ms, "
-                        "%" PRIu32,
-                        settings->heartbeat_ms, settings->election_ms);
-    if (settings->ttl_ms < CONFIG_TTL_ELECTIONS * settings->election_ms)
-        return complain(
-            &problem, "--ttl: %g seconds are less than ten times --election-ms, %g seconds",
-            settings->ttl_ms / 1000.0, CONFIG_TTL_ELECTIONS * settings->election_ms / 1000.0);
-    return true;
-}
-
-/* A setting that is not named may have another value in the data directory. */
-static bool check_cluster(const struct config *config, const struct problem *problem)
-{
-    const uint32_t all = CONFIG_NAMED_TTL | CONFIG_NAMED_ELECTION | CONFIG_NAMED_HEARTBEAT;
-
-    return (config->named & all) != all ||
-           config_agrees(&config->cluster.settings, problem->message, problem->size);
-}
-
-static bool same_setting(const struct config *config, uint32_t named, const char *option,
-                         uint32_t here, uint32_t known, double unit, const struct problem *problem)
-{
-    return !(config->named & named) || here == known ||
-           complain(problem, "%s: this cluster began with %g, and cannot be started with %g",
-                    option, known / unit, here / unit);
-}
-
-bool config_fits(const struct config *config, struct cluster *known, char *message,
-                 size_t message_size)
-{
-    const struct problem problem = {message, message_size};
-    const struct cluster *said = &config->cluster;
-    const struct cluster_settings *a = &said->settings;
-    const struct cluster_settings *b = &known->settings;
-
-    /* Otherwise this machine would seem to have joined, and its locks would exclude nobody. */
-    if (config->joins && (config->invitation.number ? config->invitation.cluster != known->number
-                                                    : known->members_count == 1))
-        return complain(&problem,
-                        "--join: this data directory belongs to another cluster, and is left as it "
-                        "is. If its locks are no longer needed, move it away and try again");
-    /* After the TTL was changed, configurations may still name the first one. */
-    if ((a->ttl_ms != b->ttl_ms && !same_setting(config, CONFIG_NAMED_TTL, "--ttl", a->ttl_ms,
-                                                 known->ttl_began_ms, 1000, &problem)) ||
-        !same_setting(config, CONFIG_NAMED_ELECTION, "--election-ms", a->election_ms,
-                      b->election_ms, 1, &problem) ||
-        !same_setting(config, CONFIG_NAMED_HEARTBEAT, "--heartbeat-ms", a->heartbeat_ms,
-                      b->heartbeat_ms, 1, &problem) ||
-        !same_setting(config, CONFIG_NAMED_MAX_DRIFT, "--max-drift", a->max_drift_permille,
-                      b->max_drift_permille, 10, &problem))
-        return false;
-    if (said->address[0] || (said->listen[0] && strcmp(said->listen, known->listen) != 0))
-        strcpy(known->address, said->address);
-    /* A first start that has failed leaves no address behind. */
-    if (said->listen[0] || (known->is_new && known->id == CLUSTER_FIRST_ID))
-        strcpy(known->listen, said->listen);
-    return true;
-}
-
-static int real_path(const char *path, char *ret_path);
-
-static bool set_mount_point(const char *const *arguments, int count, struct config *config,
-                            const struct problem *problem)
-{
-    if (count < 1)
-        return complain(problem, "the mount point is missing: name a directory, such as /locks");
-    if (count > 1)
-        return complain(problem, "unexpected argument '%s'", arguments[1]);
-    if (arguments[0][0] == '\0')
-        return complain(problem, "the directory to mount on has an empty name");
-    int error = real_path(arguments[0], config->mount_point);
-    if (error != 0)
-        return complain(problem, "MOUNT: %s: %s", strerror(-error), arguments[0]);
-    return true;
-}
-
-static bool set_data(const char *data, struct config *config, const struct problem *problem)
-{
-    if (data[0] == '\0')
-        return complain(problem, "--data: the directory has an empty name");
-    int error = real_path(data, config->data);
-    return !error || complain(problem, "--data: %s: %s", strerror(-error), data);
-}
-
-static bool default_data(char *buffer, size_t size, const struct problem *problem);
-static bool lies_in(const char *path, const char *directory);
-
-static bool check_data(struct config *config, const struct problem *problem)
-{
-    char buffer[PATH_MAX];
-
-    if (!config->data[0] &&
-        (!default_data(buffer, sizeof buffer, problem) || !set_data(buffer, config, problem)))
-        return false;
-    return !lies_in(config->data, config->mount_point) ||
-           complain(problem, "--data: %s must not lie below the mount point %s", config->data,
-                    config->mount_point);
-}
-
-static bool default_data(char *buffer, size_t size, const struct problem *problem)
-{
-    const char *state = getenv("XDG_STATE_HOME");
-    const char *home = getenv("HOME");
-    int len;
-
-    if (geteuid() == 0)
-        len = snprintf(buffer, size, "/var/lib/lockfs");
-    else if (state != NULL && state[0] == '/') /* a relative one does not count */
-        len = snprintf(buffer, size, "%s/lockfs", state);
-    else if (home != NULL && home[0] == '/')
-        len = snprintf(buffer, size, "%s/.local/state/lockfs", home);
-    else
-        return complain(problem, "there is no default for --data, since HOME is not set");
-    if ((size_t)len >= size)
-        return complain(problem, "--data: its default is too long a name");
-    return true;
-}
-
-static bool lies_in(const char *path, const char *directory)
-{
-    size_t len = strlen(directory);
-
-    return strncmp(path, directory, len) == 0 && (path[len] == '\0' || path[len] == '/');
+    return (*text && (size_t)snprintf(ret_path, row->size, "%s", text) < row->size) ||
+           complain(problem, "--%s needs the name of a file", row->name);
 }
 
 /* Resolves the longest prefix of the path that exists, and appends the rest. Whether the rest can
@@ -718,4 +352,554 @@ static int real_path(const char *path, char *ret_path)
         return -ENAMETOOLONG;
     stpcpy(stpcpy(ret_path, start), rest);
     return 0;
+}
+
+static bool set_directory(const char *option, const char *text, char ret_path[PATH_MAX],
+                          const struct problem *problem)
+{
+    if (text[0] == '\0')
+        return complain(problem, "--%s: the directory has an empty name", option);
+    const int error = real_path(text, ret_path);
+    return !error || complain(problem, "--%s: %s: %s", option, strerror(-error), text);
+}
+
+static bool set_mount_point(const char *path, struct config *config, const struct problem *problem)
+{
+    if (path[0] == '\0')
+        return complain(problem, "the directory to mount on has an empty name");
+    const int error = real_path(path, config->mount_point);
+    return !error || complain(problem, "MOUNT: %s: %s", strerror(-error), path);
+}
+
+static bool set_step(const char *text, enum config_step *ret_step, const struct problem *problem)
+{
+    static const char *const names[] = {[CONFIG_STEP_INIT] = "init",
+                                        [CONFIG_STEP_LEAVE] = "leave",
+                                        [CONFIG_STEP_JOIN] = "join",
+                                        [CONFIG_STEP_SHOW] = "show",
+                                        [CONFIG_STEP_CHECK] = "check"};
+
+    for (size_t step = CONFIG_STEP_INIT; step < sizeof names / sizeof *names; step++)
+        if (strcmp(text, names[step]) == 0) {
+            *ret_step = (enum config_step)step;
+            return true;
+        }
+    return complain(problem, "--prepare: '%s' is not init, show, check, leave or join", text);
+}
+
+/* ps(1) shows the command line and the environment, so the secret is wiped from `text`. */
+static bool set_invitation(const char *origin, char *text, struct config *config,
+                           const struct problem *problem)
+{
+    config->joins = true;
+    if (!invitation_parse(text, &config->invitation))
+        return complain(problem,
+                        "%s: this is not a whole invitation: 'lockfs member add' prints one on a "
+                        "machine of the cluster",
+                        origin);
+    invitation_wipe(text);
+    return true;
+}
+
+static bool set_log_format(const char *text, enum report_format *ret_format,
+                           const struct problem *problem)
+{
+    *ret_format = strcmp(text, "json") == 0 ? REPORT_JSON : REPORT_TEXT;
+    return *ret_format == REPORT_JSON || strcmp(text, "text") == 0 ||
+           complain(problem, "--log-format: '%s' is neither text nor json", text);
+}
+
+/* Options are read from the configuration files first. The command line follows, and so wins. */
+struct option_parser {
+    struct config config;
+    struct problem problem;
+    bool has_file;
+    bool reads_file;
+    bool joins_by_argument; /* an invitation on the command line overrides the environment */
+};
+
+/* Of --join and --join-file, only the last one counts. */
+static void reset_join(struct option_parser *parser, bool is_invitation)
+{
+    parser->joins_by_argument = !parser->reads_file;
+    parser->config.joins = is_invitation;
+    parser->config.hands_invitation_over = is_invitation && parser->joins_by_argument;
+    parser->config.invitation.number = 0;
+    parser->config.join_file[0] = '\0';
+}
+
+static void *member_of(struct config *config, const struct option_row *row)
+{
+    return (char *)config + row->offset;
+}
+
+static bool set_option(struct option_parser *parser, const struct option_row *row, char *text)
+{
+    struct config *config = &parser->config;
+    const struct problem *problem = &parser->problem;
+    void *member = member_of(config, row);
+
+    config->named |= row->setting;
+    switch (row->kind) {
+    case KIND_NONE:
+        break;
+    case KIND_FLAG:
+        *(bool *)member = true;
+        break;
+    case KIND_COUNT:
+        return set_count(row, row->unit, text, member, problem);
+    case KIND_DURATION:
+        return set_duration(row, text, member, problem);
+    case KIND_MILLISECONDS:
+        return strpbrk(text, "smhd") ? set_duration(row, text, member, problem)
+                                     : set_count(row, "milliseconds", text, member, problem);
+    case KIND_PERCENT:
+        return set_percent(row, text, member, problem);
+    case KIND_NAME:
+        return set_name(row, text, member, problem);
+    case KIND_FILE:
+        return set_file(row, text, member, problem);
+    case KIND_DIRECTORY:
+        return set_directory(row->name, text, member, problem);
+    case KIND_NODE_ADDRESS:
+        return set_node_address(row, text, member, problem);
+    case KIND_LOCAL_ADDRESS:
+        return set_local_address(row, text, member, problem);
+    case KIND_MOUNT_POINT:
+        return set_mount_point(text, config, problem);
+    case KIND_JOIN:
+        reset_join(parser, true);
+        return strcmp(text, "-") == 0 || set_invitation("--join", text, config, problem);
+    case KIND_JOIN_FILE:
+        reset_join(parser, false);
+        return set_file(row, text, member, problem);
+    case KIND_STEP:
+        return set_step(text, &config->prepare, problem);
+    case KIND_LOG_FORMAT:
+        return set_log_format(text, &config->log_format, problem);
+    }
+    return true;
+}
+
+/* The configuration files */
+
+static bool take_line(struct option_parser *parser, const char *name, char *value)
+{
+    const struct problem *problem = &parser->problem;
+    const struct option_row *row = rows;
+
+    while (row < rows + ROWS && strcmp(row->name, name) != 0)
+        row++;
+    if (row == rows + ROWS)
+        return complain(problem, "there is no option '%s'", name);
+    if (row->is_command_line_only)
+        return complain(problem, "'%s' is for the command line only", name);
+    if (!value != !row->value)
+        return complain(problem, "'%s' %s", name, value ? "takes no value" : "needs a value");
+    return set_option(parser, row, value);
+}
+
+/* A complaint begins with the name of the file and the number of the line. */
+static bool take_lines(struct option_parser *parser, struct config_file *file)
+{
+    const struct problem *problem = &parser->problem;
+    char complaint[512];
+    const char *name;
+    char *value;
+    int got;
+
+    while ((got = config_file_next(file, &name, &value)) > 0 && take_line(parser, name, value))
+        ;
+    if (got == 0)
+        return true;
+    if (got < 0)
+        complain(problem, "%s", got == -E2BIG ? "this line is too long" : strerror(-got));
+    snprintf(complaint, sizeof complaint, "%s", problem->message);
+    return complain(problem, "%s:%u: %s", file->path, file->line, complaint);
+}
+
+static bool read_files(struct option_parser *parser, const char *path)
+{
+    struct config_file file;
+    const int error = config_file_open(&file, path);
+
+    if (error)
+        complain(&parser->problem, "--config: %s: %s",
+                 error == -EPERM ? "this belongs to another user than the file" : strerror(-error),
+                 file.path);
+    parser->has_file = parser->reads_file = true;
+    const bool fine = !error && take_lines(parser, &file);
+    parser->reads_file = false;
+    config_file_close(&file);
+    return fine;
+}
+
+/* The command line */
+
+/* The table, in the form that getopt_long() needs. */
+struct command_line {
+    int argc;
+    char **argv;
+    struct option options[ROWS + 1];
+    char letters[2 * ROWS + 2];
+};
+
+static void begin_command_line(int argc, char *argv[], struct command_line *ret_line)
+{
+    *ret_line = (struct command_line){.argc = argc, .argv = argv, .letters = ":"};
+    char *end = ret_line->letters + 1;
+    for (int i = 0; i < ROWS; i++) {
+        const struct option_row *row = &rows[i];
+        ret_line->options[i] =
+            (struct option){row->name, row->value ? required_argument : no_argument, NULL,
+                            row->letter ? row->letter : FIRST_CODE + i};
+        if (row->letter)
+            *end++ = row->letter;
+        if (row->letter && row->value)
+            *end++ = ':';
+    }
+    optind = 0; /* makes glibc reset all of its state */
+    opterr = 0;
+}
+
+static int next_code(const struct command_line *line)
+{
+    return getopt_long(line->argc, line->argv, line->letters, line->options, NULL);
+}
+
+/* Returns NULL for the codes with which getopt_long() reports the end or an error. */
+static const struct option_row *row_of(const struct command_line *line, int code)
+{
+    for (int i = 0; i < ROWS; i++)
+        if (line->options[i].val == code)
+            return &rows[i];
+    return NULL;
+}
+
+/* Returns the value of --config, or NULL. Arguments after an error, --help or --version are
+ * ignored. */
+static const char *find_file(int argc, char *argv[])
+{
+    struct command_line line;
+    const struct option_row *row;
+    const char *path = NULL;
+
+    begin_command_line(argc, argv, &line);
+    while ((row = row_of(&line, next_code(&line))) && row->action != CONFIG_HELP &&
+           row->action != CONFIG_VERSION)
+        if (strcmp(row->name, "config") == 0)
+            path = optarg;
+    return path;
+}
+
+static void complain_option(const struct command_line *line, int code,
+                            const struct problem *problem)
+{
+    const char *argument = line->argv[optind - 1];
+
+    if (code == ':')
+        complain(problem, "option '%s' needs a value", argument);
+    else if (row_of(line, optopt))
+        complain(problem, "option '%s' takes no value", argument);
+    else if (optopt != 0)
+        complain(problem, "unknown option '-%c'", optopt);
+    else
+        complain(problem, "unknown option '%s'", argument);
+}
+
+/* Returns CONFIG_RUN if it has read all options. */
+static enum config_action read_command_line(struct option_parser *parser, int argc, char *argv[])
+{
+    struct command_line line;
+    int code;
+
+    begin_command_line(argc, argv, &line);
+    while ((code = next_code(&line)) != -1) {
+        const struct option_row *row = row_of(&line, code);
+        if (!row)
+            complain_option(&line, code, &parser->problem);
+        if (!row || !set_option(parser, row, optarg))
+            return CONFIG_USAGE_ERROR;
+        if (row->action)
+            return row->action;
+    }
+    return CONFIG_RUN;
+}
+
+/* Invitations from a file or the environment */
+
+/* The file may be missing or empty: a member does not need it, and a daemon may wait for it. */
+static bool read_join_file(struct config *config, const struct problem *problem)
+{
+    char text[INVITATION_BYTES + 2] = "";
+    FILE *file = fopen(config->join_file, "re");
+    const int error = !file || (!fgets(text, sizeof text, file) && ferror(file)) ? errno : 0;
+
+    if (file)
+        fclose(file);
+    if (error && error != ENOENT)
+        return complain(problem, "--join-file: %s: %s", strerror(error), config->join_file);
+    config->joins = !config->waits_for_cluster;
+    text[strcspn(text, " \t\r\n")] = '\0';
+    return !text[0] || set_invitation(config->join_file, text, config, problem);
+}
+
+/* Removes the variable, so that no child inherits it. Its invitation is used only if `counts` is
+ * set. */
+static bool take_variable(const char *name, bool counts, struct config *config,
+                          const struct problem *problem)
+{
+    char *text = getenv(name);
+    bool fine = true;
+
+    if (!text)
+        return true;
+    if (counts && *text) {
+        config->join_file[0] = '\0';
+        config->hands_invitation_over = true;
+        fine = set_invitation(name, text, config, problem);
+    }
+    unsetenv(name);
+    memset(text, 'x', strlen(text));
+    return fine;
+}
+
+static bool find_invitation(struct option_parser *parser)
+{
+    struct config *config = &parser->config;
+    const struct problem *problem = &parser->problem;
+
+    return take_variable(INVITATION_VARIABLE, !parser->joins_by_argument, config, problem) &&
+           take_variable(HANDOVER, true, config, problem) &&
+           (!config->join_file[0] || read_join_file(config, problem));
+}
+
+char *config_handover(const struct config *config)
+{
+    static char entry[sizeof HANDOVER + INVITATION_BYTES] = HANDOVER "=";
+
+    if (!config->hands_invitation_over || !config->invitation.number)
+        return NULL;
+    invitation_format(&config->invitation, entry + sizeof HANDOVER);
+    return entry;
+}
+
+/* Checks of the options as a whole */
+
+/* The steps of a join get their invitation from standard input, and ignore one in the daemon's
+ * options. */
+static bool check_step(struct config *config, const struct problem *problem)
+{
+    if (config->restore[0] || config->recover)
+        return complain(problem, "'lockfs init' and 'lockfs join' are not for a lockfsd that has "
+                                 "the option --restore or --recover");
+    if (config->prepare == CONFIG_STEP_INIT && config->invitation.number)
+        return complain(problem, "this machine is to join a cluster: to begin one instead, take "
+                                 "the invitation out of the options of lockfsd");
+    if (config->prepare == CONFIG_STEP_INIT && config->no_mount)
+        return complain(problem, "a machine with the option no-mount begins no cluster: use "
+                                 "'lockfs join'");
+    config->joins = config->prepare != CONFIG_STEP_INIT;
+    config->invitation.number = 0;
+    config->join_file[0] = '\0';
+    return true;
+}
+
+static bool check_combination(struct config *config, const struct problem *problem)
+{
+    const bool restores = config->restore[0] || config->recover;
+
+    if (config->removes_guard && config->unguarded)
+        return complain(problem, "--remove-guard and --%s do not go together",
+                        config->no_mount ? "no-mount" : "unguarded");
+    if (config->restore[0] && config->recover)
+        return complain(problem, "--restore and --recover do not go together");
+    if (config->joins && restores)
+        return complain(problem, "--restore and --recover begin a new cluster: leave --join out");
+    if (config->prepare && config->prepare != CONFIG_STEP_SHOW && !check_step(config, problem))
+        return false;
+    if ((config->others_stopped || config->ignores_clock) && !restores)
+        return complain(problem,
+                        "--others-stopped and --ignore-clock are for --restore and --recover");
+    return true;
+}
+
+/* A setting that was not given may have another value in the data directory, so the settings are
+ * only checked here if all three were given. */
+static bool check_cluster(const struct config *config, const struct problem *problem)
+{
+    const uint32_t all = CONFIG_NAMED_TTL | CONFIG_NAMED_ELECTION | CONFIG_NAMED_HEARTBEAT;
+
+    return (config->named & all) != all ||
+           config_check_settings(&config->cluster.settings, problem->message, problem->size);
+}
+
+static bool check_mount_point(char *const *arguments, int count, bool has_file,
+                              struct config *config, const struct problem *problem)
+{
+    /* A mount point that stays unmounted is a plain directory, in which locks would silently be
+     * local. */
+    if (config->no_mount)
+        return (!count && !config->mount_point[0]) ||
+               complain(problem, "--no-mount and a mount point do not go together");
+    config->makes_mount_point = count == 0;
+    if (count > 1)
+        return complain(problem, "unexpected argument '%s'", arguments[1]);
+    if (count == 1)
+        return set_mount_point(arguments[0], config, problem);
+    if (config->mount_point[0])
+        return true;
+    if (has_file)
+        return set_mount_point(DEFAULT_MOUNT, config, problem);
+    return complain(problem, "the mount point is missing: name a directory, such as /locks");
+}
+
+static bool default_data(char *buffer, size_t size, const struct problem *problem)
+{
+    const char *state = getenv("XDG_STATE_HOME");
+    const char *home = getenv("HOME");
+    int len;
+
+    if (geteuid() == 0)
+        len = snprintf(buffer, size, "/var/lib/lockfs");
+    else if (state != NULL && state[0] == '/') /* a relative one does not count */
+        len = snprintf(buffer, size, "%s/lockfs", state);
+    else if (home != NULL && home[0] == '/')
+        len = snprintf(buffer, size, "%s/.local/state/lockfs", home);
+    else
+        return complain(problem, "there is no default for --data, since HOME is not set");
+    if ((size_t)len >= size)
+        return complain(problem, "--data: its default is too long a name");
+    return true;
+}
+
+static bool lies_in(const char *path, const char *directory)
+{
+    size_t len = strlen(directory);
+
+    return strncmp(path, directory, len) == 0 && (path[len] == '\0' || path[len] == '/');
+}
+
+static bool check_data(struct config *config, const struct problem *problem)
+{
+    char buffer[PATH_MAX];
+
+    if (!config->data[0] && (!default_data(buffer, sizeof buffer, problem) ||
+                             !set_directory("data", buffer, config->data, problem)))
+        return false;
+    return config->no_mount || !lies_in(config->data, config->mount_point) ||
+           complain(problem, "--data: %s must not lie below the mount point %s", config->data,
+                    config->mount_point);
+}
+
+enum config_action config_parse(int argc, char *argv[], struct config *ret_config, char *message,
+                                size_t message_size)
+{
+    struct option_parser parser = {.problem = {message, message_size}};
+    struct config *config = &parser.config;
+    const struct problem *problem = &parser.problem;
+
+    for (const struct option_row *row = rows; row < rows + ROWS; row++)
+        if (row->initial)
+            *(uint32_t *)member_of(config, row) = row->initial;
+    const char *path = find_file(argc, argv);
+    if (path && !read_files(&parser, path))
+        return CONFIG_USAGE_ERROR;
+    const enum config_action action = read_command_line(&parser, argc, argv);
+    if (action == CONFIG_RELOAD)
+        ret_config->reload_pid = config->reload_pid;
+    if (action != CONFIG_RUN)
+        return action;
+    config->unguarded = config->unguarded || config->no_mount;
+    if (!find_invitation(&parser) || !check_combination(config, problem) ||
+        (!config->removes_guard && !check_cluster(config, problem)) ||
+        !check_mount_point(argv + optind, argc - optind, parser.has_file, config, problem) ||
+        (!config->removes_guard && !check_data(config, problem)))
+        return CONFIG_USAGE_ERROR;
+    *ret_config = *config;
+    return config->removes_guard ? CONFIG_REMOVE_GUARD : CONFIG_RUN;
+}
+
+/* The settings of the cluster */
+
+bool config_check_settings(const struct cluster_settings *settings, char *message,
+                           size_t message_size)
+{
+    const struct problem problem = {message, message_size};
+
+    if (settings->heartbeat_ms * CONFIG_ELECTION_HEARTBEATS >= settings->election_ms)
+        return complain(&problem,
+                        "--heartbeat-ms: %" PRIu32 " is not less than half of --election-ms, "
+                        "%" PRIu32,
+                        settings->heartbeat_ms, settings->election_ms);
+    if (settings->ttl_ms < LIMIT_TTL_ELECTIONS * settings->election_ms)
+        return complain(
+            &problem, "--ttl: %g seconds are less than ten times --election-ms, %g seconds",
+            settings->ttl_ms / 1000.0, LIMIT_TTL_ELECTIONS * settings->election_ms / 1000.0);
+    return true;
+}
+
+void config_get_cluster(const struct config *config, struct cluster *ret_cluster)
+{
+    cluster_clear(ret_cluster);
+    ret_cluster->settings = config->cluster.settings;
+    strcpy(ret_cluster->listen, config->cluster.listen);
+    strcpy(ret_cluster->address, config->cluster.address);
+}
+
+static uint32_t *setting_of(struct cluster_settings *settings, const struct option_row *row)
+{
+    const size_t offset = row->offset - offsetof(struct config, cluster.settings);
+    assert(offset < sizeof *settings);
+    return (uint32_t *)(void *)((char *)settings + offset);
+}
+
+void config_override_settings(const struct config *config, struct cluster_settings *settings)
+{
+    struct cluster_settings given = config->cluster.settings;
+
+    for (const struct option_row *row = rows; row < rows + ROWS; row++)
+        if (config->named & row->setting)
+            *setting_of(settings, row) = *setting_of(&given, row);
+}
+
+static bool check_unchanged(const struct config *config, const struct cluster *known,
+                            const struct problem *problem)
+{
+    struct cluster_settings given = config->cluster.settings;
+    struct cluster_settings stored = known->settings;
+
+    /* After the TTL was changed, a configuration may still name the original TTL. */
+    if (given.ttl_ms != stored.ttl_ms)
+        stored.ttl_ms = known->ttl_began_ms;
+    for (const struct option_row *row = rows; row < rows + ROWS; row++) {
+        const double unit = row->kind == KIND_DURATION ? 1000 : row->kind == KIND_PERCENT ? 10 : 1;
+        if ((config->named & row->setting) && *setting_of(&given, row) != *setting_of(&stored, row))
+            return complain(
+                problem, "--%s: this cluster began with %g, and cannot be started with %g",
+                row->name, *setting_of(&stored, row) / unit, *setting_of(&given, row) / unit);
+    }
+    return true;
+}
+
+bool config_merge(const struct config *config, struct cluster *known, char *message,
+                  size_t message_size)
+{
+    const struct problem problem = {message, message_size};
+    const struct config_cluster *given = &config->cluster;
+
+    /* Otherwise this machine would seem to have joined, and its locks would exclude nobody. */
+    if (config->joins && (config->invitation.number ? config->invitation.cluster != known->number
+                                                    : known->members_count == 1))
+        return complain(&problem,
+                        "--join: this data directory belongs to another cluster, and is left as it "
+                        "is. If its locks are no longer needed, move it away and try again");
+    if (!check_unchanged(config, known, &problem))
+        return false;
+    if (given->address[0] || (given->listen[0] && strcmp(given->listen, known->listen) != 0))
+        strcpy(known->address, given->address);
+    /* A first start that has failed leaves no address behind. */
+    if (given->listen[0] || (known->is_new && known->id == CLUSTER_FIRST_ID))
+        strcpy(known->listen, given->listen);
+    return true;
 }

@@ -1,5 +1,6 @@
 /*
  * The options of the command line and of the configuration file. Nothing here exits or prints.
+ * An option is a member of struct config and a row of the table in config.c.
  */
 #ifndef FS_DAEMON_CONFIG_H
 #define FS_DAEMON_CONFIG_H
@@ -10,6 +11,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/base/defaults.h"
 #include "fs/base/exit_codes.h"
 #include "fs/base/version.h"
 #include "fs/net/cluster.h"
@@ -17,24 +19,24 @@
 #include "fs/os/report.h"
 
 enum {
-    CONFIG_PORT_DEFAULT = 7101,
+    CONFIG_PORT_DEFAULT = DEFAULT_PORT,
 
     CONFIG_ELECTION_MS_DEFAULT = 500,
     CONFIG_ELECTION_MS_MIN = 20,
     CONFIG_ELECTION_MS_MAX = LIMIT_TTL_MS / 10,
 
-    /* A TTL is at least this many election timeouts (rule B4). */
-    CONFIG_TTL_ELECTIONS = 10,
     CONFIG_TTL_MS_DEFAULT = 10 * 1000,
-    CONFIG_TTL_MS_MIN = CONFIG_TTL_ELECTIONS * CONFIG_ELECTION_MS_MIN,
+    CONFIG_TTL_MS_MIN = LIMIT_TTL_ELECTIONS * CONFIG_ELECTION_MS_MIN,
     CONFIG_TTL_MS_MAX = LIMIT_TTL_MS,
 
     CONFIG_HEARTBEAT_MS_DEFAULT = 100,
     CONFIG_HEARTBEAT_MS_MIN = 5,
+    CONFIG_HEARTBEAT_MS_MAX = CONFIG_ELECTION_MS_MAX,
     /* An election timeout is longer than this many heartbeats (raft/raft.h). */
     CONFIG_ELECTION_HEARTBEATS = 2,
 
     CONFIG_MAX_DRIFT_PERMILLE_DEFAULT = 50,
+    CONFIG_MAX_DRIFT_PERMILLE_MIN = 0,
     CONFIG_MAX_DRIFT_PERMILLE_MAX = 1000,
 
     CONFIG_OP_TIMEOUT_MS_DEFAULT = 5 * 1000,
@@ -45,15 +47,16 @@ enum {
     CONFIG_DRAIN_TIMEOUT_MS_MIN = 0,
     CONFIG_DRAIN_TIMEOUT_MS_MAX = 24 * 3600 * 1000,
 
+    CONFIG_SNAPSHOT_LOG_BYTES_DEFAULT = LIMIT_SNAPSHOT_LOG_BYTES,
     CONFIG_SNAPSHOT_LOG_BYTES_MIN = 1 << 10,
     CONFIG_SNAPSHOT_LOG_BYTES_MAX = 1 << 30,
 };
 
-static_assert(CONFIG_TTL_ELECTIONS * CONFIG_ELECTION_MS_DEFAULT <= CONFIG_TTL_MS_DEFAULT,
+static_assert(LIMIT_TTL_ELECTIONS * CONFIG_ELECTION_MS_DEFAULT <= CONFIG_TTL_MS_DEFAULT,
               "the defaults go together");
 
-/* Which of the options that a cluster begins with were given. A later start may repeat them, but
- * not change them. */
+/* Flags for the cluster settings that were given as options. A later start may repeat these
+ * settings, but not change them. */
 enum config_named {
     CONFIG_NAMED_TTL = 1,
     CONFIG_NAMED_ELECTION = 2,
@@ -64,9 +67,19 @@ enum config_named {
 /* The steps of `lockfs init` and `lockfs join`. */
 enum config_step {
     CONFIG_STEP_NONE,
-    CONFIG_STEP_INIT,  /* begin a cluster, or go on with the one that was to be left */
+    CONFIG_STEP_INIT,  /* begin a cluster, or cancel an earlier LEAVE */
     CONFIG_STEP_LEAVE, /* grant nothing from the next start on, until INIT or JOIN has succeeded */
     CONFIG_STEP_JOIN,
+    CONFIG_STEP_SHOW,  /* print the mount point, and the invitation if there is one */
+    CONFIG_STEP_CHECK, /* has JOIN succeeded? EXIT_REMOVED: yes, but the key is void */
+    CONFIG_STEP_TRY,   /* JOIN for a daemon that waits: it gives up if no member answers */
+};
+
+/* The options that correspond to the fields of struct cluster with the same names. */
+struct config_cluster {
+    struct cluster_settings settings;
+    char listen[CLUSTER_ADDRESS_BYTES];
+    char address[CLUSTER_ADDRESS_BYTES];
 };
 
 struct config {
@@ -74,11 +87,17 @@ struct config {
      */
     char mount_point[PATH_MAX];
     char data[PATH_MAX];
-    struct cluster cluster;       /* only `settings`, `listen` and `address` are set */
+    bool makes_mount_point;                 /* create it if missing; false if given as MOUNT */
+    char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* empty: that of the host */
+    struct config_cluster cluster;
     uint32_t named;               /* enum config_named, of cluster.settings */
     bool joins;                   /* a new data directory joins a cluster, and does not begin one */
     struct invitation invitation; /* if its number is 0, it is to be read from standard input */
-    char restore[PATH_MAX];       /* the backup that a new cluster begins with; "": none */
+    /* The invitation came from a source that cannot be read again after an exec: see
+     * config_handover(). */
+    bool hands_invitation_over;
+    char join_file[PATH_MAX];
+    char restore[PATH_MAX]; /* the backup that a new cluster begins with; "": none */
     bool recover;
     bool waits_for_cluster; /* see waiting.h */
     enum config_step prepare;
@@ -90,9 +109,12 @@ struct config {
     char metrics_listen[CLUSTER_ADDRESS_BYTES]; /* empty: metrics are not served over HTTP */
     enum report_format log_format;
     uint32_t reload_pid;
+    bool removes_guard;
     bool alone;
     bool foreground;
     bool unguarded;
+    bool no_mount; /* then `mount_point` is empty, and `unguarded` is set */
+    char zone[LIMIT_ZONE_BYTES + 1];
 };
 
 enum config_action {
@@ -104,23 +126,33 @@ enum config_action {
     CONFIG_USAGE_ERROR, /* `message` says what is wrong, without a newline */
 };
 
-/* Reads the command line, the file of --config, HOME and XDG_STATE_HOME. Reorders argv, so that
- * options come first, and overwrites the secret of an invitation in it. Writes `ret_config` for RUN
- * and REMOVE_GUARD, and `message` for USAGE_ERROR. */
+/* Reads the command line, the files of --config and --join-file, and the environment. Reorders
+ * argv, so that options come first. Overwrites the secret of an invitation in argv, and removes one
+ * from the environment. Writes `ret_config` for RUN and REMOVE_GUARD, and `message` for
+ * USAGE_ERROR. */
 enum config_action config_parse(int argc, char *argv[], struct config *ret_config, char *message,
                                 size_t message_size);
 
-/* Whether the command line agrees with what the data directory knows of its cluster. Addresses may
- * have changed; those of the command line are copied to `known`. False with a sentence in
- * `message`. */
-bool config_fits(const struct config *config, struct cluster *known, char *message,
-                 size_t message_size);
+/* What the daemon must add to the environment when it executes itself, as NAME=VALUE; or NULL. */
+char *config_handover(const struct config *config);
 
-/* Whether these settings fit together. False with a sentence in `message`. */
-bool config_agrees(const struct cluster_settings *settings, char *message, size_t message_size);
+/* Checks the options against the stored cluster `known`, and copies their addresses into it, since
+ * those may change. Returns false with the reason in `message` if they contradict it. */
+bool config_merge(const struct config *config, struct cluster *known, char *message,
+                  size_t message_size);
+
+/* Whether these settings fit together. If not, the reason is in `message`. */
+bool config_check_settings(const struct cluster_settings *settings, char *message,
+                           size_t message_size);
+
+/* Replaces those of `settings` for which an option was given. */
+void config_override_settings(const struct config *config, struct cluster_settings *settings);
 
 /* The output of --help and --version, with newlines. */
 const char *config_help(void);
 const char *config_version(void);
+
+/* Makes a cluster that has only these settings and addresses. */
+void config_get_cluster(const struct config *config, struct cluster *ret_cluster);
 
 #endif

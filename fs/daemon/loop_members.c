@@ -1,38 +1,35 @@
 /*
- * Members of the cluster that come, move and go. The lock table has a record of each; what the data
- * directory knows of them, and the connections, follow it.
+ * Members of the cluster that come, move and go. The lock table has a record of each. The file
+ * `cluster` and the connections follow those records.
  *
- * The address in a record is only where a member is looked for first. After that its own hellos
- * count, which need no majority.
+ * The address in a record is only the first one that is tried. Later the address in the member's
+ * own hellos counts, so a member can move without a majority.
  */
 #include <assert.h>
-#include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "fs/net/peer.h"
-#include "fs/os/clock.h"
 #include "fs/os/report.h"
 #include "loop_internal.h"
 
-const char loop__removed[] =
-    "this node was removed from the cluster. To join it again, run 'lockfs "
-    "member add' on a member, and 'lockfs join' here; or empty the data "
-    "directory for --join";
+struct contact *loop__contact_of(struct daemon *daemon, uint64_t member)
+{
+    return &daemon->contacts[cluster_index(&daemon->cluster, member)];
+}
 
 void loop__note_members(struct daemon *daemon)
 {
     const struct cluster *cluster = &daemon->cluster;
+    daemon->learners_due_ms = 0;
     for (size_t i = 0; i < cluster->members_count; i++) {
         struct node_edge_peer *peer = &daemon->edge_peers[i];
         peer->id = cluster->members[i].id;
         peer->address = cluster->members[i].address;
         peer->identity = cluster->members[i].identity;
-        if (!peer->heard_ms && peer->id != cluster->id)
-            peer->heard_ms = clock_ms();
+        peer->learner = cluster->members[i].learner;
     }
-    for (size_t i = cluster->members_count; i < LIMIT_MEMBERS; i++)
+    for (size_t i = cluster->members_count; i < LIMIT_MEMBERS && daemon->edge_peers[i].id; i++)
         daemon->edge_peers[i] = (struct node_edge_peer){.id = 0};
 }
 
@@ -50,20 +47,33 @@ static void shift(struct daemon *daemon, size_t to, size_t from)
 
 static void forget(struct daemon *daemon, size_t at)
 {
+    report_info("node %s is no longer a member",
+                cluster_name(&daemon->cluster, daemon->cluster.members[at].id).text);
+    loop__keep_counts(daemon, daemon->cluster.members[at].id);
     peers_disconnect(daemon->peers, daemon->cluster.members[at].id);
     shift(daemon, at, at + 1);
     loop__note_members(daemon);
     loop__store_cluster_later(daemon);
 }
 
-/* If there is no room or no memory, this is tried again by loop__follow_all_members(). */
-static void add(struct daemon *daemon, const struct cluster_member *member)
+int loop__peer_endpoint(const struct cluster_member *member, struct peer_endpoint *ret_option,
+                        char *message, size_t size)
+{
+    *ret_option = (struct peer_endpoint){.id = member->id, .learner = member->learner};
+    if (!member->learner)
+        return peer_address_parse(member->address, &ret_option->address, message, size);
+    memcpy(ret_option->address.host, member->address, strnlen(member->address, PEER_HOST_BYTES));
+    return 0;
+}
+
+/* After a failure this is tried again by loop__follow_all_members(). */
+void loop__add_member(struct daemon *daemon, const struct cluster_member *member)
 {
     struct cluster *cluster = &daemon->cluster;
-    struct peer_option option = {.id = member->id};
-    const size_t at = cluster_place(cluster, member->id);
+    struct peer_endpoint option;
+    const size_t at = cluster_lower_bound(cluster, member->id);
     if (cluster->members_count == LIMIT_MEMBERS ||
-        peer_address_parse(member->address, &option.address, NULL, 0) != 0 ||
+        loop__peer_endpoint(member, &option, NULL, 0) != 0 ||
         peers_connect(daemon->peers, &option) != 0)
         return;
     shift(daemon, at + 1, at);
@@ -91,7 +101,7 @@ static void note_names(struct daemon *daemon)
 static void follow(struct daemon *daemon, uint64_t below)
 {
     const struct cluster *cluster = &daemon->cluster;
-    const bool learns = cluster_member(cluster, cluster->id)->learner;
+    const bool learns = cluster_is_learner(cluster);
     struct member_view record = {.id = 0};
     if (!daemon->peers || daemon->stopping)
         return;
@@ -105,17 +115,19 @@ static void follow(struct daemon *daemon, uint64_t below)
             .id = record.id, .identity = record.identity, .learner = record.learner};
         strcpy(member.address, record.address);
         if (!cluster_member(cluster, record.id) && !(learns && record.learner))
-            add(daemon, &member);
+            loop__add_member(daemon, &member);
     }
     note_names(daemon);
+    loop__choose_connections(daemon);
 }
 
-/* A member that has just joined does not listen yet. It says hello when it does. */
+/* A member that has just joined does not listen yet, and will connect to this node when it does. So
+ * a later member is not dialled here, except by a learner, to which nobody connects. */
 void loop__follow_members(struct daemon *daemon)
 {
     const uint64_t changes = lock_table_member_changes(node_table(daemon->node));
     if (changes != daemon->member_changes)
-        follow(daemon, daemon->cluster.id);
+        follow(daemon, cluster_is_learner(&daemon->cluster) ? UINT64_MAX : daemon->cluster.id);
     daemon->member_changes = changes;
 }
 
@@ -126,26 +138,45 @@ void loop__follow_all_members(struct daemon *daemon)
 
 /* Addresses */
 
-bool loop__address_of(const char *said, const char *from, char ret_address[CLUSTER_ADDRESS_BYTES])
+static const char *unmapped(const char *host)
 {
     static const char mapped[] = "::ffff:"; /* as an IPv6 socket shows an IPv4 address */
+    const bool is_mapped = strncmp(host, mapped, strlen(mapped)) == 0 && strchr(host, '.');
+    return is_mapped ? host + strlen(mapped) : host;
+}
+
+void loop__host_of(const char *from, char ret_address[CLUSTER_ADDRESS_BYTES])
+{
+    snprintf(ret_address, CLUSTER_ADDRESS_BYTES, "%s", unmapped(from));
+}
+
+bool loop__address_of(const char *said, const char *from, char ret_address[CLUSTER_ADDRESS_BYTES])
+{
     struct peer_address address;
     if (peer_address_parse(said, &address, NULL, 0) != 0)
         return false;
-    if (strncmp(from, mapped, strlen(mapped)) == 0 && strchr(from, '.'))
-        from += strlen(mapped);
     if (peer_address_is_any(&address))
-        snprintf(address.host, sizeof address.host, "%s", from);
+        snprintf(address.host, sizeof address.host, "%s", unmapped(from));
     peer_address_format(&address, ret_address);
     return address.port && peer_address_parse(ret_address, &address, NULL, 0) == 0;
 }
 
+void loop__choose_listen_address(const struct peer_address *other, uint16_t port,
+                                 char ret_listen[CLUSTER_ADDRESS_BYTES])
+{
+    struct peer_address address = *other;
+    address.port = port;
+    if (!peer_address_is_loopback(other))
+        strcpy(address.host, strchr(other->host, ':') ? "::" : "0.0.0.0");
+    peer_address_format(&address, ret_listen);
+}
+
 void loop__move_member(struct daemon *daemon, uint64_t id, const char *address)
 {
-    struct cluster_member *member = &daemon->cluster.members[cluster_place(&daemon->cluster, id)];
-    struct peer_option option = {.id = id};
-    assert(member->id == id && id != daemon->cluster.id);
-    if (strcmp(member->address, address) == 0 ||
+    struct cluster_member *member = &daemon->cluster.members[cluster_index(&daemon->cluster, id)];
+    struct peer_endpoint option = {.id = id};
+    assert(id != daemon->cluster.id);
+    if (member->learner || strcmp(member->address, address) == 0 ||
         peer_address_parse(address, &option.address, NULL, 0) != 0 || !option.address.port)
         return;
     report_info("node %s has moved from %s to %s", cluster_name(&daemon->cluster, id).text,
@@ -155,91 +186,45 @@ void loop__move_member(struct daemon *daemon, uint64_t id, const char *address)
     loop__store_cluster_later(daemon);
 }
 
-/* Nodes that are not known, or no longer */
+/* Metrics */
 
-void loop__on_stranger(void *context, const char *address, const struct peer_hello *hello,
-                       struct peer_answer *answer)
+static void add_counts(struct peer_counts *sum, const struct peer_counts *counts)
 {
-    struct daemon *daemon = context;
-    struct cluster theirs;
-    if (hello->from == PEER_JOINING) {
-        loop__take_in(daemon, address, hello, answer);
+    sum->writes += counts->writes;
+    sum->connects += counts->connects;
+    sum->messages_dropped += counts->messages_dropped;
+    sum->messages_sent += counts->messages_sent;
+    sum->messages_received += counts->messages_received;
+    sum->bytes_sent += counts->bytes_sent;
+    sum->bytes_received += counts->bytes_received;
+}
+
+void loop__keep_counts(struct daemon *daemon, uint64_t id)
+{
+    struct peer_status status;
+    for (size_t i = 0; peers_get_status(daemon->peers, i, &status); i++)
+        if (status.id == id)
+            add_counts(&daemon->former_peers, &status.counts);
+}
+
+void loop__count_peers(struct daemon *daemon)
+{
+    struct peer_counts sum = daemon->former_peers;
+    struct peer_status status;
+    if (!daemon->peers)
         return;
+    for (size_t i = 0; peers_get_status(daemon->peers, i, &status); i++) {
+        add_counts(&sum, &status.counts);
+        /* A node that has left may still be connected. */
+        if (cluster_member(&daemon->cluster, status.id))
+            daemon->edge_peers[cluster_index(&daemon->cluster, status.id)].round_trip_us =
+                status.round_trip.smoothed_us;
     }
-    if (daemon->stopping || !cluster_decode(hello->carried, &theirs) || theirs.id != hello->from ||
-        theirs.number != daemon->cluster.number)
-        return;
-    if (!node_accepts_stranger(daemon->node, hello->from)) {
-        answer->refusal = PEER_REFUSED_REMOVED;
-        snprintf(answer->sentence, sizeof answer->sentence,
-                 "node %" PRIu64 " was removed from the cluster", hello->from);
-        return;
-    }
-    struct cluster_member member = *cluster_member(&theirs, theirs.id);
-    struct member_view record;
-    if (lock_table_get_member(node_table(daemon->node), member.id, &record))
-        member.identity = record.identity;
-    if (loop__address_of(member.address, address, member.address))
-        add(daemon, &member);
-}
-
-void loop__leave(struct daemon *daemon)
-{
-    report_error("%s", loop__removed);
-    daemon->cluster.removed = true;
-    loop__store_cluster_later(daemon);
-    loop__stop(daemon, EXIT_REMOVED);
-    /* The first drain ends the waits, and the second one the claims. */
-    for (int i = 0; i < 2; i++)
-        loop__step(daemon, &(struct node_event){.type = NODE_EVENT_DRAIN});
-}
-
-/* What is written to `.lockfs/members` */
-
-void loop__answer_task(struct daemon *daemon, uint64_t handle, bool failed, const char *text)
-{
-    loop__step(daemon, &(struct node_event){.type = NODE_EVENT_MEMBER_ANSWER,
-                                            .member_answer = {handle, failed, text}});
-    daemon->turn_end_wanted = true;
-}
-
-static int check_address(struct daemon *daemon, const char *text)
-{
-    struct peer_address address;
-    const int error = peer_address_parse(text, &address, daemon->message, sizeof daemon->message);
-    if (error || (address.port && !peer_address_is_any(&address)))
-        return error;
-    snprintf(daemon->message, sizeof daemon->message, "nobody can connect to %s", text);
-    return -EINVAL;
-}
-
-static int move_by_hand(struct daemon *daemon, uint64_t id, const char *address)
-{
-    if (id == daemon->cluster.id || !cluster_member(&daemon->cluster, id)) {
-        strcpy(daemon->message, "this node makes no connection to that member");
-        return -EINVAL;
-    }
-    loop__move_member(daemon, id, address);
-    daemon->message[0] = '\0';
-    return 0;
-}
-
-void loop__do_member_task(struct daemon *daemon)
-{
-    const struct node_member_task task = daemon->member_task;
-    char address[CLUSTER_ADDRESS_BYTES];
-    if (!task.type)
-        return;
-    daemon->member_task.type = 0;
-    if (task.type == MEMBER_TASK_REKEY) {
-        loop__rekey_begin(daemon, task.handle);
-        return;
-    }
-    const bool moves = task.type == MEMBER_TASK_MOVE;
-    snprintf(address, sizeof address, "%.*s", (int)task.address.len, task.address.data);
-    int error = moves || address[0] ? check_address(daemon, address) : 0;
-    if (!error)
-        error = moves ? move_by_hand(daemon, task.number, address)
-                      : loop__invite(daemon, task.number, address);
-    loop__answer_task(daemon, task.handle, error != 0, daemon->message);
+    daemon->counts.peer_writes = sum.writes;
+    daemon->counts.peer_connects = sum.connects;
+    daemon->counts.peer_messages_dropped = sum.messages_dropped;
+    daemon->counts.peer_messages_sent = sum.messages_sent;
+    daemon->counts.peer_messages_received = sum.messages_received;
+    daemon->counts.peer_bytes_sent = sum.bytes_sent;
+    daemon->counts.peer_bytes_received = sum.bytes_received;
 }

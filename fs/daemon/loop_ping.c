@@ -1,4 +1,4 @@
-/* Pings between members: who is silent, who is behind, and who has moved. */
+/* The ping timer, and what this node learns from the pings of other members. */
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -8,90 +8,6 @@
 #include "fs/os/report.h"
 #include "loop_internal.h"
 
-static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "net/peer_ping.h");
-
-/* By so much a ping may be early or late, to share a packet or a turn of the timer. */
-enum { SLACK_MS = LIMIT_PING_MS / 5 };
-
-static uint64_t applied_index(const struct daemon *daemon)
-{
-    uint64_t index;
-    uint64_t term;
-    node_get_applied(daemon->node, &index, &term);
-    return index;
-}
-
-/* A member that was removed stays connected for a moment, and must not learn a new key then. */
-static bool may_ping(const struct daemon *daemon, uint64_t id)
-{
-    struct member_view record;
-    return id != daemon->cluster.id &&
-           !(daemon->rekey.key.number &&
-             lock_table_get_member(node_table(daemon->node), id, &record) && record.leaves);
-}
-
-static bool seeks_member(const struct daemon *daemon)
-{
-    const struct cluster *cluster = &daemon->cluster;
-    for (size_t i = 0; i < cluster->members_count; i++)
-        if (cluster->members[i].id != cluster->id && !cluster->members[i].learner &&
-            !daemon->edge_peers[i].up)
-            return true;
-    return false;
-}
-
-static void add_contacts(const struct daemon *daemon, struct peer_ping *ping)
-{
-    const struct cluster *cluster = &daemon->cluster;
-    for (size_t i = 0; i < cluster->members_count; i++)
-        if (daemon->edge_peers[i].up && node_has_voter(daemon->node, cluster->members[i].id)) {
-            struct peer_contact *contact = &ping->contacts[ping->contacts_count++];
-            contact->id = cluster->members[i].id;
-            strcpy(contact->address, cluster->members[i].address);
-        }
-}
-
-static void ping_at(struct daemon *daemon, size_t at)
-{
-    const struct cluster *cluster = &daemon->cluster;
-    char buffer[PEER_PING_BYTES];
-    if (!may_ping(daemon, cluster->members[at].id))
-        return;
-    struct peer_ping ping = {.applied = applied_index(daemon),
-                             .newest_key = peer_keys_newest(&cluster->keys),
-                             .disk = node_disk_health(daemon->node),
-                             .offer = daemon->rekey.key,
-                             .seeks = seeks_member(daemon)};
-    if (daemon->contacts[at].seeks || !daemon->edge_peers[at].up)
-        add_contacts(daemon, &ping);
-    const struct span bytes = {buffer, peer_encode_ping(&ping, buffer)};
-    peers_send(daemon->peers, cluster->members[at].id, &bytes, 1);
-}
-
-void loop__ping(struct daemon *daemon, uint64_t to)
-{
-    for (size_t i = 0; i < daemon->cluster.members_count; i++)
-        if (!to || daemon->cluster.members[i].id == to)
-            ping_at(daemon, i);
-    daemon->turn_end_wanted = true;
-}
-
-/* Nine tenths of a ping's bytes on the wire are those of its packet. So it goes with a renewal or
- * its answer if it can, and the timer leaves time for the next of those. */
-void loop__join_pings(struct daemon *daemon)
-{
-    const uint64_t now_ms = uv_now(&daemon->loop);
-    for (size_t i = 0; i < daemon->cluster.members_count; i++) {
-        struct contact *contact = &daemon->contacts[i];
-        if (contact->gets_message && now_ms >= contact->ping_joined_ms + LIMIT_PING_MS - SLACK_MS) {
-            ping_at(daemon, i);
-            contact->ping_joined_ms = now_ms;
-            contact->ping_due_ms = now_ms + LIMIT_PING_MS + SLACK_MS;
-        }
-        contact->gets_message = false;
-    }
-}
-
 /* Returns when the next ping is due. */
 static uint64_t send_due_pings(struct daemon *daemon, uint64_t now_ms)
 {
@@ -99,7 +15,7 @@ static uint64_t send_due_pings(struct daemon *daemon, uint64_t now_ms)
     for (size_t i = 0; i < daemon->cluster.members_count; i++) {
         struct contact *contact = &daemon->contacts[i];
         if (now_ms >= contact->ping_due_ms) {
-            ping_at(daemon, i);
+            loop__ping_at(daemon, i);
             contact->ping_due_ms = daemon->pings_due_ms;
             daemon->turn_end_wanted = true;
         }
@@ -109,22 +25,24 @@ static uint64_t send_due_pings(struct daemon *daemon, uint64_t now_ms)
 }
 
 /* An election takes two round trips between voters. If that is longer than the election timeout,
- * other voters begin their own meanwhile. The advice is the default settings, scaled. */
+ * other voters begin competing elections meanwhile. The advice is the default settings, scaled. */
 static void warn_of_distance(struct daemon *daemon, uint64_t id, uint32_t round_trip_ms)
 {
     const uint32_t election_ms = daemon->cluster.settings.election_ms;
-    if (daemon->told_of_distance || 2 * round_trip_ms <= election_ms ||
+    if (daemon->warned_of_distance || 2 * round_trip_ms <= election_ms ||
         !node_has_voter(daemon->node, id) || !node_has_voter(daemon->node, daemon->cluster.id))
         return;
     /* With seven round trips, a loan of the lease also outlasts a commit. */
     const uint32_t advised_ms = roundup(7 * round_trip_ms, 100);
-    daemon->told_of_distance = true;
+    daemon->warned_of_distance = true;
     report_warning("a round trip to node %s takes %" PRIu32 " ms, more than half of --election-ms "
                    "%" PRIu32 ": when the leader fails, elections may take so long that claims are "
                    "lost. This cluster needs --election-ms %" PRIu32 " --ttl %" PRIu32
-                   ", given when it begins or with --restore",
+                   ", given when it begins or with --restore, and --op-timeout %" PRIu32
+                   " on every machine",
                    cluster_name(&daemon->cluster, id).text, round_trip_ms, election_ms, advised_ms,
-                   advised_ms * (CONFIG_TTL_MS_DEFAULT / CONFIG_ELECTION_MS_DEFAULT) / 1000);
+                   advised_ms * (CONFIG_TTL_MS_DEFAULT / CONFIG_ELECTION_MS_DEFAULT) / 1000,
+                   advised_ms * (CONFIG_OP_TIMEOUT_MS_DEFAULT / CONFIG_ELECTION_MS_DEFAULT) / 1000);
 }
 
 static void sample_round_trips(struct daemon *daemon)
@@ -146,45 +64,83 @@ void loop__on_ping_timer(uv_timer_t *timer)
     if (now_ms >= daemon->pings_due_ms) {
         daemon->pings_due_ms = now_ms + LIMIT_PING_MS;
         loop__follow_all_members(daemon);
+        loop__search_leader(daemon);
+        loop__watch_majority(daemon);
         loop__rekey_advance(daemon);
         sample_round_trips(daemon);
     }
     const uint64_t pause_ms = send_due_pings(daemon, now_ms) - now_ms;
-    uv_timer_start(timer, loop__on_ping_timer, MAX(pause_ms, SLACK_MS), 0);
+    uv_timer_start(timer, loop__on_ping_timer, MAX(pause_ms, PING_SLACK_MS), 0);
 }
 
-/* What a third member says counts only for a member that is neither reached nor heard. */
+/* Takes in a voter that another member has named. Its address is used only if that voter is neither
+ * connected nor has sent anything lately. */
 static void take_contact(struct daemon *daemon, const struct peer_contact *contact)
 {
     const struct cluster *cluster = &daemon->cluster;
+    if (cluster_is_learner(cluster) && contact->id && contact->identity &&
+        !cluster_member(cluster, contact->id) && !node_member_has_left(daemon->node, contact->id)) {
+        struct cluster_member member = {.id = contact->id, .identity = contact->identity};
+        strcpy(member.address, contact->address);
+        loop__add_member(daemon, &member);
+    }
     if (contact->id == cluster->id || !cluster_member(cluster, contact->id))
         return;
-    const struct node_edge_peer *peer = &daemon->edge_peers[cluster_place(cluster, contact->id)];
+    const struct node_edge_peer *peer = &daemon->edge_peers[cluster_index(cluster, contact->id)];
     if (!peer->connected && clock_ms() >= peer->heard_ms + LIMIT_SILENT_MS)
         loop__move_member(daemon, contact->id, contact->address);
+    loop__dial_voter(daemon, contact->id);
+}
+
+void loop__take_voters(struct daemon *daemon, struct span said)
+{
+    struct peer_ping ping;
+    if (daemon->stopping || !peer_decode_ping(said, &ping) || !ping.contacts_count)
+        return;
+    for (size_t i = 0; i < ping.contacts_count; i++)
+        take_contact(daemon, &ping.contacts[i]);
+    daemon->search.due_ms = clock_ms() + LIMIT_SILENT_MS;
+    daemon->search.was_answered = true;
+}
+
+/* Takes in the keys and voters that a ping names. Pings of learners are not trusted with these. */
+static void take_advice(struct daemon *daemon, uint64_t from, const struct peer_ping *ping)
+{
+    for (size_t i = 0; i < ping->contacts_count; i++)
+        take_contact(daemon, &ping->contacts[i]);
+    loop__dial_voter(daemon, ping->leader);
+    if (ping->leader == from)
+        loop__postpone_search(daemon);
+    if (ping->offer.number && loop__rekey_take_offer(daemon, &ping->offer))
+        loop__ping(daemon, from);
+    loop__rekey_adopt(daemon, ping->key);
 }
 
 void loop__on_ping(void *context, uint64_t from, const struct peer_ping *ping)
 {
     struct daemon *daemon = context;
-    const size_t at = cluster_place(&daemon->cluster, from);
-    const uint64_t applied = applied_index(daemon);
+    const size_t at = cluster_index(&daemon->cluster, from);
+    const uint64_t applied = loop__applied_index(daemon);
     struct contact *contact = &daemon->contacts[at];
     if (daemon->stopping)
         return;
     daemon->edge_peers[at].heard_ms = clock_ms();
     daemon->edge_peers[at].behind = applied > ping->applied ? applied - ping->applied : 0;
     daemon->edge_peers[at].disk = ping->disk;
+    daemon->edge_peers[at].has_date = ping->date_s != 0;
+    daemon->edge_peers[at].date_ahead_s =
+        (int64_t)(ping->date_s - (uint64_t)clock_wall_ms() / 1000);
+    const bool has_new_key = ping->newest_key > contact->newest_key;
     contact->newest_key = ping->newest_key;
     contact->seeks = ping->seeks;
+    contact->leader = cluster_is_learner(&daemon->cluster) ? ping->leader : 0;
     /* While the member answers at its old address, the new one is that of a copy. */
-    if (contact->said_address[0] && !peers_reach(daemon->peers, from)) {
-        loop__move_member(daemon, from, contact->said_address);
-        contact->said_address[0] = '\0';
+    if (contact->announced_address[0] && !peers_is_connected(daemon->peers, from)) {
+        loop__move_member(daemon, from, contact->announced_address);
+        contact->announced_address[0] = '\0';
     }
-    for (size_t i = 0; i < ping->contacts_count; i++)
-        take_contact(daemon, &ping->contacts[i]);
-    if (ping->offer.number && loop__rekey_take_offer(daemon, &ping->offer))
-        loop__ping(daemon, from);
-    loop__rekey_advance(daemon);
+    if (!daemon->cluster.members[at].learner)
+        take_advice(daemon, from, ping);
+    if (has_new_key)
+        loop__rekey_advance(daemon);
 }

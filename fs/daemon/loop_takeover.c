@@ -1,9 +1,9 @@
 /* How a server prepares for the next one, takes over from the last one, and leaves (rule C18). */
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <unistd.h>
 
 #include "fs/os/lazy_memory.h"
@@ -48,7 +48,7 @@ static int inherit(struct daemon *daemon)
     if (error)
         return refuse(error);
     node_take_over(daemon->node, daemon->shared.inherited);
-    loop__heed_request_timeout(daemon);
+    loop__check_request_timeout(daemon);
     return 0;
 }
 
@@ -56,7 +56,7 @@ int loop__open_shared(struct daemon *daemon)
 {
     if (daemon->inherits)
         return inherit(daemon);
-    if (daemon->config->alone)
+    if (daemon->config->alone || daemon->config->no_mount)
         return 0;
     const int error = shared_file_create(&daemon->shared);
     if (error) {
@@ -79,15 +79,17 @@ void loop__share(struct daemon *daemon)
                    error);
         return;
     }
-    daemon->shares = true;
+    assert(daemon->sharing == SHARING_NONE);
+    daemon->sharing = SHARING_OWN;
     supervised_keep(fuse_edge_fd(daemon->fuse), daemon->shared.fd, daemon->data_dir.lock_file);
 }
 
-/* Only a leader can apply an entry before its own disk has it. Its successor needs the next leader
- * for that entry. If none comes in time, the supervisor lets go. */
+/* Waits until the node has applied as much as the last server had. A leader can apply an entry
+ * before its own disk has it, and its successor then needs the next leader for that entry. If no
+ * leader comes in time, the supervisor gives the mount up. */
 int loop__take_over(struct daemon *daemon)
 {
-    while (!daemon->shares && !daemon->stopping)
+    while (daemon->sharing == SHARING_INHERITED && !daemon->stopping)
         uv_run(&daemon->loop, UV_RUN_ONCE);
     if (daemon->stopping)
         return -EIO;
@@ -96,23 +98,13 @@ int loop__take_over(struct daemon *daemon)
     return 0;
 }
 
-void loop__commit(struct daemon *daemon)
-{
-    /* Before the replies: nobody holds a claim whose lease the supervisor does not know. */
-    if (!daemon->inherits || daemon->shares) {
-        const struct node_lease lease = node_lease(daemon->node);
-        supervised_lease(&lease);
-    }
-    if (daemon->serves && !daemon->stopping)
-        supervised_next_step(MAX(daemon->step_ns / 1000000, daemon->timer_at_ms));
-    fuse_edge_commit(daemon->fuse);
-}
-
 void loop__on_leave(uv_signal_t *handle, int number)
 {
     struct daemon *daemon = handle->data;
     struct node_event event = {.type = NODE_EVENT_HAND_OVER};
-    if (daemon->shares) {
+    /* Without a mount there is nothing to take over, but the node keeps its vote. */
+    if (daemon->sharing == SHARING_OWN ||
+        (daemon->config->no_mount && daemon->serves && !daemon->config->alone)) {
         daemon->leaves = true;
         loop__step(daemon, &event);
         daemon->urgent = true;
@@ -133,7 +125,7 @@ void loop__leave_if_asked(struct daemon *daemon)
     if (!daemon->leaves || daemon->exit_code != EXIT_DONE)
         return;
     supervised_leaves();
-    report_info("leaving the mount to the next server");
+    report_info("leaving the %s to the next server", daemon->config->no_mount ? "vote" : "mount");
     report_finish();
     _exit(EXIT_DONE);
 }

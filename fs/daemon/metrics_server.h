@@ -1,7 +1,7 @@
 /*
  * Serves /metrics and /healthz over HTTP, in a thread of its own (libmicrohttpd).
  *
- * The thread never looks at the node, and shares no lock with the event loop. When a client wants
+ * The thread never accesses the node, and shares no lock with the event loop. When a client wants
  * numbers that are older than METRICS_SERVER_FRESH_MS, the thread asks the loop for a report and
  * waits. So clients can make the loop write ten reports a second, and nothing else. Connections,
  * and the memory of each, are limited.
@@ -27,7 +27,7 @@ struct metrics_report {
 
 struct metrics_server;
 
-/* Listens on HOST:PORT. The loop calls `report` when a client wants to know. Returns 0, or a
+/* Listens on HOST:PORT. The loop calls `report` when a client needs fresh values. Returns 0, or a
  * negative errno with a sentence in `message`. Resolving a name blocks. */
 int metrics_server_open(uv_loop_t *loop, const char *address,
                         void (*report)(void *context, struct metrics_report *ret_report),

@@ -5,6 +5,6 @@
 #include "fs/node.h"
 
 /* Reports a notice. Limits the rate of those that others can cause at will. */
-void notice_tell(struct node *node, const struct node_notice *notice, const char *mount_point);
+void notice_report(struct node *node, const struct node_notice *notice, const char *mount_point);
 
 #endif

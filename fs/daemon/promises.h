@@ -11,11 +11,11 @@
 
 #include "fs/node.h"
 
-/* Adds the handles whose holders may live to an empty list. */
+/* Fills an empty list with the handles whose holders may still be alive. */
 void promises_load(int directory, struct promised_handles *list);
 
-/* Carries out NODE_ACTION_PROMISE, or else removes the file. Returns a negative errno if both fail.
- */
+/* Carries out NODE_ACTION_PROMISE. If that fails, it removes the file, which protects all claims.
+ * Returns a negative errno if both fail. */
 int promises_note(int directory, const struct node_action *action);
 
 /* Carries out NODE_ACTION_FORGET_PROMISES. If it fails, the next restart only frees locks later. */

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -12,12 +13,16 @@
 #include "fs/mount/process.h"
 #include "fs/os/report.h"
 
-/* Processes ignore it by default, so it harms nobody who has got the pid of a reloader since. */
+/* Processes ignore this signal by default, so it is harmless if the reloader's pid has been
+ * reused. */
 #define SIGNAL_ANSWER SIGURG
+
+#define RELOADER "LOCKFSD_RELOADER"
 
 static const _Atomic int32_t *receiver;
 
-/* The daemon of another user may signal root only if that user is root's saved one: kill(2). */
+/* The daemon of an ordinary user may signal this root process only if that user is its saved user
+ * id: see kill(2). */
 static int accept_signals_of(pid_t daemon)
 {
     char path[32];
@@ -63,6 +68,29 @@ void reload_answer(pid_t reloader, enum exit_code outcome)
 {
     if (reloader > 0)
         sigqueue(reloader, SIGNAL_ANSWER, (union sigval){.sival_int = (int)outcome});
+}
+
+enum exit_code reload_execute(const char *program, char *argv[], char *variable, pid_t reloader)
+{
+    char number[16];
+
+    snprintf(number, sizeof number, "%d", (int)reloader);
+    report_finish();
+    signal(SIGUSR2, SIG_IGN); /* a reload must not kill the program before that expects one */
+    if (setenv(RELOADER, number, 1) == 0 && (!variable || putenv(variable) == 0))
+        execv(program, argv);
+    report_answer("cannot execute %s: %s", program, strerror(errno));
+    reload_answer(reloader, EXIT_FAILED);
+    return EXIT_UNAVAILABLE;
+}
+
+pid_t reload_take_reloader(void)
+{
+    const char *number = getenv(RELOADER);
+    const pid_t reloader = number ? (pid_t)strtol(number, NULL, 10) : 0;
+
+    unsetenv(RELOADER);
+    return reloader;
 }
 
 static void on_signal(int number, siginfo_t *info, void *context)

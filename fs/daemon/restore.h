@@ -5,7 +5,7 @@
 #include "config.h"
 
 /* Makes the data directory that of the new cluster, if the options ask for it or a crash has
- * interrupted that. Call this before the daemon goes to the background: it tells what happens on
+ * interrupted that. Call this before the daemon goes to the background: it reports its progress on
  * stderr, and --recover reads its confirmation from stdin. False if the daemon must not start. */
 bool restore_prepare(const struct config *config);
 

@@ -24,7 +24,7 @@ static uv_poll_t watch;
 static int watched;       /* the pidfd of the supervisor, or the lifeline */
 static pid_t replacement; /* the supervisor that this server has started last; 0: none */
 
-/* What waits for supervised_all_told(). */
+/* The changes that supervised_publish() will publish. */
 static struct {
     bool has_lease;
     uint64_t lease_end_ms;
@@ -60,14 +60,15 @@ static void note_mount(struct supervision_record *record)
 {
     struct mount_stack stack;
 
-    if (record->mount_source[0] || mounts_on(record->mount_point, &stack) != 0 || !stack.count)
+    if (record->mount_source[0] || !record->mount_point[0] ||
+        mounts_on(record->mount_point, &stack) != 0 || !stack.count)
         return;
     record->mount_id = mounts_top(&stack)->id;
     strcpy(record->mount_source, mounts_top(&stack)->source);
 }
 
-/* The mount comes first, since the store of systemd may have no room for both. If the supervisor is
- * dead, the one that this server starts inherits the socket. */
+/* The listener is sent after the mount's descriptors, since the store of systemd may have no room
+ * for all. If the supervisor is dead, the one that this server starts inherits the socket. */
 static void send_listener(void)
 {
     if (supervision.files[KEPT_FUSE] >= 0 && supervision.files[KEPT_LISTENER] >= 0)
@@ -135,8 +136,8 @@ static pid_t start_supervisor(void)
     return pid;
 }
 
-/* The new one runs this very program. If the last one could not start, the next would not either,
- * unless it was killed. */
+/* The new supervisor runs the same program as this server. If the previous replacement could not
+ * start, no other one is tried, unless that one was killed. */
 static void replace_supervisor(uv_handle_t *handle)
 {
     int status = 0;
@@ -165,8 +166,8 @@ static void on_store_dropped(uv_poll_t *handle, int status, int events)
     kill(getpid(), SIGINT);
 }
 
-/* Under systemd the next supervisor must be the main process of the unit. It comes unless the unit
- * stops, which empties the store. */
+/* Under systemd the next supervisor must be the main process of the unit. systemd starts it unless
+ * the unit stops, which empties the store. */
 static void await_supervisor(uv_handle_t *handle)
 {
     close(watched);
@@ -193,7 +194,8 @@ void supervised_ready(uv_loop_t *loop)
     if (!supervision.record)
         return;
     note_mount(supervision.record);
-    datagram_send(to_supervisor, SERVER_READY, NULL, 0); /* fails if it is dead: the watch tells */
+    /* If it is dead, the watch notices that. */
+    datagram_send(to_supervisor, SERVER_READY, NULL, 0);
     is_ready = true;
     supervised_watch(loop);
 }
@@ -258,7 +260,8 @@ void supervised_signal_on_loss(const struct node_action *action)
     if (slot >= record->loss_signals_used)
         record->loss_signals_used = slot + 1;
     struct loss_signal *wanted = &record->loss_signals[slot];
-    /* A death between two stores must not send one process the signal of another. */
+    /* If the server dies between two of these writes, no process may get the signal that another
+     * one has asked for. */
     if (wanted->pid != holder->pid || wanted->start != holder->start ||
         wanted->sender != action->signal.sender) {
         wanted->number = 0;
@@ -285,7 +288,7 @@ bool supervised_has_signalled(uint32_t handle_slot)
            supervision.record->loss_signals[handle_slot].number == LOSS_SIGNAL_SENT;
 }
 
-void supervised_all_told(void)
+void supervised_publish(void)
 {
     struct supervision_record *record = supervision.record;
 
@@ -309,7 +312,7 @@ void supervised_starts_over(void)
         supervision.record->end = END_STARTS_OVER;
 }
 
-bool supervised_is_echo(int number)
+bool supervised_count_signal(int number)
 {
     static unsigned counts[2];
     const bool is_passed_on = number == SIGINT;

@@ -31,24 +31,28 @@ int supervised_listener(void);
  */
 void supervised_keep_listener(int listener);
 
-/* From now on the server replaces a supervisor that dies. One that inherits a mount must do so
- * before it is ready: it may wait for a leader, and only a supervisor tells holders meanwhile. */
+/* From now on the server replaces a supervisor that dies. A server that inherits a mount must call
+ * this before it is ready: it may wait for a leader, and meanwhile only a supervisor signals
+ * holders that lose their claims. */
 void supervised_watch(uv_loop_t *loop);
 
-/* From now on the server itself tells holders of a loss, and watches the supervisor. */
+/* From now on the server itself signals holders that lose their claims, and watches the
+ * supervisor. */
 void supervised_ready(uv_loop_t *loop);
 
-/* After each step, and before its replies. */
+/* Tells the supervisor the lease. Call this after each step, before its replies are sent. */
 void supervised_lease(const struct node_lease *lease);
 
-/* The server makes its next step by this time of clock_ms(), or else it hangs. 0: it may make no
- * more. The node always has a timer, so an idle server need not wake up for this. */
+/* Promises the next step by this time of clock_ms(); after that the supervisor assumes a hang. 0
+ * promises no further step. The node always has a timer, so an idle server need not wake up for
+ * this. */
 void supervised_next_step(uint64_t due_ms);
 
 /* The last reading of the RTC, by this server or an earlier one. */
 struct rtc_watch *supervised_rtc(void);
 
-/* A request was answered, so this server is of use even if it dies soon. */
+/* Records that a request was answered. The supervisor then counts this server as useful, even if it
+ * dies soon. */
 void supervised_answered(void);
 
 /* Carries out a NODE_ACTION_ON_LOSS. */
@@ -56,21 +60,23 @@ void supervised_signal_on_loss(const struct node_action *action);
 /* Withdraws the requests for signals that the last server has noted. The node repeats those that
  * still count. */
 void supervised_withdraw_signals(void);
-/* Whether the supervisor has sent the signal of this handle, because the server stood still. */
+/* Whether the supervisor has sent the signal of this handle, because the server was not running. */
 bool supervised_has_signalled(uint32_t handle_slot);
 
-/* All replies and signals so far are sent. Only now does the supervisor learn that a request is
- * withdrawn or a lease ends later: the cause may be a loss, which it must tell of if the server
- * dies first. */
-void supervised_all_told(void);
+/* Call this when all replies and signals so far are sent. Only now does the supervisor learn that a
+ * request for a signal was withdrawn, or that the lease was extended. A loss may have caused
+ * either, and if the server dies before it has signalled the holder, the supervisor must still do
+ * so. */
+void supervised_publish(void);
 
-/* Before an exit: a successor is to take the mount over, or to begin with a new one. Without
- * either call an exit is final. */
+/* Call one of these before an exit, so that a successor takes the mount over, or begins with a new
+ * mount. Otherwise the exit is final. */
 void supervised_leaves(void);
 void supervised_starts_over(void);
 
-/* Whether this signal to stop only repeats another one. Whoever sends SIGTERM to both processes
- * means one signal, but the supervisor passes its own on, as SIGINT. */
-bool supervised_is_echo(int number);
+/* Counts a signal to stop, and returns true if it duplicates an earlier one. A SIGTERM that is sent
+ * to both processes reaches the server twice, because the supervisor forwards its copy as
+ * SIGINT. */
+bool supervised_count_signal(int number);
 
 #endif

@@ -18,7 +18,6 @@
 #include "fs/node.h"
 #include "fs/os/mounts.h"
 #include "fs/os/service.h"
-#include "loop.h"
 
 /* The variable has the origin, the number of each kept descriptor, and that of the channel. */
 #define HANDOVER "LOCKFSD_HANDOVER"
@@ -115,6 +114,7 @@ int supervision_begin(struct supervision *supervision, const struct config *conf
 
     if (!record)
         return error;
+    supervision->invitation = config_handover(config);
     record->supervisor_pid = getpid();
     record->log_format = config->log_format;
     if (supervision->origin != ORIGIN_FIRST && supervision->origin != ORIGIN_STORE)
@@ -125,20 +125,6 @@ int supervision_begin(struct supervision *supervision, const struct config *conf
     if (!getcwd(record->directory, sizeof record->directory))
         strcpy(record->directory, "/");
     return 0;
-}
-
-const char *supervision_obstacle(const struct supervision *supervision, const struct config *config)
-{
-    const struct supervision_record *record = supervision->record;
-
-    if (supervision->files[KEPT_FUSE] < 0)
-        return "the server has not handed its mount over";
-    if (strcmp(record->mount_point, config->mount_point) != 0 ||
-        strcmp(record->data, config->data) != 0)
-        return "the options name another mount point or data directory";
-    if (!loop_can_take_over(supervision->files[KEPT_SHARED]))
-        return "this version cannot read the state of the server";
-    return NULL;
 }
 
 void supervision_keep(struct supervision *supervision, enum kept_file which, int file)
@@ -173,7 +159,7 @@ int supervision_hand_over(const struct supervision *supervision, int program,
 
     while (environ[count])
         count++;
-    char **environment = calloc(count + 2, sizeof *environment);
+    char **environment = calloc(count + 3, sizeof *environment);
     if (!environment)
         return -ENOMEM;
     memcpy(environment, environ, count * sizeof *environment);
@@ -181,6 +167,7 @@ int supervision_hand_over(const struct supervision *supervision, int program,
              files[KEPT_RECORD], files[KEPT_LIFELINE], files[KEPT_FUSE], files[KEPT_SHARED],
              files[KEPT_DATA_LOCK], files[KEPT_LISTENER], supervision->channel);
     environment[count] = handover;
+    environment[count + 1] = supervision->invitation;
     int result = origin == ORIGIN_RELOAD ? 0 : fork();
     if (result < 0) {
         result = -errno;
@@ -230,7 +217,7 @@ void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms)
     }
 }
 
-void supervision_let_go(struct supervision *supervision)
+void supervision_give_up_mount(struct supervision *supervision)
 {
     struct supervision_record *record = supervision->record;
 

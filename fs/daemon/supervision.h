@@ -19,15 +19,15 @@ enum kept_file {
     KEPT_RECORD,    /* a memfd with the struct supervision_record */
     KEPT_LIFELINE,  /* a pipe that hangs up when systemd does not store these descriptors */
     KEPT_FUSE,      /* /dev/fuse */
-    KEPT_SHARED,    /* what a server notes for its successor */
+    KEPT_SHARED,    /* the state that a server leaves to its successor */
     KEPT_DATA_LOCK, /* keeps other daemons out of the data directory (rule C5) */
     KEPT_LISTENER,  /* keeps other programs from the port for other nodes */
     KEPT_COUNT,
 };
 
-/* Who has started this supervisor. */
+/* The process that has started this supervisor. */
 enum supervision_origin {
-    ORIGIN_FIRST,  /* anybody, and nothing was handed over */
+    ORIGIN_FIRST,  /* a user or a service manager; nothing was handed over */
     ORIGIN_STORE,  /* systemd, with the descriptors from its store */
     ORIGIN_RELOAD, /* the last supervisor, in its own process */
     ORIGIN_SERVER, /* a server whose supervisor has died */
@@ -39,7 +39,7 @@ enum server_end {
     END_CRASHED,
     END_LEFT,        /* a successor is to take over */
     END_STARTS_OVER, /* it could not take over */
-    END_FINAL,       /* it chose to, and wants no successor */
+    END_FINAL,       /* it chose to end, and wants no successor */
 };
 
 /* The messages of a server to its supervisor. */
@@ -56,14 +56,14 @@ struct loss_signal {
     _Atomic int32_t number; /* 0: none; or LOSS_SIGNAL_SENT */
     _Atomic uint64_t lease_ms;
     uint64_t reserved;
-    bool is_withdrawn; /* only the server looks at it */
+    bool is_withdrawn; /* only the server uses this */
     _Atomic uint32_t sender;
 };
 
 struct supervision_record {
     _Atomic uint64_t lease_from_ms;
     _Atomic uint64_t lease_end_ms; /* by clock_ms(); 0: no claim depends on a lease */
-    _Atomic uint32_t has_answered; /* the present server */
+    _Atomic uint32_t has_answered; /* the present server has answered a request */
     _Atomic uint32_t end;          /* enum server_end */
     uint64_t server_start;
     uint32_t server_pid;
@@ -71,8 +71,8 @@ struct supervision_record {
     int32_t reloader_pid; /* waits for the outcome of a reload; 0: nobody */
     uint32_t in_background;
     uint32_t log_format; /* for a successor that cannot read its options */
-    /* Mount ids are used again, so the source must fit, too. It is empty while there is no mount.
-     */
+    /* Mount ids are used again, so the source must match, too. It is empty while there is no
+     * mount. */
     int32_t mount_id;
     char mount_source[256];
     char mount_point[PATH_MAX];
@@ -94,6 +94,7 @@ struct supervision {
     int channel;           /* for the messages of a server that starts this supervisor; else -1 */
     struct supervision_record *record;
     char **argv;
+    char *invitation; /* for the environment of the next supervisor: see config_handover() */
 };
 
 /* Takes what was handed to this process, if anything. Returns 0 or a negative errno. */
@@ -101,10 +102,6 @@ int supervision_inherit(char **argv, struct supervision *ret_supervision);
 
 /* Makes the record if none was inherited, and notes this start in it. 0 or a negative errno. */
 int supervision_begin(struct supervision *supervision, const struct config *config);
-
-/* Why a server of this program cannot take the mount over with these options; NULL: it can. */
-const char *supervision_obstacle(const struct supervision *supervision,
-                                 const struct config *config);
 
 /* Keeps a descriptor, also in the store of systemd; -1 closes the one that is kept. */
 void supervision_keep(struct supervision *supervision, enum kept_file which, int file);
@@ -117,8 +114,8 @@ int supervision_hand_over(const struct supervision *supervision, int program,
 /* Sends the signals of those holders whose claims have run out by this time of clock_ms(). */
 void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms);
 
-/* Gives the mount up, when no server runs: holders get the signals that they have asked for, and
- * all calls on its files fail from now on. */
-void supervision_let_go(struct supervision *supervision);
+/* Gives the mount up when no server runs: holders get the signals that they have asked for, and all
+ * calls on its files fail from now on. */
+void supervision_give_up_mount(struct supervision *supervision);
 
 #endif

@@ -25,6 +25,7 @@
 #include "fs/os/clock.h"
 #include "fs/os/datagram.h"
 #include "fs/os/report.h"
+#include "loop.h"
 #include "reload.h"
 #include "supervised.h"
 
@@ -45,13 +46,13 @@ struct supervisor {
     pid_t checker;
     /* By clock_ms(); 0: not set. */
     uint64_t ready_ms;
-    uint64_t kill_at_ms; /* the checker, or else the server that was told to leave */
+    uint64_t kill_at_ms; /* for the checker, or else for the server that was told to leave */
     uint64_t let_go_at_ms;
     uint64_t watched_ms;  /* when the server's steps were last checked */
-    uint64_t step_due_ms; /* what the record said then */
+    uint64_t step_due_ms; /* the value in the record at that time */
     uint64_t overdue_ms;  /* for how long this process has seen that step overdue */
-    unsigned deaths;      /* in a row, of servers that were of no use */
-    unsigned faults;      /* of servers that have crashed by themselves, since one has lived long */
+    unsigned deaths;      /* consecutive deaths of servers that were not useful */
+    unsigned faults;      /* crashes other than SIGKILL since a server last lived long */
     bool has_store;
     bool starts_over; /* when the present server has ended */
     bool stops;
@@ -83,7 +84,7 @@ static void answer_reloader(struct supervisor *self, enum exit_code outcome)
 
 static void let_go(struct supervisor *self)
 {
-    supervision_let_go(self->supervision);
+    supervision_give_up_mount(self->supervision);
     answer_reloader(self, EXIT_FAILED);
     self->let_go_at_ms = 0;
 }
@@ -97,7 +98,7 @@ static void finish(struct supervisor *self, enum exit_code exit_code)
 
 /* Servers */
 
-/* Both processes do this after the fork, since either may die before it has. */
+/* Parent and child both call this after the fork, since either may die before it gets here. */
 static void note_server(struct supervision_record *record, pid_t pid)
 {
     struct process server;
@@ -193,8 +194,8 @@ static void on_message(struct supervisor *self)
     self->let_go_at_ms = 0;
 }
 
-/* Nobody serves from now on. A holder whose claim ends before the deadline gets its signal from
- * check_deadlines(), and its calls wait. */
+/* Sets the time by which a successor must serve. Until then calls wait, and check_deadlines()
+ * signals the holders whose claims end. */
 static void start_deadline(struct supervisor *self)
 {
     const uint64_t lease_end_ms = self->record->lease_end_ms;
@@ -219,9 +220,10 @@ static bool count_death(struct supervisor *self, int signal_number)
                           (self->ready_ms || keeps_mount(self));
     report_error("the server, process %u, has died (%s): %s", self->record->server_pid,
                  signal_number ? strsignal(signal_number) : "cause unknown",
-                 !survives           ? "giving up, since one server after the other dies"
-                 : keeps_mount(self) ? "another one takes over"
-                                     : "the locks of this machine are lost; starting over");
+                 !survives ? "giving up, since one server after the other dies"
+                 : keeps_mount(self) || self->config->no_mount
+                     ? "another one takes over"
+                     : "the locks of this machine are lost; starting over");
     return survives;
 }
 
@@ -239,10 +241,10 @@ static void on_server_ended(struct supervisor *self)
     enum server_end end = self->starts_over ? END_STARTS_OVER : self->record->end;
     if (end == END_CRASHED && has_exited)
         end = END_FINAL;
-    if (end == END_STARTS_OVER || !keeps_mount(self))
-        let_go(self);
-    else
+    if (keeps_mount(self) && end != END_STARTS_OVER)
         start_deadline(self);
+    else if (!self->config->no_mount || end == END_STARTS_OVER)
+        let_go(self);
 
     if (end == END_FINAL && has_exited)
         finish(self, (enum exit_code)status.si_status);
@@ -299,7 +301,8 @@ static void check_deadlines(struct supervisor *self)
     const uint64_t now_ms = clock_ms();
 
     watch_steps(self, now_ms);
-    /* A server may live and yet tell nobody: it hangs, is stopped, or dumps its core. */
+    /* A live server may still fail to signal holders: it may hang, be stopped, or be dumping
+     * core. */
     if (lease_ends_by(self, now_ms - TICK_MS))
         supervision_signal_losses(self->supervision, now_ms - TICK_MS);
     if (self->kill_at_ms && now_ms >= self->kill_at_ms) {
@@ -312,7 +315,8 @@ static void check_deadlines(struct supervisor *self)
         }
     }
     if (self->let_go_at_ms && now_ms >= self->let_go_at_ms) {
-        /* Its end is not waited for: it may hang on a disk. */
+        /* The supervisor does not wait for the server's exit, since the server may hang on a
+         * disk. */
         signal_server(self, SIGKILL);
         close_channel(self);
         self->starts_over = true;
@@ -326,7 +330,7 @@ static void adopt(struct supervisor *self)
 {
     const struct supervision_record *record = self->record;
     const enum supervision_origin origin = self->supervision->origin;
-    const char *obstacle = supervision_obstacle(self->supervision, self->config);
+    const char *obstacle = supervisor_obstacle(self->supervision, self->config);
 
     self->server = pidfd_open((pid_t)record->server_pid, 0);
     self->ready_ms = clock_ms();
@@ -395,7 +399,7 @@ static void on_checked(struct supervisor *self, const siginfo_t *status)
     }
 }
 
-/* All children but the server. The first process of a container also inherits orphans. */
+/* Reaps all children but the server. The first process of a container also inherits orphans. */
 static void reap(struct supervisor *self)
 {
     siginfo_t status = {0};
@@ -452,7 +456,7 @@ static int open_signals(void)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP, SIGUSR1, SIGUSR2, SIGCHLD, SIGALRM};
     sigset_t signals;
 
-    signal(SIGCHLD, SIG_DFL); /* ignored, it would hide how a server has ended */
+    signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a server is lost */
     sigemptyset(&signals);
     for (size_t i = 0; i < sizeof numbers / sizeof *numbers; i++)
         sigaddset(&signals, numbers[i]);
@@ -460,7 +464,7 @@ static int open_signals(void)
     return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
-/* Handles one event. The last messages of a server count before its end. */
+/* Handles one event. The last messages of a server are handled before its exit. */
 static void turn(struct supervisor *self)
 {
     enum { CHANNEL, SERVER, LIFELINE, SIGNALS, COUNT };
@@ -511,7 +515,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
     supervision->channel = -1; /* it is not for the next supervisor */
     self.record = supervision->record;
     self.has_store = supervision->files[KEPT_LIFELINE] >= 0;
-    process_correct_start_times(); /* if it fails, the server says so */
+    process_correct_start_times(); /* the server reports a failure */
     if (supervision->origin == ORIGIN_FIRST)
         start_server(&self);
     else
@@ -522,4 +526,18 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
         turn(&self);
     }
     return self.exit_code;
+}
+
+const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config)
+{
+    const struct supervision_record *record = supervision->record;
+
+    if (supervision->files[KEPT_FUSE] < 0 && record->mount_point[0])
+        return "the server has not handed its mount over";
+    if (strcmp(record->mount_point, config->mount_point) != 0 ||
+        strcmp(record->data, config->data) != 0)
+        return "the options name another mount point or data directory";
+    if (!config->no_mount && !loop_can_take_over(supervision->files[KEPT_SHARED]))
+        return "this version cannot read the state of the server";
+    return NULL;
 }

@@ -5,7 +5,8 @@
 
 #include "supervision.h"
 
-/* With this status a program of ORIGIN_CHECK agrees. Any other program might exit with 0. */
+/* A program that was started as ORIGIN_CHECK exits with this status if it can take over. It is not
+ * 0, because any unrelated program might exit with 0. */
 enum { SUPERVISOR_CAN_TAKE_OVER = 99 };
 
 struct supervisor_handler {
@@ -19,5 +20,8 @@ struct supervisor_handler {
  * process must have no threads. */
 enum exit_code supervisor_run(struct supervision *supervision, const struct config *config,
                               const struct supervisor_handler *handler);
+
+/* Why a server of this program cannot take the mount over with these options; NULL: it can. */
+const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config);
 
 #endif

@@ -4,23 +4,53 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/signalfd.h>
 #include <unistd.h>
 
+#include <uv.h>
+
 #include "fs/base/no_cluster.h"
 #include "fs/mount/guard.h"
 #include "fs/mount/refusing_mount.h"
+#include "fs/os/clock.h"
 #include "fs/os/report.h"
 #include "fs/os/service.h"
 #include "fs/store/data_dir.h"
+#include "loop.h"
 #include "reload.h"
 
 /* How often the data directory is read. It may not exist yet, or get a disk mounted on it, so
  * inotify(7) would not do. */
 enum { POLL_MS = 250 };
 
-enum outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
+enum {
+    /* The pause before the next attempt to join, or before the options are read again. */
+    RETRY_MS = 1000,
+    /* The same after the cluster has refused the invitation, which is logged each time. */
+    REFUSED_RETRY_MS = 60 * 1000,
+    /* How long readiness is delayed for a join, which holds up the services that depend on this
+     * one. */
+    READY_MS = 10 * 1000,
+    /* An attempt that is cut short may cost a use of the invitation, so it gets this time. */
+    LAST_ATTEMPT_MS = 3000,
+};
+
+/* A thread tries to join, so that the mount answers meanwhile. It needs as large a stack as a start
+ * does, and inherits the blocked signals. */
+static struct {
+    struct config config;
+    uv_thread_t thread;
+    enum { ATTEMPT_NONE, ATTEMPT_RUNS, ATTEMPT_ENDED } _Atomic state;
+    uint64_t due_ms;
+    _Atomic bool was_refused; /* the last attempt that has ended */
+} attempt;
+
+/* The process that waits for the outcome of a reload, or 0. */
+static pid_t reloader;
+
+enum waiting_outcome { WAITS, STARTS_ANEW, STOPPED, UNMOUNTED };
 
 static char message[PATH_MAX + 512];
 
@@ -38,33 +68,85 @@ bool waiting_is_needed(const struct config *config)
 {
     static struct cluster cluster;
 
-    if (!config->waits_for_cluster || config->joins)
+    const bool has_invitation = config->invitation.number != 0;
+    if (!config->waits_for_cluster)
         return false;
     const int directory = open(config->data, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     const int error = directory < 0 ? -errno : cluster_load(directory, &cluster);
     const bool is_invited = directory >= 0 && data_dir_is_invited(directory);
     if (directory >= 0)
         close(directory);
-    /* Data that were lost are another matter, which the usual start reports. */
+    /* A node that has lost its data does not wait. The usual start reports that loss. */
     if (error == -ENOENT)
-        return is_invited || !guard_has_served(config->mount_point);
-    return !error && is_invited && cluster_can_be_left(&cluster);
+        return is_invited || has_invitation || config->no_mount ||
+               !guard_has_served(config->mount_point);
+    return !error && (is_invited || (has_invitation && cluster.removed)) &&
+           cluster_can_be_left(&cluster);
 }
 
-static bool has_valid_options(char *argv[])
+/* Reads the options again. Returns NULL, with the reason in `message`, if they are invalid. */
+static const struct config *read_options(char *argv[])
 {
     static struct config config;
     int argc = 0;
 
     while (argv[argc])
         argc++;
-    if (config_parse(argc, argv, &config, message, sizeof message) == CONFIG_RUN)
-        return true;
-    report_error("not reloading: %s", message);
-    return false;
+    return config_parse(argc, argv, &config, message, sizeof message) == CONFIG_RUN ? &config
+                                                                                    : NULL;
 }
 
-static enum outcome on_signal(int signals, const struct config *config, char *argv[])
+/* Whether the options have another invitation now, or `no-mount` has come or gone. */
+static bool has_new_options(const struct config *config, char *argv[])
+{
+    const struct config *now = read_options(argv);
+
+    return now && (now->no_mount != config->no_mount ||
+                   (!config->hands_invitation_over && now->invitation.number &&
+                    now->invitation.number != config->invitation.number));
+}
+
+static void run_attempt(void *unused)
+{
+    (void)unused;
+    attempt.was_refused = loop_prepare(&attempt.config) == EXIT_UNAVAILABLE;
+    attempt.due_ms = clock_ms() + (attempt.was_refused ? REFUSED_RETRY_MS : RETRY_MS);
+    attempt.state = ATTEMPT_ENDED;
+}
+
+static bool poll_attempt(void)
+{
+    if (attempt.state == ATTEMPT_ENDED) {
+        uv_thread_join(&attempt.thread);
+        attempt.state = ATTEMPT_NONE;
+    }
+    return attempt.state != ATTEMPT_NONE;
+}
+
+static enum waiting_outcome look_for_cluster(const struct config *config, char *argv[])
+{
+    static uint64_t read_ms;
+
+    if (poll_attempt())
+        return WAITS;
+    if (!waiting_is_needed(config))
+        return STARTS_ANEW;
+    if (clock_ms() >= read_ms + RETRY_MS) {
+        read_ms = clock_ms();
+        if (has_new_options(config, argv))
+            return STARTS_ANEW;
+    }
+    if (config->invitation.number && clock_ms() >= attempt.due_ms) {
+        attempt.config = *config;
+        attempt.config.prepare = CONFIG_STEP_TRY;
+        attempt.state = ATTEMPT_RUNS;
+        if (uv_thread_create(&attempt.thread, run_attempt, NULL) != 0)
+            attempt.state = ATTEMPT_NONE;
+    }
+    return WAITS;
+}
+
+static enum waiting_outcome on_signal(int signals, const struct config *config, char *argv[])
 {
     struct signalfd_siginfo info;
 
@@ -73,24 +155,37 @@ static enum outcome on_signal(int signals, const struct config *config, char *ar
         return WAITS;
     if (info.ssi_signo != SIGUSR2)
         return STOPPED;
-    const bool is_valid = has_valid_options(argv);
-    reload_answer(info.ssi_code == SI_QUEUE ? info.ssi_int : 0,
-                  is_valid ? EXIT_DONE : EXIT_UNAVAILABLE);
-    return is_valid ? STARTS_ANEW : WAITS;
+    const pid_t sender = info.ssi_code == SI_QUEUE ? info.ssi_int : 0;
+    if (!read_options(argv)) {
+        report_error("not reloading: %s", message);
+        reload_answer(sender, EXIT_UNAVAILABLE);
+        return WAITS;
+    }
+    reloader = sender; /* it is answered when the mount is back, which `lockfs init` needs */
+    return STARTS_ANEW;
 }
 
-static enum outcome turn(struct fuse_session *mount, int signals, const struct config *config,
-                         char *argv[])
+static const char *join_status(const struct config *config)
+{
+    if (config->invitation.number)
+        return attempt.was_refused ? JOIN_REFUSED : JOIN_TRYING;
+    return has_begun_join(config) ? JOIN_UNFINISHED : NULL;
+}
+
+static enum waiting_outcome turn(struct fuse_session *mount, int signals,
+                                 const struct config *config, char *argv[])
 {
     struct pollfd sources[] = {{.fd = signals, .events = POLLIN},
-                               {.fd = refusing_mount_fd(mount), .events = POLLIN}};
+                               {.fd = mount ? refusing_mount_fd(mount) : -1, .events = POLLIN}};
 
     poll(sources, sizeof sources / sizeof *sources, POLL_MS);
     if (sources[0].revents)
         return on_signal(signals, config, argv);
-    if (!refusing_mount_answer(mount))
+    if (sources[1].revents)
+        refusing_mount_set_join(join_status(config));
+    if (mount && !refusing_mount_answer(mount))
         return UNMOUNTED;
-    return waiting_is_needed(config) ? WAITS : STARTS_ANEW;
+    return look_for_cluster(config, argv);
 }
 
 static int open_signals(sigset_t *ret_before)
@@ -118,6 +213,57 @@ static struct fuse_session *mount_refusing(const struct config *config)
     return mount;
 }
 
+/* The options may have got `no-mount` meanwhile, and then nothing would ever serve the mount point.
+ * Its guard stays only if programs have locked there before. */
+static void unmount_refusing(struct fuse_session *mount, const struct config *config, char *argv[])
+{
+    refusing_mount_close(mount);
+    const struct config *now = read_options(argv);
+    if (!now || !now->no_mount || guard_has_served(config->mount_point))
+        return;
+    if (guard_remove(config->mount_point, message, sizeof message) == 0)
+        rmdir(config->mount_point); /* in a plain directory, locks would be local ones */
+}
+
+/* `mount` is NULL with --no-mount. */
+static enum waiting_outcome refuse_locks(struct fuse_session *mount, int signals,
+                                         const struct config *config, char *argv[],
+                                         void (*ready)(void *context))
+{
+    const bool joins = config->invitation.number != 0;
+    const uint64_t ready_ms = clock_ms() + (joins && config->foreground ? READY_MS : 0);
+    enum waiting_outcome outcome = WAITS;
+
+    /* `lockfs join` shows this line, and its user must not be advised to begin a cluster. */
+    report_warning("%s: %s", mount ? config->mount_point : config->data,
+                   joins ? "no locks are granted until the cluster has admitted this machine"
+                   : has_begun_join(config)
+                       ? "no locks are granted until 'lockfs join' has succeeded"
+                       : NO_CLUSTER_REASON);
+    while (outcome == WAITS && clock_ms() < ready_ms)
+        outcome = turn(mount, signals, config, argv);
+    if (outcome != WAITS)
+        return outcome;
+    service_notify(
+        joins ? "READY=1\nSTATUS=Not admitted to the cluster yet, so no locks"
+              : "READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
+    ready(NULL);
+    while (outcome == WAITS)
+        outcome = turn(mount, signals, config, argv);
+    return outcome;
+}
+
+static enum exit_code end(enum waiting_outcome outcome)
+{
+    const enum exit_code code = outcome == STOPPED ? EXIT_DONE : EXIT_FAILED;
+
+    report_info("stopped%s", outcome == UNMOUNTED ? ", since the mount is gone" : "");
+    if (!poll_attempt())
+        return code;
+    report_finish();
+    _exit(code); /* exit(3) would clean OpenSSL up under the thread */
+}
+
 enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context))
 {
     char program[PATH_MAX] = "";
@@ -129,29 +275,20 @@ enum exit_code waiting_run(const struct config *config, char *argv[], void (*rea
         report_answer("cannot start: %s", strerror(errno));
         return EXIT_UNAVAILABLE;
     }
-    struct fuse_session *mount = mount_refusing(config);
-    if (!mount)
+    struct fuse_session *mount = config->no_mount ? NULL : mount_refusing(config);
+    const bool waits = mount || config->no_mount;
+    reload_answer(reload_take_reloader(), waits ? EXIT_DONE : EXIT_FAILED);
+    if (!waits)
         return EXIT_UNAVAILABLE;
-    /* `lockfs join` shows this line, and its user must not be advised to begin a cluster. */
-    report_warning("%s: %s", config->mount_point,
-                   has_begun_join(config) ? "no locks are granted until 'lockfs join' has succeeded"
-                                          : NO_CLUSTER_REASON);
-    service_notify("READY=1\nSTATUS=No cluster, so no locks: run 'lockfs init' or 'lockfs join'");
-    ready(NULL);
-
-    enum outcome outcome = WAITS;
-    while (outcome == WAITS)
-        outcome = turn(mount, signals, config, argv);
-    refusing_mount_close(mount);
-    if (outcome != STARTS_ANEW) {
-        report_info("stopped%s", outcome == UNMOUNTED ? ", since the mount is gone" : "");
-        return outcome == STOPPED ? EXIT_DONE : EXIT_FAILED;
-    }
+    const enum waiting_outcome outcome = refuse_locks(mount, signals, config, argv, ready);
+    if (mount)
+        unmount_refusing(mount, config, argv);
+    for (int ms = 0; poll_attempt() && ms < LAST_ATTEMPT_MS; ms += POLL_MS)
+        uv_sleep(POLL_MS);
+    if (outcome != STARTS_ANEW)
+        return end(outcome);
     service_notify("STATUS=");
-    report_finish();
-    signal(SIGUSR2, SIG_IGN); /* a reload must not kill the program before that expects one */
+    signal(SIGUSR2, SIG_IGN);
     sigprocmask(SIG_SETMASK, &before, NULL);
-    execv(program, argv);
-    report_answer("cannot execute %s: %s", program, strerror(errno));
-    return EXIT_UNAVAILABLE;
+    return reload_execute(program, argv, config_handover(config), reloader);
 }

@@ -3,16 +3,20 @@
  * the machine may be meant for another one. It refuses every lock until `lockfs init` or `lockfs
  * join` has given the data directory a cluster, and then executes itself anew. It has no lock to
  * lose, so it needs no supervisor, and it leaves the data directory unlocked for those commands.
+ *
+ * If its options have an invitation, or get one while it waits, it tries to join by itself, again
+ * and again. With --no-mount it waits in the same way, without a mount.
  */
 #ifndef FS_DAEMON_WAITING_H
 #define FS_DAEMON_WAITING_H
 
 #include "config.h"
 
-/* Whether a start with these options waits. */
+/* Whether a start with these options must wait for a cluster. */
 bool waiting_is_needed(const struct config *config);
 
-/* Calls `ready` when the mount refuses. Returns the exit status, unless it executes `argv`. */
+/* Calls `ready` once the mount is there and refuses locks. Returns the exit status, unless it
+ * executes `argv`. */
 enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context));
 
 #endif

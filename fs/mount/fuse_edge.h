@@ -33,18 +33,12 @@ struct fuse_edge_handler {
     /* Fills in the event's now_ms, wall_ms and log_room, calls node_step(), and carries out the
      * actions. */
     void (*event)(void *context, struct node_event *event);
-    /* All requests that were waiting have been handed over. What they wrote may now go to the disk.
+    /* All requests that were waiting have been handed over. Their log entries may now be written to
+     * the disk.
      */
     void (*turn_end)(void *context);
-    /* The functions of the node that have the same names. */
-    bool (*flush_unlocks)(void *context, const struct node_request *request);
-    bool (*wants_groups)(void *context, const struct node_request *request);
-    bool (*wants_ancestors)(void *context, const struct node_request *request);
-    bool (*removes_of)(void *context, const struct node_request *request,
-                       struct process *ret_holder);
-    bool (*wants_namespace)(void *context, const struct node_request *request,
-                            struct pid_namespace *ret_makers);
-    bool (*lost_process)(void *context, uint64_t inode, struct process *ret_process);
+    /* Calls node_needs_of(). */
+    struct node_needs (*needs)(void *context, const struct node_request *request);
     /* The mount was taken away from outside, or its connection broke (`error`, a negative errno).
      * Only events that give something back follow. The owner must still call fuse_edge_unmount().
      */
@@ -69,7 +63,8 @@ struct fuse_request_timeout {
 struct fuse_request_timeout fuse_edge_request_timeout(const struct fuse_edge *edge);
 
 /* Call this before a turn ends. If several callers were answered in it, this reads their next
- * requests, so that those go into the same batch as what has waited meanwhile. `edge` may be NULL.
+ * requests, so that those join the batch of log entries that is about to be written. `edge` may be
+ * NULL.
  */
 void fuse_edge_read_next_requests(struct fuse_edge *edge);
 

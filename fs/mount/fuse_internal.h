@@ -1,4 +1,4 @@
-/* What fuse_edge.c and fuse_ops.c share. */
+/* What the files fuse_*.c share. Each uses only those that are listed after it. */
 #ifndef FS_MOUNT_FUSE_INTERNAL_H
 #define FS_MOUNT_FUSE_INTERNAL_H
 
@@ -26,6 +26,8 @@ enum {
     FUSE_EDGE_DIRENTS_BYTES = 32 << 10,
     /* The size of a directory entry with the longest name in such a reply. */
     FUSE_EDGE_DIRENT_BYTES = 24 + LIMIT_NAME_BYTES + 7,
+    /* The id of a mount that is unknown. */
+    FUSE_NO_MOUNT = -1,
 };
 
 static_assert((int)FUSE_EDGE_WRITE_BYTES > (int)LIMIT_CONTENT_BYTES, "EFBIG comes before any byte");
@@ -42,7 +44,7 @@ enum fuse_slot_state {
     FUSE_SLOT_KEPT,     /* a READ into the kernel's cache, which the node does not have yet */
 };
 
-/* A request that the node has, or had. */
+/* A request from its admission until its reply has reached the kernel. */
 struct fuse_slot {
     fuse_req_t request;
     uint64_t unique;   /* the kernel's number for it */
@@ -71,7 +73,7 @@ static inline bool fuse_edge__is_unanswered(const struct fuse_slot *slot)
     return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT;
 }
 
-/* Who polls a handle. */
+/* The kernel's poll of a handle. */
 struct fuse_poller {
     uint64_t handle;
     uint64_t kernel_handle; /* by which the pollers are woken */
@@ -90,7 +92,7 @@ struct fuse_edge {
     struct process ancestors[LIMIT_ANCESTORS];
     char *mount_point; /* its real path */
     char source[32];   /* what mountinfo names it by */
-    int mount_id;      /* -1: unknown */
+    int mount_id;      /* or FUSE_NO_MOUNT */
     bool mounted;
 
     bool init_seen;    /* the kernel's offer was read */
@@ -103,6 +105,7 @@ struct fuse_edge {
 
     uv_poll_t readable;
     uv_idle_t giving_back;
+    uv_idle_cb on_giving_back; /* libuv asks for it at each start of `giving_back` */
     uv_timer_t rechecking;
     int handles_open;
     bool working;        /* in the descriptor's callback, or in that of the queue */
@@ -120,7 +123,7 @@ struct fuse_edge {
     uint32_t slots_free;    /* head of a list, UINT32_MAX: empty */
     uint32_t due_head;
     uint32_t due_tail;
-    struct quota requests; /* who has how many slots */
+    struct quota requests; /* the slots of each user */
     void *requests_memory;
 
     struct fuse_poller *pollers; /* by the low half of the handle */
@@ -132,8 +135,8 @@ struct fuse_edge {
     struct mirror_array *pollers_mirrored;
     void *own_buffer; /* libfuse's, while `buffer` is in the shared file */
     uint64_t requests_handled;
-    uint32_t group_requests; /* that were read of this group */
-    size_t group_words;      /* that they take in the shared file */
+    uint32_t group_requests; /* the requests of this group that were read */
+    size_t group_words;      /* their size in the shared file */
     uint64_t outputs;
     uint32_t answering; /* the slot whose reply libfuse is about to write, or FUSE_NO_SLOT */
     struct fuse_slot *reviving;
@@ -155,7 +158,8 @@ void fuse_edge__init(void *userdata, struct fuse_conn_info *conn);
 void fuse_edge__read_offer(struct fuse_edge *edge, const char *request, size_t size);
 /* Adds to libfuse's answer what libfuse leaves out. */
 void fuse_edge__complete_answer(struct fuse_edge *edge, struct iovec *part);
-/* fuse_edge.c */
+
+/* fuse_requests.c */
 
 /* Passes an event to the owner. */
 void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event);
@@ -165,8 +169,8 @@ void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event);
 void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_event *event,
                        size_t size);
 
-/* The same for a READ into the kernel's cache. It fails with EINVAL if the caller would find old
- * contents there next time. */
+/* Like fuse_edge__submit(), for a READ into the kernel's cache. The READ fails with EINVAL if the
+ * caller would find old contents there next time. */
 void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
                                    struct node_event *event);
 
@@ -184,9 +188,22 @@ static inline bool fuse_edge__is_handle(const struct fuse_edge *edge, uint64_t h
     return (uint32_t)handle != 0 && (uint32_t)handle <= edge->handle_slots;
 }
 
-/* The answer of a slot was written to the kernel. `arrived`: the kernel has accepted it. */
-void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived);
-void fuse_edge__on_interrupt(fuse_req_t request, void *data);
+/* Delivers the events that are due for queued slots. */
+void fuse_edge__serve_due_slots(struct fuse_edge *edge);
+/* Calls fuse_edge__serve_due_slots() in a turn of its own, for slots that were queued outside the
+ * edge's callbacks. */
+void fuse_edge__on_giving_back(uv_idle_t *giving_back);
+/* Checks the callers of interrupted and kept requests again, in `ms` at the latest. */
+void fuse_edge__recheck_in(struct fuse_edge *edge, uint64_t ms);
+
+/* fuse_unmount.c */
+
+/* fuse_edge_unmount(), when no callback of the edge is running. */
+void fuse_edge__unmount_now(struct fuse_edge *edge);
+void fuse_edge__close_session(struct fuse_edge *edge);
+void fuse_edge__deallocate(struct fuse_edge *edge);
+/* The id of the topmost mount on a path, or FUSE_NO_MOUNT. */
+int fuse_edge__topmost_mount(const char *path);
 
 /* fuse_takeover.c */
 
@@ -206,6 +223,19 @@ ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int 
 void fuse_edge__repeat_init(struct fuse_edge *edge);
 /* Whether `buffer` has a request that the last server has read, and that is still to be handled. */
 bool fuse_edge__find_unhandled(struct fuse_edge *edge);
+
+/* fuse_slots.c */
+
+/* Asserts that the transition is allowed. */
+void fuse_edge__set_state(struct fuse_slot *slot, enum fuse_slot_state state);
+/* Returns NULL if all slots are in use. */
+struct fuse_slot *fuse_edge__take_slot(struct fuse_edge *edge, uint32_t account);
+void fuse_edge__free_slot(struct fuse_edge *edge, struct fuse_slot *slot);
+/* Queues a slot for fuse_edge__serve_due_slots(), unless it is queued already. */
+void fuse_edge__queue_slot(struct fuse_edge *edge, struct fuse_slot *slot);
+/* The answer of a slot was written to the kernel. `arrived`: the kernel has accepted the answer. */
+void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived);
+void fuse_edge__on_interrupt(fuse_req_t request, void *data);
 
 /* fuse_reply.c */
 

@@ -50,6 +50,11 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
     MIRROR_VALUE(mirror, "fuse", edge, outputs);
 }
 
+int fuse_edge_fd(const struct fuse_edge *edge)
+{
+    return fuse_session_fd(edge->session);
+}
+
 void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared)
 {
     edge->shared = shared;

@@ -161,7 +161,7 @@ static int lockfs_probe(const char *path)
     int status;
     if (got == 1 && waitpid(child, &status, 0) == child) {
         error = WIFEXITED(status) ? -WEXITSTATUS(status) : -EIO;
-        if (error == -ECONNABORTED) /* it died while it was asked */
+        if (error == -ECONNABORTED) /* the daemon died during the request */
             error = -ENOTCONN;
     } else {
         kill(child, SIGKILL);
@@ -189,7 +189,7 @@ static int refuse_mounted(const char *path, const struct mount_entry *entry, cha
 static int directory_below(const char *path, bool covered);
 static int first_name(int directory, char *ret_name, size_t size);
 
-/* Checks that the mount point, below all mounts, is an empty directory. `covered` says that
+/* Checks that the mount point, below all mounts, is an empty directory. `covered` means that
  * something is mounted on it. */
 static int check_directory(const char *path, bool covered, char *message, size_t message_size)
 {
@@ -442,6 +442,15 @@ void guard_note_serving(const char *mount_point)
     mark_early(mount_point, false);
 }
 
+void guard_note_unserved(const char *mount_point)
+{
+    struct mount_stack stack;
+
+    if (mounts_on(mount_point, &stack) == 0 && stack.count > 0 &&
+        strcmp(mounts_top(&stack)->source, GUARD_SOURCE) == 0)
+        mark_early(mount_point, true);
+}
+
 bool guard_has_served(const char *mount_point)
 {
     mode_t mode = 0;
@@ -478,7 +487,8 @@ int guard_remove(const char *mount_point, char *message, size_t message_size)
             goto out;
         if (stack.count == 0)
             break;
-        /* Whoever has its working directory there keeps a directory that nobody can fill. */
+        /* A process whose working directory is there keeps a directory in which nothing can be
+         * created. */
         if (umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) != 0) {
             error = say(message, message_size, -errno, "%s: cannot unmount the guard: %s", path,
                         strerror(errno));

@@ -16,10 +16,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-/* The name of the guard in /proc/self/mountinfo and mount(8). */
-#define GUARD_SOURCE "lockfs-guard"
+#include "fs/base/defaults.h"
 
-/* The type of lockfs mounts there. */
+/* The filesystem type of a lockfs mount in /proc/self/mountinfo. */
 #define GUARD_LOCKFS_TYPE "fuse.lockfs"
 
 /* Checks before a mount. The mount point must be a directory, have no files of its own, and have
@@ -31,10 +30,12 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
  * well. -EPERM without the privilege to mount; -EBUSY if anything else is mounted. */
 int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size);
 
-/* The same for a machine that has no cluster yet. A guard that is new does not count for
+/* Like guard_lay(), for a machine that has no cluster yet. A guard that is new does not count for
  * guard_has_served() before guard_note_serving(). */
 int guard_lay_early(const char *mount_point, char *message, size_t message_size);
 void guard_note_serving(const char *mount_point);
+/* Reverts guard_note_serving(), unless a lockfs is mounted there. */
+void guard_note_unserved(const char *mount_point);
 
 /* Whether a node with a cluster has left a part of the guard. */
 bool guard_has_served(const char *mount_point);

@@ -36,9 +36,9 @@ struct process_cache {
         uint32_t pid;
         uint64_t start;
         int file;                 /* /proc/PID/comm */
-        int pidfd;                /* -1 until the thread has asked often */
-        bool pidfd_tracks_thread; /* it is of this thread, and not just of its process */
-        uint64_t check;           /* the last one that has found the thread alive; 0: none */
+        int pidfd;                /* -1 until the thread has made many requests */
+        bool pidfd_tracks_thread; /* the pidfd refers to the thread, not just to its process */
+        uint64_t check;           /* the last check that found the thread alive; 0: none */
         char comm[LIMIT_COMM_BYTES + 1];
         uint32_t same_names;                /* how often in a row `comm` was read */
         uint64_t read_ms;                   /* when it was read last */
@@ -52,8 +52,8 @@ struct process_cache {
 };
 
 /* The same as process_identify(). For a thread of an earlier request it takes a tenth of the time.
- * The name may be LIMIT_BUSY_NAME_MS old if the thread has asked LIMIT_BUSY_REQUESTS times under
- * it. */
+ * The name may be LIMIT_BUSY_NAME_MS old if the thread has made LIMIT_BUSY_REQUESTS requests under
+ * that name. */
 int process_cache_identify(struct process_cache *cache, uint32_t tid, uint64_t now_ms,
                            struct process *ret_process);
 /* Checks with one system call that busy threads are still the same, so that
@@ -83,9 +83,9 @@ bool process_stays(uint32_t pid, uint64_t start);
 
 /* What a thread is doing that has made the kernel read a file into its cache. */
 enum process_call {
-    PROCESS_CALL_OTHER,   /* a page fault, for example; also if the daemon may not know */
+    PROCESS_CALL_OTHER,   /* a page fault, for example; or the daemon is not allowed to find out */
     PROCESS_CALL_SPLICES, /* sendfile(2), splice(2) or copy_file_range(2) */
-    PROCESS_CALL_HIDDEN,  /* the kernel tells only when the thread has gone to sleep */
+    PROCESS_CALL_HIDDEN,  /* the kernel shows the call only once the thread sleeps */
 };
 
 enum process_call process_call_of(uint32_t tid);
@@ -96,8 +96,9 @@ bool process_is_being_killed(uint32_t tid);
 /* Whether the first thread of a process runs, or waits for a processor or a disk. */
 bool process_is_busy(uint32_t pid);
 
-/* The user with whose rights a process may have signals sent to itself later, if it asks for that
- * as the user `asks_as`: root, or else its real user, which seteuid(2) does not change. */
+/* A process asks, as the user `asks_as`, for a signal to be sent to it later. Returns the user with
+ * whose rights that signal is sent: root if `asks_as` is root, else the real user of the process,
+ * which seteuid(2) does not change. */
 uint32_t process_sender(uint32_t pid, uint32_t asks_as);
 
 /* Whether the thread is exiting because of a signal. False if that is unknown. */

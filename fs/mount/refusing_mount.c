@@ -42,7 +42,7 @@ static struct stat attributes(fuse_ino_t inode)
                          .st_size = text ? (off_t)strlen(text) : 0};
 }
 
-/* ENOENT would say that a lock is free. The kernel looks a name up before it creates it, so this
+/* ENOENT would mean that a lock is free. The kernel looks a name up before it creates it, so this
  * also refuses every way of making one. */
 static void op_lookup(fuse_req_t request, fuse_ino_t parent, const char *name)
 {
@@ -135,6 +135,13 @@ static void op_setlk(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info
     op_getlk(request, inode, file, lock);
 }
 
+void refusing_mount_set_join(const char *join)
+{
+    snprintf(status_text, sizeof status_text,
+             "version " LOCKFS_VERSION "\nstate " NO_CLUSTER_STATE "\npid %d\n%s%s%s",
+             (int)getpid(), join ? "join " : "", join ? join : "", join ? "\n" : "");
+}
+
 struct fuse_session *refusing_mount_open(const char *mount_point)
 {
     static const struct fuse_lowlevel_ops ops = {.lookup = op_lookup,
@@ -152,8 +159,7 @@ struct fuse_session *refusing_mount_open(const char *mount_point)
     struct fuse_args args = FUSE_ARGS_INIT(2, argv);
 
     mounted_at = time(NULL);
-    snprintf(status_text, sizeof status_text,
-             "version " LOCKFS_VERSION "\nstate " NO_CLUSTER_STATE "\npid %d\n", (int)getpid());
+    refusing_mount_set_join(NULL);
     snprintf(settings, sizeof settings, "-ofsname=lockfs:%d,subtype=lockfs,nosuid,nodev%s",
              (int)getpid(), geteuid() == 0 ? ",allow_other" : "");
     struct fuse_session *session = fuse_session_new(&args, &ops, sizeof ops, NULL);

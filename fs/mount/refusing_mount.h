@@ -9,8 +9,11 @@
 
 struct fuse_session;
 
-/* Returns NULL if it cannot be mounted; libfuse has then said why on stderr. */
+/* Returns NULL if it cannot be mounted; libfuse has then printed the reason on stderr. */
 struct fuse_session *refusing_mount_open(const char *mount_point);
+
+/* Sets the `join` of .lockfs/status to a word of fs/base/no_cluster.h. NULL removes it. */
+void refusing_mount_set_join(const char *join);
 
 /* The descriptor that is readable when there is a request. */
 int refusing_mount_fd(struct fuse_session *session);

@@ -12,7 +12,8 @@
 #include "fs/base/mirror.h"
 #include "fs/step/events.h"
 
-/* The room that the kernel demands for one request, and that of the earlier ones of its group. */
+/* The buffer size that the kernel demands for one request, and the room for the earlier requests of
+ * the same group. */
 enum { SHARED_REQUEST_BYTES = LIMIT_FILE_BYTES + (8 << 10), SHARED_GROUP_BYTES = 16 << 10 };
 
 /* What never changes while a mount exists. */
@@ -32,9 +33,10 @@ struct shared_header {
     uint64_t image_bytes[2];
     struct shared_mount mount;
     uint64_t mount_sum;
-    volatile uint64_t first_request;    /* the number of the first one in `requests` */
-    volatile uint64_t last_request;     /* that of the one that was read last, or is being read */
-    volatile uint64_t repeated_request; /* that of the last one that was handled once more */
+    volatile uint64_t first_request; /* the number of the first request in `requests` */
+    volatile uint64_t
+        last_request; /* the number of the request that was read last, or is being read */
+    volatile uint64_t repeated_request; /* the number of the last request that was handled again */
     volatile uint64_t output_number;
     volatile uint64_t output_len;
     volatile uint64_t output_sent;
@@ -57,8 +59,8 @@ struct shared_file {
 
 /* Makes a new file, and an empty mirror. */
 int shared_file_create(struct shared_file *ret_file);
-/* The same for the file of another server, which may still run. Owns `fd` from now on. -EPROTO:
- * the file has another version. -EBADMSG: it is damaged, or has no valid image. */
+/* Opens the file of another server, which may still run, and makes an empty mirror. Owns `fd` from
+ * now on. -EPROTO: the file has another version. -EBADMSG: it is damaged, or has no valid image. */
 int shared_file_open(struct shared_file *ret_file, int fd);
 /* When the mirror is complete: locks the file, recovers the inherited image, and prepares the own
  * one. -EBUSY: another server runs. -EPROTO and -EBADMSG are as above. */

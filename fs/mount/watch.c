@@ -16,7 +16,7 @@ struct watch {
     struct watches *owner;
     struct watch *next; /* in its bucket */
     struct process process;
-    int file; /* a pidfd; -1: the process is looked at by the timer */
+    int file; /* a pidfd; -1: the timer checks the process */
     uv_poll_t poll;
 };
 

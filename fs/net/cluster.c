@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <unistd.h>
@@ -19,9 +20,11 @@
 #include "fs/wire/format.h"
 #include "lockfs.pb.h"
 
-static_assert(lockfs_Cluster_size <= CLUSTER_BYTES, "cluster.h");
-static_assert(sizeof((lockfs_Cluster *)0)->members / sizeof(lockfs_ClusterMember) == LIMIT_MEMBERS,
-              "wire/lockfs.options");
+/* A member has a tag and a length before it. No field is twice as long in bytes as in memory. */
+static_assert(lockfs_ClusterMember_size + 3 <= CLUSTER_MEMBER_BYTES &&
+                  2 * sizeof(lockfs_Cluster) + (size_t)LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES <=
+                      CLUSTER_BYTES,
+              "cluster.h");
 static_assert(sizeof((lockfs_ClusterMember *)0)->address.bytes == CLUSTER_ADDRESS_BYTES - 1,
               "wire/lockfs.options");
 static_assert(sizeof((lockfs_Cluster *)0)->listen.bytes == CLUSTER_ADDRESS_BYTES - 1,
@@ -29,6 +32,8 @@ static_assert(sizeof((lockfs_Cluster *)0)->listen.bytes == CLUSTER_ADDRESS_BYTES
 static_assert(sizeof((lockfs_Cluster *)0)->address.bytes == CLUSTER_ADDRESS_BYTES - 1 &&
                   sizeof((lockfs_Cluster *)0)->keys == PEER_KEYS_MAX * sizeof(lockfs_Key) &&
                   sizeof((lockfs_Key *)0)->bytes == PEER_KEY_BYTES,
+              "wire/lockfs.options");
+static_assert(sizeof((lockfs_Cluster *)0)->invited_at == sizeof((struct cluster *)0)->invited_at,
               "wire/lockfs.options");
 
 enum { HEAD_BYTES = 20 };
@@ -47,12 +52,32 @@ static const char beginning[8] = "lockfscl";
         (text)[(field).size] = '\0';                                                               \
     } while (0)
 
+void cluster_clear(struct cluster *cluster)
+{
+    memset(cluster, 0, offsetof(struct cluster, members));
+}
+
+void cluster_copy(struct cluster *to, const struct cluster *from)
+{
+    memcpy(to, from,
+           offsetof(struct cluster, members) + from->members_count * sizeof *from->members);
+}
+
+void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt)
+{
+    cluster_clear(ret_excerpt);
+    ret_excerpt->id = id;
+    ret_excerpt->number = cluster->number;
+    ret_excerpt->settings = cluster->settings;
+}
+
 int cluster_begin(struct cluster *cluster, uint64_t identity)
 {
     cluster->id = CLUSTER_FIRST_ID;
     cluster->ttl_began_ms = cluster->settings.ttl_ms;
     cluster->members[0] = (struct cluster_member){.id = cluster->id, .identity = identity};
-    cluster->members_count = cluster->keys.count = 1;
+    cluster->members_count = 1;
+    cluster->keys = (struct peer_keys){.count = 1};
     cluster->is_new = true;
     while (!cluster->number)
         if (getrandom(&cluster->number, sizeof cluster->number, 0) < 0)
@@ -60,19 +85,37 @@ int cluster_begin(struct cluster *cluster, uint64_t identity)
     return peer_key_draw(0, &cluster->keys.items[0]);
 }
 
-size_t cluster_place(const struct cluster *cluster, uint64_t id)
+size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id)
 {
-    size_t at = 0;
-    while (at < cluster->members_count && cluster->members[at].id < id)
-        at++;
+    size_t from = 0;
+    size_t to = cluster->members_count;
+    while (from < to) {
+        const size_t middle = (from + to) / 2;
+        if (cluster->members[middle].id < id)
+            from = middle + 1;
+        else
+            to = middle;
+    }
+    return from;
+}
+
+size_t cluster_index(const struct cluster *cluster, uint64_t id)
+{
+    const size_t at = cluster_lower_bound(cluster, id);
+    assert(at < cluster->members_count && cluster->members[at].id == id);
     return at;
 }
 
 const struct cluster_member *cluster_member(const struct cluster *cluster, uint64_t id)
 {
-    const size_t at = cluster_place(cluster, id);
+    const size_t at = cluster_lower_bound(cluster, id);
     return at < cluster->members_count && cluster->members[at].id == id ? &cluster->members[at]
                                                                         : NULL;
+}
+
+bool cluster_is_learner(const struct cluster *cluster)
+{
+    return cluster_member(cluster, cluster->id)->learner;
 }
 
 struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id)
@@ -85,6 +128,21 @@ struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id)
     return name;
 }
 
+static bool encode_member(pb_ostream_t *stream, const struct cluster_member *member)
+{
+    lockfs_ClusterMember message = {
+        .id = member->id,
+        .identity = member->identity,
+        .starts = member->starts,
+        .last_start = member->last_start,
+        .generation = member->generation,
+        .learner = member->learner,
+    };
+    PUT_ADDRESS(message.address, member->address);
+    return pb_encode_tag(stream, PB_WT_STRING, lockfs_Cluster_members_tag) &&
+           pb_encode_submessage(stream, lockfs_ClusterMember_fields, &message);
+}
+
 size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
 {
     lockfs_Cluster message = {
@@ -94,7 +152,6 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
         .heartbeat_ms = cluster->settings.heartbeat_ms,
         .max_drift_permille = cluster->settings.max_drift_permille,
         .ttl_began_ms = cluster->ttl_began_ms,
-        .members_count = (pb_size_t)cluster->members_count,
         .removed = cluster->removed,
         .is_new = cluster->is_new,
         .outdated = cluster->outdated,
@@ -110,27 +167,24 @@ size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size)
     }
     PUT_ADDRESS(message.address, cluster->address);
     PUT_ADDRESS(message.listen, cluster->listen);
-    for (size_t i = 0; i < cluster->members_count; i++) {
-        message.members[i].id = cluster->members[i].id;
-        message.members[i].identity = cluster->members[i].identity;
-        message.members[i].starts = cluster->members[i].starts;
-        message.members[i].last_start = cluster->members[i].last_start;
-        message.members[i].generation = cluster->members[i].generation;
-        message.members[i].learner = cluster->members[i].learner;
-        PUT_ADDRESS(message.members[i].address, cluster->members[i].address);
-    }
+    message.invited_at_count = (pb_size_t)cluster->invited_at_count;
+    memcpy(message.invited_at, cluster->invited_at, sizeof message.invited_at);
     pb_ostream_t stream = pb_ostream_from_buffer((pb_byte_t *)buffer, size);
-    return pb_encode(&stream, lockfs_Cluster_fields, &message) ? stream.bytes_written : 0;
+    bool fits = pb_encode(&stream, lockfs_Cluster_fields, &message);
+    for (size_t i = 0; fits && i < cluster->members_count; i++)
+        fits = encode_member(&stream, &cluster->members[i]);
+    return fits ? stream.bytes_written : 0;
 }
 
 bool cluster_can_be_left(const struct cluster *cluster)
 {
-    return cluster->removed || cluster->members_count == 1;
+    return cluster->removed || cluster->members_count == 1 ||
+           (cluster_is_learner(cluster) && !cluster->is_new);
 }
 
 bool cluster_equal(const struct cluster *a, const struct cluster *b)
 {
-    char bytes[2][CLUSTER_BYTES];
+    static char bytes[2][CLUSTER_BYTES];
     size_t len = cluster_encode(a, bytes[0], CLUSTER_BYTES);
     return cluster_encode(b, bytes[1], CLUSTER_BYTES) == len &&
            memcmp(bytes[0], bytes[1], len) == 0;
@@ -150,58 +204,66 @@ static bool makes_sense(const struct cluster *cluster)
            settings->heartbeat_ms < settings->election_ms && settings->max_drift_permille <= 1000;
 }
 
-static bool addresses_fit(const lockfs_Cluster *message)
+static bool decode_member(pb_istream_t *stream, const pb_field_t *field, void **context)
 {
-    for (size_t i = 0; i < message->members_count; i++)
-        if (!FLAT_BYTES_FIT(message->members[i].address))
-            return false;
-    return FLAT_BYTES_FIT(message->address) && FLAT_BYTES_FIT(message->listen);
+    struct cluster *cluster = *context;
+    lockfs_ClusterMember message;
+    (void)field;
+    if (cluster->members_count == LIMIT_MEMBERS ||
+        !pb_decode(stream, lockfs_ClusterMember_fields, &message) ||
+        !FLAT_BYTES_FIT(message.address))
+        return false;
+    struct cluster_member *member = &cluster->members[cluster->members_count++];
+    *member = (struct cluster_member){
+        .id = message.id,
+        .identity = message.identity,
+        .starts = message.starts,
+        .last_start = message.last_start,
+        .generation = message.generation,
+        .learner = message.learner,
+    };
+    GET_ADDRESS(member->address, message.address);
+    return true;
 }
 
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
 {
-    lockfs_Cluster message;
+    struct cluster *cluster = ret_cluster;
+    lockfs_Cluster message = {.members = {.funcs.decode = decode_member, .arg = cluster}};
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data, bytes.len);
-    if (!pb_decode(&stream, lockfs_Cluster_fields, &message) || !addresses_fit(&message))
+    cluster_clear(cluster);
+    if (!pb_decode(&stream, lockfs_Cluster_fields, &message) || !FLAT_BYTES_FIT(message.address) ||
+        !FLAT_BYTES_FIT(message.listen))
         return false;
-    struct cluster cluster = {
-        .id = message.id,
-        .settings = {message.ttl_ms, message.election_ms, message.heartbeat_ms,
-                     message.max_drift_permille},
-        .ttl_began_ms = message.ttl_began_ms,
-        .members_count = message.members_count,
-        .removed = message.removed,
-        .is_new = message.is_new,
-        .outdated = message.outdated,
-        .is_copy = message.is_copy,
-        .view = {message.term, message.voters},
-        .number = message.number,
-        .keys.count = message.keys_count,
-    };
-    for (size_t i = 0; i < cluster.keys.count; i++) {
-        cluster.keys.items[i].number = message.keys[i].number;
-        memcpy(cluster.keys.items[i].bytes, message.keys[i].bytes, PEER_KEY_BYTES);
+    cluster->id = message.id;
+    cluster->settings = (struct cluster_settings){message.ttl_ms, message.election_ms,
+                                                  message.heartbeat_ms, message.max_drift_permille};
+    cluster->ttl_began_ms = message.ttl_began_ms;
+    cluster->removed = message.removed;
+    cluster->is_new = message.is_new;
+    cluster->outdated = message.outdated;
+    cluster->is_copy = message.is_copy;
+    cluster->view = (struct cluster_view){message.term, message.voters};
+    cluster->number = message.number;
+    cluster->keys.count = message.keys_count;
+    for (size_t i = 0; i < cluster->keys.count; i++) {
+        cluster->keys.items[i].number = message.keys[i].number;
+        memcpy(cluster->keys.items[i].bytes, message.keys[i].bytes, PEER_KEY_BYTES);
     }
-    GET_ADDRESS(cluster.address, message.address);
-    GET_ADDRESS(cluster.listen, message.listen);
-    for (size_t i = 0; i < cluster.members_count; i++) {
-        cluster.members[i].id = message.members[i].id;
-        cluster.members[i].identity = message.members[i].identity;
-        cluster.members[i].starts = message.members[i].starts;
-        cluster.members[i].last_start = message.members[i].last_start;
-        cluster.members[i].generation = message.members[i].generation;
-        cluster.members[i].learner = message.members[i].learner;
-        GET_ADDRESS(cluster.members[i].address, message.members[i].address);
-    }
-    if (!makes_sense(&cluster))
+    GET_ADDRESS(cluster->address, message.address);
+    GET_ADDRESS(cluster->listen, message.listen);
+    cluster->invited_at_count = message.invited_at_count;
+    for (size_t i = 0; i < cluster->invited_at_count; i++)
+        strcpy(cluster->invited_at[i], message.invited_at[i]);
+    if (!makes_sense(cluster))
         return false;
-    *ret_cluster = cluster;
+    cluster->keys.learner = cluster_member(cluster, cluster->id)->learner ? cluster->id : 0;
     return true;
 }
 
 int cluster_load(int directory, struct cluster *ret_cluster)
 {
-    char bytes[HEAD_BYTES + CLUSTER_BYTES + 1];
+    static char bytes[HEAD_BYTES + CLUSTER_BYTES + 1];
     int file = openat(directory, "cluster", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
     if (file < 0)
         return -errno;
@@ -223,18 +285,24 @@ int cluster_load(int directory, struct cluster *ret_cluster)
         !ret_cluster->keys.count)
         return -EBADMSG;
     ret_cluster->format = format;
-    /* A name that is there after a kill may be on no disk yet. */
+    /* A daemon that was killed may have renamed the file without syncing the directory. */
     return fsync(directory) < 0 ? -errno : 0;
 }
 
 int cluster_store(int directory, const struct cluster *cluster)
 {
-    char bytes[HEAD_BYTES + CLUSTER_BYTES];
+    /* Not static, since any thread may call this. */
+    char *bytes = malloc(HEAD_BYTES + CLUSTER_BYTES);
+    if (!bytes)
+        return -ENOMEM;
     size_t body = cluster_encode(cluster, bytes + HEAD_BYTES, CLUSTER_BYTES);
     assert(body);
     memcpy(bytes, beginning, sizeof beginning);
     put32(bytes + 8, cluster->format ? cluster->format : format_oldest);
     put32(bytes + 12, (uint32_t)body);
     put32(bytes + 16, crc32c(0, bytes + HEAD_BYTES, body));
-    return disk_replace_file(directory, "cluster", "cluster.new", bytes, HEAD_BYTES + body);
+    const int error =
+        disk_replace_file(directory, "cluster", "cluster.new", bytes, HEAD_BYTES + body);
+    free(bytes);
+    return error;
 }

@@ -16,7 +16,8 @@
 enum {
     CLUSTER_FIRST_ID = 1, /* of the node with which every cluster begins */
     CLUSTER_ADDRESS_BYTES = LIMIT_ADDRESS_BYTES + 1, /* "host:port" with its zero byte */
-    CLUSTER_BYTES = 44 << 10,                        /* of one that is encoded */
+    CLUSTER_MEMBER_BYTES = 512,                      /* the largest size of an encoded member */
+    CLUSTER_BYTES = 8192 + LIMIT_MEMBERS * CLUSTER_MEMBER_BYTES,
 };
 
 struct cluster_settings {
@@ -26,10 +27,10 @@ struct cluster_settings {
     uint32_t max_drift_permille;
 };
 
-/* What the log of a node says, as far as it has one. */
+/* The term and the voters according to a node's own log. */
 struct cluster_view {
     uint64_t term;
-    uint32_t voters; /* how many there are */
+    uint32_t voters; /* how many there are; 0 if the node is none of them */
 };
 
 struct cluster_name {
@@ -39,16 +40,17 @@ struct cluster_name {
 struct cluster_member {
     uint64_t id;       /* not 0 */
     uint64_t identity; /* of its data directory */
-    /* How many daemons have voted or confirmed anything with this directory, and a random number of
-     * the last one. A node that knows of a later start than the one that is speaking knows that it
-     * speaks with an older copy. */
+    /* `starts` counts the daemons that have voted or acknowledged anything with this directory, and
+     * `last_start` is a random number that the last of them drew. If a hello has fewer starts than
+     * the receiver has stored, or as many with another number, the sender has an older copy. */
     uint64_t starts;
     uint64_t last_start;
-    /* 0 for the directory that has joined. A copy that takes its place has a larger one, which
-     * counts before `starts`: the old original cannot catch up by starting again and again. */
+    /* 0 for the directory that has joined. A copy that replaces it gets a larger generation.
+     * Generations are compared before `starts`, so the old original cannot catch up by restarting
+     * often. */
     uint64_t generation;
-    bool learner; /* it never votes, so other learners do not connect to it */
-    char address[CLUSTER_ADDRESS_BYTES];
+    bool learner;                        /* it never votes, and nobody connects to it */
+    char address[CLUSTER_ADDRESS_BYTES]; /* of a learner: the host from which it connects */
     /* For messages, from its record; empty until that is applied. cluster_encode() leaves it out.
      */
     struct cluster_name name;
@@ -56,28 +58,40 @@ struct cluster_member {
 
 struct cluster {
     uint64_t id; /* of this node */
-    /* That of the cluster, and so of all files in the data directory: see wire/format.h. 0: the log
-     * has not said it yet. cluster_encode() leaves it out. */
+    /* The format of the cluster, and so of all files in the data directory: see wire/format.h. It
+     * is 0 until it is read from the log. cluster_encode() leaves it out. */
     uint32_t format;
-    uint64_t number; /* random, not 0: by it members recognize their cluster */
+    uint64_t number; /* random and not 0; identifies the cluster */
     struct peer_keys keys;
-    struct cluster_member members[LIMIT_MEMBERS]; /* by their ids, including this node */
-    size_t members_count;
     struct cluster_settings settings;
     /* The TTL with which the cluster began. settings.ttl_ms is the present one. */
     uint32_t ttl_began_ms;
     char listen[CLUSTER_ADDRESS_BYTES];  /* empty: this node has no port yet */
     char address[CLUSTER_ADDRESS_BYTES]; /* where others reach that port; empty: as `listen` says */
+    /* Of a learner: all addresses in its latest invitation, which it tries if no known member
+     * answers. */
+    char invited_at[LIMIT_INVITATION_ADDRESSES][CLUSTER_ADDRESS_BYTES];
+    size_t invited_at_count;
     bool is_new;  /* this node has not made its log yet, so a missing one is no loss */
     bool removed; /* this node is no longer a member */
     /* This data directory lacks what its node has confirmed to others, and must not be used. */
     bool outdated;
     bool is_copy;             /* see store/data_dir.h; each start finds that out anew */
     struct cluster_view view; /* only in hellos */
+    size_t members_count;
+    /* Sorted by id, including this node. They come last, so that unused ones take no memory. */
+    struct cluster_member members[LIMIT_MEMBERS];
 };
 
-/* Makes a cluster that has only settings and addresses a new one of this node, with a number and a
- * key of its own. Returns 0 or a negative errno. */
+/* These two touch no unused member, as an initializer or an assignment would. */
+void cluster_clear(struct cluster *cluster);
+void cluster_copy(struct cluster *to, const struct cluster *from);
+/* Begins the part of `cluster` that is sent to another node: its number and its settings, as those
+ * of the member `id`. The caller adds the members. */
+void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt);
+
+/* Completes a cluster that has only settings and addresses: this node becomes its only member, and
+ * it gets a random number and key. Returns 0 or a negative errno. */
 int cluster_begin(struct cluster *cluster, uint64_t identity);
 
 /* Read and write the file `cluster` in the data directory `directory`. Both block, and return 0 or
@@ -87,58 +101,66 @@ int cluster_begin(struct cluster *cluster, uint64_t identity);
 int cluster_load(int directory, struct cluster *ret_cluster);
 int cluster_store(int directory, const struct cluster *cluster);
 
-/* The same as bytes, at most CLUSTER_BYTES. Returns the length; 0 if it does not fit. */
+/* Encodes a cluster in at most CLUSTER_BYTES. Returns the length, or 0 if it does not fit. */
 size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size);
-/* Returns false if these bytes are no cluster, with its members in order and this node among them.
- */
+/* Returns false unless the bytes are a valid cluster, whose members are sorted and include its own
+ * id. `ret_cluster` is overwritten in either case. */
 bool cluster_decode(struct span bytes, struct cluster *ret_cluster);
 
-/* Whether no other node depends on this one, so that it may join another cluster. */
+/* Whether no other node depends on this one, so that it may join anew. This is false for a learner
+ * that has no log yet, because that learner has only just joined. */
 bool cluster_can_be_left(const struct cluster *cluster);
 
 /* Whether both are equal in everything. */
 bool cluster_equal(const struct cluster *a, const struct cluster *b);
 
 /* The index of the first member whose id is not below this one. */
-size_t cluster_place(const struct cluster *cluster, uint64_t id);
+size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id);
+/* The index of a member, which must exist. */
+size_t cluster_index(const struct cluster *cluster, uint64_t id);
 /* Returns NULL if there is no such member. */
 const struct cluster_member *cluster_member(const struct cluster *cluster, uint64_t id);
-/* What messages call a node: its name, or its id while that is not known. */
+/* Whether this node is a learner. */
+bool cluster_is_learner(const struct cluster *cluster);
+/* The name of a node for messages, or its id while the name is not known. */
 struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id);
 
 /* Hellos: see cluster_hello.c. */
 
-/* Encodes what this node tells the member `to` in a hello, or in the answer to one. Returns the
- * length. */
-size_t cluster_say(const struct cluster *cluster, struct cluster_view view, uint64_t to,
-                   char buffer[LIMIT_PEER_CARRIED_BYTES]);
+/* Encodes this node's description of itself for the member `to` in a hello, or in the answer to
+ * one. Returns the length. */
+size_t cluster_encode_hello(const struct cluster *cluster, struct cluster_view view, uint64_t to,
+                            char buffer[LIMIT_PEER_CARRIED_BYTES]);
 
 enum cluster_verdict {
     CLUSTER_FINE = 1,
     /* The other node belongs to another cluster, or one of the two has another data directory than
      * the member whose id it uses, or both are copies. */
     CLUSTER_REFUSED,
-    /* Its data directory is an older copy. It must be told, because it may have no other way to
-     * find out. */
+    /* The other node's data directory is an older copy. That node must be told, because it may have
+     * no other way to find out. */
     CLUSTER_REFUSED_OUTDATED,
-    CLUSTER_REFUSED_COPY, /* it is a copy, and its original runs */
-    /* It claims to know of a later start of this node. standing.h says what follows from that. */
+    CLUSTER_REFUSED_COPY, /* the other node is a copy, and its original runs */
+    /* The other node claims to know of a later start of this node. See participation.h for the
+     * consequences. */
     CLUSTER_OUTDATED,
 };
 
 /* How a node describes itself in a hello. */
-struct cluster_speaker {
+struct cluster_sender {
     struct cluster_member member;
     bool is_copy;
     struct cluster_view view;
-    bool knows_generation; /* of the node that judges the hello */
+    bool knows_generation; /* the sender has stored the receiver's generation */
 };
 
-/* Judges what the node `from` says, which need not be among the members yet. `original_runs`:
- * another connection leads to a running node with that id, whose data directory is no copy. Fills
- * in `ret_speaker` if the verdict is FINE; else `message` has a sentence. */
-enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, bool original_runs,
-                                  struct span said, struct cluster_speaker *ret_speaker,
-                                  char *message, size_t size);
+/* Checks the description that the node `from` has sent. That node need not be a member yet.
+ * `original_runs` means that another connection leads to a running node with that id, whose data
+ * directory is no copy. Fills in `ret_sender` unless the verdict is REFUSED, and puts the reason
+ * into `message` unless it is FINE. */
+enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t from,
+                                         bool original_runs, struct span description,
+                                         struct cluster_sender *ret_sender, char *message,
+                                         size_t size);
 
 #endif

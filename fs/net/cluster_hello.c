@@ -1,54 +1,53 @@
 /*
- * What two members tell each other when they connect: how each knows itself and the other one. A
- * node that runs on another data directory, or on an older copy, has forgotten how it voted, and is
- * found out here (rule C15). Pure.
+ * The check of identities when two members connect. Each sends its own record, and the record that
+ * it has stored of the other. This detects a node that runs on another data directory or on an
+ * older copy, and so has forgotten how it voted (rule C15). Pure.
  */
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
 
 #include "cluster.h"
-#include "fs/base/mutants.h"
 
-size_t cluster_say(const struct cluster *cluster, struct cluster_view view, uint64_t to,
-                   char buffer[LIMIT_PEER_CARRIED_BYTES])
+size_t cluster_encode_hello(const struct cluster *cluster, struct cluster_view view, uint64_t to,
+                            char buffer[LIMIT_PEER_CARRIED_BYTES])
 {
-    struct cluster said = {.id = cluster->id,
-                           .number = cluster->number,
-                           .settings = cluster->settings,
-                           .is_copy = cluster->is_copy,
-                           .view = view};
+    static struct cluster description;
+    cluster_begin_excerpt(cluster, cluster->id, &description);
+    description.is_copy = cluster->is_copy;
+    description.view = view;
     for (size_t i = 0; i < cluster->members_count; i++)
         if (cluster->members[i].id == cluster->id || cluster->members[i].id == to)
-            said.members[said.members_count++] = cluster->members[i];
-    strcpy(said.members[cluster_place(&said, said.id)].address,
+            description.members[description.members_count++] = cluster->members[i];
+    strcpy(description.members[cluster_index(&description, description.id)].address,
            cluster->address[0] ? cluster->address : cluster->listen);
-    const size_t len = cluster_encode(&said, buffer, LIMIT_PEER_CARRIED_BYTES);
+    const size_t len = cluster_encode(&description, buffer, LIMIT_PEER_CARRIED_BYTES);
     assert(len);
     return len;
 }
 
-static bool is_other(const struct cluster_member *speaks, const struct cluster_member *known)
+static bool is_other(const struct cluster_member *sent, const struct cluster_member *known)
 {
-    return known && speaks->identity != known->identity;
+    return known && sent->identity != known->identity;
 }
 
-static bool is_older(const struct cluster_member *speaks, const struct cluster_member *known)
+static bool is_older(const struct cluster_member *sent, const struct cluster_member *known)
 {
-    if (known && speaks->generation != known->generation)
-        return speaks->generation < known->generation;
-    return known && (speaks->starts < known->starts ||
-                     (speaks->starts == known->starts && speaks->last_start != known->last_start));
+    if (known && sent->generation != known->generation)
+        return sent->generation < known->generation;
+    return known && (sent->starts < known->starts ||
+                     (sent->starts == known->starts && sent->last_start != known->last_start));
 }
 
-enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, bool original_runs,
-                                  struct span said, struct cluster_speaker *ret_speaker,
-                                  char *message, size_t size)
+enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t from,
+                                         bool original_runs, struct span description,
+                                         struct cluster_sender *ret_sender, char *message,
+                                         size_t size)
 {
     const struct cluster_name own = cluster_name(cluster, cluster->id);
     const struct cluster_name its = cluster_name(cluster, from);
-    struct cluster theirs;
-    if (!cluster_decode(said, &theirs) || theirs.id != from || from == cluster->id) {
+    static struct cluster theirs;
+    if (!cluster_decode(description, &theirs) || theirs.id != from || from == cluster->id) {
         snprintf(message, size, "what node %s says of its cluster makes no sense", its.text);
         return CLUSTER_REFUSED;
     }
@@ -66,6 +65,11 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
                  self_is_other ? own.text : its.text);
         return CLUSTER_REFUSED;
     }
+    *ret_sender = (struct cluster_sender){
+        .member = *other,
+        .is_copy = theirs.is_copy,
+        .view = theirs.view,
+        .knows_generation = self_as_known && self_as_known->generation == self->generation};
     if (is_older(self, self_as_known)) {
         snprintf(message, size, "node %s takes the data directory of node %s for an older copy",
                  its.text, own.text);
@@ -77,22 +81,18 @@ enum cluster_verdict cluster_hear(const struct cluster *cluster, uint64_t from, 
         return CLUSTER_REFUSED_OUTDATED;
     }
     /* Copies of the same moment agree with each other, however old they are. */
-    if (cluster->is_copy && theirs.is_copy && !FS_MUTANT(COPIES_CONNECT)) {
+    if (cluster->is_copy && theirs.is_copy) {
         snprintf(message, size,
                  "the data directories of nodes %s and %s are both copies, which may be out of "
                  "date: see lockfs(7)",
                  own.text, its.text);
         return CLUSTER_REFUSED;
     }
-    /* The two have counted the same starts, and would take each other's connections away. */
+    /* A copy and its original have the same count of starts, and would keep displacing each other's
+     * connections. */
     if (theirs.is_copy && original_runs) {
         snprintf(message, size, "node %s still runs, so a copy of its data is refused", its.text);
         return CLUSTER_REFUSED_COPY;
     }
-    *ret_speaker = (struct cluster_speaker){
-        .member = *other,
-        .is_copy = theirs.is_copy,
-        .view = theirs.view,
-        .knows_generation = self_as_known && self_as_known->generation == self->generation};
     return CLUSTER_FINE;
 }

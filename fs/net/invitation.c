@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/random.h>
 
 #include <openssl/evp.h>
 
@@ -13,11 +14,36 @@ enum { NUMBER_AT = 8, SECRET_AT = 16, CODE_BYTES = SECRET_AT + PEER_KEY_BYTES };
 
 static_assert(CODE_BYTES * 4 == INVITATION_CODE_CHARS * 3, "the code needs no padding");
 
+bool invitation_add_address(struct invitation *invitation, const char *text)
+{
+    struct peer_address address;
+    if (invitation->addresses_count == LIMIT_INVITATION_ADDRESSES ||
+        peer_address_parse(text, &address, NULL, 0) != 0 || !address.port)
+        return false;
+    invitation->addresses[invitation->addresses_count++] = address;
+    return true;
+}
+
 bool invitation_sign(struct invitation *invitation, const struct peer_key *key)
 {
     char identity[64];
     snprintf(identity, sizeof identity, INVITATION_IDENTITY, invitation->number);
     return peer_key_derive(key, identity, invitation->secret);
+}
+
+uint64_t invitation_identity(const unsigned char secret[PEER_KEY_BYTES])
+{
+    unsigned char hash[EVP_MAX_MD_SIZE];
+    return EVP_Digest(secret, PEER_KEY_BYTES, hash, NULL, EVP_sha256(), NULL)
+               ? get64((const char *)hash)
+               : 0;
+}
+
+uint64_t invitation_draw_identity(unsigned char ret_secret[PEER_KEY_BYTES])
+{
+    return getrandom(ret_secret, PEER_KEY_BYTES, 0) == PEER_KEY_BYTES
+               ? invitation_identity(ret_secret)
+               : 0;
 }
 
 /* A member never sees the cluster's number of an invitation. It is mixed into the secret, so that a
@@ -34,29 +60,35 @@ void invitation_format(const struct invitation *invitation, char ret_text[INVITA
     put64(code + NUMBER_AT, invitation->number);
     memcpy(code + SECRET_AT, invitation->secret, PEER_KEY_BYTES);
     mix_cluster(code);
-    peer_address_format(&invitation->address, ret_text);
-    char *end = stpcpy(ret_text + strlen(ret_text), "/");
+    char *end = ret_text;
+    for (size_t i = 0; i < invitation->addresses_count; i++) {
+        peer_address_format(&invitation->addresses[i], end);
+        end = stpcpy(end + strlen(end), i + 1 < invitation->addresses_count ? "," : "/");
+    }
     EVP_EncodeBlock((unsigned char *)end, (const unsigned char *)code, sizeof code);
 }
 
 bool invitation_parse(const char *text, struct invitation *ret_invitation)
 {
-    struct invitation invitation;
+    struct invitation invitation = {.addresses_count = 0};
     char address[PEER_ADDRESS_BYTES];
     char code[CODE_BYTES];
-    const size_t len = strcspn(text, "/");
-    if (len >= sizeof address || strlen(text + len) != 1 + INVITATION_CODE_CHARS)
-        return false;
-    snprintf(address, sizeof address, "%.*s", (int)len, text);
-    if (peer_address_parse(address, &invitation.address, NULL, 0) != 0 ||
-        EVP_DecodeBlock((unsigned char *)code, (const unsigned char *)text + len + 1,
+    do {
+        const size_t len = strcspn(text, ",/");
+        snprintf(address, sizeof address, "%.*s", (int)len, text);
+        if (len >= sizeof address || !text[len] || !invitation_add_address(&invitation, address))
+            return false;
+        text += len + 1;
+    } while (text[-1] == ',');
+    if (strlen(text) != INVITATION_CODE_CHARS ||
+        EVP_DecodeBlock((unsigned char *)code, (const unsigned char *)text,
                         INVITATION_CODE_CHARS) != CODE_BYTES)
         return false;
     mix_cluster(code);
     invitation.cluster = get64(code);
     invitation.number = get64(code + NUMBER_AT);
     memcpy(invitation.secret, code + SECRET_AT, PEER_KEY_BYTES);
-    if (!invitation.address.port || !invitation.number)
+    if (!invitation.number)
         return false;
     *ret_invitation = invitation;
     return true;

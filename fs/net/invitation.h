@@ -1,5 +1,5 @@
 /*
- * An invitation, with which a new machine joins a cluster: ADDRESS:PORT/CODE. No I/O.
+ * An invitation, with which a new machine joins a cluster: ADDRESS:PORT,.../CODE. No I/O.
  *
  * Its secret is the PSK of a TLS handshake with a member, which computes it from the cluster's key
  * and the invitation's number. So no secret is in the log, and a new key voids all invitations. How
@@ -10,6 +10,7 @@
 
 #include <inttypes.h>
 
+#include "fs/base/limits.h"
 #include "peer_address.h"
 #include "peer_key.h"
 
@@ -18,18 +19,30 @@
 
 enum {
     INVITATION_CODE_CHARS = 64,
-    INVITATION_BYTES = PEER_ADDRESS_BYTES + 1 + INVITATION_CODE_CHARS, /* with its zero byte */
+    /* With its zero byte. */
+    INVITATION_BYTES = LIMIT_INVITATION_ADDRESSES * PEER_ADDRESS_BYTES + 1 + INVITATION_CODE_CHARS,
 };
 
 struct invitation {
-    struct peer_address address; /* of the member that has made it */
-    uint64_t cluster;            /* the cluster's number */
-    uint64_t number;             /* not 0 */
+    struct peer_address addresses[LIMIT_INVITATION_ADDRESSES]; /* of members; any one will do */
+    size_t addresses_count;
+    uint64_t cluster; /* the cluster's number */
+    uint64_t number;  /* not 0 */
     unsigned char secret[PEER_KEY_BYTES];
 };
 
+/* Returns false if the text is no address with a port, or if there is no room for it. */
+bool invitation_add_address(struct invitation *invitation, const char *text);
+
 /* Fills in the secret. Returns false if OpenSSL fails. */
 bool invitation_sign(struct invitation *invitation, const struct peer_key *key);
+
+/* The identity of a node that joins is a hash of a secret, which it draws and sends only to the
+ * member that admits it. Every learner reads identities in the log, and must not be able to ask for
+ * the key of another member with one. Both functions return 0 if OpenSSL fails, and the second also
+ * if there are no random numbers. */
+uint64_t invitation_identity(const unsigned char secret[PEER_KEY_BYTES]);
+uint64_t invitation_draw_identity(unsigned char ret_secret[PEER_KEY_BYTES]);
 
 void invitation_format(const struct invitation *invitation, char ret_text[INVITATION_BYTES]);
 

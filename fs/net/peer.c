@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "peer_frame.h"
 #include "peer_internal.h"
@@ -27,10 +28,12 @@ int peers_open(uv_loop_t *loop, const struct peers_options *options,
     peers->handler = handler;
     peers->context = context;
     peers->id = options->id;
+    peers->only_dials = options->only_dials;
     peers->format = options->format ? options->format : format_oldest;
     peers->election_ms = options->election_ms;
     peers->heartbeat_ms = options->heartbeat_ms;
     peers->random = options->seed;
+    peers->learners_room = LIMIT_LEARNERS_QUEUE_BYTES;
     peers->tls = peer__tls_context_new(options->id, options->keys, options->invitation);
     if (!peers->tls) {
         snprintf(message, size, "OpenSSL cannot do TLS 1.3 with ChaCha20-Poly1305 and X25519");
@@ -50,7 +53,7 @@ static int open_all(struct peers *peers, const struct peers_options *options, ch
 {
     int error = peer__accept_open(peers, options, message, size);
     for (size_t i = 0; !error && i < options->peers_count; i++) {
-        const struct peer_option *option = &options->peers[i];
+        const struct peer_endpoint *option = &options->peers[i];
         error = peers_connect(peers, option);
         if (error == -EINVAL)
             snprintf(message, size, "node %llu (%s) has no port", (unsigned long long)option->id,
@@ -63,17 +66,20 @@ static int open_all(struct peers *peers, const struct peers_options *options, ch
 
 static void describe(struct peer *peer)
 {
-    if (peer->id == PEER_JOINING)
+    if (peer->id == PEER_JOINING || peer->id == PEER_ANYONE)
         snprintf(peer->name, sizeof peer->name, "the cluster at %s", peer->address_text);
     else
         snprintf(peer->name, sizeof peer->name, "node %s (%s)", peer->member_name,
                  peer->address_text);
 }
 
-static void set_address(struct peer *peer, const struct peer_option *option)
+static void set_address(struct peer *peer, const struct peer_endpoint *option)
 {
     peer->address = option->address;
-    peer_address_format(&peer->address, peer->address_text);
+    if (peer->learner)
+        strcpy(peer->address_text, peer->address.host);
+    else
+        peer_address_format(&peer->address, peer->address_text);
     describe(peer);
 }
 
@@ -85,17 +91,18 @@ void peers_set_name(struct peers *peers, uint64_t id, const char *name)
     describe(peer);
 }
 
-int peers_connect(struct peers *peers, const struct peer_option *option)
+int peers_connect(struct peers *peers, const struct peer_endpoint *option)
 {
     assert(option->id != 0 && !peer__find(peers, option->id) &&
            (option->id == peers->id) == (option->id == PEER_JOINING));
-    if (option->address.port == 0)
+    if (option->address.port == 0 && !option->learner)
         return -EINVAL;
     struct peer *peer = peers->peers_count < LIMIT_PEERS ? calloc(1, sizeof *peer) : NULL;
     if (!peer)
         return -ENOMEM;
     peer->peers = peers;
     peer->id = option->id;
+    peer->learner = option->learner;
     snprintf(peer->member_name, sizeof peer->member_name, "%llu", (unsigned long long)peer->id);
     set_address(peer, option);
     int error = peer__dial_open(peer);
@@ -103,35 +110,80 @@ int peers_connect(struct peers *peers, const struct peer_option *option)
         free(peer);
         return error;
     }
-    peers->ids[peers->peers_count] = peer->id;
-    peers->peers[peers->peers_count++] = peer;
+    size_t at = peers->peers_count++;
+    for (; at > 0 && peers->ids[at - 1] > peer->id; at--) {
+        peers->peers[at] = peers->peers[at - 1];
+        peers->ids[at] = peers->ids[at - 1];
+    }
+    peers->ids[at] = peer->id;
+    peers->peers[at] = peer;
     return 0;
 }
 
-void peers_move(struct peers *peers, const struct peer_option *option)
+void peers_move(struct peers *peers, const struct peer_endpoint *option)
 {
     struct peer *peer = peer__find(peers, option->id);
     assert(peer);
     set_address(peer, option);
-    peer->told_unreachable = false;
-    peer__dial_anew(peer);
+    peer->reported_unreachable = false;
+    peer__redial(peer);
 }
 
 void peers_dial_now(struct peers *peers, uint64_t id)
 {
     struct peer *peer = peer__find(peers, id);
     if (peer && peer->state == PEER__WAITING)
-        peer__dial_again(peer);
+        peer__redial_for_hello(peer);
 }
 
-/* Its memory stays until all is closed: libuv may still use it. */
+void peers_set_wanted(struct peers *peers, uint64_t id, bool is_wanted)
+{
+    struct peer *peer = peer__find(peers, id);
+    assert(peers->only_dials && peer);
+    if (!is_wanted) {
+        peer__dial_stop(peer);
+    } else if (peer->state == PEER__IDLE) {
+        peer__set_state(peer, PEER__WAITING);
+        peer__redial(peer);
+    }
+}
+
+bool peers_ask(struct peers *peers, const struct peer_address *address)
+{
+    const struct peer_endpoint option = {.id = PEER_ANYONE, .address = *address};
+    struct peer *peer = peer__find(peers, PEER_ANYONE);
+    assert(peers->only_dials);
+    if (!peer)
+        return peers_connect(peers, &option) == 0;
+    if (peer->state != PEER__IDLE)
+        return false;
+    set_address(peer, &option);
+    peers_set_wanted(peers, PEER_ANYONE, true);
+    return true;
+}
+
+/* Frees the peers that were disconnected earlier, and that libuv has finished with. */
+static void free_removed(struct peers *peers)
+{
+    for (struct peer **place = &peers->removed; *place;) {
+        struct peer *peer = *place;
+        if (!peer->timer_is_closed || peer->state == PEER__RESOLVING) {
+            place = &peer->next_removed;
+            continue;
+        }
+        *place = peer->next_removed;
+        free(peer);
+    }
+}
+
 void peers_disconnect(struct peers *peers, uint64_t id)
 {
-    size_t at = 0;
-    while (at < peers->peers_count && peers->peers[at]->id != id)
-        at++;
-    assert(at < peers->peers_count && !peers->building && !peers->closed);
+    size_t at = peer__lower_bound(peers, id);
+    assert(peer__find(peers, id) && !peers->building && !peers->closed);
     struct peer *peer = peers->peers[at];
+    for (size_t i = 0; i < peers->unflushed_count; i++)
+        if (peers->unflushed[i] == peer)
+            peers->unflushed[i] = peers->unflushed[--peers->unflushed_count];
     peers->peers_count--;
     for (; at < peers->peers_count; at++) {
         peers->peers[at] = peers->peers[at + 1];
@@ -140,6 +192,7 @@ void peers_disconnect(struct peers *peers, uint64_t id)
     if (peer->in)
         peer__connection_close(peer->in);
     peer->resolves = peer__dial_close(peer);
+    free_removed(peers);
     peer->removed = true;
     peer->next_removed = peers->removed;
     peers->removed = peer;
@@ -158,45 +211,6 @@ bool peers_close(struct peers *peers)
         resolves = resolves || peer->resolves;
     peer__accept_close(peers);
     return resolves;
-}
-
-void peer__gone(struct peers *peers)
-{
-    assert(peers->alive > 0);
-    if (--peers->alive > 0)
-        return;
-    peer__tls_context_free(peers->tls);
-    for (size_t i = 0; i < peers->peers_count; i++)
-        free(peers->peers[i]);
-    while (peers->removed) {
-        struct peer *next = peers->removed->next_removed;
-        free(peers->removed);
-        peers->removed = next;
-    }
-    free(peers);
-}
-
-struct peer *peer__find(struct peers *peers, uint64_t id)
-{
-    for (size_t i = 0; i < peers->peers_count; i++)
-        if (peers->ids[i] == id)
-            return peers->peers[i];
-    return NULL;
-}
-
-uint32_t peer__patience_ms(const struct peers *peers)
-{
-    const uint32_t twice =
-        2 * (peers->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peers->election_ms);
-    return twice > LIMIT_PEER_PATIENCE_MS ? twice : LIMIT_PEER_PATIENCE_MS;
-}
-
-void peer__end_turn(struct peers *peers)
-{
-    if (!peers->in_turn || peers->closed)
-        return;
-    peers->in_turn = false;
-    peers->handler->turn_end(peers->context);
 }
 
 /* Sending */
@@ -233,7 +247,7 @@ void peers_commit(struct peers *peers)
     struct peer *peer = connection->peer;
     peers->building = NULL;
     if (peers->building_fails) {
-        /* Never a gap within a connection: the node sends again on a new one only. */
+        /* A connection must have no gaps, because the node resends only after a reconnect. */
         peer->counts.overflows++;
         peer->counts.messages_dropped++;
         peer__lost(connection, "too much waits to be sent");
@@ -244,6 +258,9 @@ void peers_commit(struct peers *peers)
                     bytes - PEER_FRAME_HEADER_BYTES);
     peer->counts.messages_sent++;
     peer->counts.bytes_sent += bytes;
+    if (!peer->is_unflushed)
+        peers->unflushed[peers->unflushed_count++] = peer;
+    peer->is_unflushed = true;
 }
 
 void peers_cancel(struct peers *peers)
@@ -262,19 +279,36 @@ void peers_send(struct peers *peers, uint64_t to, const struct span *parts, size
     peers_commit(peers);
 }
 
+static void flush_some(struct peers *peers, bool to_learners)
+{
+    for (size_t i = 0; i < peers->unflushed_count; i++) {
+        struct peer *peer = peers->unflushed[i];
+        if (peer->learner != to_learners)
+            continue;
+        peer->is_unflushed = false;
+        if (peer->state == PEER__CONNECTED)
+            peer__flush(peer->out);
+    }
+}
+
+/* Learners come last, because a commit waits for none of them unless it has a loan. */
 void peers_flush(struct peers *peers)
 {
     assert(!peers->building);
-    for (size_t i = 0; i < peers->peers_count; i++)
-        if (peers->peers[i]->state == PEER__CONNECTED)
-            peer__flush(peers->peers[i]->out);
+    flush_some(peers, false);
+    flush_some(peers, true);
+    peers->unflushed_count = 0;
 }
 
-void peers_hello_again(struct peers *peers)
+void peers_reconnect(struct peers *peers)
 {
     assert(!peers->building && !peers->closed);
-    for (size_t i = 0; i < peers->peers_count; i++)
-        peer__dial_again(peers->peers[i]);
+    for (size_t i = 0; i < peers->peers_count; i++) {
+        struct peer *peer = peers->peers[i];
+        if (peer->learner && peer->in)
+            peer__connection_close(peer->in);
+        peer__redial_for_hello(peer);
+    }
 }
 
 void peers_key_changed(struct peers *peers)
@@ -286,9 +320,11 @@ void peers_key_changed(struct peers *peers)
     }
     for (size_t i = 0; i < peers->peers_count; i++) {
         struct peer *peer = peers->peers[i];
+        /* A learner may have connected with the new key already. */
         if (peer->in && peer__tls_is_void(peer->in->tls))
             peer__connection_close(peer->in);
-        peer__dial_anew(peer);
+        if (!peers->only_dials || !peer->in)
+            peer__redial(peer);
     }
 }
 
@@ -297,7 +333,7 @@ void peers_set_format(struct peers *peers, uint32_t format)
     peers->format = format;
 }
 
-/* What is told of them */
+/* Status */
 
 uint16_t peers_port(const struct peers *peers)
 {
@@ -338,13 +374,13 @@ bool peers_get_status(const struct peers *peers, size_t i, struct peer_status *r
     return true;
 }
 
-bool peers_reach(struct peers *peers, uint64_t to)
+bool peers_is_connected(struct peers *peers, uint64_t to)
 {
     const struct peer *peer = peer__find(peers, to);
     return peer && peer->state == PEER__CONNECTED;
 }
 
-void peers_get_counts(const struct peers *peers, struct peers_counts *ret_counts)
+void peers_get_stranger_counts(const struct peers *peers, struct stranger_counts *ret_counts)
 {
     *ret_counts = peers->counts;
 }

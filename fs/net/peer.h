@@ -3,7 +3,8 @@
  *
  * Each node connects to each of its peers and sends only on the connections that it has made; it
  * receives on those that it has accepted. So the two directions are independent, and nothing has to
- * be agreed.
+ * be agreed. A learner is the exception, since nobody may be able to connect to it: it has no port,
+ * and the connection that it makes carries the messages of both directions.
  *
  * On a new connection the connecting node sends a hello, and the other one accepts or refuses it.
  * After that, each frame is a message. Messages on one connection arrive in order and without gaps
@@ -30,23 +31,31 @@
 #include "peer_ping.h"
 #include "round_trip.h"
 
+/* The reason given with PEER_REFUSED_KEY if the other side seems to be a lockfs node. It is not
+ * authenticated. */
+#define PEER_OTHER_KEY "has another key"
+
 struct peers;
 
-struct peer_option {
+struct peer_endpoint {
     uint64_t id;
     struct peer_address address;
+    /* A learner has a key of its own and is never dialled, so of its address only the host counts.
+     * peers_move() does not change this. */
+    bool learner;
 };
 
 struct peers_options {
-    /* Of this node. PEER_JOINING: it wants to join a cluster, and has one peer with the same id,
-     * which is any member. */
+    /* The id of this node. A node that joins a cluster uses PEER_JOINING, and has one peer with the
+     * same id, which stands for any member. */
     uint64_t id;
+    bool only_dials; /* this node has no port, and receives on the connections it makes */
     struct peer_address listen;
     /* If positive, the listening socket of an earlier process, which the caller still owns. A copy
      * of it is used if it is bound to `listen`. Otherwise it is shut down, in all processes. */
     int inherited_listener;
     /* The other nodes, copied. No id is that of this node, 0, or there twice. */
-    const struct peer_option *peers;
+    const struct peer_endpoint *peers;
     size_t peers_count; /* up to LIMIT_PEERS */
     uint32_t format;    /* of the cluster; 0: the oldest one that this daemon knows */
     uint32_t election_ms;
@@ -68,21 +77,25 @@ struct peers_handler {
      * `from`; to refuse it, `refusal` and `sentence`. Everything is zero before. */
     void (*hello)(void *context, const char *address, const struct peer_hello *hello,
                   struct peer_answer *answer);
-    /* A node has connected that is not among the peers, or wants to join. The answer is a refusal
-     * if nothing is done. To accept it, call peers_connect() for it, and hello() follows; to accept
-     * one that wants to join, fill in answer->welcome, except `from`, and set answer->refusal to
-     * PEER_WELCOME. NULL: all such nodes are refused. */
+    /* A node has connected that is not among the peers, or wants to join. By default it is refused.
+     * To accept it as a peer, call peers_connect() for it, and hello() follows. To admit a node
+     * that joins, fill in answer->welcome except `from`, and set answer->refusal to PEER_WELCOME. A
+     * learner's hello to PEER_ANYONE also arrives here, and is answered in that second way. If this
+     * is NULL, all such nodes are refused. */
     void (*stranger)(void *context, const char *address, const struct peer_hello *hello,
                      struct peer_answer *answer);
     /* The node `peer` has accepted this one's hello. Return false if its answer is not acceptable,
      * and report that; the next attempt follows as after a refusal. */
     bool (*welcomed)(void *context, uint64_t peer, const struct peer_welcome *welcome);
-    /* Called after welcomed() has returned true. Messages to `peer` now use the new connection. */
+    /* Called after welcomed() has returned true, or hello() has accepted a learner. Messages to
+     * `peer` now use the new connection. */
     void (*connected)(void *context, uint64_t peer);
-    /* Instead: the node has refused this one. Further attempts follow slowly. `sentence` comes from
-     * the other node; for PEER_REFUSED_KEY it says what that node does, such as "has another key".
-     */
+    /* The node `peer` has refused this one's hello. Further attempts follow slowly. `sentence`
+     * comes from the other node; for PEER_REFUSED_KEY it is a phrase about that node, such as "has
+     * another key". */
     void (*refused)(void *context, uint64_t peer, enum peer_refusal refusal, const char *sentence);
+    /* An attempt to connect has failed at all addresses. NULL: that is reported instead. */
+    void (*unreachable)(void *context, const char *why);
     /* A message from the node `from`. The message itself names the same node. */
     void (*message)(void *context, uint64_t from, struct span bytes);
     /* Called after one connected(), or after all messages that were read together, so that one
@@ -93,7 +106,7 @@ struct peers_handler {
 };
 
 /* Replaces the host of `address`, which stands for all addresses of this machine, by the one that
- * other machines most likely reach. */
+ * other machines most likely reach. An empty host stands for both families, IPv4 first. */
 void peers_guess_host(struct peer_address *address);
 
 /* Listens, and begins to connect. Returns 0, or a negative errno with a sentence in `message`; the
@@ -104,31 +117,38 @@ int peers_open(uv_loop_t *loop, const struct peers_options *options,
 
 /* Connects to one more node; the node `id` must not be there yet. Returns 0 or a negative errno:
  * EINVAL if the address has no port. */
-int peers_connect(struct peers *peers, const struct peer_option *option);
+int peers_connect(struct peers *peers, const struct peer_endpoint *option);
 /* Connects to a node, which must be there, at another address from now on. */
-void peers_move(struct peers *peers, const struct peer_option *option);
-/* From now on messages call a node, which must be there, by this name instead of its id. */
+void peers_move(struct peers *peers, const struct peer_endpoint *option);
+/* Sets the name that messages use instead of the id. The node must be a peer. */
 void peers_set_name(struct peers *peers, uint64_t id, const char *name);
 /* Ends the pause before the next attempt to connect to a node, because it is known to be up. */
 void peers_dial_now(struct peers *peers, uint64_t id);
+/* On a node that only dials: sets whether it keeps a connection to the node `id`, as it does at
+ * first. A call with false has no effect while the name of that node is being resolved. */
+void peers_set_wanted(struct peers *peers, uint64_t id, bool is_wanted);
+/* Makes one attempt to send a hello to PEER_ANYONE at an address. Only a learner may. Its answer
+ * goes to welcomed(), which must return false, or to refused(). Returns false, and does nothing,
+ * while the previous attempt is under way. */
+bool peers_ask(struct peers *peers, const struct peer_address *address);
 /* Ends the connections with a node, which must be there, and refuses it from now on. */
 void peers_disconnect(struct peers *peers, uint64_t id);
 
 /* Ends everything. No handler is called any more, and messages that were not flushed are dropped.
  * The memory is freed when the loop has nothing left to do. Returns whether that must wait for the
- * resolution of a name, which may take for ever. NULL is allowed. */
+ * resolution of a name, which may take indefinitely. NULL is allowed. */
 bool peers_close(struct peers *peers);
 
 /* The port on which this node listens. */
 uint16_t peers_port(const struct peers *peers);
-/* The socket on which it does so. It is open until peers_close(). */
+/* The listening socket, or -1. It is open until peers_close(). */
 int peers_listener(const struct peers *peers);
 
 /* Sends one message, made of these parts, to a node. At most LIMIT_PEER_FRAME_BYTES. Dropped if
  * there is no connection. */
 void peers_send(struct peers *peers, uint64_t to, const struct span *parts, size_t count);
 
-/* The same in steps: peers_begin(), peers_add() for each part, and peers_commit(), or
+/* Sends a message in steps: peers_begin(), peers_add() for each part, and peers_commit(), or
  * peers_cancel() to drop the message. If peers_begin() returns false, there is no connection, and
  * the others must not be called. */
 bool peers_begin(struct peers *peers, uint64_t to);
@@ -138,9 +158,9 @@ void peers_cancel(struct peers *peers);
 
 void peers_flush(struct peers *peers);
 
-/* Closes all connections that this node has made, and connects again at once, because the answer of
- * make_hello() has changed. */
-void peers_hello_again(struct peers *peers);
+/* Closes all connections on which this node sends, so that they are made again at once, because the
+ * answer of make_hello() has changed. */
+void peers_reconnect(struct peers *peers);
 
 /* Another key is in use. Closes all connections that were made with an older one, or with an
  * invitation, and connects again at once. */
@@ -175,14 +195,14 @@ struct peer_status {
     struct peer_counts counts;
 };
 
-/* Describes the other nodes, in the order of the options. False after the last one. */
+/* Describes the other nodes, in the order of their ids. False after the last one. */
 bool peers_get_status(const struct peers *peers, size_t i, struct peer_status *ret_status);
 
 /* Whether there is a connection on which messages to this node are sent. */
-bool peers_reach(struct peers *peers, uint64_t to);
+bool peers_is_connected(struct peers *peers, uint64_t to);
 
 /* Counts accepted connections that have not sent a valid hello of a known node. */
-struct peers_counts {
+struct stranger_counts {
     uint64_t accepted;
     uint64_t faults;   /* closed because of what they sent */
     uint64_t refusals; /* another version, or a hello for another node or from an unknown one */
@@ -190,6 +210,6 @@ struct peers_counts {
     uint64_t crowded;  /* closed because there were too many */
 };
 
-void peers_get_counts(const struct peers *peers, struct peers_counts *ret_counts);
+void peers_get_stranger_counts(const struct peers *peers, struct stranger_counts *ret_counts);
 
 #endif

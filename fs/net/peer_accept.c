@@ -1,27 +1,27 @@
 /*
- * Connections that other nodes have made, on which messages arrive. Until a valid hello has come,
- * the other side is a stranger. It may send few bytes, has little time, and only a limited number
- * of strangers is allowed.
+ * Accepted connections. Messages arrive on them, and messages to a learner also leave on them.
+ * Until a valid hello has come, the other side is a stranger. It may send few bytes, has little
+ * time, and only a limited number of strangers is allowed.
  */
 #include <errno.h>
 #include <fcntl.h>
 #include <ifaddrs.h>
 #include <netdb.h>
-#include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/base/text.h"
 #include "fs/os/clock.h"
 #include "peer_internal.h"
 
 enum {
     BACKLOG = 256,
-    /* Connections in a second from one address. A node needs a few; a handshake can cost 0.2 ms of
-     * the time that this node has for its locks. */
-    CALLS_PER_S = 50,
+    /* The limit of connections per second from one address. A node needs a few; a handshake can
+     * cost 0.2 ms of the time that this node has for its locks. */
+    CONNECTIONS_PER_S = 50,
+    /* This many accepted connections per second of each learner do not count against that limit. */
+    REFUNDS_PER_S = 3,
     /* Connections in one turn of the loop, so that locks do not wait for strangers. */
     ACCEPTS_PER_TURN = 8,
 };
@@ -52,29 +52,45 @@ static bool guess_by_route(struct peer_address *address, const char *far)
     return fine && set_host(address, (struct sockaddr *)&source, size);
 }
 
+/* A link-local IPv6 address means nothing without the name of the other machine's interface. */
+static bool guess_by_interface(struct peer_address *address, int family)
+{
+    const socklen_t size =
+        family == AF_INET ? sizeof(struct sockaddr_in) : sizeof(struct sockaddr_in6);
+    struct ifaddrs *all;
+    bool found = false;
+    if (getifaddrs(&all) != 0)
+        return false;
+    for (const struct ifaddrs *one = all; one && !found; one = one->ifa_next)
+        found = one->ifa_addr && one->ifa_addr->sa_family == family &&
+                (one->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP &&
+                set_host(address, one->ifa_addr, size) && !strchr(address->host, '%');
+    freeifaddrs(all);
+    return found;
+}
+
 void peers_guess_host(struct peer_address *address)
 {
-    struct ifaddrs *all;
     /* These two are reserved for documentation, so the default route leads there. */
-    if ((strchr(address->host, ':') && guess_by_route(address, "2001:db8::1")) ||
-        guess_by_route(address, "203.0.113.1"))
-        return;
-    strcpy(address->host, "127.0.0.1");
-    if (getifaddrs(&all) != 0)
-        return;
-    for (const struct ifaddrs *one = all; one; one = one->ifa_next)
-        if (one->ifa_addr && one->ifa_addr->sa_family == AF_INET &&
-            (one->ifa_flags & (IFF_UP | IFF_LOOPBACK)) == IFF_UP &&
-            set_host(address, one->ifa_addr, sizeof(struct sockaddr_in)))
-            break;
-    freeifaddrs(all);
+    static const char far_ipv4[] = "203.0.113.1";
+    static const char far_ipv6[] = "2001:db8::1";
+    const bool prefers_ipv6 = strchr(address->host, ':') != NULL;
+    const bool allows_ipv6 = prefers_ipv6 || !address->host[0];
+    const bool found = (prefers_ipv6 && guess_by_route(address, far_ipv6)) ||
+                       guess_by_route(address, far_ipv4) ||
+                       (allows_ipv6 && guess_by_route(address, far_ipv6)) ||
+                       (prefers_ipv6 && guess_by_interface(address, AF_INET6)) ||
+                       guess_by_interface(address, AF_INET) ||
+                       (allows_ipv6 && guess_by_interface(address, AF_INET6));
+    if (!found)
+        strcpy(address->host, "127.0.0.1");
 }
 
 static void on_connection(uv_stream_t *stream, int status);
 
 static void on_handle_closed(uv_handle_t *handle)
 {
-    peer__gone(handle->data);
+    peer__release(handle->data);
 }
 
 static uint16_t port_of(const struct sockaddr_storage *address)
@@ -146,6 +162,8 @@ int peer__accept_open(struct peers *peers, const struct peers_options *options, 
     peers->strangers_timer.data = peers;
     peers->accept_timer.data = peers;
     peers->alive += 3;
+    if (peers->only_dials)
+        return 0;
 
     peer_address_format(address, text);
     snprintf(port, sizeof port, "%u", (unsigned)address->port);
@@ -177,7 +195,7 @@ void peer__accept_close(struct peers *peers)
 
 static void on_strangers_timer(uv_timer_t *timer);
 
-/* For the oldest. */
+/* Sets the timer for the timeout of the oldest stranger. */
 static void set_timer(struct peers *peers)
 {
     if (!peers->strangers) {
@@ -185,18 +203,18 @@ static void set_timer(struct peers *peers)
         return;
     }
     const uint64_t age = uv_now(peers->loop) - peers->strangers->accepted_ms;
-    const uint64_t patience = peer__patience_ms(peers);
-    uv_timer_start(&peers->strangers_timer, on_strangers_timer, age < patience ? patience - age : 0,
-                   0);
+    const uint64_t timeout_ms = peer__timeout_ms(peers);
+    uv_timer_start(&peers->strangers_timer, on_strangers_timer,
+                   age < timeout_ms ? timeout_ms - age : 0, 0);
 }
 
 static void on_strangers_timer(uv_timer_t *timer)
 {
     struct peers *peers = timer->data;
     const uint64_t now = uv_now(peers->loop);
-    while (peers->strangers && now - peers->strangers->accepted_ms >= peer__patience_ms(peers)) {
+    while (peers->strangers && now - peers->strangers->accepted_ms >= peer__timeout_ms(peers)) {
         peers->counts.silent++;
-        peer__tell_of_stranger(peers->strangers, "is refused: it has not said in time who it is");
+        peer__report_stranger(peers->strangers, "is refused: it has not said in time who it is");
         peer__connection_close(peers->strangers);
     }
     set_timer(peers);
@@ -215,19 +233,8 @@ static void stranger_add(struct peer__connection *connection)
         set_timer(peers);
 }
 
-void peer__stranger_remove(struct peer__connection *connection)
-{
-    struct peers *peers = connection->peers;
-    struct peer__connection **place = &peers->strangers;
-    while (*place != connection)
-        place = &(*place)->next;
-    *place = connection->next;
-    connection->next = NULL;
-    peers->strangers_count--;
-}
-
-/* The newest one has come. Who connects without end pushes out his own connections, not those of
- * other addresses. */
+/* Closes one stranger if there are too many: the oldest from the same address as `newest`, if there
+ * is one. So an address that floods this node displaces its own connections first. */
 static void limit_strangers(const struct peer__connection *newest)
 {
     struct peers *peers = newest->peers;
@@ -239,81 +246,57 @@ static void limit_strangers(const struct peer__connection *newest)
     peers->counts.crowded++;
     if (oldest == newest)
         oldest = peers->strangers;
-    peer__tell_of_stranger(oldest, "is refused: too many connections have not said who they are");
+    peer__report_stranger(oldest, "is refused: too many connections have not said who they are");
     peer__connection_close(oldest);
 }
 
-/* The place of an address, or one that is free again. NULL: all are taken, by others. */
-static struct peer__told *told_place(struct peers *peers, const char *address)
+static bool is_source(const struct peer__source *source, const struct peer__connection *connection)
 {
-    const uint64_t now_ms = clock_ms();
-    struct peer__told *free = NULL;
-    for (size_t i = 0; i < LIMIT_PEER_TOLD; i++) {
-        struct peer__told *told = &peers->told[i];
-        if (told->told_ms && strcmp(told->address, address) == 0)
-            return told;
-        if (!told->told_ms || now_ms - told->told_ms >= LIMIT_PEER_TOLD_MS)
-            free = free && free->told_ms <= told->told_ms ? free : told;
-    }
-    if (free) {
-        *free = (struct peer__told){.told_ms = 0};
-        strcpy(free->address, address);
-    }
-    return free;
+    return source->is_privileged == connection->is_privileged &&
+           strcmp(source->address, connection->address) == 0;
 }
 
-void peer__tell_of_stranger(const struct peer__connection *connection, const char *format, ...)
-{
-    struct peer__told *told = told_place(connection->peers, connection->address);
-    const uint64_t now_ms = clock_ms();
-    char what[LIMIT_PEER_SENTENCE_BYTES + 128];
-    char more[64] = "";
-    va_list args;
-    if (!told)
-        return;
-    if (told->told_ms && now_ms - told->told_ms < LIMIT_PEER_TOLD_MS) {
-        told->left_out++;
-        return;
-    }
-    if (told->left_out)
-        snprintf(more, sizeof more, " (and %llu time%s since the last such message)",
-                 (unsigned long long)told->left_out, text_plural(told->left_out));
-    told->told_ms = now_ms;
-    told->left_out = 0;
-    va_start(args, format);
-    vsnprintf(what, sizeof what, format, args);
-    va_end(args);
-    report_warning("a connection from %s %s%s", connection->address, what, more);
-}
-
-static bool is_caller(const struct peer__caller *caller, const struct peer__connection *connection)
-{
-    return caller->is_privileged == connection->is_privileged &&
-           strcmp(caller->address, connection->address) == 0;
-}
-
-/* Counts a connection for its address. An address that is not among the last ones takes the place
- * of the oldest. */
-static bool calls_too_often(struct peers *peers, const struct peer__connection *connection)
+/* Counts a connection for its address. Returns true if that address is over its limit. An address
+ * that is not in the table replaces the oldest one. */
+static bool count_connection(struct peers *peers, const struct peer__connection *connection)
 {
     const uint64_t now_ms = uv_now(peers->loop);
-    struct peer__caller *caller = &peers->callers[0];
-    for (size_t i = 0; i < PEER__CALLERS; i++) {
-        struct peer__caller *other = &peers->callers[i];
-        if (is_caller(other, connection)) {
-            caller = other;
+    struct peer__source *source = &peers->sources[0];
+    for (size_t i = 0; i < PEER__SOURCES; i++) {
+        struct peer__source *other = &peers->sources[i];
+        if (is_source(other, connection)) {
+            source = other;
             break;
         }
-        if (other->since_ms < caller->since_ms)
-            caller = other;
+        if (other->since_ms < source->since_ms)
+            source = other;
     }
-    if (!is_caller(caller, connection) || now_ms - caller->since_ms >= 1000) {
-        strcpy(caller->address, connection->address);
-        caller->is_privileged = connection->is_privileged;
-        caller->since_ms = now_ms;
-        caller->calls = 0;
+    if (!is_source(source, connection) || now_ms - source->since_ms >= 1000) {
+        strcpy(source->address, connection->address);
+        source->is_privileged = connection->is_privileged;
+        source->since_ms = now_ms;
+        source->count = 0;
     }
-    return ++caller->calls > CALLS_PER_S;
+    if (source->count == CONNECTIONS_PER_S)
+        return true;
+    source->count++;
+    return false;
+}
+
+/* Any number of learners may share the address of one NAT, and all connect when a voter starts. */
+static void refund_connection(struct peer *learner, const struct peer__connection *connection)
+{
+    struct peers *peers = learner->peers;
+    const uint64_t now_ms = uv_now(peers->loop);
+    if (now_ms - learner->refunds_since_ms >= 1000) {
+        learner->refunds_since_ms = now_ms;
+        learner->refunds = 0;
+    }
+    if (++learner->refunds > REFUNDS_PER_S)
+        return;
+    for (size_t i = 0; i < PEER__SOURCES; i++)
+        if (is_source(&peers->sources[i], connection) && peers->sources[i].count)
+            peers->sources[i].count--;
 }
 
 static void accept_failed(struct peers *peers, int error)
@@ -325,20 +308,22 @@ static void accept_failed(struct peers *peers, int error)
 static void on_hung_up(uv_handle_t *handle)
 {
     struct peers *peers = handle->data;
-    const bool is_called = peers->is_called && !peers->closed;
-    peers->hangs_up = peers->is_called = false;
-    if (is_called)
+    const bool is_awaited = peers->hung_up_state == PEER__HUNG_UP_AWAITED && !peers->closed;
+    peers->hung_up_state = PEER__HUNG_UP_FREE;
+    if (is_awaited)
         on_connection((uv_stream_t *)&peers->listener, 0);
-    peer__gone(peers);
+    peer__release(peers);
 }
 
-/* libuv tells of no other connection before this one is accepted. */
+/* Accepts a connection only to close it, because libuv reports no further connection until this one
+ * is accepted. */
 static void hang_up(struct peers *peers)
 {
-    peers->is_called = peers->hangs_up;
-    if (peers->hangs_up)
+    if (peers->hung_up_state != PEER__HUNG_UP_FREE) {
+        peers->hung_up_state = PEER__HUNG_UP_AWAITED;
         return;
-    peers->hangs_up = true;
+    }
+    peers->hung_up_state = PEER__HUNG_UP_CLOSING;
     peers->alive++;
     uv_tcp_init(peers->loop, &peers->hung_up);
     peers->hung_up.data = peers;
@@ -346,7 +331,8 @@ static void hang_up(struct peers *peers)
     uv_close((uv_handle_t *)&peers->hung_up, on_hung_up);
 }
 
-/* At once: who has gone has no address any more. */
+/* Call this right after the accept, since the address cannot be read once the other side has
+ * gone. */
 static void note_address(struct peer__connection *connection)
 {
     struct sockaddr_storage from;
@@ -380,8 +366,19 @@ static bool postpone(struct peers *peers)
     return peers->is_postponed;
 }
 
+static void on_lost(struct peer__connection *connection, const char *why)
+{
+    (void)why;
+    peer__connection_close(connection);
+}
+
+static void on_hello(struct peer__connection *connection, struct span payload);
+static void on_handshake_failed(struct peer__connection *connection, const char *why);
+
 static void on_connection(uv_stream_t *stream, int status)
 {
+    static const struct peer__connection_handler handler = {
+        .greeting = on_hello, .handshake_failed = on_handshake_failed, .lost = on_lost};
     struct peers *peers = stream->data;
     if (status) {
         accept_failed(peers, status);
@@ -389,7 +386,8 @@ static void on_connection(uv_stream_t *stream, int status)
     }
     if (postpone(peers))
         return;
-    struct peer__connection *connection = peer__connection_new(peers, NULL, AF_UNSPEC, &status);
+    struct peer__connection *connection =
+        peer__connection_new(peers, NULL, AF_UNSPEC, &handler, &status);
     if (!connection) {
         accept_failed(peers, status);
         hang_up(peers);
@@ -400,9 +398,9 @@ static void on_connection(uv_stream_t *stream, int status)
     status = uv_accept(stream, (uv_stream_t *)&connection->tcp);
     if (!status)
         note_address(connection);
-    if (calls_too_often(peers, connection)) {
+    if (count_connection(peers, connection)) {
         peers->counts.crowded++;
-        peer__tell_of_stranger(connection, "is refused: that address connects too often");
+        peer__report_stranger(connection, "is refused: that address connects too often");
         peer__connection_close(connection);
         return;
     }
@@ -411,16 +409,15 @@ static void on_connection(uv_stream_t *stream, int status)
         status = uv_tcp_nodelay(&connection->tcp, 1);
     if (!status)
         status = peer__connection_read(connection);
-    if (status)
+    if (status) {
         accept_failed(peers, status);
-    /* Members dial a node that joins before it knows its number. They will dial again. */
-    if (status || peers->id == PEER_JOINING)
         peer__connection_close(connection);
+    }
 }
 
 /* Hello */
 
-static void say_answer(struct peer__connection *connection, const struct peer_answer *answer)
+static void send_answer(struct peer__connection *connection, const struct peer_answer *answer)
 {
     char buffer[LIMIT_PEER_HELLO_BYTES];
     const size_t len = peer_encode_answer(answer, buffer);
@@ -430,31 +427,48 @@ static void say_answer(struct peer__connection *connection, const struct peer_an
         peer__flush(connection);
 }
 
-/* It stays a stranger, whose time runs, until the answer is sent. */
+/* The connection stays a stranger, with its timeout, until the answer is sent. */
 static void answer_and_end(struct peer__connection *connection, const struct peer_answer *answer)
 {
     connection->ends_when_sent = true;
-    say_answer(connection, answer);
+    send_answer(connection, answer);
 }
 
 static void refuse_unknown(struct peer__connection *connection, const struct peer_answer *refusal)
 {
     struct peers *peers = connection->peers;
     peers->counts.refusals++;
-    peer__tell_of_stranger(connection, "is refused: %s", refusal->sentence);
+    peer__report_stranger(connection, "is refused: %s", refusal->sentence);
     answer_and_end(connection, refusal);
 }
 
 /* OpenSSL may have an alert to send. */
-void peer__refuse_handshake(struct peer__connection *connection, const char *why)
+static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
     connection->peers->counts.refusals++;
-    peer__tell_of_stranger(connection, "is refused: it %s", why);
+    peer__report_stranger(connection, "is refused: it %s", why);
     peer__flush(connection);
     peer__connection_close(connection);
 }
 
-/* A newer connection says that the older one is no more, whatever the network still has of it. */
+static void send_to_learner(struct peer__connection *connection)
+{
+    struct peers *peers = connection->peers;
+    struct peer *peer = connection->peer;
+    const int error = peer__connection_set_timeout(connection);
+    if (error) {
+        peer__lost(connection, uv_strerror(error));
+        return;
+    }
+    refund_connection(peer, connection);
+    peer->out = connection;
+    peer__set_state(peer, PEER__CONNECTED);
+    peer->counts.connects++;
+    peers->in_turn = true;
+    peers->handler->connected(peers->context, peer->id);
+}
+
+/* A new connection from a peer replaces its older one, even if that still seems to be open. */
 static void welcome(struct peer__connection *connection, struct peer *peer,
                     struct peer_answer *welcome)
 {
@@ -462,12 +476,15 @@ static void welcome(struct peer__connection *connection, struct peer *peer,
         peer__connection_close(peer->in);
     peer__stranger_remove(connection);
     connection->peer = peer;
-    connection->frame_bytes_max = LIMIT_PEER_FRAME_BYTES;
+    connection->frame_bytes_max =
+        peer->learner ? LIMIT_LEARNER_FRAME_BYTES : LIMIT_PEER_FRAME_BYTES;
     peer->in = connection;
     peer->heard_ms = clock_ms();
     peer->counts.accepts++;
     welcome->welcome.from = peer->peers->id;
-    say_answer(connection, welcome);
+    send_answer(connection, welcome);
+    if (peer->learner && !connection->closing)
+        send_to_learner(connection);
 }
 
 static void take_known(struct peer__connection *connection, struct peer *peer,
@@ -486,7 +503,8 @@ static void take_known(struct peer__connection *connection, struct peer *peer,
     }
 }
 
-/* Returns the peer that it has become; NULL: it has got its answer. */
+/* Returns the peer if the owner has added the stranger as one. Otherwise the hello is answered
+ * here, and the result is NULL. */
 static struct peer *take_stranger(struct peer__connection *connection,
                                   const struct peer_hello *hello)
 {
@@ -494,21 +512,58 @@ static struct peer *take_stranger(struct peer__connection *connection,
     struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
     snprintf(answer.sentence, sizeof answer.sentence, "node %llu knows of no other node %llu",
              (unsigned long long)peers->id, (unsigned long long)hello->from);
-    /* No other node has the number of this one, whatever its hello says. */
+    /* A hello that claims this node's own id is always refused. */
     if (peers->handler->stranger && hello->from != peers->id)
         peers->handler->stranger(peers->context, connection->address, hello, &answer);
     struct peer *peer = peer__find(peers, hello->from);
     if (connection->closing || peer)
         return connection->closing ? NULL : peer;
     answer.welcome.from = peers->id;
-    if (answer.refusal == PEER_WELCOME || answer.refusal == PEER_REFUSED_YET)
+    if (answer.refusal == PEER_WELCOME || answer.refusal == PEER_REFUSED_YET ||
+        answer.refusal == PEER_REFUSED_UNREACHED)
         answer_and_end(connection, &answer);
     else
         refuse_unknown(connection, &answer);
     return NULL;
 }
 
-void peer__take_hello(struct peer__connection *connection, struct span payload)
+/* Answers a hello to PEER_ANYONE. This connection then ends, and any other one of the learner
+ * stays. */
+static void take_question(struct peer__connection *connection, const struct peer_hello *hello)
+{
+    struct peers *peers = connection->peers;
+    struct peer *peer = peer__find(peers, hello->from);
+    struct peer_answer answer = {.refusal = PEER_REFUSED_UNKNOWN};
+    if (peer)
+        refund_connection(peer, connection);
+    if (peers->handler->stranger)
+        peers->handler->stranger(peers->context, connection->address, hello, &answer);
+    answer.welcome.from = peers->id;
+    if (!connection->closing)
+        answer_and_end(connection, &answer);
+}
+
+/* Adds to a hello what the handshake has proven. Returns why the two contradict each other, or
+ * NULL. */
+static const char *take_proof(const struct peer__connection *connection, struct peer_hello *hello)
+{
+    const struct peer *known = peer__find(connection->peers, hello->from);
+    const uint64_t learner = peer__tls_learner(connection->tls);
+    const bool is_invited = peer__tls_is_invited(connection->tls);
+    if (is_invited != (hello->from == PEER_JOINING))
+        return "an invitation is for joining, and a key for members";
+    if (learner && learner != hello->from)
+        return "a learner says that it is another member";
+    if (known && known->learner != (learner != 0))
+        return "its key is not that of its role";
+    hello->credential = peer__tls_credential(connection->tls);
+    hello->learner = learner != 0;
+    if (is_invited)
+        hello->identity = invitation_identity(hello->secret);
+    return NULL;
+}
+
+static void on_hello(struct peer__connection *connection, struct span payload)
 {
     struct peers *peers = connection->peers;
     const unsigned long long own = peers->id;
@@ -532,13 +587,16 @@ void peer__take_hello(struct peer__connection *connection, struct span payload)
     case PEER_DECODED:
         break;
     }
-    const bool is_invited = peer__tls_is_invited(connection->tls);
-    if (is_invited != (hello.from == PEER_JOINING)) {
-        peer__fault(connection, "an invitation is for joining, and a key for members");
+    const char *fault = take_proof(connection, &hello);
+    if (fault) {
+        peer__fault(connection, fault);
         return;
     }
-    hello.credential = peer__tls_credential(connection->tls);
-    if (!is_invited && hello.to != peers->id) {
+    if (hello.learner && hello.to == PEER_ANYONE) {
+        take_question(connection, &hello);
+        return;
+    }
+    if (hello.from != PEER_JOINING && hello.to != peers->id) {
         refusal.refusal = PEER_REFUSED_NOT_ME;
         snprintf(refusal.sentence, sizeof refusal.sentence, "this is node %llu, not node %llu", own,
                  (unsigned long long)hello.to);

@@ -19,7 +19,7 @@ static bool is_letter(char c)
     return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
 }
 
-/* Which zones there are, behind a %, is not known here. */
+/* The zone after a % is not checked. */
 static bool is_ipv6(const char *host, struct in6_addr *ret_address)
 {
     char address[INET6_ADDRSTRLEN];
@@ -39,7 +39,7 @@ static bool is_ipv6(const char *host, struct in6_addr *ret_address)
     return inet_pton(AF_INET6, address, ret_address) == 1;
 }
 
-/* The resolver takes other things for addresses as well: 1.2, 0x7f.1, 2130706433. */
+/* The resolver also accepts forms such as 1.2, 0x7f.1 and 2130706433 as addresses. */
 static bool is_numeric(const char *host)
 {
     size_t end = strlen(host);
@@ -76,7 +76,7 @@ static bool parse_port(const char *text, uint16_t *ret_port)
     return true;
 }
 
-/* What is wrong with a text; NULL: nothing. */
+/* Returns what is wrong with the text, or NULL. */
 static const char *parse(const char *text, struct peer_address *address)
 {
     struct in6_addr ipv6;
@@ -128,6 +128,11 @@ void peer_address_format(const struct peer_address *address, char buffer[PEER_AD
 bool peer_address_is_any(const struct peer_address *address)
 {
     return strcmp(address->host, "0.0.0.0") == 0 || strcmp(address->host, "::") == 0;
+}
+
+bool peer_address_is_name(const struct peer_address *address)
+{
+    return !strchr(address->host, ':') && !is_numeric(address->host);
 }
 
 bool peer_address_is_loopback(const struct peer_address *address)

@@ -26,6 +26,9 @@ void peer_address_format(const struct peer_address *address, char buffer[PEER_AD
 /* Whether it stands for all addresses of a machine, so that nobody can connect to it. */
 bool peer_address_is_any(const struct peer_address *address);
 
+/* Whether the host is a name, which may stand for several machines. */
+bool peer_address_is_name(const struct peer_address *address);
+
 /* Whether only this machine can reach it. Names are not resolved. */
 bool peer_address_is_loopback(const struct peer_address *address);
 

@@ -4,6 +4,7 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -13,6 +14,7 @@
 #include "peer_internal.h"
 
 struct peer__connection *peer__connection_new(struct peers *peers, struct peer *dialled, int family,
+                                              const struct peer__connection_handler *handler,
                                               int *ret_error)
 {
     struct peer__connection *connection = calloc(1, sizeof *connection);
@@ -32,7 +34,7 @@ struct peer__connection *peer__connection_new(struct peers *peers, struct peer *
     }
     connection->peers = peers;
     connection->peer = dialled;
-    connection->dialled = dialled != NULL;
+    connection->handler = handler;
     connection->tcp.data = connection;
     connection->connect.data = connection;
     connection->write.data = connection;
@@ -51,7 +53,7 @@ static void on_closed(uv_handle_t *handle)
     free(connection->sending.data);
     free(connection->held.data);
     free(connection);
-    peer__gone(peers);
+    peer__release(peers);
 }
 
 void peer__connection_close(struct peer__connection *connection)
@@ -61,23 +63,42 @@ void peer__connection_close(struct peer__connection *connection)
         return;
     assert(connection->peers->building != connection);
     connection->closing = true;
-    if (connection->dialled)
-        peer->out = NULL;
-    else if (peer)
-        peer->in = NULL;
-    else
+    connection->peers->learners_room += (int64_t)connection->backlog;
+    if (!peer)
         peer__stranger_remove(connection);
+    if (peer && peer->out == connection)
+        peer->out = NULL;
+    if (peer && peer->in == connection)
+        peer->in = NULL;
+    if (peer && peer->learner)
+        peer__set_state(peer, PEER__IDLE);
     uv_close((uv_handle_t *)&connection->tcp, on_closed);
+}
+
+/* After a partition has healed, a new connection is faster than waiting for the old one, whose
+ * retransmission intervals have kept doubling. If a NAT has forgotten the old one, no
+ * retransmission may ever arrive. */
+int peer__connection_set_timeout(struct peer__connection *connection)
+{
+    const unsigned timeout_ms = peer__timeout_ms(connection->peers);
+    uv_os_fd_t file;
+    const int error = uv_fileno((const uv_handle_t *)&connection->tcp, &file);
+    if (error)
+        return error;
+    return setsockopt(file, IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms, sizeof timeout_ms) < 0
+               ? uv_translate_sys_error(errno)
+               : 0;
 }
 
 void peer__lost(struct peer__connection *connection, const char *why)
 {
+    struct peer *peer = connection->peer;
     if (connection->closing)
         return;
-    if (connection->dialled)
-        peer__dial_lost(connection->peer, why);
-    else
-        peer__connection_close(connection);
+    if (peer && peer->learner)
+        report_limited(&peer->lost_limit, REPORT_INFO, "the connection from %s is lost: %s",
+                       peer->name, why);
+    connection->handler->lost(connection, why);
 }
 
 void peer__fault(struct peer__connection *connection, const char *why)
@@ -91,48 +112,12 @@ void peer__fault(struct peer__connection *connection, const char *why)
                        why);
     } else {
         peers->counts.faults++;
-        peer__tell_of_stranger(connection, "sends what makes no sense: %s; it is closed", why);
+        peer__report_stranger(connection, "sends what makes no sense: %s; it is closed", why);
     }
     peer__lost(connection, why);
 }
 
-/* Out */
-
-/* Room for so many bytes more. */
-static bool reserve(struct peer__buffer *buffer, size_t bytes)
-{
-    size_t size = buffer->size ? buffer->size : 4096;
-    while (size - buffer->len < bytes)
-        size *= 2;
-    if (size == buffer->size)
-        return true;
-    char *data = realloc(buffer->data, size);
-    if (!data)
-        return false;
-    buffer->data = data;
-    buffer->size = size;
-    return true;
-}
-
-/* Keeps what the next burst of usual size needs. */
-static void empty(struct peer__buffer *buffer)
-{
-    buffer->len = 0;
-    if (buffer->size > LIMIT_PEER_READ_BYTES) {
-        free(buffer->data);
-        *buffer = (struct peer__buffer){.data = NULL};
-    }
-}
-
-bool peer__buffer_add(struct peer__buffer *buffer, struct span bytes)
-{
-    if (!reserve(buffer, bytes.len))
-        return false;
-    if (bytes.len)
-        memcpy(buffer->data + buffer->len, bytes.data, bytes.len);
-    buffer->len += bytes.len;
-    return true;
-}
+/* Sending */
 
 size_t peer__queued(const struct peer__connection *connection)
 {
@@ -172,18 +157,19 @@ static bool has_to_send(const struct peer__connection *connection)
 static void on_written(uv_write_t *write, int status)
 {
     struct peer__connection *connection = write->data;
-    empty(&connection->sending);
+    peer__buffer_clear(&connection->sending);
     if (connection->closing)
         return;
-    if (status < 0)
+    if (status < 0) {
         peer__lost(connection, uv_strerror(status));
-    else if (has_to_send(connection))
-        peer__flush(connection);
-    else
+        return;
+    }
+    if (!has_to_send(connection))
         sent_all(connection);
+    peer__flush(connection);
 }
 
-/* From the queue into `sealed`. While the handshake lasts, the queue stays. */
+/* Encrypts the queue into `sealed`. During the handshake the queue is left as it is. */
 static bool seal(struct peer__connection *connection)
 {
     struct peer__buffer *queue = &connection->queue;
@@ -191,12 +177,12 @@ static bool seal(struct peer__connection *connection)
     if (!peer__tls_put(connection->tls, (struct span){queue->data, queue->len}, &taken))
         return false;
     if (taken)
-        empty(queue);
+        peer__buffer_clear(queue);
     return true;
 }
 
-/* Hands what waits to the kernel: at once where there is room, so that most turns end without a
- * request to libuv. */
+/* Passes the queued bytes to the kernel. It tries a direct write first, so that most turns need no
+ * write request of libuv. */
 static int send_bytes(struct peer__connection *connection)
 {
     uv_stream_t *stream = (uv_stream_t *)&connection->tcp;
@@ -214,7 +200,7 @@ static int send_bytes(struct peer__connection *connection)
     if (sent < 0)
         return sent;
     if ((size_t)sent == queue->len) {
-        empty(queue);
+        peer__buffer_clear(queue);
         return 0;
     }
     const struct peer__buffer spare = connection->sending;
@@ -225,21 +211,55 @@ static int send_bytes(struct peer__connection *connection)
     return uv_write(&connection->write, stream, &rest, 1, on_written);
 }
 
-void peer__flush(struct peer__connection *connection)
+static bool is_from_learner(const struct peer__connection *connection)
 {
-    if (connection->closing || !has_to_send(connection) || connection->sending.len)
-        return;
-    int error = send_bytes(connection);
-    if (error)
-        peer__lost(connection, uv_strerror(error));
-    else if (!connection->sending.len)
-        sent_all(connection);
+    return connection->peer && connection->peer->learner;
 }
 
-/* In */
+static struct peer__connection *longest_backlog(const struct peers *peers)
+{
+    struct peer__connection *longest = NULL;
+    for (size_t i = 0; i < peers->peers_count; i++) {
+        struct peer__connection *connection = peers->peers[i]->in;
+        if (connection && (!longest || connection->backlog > longest->backlog))
+            longest = connection;
+    }
+    assert(longest && longest->backlog);
+    return longest;
+}
 
-/* Where the next bytes of frames go. Between reads all connections share one buffer: only the part
- * of a frame is kept for one. */
+/* One invitation may make hundreds of learners, which could all refuse to read. */
+static void count_backlog(struct peer__connection *connection)
+{
+    struct peers *peers = connection->peers;
+    const size_t backlog = connection->queue.len + connection->sending.len;
+    if (connection->closing || !is_from_learner(connection))
+        return;
+    peers->learners_room += (int64_t)connection->backlog - (int64_t)backlog;
+    connection->backlog = backlog;
+    while (peers->learners_room < 0) {
+        struct peer__connection *longest = longest_backlog(peers);
+        longest->peer->counts.overflows++;
+        peer__lost(longest, "too much waits to be sent to learners");
+    }
+}
+
+void peer__flush(struct peer__connection *connection)
+{
+    if (!connection->closing && has_to_send(connection) && !connection->sending.len) {
+        const int error = send_bytes(connection);
+        if (error)
+            peer__lost(connection, uv_strerror(error));
+        else if (!connection->sending.len)
+            sent_all(connection);
+    }
+    count_backlog(connection);
+}
+
+/* Receiving */
+
+/* Returns the buffer for the next decrypted bytes. All connections share one, unless a connection
+ * holds an incomplete frame. */
 static uv_buf_t frames_buffer(struct peer__connection *connection)
 {
     struct peer__buffer *held = &connection->held;
@@ -247,14 +267,19 @@ static uv_buf_t frames_buffer(struct peer__connection *connection)
                      : uv_buf_init(connection->peers->read_buffer, LIMIT_PEER_READ_BYTES);
 }
 
+/* libuv keeps reading as long as each read fills its buffer. A learner gets an empty buffer after a
+ * full read, which makes libuv turn to other work. */
 static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *ret_buffer)
 {
     struct peer__connection *connection = handle->data;
+    const unsigned size = !is_from_learner(connection) ? LIMIT_PEER_READ_BYTES
+                          : connection->has_had_turn   ? 0
+                                                       : LIMIT_LEARNER_READ_BYTES;
     (void)suggested;
-    *ret_buffer = uv_buf_init(connection->peers->sealed_buffer, LIMIT_PEER_READ_BYTES);
+    *ret_buffer = uv_buf_init(connection->peers->sealed_buffer, size);
 }
 
-/* A part of a frame, of which so many bytes are awaited. */
+/* Keeps an incomplete frame, which needs `awaited` bytes in all. */
 static void hold(struct peer__connection *connection, const char *bytes, size_t len, size_t awaited)
 {
     struct peer__buffer held = {malloc(awaited), len, awaited};
@@ -288,7 +313,7 @@ static void take_frames(struct peer__connection *connection, char *bytes, size_t
     }
 }
 
-/* What has come, where frames_buffer() wanted it. */
+/* Handles `len` bytes that were decrypted into frames_buffer(). */
 static void take_bytes(struct peer__connection *connection, size_t len)
 {
     struct peer__buffer held = connection->held;
@@ -311,10 +336,8 @@ static void tls_failed(struct peer__connection *connection)
     const char *why = peer__tls_fault(connection->tls);
     if (peer__tls_is_ready(connection->tls))
         peer__fault(connection, why);
-    else if (connection->dialled)
-        peer__dial_refused(connection->peer, PEER_REFUSED_KEY, why);
     else
-        peer__refuse_handshake(connection, why);
+        connection->handler->handshake_failed(connection, why);
 }
 
 static void take_sealed(struct peer__connection *connection, size_t len)
@@ -341,10 +364,10 @@ static void on_read(uv_stream_t *stream, ssize_t count, const uv_buf_t *buffer)
 {
     struct peer__connection *connection = stream->data;
     struct peers *peers = connection->peers;
-    (void)buffer;
+    connection->has_had_turn = count > 0 && (size_t)count == buffer->len;
     if (count == UV_EOF)
         peer__lost(connection, "the other side closed it");
-    else if (count < 0)
+    else if (count < 0 && count != UV_ENOBUFS)
         peer__lost(connection, uv_strerror((int)count));
     else if (count > 0)
         take_sealed(connection, (size_t)count);
@@ -378,10 +401,8 @@ static void take_message(struct peer__connection *connection, struct span payloa
 
 static void take_frame(struct peer__connection *connection, struct span payload)
 {
-    if (connection->dialled)
-        peer__take_answer(connection, payload);
-    else if (!connection->peer)
-        peer__take_hello(connection, payload);
-    else
+    if (connection->peer && connection->peer->in == connection)
         take_message(connection, payload);
+    else
+        connection->handler->greeting(connection, payload);
 }

@@ -1,13 +1,12 @@
 /*
- * Connections that this node makes, on which it sends. In order: when to connect, how a name
- * becomes a connection, and the hello with its answer.
+ * Connections that this node makes. It sends on them, and a learner also receives on them. In
+ * order: when to connect, how a name becomes a connection, and the hello with its answer.
  */
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <netdb.h>
 #include <netinet/in.h>
-#include <netinet/tcp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -15,7 +14,8 @@
 #include "fs/base/memory.h"
 #include "peer_internal.h"
 
-/* The first pause of a node that waits for its record to be committed; each is longer by this. */
+/* The first pause of a node that waits for its record to be committed; each further pause is longer
+ * by this much. */
 enum { JOIN_PAUSE_MS = 20 };
 
 static void on_timer(uv_timer_t *timer);
@@ -31,14 +31,15 @@ int peer__dial_open(struct peer *peer)
     peer->timer.data = peer;
     peer->resolve.data = peer;
     peer->peers->alive++;
-    peer->state = PEER__WAITING;
-    return uv_timer_start(&peer->timer, on_timer, 0, 0);
+    peer__set_state(peer, peer->learner ? PEER__IDLE : PEER__WAITING);
+    return peer->learner ? 0 : uv_timer_start(&peer->timer, on_timer, 0, 0);
 }
 
 static void on_timer_closed(uv_handle_t *handle)
 {
     struct peer *peer = handle->data;
-    peer__gone(peer->peers);
+    peer->timer_is_closed = true;
+    peer__release(peer->peers);
 }
 
 bool peer__dial_close(struct peer *peer)
@@ -62,18 +63,25 @@ static uint64_t random_between(struct peers *peers, uint64_t low, uint64_t high)
     return low + hash_number(peers->random) % (high - low + 1);
 }
 
-static void wait_ms(struct peer *peer, uint64_t ms)
+static void become_idle(struct peer *peer)
 {
     if (peer->out)
         peer__connection_close(peer->out);
     drop_addresses(peer);
-    peer->state = PEER__WAITING;
+    uv_timer_stop(&peer->timer);
+    peer__set_state(peer, PEER__IDLE);
+}
+
+static void wait_ms(struct peer *peer, uint64_t ms)
+{
+    become_idle(peer);
+    peer__set_state(peer, PEER__WAITING);
     uv_timer_start(&peer->timer, on_timer, ms, 0);
 }
 
-/* The first time almost at once; then an attempt begins up to an election timeout after the last
- * one, however long a partition lasts: leases run out until a new connection is there. At random,
- * so that nodes that lost each other do not dial together. */
+/* Returns the pause before the next attempt. The first retry is almost immediate. Later attempts
+ * begin at most an election timeout apart, however long a partition lasts, because leases run out
+ * meanwhile. The pause is random, so that nodes do not all dial at once. */
 static uint64_t pause_ms(struct peer *peer)
 {
     struct peers *peers = peer->peers;
@@ -84,18 +92,21 @@ static uint64_t pause_ms(struct peer *peer)
     return passed_ms < apart_ms ? apart_ms - passed_ms : 0;
 }
 
-void peer__dial_lost(struct peer *peer, const char *why)
+/* The connection has ended, or could not be made. */
+static void on_lost(struct peer__connection *connection, const char *why)
 {
+    struct peer *peer = connection->peer;
     struct peers *peers = peer->peers;
     if (peer->state != PEER__CONNECTED) {
         peer->was_hung_up = peer->state == PEER__GREETING;
         next_address(peer, why);
         return;
     }
-    peer->told_away = true;
+    peer->reported_away = true;
     report_limited(&peer->lost_limit, REPORT_WARNING, "the connection to %s is lost: %s",
                    peer->name, why);
-    /* Else two daemons that call themselves the same would push each other out without a pause. */
+    /* Only a connection that has lasted resets the count. Otherwise two daemons with the same id
+     * would displace each other without a pause. */
     if (uv_now(peers->loop) - peer->connected_ms >= LIMIT_PEER_STEADY_MS)
         peer->failures = 0;
     peer->failures++;
@@ -105,8 +116,15 @@ void peer__dial_lost(struct peer *peer, const char *why)
 /* No address is left. */
 static void cannot_reach(struct peer *peer, const char *why)
 {
-    if (!peer->told_unreachable) {
-        peer->told_unreachable = peer->told_away = true;
+    const struct peers_handler *handler = peer->peers->handler;
+    if (handler->unreachable)
+        handler->unreachable(peer->peers->context, why);
+    if (peer->id == PEER_ANYONE) {
+        become_idle(peer);
+        return;
+    }
+    if (!handler->unreachable && !peer->reported_unreachable) {
+        peer->reported_unreachable = peer->reported_away = true;
         report_limited(&peer->lost_limit, REPORT_WARNING,
                        "%s cannot be reached: %s; it is tried again until it can", peer->name, why);
     }
@@ -117,33 +135,52 @@ static void cannot_reach(struct peer *peer, const char *why)
 static void wait_after_refusal(struct peer *peer)
 {
     peer->counts.refusals++;
-    wait_ms(peer,
-            random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
+    if (peer->id == PEER_ANYONE)
+        become_idle(peer);
+    else
+        wait_ms(peer,
+                random_between(peer->peers, LIMIT_PEER_REFUSED_MS, LIMIT_PEER_REFUSED_MS * 5 / 4));
 }
 
-void peer__dial_refused(struct peer *peer, enum peer_refusal refusal, const char *sentence)
+static void take_refusal(struct peer *peer, enum peer_refusal refusal, const char *sentence)
 {
     struct peers *peers = peer->peers;
+    if (refusal == PEER_REFUSED_KEY && ++peer->keys_refused < peer__tls_choices(peers->tls)) {
+        wait_ms(peer, 0);
+        return;
+    }
+    peer->keys_refused = 0;
     wait_after_refusal(peer);
-    if (refusal == PEER_REFUSED_YET &&
+    if ((refusal == PEER_REFUSED_YET || refusal == PEER_REFUSED_UNREACHED) &&
         peer->counts.refusals * JOIN_PAUSE_MS < LIMIT_PEER_REFUSED_MS)
         wait_ms(peer, peer->counts.refusals * JOIN_PAUSE_MS);
     peers->handler->refused(peers->context, peer->id, refusal, sentence);
 }
 
-void peer__dial_anew(struct peer *peer)
+static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
-    if (peer->state == PEER__RESOLVING)
+    take_refusal(connection->peer, PEER_REFUSED_KEY, why);
+}
+
+void peer__redial(struct peer *peer)
+{
+    if (peer->state == PEER__RESOLVING || peer->state == PEER__IDLE || peer->learner)
         return;
     peer->failures = 0;
     wait_ms(peer, 0);
 }
 
-void peer__dial_again(struct peer *peer)
+void peer__dial_stop(struct peer *peer)
 {
-    /* Where hello is not said yet, it will be the new one. */
+    if (peer->state != PEER__RESOLVING)
+        become_idle(peer);
+}
+
+void peer__redial_for_hello(struct peer *peer)
+{
+    /* A connection that has not sent its hello yet will send the new one anyway. */
     if (peer->state != PEER__CONNECTING)
-        peer__dial_anew(peer);
+        peer__redial(peer);
 }
 
 static void on_timer(uv_timer_t *timer)
@@ -170,6 +207,7 @@ static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *
     peer->resolves = false;
     if (peers->closed || peer->removed) {
         uv_freeaddrinfo(addresses);
+        peer__set_state(peer, PEER__IDLE);
     } else if (status) {
         cannot_reach(peer, uv_strerror(status));
     } else {
@@ -177,10 +215,11 @@ static void on_resolved(uv_getaddrinfo_t *request, int status, struct addrinfo *
         peer->next_address = addresses;
         next_address(peer, "it has no address");
     }
-    peer__gone(peers);
+    peer__release(peers);
 }
 
-/* Anew each time: a name may lead elsewhere by now. The resolver's own time-outs count. */
+/* Resolves the name for each attempt, since its address may have changed. Only the resolver's own
+ * timeouts apply. */
 static void dial(struct peer *peer)
 {
     struct peers *peers = peer->peers;
@@ -199,7 +238,7 @@ static void dial(struct peer *peer)
     }
     peer->addresses = NULL;
     hints.ai_flags = AI_NUMERICSERV;
-    peer->state = PEER__RESOLVING;
+    peer__set_state(peer, PEER__RESOLVING);
     int error =
         uv_getaddrinfo(peers->loop, &peer->resolve, on_resolved, peer->address.host, port, &hints);
     if (error)
@@ -217,7 +256,7 @@ static void drop_addresses(struct peer *peer)
 
 static int connect_to(struct peer *peer, const struct addrinfo *address);
 
-/* `why` the last one was no good. */
+/* Tries the next address. `why` is the reason why the last one has failed. */
 static void next_address(struct peer *peer, const char *why)
 {
     if (peer->out)
@@ -235,9 +274,9 @@ static void next_address(struct peer *peer, const char *why)
     cannot_reach(peer, why);
 }
 
-/* A node hangs up on an address that connects too often, which any user of this machine can bring
- * about. It counts the ports that only root can have apart. If none is to be had, another will do.
- */
+/* A node closes connections from an address that connects too often, and any user of this machine
+ * can cause that. But it counts privileged ports separately, so this tries to bind one. If that
+ * fails, an ordinary port is used. */
 static void bind_privileged(struct peers *peers, int file, int family)
 {
     enum { PORT_FIRST = 914, PORT_LAST = 952 }; /* no service is known by these */
@@ -254,15 +293,12 @@ static void bind_privileged(struct peers *peers, int file, int family)
 static int set_options(struct peer *peer, int family)
 {
     const uv_tcp_t *tcp = &peer->out->tcp;
-    /* After a partition has healed, a new connection is there sooner than the next retransmission
-     * on an old one, whose pauses have doubled all the while. */
-    const unsigned patience_ms = peer__patience_ms(peer->peers);
     uv_os_fd_t file;
     int error = uv_fileno((const uv_handle_t *)tcp, &file);
+    if (!error)
+        error = peer__connection_set_timeout(peer->out);
     if (error)
         return error;
-    if (setsockopt(file, IPPROTO_TCP, TCP_USER_TIMEOUT, &patience_ms, sizeof patience_ms) < 0)
-        return uv_translate_sys_error(errno);
     /* For one attempt only, since a firewall may drop what comes from such a port. */
     if (peer->was_hung_up)
         bind_privileged(peer->peers, file, family);
@@ -271,22 +307,26 @@ static int set_options(struct peer *peer, int family)
 }
 
 static void on_connected(uv_connect_t *request, int status);
+static void on_answer(struct peer__connection *connection, struct span payload);
 
 static int connect_to(struct peer *peer, const struct addrinfo *address)
 {
+    static const struct peer__connection_handler handler = {
+        .greeting = on_answer, .handshake_failed = on_handshake_failed, .lost = on_lost};
     int error = 0;
     struct peer__connection *connection =
-        peer__connection_new(peer->peers, peer, address->ai_family, &error);
+        peer__connection_new(peer->peers, peer, address->ai_family, &handler, &error);
     if (!connection)
         return error;
     peer->out = connection;
+    peer__tls_choose_key(connection->tls, peer->keys_refused);
     error = set_options(peer, address->ai_family);
     if (!error)
         error =
             uv_tcp_connect(&connection->connect, &connection->tcp, address->ai_addr, on_connected);
     if (error)
         return error;
-    peer->state = PEER__CONNECTING;
+    peer__set_state(peer, PEER__CONNECTING);
     const uint32_t limit_ms =
         peer->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peer->peers->election_ms;
     return uv_timer_start(&peer->timer, on_timer, limit_ms, 0);
@@ -294,20 +334,20 @@ static int connect_to(struct peer *peer, const struct addrinfo *address)
 
 /* Hello and its answer */
 
-static void say_hello(struct peer *peer)
+static void send_hello(struct peer *peer)
 {
     struct peers *peers = peer->peers;
     struct peer__connection *connection = peer->out;
     struct peer_hello hello = {.from = peers->id, .to = peer->id};
     char buffer[LIMIT_PEER_HELLO_BYTES];
 
-    peer->state = PEER__GREETING;
+    peer__set_state(peer, PEER__GREETING);
     peers->handler->make_hello(peers->context, &hello);
     if (connection->closing)
         return;
     hello.from = peers->id;
     hello.to = peer->id;
-    uv_timer_start(&peer->timer, on_timer, peer__patience_ms(peers), 0);
+    uv_timer_start(&peer->timer, on_timer, peer__timeout_ms(peers), 0);
     const size_t len = peer_encode_hello(&hello, buffer);
     if (!peer__put_frame(connection, (struct span){buffer, len}))
         peer__lost(connection, uv_strerror(UV_ENOMEM));
@@ -325,7 +365,7 @@ static void on_connected(uv_connect_t *request, int status)
     if (status)
         peer__lost(connection, uv_strerror(status));
     else
-        say_hello(connection->peer);
+        send_hello(connection->peer);
 }
 
 static void welcomed(struct peer *peer, const struct peer_welcome *welcome)
@@ -341,17 +381,22 @@ static void welcomed(struct peer *peer, const struct peer_welcome *welcome)
     }
     uv_timer_stop(&peer->timer);
     drop_addresses(peer);
-    peer->state = PEER__CONNECTED;
+    peer__set_state(peer, PEER__CONNECTED);
+    peer->keys_refused = 0;
     peer->connected_ms = uv_now(peers->loop);
-    if (peer->told_away)
+    if (peers->only_dials) {
+        peer->in = connection;
+        connection->frame_bytes_max = LIMIT_PEER_FRAME_BYTES;
+    }
+    if (peer->reported_away)
         report_limited(&peer->reached_limit, REPORT_INFO, "%s is reached", peer->name);
-    peer->told_unreachable = peer->told_away = false;
+    peer->reported_unreachable = peer->reported_away = false;
     peer->counts.connects++;
     peers->in_turn = true;
     peers->handler->connected(peers->context, peer->id);
 }
 
-void peer__take_answer(struct peer__connection *connection, struct span payload)
+static void on_answer(struct peer__connection *connection, struct span payload)
 {
     struct peer *peer = connection->peer;
     struct peer_carried carried;
@@ -362,8 +407,9 @@ void peer__take_answer(struct peer__connection *connection, struct span payload)
     } else if (!peer_decode_answer(payload, &carried, &answer)) {
         peer__fault(connection, "the answer to the hello is none");
     } else if (answer.refusal != PEER_WELCOME) {
-        peer__dial_refused(peer, answer.refusal, answer.sentence);
-    } else if (peer->id != PEER_JOINING && answer.welcome.from != peer->id) {
+        take_refusal(peer, answer.refusal, answer.sentence);
+    } else if (peer->id != PEER_JOINING && peer->id != PEER_ANYONE &&
+               answer.welcome.from != peer->id) {
         peer__fault(connection, "it is another node");
     } else {
         welcomed(peer, &answer.welcome);

@@ -6,6 +6,7 @@
 #include "fs/store/disk_format.h"
 #include "fs/wire/peer_codec.h"
 #include "fs/wire/session_codec.h"
+#include "peer_ping.h"
 
 static_assert(LIMIT_PEER_FRAME_BYTES >= CODEC_PEER_HEADER_BYTES +
                                             RAFT_APPEND_ENTRIES_MAX * CODEC_PEER_ENTRY_BYTES +
@@ -15,6 +16,9 @@ static_assert(LIMIT_PEER_FRAME_BYTES >= CODEC_PEER_HEADER_BYTES + RAFT_CHUNK_BYT
               "a frame has room for a chunk of a snapshot");
 static_assert((int)LIMIT_PEER_FRAME_BYTES >= (int)CODEC_SESSION_BYTES,
               "a frame has room for what a session says");
+static_assert((int)LIMIT_LEARNER_FRAME_BYTES >= (int)CODEC_SESSION_BYTES &&
+                  (int)LIMIT_LEARNER_FRAME_BYTES >= (int)PEER_PING_BYTES,
+              "and so has the frame of a learner, and for a ping");
 static_assert(LIMIT_PEER_QUEUE_BYTES >=
                   LIMIT_WINDOW * (PEER_FRAME_HEADER_BYTES + CODEC_SESSION_BYTES) +
                       2 * RAFT_INFLIGHT_BYTES_MAX + RAFT_CHUNKS_MAX * RAFT_CHUNK_BYTES_MAX +

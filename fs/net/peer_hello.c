@@ -17,6 +17,7 @@ static_assert(lockfs_PeerHello_size <= LIMIT_PEER_HELLO_BYTES, "base/limits.h");
 static_assert(lockfs_PeerAnswer_size <= LIMIT_PEER_HELLO_BYTES, "base/limits.h");
 static_assert(sizeof((lockfs_PeerHello *)0)->carried.bytes == LIMIT_PEER_CARRIED_BYTES,
               "wire/lockfs.options");
+static_assert(sizeof((lockfs_PeerHello *)0)->secret.bytes == PEER_KEY_BYTES, "wire/lockfs.options");
 static_assert(sizeof((lockfs_PeerWelcome *)0)->carried.bytes == LIMIT_PEER_CARRIED_BYTES,
               "wire/lockfs.options");
 static_assert(sizeof((lockfs_PeerRefusal *)0)->sentence == LIMIT_PEER_SENTENCE_BYTES + 1,
@@ -60,8 +61,13 @@ size_t peer_encode_hello(const struct peer_hello *hello, char buffer[LIMIT_PEER_
         .from = hello->from,
         .to = hello->to,
         .identity = hello->identity,
+        .was_reached = hello->was_reached,
     };
     out.carried.size = put_carried(out.carried.bytes, hello->carried);
+    if (hello->from == PEER_JOINING) {
+        out.secret.size = PEER_KEY_BYTES;
+        memcpy(out.secret.bytes, hello->secret, PEER_KEY_BYTES);
+    }
     return encode(lockfs_PeerHello_fields, &out, buffer);
 }
 
@@ -83,8 +89,10 @@ enum peer_decoded peer_decode_hello(struct span bytes, uint32_t format,
         .from = in.from,
         .to = in.to,
         .identity = in.identity,
+        .was_reached = in.was_reached,
         .carried = take_carried(in.carried.bytes, in.carried.size, storage),
     };
+    memcpy(ret_hello->secret, in.secret.bytes, PEER_KEY_BYTES);
     return PEER_DECODED;
 }
 

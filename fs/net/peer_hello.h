@@ -6,35 +6,45 @@
 #define FS_NET_PEER_HELLO_H
 
 #include "fs/wire/command.h"
+#include "peer_key.h"
 
-/* In place of both numbers in the hello of a node that wants to join a cluster, and knows neither.
- */
+/* Replaces both ids in the hello of a node that wants to join a cluster, and knows neither id
+ * yet. */
 #define PEER_JOINING UINT64_MAX
+/* In place of `to` in the hello of a learner that asks whichever member has the address. */
+#define PEER_ANYONE (UINT64_MAX - 1)
 
 struct peer_hello {
     uint64_t from;
     uint64_t to;
     uint64_t identity;   /* of its data directory */
     struct span carried; /* belongs to the caller, up to LIMIT_PEER_CARRIED_BYTES */
+    /* Only of PEER_JOINING. The receiver computes `identity` from it: see invitation.h. */
+    unsigned char secret[PEER_KEY_BYTES];
+    bool was_reached; /* PEER_JOINING: a probe has arrived at its port */
     /* Not sent, but proven by the handshake: the number of the sender's key, or, if it is
-     * PEER_JOINING, that of its invitation. */
+     * PEER_JOINING, that of its invitation; and whether that is the key of a learner. */
     uint64_t credential;
+    bool learner;
 };
 
-/* Why a hello is refused. These numbers are sent to other nodes. */
+/* Why a hello is refused. These numbers are sent to other nodes. "Owner" marks the refusals that
+ * come from a struct peers_handler, and "it" is the sender of the hello. */
 enum peer_refusal {
     PEER_WELCOME = 0, /* it is not refused */
     PEER_REFUSED_VERSION = 1,
-    PEER_REFUSED_NOT_ME = 2,  /* `to` is another node */
-    PEER_REFUSED_UNKNOWN = 3, /* `from` is not a node that this one knows */
-    PEER_REFUSED_CLUSTER =
-        4, /* by the owner: the caller's part of the hello belongs to another cluster */
-    PEER_REFUSED_INVITATION = 5, /* by the owner: it cannot join with this invitation */
-    PEER_REFUSED_OUTDATED = 6,   /* by the owner: the data directory of `from` is an older copy */
+    PEER_REFUSED_NOT_ME = 2,     /* `to` is another node */
+    PEER_REFUSED_UNKNOWN = 3,    /* `from` is not a node that this one knows */
+    PEER_REFUSED_CLUSTER = 4,    /* owner: `carried` does not match this cluster */
+    PEER_REFUSED_INVITATION = 5, /* owner: it cannot join with this invitation */
+    PEER_REFUSED_OUTDATED = 6,   /* owner: its data directory is an older copy */
     PEER_REFUSED_KEY = 7,        /* never sent: the TLS handshake has failed */
-    PEER_REFUSED_REMOVED = 8,    /* by the owner: `from` was a member, and has left */
-    PEER_REFUSED_YET = 9,        /* by the owner: it is being taken into the cluster */
-    PEER_REFUSED_COPY = 10,      /* by the owner: `from` is a copy, and its original runs */
+    PEER_REFUSED_REMOVED = 8,    /* owner: it was a member, and has left */
+    PEER_REFUSED_YET = 9,        /* owner: it is being admitted, and should ask again */
+    PEER_REFUSED_COPY = 10,      /* owner: it is a copy, and its original runs */
+    /* Owner: it is invited as a voter, and no probe has reached it yet (peer_probe.h). The sentence
+     * is the address that is probed, or empty if the hello names none. */
+    PEER_REFUSED_UNREACHED = 11,
 };
 
 struct peer_welcome {
@@ -61,7 +71,7 @@ size_t peer_encode_answer(const struct peer_answer *answer, char buffer[LIMIT_PE
 enum peer_decoded {
     PEER_DECODED = 1,
     PEER_NO_HELLO,
-    PEER_OTHER_FORMAT, /* its node does not know `format` */
+    PEER_OTHER_FORMAT, /* the sender does not know `format` */
 };
 
 /* Writes `ret_latest`, the latest format that the node knows, unless the result is NO_HELLO, and

@@ -1,6 +1,7 @@
 /*
- * What the files of the connections share. peer.c opens, closes and sends; peer_dial.c makes
- * connections, and peer_accept.c accepts them; peer_connection.c sends and receives bytes.
+ * What the files peer*.c share. From top to bottom: peer.c opens, closes and sends. peer_dial.c
+ * makes connections, and peer_accept.c accepts them. peer_connection.c moves the bytes of one
+ * connection. Below these are peer_strangers.c, peer_set.c, peer_tls.c and peer_buffer.c.
  */
 #ifndef FS_NET_PEER_INTERNAL_H
 #define FS_NET_PEER_INTERNAL_H
@@ -12,10 +13,10 @@
 #include "fs/wire/format.h"
 #include "peer.h"
 
-/* An address without a port, as text: with the interface, where it is only valid there. */
+/* The size of an address without a port, as text. A link-local address includes its interface. */
 enum { PEER__FROM_BYTES = INET6_ADDRSTRLEN + IF_NAMESIZE };
 
-/* Bytes that grow. */
+/* A buffer that grows on demand. */
 struct peer__buffer {
     char *data;
     size_t len;
@@ -25,21 +26,34 @@ struct peer__buffer {
 struct peer__tls_context;
 struct peer__tls;
 
+struct peer__connection;
+
+/* Callbacks from a connection to its owner, which is peer_dial.c or peer_accept.c. */
+struct peer__connection_handler {
+    /* A frame has arrived that is not a message: the hello, or the answer to it. */
+    void (*greeting)(struct peer__connection *connection, struct span payload);
+    /* Both of these must close the connection. `why` is a reason for the operator. */
+    void (*handshake_failed)(struct peer__connection *connection, const char *why);
+    void (*lost)(struct peer__connection *connection, const char *why);
+};
+
 struct peer__connection {
     struct peers *peers;
-    struct peer *peer; /* whose it is; accepted: NULL until it is welcomed */
-    bool dialled;
+    const struct peer__connection_handler *handler;
+    struct peer *peer; /* NULL for an accepted connection until its hello is accepted */
     bool closing;
-    bool ends_when_sent; /* nothing that comes counts any more */
+    bool ends_when_sent; /* close after the queue is sent; input is ignored */
+    bool has_had_turn;   /* the last read has filled its buffer */
     uv_tcp_t tcp;
     uv_connect_t connect;
     uv_write_t write;
     struct peer__tls *tls;
-    struct peer__buffer queue;   /* since the last flush */
-    struct peer__buffer sealed;  /* the same, encrypted, and what belongs to the handshake */
-    struct peer__buffer sending; /* what libuv has */
-    struct peer__buffer held;    /* a frame of which a part has come; `size` is what is awaited */
+    struct peer__buffer queue;   /* plain text that was queued since the last flush */
+    struct peer__buffer sealed;  /* encrypted bytes, including those of the handshake */
+    struct peer__buffer sending; /* the bytes that libuv is writing */
+    struct peer__buffer held;    /* an incomplete frame; `size` is the length that is needed */
     size_t frame_bytes_max;
+    size_t backlog; /* its part of `learners_room` */
     uint64_t accepted_ms;
     bool is_privileged;             /* accepted: it comes from a port that only root can have */
     char address[PEER__FROM_BYTES]; /* accepted: where it comes from, without the port */
@@ -47,55 +61,63 @@ struct peer__connection {
 };
 
 /* An address whose behaviour was reported recently. */
-struct peer__told {
+struct peer__reported {
     char address[PEER__FROM_BYTES];
-    uint64_t told_ms; /* 0: nobody's place */
+    uint64_t reported_ms; /* 0: this slot is free */
     uint64_t left_out;
 };
 
 /* An address that has connected lately, and how often since `since_ms`. */
-struct peer__caller {
+struct peer__source {
     char address[PEER__FROM_BYTES];
     bool is_privileged; /* root is counted apart from the users of its machine */
     uint64_t since_ms;
-    uint32_t calls;
+    uint32_t count;
 };
 
-enum { PEER__CALLERS = 32 };
+enum { PEER__SOURCES = 32 };
 
 enum peer__state {
     PEER__WAITING = 1, /* for the timer, to dial */
     PEER__RESOLVING,
     PEER__CONNECTING,
-    PEER__GREETING, /* hello is said */
+    PEER__GREETING, /* the hello is sent, and its answer is awaited */
     PEER__CONNECTED,
+    PEER__IDLE, /* not dialled, because the peer is a learner or is not wanted */
 };
 
 struct peer {
     struct peers *peers;
     uint64_t id;
+    bool learner;
     struct peer_address address;
     char address_text[PEER_ADDRESS_BYTES];
     char member_name[LIMIT_MEMBER_NAME_BYTES + 1];                /* at first its id */
     char name[LIMIT_MEMBER_NAME_BYTES + PEER_ADDRESS_BYTES + 16]; /* both, for messages */
     enum peer__state state;
-    uv_timer_t timer; /* of the state */
+    uv_timer_t timer; /* the timeout or pause of the present state */
     uv_getaddrinfo_t resolve;
     struct addrinfo *addresses;
     const struct addrinfo *next_address; /* to try after the present one */
+    /* These two are the same connection between a learner and another node. */
     struct peer__connection *out;
     struct peer__connection *in;
-    uint32_t failures; /* in a row */
+    uint64_t refunds_since_ms; /* see refund_connection() */
+    uint32_t refunds;
+    uint32_t failures;     /* consecutive failures to connect */
+    uint32_t keys_refused; /* consecutive keys that the peer has refused */
     uint64_t dialled_ms;
     uint64_t connected_ms;
     bool was_hung_up; /* the last attempt ended before its hello was answered */
-    bool told_unreachable;
-    bool told_away; /* that, or that a connection was lost */
+    bool reported_unreachable;
+    bool reported_away; /* the peer was reported as unreachable or disconnected */
     uint64_t heard_ms;
     struct peer_counts counts;
     struct report_limit lost_limit;
     struct report_limit reached_limit;
     struct report_limit fault_limit;
+    bool timer_is_closed;
+    bool is_unflushed;
     bool removed;
     bool resolves; /* removed: its name is still being resolved */
     struct peer *next_removed;
@@ -112,81 +134,104 @@ struct peers {
     uint64_t random;
     struct peer__tls_context *tls;
     uint32_t alive; /* handles and requests that libuv still has */
+    bool only_dials;
     bool closed;
     bool in_turn; /* a turn_end() is due */
     uint16_t port;
     uv_tcp_t listener;
-    uv_tcp_t hung_up; /* a connection without memory for it */
-    bool hangs_up;
-    bool is_called;          /* meanwhile, by another one */
+    uv_tcp_t hung_up; /* accepts and closes a connection for which there is no memory */
+    enum {
+        PEER__HUNG_UP_FREE,
+        PEER__HUNG_UP_CLOSING,
+        PEER__HUNG_UP_AWAITED, /* closing, and another connection waits to be accepted */
+    } hung_up_state;
     uv_timer_t accept_timer; /* begins the next turn of the loop */
-    uint32_t accepts;        /* in this one */
-    bool is_postponed;       /* a connection waits for the next one */
+    uint32_t accepts;        /* connections accepted in this turn */
+    bool is_postponed;       /* a connection waits for the next turn */
     uv_timer_t strangers_timer;
     struct peer__connection *strangers;
     uint32_t strangers_count;
-    struct peers_counts counts;
-    struct peer__told told[LIMIT_PEER_TOLD];
-    struct peer__caller callers[PEER__CALLERS];
+    int64_t learners_room; /* what is left of LIMIT_LEARNERS_QUEUE_BYTES */
+    struct stranger_counts counts;
+    struct peer__reported reported[LIMIT_PEER_TOLD];
+    struct peer__source sources[PEER__SOURCES];
     struct report_limit accept_limit;
     /* The message that is being built. */
     struct peer__connection *building;
     size_t building_start;
     bool building_fails;
     char read_buffer[LIMIT_PEER_READ_BYTES];
-    char sealed_buffer[LIMIT_PEER_READ_BYTES]; /* the same of what is to be decrypted */
+    char sealed_buffer[LIMIT_PEER_READ_BYTES]; /* encrypted input */
     size_t peers_count;
-    struct peer *peers[LIMIT_PEERS];
-    uint64_t ids[LIMIT_PEERS]; /* of these, close together for peer__find() */
+    struct peer *peers[LIMIT_PEERS]; /* by id */
+    uint64_t ids[LIMIT_PEERS];       /* their ids, packed for peer__find() */
+    size_t unflushed_count;
+    struct peer *unflushed[LIMIT_PEERS]; /* peers with messages since the last flush */
     struct peer *removed;
 };
 
-/* One handle or request of libuv has ended. The last one frees the peers. */
-void peer__gone(struct peers *peers);
+/* Call this when a handle or request of libuv has ended. The last call frees `peers`. */
+void peer__release(struct peers *peers);
+/* The position of the first peer whose id is not below this one. */
+size_t peer__lower_bound(const struct peers *peers, uint64_t id);
+/* Asserts that the transition is allowed. */
+void peer__set_state(struct peer *peer, enum peer__state state);
 struct peer *peer__find(struct peers *peers, uint64_t id);
 /* How long to wait for a hello, its answer, and an acknowledgement. */
-uint32_t peer__patience_ms(const struct peers *peers);
-/* A call of the owner's may be followed by a turn_end(). */
+uint32_t peer__timeout_ms(const struct peers *peers);
+/* Calls the owner's turn_end(), if a connection or a message was reported since the last one. */
 void peer__end_turn(struct peers *peers);
 
-/* Adds bytes; false where there is no memory. */
+/* Appends bytes. Returns false if there is no memory. */
 bool peer__buffer_add(struct peer__buffer *buffer, struct span bytes);
 
+/* Empties the buffer, and frees its memory if that is larger than a usual burst needs. */
+void peer__buffer_clear(struct peer__buffer *buffer);
+
 /* Encryption, without I/O. A context is for all connections of this node; its arguments are those
- * of struct peers_options. NULL where there is no memory, or OpenSSL lacks what is needed. */
+ * of struct peers_options. Returns NULL if there is no memory, or OpenSSL lacks what is needed. */
 struct peer__tls_context *peer__tls_context_new(uint64_t id, const struct peer_keys *keys,
                                                 const struct invitation *invitation);
 void peer__tls_context_free(struct peer__tls_context *context);
-/* One connection, to a node that was dialled, or accepted (`to` is 0). What is to be sent is added
- * to `out`, which outlives it. */
+/* Creates the TLS state of a connection to the node `to`, or of an accepted one if `to` is 0. Bytes
+ * to send are appended to `out`, which must outlive the state. */
 struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_t to,
                                 struct peer__buffer *out);
+/* Chooses the key of a dialled connection, before its handshake. There are peer__tls_choices() keys
+ * to try, and the other node has just refused `refused` of them. */
+void peer__tls_choose_key(struct peer__tls *tls, size_t refused);
+size_t peer__tls_choices(const struct peer__tls_context *context);
 void peer__tls_free(struct peer__tls *tls);
 /* Whether the handshake is complete: the other side has the key. */
 bool peer__tls_is_ready(const struct peer__tls *tls);
-/* Of an accepted connection: whether the other side has an invitation instead of a key, and the
- * number of the one or the other. */
+/* For an accepted connection: whether the other side has an invitation instead of a key, and the
+ * number of that invitation or key. */
 bool peer__tls_is_invited(const struct peer__tls *tls);
 uint64_t peer__tls_credential(const struct peer__tls *tls);
+/* The id of the learner that has made the connection; 0 if no learner has. */
+uint64_t peer__tls_learner(const struct peer__tls *tls);
 /* Whether its PSK was derived from a key that this node no longer has. */
 bool peer__tls_is_void(const struct peer__tls *tls);
-/* Continues the handshake, and once that is complete encrypts all of `plain`; before that,
- * nothing. False where the connection has failed. */
+/* Continues the handshake. Once that is complete, it encrypts all of `plain`; until then
+ * `ret_taken` is 0. Returns false if the connection has failed. */
 bool peer__tls_put(struct peer__tls *tls, struct span plain, size_t *ret_taken);
-/* What has come. peer__tls_read() must follow until it gives nothing more. */
+/* Passes in received bytes. Then call peer__tls_read() until it returns no more. */
 void peer__tls_take(struct peer__tls *tls, struct span bytes);
-/* Decrypts as much of that as has room. False where the connection has failed. */
+/* Decrypts as many received bytes as fit. Returns false if the connection has failed. */
 bool peer__tls_read(struct peer__tls *tls, char *buffer, size_t size, size_t *ret_len);
-/* Why it has failed: what the other side does, such as "has another key". */
+/* Why the connection has failed, as a phrase about the other side, such as "has another key". */
 const char *peer__tls_fault(const struct peer__tls *tls);
 
-/* Connections. `dialled`: the node that it goes to; NULL: it was accepted. Returns NULL, or a
- * negative errno, if libuv fails or there is no memory. */
+/* Creates a connection to the peer `dialled`, or for an accept if that is NULL. Returns NULL, with
+ * a negative errno in `ret_error`, if libuv fails or there is no memory. */
 struct peer__connection *peer__connection_new(struct peers *peers, struct peer *dialled, int family,
+                                              const struct peer__connection_handler *handler,
                                               int *ret_error);
 /* Closes a connection in any state. The caller must not use it afterwards. */
 void peer__connection_close(struct peer__connection *connection);
 int peer__connection_read(struct peer__connection *connection);
+/* Makes the kernel end the connection if what is sent is not acknowledged in time. */
+int peer__connection_set_timeout(struct peer__connection *connection);
 /* Adds one frame to the queue. False if there is no room. */
 bool peer__put_frame(struct peer__connection *connection, struct span payload);
 bool peer__put(struct peer__connection *connection, struct span bytes);
@@ -194,10 +239,7 @@ bool peer__put(struct peer__connection *connection, struct span bytes);
 void peer__flush(struct peer__connection *connection);
 size_t peer__queued(const struct peer__connection *connection);
 
-/* A whole frame has come. */
-void peer__take_answer(struct peer__connection *connection, struct span payload);
-void peer__take_hello(struct peer__connection *connection, struct span payload);
-/* The connection must end, because of the network or of what the other side has sent. */
+/* These end the connection: the first after a network error, the second after invalid input. */
 void peer__lost(struct peer__connection *connection, const char *why);
 void peer__fault(struct peer__connection *connection, const char *why);
 
@@ -205,20 +247,18 @@ void peer__fault(struct peer__connection *connection, const char *why);
 int peer__dial_open(struct peer *peer);
 /* Returns whether the resolution of a name is still running. */
 bool peer__dial_close(struct peer *peer);
-void peer__dial_again(struct peer *peer);
-/* The same, and gives up an attempt that is under way. */
-void peer__dial_anew(struct peer *peer);
-/* The connection that this node has made has ended, or could not be made. */
-void peer__dial_lost(struct peer *peer, const char *why);
-/* The node that was dialled refuses this one, or the two cannot agree on a key. */
-void peer__dial_refused(struct peer *peer, enum peer_refusal refusal, const char *sentence);
+/* Like peer__redial(), but a TCP connect that is under way continues. */
+void peer__redial_for_hello(struct peer *peer);
+/* Closes the connection or gives up the attempt, and dials at once. Does nothing for a peer that is
+ * idle or being resolved. */
+void peer__redial(struct peer *peer);
+/* Closes the connection, and makes no other one until peers_set_wanted() asks for it. */
+void peer__dial_stop(struct peer *peer);
 
 /* Accepting. */
-/* Reports what a stranger has done, once in a while for each address. */
+/* Reports what a stranger has done, at a limited rate for each address. */
 __attribute__((format(printf, 2, 3))) void
-peer__tell_of_stranger(const struct peer__connection *connection, const char *format, ...);
-/* Refuses a stranger without the key: `why` says what it does. */
-void peer__refuse_handshake(struct peer__connection *connection, const char *why);
+peer__report_stranger(const struct peer__connection *connection, const char *format, ...);
 int peer__accept_open(struct peers *peers, const struct peers_options *options, char *message,
                       size_t size);
 void peer__accept_close(struct peers *peers);

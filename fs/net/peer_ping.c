@@ -21,15 +21,19 @@ static_assert(sizeof((lockfs_Ping *)0)->contacts ==
 size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTES])
 {
     lockfs_Ping out = {.applied = ping->applied,
+                       .key = ping->key,
                        .newest_key = ping->newest_key,
                        .disk = ping->disk,
                        .seeks = ping->seeks,
+                       .date_s = ping->date_s,
+                       .leader = ping->leader,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
                        .contacts_count = (pb_size_t)ping->contacts_count};
     memcpy(out.offer.bytes, ping->offer.bytes, PEER_KEY_BYTES);
     for (size_t i = 0; i < ping->contacts_count; i++) {
         out.contacts[i].id = ping->contacts[i].id;
+        out.contacts[i].identity = ping->contacts[i].identity;
         strcpy(out.contacts[i].address, ping->contacts[i].address);
     }
     memcpy(buffer, mark, sizeof mark);
@@ -50,14 +54,18 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
     if (!pb_decode(&stream, lockfs_Ping_fields, &in) || in.disk > DISK_HANGS)
         return false;
     *ret_ping = (struct peer_ping){.applied = in.applied,
+                                   .key = in.key,
                                    .newest_key = in.newest_key,
                                    .disk = (enum disk_health)in.disk,
                                    .seeks = in.seeks,
+                                   .date_s = in.date_s,
+                                   .leader = in.leader,
                                    .offer.number = in.offer.number,
                                    .contacts_count = in.contacts_count};
     memcpy(ret_ping->offer.bytes, in.offer.bytes, PEER_KEY_BYTES);
     for (size_t i = 0; i < in.contacts_count; i++) {
         ret_ping->contacts[i].id = in.contacts[i].id;
+        ret_ping->contacts[i].identity = in.contacts[i].identity;
         strcpy(ret_ping->contacts[i].address, in.contacts[i].address);
     }
     return true;

@@ -6,6 +6,10 @@
  * HMAC of that identity under the cluster's key. So a handshake that somebody has recorded or
  * intercepted is of no use at another node, nor at the one that it came from (RFC 9257, 5.1). A
  * node that joins has no key, but the PSK for one identity: see invitation.h.
+ *
+ * If the dialling node is a learner, the identity says so, and the key of that learner takes the
+ * place of the cluster's. So the handshake proves the id and the role of a learner, and the learner
+ * knows that the other side has the cluster's key.
  */
 #include <assert.h>
 #include <inttypes.h>
@@ -21,7 +25,7 @@
 /* The first number is the version of this scheme. */
 #define IDENTITY "lockfs-1 key %" PRIu64 " from %" PRIu64 " to %" PRIu64
 
-enum { IDENTITY_BYTES = 96 };
+enum { IDENTITY_BYTES = 128 };
 
 struct peer__tls_context {
     SSL_CTX *ssl;
@@ -36,7 +40,9 @@ struct peer__tls {
     SSL *ssl;
     bool is_ready; /* the handshake is complete */
     char identity[IDENTITY_BYTES];
-    uint64_t from;       /* accepted: who it claims to be */
+    uint64_t from; /* the id that the dialling side has, or claims to have */
+    uint64_t to;
+    uint64_t learner;    /* the one of these two that is a learner; 0: neither */
     uint64_t invitation; /* accepted: the number that it claims to have; 0: none */
     uint64_t key;        /* the number of the key from which the PSK is derived */
     size_t handshake_bytes;
@@ -62,7 +68,7 @@ static int read_taken(BIO *bio, char *bytes, int size)
         return -1;
     }
     const size_t len = tls->in.len < (size_t)size ? tls->in.len : (size_t)size;
-    /* OpenSSL would hold up to 128 KiB for somebody who has proven nothing. */
+    /* OpenSSL would hold up to 128 KiB for a peer that is not authenticated. */
     if (!tls->is_ready && (tls->handshake_bytes += len) > LIMIT_PEER_HANDSHAKE_BYTES) {
         set_fault(tls, "sends a handshake that is too long");
         return -1;
@@ -97,11 +103,28 @@ static bool get_secret(const struct peer__tls *tls, unsigned char ret_secret[PEE
         return true;
     }
     const struct peer_key *key = peer_keys_find(context->keys, tls->key);
-    return key && peer_key_derive(key, tls->identity, ret_secret);
+    struct peer_key of_learner;
+    if (!key)
+        return false;
+    if (!tls->learner || context->keys->learner)
+        return peer_key_derive(key, tls->identity, ret_secret);
+    return peer_key_of_learner(key, tls->learner, &of_learner) &&
+           peer_key_derive(&of_learner, tls->identity, ret_secret);
 }
 
-/* OpenSSL takes a PSK as a session. Each handshake needs a new one: it is refused 304 s after it
- * was made. */
+static void format_identity(const struct peer__tls *tls, char ret_identity[IDENTITY_BYTES])
+{
+    if (tls->invitation)
+        snprintf(ret_identity, IDENTITY_BYTES, INVITATION_IDENTITY, tls->invitation);
+    else if (tls->learner)
+        snprintf(ret_identity, IDENTITY_BYTES, IDENTITY " learner %" PRIu64, tls->key, tls->from,
+                 tls->to, tls->learner);
+    else
+        snprintf(ret_identity, IDENTITY_BYTES, IDENTITY, tls->key, tls->from, tls->to);
+}
+
+/* OpenSSL takes a PSK as a session. Each handshake needs a new session, since a session is refused
+ * 304 s after it was made. */
 static SSL_SESSION *make_session(const struct peer__tls *tls)
 {
     static const unsigned char chacha20_poly1305_sha256[] = {0x13, 0x03};
@@ -119,7 +142,7 @@ static SSL_SESSION *make_session(const struct peer__tls *tls)
     return NULL;
 }
 
-/* Of the dialling side. OpenSSL frees the session, here and below. */
+/* The PSK callback of the dialling side. OpenSSL frees the session, here and below. */
 static int use_session(SSL *ssl, const EVP_MD *hash, const unsigned char **ret_identity,
                        size_t *ret_len, SSL_SESSION **ret_session)
 {
@@ -138,38 +161,46 @@ static uint64_t number_after(const char *identity, const char *word)
     return found ? strtoull(found + strlen(word), NULL, 10) : 0;
 }
 
-static bool parse_identity(struct peer__tls *tls, uint64_t *ret_to)
+static bool parse_identity(struct peer__tls *tls)
 {
     char expected[IDENTITY_BYTES];
     tls->invitation = number_after(tls->identity, " join ");
     tls->key = number_after(tls->identity, " key ");
     tls->from = number_after(tls->identity, " from ");
-    *ret_to = number_after(tls->identity, " to ");
-    if (tls->invitation)
-        snprintf(expected, sizeof expected, INVITATION_IDENTITY, tls->invitation);
-    else
-        snprintf(expected, sizeof expected, IDENTITY, tls->key, tls->from, *ret_to);
+    tls->to = number_after(tls->identity, " to ");
+    tls->learner = number_after(tls->identity, " learner ");
+    format_identity(tls, expected);
     return strcmp(tls->identity, expected) == 0;
 }
 
-/* Of the listening side. Nothing is proven yet. Without a session the handshake fails, since there
- * is no certificate. */
+/* The key of a learner is good only for connections from that learner. */
+static bool has_proper_roles(const struct peer__tls *tls)
+{
+    return !tls->context->keys->learner && (!tls->learner || tls->learner == tls->from);
+}
+
+/* The PSK callback of the listening side. Nothing is proven yet. Without a session the handshake
+ * fails, since there is no certificate. */
 static int find_session(SSL *ssl, const unsigned char *identity, size_t len,
                         SSL_SESSION **ret_session)
 {
     struct peer__tls *tls = SSL_get_app_data(ssl);
-    uint64_t to;
     *ret_session = NULL;
     if (len >= sizeof tls->identity)
         return 1;
     memcpy(tls->identity, identity, len);
     tls->identity[len] = '\0';
-    if (!tls->context->keys || !parse_identity(tls, &to))
+    if (!tls->context->keys || !parse_identity(tls))
         return 1;
-    if (!tls->invitation && to != tls->context->id) {
+    if (!tls->invitation && tls->to != tls->context->id &&
+        !(tls->learner && tls->to == PEER_ANYONE)) {
         snprintf(tls->fault, sizeof tls->fault,
-                 "looks for node %" PRIu64 " here, and this is node %" PRIu64, to,
+                 "looks for node %" PRIu64 " here, and this is node %" PRIu64, tls->to,
                  tls->context->id);
+        return 1;
+    }
+    if (!has_proper_roles(tls)) {
+        set_fault(tls, "is wrong about who is a learner");
         return 1;
     }
     /* For an unknown key the handshake then fails as for a wrong one, which both sides report. */
@@ -209,7 +240,7 @@ struct peer__tls_context *peer__tls_context_new(uint64_t id, const struct peer_k
                                                 const struct invitation *invitation)
 {
     assert(!keys != !invitation);
-    /* The machine's openssl.cnf must not decide who can speak to whom. */
+    /* The machine's openssl.cnf must not decide which nodes can connect. */
     OPENSSL_init_ssl(OPENSSL_INIT_NO_LOAD_CONFIG, NULL);
     struct peer__tls_context *context = calloc(1, sizeof *context);
     if (!context)
@@ -251,15 +282,12 @@ struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_
     tls->ssl = ssl;
     BIO_set_data(bio, tls);
     BIO_set_init(bio, 1);
-    SSL_set_bio(ssl, bio, bio); /* which owns it from here on */
+    SSL_set_bio(ssl, bio, bio); /* the SSL object owns the BIO now */
     SSL_set_app_data(ssl, tls);
     if (to) {
-        tls->key = context->keys ? context->keys->items[0].number : 0;
-        if (context->invitation)
-            snprintf(tls->identity, sizeof tls->identity, INVITATION_IDENTITY,
-                     context->invitation->number);
-        else
-            snprintf(tls->identity, sizeof tls->identity, IDENTITY, tls->key, context->id, to);
+        tls->from = context->id;
+        tls->to = to;
+        peer__tls_choose_key(tls, 0);
         /* Otherwise any certificate would do in place of the PSK. */
         SSL_set_verify(ssl, SSL_VERIFY_PEER, NULL);
         SSL_set_connect_state(ssl);
@@ -267,6 +295,27 @@ struct peer__tls *peer__tls_new(const struct peer__tls_context *context, uint64_
         SSL_set_accept_state(ssl);
     }
     return tls;
+}
+
+/* The cluster may have switched to a key that a learner knows only as an offer. Members accept
+ * offered keys too, so a learner begins with its newest one. */
+void peer__tls_choose_key(struct peer__tls *tls, size_t refused)
+{
+    const struct peer_keys *keys = tls->context->keys;
+    if (!keys) {
+        tls->invitation = tls->context->invitation->number;
+    } else if (keys->learner) {
+        tls->learner = keys->learner;
+        tls->key = keys->items[keys->count - 1 - refused % keys->count].number;
+    } else {
+        tls->key = keys->items[0].number;
+    }
+    format_identity(tls, tls->identity);
+}
+
+size_t peer__tls_choices(const struct peer__tls_context *context)
+{
+    return context->keys && context->keys->learner ? context->keys->count : 1;
 }
 
 void peer__tls_free(struct peer__tls *tls)
@@ -292,6 +341,11 @@ uint64_t peer__tls_credential(const struct peer__tls *tls)
     return tls->invitation ? tls->invitation : tls->key;
 }
 
+uint64_t peer__tls_learner(const struct peer__tls *tls)
+{
+    return tls->learner == tls->from ? tls->learner : 0;
+}
+
 bool peer__tls_is_void(const struct peer__tls *tls)
 {
     return tls->identity[0] && !peer_keys_find(tls->context->keys, tls->key);
@@ -302,7 +356,7 @@ const char *peer__tls_fault(const struct peer__tls *tls)
     return tls->fault;
 }
 
-/* What to tell an operator of the error that OpenSSL has met. */
+/* Turns OpenSSL's error into a phrase for the operator. */
 static void explain(struct peer__tls *tls)
 {
     const char *reason = ERR_reason_error_string(ERR_peek_error());
@@ -315,10 +369,10 @@ static void explain(struct peer__tls *tls)
             snprintf(fault, sizeof fault, "has another key, and says that it is node %" PRIu64,
                      tls->from);
         break;
-    /* How the other side reports that. */
+    /* The other side reports a wrong key by one of these alerts. */
     case SSL_AD_REASON_OFFSET + SSL_AD_ILLEGAL_PARAMETER:
     case SSL_AD_REASON_OFFSET + SSL_AD_DECRYPT_ERROR:
-        snprintf(fault, sizeof fault, "has another key");
+        snprintf(fault, sizeof fault, PEER_OTHER_KEY);
         break;
     case SSL_AD_REASON_OFFSET + SSL_AD_HANDSHAKE_FAILURE:
         snprintf(fault, sizeof fault, "is another node, or none of lockfs");
@@ -333,8 +387,9 @@ static void explain(struct peer__tls *tls)
     set_fault(tls, fault);
 }
 
-/* What a call of OpenSSL has returned: false where the connection has failed. */
-static bool has_failed(struct peer__tls *tls, int result)
+/* Returns true, and records the reason, if this result of an OpenSSL call means that the connection
+ * has failed. */
+static bool note_failure(struct peer__tls *tls, int result)
 {
     if (result > 0 || SSL_get_error(tls->ssl, result) == SSL_ERROR_WANT_READ)
         return false;
@@ -342,22 +397,22 @@ static bool has_failed(struct peer__tls *tls, int result)
     return true;
 }
 
-/* Continues the handshake. False where it fails. */
+/* Continues the handshake. Returns false if it fails. */
 static bool shake_hands(struct peer__tls *tls)
 {
     if (tls->is_ready)
         return true;
-    ERR_clear_error(); /* SSL_get_error() looks at what others have left there */
+    ERR_clear_error(); /* SSL_get_error() would also see older errors */
     const int result = SSL_do_handshake(tls->ssl);
-    if (has_failed(tls, result))
+    if (note_failure(tls, result))
         return false;
-    /* As OpenSSL calls it where a PSK was used. */
+    /* OpenSSL calls a session "reused" if a PSK was used. */
     if (result > 0 && !SSL_session_reused(tls->ssl)) {
         set_fault(tls, "has no key");
         return false;
     }
     tls->is_ready = result > 0;
-    if (tls->is_ready) /* from here on it is worth 34 KiB not to allocate them for each message */
+    if (tls->is_ready) /* keeping 34 KiB of buffers saves an allocation for each message */
         SSL_clear_mode(tls->ssl, SSL_MODE_RELEASE_BUFFERS);
     return true;
 }
@@ -372,8 +427,8 @@ bool peer__tls_put(struct peer__tls *tls, struct span plain, size_t *ret_taken)
     if (!tls->is_ready || !plain.len)
         return true;
     ERR_clear_error();
-    /* All of it or nothing, since write_out() never asks to try again. */
-    return !has_failed(tls, SSL_write_ex(tls->ssl, plain.data, plain.len, ret_taken));
+    /* OpenSSL takes all bytes or none, since write_out() never asks to try again. */
+    return !note_failure(tls, SSL_write_ex(tls->ssl, plain.data, plain.len, ret_taken));
 }
 
 void peer__tls_take(struct peer__tls *tls, struct span bytes)
@@ -388,11 +443,11 @@ bool peer__tls_read(struct peer__tls *tls, char *buffer, size_t size, size_t *re
     *ret_len = 0;
     if (tls->fault[0] || !shake_hands(tls))
         return false;
-    /* One call gives one record at most. Where nothing is left it would be in vain. */
+    /* One call returns one record at most. No call is made if no input is left. */
     while (tls->is_ready && *ret_len < size && (tls->in.len || SSL_pending(tls->ssl))) {
         ERR_clear_error();
         const int result = SSL_read_ex(tls->ssl, buffer + *ret_len, size - *ret_len, &len);
-        if (has_failed(tls, result))
+        if (note_failure(tls, result))
             return *ret_len > 0; /* then it fails next time */
         if (result <= 0)
             break;

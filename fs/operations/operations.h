@@ -1,53 +1,109 @@
-/* What each system call means for names, open files and ordinary files. */
+/*
+ * What each system call means for names, open files and ordinary files.
+ *
+ * An operation returns 0 if it has replied, or has submitted a command whose result will answer the
+ * request. Otherwise it returns a negative errno, which requests__serve() sends as the reply.
+ */
 #ifndef FS_OPERATIONS_H
 #define FS_OPERATIONS_H
 
 #include "fs/control/control.h"
 
+/* A process that has a temporary file of liblockfile: operations/liblockfile.c. */
+struct dotlocker {
+    struct recent recent;
+    uint64_t directory;
+    uint64_t opened; /* the inode that it has opened last; UINT64_MAX: none */
+    size_t name_len;
+    char name[48];
+};
+
+struct operations_part {
+    struct recent_table dotlockers;
+    struct node_dirent *dirents; /* LIMIT_DIRENTS */
+    char (*dirent_names)[LIMIT_NAME_BYTES];
+};
+
+/* An operation on a lock, a name in a lock, or a control file. */
+typedef int operation_in_lock(struct requests *requests, const struct node_request *request);
+/* An operation on the ordinary file `id`, or on a name in the ordinary directory `id`. */
+typedef int operation_on_ordinary(struct requests *requests, const struct node_request *request,
+                                  uint64_t id);
+
 /* operations/ordinary_files.c */
-/* Whether a request is served here. Locks and the closing of files are not. */
-bool requests__is_ordinary(const struct requests *requests, const struct node_request *request);
-int requests__serve_ordinary(struct requests *requests, const struct node_request *request);
-/* Whether such a request must wait for a linearizable read. */
-bool requests__ordinary_needs_leader(const struct requests *requests,
-                                     const struct node_request *request);
+operation_on_ordinary requests__lookup_ordinary;
+operation_on_ordinary requests__getattr_ordinary;
+operation_on_ordinary requests__getxattr_ordinary;
+operation_on_ordinary requests__listxattr_ordinary;
+operation_on_ordinary requests__readlink_ordinary;
+operation_on_ordinary requests__read_ordinary;
+operation_on_ordinary requests__open_ordinary;
+operation_on_ordinary requests__rename_ordinary;
+operation_on_ordinary requests__readdir_ordinary;
+bool requests__is_closed_or_lost(const struct requests *requests, uint64_t number);
 
 /* operations/ordinary_changes.c */
-int requests__change_ordinary(struct requests *requests, const struct node_request *request,
-                              uint64_t id);
-void requests__break_lockfile(struct requests *requests, const struct node_request *request,
-                              uint64_t lock);
+operation_on_ordinary requests__change_ordinary;
+int requests__break_lockfile(struct requests *requests, const struct node_request *request,
+                             uint64_t lock);
 void requests__ordinary_applied(struct requests *requests, const struct command *command,
-                                const struct command_result *result, uint32_t slot);
+                                const struct command_result *result, struct request *request);
 
 /* operations/file_operations.c */
-void requests__create(struct requests *requests, const struct node_request *request);
-void requests__open(struct requests *requests, const struct node_request *request);
-void requests__read(struct requests *requests, const struct node_request *request);
-void requests__write(struct requests *requests, const struct node_request *request);
-void requests__release(struct requests *requests, const struct node_request *request);
-void requests__flock(struct requests *requests, const struct node_request *request);
-void requests__setlk(struct requests *requests, const struct node_request *request);
-void requests__getlk(struct requests *requests, const struct node_request *request);
-void requests__ioctl(struct requests *requests, const struct node_request *request);
-void requests__poll(struct requests *requests, const struct node_request *request);
+operation_in_lock requests__create;
+operation_in_lock requests__open;
+operation_in_lock requests__read;
+operation_in_lock requests__write;
+operation_in_lock requests__release;
+operation_in_lock requests__flock;
+operation_in_lock requests__setlk;
+operation_in_lock requests__getlk;
+operation_in_lock requests__fsync;
+/* LOCKFS_IOC_FORCE, LOCKFS_IOC_REVOKE and LOCKFS_IOC_DEAD. */
+operation_in_lock requests__force;
+operation_in_lock requests__choose_signal;
+operation_in_lock requests__get_token;
+operation_in_lock requests__get_lease;
+operation_in_lock requests__choose_ttl;
+operation_in_lock requests__label;
+/* Copies the structure of an ioctl, which has `size` bytes, and finds its open file. Fails with
+ * ESTALE if the file has lost its claim, and with EOPNOTSUPP for a control file. The caller checks
+ * the texts in the structure by text_from_array(). */
+int requests__take_structure(struct requests *requests, const struct node_request *request,
+                             void *ret_structure, size_t size, struct handle **ret_handle);
+operation_in_lock requests__poll;
+
+/* operations/runs.c */
+operation_in_lock requests__begin_run;
+operation_in_lock requests__end_run;
+
+/* operations/xattr.c */
+operation_in_lock requests__getxattr;
+operation_in_lock requests__listxattr;
+/* Whether a request is a GETXATTR for a job. It is answered without a linearizable read, and so may
+ * be out of date. Only BEGIN_RUN decides whether a job runs. */
+bool requests__asks_for_job(const struct node_request *request);
+
+/* operations/manual_claims.c: LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
+operation_in_lock requests__manual;
 
 /* operations/name_operations.c */
-void requests__lookup(struct requests *requests, const struct node_request *request);
-void requests__getattr(struct requests *requests, const struct node_request *request);
-void requests__setattr(struct requests *requests, const struct node_request *request);
-void requests__mkdir(struct requests *requests, const struct node_request *request);
-void requests__rmdir(struct requests *requests, const struct node_request *request);
-void requests__unlink(struct requests *requests, const struct node_request *request);
-void requests__rename(struct requests *requests, const struct node_request *request);
-void requests__make_other(struct requests *requests, const struct node_request *request);
-void requests__readdir(struct requests *requests, const struct node_request *request);
+operation_in_lock requests__lookup;
+operation_in_lock requests__getattr;
+operation_in_lock requests__setattr;
+operation_in_lock requests__mkdir;
+operation_in_lock requests__rmdir;
+operation_in_lock requests__unlink;
+operation_in_lock requests__rename;
+operation_in_lock requests__make_other;
+operation_in_lock requests__readlink;
+operation_in_lock requests__readdir;
 /* Sets entry `at` of the reply to a READDIR. */
 void requests__add_dirent(struct requests *requests, size_t at, struct span name, uint64_t ino,
                           enum node_file_type type, uint64_t next);
 /* Entries with this id or a higher one were made after the listing began. */
 uint64_t requests__end_of_list(const struct requests *requests, const struct node_request *request);
-void requests__statfs(struct requests *requests, const struct node_request *request);
+operation_in_lock requests__statfs;
 
 /* operations/liblockfile.c */
 /* Is called for each request on the ordinary file or directory `id`. */
@@ -56,12 +112,8 @@ void requests__watch_liblockfile(struct requests *requests, const struct node_re
 /* The only inode that a process may unlink in a directory; 0: any. */
 uint64_t requests__only_inode_to_unlink(struct requests *requests, const struct process *process,
                                         uint64_t directory);
-/* If these programs cannot remove a lockfile that they take for stale, they end and leave their
- * temporary file. This removes it. */
+/* If a program that uses liblockfile cannot remove a lockfile that it takes for stale, it exits and
+ * leaves its temporary file behind. This function removes the temporary file. */
 void requests__clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
-
-/* operations/xattr.c */
-void requests__getxattr(struct requests *requests, const struct node_request *request);
-void requests__listxattr(struct requests *requests, const struct node_request *request);
 
 #endif

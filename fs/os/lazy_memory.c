@@ -58,7 +58,8 @@ void lazy_memory_forget(void *start, size_t bytes)
     const size_t end = (offset + bytes) / PIECE_BYTES * PIECE_BYTES;
     for (size_t next; at < end; at = next) {
         next = end - at > FREED_AT_A_TIME_BYTES ? at + FREED_AT_A_TIME_BYTES : end;
-        /* A new mapping, since the kernel goes on charging for one that was accessible. */
+        /* The mapping is replaced, since the kernel keeps charging for one that was once
+         * accessible. */
         if (mmap(memory + at, next - at, PROT_NONE, MAP_PRIVATE | MAP_ANONYMOUS | MAP_FIXED, -1,
                  0) == MAP_FAILED) {
             on_refused();

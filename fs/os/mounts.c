@@ -147,7 +147,7 @@ static bool is_read_only(struct libmnt_fs *mount)
     return mnt_fs_get_option(mount, "ro", &value, NULL) == 0 && value == NULL;
 }
 
-/* Each mount of the stack is the child of the one below it: the order of the lines says nothing
+/* Each mount of the stack is the child of the one below it: the order of the lines is irrelevant,
  * since mounts can be moved. */
 static int collect(struct libmnt_table *table, struct libmnt_iter *lines, int parent_id,
                    const char *path, struct mount_stack *ret_stack)
@@ -196,4 +196,48 @@ int mounts_parse(FILE *mountinfo, int parent_id, const char *path, struct mount_
 const struct mount_entry *mounts_top(const struct mount_stack *stack)
 {
     return stack->count == 0 ? NULL : &stack->entries[stack->count - 1];
+}
+
+/* Searches a mountinfo file for the mount `id`, or for a mount that receives the propagation of the
+ * peer group `group`; 0 is no group. Returns the peer group of the first match, which is 0 if that
+ * mount is not shared. Returns -ENOENT without a match, and -EIO if the file cannot be read. */
+static long find_peer_group(const char *mountinfo, int id, long group)
+{
+    static const char shared[] = " shared:";
+    FILE *file = fopen(mountinfo, "re");
+    char as_peer[32];
+    char as_slave[32];
+    char *line = NULL;
+    size_t size = 0;
+    long found = -ENOENT;
+
+    if (file == NULL)
+        return -EIO;
+    snprintf(as_peer, sizeof as_peer, "%s%ld ", shared, group);
+    snprintf(as_slave, sizeof as_slave, " master:%ld ", group);
+    while (found < 0 && getline(&line, &size, file) > 0) {
+        if (strtol(line, NULL, 10) != id && !strstr(line, as_peer) && !strstr(line, as_slave))
+            continue;
+        const char *tag = strstr(line, shared);
+        found = tag != NULL ? strtol(tag + strlen(shared), NULL, 10) : 0;
+    }
+    if (found < 0 && !feof(file))
+        found = -EIO;
+    free(line);
+    fclose(file);
+    return found;
+}
+
+/* The id of a mount is unique among all namespaces. */
+bool mounts_would_be_private(const char *path)
+{
+    struct mount_stack stack = {.count = 0};
+    int id = 0;
+
+    if (strcmp(path, "/") == 0 || parent_mount_id(path, &id) != 0 || mounts_on(path, &stack) != 0)
+        return false;
+    if (stack.count > 0)
+        id = stack.entries[stack.count - 1].id;
+    const long group = find_peer_group("/proc/self/mountinfo", id, 0);
+    return group >= 0 && find_peer_group("/proc/1/mountinfo", id, group) == -ENOENT;
 }

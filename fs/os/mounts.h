@@ -34,11 +34,16 @@ int mounts_resolve(const char *path, char *ret_path);
  * negative errno; -E2BIG if there are more than MOUNTS_STACK_MAX. */
 int mounts_on(const char *path, struct mount_stack *ret_stack);
 
-/* The same from an open mountinfo file. `parent_id` is the mount that contains the parent
- * directory of `path`. Mounts that are hidden by another one are left out. */
+/* Like mounts_on(), but reads an open mountinfo file. `parent_id` is the mount that contains the
+ * parent directory of `path`. Mounts that are hidden by another one are left out. */
 int mounts_parse(FILE *mountinfo, int parent_id, const char *path, struct mount_stack *ret_stack);
 
 /* Returns the topmost mount, or NULL if nothing is mounted. */
 const struct mount_entry *mounts_top(const struct mount_stack *stack);
+
+/* Whether a new mount on `path`, which is a real path, would be invisible to pid 1: that process
+ * has another mount namespace, and the mount would not propagate there. False if that is unknown.
+ */
+bool mounts_would_be_private(const char *path);
 
 #endif

@@ -1,4 +1,4 @@
-/* What the daemon tells people. See report.h. */
+/* Messages to the operator. See report.h. */
 #include "report.h"
 
 #include <assert.h>
@@ -49,14 +49,14 @@ struct outlet {
     char written[LIMIT_REPORT_BYTES]; /* what the thread has taken */
 };
 
-/* What belongs to the whole program: where its messages go. */
+/* Where the messages of this process go. */
 static enum report_target targets = REPORT_STDERR;
 static struct outlet to_stderr;
 static struct outlet to_syslog;
 static enum report_format line_format = REPORT_TEXT;
 static bool by_children;
 static pid_t last_child;
-static bool to_journal; /* stderr leads there */
+static bool to_journal; /* stderr is connected to the journal */
 
 static const struct {
     const char *name;

@@ -1,9 +1,9 @@
 /*
- * Messages to people. In the foreground each is a line on stderr with the time and a level, in the
- * background it goes to syslog(3).
+ * Messages to the operator. In the foreground each is a line on stderr with the time and a level,
+ * in the background it goes to syslog(3).
  *
  * Reporting never blocks. Up to LIMIT_REPORT_BYTES of messages wait for syslog, or for the reader
- * of stderr. If there are more, one message says how many are missing.
+ * of stderr. If there are more, one message reports how many are missing.
  *
  * Names in a message may come from anybody who can make a file. Control characters, invalid UTF-8,
  * and characters that change the direction of a line or break it are shown as \xNN, and a backslash
@@ -60,8 +60,8 @@ __attribute__((format(printf, 1, 2))) void report_error(const char *format, ...)
  * stderr. */
 __attribute__((format(printf, 1, 2))) void report_answer(const char *format, ...);
 
-/* For messages that others can cause at will: REPORT_LIMIT_BURST of them at once, and then one each
- * REPORT_LIMIT_REFILL_MS. All zeros at first. */
+/* A rate limit for messages that others can cause at will: REPORT_LIMIT_BURST of them at once, and
+ * then one each REPORT_LIMIT_REFILL_MS. All zeros at first. */
 struct report_limit {
     uint32_t spent;
     uint64_t refilled_ms;
@@ -70,7 +70,7 @@ struct report_limit {
 
 enum { REPORT_LIMIT_BURST = 10, REPORT_LIMIT_REFILL_MS = 6000 };
 
-/* As report_info() and so on. A message also says how many were left out before it. */
+/* As report_info() and so on. A message also reports how many were left out before it. */
 __attribute__((format(printf, 3, 4))) void
 report_limited(struct report_limit *limit, enum report_level level, const char *format, ...);
 

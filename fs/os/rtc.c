@@ -8,12 +8,10 @@
 #include <unistd.h>
 
 #include "clock.h"
+#include "fs/base/defaults.h"
 
-/* Everybody may read this file, whereas /dev/rtc0 admits one program at a time, and hwclock needs
- * it. */
-#define RTC_PATH "/sys/class/rtc/rtc0/since_epoch"
-
-/* Between two readings lie at least INTERVAL_MS, and COST_FACTOR times what a reading takes. */
+/* Two readings are at least INTERVAL_MS apart, and at least COST_FACTOR times as long as one
+ * takes. */
 enum { INTERVAL_MS = 20, COST_FACTOR = 200 };
 
 /* A reading is up to TICK_MS too early. The kernel and hwclock set an RTC to within SETTING_MS. */
@@ -33,7 +31,7 @@ static int64_t read_rtc_ms(void)
 }
 
 /* Whether the RTC has leapt because it was set to the system time. If the system time has leapt
- * with it, a guest agent may have corrected that after a pause, so it counts as one. */
+ * with it, a guest agent may have corrected that after a pause, so that counts as a pause. */
 static bool was_set(const struct rtc_watch *before, const struct rtc_watch *now, int64_t passed_ms)
 {
     const int64_t behind_ms = now->wall_ms - now->rtc_ms;

@@ -21,6 +21,13 @@ bool service_is_managed(void)
     return getenv("NOTIFY_SOCKET") != NULL;
 }
 
+bool service_is_of_system(void)
+{
+    const char *pid = getenv("SYSTEMD_EXEC_PID");
+
+    return pid && strtol(pid, NULL, 10) == getpid() && getppid() == 1;
+}
+
 static void notify(const char *state, const int *files, size_t count)
 {
     struct sockaddr_un address = {.sun_family = AF_UNIX};

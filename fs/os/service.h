@@ -1,4 +1,5 @@
-/* What the daemon tells systemd, or whoever else started it and wants to know: sd_notify(3). */
+/* Notifications to systemd, or to another service manager that has started the daemon:
+ * sd_notify(3). */
 #ifndef FS_OS_SERVICE_H
 #define FS_OS_SERVICE_H
 
@@ -7,11 +8,14 @@
 /* Whether a service manager listens. */
 bool service_is_managed(void);
 
+/* Whether the systemd of the system, and not that of a user, has started this very process. */
+bool service_is_of_system(void);
+
 /* Sends a state such as "READY=1". Does nothing if NOTIFY_SOCKET is not set. */
 void service_notify(const char *state);
 
 /* Asks systemd to keep a copy of a descriptor for the next start of the unit, or to close it. A
- * unit without room in its store closes the copy at once, and says nothing. */
+ * unit without room in its store closes the copy at once, without an error. */
 void service_store(const char *name, int file);
 void service_remove_stored(const char *name);
 

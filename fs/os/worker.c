@@ -1,4 +1,4 @@
-/* A thread of one's own, see worker.h. */
+/* A thread for one job at a time. See worker.h. */
 #include "worker.h"
 
 #include <errno.h>

@@ -4,14 +4,14 @@
 
 #include "fs/view/entry_points.h"
 
-/* Tells callers of grants that the lease covers now. */
+/* Answers the pending grants that the lease covers now. */
 void requests_answer_granted(struct requests *requests);
 /* Handles NODE_EVENT_PROCESS_ENDED. */
 void requests_process_ended(struct requests *requests, const struct process *process);
-/* Tells the session the TTLs of what is held and waited for. */
+/* Tells the session the TTLs of all claims that are held or requested. */
 void requests_note_ttls(struct requests *requests);
-/* Takes away the claims that the lease does not cover. Returns how many handles still hold
- * something. */
+/* Makes each handle whose lease has run out lose its claims. Returns how many handles still hold a
+ * claim. */
 uint32_t requests_lose_uncovered(struct requests *requests);
 
 #endif

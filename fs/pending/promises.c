@@ -1,13 +1,14 @@
 /*
- * Tells the next daemon who may count on the lease of a handle (rule C5).
+ * Records which processes were told the remaining lease of a handle, so that the next daemon
+ * honours that lease after a restart (rule C5).
  *
- * An fcntl request moves the bytes that its owner holds to a claim of its own handle. So the
- * promise is noted for that handle too, before the request can be granted.
+ * An fcntl request moves the bytes that its owner holds to a claim of the request's handle. So the
+ * promise is recorded for that handle too, before the request can be granted.
  */
 #include "pending.h"
 
-/* The next daemon is told of the first process that asks. After a second one it assumes that
- * somebody counts on the lease. */
+/* Only the first process that asks is recorded by name. After a second one, the next daemon assumes
+ * that some process relies on the lease. */
 static void note(struct requests *requests, struct handle *handle, const struct process *asker)
 {
     const bool is_only_asker =
@@ -25,8 +26,8 @@ static void note(struct requests *requests, struct handle *handle, const struct 
 
 static void note_for_requests_of(struct requests *requests, uint32_t inode, uint64_t owner)
 {
-    const struct request *request;
-    for (uint32_t at = 0; (request = requests__next_of_owner(requests, inode, owner, &at));)
+    const struct request *request = NULL;
+    while ((request = requests__next_of_owner(requests, inode, owner, request)))
         if (requests__may_become_claim(request))
             note(requests, requests__handle(requests, request->handle), &request->process);
 }
@@ -49,14 +50,14 @@ void requests__pass_promise_on(struct requests *requests, struct handle *handle,
 {
     struct claim_view claim;
     uint64_t last;
-    for (uint64_t start = acquire->range_start; lock_table_next_held(
-             requests->table, requests->step->config.id, acquire->owner, acquire->lock,
-             acquire->name, start, acquire->range_end, &claim, &last);
+    for (uint64_t start = acquire->claim.range_start; lock_table_next_held(
+             requests->table, requests->step->config.id, acquire->claim.owner, acquire->lock,
+             acquire->name, start, acquire->claim.range_end, &claim, &last);
          start = last + 1) {
         const struct handle *holder = requests__handle(requests, claim.handle);
         if (holder && holder != handle && holder->promised_to)
             note(requests, handle, &acquire->process);
-        if (last >= acquire->range_end)
+        if (last >= acquire->claim.range_end)
             return;
     }
 }

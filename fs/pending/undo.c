@@ -5,16 +5,16 @@ static const size_t undo_links = offsetof(struct undo, links);
 
 void requests__forget_undo(struct requests *requests, uint32_t slot)
 {
-    list_remove(&requests->undos, undo_links, &requests->undos_in_order, slot);
-    slab_give(&requests->undos, slot);
+    list_remove(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
+    slab_give(&requests->pending->undos, slot);
 }
 
-/* Without room the name stays, as it does if this machine dies. */
+/* If there is no room for the command, the name stays, as it would if this machine died. */
 static void propose_undo(struct requests *requests, uint32_t slot)
 {
-    const struct undo *undo = slab_at(&requests->undos, slot);
+    const struct undo *undo = slab_at(&requests->pending->undos, slot);
     struct command command = {
-        .type = COMMAND_FILE_UNDO, .of_incarnation = undo->incarnation, .target = undo->seq};
+        .type = COMMAND_FILE_UNDO, .undo.incarnation = undo->incarnation, .undo.seq = undo->seq};
     if (requests__propose(requests, &command, true))
         requests__forget_undo(requests, slot);
 }
@@ -22,29 +22,29 @@ static void propose_undo(struct requests *requests, uint32_t slot)
 /* Returns 0 if there is nothing to undo, or no room. */
 static uint32_t remember_undo(struct requests *requests, struct request *request)
 {
-    const uint32_t slot = request->can_be_undone ? slab_take(&requests->undos) : 0;
+    const uint32_t slot = request->can_be_undone ? slab_take(&requests->pending->undos) : 0;
     request->can_be_undone = false;
     if (!slot)
         return 0;
-    *(struct undo *)slab_at(&requests->undos, slot) =
+    *(struct undo *)slab_at(&requests->pending->undos, slot) =
         (struct undo){.incarnation = session_incarnation(requests->session),
                       .seq = request->seq,
-                      .linked = request->number};
-    list_append(&requests->undos, undo_links, &requests->undos_in_order, slot);
+                      .linked = request->linked};
+    list_append(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
     return slot;
 }
 
-void requests__undo(struct requests *requests, uint32_t slot)
+void requests__undo(struct requests *requests, struct request *request)
 {
-    const uint32_t undo = remember_undo(requests, requests__request_at(requests, slot));
+    const uint32_t undo = remember_undo(requests, request);
     if (undo)
         propose_undo(requests, undo);
 }
 
 bool requests__undoes_link_to(const struct requests *requests, uint64_t id)
 {
-    for (uint32_t slot = requests->undos_in_order.head; slot;) {
-        const struct undo *undo = slab_at(&requests->undos, slot);
+    for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
+        const struct undo *undo = slab_at(&requests->pending->undos, slot);
         if (undo->linked == id)
             return true;
         slot = undo->links.next;
@@ -54,8 +54,8 @@ bool requests__undoes_link_to(const struct requests *requests, uint64_t id)
 
 void requests__remember_undos(struct requests *requests)
 {
-    for (uint32_t at = requests->deadlines.head; at;) {
-        struct request *request = requests__request_at(requests, at - 1);
+    for (uint32_t at = requests->pending->deadlines.head; at;) {
+        struct request *request = requests__linked(requests, at);
         remember_undo(requests, request);
         at = request->in_deadlines.next;
     }
@@ -64,11 +64,8 @@ void requests__remember_undos(struct requests *requests)
 void requests__repeat_undos(struct requests *requests)
 {
     uint32_t next;
-    for (uint32_t slot = requests->undos_in_order.head; slot; slot = next) {
-        next = ((const struct undo *)slab_at(&requests->undos, slot))->links.next;
-        if (FS_MUTANT(UNDO_ENDS_WITH_SESSION))
-            requests__forget_undo(requests, slot);
-        else
-            propose_undo(requests, slot);
+    for (uint32_t slot = requests->pending->undos_in_order.head; slot; slot = next) {
+        next = ((const struct undo *)slab_at(&requests->pending->undos, slot))->links.next;
+        propose_undo(requests, slot);
     }
 }

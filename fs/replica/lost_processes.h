@@ -53,7 +53,7 @@ static inline bool lost_processes_overflowed(const struct lost_processes *lost)
 void lost_processes_add(struct lost_processes *lost, uint64_t lock, uint64_t name, uint64_t token,
                         const struct process *process);
 void lost_processes_forget(struct lost_processes *lost, uint32_t slot);
-/* Keeps the process, but not the name. */
+/* Clears the name of a record, and keeps the rest of it. */
 void lost_processes_forget_name(struct lost_processes *lost, uint32_t slot);
 
 /* These iterate over the records of a process, of a lock, and of a process and a name. Pass slot 0

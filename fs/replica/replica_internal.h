@@ -1,4 +1,4 @@
-/* What the files of replica/ share. */
+/* What the files of replica/ share. events.c calls actions.c, which calls log.c. */
 #ifndef FS_REPLICA_INTERNAL_H
 #define FS_REPLICA_INTERNAL_H
 
@@ -7,12 +7,20 @@
 #include "replica.h"
 
 /* An entry that is kept in memory until it is both applied and durable. */
-struct pending {
+struct pending_entry {
     uint64_t term;
     uint32_t chunks;
     uint32_t len;
     enum raft_entry_type entry_type;
     uint32_t growth; /* the most bytes that it can add to a snapshot */
+};
+
+/* The data of a new entry. */
+struct proposal {
+    struct span data;
+    uint32_t growth; /* the most bytes that it can add to a snapshot */
+    bool urgent;     /* somebody waits for it */
+    bool ends_message;
 };
 
 struct replica {
@@ -21,8 +29,9 @@ struct replica {
     struct raft *raft;
     struct lost_processes lost;
 
-    /* Entries proposed and not yet applied, and those that a leader keeps for others. */
-    struct pending *pending; /* a ring by index */
+    /* The entries in memory: those that are not applied or not durable yet, and the latest ones
+     * that a leader keeps for sending. */
+    struct pending_entry *pending; /* a ring by index */
     struct slab pending_chunks;
     uint64_t pending_first;  /* index of the oldest that is kept */
     uint64_t pending_last;   /* index of the newest */
@@ -51,20 +60,17 @@ struct replica {
     struct codec_storage storage;
 };
 
-/* replica/log.c: between the node and the log. */
+/* log.c */
+/* Keeps the entry that is about to be persisted until it is applied and durable. */
+void replica__keep_entry(struct replica *replica, uint64_t index, const struct raft_entry *entry,
+                         const struct proposal *proposal);
 /* Discards the entries from index `first` on. */
 void replica__drop_entries(struct replica *replica, uint64_t first);
 /* Whether this many more entries and bytes fit in memory and in the log. */
 bool replica__has_room_for(const struct replica *replica, size_t entries, uint64_t bytes);
 /* Like replica__has_room_for(), but first evicts durable entries if memory is short. */
 bool replica__make_room_for(struct replica *replica, size_t entries, uint64_t bytes);
-/* An entry was read back from the disk. */
+/* Handles NODE_EVENT_REPLAYED: an entry was read back from the disk. */
 void replica__replayed(struct replica *replica, const struct node_event *event);
-
-/* replica/messages.c: other nodes. */
-void replica__send(struct replica *replica, const struct raft_action *action);
-void replica__reset_log(struct replica *replica, const struct raft_action *action);
-void replica__snapshot_chunk(struct replica *replica, const struct raft_action *action);
-void replica__restore_wanted(struct replica *replica, const struct raft_action *action);
 
 #endif

@@ -17,16 +17,12 @@ static_assert(sizeof(((lockfs_SnapshotNode *)0)->boot_id.bytes) == BOOT_ID_BYTES
 static_assert(sizeof(((lockfs_SnapshotLostProcess *)0)->comm.bytes) == LIMIT_COMM_BYTES,
               "wire/lockfs.options");
 
-/* The bytes that a record needs in the file in addition to its message. */
-enum {
-    EXTRA_BYTES =
-        lockfs_SnapshotRecord_size - lockfs_SnapshotFile_size + LIMIT_SNAPSHOT_FRAME_BYTES,
-};
-
 static_assert(lockfs_SnapshotClaim_size >=
                   lockfs_SnapshotDelay_size +
-                      2 * (lockfs_SnapshotLostProcess_size + (int)EXTRA_BYTES),
+                      2 * (lockfs_SnapshotLostProcess_size + (int)LIMIT_SNAPSHOT_EXTRA_BYTES),
               "the end of a claim makes no snapshot larger, whatever it leaves behind");
+
+enum { MEMBERS_PER_RECORD = sizeof((lockfs_SnapshotNode *)0)->members / sizeof(lockfs_Member) };
 
 enum part {
     PART_TABLE = 0, /* all records of the lock table */
@@ -44,7 +40,7 @@ static size_t encode(const lockfs_SnapshotRecord *record, char *buffer)
     return stream.bytes_written;
 }
 
-static size_t save_node(const struct replica *replica, char *buffer)
+static size_t save_node(const struct replica *replica, struct node_cursor *cursor, char *buffer)
 {
     lockfs_SnapshotRecord record;
     lockfs_SnapshotNode *message = &record.record.node;
@@ -54,10 +50,14 @@ static size_t save_node(const struct replica *replica, char *buffer)
     message->lost_processes = replica->lost.slots.used;
     message->lost_overflow = replica->lost.overflow;
     struct raft_member members[RAFT_MEMBERS_MAX];
-    message->members_count =
-        (pb_size_t)raft_get_members_at(replica->raft, replica->applied, members);
-    for (pb_size_t i = 0; i < message->members_count; i++)
-        message->members[i] = (lockfs_Member){members[i].id, members[i].voter};
+    const size_t count = raft_get_members_at(replica->raft, replica->applied, members);
+    message->members_count = 0;
+    while (cursor->members < count && message->members_count < MEMBERS_PER_RECORD) {
+        const struct raft_member *member = &members[cursor->members++];
+        message->members[message->members_count++] = (lockfs_Member){member->id, member->voter};
+    }
+    if (message->members_count < MEMBERS_PER_RECORD)
+        cursor->part = PART_LOST_PROCESSES;
     return encode(&record, buffer);
 }
 
@@ -85,9 +85,9 @@ size_t replica_save(const struct replica *replica, struct node_cursor *cursor, c
         if (len)
             return len;
         cursor->part = PART_NODE;
-        return save_node(replica, buffer);
     }
-    cursor->part = PART_LOST_PROCESSES;
+    if (cursor->part == PART_NODE)
+        return save_node(replica, cursor, buffer);
     while (cursor->slot < replica->lost.slots.touched) {
         const struct lost_process *lost = lost_processes_at(&replica->lost, ++cursor->slot);
         if (lost->process.pid)
@@ -98,31 +98,34 @@ size_t replica_save(const struct replica *replica, struct node_cursor *cursor, c
 
 uint64_t replica_snapshot_bytes(const struct replica *replica)
 {
+    const uint64_t node_records = raft_count_members(replica->raft) / MEMBERS_PER_RECORD + 1;
     return LIMIT_SNAPSHOT_ENDS_BYTES + lock_table_snapshot_bytes(replica->table) +
-           lockfs_SnapshotNode_size + EXTRA_BYTES +
-           (uint64_t)replica->lost.slots.used * (lockfs_SnapshotLostProcess_size + EXTRA_BYTES) +
+           node_records * (lockfs_SnapshotNode_size + LIMIT_SNAPSHOT_EXTRA_BYTES) +
+           (uint64_t)replica->lost.slots.used *
+               (lockfs_SnapshotLostProcess_size + LIMIT_SNAPSHOT_EXTRA_BYTES) +
            replica->pending_growth;
 }
 
 /* Restoring */
 
-static void take_members(const lockfs_SnapshotNode *message, struct raft_member *ret_members,
-                         size_t *ret_count)
+/* Appends the members of a record. Returns false if they are too many. */
+static bool take_members(const lockfs_SnapshotNode *message, struct raft_member *members,
+                         size_t *count)
 {
+    if (*count + message->members_count > RAFT_MEMBERS_MAX)
+        return false;
     for (pb_size_t i = 0; i < message->members_count; i++)
-        ret_members[i] = (struct raft_member){message->members[i].id, message->members[i].voter};
-    *ret_count = message->members_count;
+        members[(*count)++] =
+            (struct raft_member){message->members[i].id, message->members[i].voter};
+    return true;
 }
 
-bool replica_read_members(struct span bytes, struct raft_member *ret_members, size_t *ret_count)
+bool replica_read_members(struct span bytes, struct raft_member *members, size_t *count)
 {
     pb_istream_t stream = pb_istream_from_buffer((const pb_byte_t *)bytes.data, bytes.len);
     lockfs_SnapshotRecord record;
-    if (!pb_decode(&stream, lockfs_SnapshotRecord_fields, &record) ||
-        record.which_record != PART_NODE)
-        return false;
-    take_members(&record.record.node, ret_members, ret_count);
-    return true;
+    return pb_decode(&stream, lockfs_SnapshotRecord_fields, &record) &&
+           record.which_record == PART_NODE && take_members(&record.record.node, members, count);
 }
 
 /* Lost processes are restored only at the start, and only within the same boot. A snapshot that
@@ -130,17 +133,20 @@ bool replica_read_members(struct span bytes, struct raft_member *ret_members, si
 static bool restore_node(struct replica *replica, struct node_restoring *restoring,
                          const lockfs_SnapshotNode *message)
 {
-    if (restoring->has_node || message->boot_id.size != BOOT_ID_BYTES)
+    const size_t members_before = restoring->members;
+    if (restoring->has_node || message->boot_id.size != BOOT_ID_BYTES ||
+        members_before + message->members_count > RAFT_MEMBERS_MAX)
         return false;
-    restoring->has_node = true;
+    restoring->has_node = message->members_count < MEMBERS_PER_RECORD;
+    restoring->members += message->members_count;
     restoring->lost_processes = message->lost_processes;
     if (replica->step->started)
         return true;
     restoring->same_boot =
         memcmp(message->boot_id.bytes, replica->step->config.boot_id, BOOT_ID_BYTES) == 0;
     replica->lost.overflow = restoring->same_boot && message->lost_overflow;
-    take_members(message, replica->members, &replica->members_count);
-    return true;
+    replica->members_count = members_before;
+    return take_members(message, replica->members, &replica->members_count);
 }
 
 static bool restore_lost_process(struct replica *replica, struct node_restoring *restoring,

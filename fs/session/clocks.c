@@ -1,9 +1,9 @@
 /*
- * The leader compares the rates of the members' clocks, which leases depend on (rule B1). Each
- * renewal says what the clock of its node shows. A message takes time, but the fastest one of a
- * minute hardly takes longer than that of the next minute. What the difference of both clocks has
- * grown by between these two is drift. Nobody is excluded for it: the operator is told when it is
- * more than half of what leases allow for.
+ * The leader compares the rates of the members' clocks, on which leases depend (rule B1). Each
+ * renewal carries the time on its node's clock. Messages take time, but the fastest renewal of one
+ * minute takes about as long as the fastest of the next minute. So a change in the offset between
+ * the two clocks, from one such renewal to the next, is drift. No member is excluded for drift. A
+ * notice reports it when it exceeds half of what leases allow for.
  */
 #include "session_internal.h"
 
@@ -12,7 +12,7 @@ enum { MINUTE_MS = 60 * 1000, RENEWALS_MIN = 5, PERMILLE_MAX = 999 };
 /* Larger readings are ignored, so that the arithmetic cannot overflow. */
 #define CLOCK_MS_MAX (UINT64_C(1) << 50)
 
-static void tell(struct session *session, const struct lessee *lessee)
+static void report_if_wrong(struct session *session, const struct lessee *lessee)
 {
     const struct node_action notice = {.type = NODE_ACTION_NOTICE,
                                        .notice = {.type = NODE_NOTICE_CLOCK,
@@ -42,7 +42,7 @@ void session__compare_clocks(struct session *session, struct lessee *lessee, uin
         clock->permille = permille > PERMILLE_MAX    ? PERMILLE_MAX
                           : permille < -PERMILLE_MAX ? -PERMILLE_MAX
                                                      : (int32_t)permille;
-        tell(session, lessee);
+        report_if_wrong(session, lessee);
     }
     clock->before = clock->best;
     clock->count = 0;
@@ -50,14 +50,8 @@ void session__compare_clocks(struct session *session, struct lessee *lessee, uin
 
 int32_t session_clock_permille(const struct session *session, uint64_t node)
 {
-    struct session_view view;
-    if (!session->leader.leads || !lock_table_get_session(session->table, node, &view))
-        return 0;
-    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
-        if (session->leader.lessees[i].node == node &&
-            session->leader.lessees[i].incarnation == view.incarnation)
-            return session->leader.lessees[i].clock.permille;
-    return 0;
+    const struct lessee *lessee = session_leads(session) ? session__lessee_of(session, node) : NULL;
+    return lessee ? lessee->clock.permille : 0;
 }
 
 bool session_clock_is_wrong(const struct session *session, uint64_t node)

@@ -2,20 +2,30 @@
  * The members compare their states. Equal logs lead to equal lock tables, unless there is a mistake
  * in lockfs, or a machine has lost a bit. From time to time the leader logs a COMPARE. Each node
  * takes the digest of its table at that entry, and logs it, so all nodes learn all digests. A node
- * whose table is not that of the majority discards it, and gets a snapshot from the leader. Without
- * a majority nobody knows who is right, and nobody discards anything (rule C16).
+ * whose table is not that of the majority discards it, and gets a snapshot from the leader. If no
+ * digest has a majority, no node discards anything (rule C16). The digests of learners are judged,
+ * but count for no majority (rule C24).
  */
 #include "session_internal.h"
 
-/* These divide the period between comparisons. A new leader compares SOON, because it may not lead
+/* Divisors of the period between comparisons. A new leader compares SOON, because it may not lead
  * for a whole period. After a difference it compares AT_ONCE: the node that discards its state
  * needs a snapshot with a later entry, and an idle cluster would log no other. */
 enum { SOON = 60, AT_ONCE = 3600 };
 
 static size_t count_members(const struct session *session)
 {
+    return raft_count_members(replica_raft(session->replica));
+}
+
+static size_t count_trusted(const struct session *session)
+{
     struct raft_member members[RAFT_MEMBERS_MAX];
-    return replica_members(session->replica, members);
+    const size_t count = replica_members(session->replica, members);
+    size_t trusted = 0;
+    for (size_t i = 0; i < count; i++)
+        trusted += !lock_table_is_learner(session->table, members[i].id);
+    return trusted;
 }
 
 static void compare_in(struct session *session, uint64_t part)
@@ -39,24 +49,31 @@ void session__comparison_tick(struct session *session)
     step_arm_timer(session->step, session->leader.compare_ms);
 }
 
-static void tell(struct session *session, uint64_t node)
+static void report_difference(struct session *session, uint64_t node)
 {
     const struct node_action notice = {.type = NODE_ACTION_NOTICE,
                                        .notice = {.type = NODE_NOTICE_STATE_DIFFERS, .node = node}};
     session->differences++;
     step_emit(session->step, &notice);
-    if (session->leader.leads)
-        compare_in(session, node ? AT_ONCE : SOON);
+    if (!session_leads(session))
+        return;
+    /* A learner's wrong digest must neither cause a comparison every second, nor postpone one that
+     * is due. */
+    const uint64_t due_ms = session->leader.compare_ms;
+    compare_in(session, node && session_trusts(session, node) ? AT_ONCE : SOON);
+    if (due_ms < session->leader.compare_ms)
+        session->leader.compare_ms = due_ms;
 }
 
-/* Returns false if no digest is that of more than half of the members. */
+/* Returns false if no digest is that of more than half of the trusted members. */
 static bool find_majority(const struct comparison *comparison, size_t members, uint64_t *ret_digest)
 {
     for (size_t i = 0; i < comparison->count; i++) {
         size_t same = 0;
-        for (size_t k = 0; k < comparison->count; k++)
-            same += comparison->said[k].digest == comparison->said[i].digest;
-        *ret_digest = comparison->said[i].digest;
+        for (size_t k = 0; comparison->reports[i].is_trusted && k < comparison->count; k++)
+            same += comparison->reports[k].is_trusted &&
+                    comparison->reports[k].digest == comparison->reports[i].digest;
+        *ret_digest = comparison->reports[i].digest;
         if (same > members / 2)
             return true;
     }
@@ -70,34 +87,42 @@ static void conclude(struct session *session)
     struct comparison *comparison = &session->comparison;
     uint64_t digest;
     bool differ = false;
-    for (size_t i = 1; i < comparison->count; i++)
-        differ = differ || comparison->said[i].digest != comparison->said[0].digest;
-    if (differ && !find_majority(comparison, count_members(session), &digest))
-        tell(session, 0);
+    const uint64_t *first = NULL;
+    for (size_t i = 0; i < comparison->count; i++) {
+        if (!comparison->reports[i].is_trusted)
+            continue;
+        first = first ? first : &comparison->reports[i].digest;
+        differ = differ || comparison->reports[i].digest != *first;
+    }
+    if (differ && !find_majority(comparison, count_trusted(session), &digest))
+        report_difference(session, 0);
     comparison->count = 0;
 }
 
 static void judge(struct session *session)
 {
     struct comparison *comparison = &session->comparison;
-    const size_t members = count_members(session);
+    const size_t members = count_trusted(session);
+    size_t answers = 0;
     uint64_t digest;
+    for (size_t i = 0; i < comparison->count; i++)
+        answers += comparison->reports[i].is_trusted;
     if (!find_majority(comparison, members, &digest)) {
-        if (comparison->count == members)
+        if (answers == members)
             conclude(session);
         return;
     }
     for (size_t i = 0; i < comparison->count; i++) {
-        if (comparison->said[i].digest == digest || comparison->said[i].differs ||
-            comparison->said[i].node == session->step->config.id)
+        if (comparison->reports[i].digest == digest || comparison->reports[i].differs ||
+            comparison->reports[i].node == session->step->config.id)
             continue;
-        comparison->said[i].differs = true;
-        tell(session, comparison->said[i].node);
+        comparison->reports[i].differs = true;
+        report_difference(session, comparison->reports[i].node);
     }
     /* A wrong node discards its state at once, perhaps before its own digest is applied. */
     if (comparison->digest != digest && comparison->state == STATE_SOUND) {
         comparison->state = STATE_WRONG;
-        tell(session, session->step->config.id);
+        report_difference(session, session->step->config.id);
     }
 }
 
@@ -121,6 +146,14 @@ void session_discard_wrong_state(struct session *session)
     }
 }
 
+static bool has_answered(const struct comparison *comparison, uint64_t node)
+{
+    for (size_t i = 0; i < comparison->count; i++)
+        if (comparison->reports[i].node == node)
+            return true;
+    return false;
+}
+
 void session__compare(struct session *session, const struct command *command)
 {
     struct comparison *comparison = &session->comparison;
@@ -129,13 +162,17 @@ void session__compare(struct session *session, const struct command *command)
         *comparison = (struct comparison){.index = replica_applied(session->replica),
                                           .digest = lock_table_digest(session->table),
                                           .state = comparison->state};
-        struct command digest = {
-            .type = COMMAND_DIGEST, .target = comparison->index, .owner = comparison->digest};
+        struct command digest = {.type = COMMAND_DIGEST,
+                                 .digest.index = comparison->index,
+                                 .digest.value = comparison->digest};
         if (session_has_begun(session))
             session_propose(session, &digest, true, false);
-    } else if (comparison->index == command->target && comparison->count < RAFT_MEMBERS_MAX) {
-        comparison->said[comparison->count].node = command->node;
-        comparison->said[comparison->count++].digest = command->owner;
+    } else if (comparison->index == command->digest.index && comparison->count < RAFT_MEMBERS_MAX &&
+               !has_answered(comparison, command->node)) {
+        comparison->reports[comparison->count].is_trusted =
+            !lock_table_is_learner(session->table, command->node);
+        comparison->reports[comparison->count].node = command->node;
+        comparison->reports[comparison->count++].digest = command->digest.value;
         judge(session);
     }
 }

@@ -1,22 +1,21 @@
 /*
- * Transfers leadership, so that the cluster need not wait for an election. That happens at the end
- * of a drain (rule C13), and when the leader's disk has no room for new work but another voter's
- * has.
+ * A leader transfers leadership, so that the cluster need not wait for an election. That happens at
+ * the end of a drain (rule C13), and when the leader's disk has no room for new work but another
+ * voter's has.
  *
  * Each node reports in its renewals whether it has room. It needs twice the room at which a leader
  * hands over, so leadership does not bounce between nodes. If no voter has room, the leader stays.
  */
 #include "session_internal.h"
 
-/* An election takes up to two timeouts, and a second try as much. */
-enum { UNLED_ELECTIONS = 4 };
-
-/* Whether `a` comes before `b` in the order in which leadership is offered: those with room first,
- * then connected ones, then by id. */
+/* Whether `a` comes before `b` in the order in which leadership is offered: those that do not stop
+ * first, then those with room, then connected ones, then by id. */
 static bool comes_before(const struct session *session, uint64_t a, uint64_t b)
 {
     const bool a_has_room = session__reported_room(session, a);
     const bool a_up = step_peer_is_up(session->step, a);
+    if (session__member_stops(session, a) != session__member_stops(session, b))
+        return session__member_stops(session, b);
     if (a_has_room != session__reported_room(session, b))
         return a_has_room;
     return a_up == step_peer_is_up(session->step, b) ? a < b : a_up;
@@ -62,10 +61,16 @@ static bool offer(struct session *session, uint64_t to, uint64_t *end_ms)
     return session->step->now_ms < *end_ms;
 }
 
-bool session_hands_over_for_room(struct session *session)
+void session__offer_leadership(struct session *session)
+{
+    uint64_t end_ms = 0;
+    offer(session, next_transferee(session, false), &end_ms);
+}
+
+bool session_start_transfer_if_full(struct session *session)
 {
     uint64_t transferee = 0;
-    if (session->leader.leads && !session->step->failed &&
+    if (session_leads(session) && !session->step->failed &&
         !session__has_room(session, LIMIT_HANDOVER_BYTES))
         transferee = next_transferee(session, true);
     if (!transferee)
@@ -73,28 +78,9 @@ bool session_hands_over_for_room(struct session *session)
     return offer(session, transferee, &session->room_end_ms);
 }
 
-/* Whether nothing can be committed now: there are no connections to a majority. */
-static bool is_cut_off(const struct session *session)
+bool session_start_transfer_for_drain(struct session *session)
 {
-    return session->step->config.edge_peers_count && !session_reaches_majority(session);
-}
-
-bool session_log_is_out_of_reach(struct session *session)
-{
-    if (raft_get_leader(replica_raft(session->replica))) {
-        session->unled_ms = 0;
-        return false;
-    }
-    if (!session->unled_ms)
-        session->unled_ms = session->step->now_ms;
-    const uint64_t end_ms =
-        session->unled_ms + UNLED_ELECTIONS * (uint64_t)step_election_ms(session->step);
-    step_arm_timer(session->step, end_ms);
-    return is_cut_off(session) || session->step->now_ms >= end_ms;
-}
-
-bool session_hands_over(struct session *session)
-{
-    return replica_is_leader(session->replica) && !session->step->failed && !is_cut_off(session) &&
+    return replica_is_leader(session->replica) && !session->step->failed &&
+           !session__is_cut_off(session) &&
            offer(session, next_transferee(session, false), &session->drain_end_ms);
 }

@@ -1,16 +1,18 @@
 /*
- * The leader's timers for delays (rule C11). Leases expire in leader.c. A new leader restarts each
- * timer in full. An expiry is a command, so all nodes apply it at the same place in the log.
+ * The leader's timers for delays (rule C11), the quarantine, manual claims and orphans. Leases
+ * expire in leader_expiry.c. A new leader restarts each delay in full. An expiry is a command, so
+ * all nodes apply it at the same place in the log.
  */
 #include <assert.h>
 #include <string.h>
 
 #include "fs/state/inodes.h"
+#include "fs/state/manual_claims.h"
 #include "session_internal.h"
 
 enum { RETRY_MS = 100, QUARANTINE_STEP_MS = 10 * 1000 };
 
-static void due(struct session *session, uint64_t at_ms)
+static void wake_at(struct session *session, uint64_t at_ms)
 {
     if (!session->leader.timers_ms || at_ms < session->leader.timers_ms)
         session->leader.timers_ms = at_ms;
@@ -21,7 +23,7 @@ static const size_t delay_links = offsetof(struct timed_delay, links);
 void session__leader_layout(struct leader *leader, struct arena *arena,
                             const struct node_limits *limits)
 {
-    leader->lessees = arena_take(arena, sizeof *leader->lessees * LIMIT_SESSIONS);
+    leader->lessees = arena_take(arena, sizeof *leader->lessees * limits->table.sessions);
     /* Every lock and every file can have a delay: see struct lock_table. */
     slab_layout(&leader->delays, arena, sizeof(struct timed_delay),
                 limits->table.locks + limits->table.claims + 2 * limits->table.waiters);
@@ -39,7 +41,7 @@ static void forget_delay(struct session *session, uint32_t slot)
     slab_give(&session->leader.delays, slot);
 }
 
-void session__delay_over(struct session *session, uint64_t id)
+void session__stop_delay_timer(struct session *session, uint64_t id)
 {
     uint32_t slot = index_find(&session->leader.delays_by_id, offsetof(struct timed_delay, id), id);
     if (slot)
@@ -56,11 +58,9 @@ void session__time_delays(struct session *session, uint64_t after)
         delay->id = view.id;
         /* One millisecond is added because now_ms was rounded down. */
         delay->deadline_ms = session->step->now_ms + view.delay_ms + 1;
-        if (!after && FS_MUTANT(DELAY_CUT_SHORT))
-            delay->deadline_ms = session->step->now_ms;
         index_add(&session->leader.delays_by_id, hash_number(delay->id), slot);
         list_append(&session->leader.delays, delay_links, &session->leader.delays_timed, slot);
-        due(session, delay->deadline_ms);
+        wake_at(session, delay->deadline_ms);
     }
 }
 
@@ -70,7 +70,7 @@ static void end_due_delays(struct session *session)
         struct timed_delay *delay = slab_at(&session->leader.delays, slot);
         uint32_t next = delay->links.next;
         if (delay->deadline_ms <= session->step->now_ms) {
-            struct command command = {.type = COMMAND_END_DELAY, .target = delay->id};
+            struct command command = {.type = COMMAND_END_DELAY, .delay.id = delay->id};
             /* The log has room reserved for this, but memory may be full for a moment. */
             if (session__log(session, &command)) {
                 forget_delay(session, slot);
@@ -79,7 +79,7 @@ static void end_due_delays(struct session *session)
             }
             delay->deadline_ms = session->step->now_ms + RETRY_MS;
         }
-        due(session, delay->deadline_ms);
+        wake_at(session, delay->deadline_ms);
         slot = next;
     }
 }
@@ -103,25 +103,92 @@ static void count_quarantine(struct session *session)
     if (now_ms >= leader->quarantine_due_ms) {
         const uint32_t left_ms =
             leader->quarantine_end_ms > now_ms ? (uint32_t)(leader->quarantine_end_ms - now_ms) : 0;
-        session__log(session,
-                     &(struct command){.type = COMMAND_QUARANTINE_LEFT, .delay_ms = left_ms});
+        session__log(session, &(struct command){.type = COMMAND_QUARANTINE_LEFT,
+                                                .cluster.quarantine_ms = left_ms});
         leader->quarantine_due_ms =
             now_ms + (left_ms && left_ms < QUARANTINE_STEP_MS ? left_ms : QUARANTINE_STEP_MS);
     }
-    due(session, leader->quarantine_due_ms);
+    wake_at(session, leader->quarantine_due_ms);
 }
 
-/* Orphans. The table knows only the order in which they were used, so the leader notes from time to
- * time how far that order has come. Nothing waits for their end, which needs no timer of its own.
- */
+/* Manual claims (rule C27). The leader logs how much time has passed, for all of them at once. Time
+ * that is not logged when its term ends is not counted, so no claim ends early. */
+
+void session__manual_times_changed(struct session *session)
+{
+    session->leader.manual.due_ms = session->step->now_ms;
+    wake_at(session, session->step->now_ms);
+}
+
+/* Logs the measured time if it `counts`, and begins a new measurement. That also covers the claims
+ * that have become manual since the last one began. */
+static void log_passed_time(struct session *session, uint64_t passed_ms, bool counts)
+{
+    struct manual_timer *timer = &session->leader.manual;
+    struct command command = {.type = COMMAND_COUNT_TIME, .count = {passed_ms, timer->before_id}};
+    struct lock_table_counts table;
+    if (counts && !session__log(session, &command)) {
+        timer->due_ms = session->step->now_ms + RETRY_MS;
+        return;
+    }
+    lock_table_get_counts(session->table, &table);
+    /* One millisecond is added because now_ms was rounded down. */
+    *timer = (struct manual_timer){.from_ms = session->step->now_ms + 1,
+                                   .before_id = table.next_id,
+                                   .due_ms = session->step->now_ms + 1};
+    if (counts)
+        timer->index = raft_get_last_index(replica_raft(session->replica));
+}
+
+/* A change of the leader adds at most one step to a claim, so short claims get short steps. */
+static uint64_t step_for(const struct session *session, uint64_t left_ms)
+{
+    const uint64_t election_ms = step_election_ms(session->step);
+    const uint64_t step_ms = left_ms / 4 > election_ms ? left_ms / 4 : election_ms;
+    return step_ms < LIMIT_MANUAL_STEP_MS ? step_ms : LIMIT_MANUAL_STEP_MS;
+}
+
+static void count_manual_time(struct session *session)
+{
+    struct manual_timer *timer = &session->leader.manual;
+    const uint64_t now_ms = session->step->now_ms;
+    timer->due_ms = 0;
+    if (timer->index > replica_applied(session->replica))
+        return;
+    const struct manual_times times = lock_table_manual_times(session->table, timer->before_id);
+    /* At least `passed_ms` have passed on every node's clock, even if the leader's is the
+     * fastest. */
+    const uint64_t rate = 1000 + (uint64_t)step_max_drift_permille(session->step);
+    const uint64_t passed_ms =
+        now_ms > timer->from_ms ? (now_ms - timer->from_ms) * 1000 / rate : 0;
+    const uint64_t step_ms = step_for(session, times.shortest_ms);
+    if (!times.shortest_ms && !times.has_later)
+        return;
+    /* An entry that ends no claim must not use the room that is reserved for releases (rule
+     * C10). */
+    if (times.has_later || passed_ms >= times.shortest_ms ||
+        (passed_ms >= step_ms && session__has_room(session, LIMIT_COMMAND_BYTES))) {
+        log_passed_time(session, passed_ms, times.shortest_ms != 0);
+        return;
+    }
+    const uint64_t next_ms = (passed_ms / step_ms + 1) * step_ms;
+    const uint64_t until_ms = next_ms < times.shortest_ms ? next_ms : times.shortest_ms;
+    timer->due_ms = timer->from_ms + (until_ms * rate + 999) / 1000;
+}
+
+/* Orphans. The table records no times, only the order in which orphans were used. So the leader
+ * samples the table's `next_id` at intervals, and ends the orphans that were last used before the
+ * oldest sample. No caller waits for that, so this arms no timer. */
 static void end_old_orphans(struct session *session)
 {
     struct leader *leader = &session->leader;
     const uint32_t configured_ms = session->step->config.orphan_ms;
-    struct command command = {.type = COMMAND_END_ORPHANS, .target = leader->orphan_checks[0]};
+    struct command command = {.type = COMMAND_END_ORPHANS,
+                              .orphans.before_id = leader->orphan_checks[0]};
     struct lock_table_counts counts;
     const uint64_t oldest = lock_table_oldest_orphan(session->table);
-    if (oldest && oldest < command.target && session__has_room(session, LIMIT_COMMAND_BYTES))
+    if (oldest && oldest < command.orphans.before_id &&
+        session__has_room(session, LIMIT_COMMAND_BYTES))
         session__log(session, &command);
     lock_table_get_counts(session->table, &counts);
     memmove(leader->orphan_checks, leader->orphan_checks + 1,
@@ -138,6 +205,8 @@ void session__timers_begin(struct session *session)
     session->leader.quarantine_due_ms = 0;
     count_quarantine(session);
     session__time_delays(session, 0);
+    session->leader.manual = (struct manual_timer){.before_id = 0};
+    session__manual_times_changed(session);
 }
 
 void session__timers_end(struct session *session)
@@ -156,4 +225,8 @@ void session__timers_tick(struct session *session)
     session->leader.timers_ms = 0;
     end_due_delays(session);
     count_quarantine(session);
+    if (session->leader.manual.due_ms && session->step->now_ms >= session->leader.manual.due_ms)
+        count_manual_time(session);
+    if (session->leader.manual.due_ms)
+        wake_at(session, session->leader.manual.due_ms);
 }

@@ -1,11 +1,7 @@
 /*
- * The members of the cluster, as a leader manages them. The lock table has a record of each; here
- * the configuration of the consensus core is changed, one member at a time, until it is what the
- * records say.
- *
- * Learners get a vote unless they were invited without one, and only so that the number of voters
- * becomes odd: one more than that would make the majority larger, and no further failure would be
- * survived.
+ * How a leader manages the members of the cluster. The lock table has a record of each member. This
+ * file changes the Raft configuration, one member at a time, until it matches the records. votes.c
+ * decides which change is next.
  */
 #include "members.h"
 
@@ -17,123 +13,29 @@
 /* Between two steps of one change, such as the votes of two new members. */
 enum { STEP_MS = 10 };
 
-struct voters {
-    size_t all;
-    size_t ready;
-    size_t stay; /* of all */
-};
+/* Election timeouts within which a new leader gets the incarnations of members that have started.
+ */
+enum { RESTART_ELECTIONS = 4 };
 
-static struct voters count_voters(const struct member *members, size_t count)
-{
-    struct voters voters = {0, 0, 0};
-    for (size_t i = 0; i < count; i++) {
-        const bool votes = members[i].role == MEMBER_VOTER;
-        voters.all += votes;
-        voters.ready += votes && members[i].ready;
-        voters.stay += votes && members[i].wanted != MEMBER_LEAVES;
-    }
-    return voters;
-}
-
-static bool may_promote(const struct member *member)
-{
-    return member->role == MEMBER_LEARNER && member->wanted == MEMBER_STAYS && member->ready;
-}
-
-static bool takes_more_voters(const struct voters *voters, size_t candidates)
-{
-    return voters->all < RAFT_VOTERS_MAX && (voters->stay % 2 == 0 || candidates >= 2);
-}
-
-/* Whether the member is to leave, and a majority of the remaining voters is ready. */
-static bool may_remove(const struct member *member, const struct voters *voters)
-{
-    const size_t ready = voters->ready - member->ready;
-    return member->wanted == MEMBER_LEAVES &&
-           (member->role == MEMBER_LEARNER ||
-            (member->role == MEMBER_VOTER && ready > (voters->all - 1) / 2));
-}
-
-bool members_next_change(const struct member *members, size_t count, struct raft_change *ret_change)
-{
-    const struct voters voters = count_voters(members, count);
-    const struct member *unused = NULL;
-    const struct member *living = NULL;
-    const struct member *added = NULL;
-    const struct member *promoted = NULL;
-    size_t candidates = 0;
-    for (size_t i = count; i-- > 0;) {
-        const struct member *member = &members[i];
-        if (may_remove(member, &voters) && (member->role == MEMBER_LEARNER || !member->ready))
-            unused = member;
-        else if (may_remove(member, &voters))
-            living = member;
-        else if (member->role == MEMBER_ABSENT &&
-                 (member->wanted == MEMBER_STAYS || member->wanted == MEMBER_LEARNS))
-            added = member;
-        else if (may_promote(member) && !(promoted && promoted->succeeds))
-            promoted = member;
-        candidates += may_promote(member);
-    }
-    const bool more_voters = takes_more_voters(&voters, candidates);
-    /* A dead voter is removed before another is promoted, or it would count against the majority. A
-     * live one is removed last, so that the cluster tolerates as many failures meanwhile. */
-    if (unused && !(FS_MUTANT(SUCCESSOR_VOTES_FIRST) && promoted && more_voters))
-        *ret_change = (struct raft_change){RAFT_CHANGE_REMOVE, unused->id};
-    else if (added)
-        *ret_change = (struct raft_change){RAFT_CHANGE_ADD_LEARNER, added->id};
-    else if (promoted && more_voters)
-        *ret_change = (struct raft_change){RAFT_CHANGE_PROMOTE, promoted->id};
-    else if (living)
-        *ret_change = (struct raft_change){RAFT_CHANGE_REMOVE, living->id};
-    else
-        return false;
-    return true;
-}
-
-/* What the leader goes by */
-
-bool session_is_voter(const struct session *session, uint64_t id)
-{
-    const struct raft_member *member = raft_get_member(replica_raft(session->replica), id);
-    return member && member->voter;
-}
-
-bool session__reaches_majority_of(const struct session *session,
-                                  bool (*counts)(const struct session *, uint64_t))
-{
-    struct raft_member members[RAFT_MEMBERS_MAX];
-    const size_t count = replica_members(session->replica, members);
-    size_t voters = 0;
-    size_t up = 0;
-    for (size_t i = 0; i < count; i++) {
-        voters += members[i].voter;
-        up += members[i].voter && step_peer_is_up(session->step, members[i].id) &&
-              (!counts || counts(session, members[i].id));
-    }
-    return up > voters / 2;
-}
-
-bool session_reaches_majority(const struct session *session)
-{
-    return session__reaches_majority_of(session, NULL);
-}
-
-bool session_member_has_left(const struct session *session, uint64_t id)
-{
-    struct member_view record;
-    return !raft_get_member(replica_raft(session->replica), id) &&
-           id <= lock_table_last_member(session->table) &&
-           !lock_table_get_member(session->table, id, &record);
-}
+/* The input for votes.c */
 
 /* Whether a member is to leave, and its claims are not waited for any longer. */
 static bool leaves_now(const struct session *session, const struct member_view *record)
 {
-    return record->leaves &&
+    return record->leaves && !session__is_learning_of_leave(session, record->id) &&
            (!record->drains || !lock_table_count_claims_of(session->table, record->id) ||
             step_silent_ms(session->step, record->id) ||
             !raft_get_member(replica_raft(session->replica), record->id));
+}
+
+/* After a restart of the whole cluster, every record shows `stops` until the member's new
+ * incarnation is applied. So a member that answers a new leader may have started again. */
+static bool may_have_restarted(const struct session *session, uint64_t id)
+{
+    const uint64_t doubt_ms = RESTART_ELECTIONS * (uint64_t)step_election_ms(session->step);
+    return session->step->now_ms < session->leader.leads_ms + doubt_ms &&
+           raft_has_caught_up(replica_raft(session->replica), id) &&
+           !session__has_renewed(session, id);
 }
 
 static enum member_wanted wanted_by(const struct session *session, const struct member_view *record)
@@ -143,7 +45,22 @@ static enum member_wanted wanted_by(const struct session *session, const struct 
         return leaves_now(session, record) ? MEMBER_LEAVES : MEMBER_UNKNOWN;
     const bool awaits_vote = lock_table_get_member(session->table, record->replaces, &replaced) &&
                              !leaves_now(session, &replaced);
-    return record->learner || awaits_vote ? MEMBER_LEARNS : MEMBER_STAYS;
+    /* Where zones are used, that of a new member must be known before it gets a vote. */
+    const bool awaits_zone = session->step->config.zone[0] && !record->name[0];
+    if (record->learner || awaits_vote)
+        return MEMBER_LEARNS;
+    if (session__is_away(session, record->id))
+        return MEMBER_IS_AWAY;
+    if (record->stops)
+        return may_have_restarted(session, record->id) ? MEMBER_UNKNOWN : MEMBER_STOPS;
+    return awaits_zone ? MEMBER_LEARNS : MEMBER_STAYS;
+}
+
+/* A spare whose disk takes no entries would count against the majority. */
+static bool is_ready(const struct session *session, const struct raft_member *member)
+{
+    return raft_has_caught_up(replica_raft(session->replica), member->id) &&
+           (member->voter || session_disk_health(session, member->id) == DISK_WORKS);
 }
 
 /* The members of the latest configuration, and those that have a record only. */
@@ -158,22 +75,21 @@ static size_t list_members(const struct session *session, struct member *ret_mem
     for (; count < configured_count; count++) {
         const uint64_t id = configured[count].id;
         const bool has_record = lock_table_get_member(session->table, id, &record);
-        ret_members[count] =
-            (struct member){.id = id,
-                            .wanted = has_record ? wanted_by(session, &record) : MEMBER_UNKNOWN,
-                            .succeeds = has_record && record.replaces,
-                            .role = configured[count].voter ? MEMBER_VOTER : MEMBER_LEARNER,
-                            .ready = raft_has_caught_up(raft, id)};
+        ret_members[count] = (struct member){
+            .id = id,
+            .wanted = has_record ? wanted_by(session, &record) : MEMBER_UNKNOWN,
+            .succeeds = has_record && record.replaces,
+            .role = configured[count].voter ? MEMBER_VOTER : MEMBER_LEARNER,
+            .ready = is_ready(session, &configured[count]),
+            .leads = id == session->step->config.id,
+            .zone =
+                has_record && record.zone[0] ? hash_bytes(0, record.zone, strlen(record.zone)) : 0};
     }
     record.id = 0;
-    while (lock_table_next_member(session->table, record.id, &record)) {
-        size_t i = 0;
-        while (i < configured_count && configured[i].id != record.id)
-            i++;
-        if (i == configured_count)
+    while (lock_table_next_member(session->table, record.id, &record))
+        if (!raft_get_member(raft, record.id))
             ret_members[count++] =
                 (struct member){.id = record.id, .wanted = wanted_by(session, &record)};
-    }
     return count;
 }
 
@@ -193,9 +109,9 @@ static bool log_records(struct session *session, const struct member *members, s
               text_equals((struct span){record.address, strlen(record.address)}, peer->address))))
             continue;
         struct command command = {.type = COMMAND_MEMBER,
-                                  .target = peer->id,
-                                  .owner = peer->identity,
-                                  .data = {peer->address, strlen(peer->address)}};
+                                  .member.id = peer->id,
+                                  .member.identity = peer->identity,
+                                  .member.address = {peer->address, strlen(peer->address)}};
         logged = true;
         if (!session__log(session, &command))
             break;
@@ -203,13 +119,13 @@ static bool log_records(struct session *session, const struct member *members, s
     return logged;
 }
 
-/* Deletes the records of members that have left: of those that the configuration lacked when it was
- * committed last. */
+/* Logs LEFT for each member that is to leave and is no longer in the configuration. That deletes
+ * its record. */
 static bool log_left(struct session *session, const struct member *members, size_t count)
 {
     bool logged = false;
     for (size_t i = 0; i < count; i++) {
-        struct command command = {.type = COMMAND_LEFT, .target = members[i].id};
+        struct command command = {.type = COMMAND_LEFT, .member.id = members[i].id};
         if (members[i].role == MEMBER_ABSENT && members[i].wanted == MEMBER_LEAVES)
             logged = session__log(session, &command) || logged;
     }
@@ -221,7 +137,7 @@ static bool log_replacement(struct session *session, const struct member *member
 {
     struct member_view record;
     for (size_t i = 0; i < count; i++) {
-        struct command command = {.type = COMMAND_REPLACE, .target = members[i].id};
+        struct command command = {.type = COMMAND_REPLACE, .member.id = members[i].id};
         if (members[i].succeeds && members[i].ready &&
             lock_table_get_member(session->table, members[i].id, &record) && !record.leaves &&
             lock_table_get_member(session->table, record.replaces, &record) && !record.leaves)
@@ -236,15 +152,16 @@ static bool log_format(struct session *session, const struct member *members, si
 {
     struct settings_view settings;
     struct session_view view;
-    struct command command = {.type = COMMAND_FORMAT, .target = session->step->config.format};
+    struct command command = {.type = COMMAND_FORMAT,
+                              .cluster.format = session->step->config.format};
     lock_table_get_settings(session->table, &settings);
     for (size_t i = 0; i < count; i++) {
         if (!lock_table_get_session(session->table, members[i].id, &view))
             return false;
-        if (view.format < command.target && !FS_MUTANT(FORMAT_TOO_EARLY))
-            command.target = view.format;
+        if (view.format < command.cluster.format)
+            command.cluster.format = view.format;
     }
-    return command.target > settings.format && session__log(session, &command);
+    return command.cluster.format > settings.format && session__log(session, &command);
 }
 
 void session_change_members(struct session *session, const struct command *command)
@@ -264,17 +181,21 @@ void session__describe(struct session *session)
         !session_is_covered(session))
         return;
     struct command command = {.type = COMMAND_DESCRIBE,
-                              .name = {config->host, strlen(config->host)},
-                              .data = {config->version, strlen(config->version)}};
+                              .describe.host = {config->host, strlen(config->host)},
+                              .describe.version = {config->version, strlen(config->version)},
+                              .describe.zone = {config->zone, strlen(config->zone)},
+                              .describe.stops = session->stop_ms != 0};
     const bool lacks = lock_table_get_member(session->table, config->id, &member) &&
-                       (!member.name[0] || !text_equals(command.data, member.version));
+                       (!member.name[0] || !text_equals(command.describe.version, member.version) ||
+                        !text_equals(command.describe.zone, member.zone) ||
+                        member.stops != (session->stop_ms != 0));
     if (!lacks || session_propose(session, &command, false, true) == 0)
         session->own.described = changes;
 }
 
 bool session_wants_snapshot(const struct session *session)
 {
-    return session->leader.leads && session->leader.wants_snapshot;
+    return session_leads(session) && session->leader.wants_snapshot;
 }
 
 void session__members_changed(struct session *session)
@@ -282,12 +203,13 @@ void session__members_changed(struct session *session)
     session->leader.members_ms = session->step->now_ms;
 }
 
-void session__members_listen(struct session *session)
+void session__suspend_member_changes(struct session *session)
 {
     session->leader.members_known_ms = session->step->now_ms + step_election_ms(session->step) + 1;
 }
 
-/* Logs or changes what comes next. Returns false if there is nothing to do now. */
+/* Logs the next record, or makes the next change of the configuration. Returns false if there is
+ * nothing to do now. */
 static bool advance(struct session *session, const struct member *members, size_t count)
 {
     struct raft_change change;
@@ -299,6 +221,10 @@ static bool advance(struct session *session, const struct member *members, size_
             (change.type != RAFT_CHANGE_ADD_LEARNER &&
              session->step->now_ms < session->leader.members_known_ms))
             return false;
+        if (change.type == RAFT_CHANGE_DEMOTE && change.id == session->step->config.id) {
+            session__offer_leadership(session);
+            return false;
+        }
         error = replica_change(session->replica, &change);
         session->leader.wants_snapshot = error == RAFT_ERR_SNAPSHOT;
     }
@@ -307,8 +233,27 @@ static bool advance(struct session *session, const struct member *members, size_
     return true;
 }
 
-/* Whether a change may become possible when members answer again or catch up, or a learner may
- * become quiet. */
+/* Whether a change would be due if the members with this role had all caught up: the voters, or
+ * the Raft learners that stay. The voters alone may need a change for the sake of zones. */
+static bool changes_once_caught_up(const struct member *members, size_t count,
+                                   enum member_role role)
+{
+    struct member assumed[RAFT_MEMBERS_MAX];
+    struct raft_change change;
+    size_t assumed_count = 0;
+    for (size_t i = 0; i < count; i++) {
+        const bool catches_up =
+            members[i].role == role && (role == MEMBER_VOTER || members[i].wanted == MEMBER_STAYS);
+        if (!catches_up && members[i].role != MEMBER_VOTER)
+            continue;
+        assumed[assumed_count] = members[i];
+        assumed[assumed_count++].ready |= catches_up;
+    }
+    return members_next_change(assumed, assumed_count, &change);
+}
+
+/* Whether a change may become possible when members answer again or catch up, a learner may
+ * become quiet, or one of an even number of voters may be away. */
 static bool is_unsettled(const struct session *session, const struct member *members, size_t count)
 {
     bool unsettled = session->step->now_ms < session->leader.members_known_ms;
@@ -317,37 +262,43 @@ static bool is_unsettled(const struct session *session, const struct member *mem
         unsettled =
             unsettled || members[i].role == MEMBER_LEARNER ||
             (lock_table_get_member(session->table, members[i].id, &record) && record.leaves);
-    return unsettled;
+    return unsettled || count % 2 == 0 || changes_once_caught_up(members, count, MEMBER_VOTER);
 }
 
-/* Whether a learner could get a vote, now or when a voter has left, if all had caught up. */
-static bool seeks_voters(const struct session *session, const struct member *members, size_t count)
+/* Whether a vote could move, now or when a voter has left, if all spares had caught up. */
+static bool vote_could_move(const struct session *session, const struct member *members,
+                            size_t count)
 {
     struct member_view record;
-    size_t candidates = 0;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < count; i++)
         if (members[i].role == MEMBER_VOTER &&
             lock_table_get_member(session->table, members[i].id, &record) && record.leaves)
             return true;
-        candidates += members[i].role != MEMBER_VOTER && members[i].wanted == MEMBER_STAYS;
-    }
-    const struct voters voters = count_voters(members, count);
-    return takes_more_voters(&voters, candidates);
+    return changes_once_caught_up(members, count, MEMBER_LEARNER);
 }
 
 /* A quiet learner answers too seldom to count as ready, so one that a change needs is not quiet. */
 static void choose_quiet(struct session *session, const struct member *members, size_t count)
 {
-    const bool seeks = seeks_voters(session, members, count);
+    const bool seeks = vote_could_move(session, members, count);
     struct member_view record;
     for (size_t i = 0; i < count; i++) {
         if (members[i].role != MEMBER_LEARNER)
             continue;
+        /* A member that stops is waiting for the commit of its demotion. */
         const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||
+                               members[i].wanted == MEMBER_STOPS ||
                                (lock_table_get_member(session->table, members[i].id, &record) &&
                                 lock_table_get_member(session->table, record.replaces, &record));
         session__decide_quiet(session, members[i].id, is_needed);
     }
+}
+
+static uint64_t next_check_ms(const struct session *session)
+{
+    const uint64_t now_ms = session->step->now_ms;
+    return now_ms < session->leader.members_known_ms ? session->leader.members_known_ms
+                                                     : now_ms + step_election_ms(session->step);
 }
 
 void session__members_tick(struct session *session)
@@ -356,14 +307,14 @@ void session__members_tick(struct session *session)
     const uint64_t now_ms = session->step->now_ms;
     if (session->leader.members_ms && now_ms >= session->leader.members_ms) {
         session->leader.members_ms = now_ms + STEP_MS;
-        /* What this leader has logged decides what comes next. */
+        /* The next change depends on the entries that this leader has logged, so they must be
+         * applied first. */
         if (replica_applied(session->replica) >= session->leader.members_index) {
             const size_t count = list_members(session, members);
             choose_quiet(session, members, count);
             if (!advance(session, members, count))
-                session->leader.members_ms = is_unsettled(session, members, count)
-                                                 ? now_ms + step_election_ms(session->step)
-                                                 : 0;
+                session->leader.members_ms =
+                    is_unsettled(session, members, count) ? next_check_ms(session) : 0;
         }
     }
     step_arm_timer(session->step, session->leader.members_ms);

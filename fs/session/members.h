@@ -8,10 +8,13 @@
 #include "fs/replica/replica.h"
 
 enum member_wanted {
-    MEMBER_UNKNOWN, /* it keeps its role: it has no record yet, or its claims are waited for */
+    MEMBER_UNKNOWN, /* it keeps its role for now, as while its claims drain */
     MEMBER_STAYS,
     MEMBER_LEAVES,
-    MEMBER_LEARNS, /* it is to get the log, but no vote, now or ever */
+    MEMBER_LEARNS, /* it is to get the log, but no vote */
+    /* A member in one of these two states gets no vote. If it has one, a spare takes it over. */
+    MEMBER_STOPS,
+    MEMBER_IS_AWAY,
 };
 
 enum member_role {
@@ -27,11 +30,13 @@ struct member {
     /* It answers the leader, and has caught up with the log. */
     bool ready;
     bool succeeds; /* it replaces a member, and gets a vote before other learners do */
+    bool leads;
+    uint64_t zone; /* equal for the members of one zone, and for those without one */
 };
 
 /* Finds the next change that brings the configuration closer to the members' records. Returns false
  * if there is none, or none that is safe now. If a majority of the voters was ready before the
- * change, a majority is ready after it. */
+ * change, a majority is ready after it. If it demotes the leader, another voter must lead first. */
 bool members_next_change(const struct member *members, size_t count,
                          struct raft_change *ret_change);
 

@@ -9,8 +9,8 @@ uint64_t session_log_reserve(const struct session *session)
     struct lock_table_counts counts;
     lock_table_get_counts(session->table, &counts);
     return LIMIT_LOG_RESERVE_BYTES +
-           (uint64_t)LIMIT_RELEASE_BYTES *
-               ((uint64_t)counts.claims + counts.waiters + counts.delays + session->acquires);
+           (uint64_t)LIMIT_RELEASE_BYTES * ((uint64_t)counts.claims + counts.waiters +
+                                            counts.delays + counts.runs + session->acquires);
 }
 
 bool session__has_room(const struct session *session, uint64_t bytes)
@@ -37,8 +37,8 @@ static bool snapshot_takes(const struct session *session, uint64_t growth)
     return session->step->snapshot_room >= replica_snapshot_bytes(session->replica) + growth;
 }
 
-/* A follower takes all entries of a message or none. Twice their data also covers the heads of
- * their records, and the room that the follower keeps free. */
+/* A follower accepts all entries of a message or none. Twice the size of their data also covers the
+ * headers of their records, and the room that the follower keeps free. */
 static bool log_takes_any_message(const struct session *session)
 {
     return session->step->log_room >= 2 * (uint64_t)RAFT_APPEND_BYTES_MAX;
@@ -73,8 +73,6 @@ bool session_is_full(const struct session *session)
 
 void session_note_room(struct session *session, const struct session_message *renewed)
 {
-    if (FS_MUTANT(REFUSES_DESPITE_ROOM) && !renewed->full)
-        return;
     session->full_leader = renewed->full ? renewed->from : 0;
     session->leader_refuses = renewed->refuses;
 }
@@ -87,7 +85,7 @@ bool session__refuses_all(const struct session *session)
            session->step->now_ms >= session->room_end_ms;
 }
 
-int session__check_room(struct session *session, size_t len, uint64_t growth, bool is_release)
+int session__request_room(struct session *session, size_t len, uint64_t growth, bool is_release)
 {
     uint64_t entries_free;
     uint64_t bytes_free;
@@ -104,12 +102,12 @@ int session__check_room(struct session *session, size_t len, uint64_t growth, bo
         (snapshot_full || !snapshot_takes(session, growth)))
         return -EAGAIN;
     bool full = log_full || snapshot_full;
-    if (!is_release && full != session->told_full) {
+    if (!is_release && full != session->reported_full) {
         struct node_action notice = {
             .type = NODE_ACTION_NOTICE,
             .notice = {.type = full ? NODE_NOTICE_LOG_FULL : NODE_NOTICE_LOG_ROOM}};
         step_emit(session->step, &notice);
-        session->told_full = full;
+        session->reported_full = full;
     }
     if (!is_release && growth > LIMIT_SNAPSHOT_GROWTH_BYTES)
         snapshot_full = !snapshot_takes(session, growth);

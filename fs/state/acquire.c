@@ -15,17 +15,16 @@ static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint6
            (waiter && waiter_at(table, waiter)->file != file);
 }
 
-/* Changing the mode of what is held takes nothing more. */
-static bool is_within_quota(struct applying *applying, const struct claim *request,
-                            uint32_t holding)
+/* A request that only changes the mode of a claim needs no further quota. */
+static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t holding)
 {
     const struct lock_table *table = applying->table;
     return (holding && !lock_table__new_edges(table, holding, request->start, request->end) &&
             lock_table__frees_a_claim(table, holding, request->start, request->end)) ||
-           lock_table__may_use(applying, POOL_CLAIMS, 1);
+           lock_table__admit(applying, POOL_CLAIMS, 1);
 }
 
-static bool can_grant(struct applying *applying, const struct claim *request, uint32_t file)
+static bool admit_grant(struct applying *applying, const struct claim *request, uint32_t file)
 {
     const struct lock_table *table = applying->table;
     uint32_t holding = request->kind == CLAIM_FCNTL
@@ -34,56 +33,57 @@ static bool can_grant(struct applying *applying, const struct claim *request, ui
     return (table->claims.used < table->limits.claims ||
             lock_table__frees_a_claim(table, holding, request->start, request->end)) &&
            lock_table__can_cut(table, holding, request->start, request->end, false) &&
-           is_within_quota(applying, request, holding);
+           admit_claim(applying, request, holding);
 }
 
-/* A waiter is granted its claim whatever its user has by then, so the share must have room for all
- * that the user waits for. */
-static bool can_wait(struct applying *applying)
+/* The grant of a waiter does not check the quota. So the user's share of claims must have room now
+ * for all of that user's waiters. */
+static bool admit_wait(struct applying *applying)
 {
     const struct lock_table *table = applying->table;
     const uint64_t waiting = lock_table_used_by(table, applying->command->account, POOL_WAITERS);
     return table->waiters.used < table->limits.waiters &&
            table->claims.used + table->waiters.used < table->claims.capacity &&
-           lock_table__can_wait_for_range(table) &&
-           lock_table__may_use(applying, POOL_WAITERS, 1) &&
-           lock_table__may_use(applying, POOL_CLAIMS, waiting + 1);
+           lock_table__can_wait_for_range(table) && lock_table__admit(applying, POOL_WAITERS, 1) &&
+           lock_table__admit(applying, POOL_CLAIMS, waiting + 1);
 }
 
-/* The file of a request, made if it is new. 0: there is no room for its name. */
-static uint32_t find_or_make_file(struct applying *applying, uint32_t lock, struct span name)
+/* Returns the file of a request, and makes it if it is new. Returns 0 if there is no room for its
+ * name. */
+static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint32_t file)
 {
-    uint32_t file = lock_table__file(applying->table, lock, name);
-    if (file || !lock_table__may_use(applying, POOL_NAMES, name.len))
+    const struct span name = applying->command->name;
+    if (file || !lock_table__admit(applying, POOL_NAMES, name.len))
         return file;
-    return lock_table__file_make(applying->table, lock, name, applying->command->account);
+    return lock_table__make_file(applying->table, lock, name, applying->command->account);
 }
 
-static struct claim request_of(const struct applying *applying)
+/* The request that the command describes. The caller adds the name of the process. */
+static struct claim request_of(const struct applying *applying, uint32_t lock)
 {
     const struct command *command = applying->command;
-    struct claim request = {
+    return (struct claim){
         .handle = command->handle,
         .seq = command->seq,
-        .owner = command->kind == CLAIM_FCNTL ? command->owner : 0,
+        .owner = command->claim.kind == CLAIM_FCNTL ? command->claim.owner : 0,
         .process_start = command->process.start,
-        .opener_start = command->opener.start,
+        .opener_start = command->claim.opener.start,
         .pid_namespace = command->pid_namespace,
         .stamp_ms = command->stamp_ms,
         .pid = command->process.pid,
-        .opener_pid = command->opener.pid,
+        .opener_pid = command->claim.opener.pid,
         .uid = command->uid,
         .account = command->account,
-        .ttl_ms = command->ttl_ms,
+        .ttl_ms = command->claim.ttl_ms,
+        .ttl_is_chosen =
+            command->claim.ttl_is_chosen && is_valid_ttl(applying->table, command->claim.ttl_ms),
         .session = (uint16_t)applying->session,
-        .kind = (uint8_t)command->kind,
-        .mode = (uint8_t)command->claim_mode,
-        .bypasses_queue = command->bypasses_queue,
-        .start = command->kind == CLAIM_FCNTL ? command->range_start : 0,
-        .end = command->kind == CLAIM_FCNTL ? command->range_end : UINT64_MAX,
+        .kind = (uint8_t)command->claim.kind,
+        .mode = (uint8_t)command->claim.mode,
+        .bypasses_queue = lock_table__may_bypass_queue(applying, lock),
+        .start = command->claim.kind == CLAIM_FCNTL ? command->claim.range_start : 0,
+        .end = command->claim.kind == CLAIM_FCNTL ? command->claim.range_end : UINT64_MAX,
     };
-    memcpy(request.comm, command->process.comm, sizeof request.comm);
-    return request;
 }
 
 static struct command_result result_of(const struct claim *claim)
@@ -100,7 +100,7 @@ static struct command_result find_held(struct applying *applying, uint32_t held,
     if (request->kind == CLAIM_FCNTL &&
         (!lock_table__can_cut(table, claim->holding, request->start, request->end, false) ||
          (lock_table__new_edges(table, claim->holding, request->start, request->end) &&
-          !lock_table__may_use(applying, POOL_CLAIMS, 1))))
+          !lock_table__admit(applying, POOL_CLAIMS, 1))))
         return (struct command_result){.error = -ENOLCK};
     lock_table__confirm_held(applying, held, request);
     struct command_result result = result_of(claim);
@@ -117,31 +117,30 @@ static bool is_before(const struct lock_table *table, const struct queue *queue,
            !lock_table__owns_within(table, queue, request, waiter->start, waiter->end);
 }
 
-/* FIFO order for a new request: whether no waiter comes before it, apart from those who wait for
- * its own claims. next_in_turn() in claims.c keeps the order among waiters. */
+/* FIFO order for a new request: whether no waiter comes before it, apart from waiters that wait for
+ * the request's own claims. next_in_turn() in grants.c keeps the order among waiters. */
 static bool is_in_turn(const struct lock_table *table, const struct queue *queue, uint32_t limit,
                        const struct claim *request, bool may_bypass, bool waits)
 {
     if (request->kind == CLAIM_CREATE)
-        return !may_bypass && !lock_table__is_waited_for(table, queue);
+        return !may_bypass && !lock_table__has_active_waiters(table, queue);
     if (request->bypasses_queue)
         return true;
     /* POSIX lets F_SETLK fail only for a lock that somebody holds. */
-    if (request->kind == CLAIM_FCNTL && !waits && !FS_MUTANT(ORDER_REFUSES_FREE))
+    if (request->kind == CLAIM_FCNTL && !waits)
         return true;
     if (!has_ranges(queue, limit, request))
-        return may_bypass || !lock_table__is_waited_for(table, queue);
+        return may_bypass || !lock_table__has_active_waiters(table, queue);
     for (uint32_t slot = queue->waiters.head; slot; slot = waiter_at(table, slot)->in_queue.next) {
         const struct claim *waiter = waiter_at(table, slot);
-        if ((!lock_table__is_passed_over(table, waiter) || FS_MUTANT(SUSPECT_BLOCKS)) &&
-            is_before(table, queue, waiter, request))
+        if (!lock_table__is_skipped(table, waiter) && is_before(table, queue, waiter, request))
             return false;
     }
     return true;
 }
 
-/* Queues a request, unless its owner would wait for itself. `in_cycle`: it closes a cycle, perhaps
- * only because waiters keep their order. */
+/* Queues a request, unless its owner would wait for itself. `in_cycle` means that the request
+ * closes a cycle, perhaps only because waiters keep their order. */
 static struct command_result wait_in_line(struct applying *applying, struct claim *request,
                                           uint32_t lock, const struct queue *queue, bool in_cycle)
 {
@@ -157,12 +156,12 @@ static struct command_result wait_in_line(struct applying *applying, struct clai
         return (struct command_result){.error = -EDEADLK};
     request->deadlock =
         in_cycle && lock_table__closes_cycle(table, queue, lock, request, CYCLE_BY_CLAIMS);
-    if (!can_wait(applying) ||
-        !(request->file = find_or_make_file(applying, lock, applying->command->name)))
+    if (!admit_wait(applying) || !(request->file = make_file_if_new(applying, lock, request->file)))
         return (struct command_result){.error = -ENOLCK};
+    request->label = lock_table__take_label(applying);
     uint32_t waiter = lock_table__enqueue(applying, request);
     if (in_cycle)
-        lock_table__end_turns(applying, waiter);
+        lock_table__bypass_cycle(applying, waiter);
     return (struct command_result){.queued = true};
 }
 
@@ -190,15 +189,16 @@ struct command_result lock_table__acquire(struct applying *applying)
         return (struct command_result){.error = unlockable};
     uint32_t file = lock_table__file(table, lock, command->name);
     uint32_t limit = lock_at(table, lock)->limit;
-    struct claim request = request_of(applying);
+    struct claim request = request_of(applying, lock);
+    memcpy(request.comm, command->process.comm, sizeof request.comm);
     if (is_elsewhere(table, applying->session, command->handle, file) ||
         (!has_bytes(limit) && !is_whole(request.start, request.end)))
         return (struct command_result){.error = -EINVAL};
 
     uint32_t older;
     uint32_t held;
-    /* Repeat this: ending the older claim may grant another thread that waits through this handle.
-     */
+    /* This is a loop because ending the older claim may grant a waiter of the same handle, which
+     * another thread has queued. */
     while (!(held = lock_table__held_already(table, &request, file)) &&
            request.kind == CLAIM_FLOCK &&
            (older = lock_table__flock_of(table, request.session, request.handle))) {
@@ -212,26 +212,29 @@ struct command_result lock_table__acquire(struct applying *applying)
     const struct queue *queue = lock_table__queue_for(table, lock, file, request.kind);
     request.file = file;
     struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
-    bool free = is_free(table, queue, lock, &request, check, command->wait);
-    /* If only the order of the queue stands against the request, and those before it wait for its
-     * owner, it is granted. */
-    bool in_cycle = !free && request.kind != CLAIM_CREATE && (command->wait || check.compatible) &&
+    bool free = is_free(table, queue, lock, &request, check, command->claim.wait);
+    /* A request that only the FIFO order blocks is granted if the waiters before it wait for its
+     * own actor. */
+    bool in_cycle = !free && request.kind != CLAIM_CREATE &&
+                    (command->claim.wait || check.compatible) &&
                     lock_table__closes_cycle(table, queue, lock, &request, CYCLE_BY_TURNS);
     free = free || (in_cycle && check.compatible && !is_delayed(table, lock, queue));
     request.may_bypass_queue = check.may_bypass_queue || request.bypasses_queue;
-    if (!free && command->wait && request.kind != CLAIM_CREATE)
+    if (!free && command->claim.wait && request.kind != CLAIM_CREATE)
         return wait_in_line(applying, &request, lock, queue, in_cycle);
     if (!free)
         return (struct command_result){.error =
                                            request.kind == CLAIM_CREATE ? -EEXIST : -EWOULDBLOCK};
-    if (!can_grant(applying, &request, file) ||
-        !(request.file = find_or_make_file(applying, lock, command->name)))
+    if (!admit_grant(applying, &request, file) ||
+        !(request.file = make_file_if_new(applying, lock, file)))
         return (struct command_result){.error = -ENOLCK};
 
+    request.label = lock_table__take_label(applying);
     struct granted granted = lock_table__grant(applying, &request);
     if (request.kind == CLAIM_CREATE) {
         struct file *made = file_at(table, request.file);
-        made->permissions = (struct permissions){command->mode & 07777, command->uid, command->gid};
+        made->permissions =
+            (struct permissions){command->claim.file_mode & 07777, command->uid, command->gid};
         made->stamp_ms = command->stamp_ms;
     }
     struct command_result result = result_of(claim_at(table, granted.slot));

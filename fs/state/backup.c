@@ -6,16 +6,24 @@
 
 #include "lock_table_internal.h"
 
-enum part {
+enum backup_part {
     PART_VERSION,
     PART_TIME,
     PART_SETTINGS,
     PART_LOCKS,
+    PART_MANUALS,
+    PART_JOBS,
     PART_END,
     PART_NOTHING,
 };
 
-enum { VERSION = 1, LOCK_FIELDS = 8, FILE_FIELDS = 6, FIELDS_MAX = LOCK_FIELDS + 1 };
+enum {
+    VERSION = 1,
+    LOCK_FIELDS = 8,
+    FILE_FIELDS = 6,
+    MANUAL_FIELDS = 10,
+    FIELDS_MAX = MANUAL_FIELDS + 1
+};
 
 static const char *const type_names[] = {
     [FILE_PLAIN] = "plain", [FILE_SYMLINK] = "symlink", [FILE_DIRECTORY] = "directory"};
@@ -33,12 +41,6 @@ static void add_hexadecimal(struct text *line, uint64_t number)
 {
     for (int shift = 60; shift >= 0; shift -= 4)
         text_add(line, (struct span){&"0123456789abcdef"[number >> shift & 15], 1});
-}
-
-static void add_number(struct text *line, uint64_t number)
-{
-    text_string(line, " ");
-    text_number(line, number);
 }
 
 static void add_path(const struct lock_table *table, const struct lock_view *lock,
@@ -59,13 +61,13 @@ static void add_lock(const struct lock_table *table, uint64_t id, struct text *l
     add_path(table, &lock, line);
     text_string(line, " ");
     add_octal(line, lock.mode);
-    add_number(line, lock.uid);
-    add_number(line, lock.gid);
-    add_number(line, lock.limit);
-    add_number(line, lock.ttl_ms);
+    text_next_number(line, lock.uid);
+    text_next_number(line, lock.gid);
+    text_next_number(line, lock.limit);
+    text_next_number(line, lock.ttl_ms);
     text_string(line, " ");
     text_string(line, lock_table_release_name(lock.release));
-    add_number(line, lock.delay_ms);
+    text_next_number(line, lock.delay_ms);
 }
 
 static void add_file_path(const struct lock_table *table, const char *word, uint32_t dentry,
@@ -83,16 +85,16 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
     text_field(line, (struct span){buffer, path.len});
 }
 
-/* Names that are made meanwhile are left out, or a user who goes on making them could keep a backup
- * from ending. */
+/* Names that are made during the backup are left out. Otherwise a user who keeps making names could
+ * keep it from ending. */
 static bool is_older(const struct lock_table *table, const struct backup_cursor *cursor,
                      uint32_t dentry)
 {
     return dentry && dentry_at(table, dentry)->id < cursor->next_id;
 }
 
-/* The name of an inode, from `slot` on, that a backup has. Lockfiles and what is in them are left
- * out, since no machine of the old cluster would ever remove them. */
+/* The first name of an inode, starting at `slot`, that belongs in a backup. Lockfiles and what is
+ * in them are left out, since no machine of the old cluster would ever remove them. */
 static uint32_t saved_name_from(const struct lock_table *table, uint32_t slot)
 {
     for (; slot; slot = dentry_at(table, slot)->in_inode.next) {
@@ -145,12 +147,48 @@ static bool add_next_file(const struct lock_table *table, struct backup_cursor *
         text_string(line, type_names[inode->type]);
         text_string(line, " ");
         add_octal(line, inode->mode);
-        add_number(line, inode->uid);
-        add_number(line, inode->gid);
-        add_number(line, inode->mtime_ns > 0 ? (uint64_t)inode->mtime_ns : 0);
+        text_next_number(line, inode->uid);
+        text_next_number(line, inode->gid);
+        text_next_number(line, inode->mtime_ns > 0 ? (uint64_t)inode->mtime_ns : 0);
         return true;
     }
     return false;
+}
+
+static void add_text(struct text *line, const char *string)
+{
+    text_string(line, " ");
+    text_field(line, (struct span){string, strlen(string)});
+}
+
+/* Claims that are granted meanwhile are left out, so all in a backup were held at one moment. */
+static bool add_next_manual(const struct lock_table *table, struct backup_cursor *cursor,
+                            struct text *line)
+{
+    uint32_t slot = table->manual_claims.head;
+    struct claim_view claim;
+    struct lock_view lock;
+    char name[LIMIT_PATH_BYTES];
+    while (slot && claim_at(table, slot)->order <= cursor->manual)
+        slot = claim_at(table, slot)->in_session.next;
+    if (!slot || claim_at(table, slot)->order > cursor->token)
+        return false;
+    lock_table__view_claim(table, claim_at(table, slot), false, &claim);
+    lock_table_get_lock(table, claim.lock, &lock);
+    cursor->manual = claim.token;
+    text_string(line, "manual ");
+    add_path(table, &lock, line);
+    text_string(line, " ");
+    text_field(line, lock_table_shown_name(table, (struct span){claim.name, claim.name_len}, name));
+    text_next_number(line, claim.token);
+    text_next_number(line, claim.uid);
+    text_next_number(line, claim.stamp_ms > 0 ? (uint64_t)claim.stamp_ms : 0);
+    text_next_number(line, claim.manual->left_ms);
+    text_next_number(line, claim.manual->by_learner);
+    add_text(line, claim.manual->node);
+    add_text(line, claim.manual->holder);
+    add_text(line, claim.manual->reason);
+    return true;
 }
 
 static void add_settings(const struct lock_table *table, struct text *line)
@@ -158,11 +196,13 @@ static void add_settings(const struct lock_table *table, struct text *line)
     struct settings_view settings;
     lock_table_get_settings(table, &settings);
     text_string(line, "settings");
-    add_number(line, settings.ttl_ms);
-    add_number(line, settings.election_ms);
-    add_number(line, settings.heartbeat_ms);
-    add_number(line, settings.max_drift_permille);
-    add_number(line, settings.default_directory_created);
+    text_next_number(line, settings.ttl_ms);
+    text_next_number(line, settings.election_ms);
+    text_next_number(line, settings.heartbeat_ms);
+    text_next_number(line, settings.max_drift_permille);
+    text_next_number(line, settings.default_directory_created);
+    if (settings.away_ms)
+        text_next_number(line, settings.away_ms);
 }
 
 bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, int64_t wall_ms,
@@ -170,15 +210,15 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
 {
     const size_t start = line->len;
     uint64_t lock;
-    switch ((enum part)cursor->part) {
+    switch ((enum backup_part)cursor->part) {
     case PART_VERSION:
         text_string(line, "lockfs-backup");
-        add_number(line, VERSION);
+        text_next_number(line, VERSION);
         cursor->part = PART_TIME;
         break;
     case PART_TIME:
         text_string(line, "time");
-        add_number(line, (uint64_t)wall_ms);
+        text_next_number(line, (uint64_t)wall_ms);
         cursor->part = PART_SETTINGS;
         break;
     case PART_SETTINGS:
@@ -193,9 +233,20 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
         }
         if (add_rest_of_file(table, cursor, line) || add_next_file(table, cursor, line))
             break;
+        cursor->token = table->token;
+        cursor->part = PART_MANUALS;
+        /* fall through */
+    case PART_MANUALS:
+        if (add_next_manual(table, cursor, line))
+            break;
+        cursor->part = PART_JOBS;
+        /* fall through */
+    case PART_JOBS:
+        if (lock_table__back_up_jobs(table, cursor, line))
+            break;
         /* Last, so that it counts all grants that came before. */
         text_string(line, "token");
-        add_number(line, table->token);
+        text_next_number(line, table->token);
         cursor->part = PART_END;
         break;
     case PART_END:
@@ -275,8 +326,8 @@ static size_t read_field(struct span *field, char end, char *buffer, size_t size
     return len;
 }
 
-/* The lock at a path. It is made where there is none, and so is each lock that it is in: their own
- * lines may follow. 0: there can be no such lock. */
+/* Returns the lock at a path. It and its parents are made if they are missing, since their own
+ * lines may come later. Returns 0 if there can be no such lock. */
 static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t time_ms)
 {
     uint32_t lock = lock_table__lock(table, LOCK_TABLE_ROOT);
@@ -290,13 +341,13 @@ static uint32_t find_or_make(struct lock_table *table, struct span path, int64_t
         path.len--;
         const struct command command = {.type = COMMAND_MKDIR,
                                         .name = {name, read_field(&path, '/', name, sizeof name)},
-                                        .mode = 0755,
+                                        .mkdir.mode = 0755,
                                         .stamp_ms = time_ms};
         struct applying applying = {.table = table, .command = &command};
         if (!command.name.len)
             return 0;
         /* A directory for lockfiles could have locks in it, and then stays a lock. */
-        const uint32_t top = lock_table__ordinary(table, lock_at(table, lock)->id);
+        const uint32_t top = lock_table__inode(table, lock_at(table, lock)->id);
         if (top && lock_at(table, lock)->parent && !inode_at(table, top)->dentries.head) {
             lock_table__end_inode(table, top);
             lock_at(table, lock)->release = RELEASE_CLOSE;
@@ -362,42 +413,42 @@ static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct
 static struct command_result make_name(struct lock_table *table, const struct command *command)
 {
     struct applying applying = {.table = table, .command = command};
-    struct inode *directory = inode_at(table, lock_table__ordinary(table, command->inode));
+    struct inode *directory = inode_at(table, lock_table__inode(table, command->inode));
     const int64_t mtime_ns = directory->mtime_ns;
-    struct command_result result = {.lock =
+    struct command_result result = {.inode =
                                         lock_table_look_up(table, command->inode, command->name)};
-    if (!result.lock)
+    if (!result.inode)
         result = lock_table__change_file(&applying);
     directory->mtime_ns = mtime_ns;
     return result;
 }
 
 /* Applies FILE_CREATE or FILE_LINK at a path, and makes the directories on the way: their own lines
- * may follow. `ret_inode` is 0 if the path does not fit to earlier lines, because things have
- * changed between them. False if it is no path, or there is no room. */
+ * may follow. `ret_inode` is 0 if the path contradicts earlier lines, because things have changed
+ * between them. False if it is no path, or there is no room. */
 static bool make_path(struct lock_table *table, struct span path, struct command last,
                       uint64_t *ret_inode)
 {
     struct command on_the_way = {.type = COMMAND_FILE_CREATE,
-                                 .file_type = FILE_DIRECTORY,
-                                 .mode = 0755,
+                                 .file.type = FILE_DIRECTORY,
+                                 .file.mode = 0755,
                                  .stamp_ms = last.stamp_ms};
-    struct command_result at = {.lock = LOCK_TABLE_ROOT};
+    struct command_result at = {.inode = LOCK_TABLE_ROOT};
     char name[LIMIT_NAME_BYTES] = "";
-    while (path.len && at.lock) {
+    while (path.len && at.inode) {
         const bool has_slash = *path.data++ == '/';
         path.len--;
         last.name = on_the_way.name =
             (struct span){name, read_field(&path, '/', name, sizeof name)};
-        last.inode = on_the_way.inode = at.lock;
+        last.inode = on_the_way.inode = at.inode;
         if (!has_slash || !last.name.len)
             return false;
-        if (lock_table__ordinary(table, at.lock) && !lock_table_find(table, at.lock, last.name))
+        if (lock_table__inode(table, at.inode) && !lock_table_find(table, at.inode, last.name))
             at = make_name(table, path.len ? &on_the_way : &last);
         else
-            at.lock = path.len ? lock_table_find(table, at.lock, last.name) : 0;
+            at.inode = path.len ? lock_table_find(table, at.inode, last.name) : 0;
     }
-    *ret_inode = at.lock;
+    *ret_inode = at.inode;
     return at.error != -ENOSPC;
 }
 
@@ -407,22 +458,23 @@ static bool restore_file(struct lock_table *table, struct backup_restoring *rest
     static const uint64_t maxima[] = {UINT32_MAX, UINT32_MAX, INT64_MAX};
     struct command command = {.type = COMMAND_FILE_CREATE, .stamp_ms = restoring->time_ms};
     uint64_t numbers[3];
-    while (command.file_type < FILE_DIRECTORY &&
-           !text_equals(fields[1], type_names[command.file_type]))
-        command.file_type++;
-    if (!text_equals(fields[1], type_names[command.file_type]) ||
-        !read_octal(fields[2], &command.mode) || !read_numbers(&fields[3], 3, maxima, numbers) ||
+    while (command.file.type < FILE_DIRECTORY &&
+           !text_equals(fields[1], type_names[command.file.type]))
+        command.file.type++;
+    if (!text_equals(fields[1], type_names[command.file.type]) ||
+        !read_octal(fields[2], &command.file.mode) ||
+        !read_numbers(&fields[3], 3, maxima, numbers) ||
         !make_path(table, fields[0], command, &restoring->inode))
         return false;
-    const uint32_t slot = lock_table__ordinary(table, restoring->inode);
+    const uint32_t slot = lock_table__inode(table, restoring->inode);
     struct inode *inode = inode_at(table, slot);
-    if (!slot || inode->type != command.file_type) {
+    if (!slot || inode->type != command.file.type) {
         restoring->inode = 0;
         return true;
     }
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
-    inode->mode = command.mode;
+    inode->mode = command.file.mode;
     inode->account = inode->uid = (uint32_t)numbers[0];
     inode->gid = (uint32_t)numbers[1];
     inode->mtime_ns = (int64_t)numbers[2];
@@ -434,7 +486,7 @@ static bool restore_data(struct lock_table *table, uint64_t id, struct span fiel
 {
     char buffer[LIMIT_CONTENT_BYTES] = "";
     const struct span data = {buffer, read_field(&field, ' ', buffer, sizeof buffer)};
-    const uint32_t slot = lock_table__ordinary(table, id);
+    const uint32_t slot = lock_table__inode(table, id);
     if (!slot || !data.len)
         return data.len != 0;
     struct inode *inode = inode_at(table, slot);
@@ -452,22 +504,117 @@ static bool restore_data(struct lock_table *table, uint64_t id, struct span fiel
 static bool restore_link(struct lock_table *table, const struct backup_restoring *restoring,
                          struct span path)
 {
-    const struct command link = {
-        .type = COMMAND_FILE_LINK, .target = restoring->inode, .stamp_ms = restoring->time_ms};
+    const struct command link = {.type = COMMAND_FILE_LINK,
+                                 .file.linked_inode = restoring->inode,
+                                 .stamp_ms = restoring->time_ms};
     uint64_t inode;
     return make_path(table, path, link, &inode);
 }
 
-static bool restore_settings(struct lock_table *table, const struct span *fields)
+/* Reads a whole field. False if it is not valid, or longer than `size`. */
+static bool read_text(struct span field, char *buffer, size_t size, struct span *ret_text)
 {
-    static const uint64_t maxima[] = {LIMIT_TTL_MS, UINT32_MAX, UINT32_MAX, UINT32_MAX, 1};
+    const bool is_empty = !field.len;
+    *ret_text = (struct span){buffer, read_field(&field, ' ', buffer, size)};
+    return is_empty || ret_text->len;
+}
+
+/* The file for a claim on `name` of a lock. An ordinary file is made if it is newer than the `file`
+ * lines. 0: there can be no such claim. */
+static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct span name,
+                              const struct claim *claim)
+{
+    char buffer[INODE_LOCK_NAME_BYTES];
+    if (lock_table__child(table, lock, name))
+        return 0;
+    if (lock_at(table, lock)->release == RELEASE_NEVER) {
+        const struct command create = {.type = COMMAND_FILE_CREATE,
+                                       .inode = LOCK_TABLE_ROOT,
+                                       .name = name,
+                                       .file.mode = 0644,
+                                       .uid = claim->uid,
+                                       .stamp_ms = claim->stamp_ms};
+        const uint64_t id = lock_at(table, lock)->parent ? 0 : make_name(table, &create).lock;
+        if (!id)
+            return 0;
+        name = inode_lock_name(id, buffer);
+    }
+    const uint32_t file = lock_table__file(table, lock, name);
+    if (file)
+        return has_bytes(lock_at(table, lock)->limit) ? 0 : file;
+    return lock_table__make_file(table, lock, name, claim->account);
+}
+
+static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct span name,
+                             struct claim claim, struct manual *manual)
+{
+    if (!lock || table->manuals.used == table->manuals.capacity ||
+        !(claim.file = file_to_claim(table, lock, name, &claim)))
+        return false;
+    const uint32_t slot = lock_table__put_claim(table, &claim, 0);
+    lock_table__add_piece(table, slot,
+                          &(struct piece){.range = {.end = UINT64_MAX, .exclusive = true}});
+    lock_at(table, lock)->last_token = table->token = claim.order;
+    manual->id = table->next_id++;
+    return lock_table__put_manual(table, slot, manual);
+}
+
+/* Returns false if the line is damaged. A line that contradicts earlier ones is left out. */
+static bool restore_manual(struct lock_table *table, struct backup_restoring *restoring,
+                           const struct span *fields)
+{
+    static const uint64_t maxima[] = {LIMIT_TOKEN_FLOOR, UINT32_MAX, INT64_MAX, LIMIT_MANUAL_MS, 1};
     uint64_t numbers[5];
-    if (!read_numbers(fields, 5, maxima, numbers))
+    char buffers[4][LIMIT_NAME_BYTES];
+    struct span name;
+    struct span node;
+    struct span holder;
+    struct span reason;
+    static_assert((int)LIMIT_REASON_BYTES <= (int)LIMIT_NAME_BYTES, "each text fits");
+    if (!read_text(fields[1], buffers[0], LIMIT_NAME_BYTES, &name) || !name.len ||
+        memchr(name.data, '/', name.len) || !read_numbers(&fields[2], 5, maxima, numbers) ||
+        numbers[0] <= table->token ||
+        !read_text(fields[7], buffers[1], LIMIT_MEMBER_NAME_BYTES, &node) ||
+        !read_text(fields[8], buffers[2], LIMIT_HOLDER_BYTES, &holder) ||
+        !read_text(fields[9], buffers[3], LIMIT_REASON_BYTES, &reason) || !node.len ||
+        !holder.len || !text_is_plain(holder) || !text_is_plain(reason))
+        return false;
+    const struct claim claim = {.order = numbers[0],
+                                .handle = numbers[0],
+                                .uid = (uint32_t)numbers[1],
+                                .account = (uint32_t)numbers[1],
+                                .stamp_ms = (int64_t)numbers[2],
+                                .end = UINT64_MAX,
+                                .kind = CLAIM_FLOCK,
+                                .mode = CLAIM_EXCLUSIVE};
+    struct manual manual = {.view = {.left_ms = numbers[3],
+                                     .counted_ms = restoring->time_ms,
+                                     .by_learner = numbers[4]}};
+    lock_table__set_manual_texts(&manual.view, node, holder, reason);
+    const uint32_t lock = find_or_make(table, fields[0], restoring->time_ms);
+    restoring->left_out += !put_manual_claim(table, lock, name, claim, &manual);
+    return true;
+}
+
+static bool restore_token(struct lock_table *table, struct span field)
+{
+    const uint64_t highest = table->token;
+    return text_parse_number(field, &table->token) && table->token >= highest &&
+           table->token <= LIMIT_TOKEN_FLOOR;
+}
+
+static bool restore_settings(struct lock_table *table, const struct span *fields, size_t count)
+{
+    static const uint64_t maxima[] = {LIMIT_TTL_MS, UINT32_MAX, UINT32_MAX,
+                                      UINT32_MAX,   1,          LIMIT_AWAY_MS};
+    uint64_t numbers[6] = {0};
+    if (!read_numbers(fields, count, maxima, numbers))
         return false;
     table->settings = (struct settings_view){.ttl_ms = (uint32_t)numbers[0],
                                              .election_ms = (uint32_t)numbers[1],
                                              .heartbeat_ms = (uint32_t)numbers[2],
                                              .max_drift_permille = (uint32_t)numbers[3],
+                                             .away_ms = (uint32_t)numbers[5],
                                              .default_directory_created = numbers[4]};
     return true;
 }
@@ -481,7 +628,8 @@ static bool is_checksum(struct span field, uint64_t sum)
 }
 
 /* The table may have changed between two lines, so that they contradict each other or do not all
- * fit. That must not cost the whole backup, and the checksum tells it from damage. */
+ * fit. Such a line is left out instead of failing the whole restore. Real damage is detected by the
+ * checksum. */
 static bool count_line(struct backup_restoring *restoring, bool is_restored)
 {
     if (!is_restored) {
@@ -495,16 +643,19 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
 {
     static const uint64_t version = VERSION;
     static const uint64_t time_max = INT64_MAX;
-    static const uint64_t token_max = LIMIT_TOKEN_FLOOR;
     struct backup_cursor *cursor = &restoring->cursor;
     struct span fields[FIELDS_MAX];
     uint64_t number;
     const size_t count = split(line, fields);
-    const enum part part = cursor->part;
-    if (!count)
-        return false;
+    const enum backup_part part = cursor->part;
     const uint64_t sum = cursor->sum;
     cursor->sum = hash_bytes(cursor->sum, line.data, line.len);
+    if (part >= PART_LOCKS && part <= PART_JOBS && lock_table__is_about_jobs(line)) {
+        cursor->part = PART_JOBS;
+        return lock_table__restore_jobs(table, restoring, line);
+    }
+    if (!count)
+        return false;
     if (part == PART_LOCKS && count == LOCK_FIELDS + 1 && text_equals(fields[0], "lock"))
         return count_line(restoring, restore_lock(table, restoring->time_ms, &fields[1]));
     if (part == PART_LOCKS && count == FILE_FIELDS + 1 && text_equals(fields[0], "file"))
@@ -513,6 +664,10 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
         return count_line(restoring, restore_data(table, restoring->inode, fields[1]));
     if (part == PART_LOCKS && count == 2 && text_equals(fields[0], "link"))
         return count_line(restoring, restore_link(table, restoring, fields[1]));
+    if ((part == PART_LOCKS || part == PART_MANUALS) && text_equals(fields[0], "manual")) {
+        cursor->part = PART_MANUALS;
+        return count == MANUAL_FIELDS + 1 && restore_manual(table, restoring, &fields[1]);
+    }
     cursor->part++;
     switch (part) {
     case PART_VERSION:
@@ -525,11 +680,13 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
         restoring->time_ms = (int64_t)number;
         return true;
     case PART_SETTINGS:
-        return count == 6 && text_equals(fields[0], "settings") &&
-               restore_settings(table, &fields[1]);
+        return (count == 6 || count == 7) && text_equals(fields[0], "settings") &&
+               restore_settings(table, &fields[1], count - 1);
     case PART_LOCKS:
-        return count == 2 && text_equals(fields[0], "token") &&
-               read_numbers(&fields[1], 1, &token_max, &table->token);
+    case PART_JOBS:
+    case PART_MANUALS:
+        cursor->part = PART_END;
+        return count == 2 && text_equals(fields[0], "token") && restore_token(table, fields[1]);
     case PART_END:
         restoring->is_whole =
             count == 2 && text_equals(fields[0], "end") && is_checksum(fields[1], sum);
@@ -547,9 +704,10 @@ int64_t backup_earliest_ms(const struct lock_table *table)
     return (int64_t)((table->token + LIMIT_TOKEN_GAP + 999) / 1000);
 }
 
-/* No cluster grants a claim each microsecond. So tokens that begin at the clock stay behind it, and
- * any later cluster begins above them, from whichever backup. Without the clock, the age of the
- * backup covers at least what an earlier cluster from the same backup has granted. */
+/* No cluster grants a claim every microsecond. So tokens that start at the clock, in microseconds,
+ * never overtake it, and a cluster that is restored later starts above them, whichever backup it
+ * uses. If the clock is ignored, the age of the backup covers at least the tokens that an earlier
+ * restore of the same backup has granted. */
 static uint64_t token_floor(uint64_t token, int64_t backup_ms, int64_t wall_ms, bool ignores_clock)
 {
     const uint64_t age_us = wall_ms > backup_ms ? (uint64_t)(wall_ms - backup_ms) * 1000 : 0;
@@ -561,9 +719,8 @@ static uint64_t token_floor(uint64_t token, int64_t backup_ms, int64_t wall_ms, 
 void backup_begin_cluster(struct lock_table *table, const struct backup_restoring *restoring,
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms)
 {
-    if (!FS_MUTANT(RESTORE_WITHOUT_FLOOR))
-        table->token = token_floor(table->token, restoring->time_ms, wall_ms, ignores_clock);
-    if (!FS_MUTANT(RESTORE_GRANTS_AT_ONCE))
-        table->quarantine_ms = ttl_max_ms;
+    table->token = token_floor(table->token, restoring->time_ms, wall_ms, ignores_clock);
+    table->quarantine_ms = ttl_max_ms;
     table->settings.ttl_ms = 0;
+    history__record_restore(table, restoring->time_ms, wall_ms);
 }

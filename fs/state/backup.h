@@ -1,17 +1,19 @@
 /*
  * A backup: what a new cluster needs of an old one, as lines of text. It has the settings of the
- * cluster, its locks with theirs, and the counter of tokens (rule C14). It has no claims.
+ * cluster, the locks and their settings, and the counter of tokens (rule C14). Of the claims, it
+ * has only the manual ones. It has no history.
  *
  *     lockfs-backup 1                                  the version of this format
  *     time 1766484000000                               when it was made, in ms since 1970
- *     settings 10000 500 100 50 1                      as struct settings_view
+ *     settings 10000 500 100 50 1 60000                as struct settings_view; the last one is
+ *                                                      `away`, and is missing if it was never set
  *     lock /backup 755 0 0 1 0 close 0                 path, mode, uid, gid, limit, ttl_ms,
  *                                                      release, delay_ms; in no particular order
  *     token 4711                                       the highest that was granted
  *     end 8c73e7a9a2a1b0cd                             a checksum of all that is above
  *
- * Locks may be made and removed between two lines. One that was removed meanwhile may be in the
- * backup, and a lock in it may come before the lock that it is in.
+ * Locks may be made and removed between two lines. So the backup may have a lock that was removed
+ * meanwhile, and a lock may come before its parent.
  *
  * What is in file directories follows the locks:
  *
@@ -19,8 +21,21 @@
  *     data 42\012                                      up to 4 KiB more of its content
  *     link /files/lock                                 a further name of it
  *
- * As in any copy of a disk that is in use, files that change meanwhile may not fit together,
- * and those that are made or renamed meanwhile may be missing.
+ * Manual claims follow these, in the order of their tokens:
+ *
+ *     manual /db web1.77 7 0 1766484000000 0 0 web1 ops freeze
+ *         lock, file, token, uid, time of the grant, ms that are left (0: it has no time),
+ *         whether it is a learner's, node, holder, reason
+ *
+ * As in any copy of a disk that is in use, files that change meanwhile may be inconsistent, and
+ * those that are made or renamed meanwhile may be missing.
+ *
+ * Jobs come last, with the members of jobs.h that saved_jobs.c lists:
+ *
+ *     job /nightly.lock 1 0 0 ... :day :UTC ...        path, whether its lock exists, numbers,
+ *                                                      texts, and the numbers of each tally
+ *     run 7 0 ... :web1 :nightly.sh :                  a run of that job: numbers, texts
+ *     dropped 1766448000                               when the periods of dropped jobs had ended
  */
 #ifndef FS_STATE_BACKUP_H
 #define FS_STATE_BACKUP_H
@@ -37,6 +52,10 @@ struct backup_cursor {
     uint32_t offset;  /* in the content of that file */
     uint64_t sum;     /* of the lines so far */
     uint64_t next_id; /* of the table at the last `lock` line */
+    uint64_t job;     /* the ids of the last `job` line, and of the last `run` line behind it */
+    uint64_t run;
+    uint64_t manual; /* the token of the last `manual` line */
+    uint64_t token;  /* of the table before the first one */
 };
 
 /* Adds the next line of a backup. False after the last one. */
@@ -48,15 +67,22 @@ struct backup_restoring {
     struct backup_cursor cursor;
     int64_t time_ms;   /* when it was made */
     uint64_t inode;    /* of the last `file` line; 0: it was left out */
-    uint64_t left_out; /* lines that do not fit to the earlier ones */
+    uint64_t left_out; /* lines that contradict earlier ones */
     bool is_whole;     /* the last line was read */
 };
 
-/* Takes the next line, with its newline, into a table that is as lock_table_init() made it. False
- * if it does not belong there; the table cannot be used then. */
+/* Restores the next line, with its newline, into a table that began empty. Returns false if the
+ * line is not valid at this point; the table cannot be used then. */
 bool backup_restore(struct lock_table *table, struct backup_restoring *restoring, struct span line);
 
-/* The time, in ms since 1970, from which on the clock is far enough above the tokens of a table. A
+/* saved_jobs.c: saves and restores the lines about jobs. */
+bool lock_table__back_up_jobs(const struct lock_table *table, struct backup_cursor *cursor,
+                              struct text *line);
+bool lock_table__is_about_jobs(struct span line);
+bool lock_table__restore_jobs(struct lock_table *table, struct backup_restoring *restoring,
+                              struct span line);
+
+/* The time, in ms since 1970, from which the clock is far enough above the tokens of a table. A
  * cluster that begins earlier must ignore the clock, and its tokens are ahead of it. */
 int64_t backup_earliest_ms(const struct lock_table *table);
 

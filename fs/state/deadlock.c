@@ -4,27 +4,28 @@
  *
  * Actors. An actor is whoever can give a claim up. For fcntl that is the claim's owner, which is
  * the process in POSIX, whichever of its threads waits. For flock and claims by creating it is the
- * process that asked; a handle belongs to one file and could never close a cycle, so it is the
+ * requesting process; a handle belongs to one file and could never close a cycle, so it is the
  * actor only if the process is unknown. A process and its fcntl owner are two actors, so a cycle
  * that needs both is not found. Nor does the table know that a parent waits for its child: the
  * child's node lets it bypass the queue, see pending/queues.c.
  *
- * Stuck. The claims of the request's actor are stuck. From there it follows that these are stuck as
- * well:
+ * Stuck. The claims of the request's actor are stuck. So are the following:
  *  - a waiter that conflicts with a stuck claim; where the limit is above 1, a waiter that would
  *    not fit beside the stuck claims alone, even if all others ended (one that has a claim of its
  *    own there counts as not stuck);
  *  - with CYCLE_BY_TURNS only: a waiter behind a stuck one, unless it has a claim of its own there;
  *  - every claim of an actor with a stuck waiter.
  *
- * A waiter that others could let in is not stuck, so no cycle is reported where there is none. The
- * request closes a cycle if it would be stuck itself.
+ * A waiter that could be granted after a release by an actor that is not stuck is not stuck either,
+ * so no cycle is reported where there is none. The request closes a cycle if it would be stuck
+ * itself.
  *
- * A cycle that exists only because waiters keep their order is no deadlock, since nobody needs to
- * wait for the turn of somebody who waits for him. When a request closes such a cycle, it and all
- * stuck waiters whose actors hold something *bypass* the queue from then on: they are granted as
- * soon as nobody holds what they ask for. After that only cycles of claims remain, because every
- * cycle with an order in it has a waiter whose actor is waited for, and who waits for its turn.
+ * A cycle that exists only because waiters keep their order is no deadlock. For example, A holds X;
+ * C holds Y shared and waits for X; B waits for Y exclusively. If A now asks for Y shared, it must
+ * not queue behind B. When a request closes such a cycle, it and all stuck waiters whose actors
+ * hold something *bypass* the queue from then on: they are granted as soon as nobody holds what
+ * they ask for. After that only cycles of claims remain, because each cycle that depends on the
+ * order has a waiter that holds something and waits only for its turn.
  *
  * With CYCLE_BY_FCNTL an actor by flock is never stuck, since somebody who has inherited the
  * descriptor may still unlock it. Only a cycle of this kind is certain, and leads to EDEADLK. All
@@ -52,33 +53,34 @@
  */
 #include "lock_table_internal.h"
 
-/* The steps for a stuck waiter, compared with one for a claim. */
+/* A stuck waiter costs this many steps; a claim costs one. */
 enum { WAITER_STEPS = 4 };
 
-struct search {
+struct deadlock_search {
     struct lock_table *table;
     enum cycle cycle;
     uint64_t number;
     uint32_t stuck_first; /* waiters that are stuck, in the order in which they were found */
     uint32_t stuck_last;
     bool assumes;
-    bool doubts;      /* there is somebody to be assumed stuck */
-    uint32_t assumed; /* the last one that was */
-    uint64_t first;   /* number of the search of these that was the first */
-    uint64_t steps;   /* taken so far */
+    bool has_candidates; /* some waiter of a semaphore could be assumed to be stuck */
+    uint32_t assumed;    /* the last waiter that was assumed to be stuck */
+    uint64_t first;      /* the number of this search's first pass */
+    uint64_t steps;      /* taken so far */
     uint64_t steps_max;
 };
 
-/* Counts steps. True if there are too many; the search then ends without a result. */
-static bool is_too_long(struct search *search, uint64_t steps)
+static bool is_within_budget(const struct deadlock_search *search)
 {
-    search->steps += steps;
-    return search->steps > search->steps_max;
+    return search->steps <= search->steps_max;
 }
 
-static uint32_t limit_of(const struct lock_table *table, const struct claim *claim)
+/* Counts steps. Returns false if there have been too many; the search then ends without a
+ * result. */
+static bool spend_steps(struct deadlock_search *search, uint64_t steps)
 {
-    return lock_at(table, file_at(table, claim->file)->lock)->limit;
+    search->steps += steps;
+    return is_within_budget(search);
 }
 
 static bool is_compatible(const struct claim *a, uint8_t mode)
@@ -86,7 +88,7 @@ static bool is_compatible(const struct claim *a, uint8_t mode)
     return a->mode == CLAIM_SHARED && mode == CLAIM_SHARED;
 }
 
-static void add_waiter(struct search *search, uint32_t slot)
+static void add_waiter(struct deadlock_search *search, uint32_t slot)
 {
     struct claim *waiter = waiter_at(search->table, slot);
     if (waiter->search == search->number)
@@ -101,8 +103,8 @@ static void add_waiter(struct search *search, uint32_t slot)
 }
 
 /* Whether a claim has bytes that conflict with a request. */
-static bool meets(const struct lock_table *table, const struct claim *claim,
-                  const struct claim *request)
+static bool conflicts(const struct lock_table *table, const struct claim *claim,
+                      const struct claim *request)
 {
     for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {
         const struct range *range = &piece_at(table, slot)->range;
@@ -126,16 +128,17 @@ static bool owns_any(const struct lock_table *table, const struct queue *queue,
     return lock_table__owns_within(table, queue, request, 0, UINT64_MAX);
 }
 
-/* Whether a waiter is stuck where owners are counted, as far as that is known. */
-static bool has_to_wait(struct search *search, const struct queue *queue, const struct queue *stuck,
-                        uint32_t limit, uint32_t slot)
+/* Decides whether a waiter of a semaphore is stuck. If it fits beside the claims that are stuck so
+ * far, it is stuck only by assumption, in a pass that makes assumptions. */
+static bool decide_semaphore_waiter(struct deadlock_search *search, const struct queue *queue,
+                                    const struct queue *stuck, uint32_t limit, uint32_t slot)
 {
     struct claim *waiter = waiter_at(search->table, slot);
     if (owns_any(search->table, queue, waiter))
         return false;
     if (has_no_place(stuck, limit, waiter))
         return true;
-    search->doubts = true;
+    search->has_candidates = true;
     if (!search->assumes || waiter->excluded == search->first)
         return false;
     waiter->assumed_next = search->assumed;
@@ -143,18 +146,18 @@ static bool has_to_wait(struct search *search, const struct queue *queue, const 
     return true;
 }
 
-/* A claim is stuck, and so are those who wait for it. */
-static void hold_back(struct search *search, const struct claim *claim)
+/* Marks the waiters that a stuck claim blocks. */
+static void mark_blocked_waiters(struct deadlock_search *search, const struct claim *claim)
 {
     const struct lock_table *table = search->table;
     const struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
-    uint32_t limit = limit_of(table, claim);
+    uint32_t limit = limit_of_file(table, claim->file);
     const struct file *file = file_at(table, claim->file);
     const struct lock *lock = lock_at(table, file->lock);
     struct queue stuck = {0};
     if (!queue->waiters.head ||
-        is_too_long(search, (uint64_t)(limit ? lock->waiters_count : file->waiters_count) +
-                                (has_bytes(limit) ? 0 : lock->claims_count)))
+        !spend_steps(search, (uint64_t)(limit ? lock->waiters_count : file->waiters_count) +
+                                 (has_bytes(limit) ? 0 : lock->claims_count)))
         return;
     if (!has_bytes(limit))
         stuck = lock_table__count_owners(table, file_at(table, claim->file)->lock, search->number);
@@ -162,9 +165,9 @@ static void hold_back(struct search *search, const struct claim *claim)
         const struct claim *waiter = waiter_at(table, slot);
         if (waiter->search == search->number)
             continue;
-        if (has_bytes(limit)
-                ? meets(table, claim, waiter) && lock_table__is_other(table, queue, claim, waiter)
-                : has_to_wait(search, queue, &stuck, limit, slot))
+        if (has_bytes(limit) ? conflicts(table, claim, waiter) &&
+                                   lock_table__is_other(table, queue, claim, waiter)
+                             : decide_semaphore_waiter(search, queue, &stuck, limit, slot))
             add_waiter(search, slot);
     }
 }
@@ -179,19 +182,20 @@ static uint32_t next_of_actor(const struct lock_table *table, const struct claim
     return slot;
 }
 
-/* An actor is stuck, with all its claims. False if it has none, or was stuck before. */
-static bool add_actor(struct search *search, const struct claim *actor)
+/* Marks all claims of an actor as stuck, and the waiters that they block. Returns false if the
+ * actor has no claims, or was already stuck. */
+static bool add_actor(struct deadlock_search *search, const struct claim *actor)
 {
     const struct lock_table *table = search->table;
     uint32_t first = next_of_actor(table, actor, 0);
     if (!first || claim_at(table, first)->search == search->number)
         return false;
-    for (uint32_t slot = first; slot && !is_too_long(search, 1);
+    for (uint32_t slot = first; slot && spend_steps(search, 1);
          slot = next_of_actor(table, actor, slot))
         claim_at(table, slot)->search = search->number;
-    for (uint32_t slot = first; slot && !is_too_long(search, 0);
+    for (uint32_t slot = first; slot && is_within_budget(search);
          slot = next_of_actor(table, actor, slot))
-        hold_back(search, claim_at(table, slot));
+        mark_blocked_waiters(search, claim_at(table, slot));
     return true;
 }
 
@@ -206,21 +210,21 @@ static bool is_behind(const struct lock_table *table, const struct queue *queue,
            !lock_table__owns_within(table, queue, request, before->start, before->end);
 }
 
-/* A waiter is stuck, and so are those behind it. This includes waiters of suspect sessions, which
- * may become valid again. */
-static void hold_back_behind(struct search *search, const struct claim *stuck)
+/* Marks the waiters behind a stuck waiter. This includes waiters of suspect sessions, which may
+ * become valid again. */
+static void mark_waiters_behind(struct deadlock_search *search, const struct claim *stuck)
 {
     const struct lock_table *table = search->table;
     struct queue *queue = lock_table__queue_of(table, stuck->file, stuck->kind);
-    uint32_t limit = limit_of(table, stuck);
+    uint32_t limit = limit_of_file(table, stuck->file);
     bool in_line = !has_ranges(queue, limit, stuck);
     if (queue->search != search->number) {
         queue->search = search->number;
         queue->stuck_from = UINT64_MAX;
     }
-    /* In a line, those behind one that was gone on from are stuck already. */
+    /* In a plain FIFO, an earlier call has already marked the waiters behind `stuck_from`. */
     uint64_t end = in_line ? queue->stuck_from : UINT64_MAX;
-    if (!in_line && is_too_long(search, file_at(table, stuck->file)->waiters_count))
+    if (!in_line && !spend_steps(search, file_at(table, stuck->file)->waiters_count))
         return;
     for (uint32_t slot = stuck->in_queue.next; slot && waiter_at(table, slot)->order <= end;
          slot = waiter_at(table, slot)->in_queue.next)
@@ -231,16 +235,17 @@ static void hold_back_behind(struct search *search, const struct claim *stuck)
         queue->stuck_from = stuck->order;
 }
 
-static bool is_stuck(struct search *search, const struct queue *queue, uint32_t lock,
-                     const struct claim *request)
+/* After a pass: decides whether the request itself would be stuck. */
+static bool decide_request(struct deadlock_search *search, const struct queue *queue, uint32_t lock,
+                           const struct claim *request)
 {
     const struct lock_table *table = search->table;
     uint32_t limit = lock_at(table, lock)->limit;
     uint32_t slot = 0;
     const struct file *file = file_at(table, request->file);
-    if (is_too_long(search, limit ? (uint64_t)lock_at(table, lock)->claims_count +
-                                        lock_at(table, lock)->waiters_count
-                                  : (uint64_t)file->claims_count + file->waiters_count))
+    if (!spend_steps(search, limit ? (uint64_t)lock_at(table, lock)->claims_count +
+                                         lock_at(table, lock)->waiters_count
+                                   : (uint64_t)file->claims_count + file->waiters_count))
         return false;
     while (has_bytes(limit) &&
            (slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, request->start,
@@ -263,8 +268,9 @@ static bool is_stuck(struct search *search, const struct queue *queue, uint32_t 
     return false;
 }
 
-/* Excludes those that were assumed to be stuck, and are not. True where there are any. */
-static bool find_out(struct search *search)
+/* Excludes from further passes the waiters that were assumed to be stuck but fit beside the stuck
+ * claims. Returns whether there were any. */
+static bool exclude_wrong_assumptions(struct deadlock_search *search)
 {
     const struct lock_table *table = search->table;
     bool any = false;
@@ -280,77 +286,81 @@ static bool find_out(struct search *search)
     return any;
 }
 
-/* For a waiter that is stuck. Whether it is so by an assumption, which find_out() looks into, hangs
- * on the order of the search, and so counts for all. */
-static uint64_t steps_of(const struct search *search, uint32_t slot)
+/* The steps that a stuck waiter costs. Checking an assumption costs a step for each claim of the
+ * lock. Which waiters were assumed depends on the order of the search, so all are charged for
+ * it. */
+static uint64_t steps_of(const struct deadlock_search *search, uint32_t slot)
 {
     const struct lock_table *table = search->table;
     const struct lock *lock = lock_at(table, file_at(table, waiter_at(table, slot)->file)->lock);
     return WAITER_STEPS + (search->assumes && !has_bytes(lock->limit) ? lock->claims_count : 0);
 }
 
-/* Finds who is stuck by a request's actor. False where that holds nothing. */
-static bool run(struct search *search, const struct claim *request)
+/* One pass: marks everything that is stuck because of the request's actor. Returns false if that
+ * actor holds nothing, or if the steps run out. */
+static bool run(struct deadlock_search *search, const struct claim *request)
 {
     const struct lock_table *table = search->table;
     search->number = ++search->table->searches;
     search->assumed = search->stuck_first = search->stuck_last = 0;
     if (!add_actor(search, request))
         return false;
-    for (uint32_t slot = search->stuck_first; slot && !is_too_long(search, steps_of(search, slot));
+    for (uint32_t slot = search->stuck_first; slot && spend_steps(search, steps_of(search, slot));
          slot = waiter_at(table, slot)->stuck_next) {
         const struct claim *waiter = waiter_at(table, slot);
         if (search->cycle == CYCLE_BY_TURNS)
-            hold_back_behind(search, waiter);
+            mark_waiters_behind(search, waiter);
         if (search->cycle != CYCLE_BY_FCNTL || waiter->kind == CLAIM_FCNTL)
             add_actor(search, waiter);
     }
-    return !is_too_long(search, 0);
+    return is_within_budget(search);
 }
 
-/* The same, with those stuck that have places to hope for, but only from each other. */
-static void run_with_doubts(struct search *search, const struct claim *request)
+/* Also finds waiters of semaphores that could get a place only from each other. It assumes that all
+ * of them are stuck, and repeats the pass without the wrong assumptions until none is left. */
+static void run_with_assumptions(struct deadlock_search *search, const struct claim *request)
 {
     search->assumes = true;
-    while (run(search, request) && find_out(search))
+    while (run(search, request) && exclude_wrong_assumptions(search))
         ;
 }
 
 bool lock_table__closes_cycle(struct lock_table *table, const struct queue *queue, uint32_t lock,
                               const struct claim *request, enum cycle cycle)
 {
-    struct search search = {.table = table,
-                            .cycle = cycle,
-                            .first = table->searches + 1,
-                            .steps_max = LIMIT_DEADLOCK_STEPS};
+    struct deadlock_search search = {.table = table,
+                                     .cycle = cycle,
+                                     .first = table->searches + 1,
+                                     .steps_max = LIMIT_DEADLOCK_STEPS};
     if (!run(&search, request))
         return false;
-    if (is_stuck(&search, queue, lock, request))
+    if (decide_request(&search, queue, lock, request))
         return true;
-    if (!search.doubts)
+    if (!search.has_candidates)
         return false;
-    run_with_doubts(&search, request);
-    return is_stuck(&search, queue, lock, request);
+    run_with_assumptions(&search, request);
+    return decide_request(&search, queue, lock, request);
 }
 
-/* Finds who is stuck by a waiter's own actor. False where the waiter itself is not. */
-static bool is_stuck_by_itself(struct search *search, uint32_t slot)
+/* Marks everything that is stuck because of a waiter's own actor. Returns whether that includes the
+ * waiter. */
+static bool search_from_waiter(struct deadlock_search *search, uint32_t slot)
 {
     const struct claim *waiter = waiter_at(search->table, slot);
     search->first = search->table->searches + 1;
     if (!run(search, waiter))
         return false;
-    if (waiter->search != search->number && search->doubts)
-        run_with_doubts(search, waiter);
-    return !is_too_long(search, 0) && waiter->search == search->number;
+    if (waiter->search != search->number && search->has_candidates)
+        run_with_assumptions(search, waiter);
+    return is_within_budget(search) && waiter->search == search->number;
 }
 
-void lock_table__end_turns(struct applying *applying, uint32_t waiter)
+void lock_table__bypass_cycle(struct applying *applying, uint32_t waiter)
 {
     struct lock_table *table = applying->table;
-    struct search search = {
+    struct deadlock_search search = {
         .table = table, .cycle = CYCLE_BY_TURNS, .steps_max = LIMIT_DEADLOCK_STEPS};
-    if (!is_stuck_by_itself(&search, waiter))
+    if (!search_from_waiter(&search, waiter))
         return;
     for (uint32_t slot = search.stuck_first; slot; slot = waiter_at(table, slot)->stuck_next)
         if (next_of_actor(table, waiter_at(table, slot), 0))
@@ -359,10 +369,10 @@ void lock_table__end_turns(struct applying *applying, uint32_t waiter)
 
 bool lock_table_is_in_deadlock(struct lock_table *table, uint64_t position)
 {
-    struct search search = {
+    struct deadlock_search search = {
         .table = table, .cycle = CYCLE_BY_CLAIMS, .steps_max = LIMIT_DEADLOCK_LOOK_STEPS};
     uint32_t slot = table->closers ? index_find(&table->waiters_by_position,
                                                 offsetof(struct claim, order), position)
                                    : 0;
-    return slot && is_stuck_by_itself(&search, slot);
+    return slot && search_from_waiter(&search, slot);
 }

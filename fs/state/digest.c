@@ -29,16 +29,18 @@ static uint64_t mix_result(uint64_t digest, const struct result *result)
 }
 
 static uint64_t mix_session(const struct lock_table *table, uint64_t digest,
-                            const struct session *session)
+                            const struct table_session *session)
 {
     digest = mix(mix(digest, session->node), session->incarnation);
     digest = mix(mix(digest, session->seq), session->acked);
     digest = mix(digest, hash_bytes(0, session->boot_id, BOOT_ID_BYTES));
     digest = mix(mix(digest, session->file_device), session->file_inode);
-    digest = mix(digest, (uint64_t)session->current << 2 | (uint64_t)session->ended << 1 |
+    digest = mix(digest, (uint64_t)is_current(session) << 2 |
+                             (uint64_t)(session->state == TABLE_SESSION_EXPIRED) << 1 |
                              session->suspect);
-    digest = mix(digest, session->format);
-    if (!session->current)
+    digest = mix(digest,
+                 hash_bytes(session->format, session->former_name, strlen(session->former_name)));
+    if (!is_current(session))
         return digest;
     for (uint64_t seq = lock_table__results_after(table, session); seq < session->seq; seq++) {
         const struct result *result = lock_table__result(table, session, seq + 1);
@@ -48,15 +50,36 @@ static uint64_t mix_session(const struct lock_table *table, uint64_t digest,
     return digest;
 }
 
+static uint64_t mix_label(uint64_t digest, struct label label)
+{
+    if (label_is_empty(label))
+        return digest;
+    digest = mix(digest, hash_bytes(label.command.len, label.command.data, label.command.len));
+    return mix(digest, hash_bytes(label.reason.len, label.reason.data, label.reason.len));
+}
+
+static uint64_t mix_manual(uint64_t digest, const struct manual *manual)
+{
+    const struct manual_view *view = &manual->view;
+    digest = mix(mix(mix(digest, manual->id), view->left_ms), (uint64_t)view->counted_ms);
+    digest = mix(digest, hash_bytes(view->by_learner, view->node, strlen(view->node)));
+    digest = mix(digest, hash_bytes(0, view->holder, strlen(view->holder)));
+    return mix(digest, hash_bytes(0, view->reason, strlen(view->reason)));
+}
+
 static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
                           const struct claim *claim)
 {
     digest = mix(digest, claim->order);
+    if (claim->manual)
+        digest = mix_manual(digest, manual_at(table, claim->manual));
     digest = mix(digest, claim->handle);
     digest = mix(digest, claim->seq);
     digest = mix(digest, claim->owner);
-    digest = mix(digest, (uint64_t)claim->bypasses_queue << 17 | (uint64_t)claim->deadlock << 16 |
-                             (uint64_t)claim->revoked << 1 | claim->may_bypass_queue);
+    digest =
+        mix(digest, (uint64_t)claim->ttl_is_chosen << 18 | (uint64_t)claim->bypasses_queue << 17 |
+                        (uint64_t)claim->deadlock << 16 | (uint64_t)claim->revoked << 1 |
+                        claim->may_bypass_queue);
     digest = mix(digest, claim->account);
     digest = mix(digest, lock_table__since_of(table, claim));
     for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {
@@ -74,6 +97,7 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
     digest = mix(digest, (uint64_t)claim->ttl_ms << 32 | (uint64_t)claim->kind << 8 | claim->mode);
     digest = mix(digest, session_at(table, claim->session)->node);
     digest = mix(digest, session_at(table, claim->session)->incarnation);
+    digest = mix_label(digest, label_at(table, claim->label));
     return mix(digest, hash_bytes(0, claim->comm, sizeof claim->comm));
 }
 
@@ -94,7 +118,7 @@ static uint64_t mix_lockfile(const struct lock_table *table, uint64_t digest,
 {
     if (!lockfile->session)
         return digest;
-    const struct session *session = session_at(table, lockfile->session);
+    const struct table_session *session = session_at(table, lockfile->session);
     const struct process *process = &lockfile->process;
     digest =
         mix(mix(mix(digest, session->node), session->incarnation), (uint64_t)lockfile->stamp_ms);
@@ -105,7 +129,7 @@ static uint64_t mix_lockfile(const struct lock_table *table, uint64_t digest,
 static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t digest,
                                    bytes_hash *hash_content)
 {
-    for (uint32_t slot = 0; (slot = lock_table__next_ordinary(table, slot));) {
+    for (uint32_t slot = 0; (slot = lock_table__next_inode(table, slot));) {
         const struct inode *inode = inode_at(table, slot);
         digest = mix(mix(digest, inode->id), (uint64_t)inode->type << 32 | inode->mode);
         digest = mix(digest, (uint64_t)inode->uid << 32 | inode->gid);
@@ -139,7 +163,7 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
     digest = mix_chunks(table, digest, lock->name, lock->name_len);
     digest = mix(digest, (uint64_t)lock->uid << 32 | lock->gid);
     digest = mix(digest, (uint64_t)lock->mode << 32 | lock->limit);
-    digest = mix(digest, lock->last_token);
+    digest = mix(mix(digest, lock->last_token), lock->learner);
     digest = mix(mix(digest, (uint64_t)lock->stamp_ms), (uint64_t)lock->mtime_ns);
     digest = mix(mix(digest, lock->maker_incarnation), lock->maker_seq);
     digest = mix(digest, (uint64_t)lock->ttl_ms << 32 | lock->delay_ms);
@@ -150,6 +174,23 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
         digest = mix_claim(table, digest, claim_at(table, slot));
     for (uint32_t slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
         digest = mix_claim(table, digest, waiter_at(table, slot));
+    return digest;
+}
+
+static uint64_t mix_history(const struct history *history, uint64_t digest,
+                            bytes_hash *hash_content)
+{
+    digest = mix(mix(mix(digest, history->seq), history->today), history->days);
+    for (size_t i = 0; i < HISTORY_CLASSES; i++)
+        digest = mix(mix(digest, history->classes[i].dropped_seq),
+                     (uint64_t)history->classes[i].dropped_ms);
+    for (uint32_t slot = history->pages_in_order.head; slot;) {
+        const struct history_page *page = history_page_at(history, slot);
+        digest = mix(mix(digest, page->day), (uint64_t)page->place.who << 32 | page->place.lane);
+        digest = mix(digest, (uint64_t)page->place.kind << 1 | page->place.is_learner);
+        digest = mix(digest, hash_content(page->used, history_bytes_at(history, slot), page->used));
+        slot = page->in_order.next;
+    }
     return digest;
 }
 
@@ -168,20 +209,25 @@ uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash_c
                  (uint64_t)table->settings.heartbeat_ms << 32 | table->settings.max_drift_permille);
     digest = mix(digest,
                  (uint64_t)table->settings.format << 1 | table->settings.default_directory_created);
+    digest = mix(digest, table->settings.away_ms);
     digest = mix(mix(digest, table->last_member), table->member_changes);
     for (uint32_t i = 0; i < table->invitations_count; i++) {
         const struct invitation_terms *terms = &table->invitations[i];
         digest = mix(mix(mix(digest, terms->number), terms->expires_ms), terms->replaces);
-        digest = mix(mix(digest, terms->uses), terms->learner);
+        digest = mix(digest, hash_bytes(0, terms->only, strlen(terms->only)));
+        digest = mix(mix(mix(digest, terms->uses), terms->learner), terms->ephemeral);
     }
     for (uint32_t i = 0; i < table->members_count; i++) {
         const struct member_view *member = &table->members[i];
         digest = mix(mix(digest, member->id), member->identity);
         digest = mix(mix(digest, member->replaces), member->invitation);
         digest = mix(mix(digest, member->drains), member->learner);
+        digest = mix(mix(digest, member->ephemeral), member->expired);
         digest = mix(digest, hash_bytes(member->leaves, member->address, strlen(member->address)));
         digest = mix(digest, hash_bytes(0, member->name, strlen(member->name)));
         digest = mix(digest, hash_bytes(0, member->version, strlen(member->version)));
+        digest = mix(digest, hash_bytes(0, member->only, strlen(member->only)));
+        digest = mix(digest, hash_bytes(member->stops, member->zone, strlen(member->zone)));
     }
     for (uint32_t slot = table->sessions_in_order.head; slot;
          slot = session_at(table, slot)->in_order.next)
@@ -195,5 +241,6 @@ uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash_c
     for (uint32_t slot = lock_table__lock(table, LOCK_TABLE_ROOT); slot;
          slot = lock_table__walk(table, slot))
         digest = mix_lock(table, digest, lock_at(table, slot));
-    return mix_ordinary_files(table, digest, hash_content);
+    digest = mix_history(&table->history, digest, hash_content);
+    return mix_ordinary_files(table, lock_table__mix_jobs(table, digest), hash_content);
 }

@@ -5,25 +5,6 @@
 
 #include "lock_table_internal.h"
 
-bool lock_table__name_take(struct lock_table *table, struct span name, uint32_t *ret_chunks)
-{
-    assert(name.len && name.len <= LIMIT_NAME_BYTES);
-    if (name.len > table->limits.names_bytes - table->names_bytes)
-        return false;
-    *ret_chunks = 0;
-    bool fits = chunks_resize(&table->chunks, ret_chunks, 0, name.len);
-    assert(fits); /* the store is laid out for the limit */
-    chunks_write(&table->chunks, *ret_chunks, 0, name);
-    table->names_bytes += name.len;
-    return true;
-}
-
-void lock_table__name_give(struct lock_table *table, uint32_t *chunks, size_t len)
-{
-    chunks_resize(&table->chunks, chunks, len, 0);
-    table->names_bytes -= len;
-}
-
 static uint64_t file_hash(const struct lock_table *table, uint32_t lock, struct span name)
 {
     return hash_bytes(lock_at(table, lock)->id, name.data, name.len);
@@ -31,6 +12,8 @@ static uint64_t file_hash(const struct lock_table *table, uint32_t lock, struct 
 
 uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct span name)
 {
+    if (!lock_at(table, lock)->files.head)
+        return 0;
     uint32_t slot = index_first(&table->files_by_name, file_hash(table, lock, name));
     for (; slot; slot = index_next(&table->files_by_name, slot)) {
         const struct file *file = file_at(table, slot);
@@ -40,12 +23,12 @@ uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct 
     return 0;
 }
 
-uint32_t lock_table__file_put(struct lock_table *table, uint32_t lock, struct span name,
+uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct span name,
                               uint64_t id, uint32_t account)
 {
     uint32_t chunks;
     /* There are as many files as claims and waiters; delays keep some of them. */
-    if (table->files.used == table->files.capacity || !lock_table__name_take(table, name, &chunks))
+    if (table->files.used == table->files.capacity || !lock_table__store_name(table, name, &chunks))
         return 0;
     uint32_t slot = slab_take(&table->files);
     struct file *file = file_at(table, slot);
@@ -62,40 +45,25 @@ uint32_t lock_table__file_put(struct lock_table *table, uint32_t lock, struct sp
     return slot;
 }
 
-uint32_t lock_table__file_make(struct lock_table *table, uint32_t lock, struct span name,
-                               uint32_t account)
-{
-    uint32_t slot = lock_table__file_put(table, lock, name, table->next_id, account);
-    table->next_id += slot != 0;
-    lock_table__locks_changed(table, name);
-    return slot;
-}
-
 uint32_t lock_table__file_by_id(const struct lock_table *table, uint64_t id)
 {
     return index_find(&table->files_by_id, offsetof(struct file, id), id);
 }
 
-void lock_table__file_drop_unused(struct lock_table *table, uint32_t slot)
+void lock_table__drop_file(struct lock_table *table, uint32_t slot, struct span name)
 {
     struct file *file = file_at(table, slot);
-    if (file->claims_count || file->waiters_count || file->queue.delay)
-        return;
     assert(!file->content_len);
-    char name[LIMIT_NAME_BYTES];
-    chunks_read(&table->chunks, file->name, 0, name, file->name_len);
-    struct span span = {name, file->name_len};
     index_remove(&table->files_by_id, hash_number(file->id), slot);
-    index_remove(&table->files_by_name, file_hash(table, file->lock, span), slot);
+    index_remove(&table->files_by_name, file_hash(table, file->lock, name), slot);
     list_remove(&table->files, offsetof(struct file, siblings), &lock_at(table, file->lock)->files,
                 slot);
     lock_table__refund(table, file->account, POOL_NAMES, file->name_len);
-    lock_table__name_give(table, &file->name, file->name_len);
+    lock_table__free_name(table, &file->name, file->name_len);
     slab_give(&table->files, slot);
-    lock_table__locks_changed(table, span);
 }
 
-int lock_table__content_resize(struct lock_table *table, uint32_t slot, uint64_t len)
+int lock_table__resize_content(struct lock_table *table, uint32_t slot, uint64_t len)
 {
     struct file *file = file_at(table, slot);
     if (len > LIMIT_CONTENT_BYTES)
@@ -120,4 +88,31 @@ void lock_table__set_content_account(struct lock_table *table, uint32_t slot, ui
     lock_table__refund(table, file->content_account, POOL_CONTENTS, file->content_len);
     file->content_account = file->content_len ? account : 0;
     lock_table__charge(table, account, POOL_CONTENTS, file->content_len);
+}
+
+uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode *inode)
+{
+    char buffer[INODE_LOCK_NAME_BYTES];
+    const uint32_t lock = lock_table__lock(table, inode->lock);
+    return lock ? lock_table__file(table, lock, inode_lock_name(inode->id, buffer)) : 0;
+}
+
+void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
+{
+    const struct file *file = file_at(table, claim->file);
+    char name[INODE_LOCK_NAME_BYTES];
+    if (!file->locks_inode)
+        return;
+    chunks_read(&table->chunks, file->name, 0, name, file->name_len);
+    const uint32_t slot =
+        lock_table__inode(table, inode_of_lock_name((struct span){name, file->name_len}));
+    if (slot)
+        inode_at(table, slot)->losses++;
+}
+
+bool lock_table__has_manual_claim(const struct lock_table *table, const struct inode *inode)
+{
+    /* A manual claim is exclusive, so it is the only one of its file. */
+    const uint32_t file = table->manuals.used ? lock_table__locks_of(table, inode) : 0;
+    return claim_at(table, file_at(table, file)->claims.head)->manual;
 }

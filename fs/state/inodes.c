@@ -1,13 +1,11 @@
-/* The lock table: the inodes of ordinary files, their room, their contents, and orphans. inodes.h
- * has the rules. */
+/* The lock table: the inodes of ordinary files, their attributes and their contents. inodes.h has
+ * the rules. */
 #include "inodes.h"
 
 #include <assert.h>
 #include <errno.h>
 
 #include "lock_table_internal.h"
-
-static const size_t in_list = offsetof(struct inode, in_list);
 
 struct span inode_lock_name(uint64_t id, char *buffer)
 {
@@ -32,67 +30,18 @@ uint64_t inode_of_lock_name(struct span name)
     return id;
 }
 
-uint32_t lock_table__ordinary(const struct lock_table *table, uint64_t id)
+uint32_t lock_table__inode(const struct lock_table *table, uint64_t id)
 {
-    return index_find(&table->inodes_by_id, offsetof(struct inode, id), id);
+    return id ? index_find(&table->inodes_by_id, offsetof(struct inode, id), id) : 0;
 }
 
-uint32_t lock_table__inode_make(struct lock_table *table, uint64_t id)
+uint32_t lock_table__make_inode(struct lock_table *table, uint64_t id)
 {
     const uint32_t slot = slab_take(&table->inodes);
     assert(slot); /* there is one more than `files` */
     inode_at(table, slot)->id = id;
     index_add(&table->inodes_by_id, hash_number(id), slot);
     return slot;
-}
-
-uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode *inode)
-{
-    char buffer[INODE_LOCK_NAME_BYTES];
-    const uint32_t lock = lock_table__lock(table, inode->lock);
-    return lock ? lock_table__file(table, lock, inode_lock_name(inode->id, buffer)) : 0;
-}
-
-/* Room */
-
-static uint32_t files_of(const struct inode *inode)
-{
-    return inode->links ? inode->links : 1;
-}
-
-void lock_table__list_inode(struct lock_table *table, uint32_t slot)
-{
-    struct inode *inode = inode_at(table, slot);
-    const bool in_use =
-        inode->links || (lock_table__locks_of(table, inode) && !FS_MUTANT(LOCKED_ORPHAN_ENDED));
-    inode->list = in_use               ? INODES_IN_USE
-                  : inode->content_len ? INODES_ORPHANED
-                                       : INODES_ORPHANED_EMPTY;
-    struct inode_list *list = &table->inode_lists[inode->list];
-    list_append(&table->inodes, in_list, &list->inodes, slot);
-    list->count++;
-    list->files += files_of(inode);
-    list->bytes += inode->content_len;
-    if (inode->list == INODES_IN_USE) {
-        lock_table__charge(table, inode->account, POOL_FILES, files_of(inode));
-        lock_table__charge(table, inode->account, POOL_FILE_BYTES, inode->content_len);
-    }
-    lock_table__list_if_idle(table, slot);
-}
-
-void lock_table__begin_change(struct lock_table *table, uint32_t slot)
-{
-    lock_table__unlist_if_idle(table, slot);
-    const struct inode *inode = inode_at(table, slot);
-    struct inode_list *list = &table->inode_lists[inode->list];
-    list_remove(&table->inodes, in_list, &list->inodes, slot);
-    list->count--;
-    list->files -= files_of(inode);
-    list->bytes -= inode->content_len;
-    if (inode->list == INODES_IN_USE) {
-        lock_table__refund(table, inode->account, POOL_FILES, files_of(inode));
-        lock_table__refund(table, inode->account, POOL_FILE_BYTES, inode->content_len);
-    }
 }
 
 struct inode_list lock_table__all_inodes(const struct lock_table *table)
@@ -106,7 +55,7 @@ struct inode_list lock_table__all_inodes(const struct lock_table *table)
     return all;
 }
 
-uint32_t lock_table__next_ordinary(const struct lock_table *table, uint32_t slot)
+uint32_t lock_table__next_inode(const struct lock_table *table, uint32_t slot)
 {
     uint32_t list = slot ? inode_at(table, slot)->list + 1U : 0;
     slot = slot ? inode_at(table, slot)->in_list.next : 0;
@@ -115,7 +64,8 @@ uint32_t lock_table__next_ordinary(const struct lock_table *table, uint32_t slot
     return slot;
 }
 
-/* A content is a string for each page, since a place in a string is found by walking its chunks. */
+/* Each page of a content is a string of its own, because seeking within a string walks its
+ * chunks. */
 enum { PAGE_BYTES = LIMIT_CONTENT_BYTES };
 
 /* The bytes from `offset` up to `end` that are in the page of `offset`. */
@@ -167,39 +117,6 @@ void lock_table__write_pages(struct lock_table *table, const struct inode *inode
                      (struct span){data.data + (at - offset), len});
 }
 
-void lock_table__end_inode(struct lock_table *table, uint32_t slot)
-{
-    struct inode *inode = inode_at(table, slot);
-    assert(!inode->dentries.head);
-    if (inode->former_name)
-        lock_table__drop_dentry(table, inode->former_name);
-    lock_table__begin_change(table, slot);
-    lock_table__set_size(table, inode, 0);
-    index_remove(&table->inodes_by_id, hash_number(inode->id), slot);
-    slab_give(&table->inodes, slot);
-}
-
-static uint32_t oldest_orphan(const struct lock_table *table)
-{
-    const uint32_t full = table->inode_lists[INODES_ORPHANED].inodes.head;
-    const uint32_t empty = table->inode_lists[INODES_ORPHANED_EMPTY].inodes.head;
-    if (!full || !empty)
-        return full ? full : empty;
-    return inode_at(table, full)->last_use < inode_at(table, empty)->last_use ? full : empty;
-}
-
-void lock_table__end_change(struct lock_table *table, uint32_t slot)
-{
-    struct inode *inode = inode_at(table, slot);
-    if (!inode->links)
-        inode->last_use = table->next_id++;
-    lock_table__list_inode(table, slot);
-    while (lock_table__all_inodes(table).bytes > table->limits.file_bytes)
-        lock_table__end_inode(table, table->inode_lists[INODES_ORPHANED].inodes.head);
-    while (lock_table__all_inodes(table).files > table->limits.files)
-        lock_table__end_inode(table, oldest_orphan(table));
-}
-
 int lock_table__check_file_room(struct applying *applying, uint32_t account, uint32_t files,
                                 uint32_t bytes)
 {
@@ -210,46 +127,11 @@ int lock_table__check_file_room(struct applying *applying, uint32_t account, uin
         return -ENOSPC;
     /* Root may exceed anybody's share. Nobody else may use up the part that is reserved for root,
      * not even by links to root's files. */
-    account = account ? account : applying->command->account;
-    if (applying->command->account &&
-        (!lock_table__is_in_share(applying, account, POOL_FILES, files) ||
-         !lock_table__is_in_share(applying, account, POOL_FILE_BYTES, bytes)))
+    if (!account || !applying->command->account)
+        account = applying->command->account;
+    if (!lock_table__admit_for(applying, account, POOL_FILES, files) ||
+        !lock_table__admit_for(applying, account, POOL_FILE_BYTES, bytes))
         return -EDQUOT;
-    return 0;
-}
-
-uint64_t lock_table_oldest_orphan(const struct lock_table *table)
-{
-    const uint32_t slot = oldest_orphan(table);
-    return slot ? inode_at(table, slot)->last_use : 0;
-}
-
-void lock_table__end_orphans(struct lock_table *table, uint64_t used_before)
-{
-    uint32_t slot;
-    while ((slot = oldest_orphan(table)) && inode_at(table, slot)->last_use < used_before)
-        lock_table__end_inode(table, slot);
-}
-
-/* Top directories */
-
-int lock_table__make_top(struct applying *applying, struct lock *lock)
-{
-    struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    const int error = lock_table__check_file_room(applying, command->account, 1, 0);
-    if (error)
-        return error;
-    const uint32_t slot = lock_table__inode_make(table, lock->id);
-    struct inode *top = inode_at(table, slot);
-    top->lock = lock->id;
-    top->type = FILE_DIRECTORY;
-    top->links = 1;
-    top->account = command->account;
-    lock_table__modified(top, command);
-    lock_table__end_change(table, slot);
-    lock->release = RELEASE_NEVER;
-    lock->limit = 0;
     return 0;
 }
 
@@ -262,130 +144,10 @@ struct permissions lock_table__permissions(const struct lock_table *table,
     return (struct permissions){lock->mode, lock->uid, lock->gid};
 }
 
-/* Locks */
-
-int lock_table__check_lockable(struct applying *applying, const struct lock *lock)
-{
-    const struct command *command = applying->command;
-    const uint64_t id = inode_of_lock_name(command->name);
-    if (!id)
-        return lock->release == RELEASE_NEVER ? -ESTALE : 0;
-    const uint32_t slot = lock_table__ordinary(applying->table, id);
-    const struct inode *inode = inode_at(applying->table, slot);
-    if (!slot || inode->lock != lock->id || lock->limit || command->kind == CLAIM_CREATE)
-        return -ESTALE;
-    if (inode->role == ROLE_SUPERSEDED && inode->list != INODES_IN_USE &&
-        !FS_MUTANT(SUPERSEDED_CAN_BE_LOCKED))
-        return -ESTALE;
-    /* An orphan that is locked cannot give way, so it counts for its owner again. */
-    if (inode->list != INODES_IN_USE &&
-        lock_table__check_file_room(applying, inode->account, 1, inode->content_len))
-        return -ENOLCK;
-    return 0;
-}
-
-void lock_table__locks_changed(struct lock_table *table, struct span name)
-{
-    const uint32_t slot = lock_table__ordinary(table, inode_of_lock_name(name));
-    if (!slot)
-        return;
-    lock_table__begin_change(table, slot);
-    inode_at(table, slot)->was_locked = true;
-    lock_table__review_lockfiles(table, inode_at(table, slot));
-    lock_table__end_change(table, slot);
-}
-
-void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
-{
-    const struct file *file = file_at(table, claim->file);
-    char name[INODE_LOCK_NAME_BYTES];
-    if (!file->locks_inode)
-        return;
-    chunks_read(&table->chunks, file->name, 0, name, file->name_len);
-    const uint32_t slot =
-        lock_table__ordinary(table, inode_of_lock_name((struct span){name, file->name_len}));
-    if (slot && !FS_MUTANT(WRITE_AFTER_LOSS))
-        inode_at(table, slot)->losses++;
-}
-
-/* Contents and attributes */
-
-void lock_table__modified(struct inode *inode, const struct command *command)
+void lock_table__touch_inode(struct inode *inode, const struct command *command)
 {
     inode->stamp_ms = command->stamp_ms;
     inode->mtime_ns = (int64_t)((uint64_t)command->stamp_ms * 1000000);
-}
-
-static int check_size(struct applying *applying, const struct inode *inode, uint64_t size)
-{
-    if (inode->type != FILE_PLAIN)
-        return inode->type == FILE_DIRECTORY ? -EISDIR : -EINVAL;
-    if (size > LIMIT_FILE_BYTES)
-        return -EFBIG;
-    if (size <= inode->content_len)
-        return 0;
-    const uint32_t counted = inode->list == INODES_IN_USE ? inode->content_len : 0;
-    return lock_table__check_file_room(applying, inode->account, 0, (uint32_t)size - counted);
-}
-
-int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
-{
-    struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    struct inode *inode = inode_at(table, slot);
-    const int error = check_size(applying, inode, size);
-    if (error)
-        return error;
-    if ((size || inode->content_len) && lock_table__is_protected(applying, inode))
-        return -EBUSY;
-    lock_table__begin_change(table, slot);
-    lock_table__set_size(table, inode, (uint32_t)size);
-    lock_table__review_lockfiles(table, inode);
-    /* A user's bytes must not run with the owner's rights. With direct I/O the kernel leaves it to
-     * the filesystem to clear these bits. */
-    if (command->account)
-        inode->mode &=
-            ~(uint32_t)(MODE_SETUID | (inode->mode & MODE_GROUP_EXECUTES ? MODE_SETGID : 0));
-    lock_table__modified(inode, command);
-    lock_table__end_change(table, slot);
-    return 0;
-}
-
-static int find_writable(const struct applying *applying, uint32_t *ret_slot)
-{
-    const struct command *command = applying->command;
-    *ret_slot = lock_table__ordinary(applying->table, command->inode);
-    if (!*ret_slot)
-        return -ESTALE;
-    if (!command->handle)
-        return 0;
-    return inode_at(applying->table, *ret_slot)->losses == command->losses ? 0 : -EAGAIN;
-}
-
-int lock_table__write_file(struct applying *applying)
-{
-    struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    uint32_t slot;
-    int error = find_writable(applying, &slot);
-    if (error || !command->data.len)
-        return error;
-    const struct inode *inode = inode_at(table, slot);
-    const uint64_t offset = command->append ? inode->content_len : command->offset;
-    if (offset > LIMIT_FILE_BYTES)
-        return -EFBIG;
-    const struct result *before =
-        lock_table__result(table, session_at(table, applying->session), command->seq - 1);
-    if (command->follows && (!before || before->error || offset > inode->content_len))
-        return -EAGAIN;
-    const uint64_t end = offset + command->data.len;
-    error = check_size(applying, inode, end + command->rest);
-    if (!error)
-        error = lock_table__truncate(applying, slot,
-                                     end > inode->content_len ? end : inode->content_len);
-    if (!error)
-        lock_table__write_pages(table, inode, (size_t)offset, command->data);
-    return error;
 }
 
 bool lock_table__is_owner(uint32_t owner, uint32_t owner_account, uint64_t uid, uint32_t account)
@@ -393,50 +155,21 @@ bool lock_table__is_owner(uint32_t owner, uint32_t owner_account, uint64_t uid, 
     return uid == 0 || uid == owner || (owner_account && account == owner_account);
 }
 
-/* The kernel clears setuid and setgid in the name of any writer. */
-bool lock_table__may_set(struct permissions file, uint32_t account, const struct command *command)
+/* Anybody may clear setuid and setgid, because the kernel does that on behalf of any writer. */
+bool lock_table__may_set(struct permissions file, uint32_t file_account,
+                         const struct attribute_change *change, uint32_t caller_account)
 {
-    const uint32_t cleared = file.mode & ~command->mode & (MODE_SETUID | MODE_SETGID);
-    return lock_table__is_owner(file.uid, account, command->owner, command->account) ||
-           (!(command->attributes & (ATTRIBUTE_UID | ATTRIBUTE_GID | ATTRIBUTE_CHOSEN_MTIME)) &&
-            (!(command->attributes & ATTRIBUTE_MODE) || command->mode == (file.mode & ~cleared)));
-}
-
-int lock_table__set_file(struct applying *applying)
-{
-    struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    uint32_t slot;
-    int error = find_writable(applying, &slot);
-    if (error)
-        return error;
-    struct inode *inode = inode_at(table, slot);
-    const struct permissions permissions = {inode->mode, inode->uid, inode->gid};
-    if (!lock_table__may_set(permissions, inode->account, command))
-        return -EPERM;
-    if (!(command->attributes & ATTRIBUTE_SIZE) && lock_table__is_protected(applying, inode))
-        return -EBUSY;
-    if (command->attributes & ATTRIBUTE_SIZE)
-        error = lock_table__truncate(applying, slot, command->offset);
-    if (error)
-        return error;
-    lock_table__begin_change(table, slot);
-    /* Only root gives a file to another user's share. The users of a container have one share. */
-    if (command->attributes & ATTRIBUTE_UID && command->uid != inode->uid && !command->account)
-        inode->account = command->uid;
-    lock_table__set_attributes(command, &inode->mode, &inode->uid, &inode->gid);
-    if (command->attributes & ATTRIBUTE_MTIME)
-        inode->mtime_ns = command->mtime_ns;
-    inode->stamp_ms = command->stamp_ms;
-    lock_table__end_change(table, slot);
-    return 0;
+    const uint32_t cleared = file.mode & ~change->mode & (MODE_SETUID | MODE_SETGID);
+    return lock_table__is_owner(file.uid, file_account, change->caller_uid, caller_account) ||
+           (!(change->attributes & (ATTRIBUTE_UID | ATTRIBUTE_GID | ATTRIBUTE_CHOSEN_MTIME)) &&
+            (!(change->attributes & ATTRIBUTE_MODE) || change->mode == (file.mode & ~cleared)));
 }
 
 /* Queries */
 
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view)
 {
-    const uint32_t slot = lock_table__ordinary(table, id);
+    const uint32_t slot = lock_table__inode(table, id);
     if (!slot)
         return false;
     const struct inode *inode = inode_at(table, slot);
@@ -464,7 +197,7 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size)
 {
-    const uint32_t slot = lock_table__ordinary(table, id);
+    const uint32_t slot = lock_table__inode(table, id);
     const struct inode *inode = inode_at(table, slot);
     if (!slot || offset >= inode->content_len)
         return 0;
@@ -474,4 +207,21 @@ size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64
         chunks_read(&table->chunks, page_at(table, inode, at), at % PAGE_BYTES,
                     buffer + (at - offset), len);
     return size;
+}
+
+void lock_table__set_attributes(const struct attribute_change *change, uint32_t *mode,
+                                uint32_t *uid, uint32_t *gid)
+{
+    if (change->attributes & ATTRIBUTE_MODE)
+        *mode = change->mode & 07777;
+    if (change->attributes & ATTRIBUTE_UID)
+        *uid = change->uid;
+    if (change->attributes & ATTRIBUTE_GID)
+        *gid = change->gid;
+}
+
+uint32_t lock_table__parent(const struct lock_table *table, uint32_t inode)
+{
+    const uint32_t name = inode_at(table, inode)->names.head;
+    return name ? dentry_at(table, name)->directory : 0;
 }

@@ -2,8 +2,8 @@
  * Ordinary files in the lock table: inodes, and the directory entries that name them (rule A6).
  *
  * They exist below a *top* directory. That is a *file directory*, a lock whose release mode is
- * `never`, whose inode has the id of the lock. Commands name inodes by their ids, which are never
- * used again, and names by what is there when the command is applied.
+ * `never`, whose inode has the id of the lock. Commands refer to inodes by their ids, which are
+ * never reused. A name in a command refers to whatever has that name when the command is applied.
  *
  * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
  * the lock of the top, on a name that no file can have: a slash and the inode's id.
@@ -12,8 +12,8 @@
  * The root is a top directory from CREATE_DEFAULT_DIRECTORY on. It is the only one that contains
  * locks, and it contains no ordinary directories. flock_files.c has rules for its files.
  *
- * Lockfiles. A name that looks like a lock belongs to the session that made it, and goes when that
- * has been silent for long: see lockfiles.c.
+ * Lockfiles. A name that looks like a lock belongs to the session that made it, and is removed when
+ * that session has been silent for long: see lockfiles.c.
  *
  * Orphans. An inode without a name that nobody locks or waits for is an *orphan*. The table does
  * not know who has it open, so it stays until END_ORPHANS, or until its room is needed, the least
@@ -21,12 +21,13 @@
  * for ENOSPC.
  *
  * Room. Files have two pools of their own. An inode counts in `files` once for each name, and at
- * least once; its content counts in `file_bytes`. Both count for its owner, so other users can give
- * it only a few names: they could fill the pool otherwise, and have nothing in their own share.
+ * least once; its content counts in `file_bytes`. Both are charged to its owner. Other users can
+ * therefore add only a few names to it, or they could fill the pool without using their own share.
  *
- * Lost locks (rule C19). An inode counts how often a lock on it has ended unclean or was revoked.
- * A change through an open file names the count that its node knew, and fails with EAGAIN if there
- * was a loss since. The node knows by then whose lock it was.
+ * Lost locks (rule C19). An inode counts how often a lock on it has ended unclean or was revoked. A
+ * change through an open file names the count that its node knew, and fails with EAGAIN if there
+ * was a loss since. By the time it gets this error, the node has applied the loss, and knows whose
+ * lock was lost.
  */
 #ifndef FS_STATE_INODES_H
 #define FS_STATE_INODES_H
@@ -87,26 +88,27 @@ bool lockfile_has_name(struct span name);
 /* The first lockfile of a lock (0: of any) with an id above `after`. Fast if that still exists. */
 bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct lockfile_view *ret_view);
-/* Whether an inode is a lockfile of a node, or a file in one, and in which namespace that was made.
- */
+/* Whether an inode is a lockfile of a node, or a file in such a lockfile. If so, `ret_namespace` is
+ * the pid namespace of its creator. */
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
-/* Whether an inode is an empty flock file that has been locked, and so serves nothing else.
+/* Whether an inode is an empty flock file that has been locked, and so is used only for locking.
  */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
-/* After how much silence the first lockfile of a session goes. It looks at all lockfiles. */
+/* How long a session may be silent before the first of its lockfiles is removed. The cost is linear
+ * in the number of all lockfiles. */
 uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
                                           uint64_t incarnation);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };
 
-/* The name on which the locks of an inode are claims. `buffer` has INODE_LOCK_NAME_BYTES. */
+/* The name under which flock and fcntl claim an inode. `buffer` has INODE_LOCK_NAME_BYTES. */
 struct span inode_lock_name(uint64_t id, char *buffer);
 /* The inode whose locks have this name; 0 for any other name. */
 uint64_t inode_of_lock_name(struct span name);
-/* The name of a claim as people know it. For a lock on an inode that is a path from the lock on, or
- * `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */
+/* The name of a claim as it is shown to users. For a lock on an inode that is a path from the lock
+ * on, or `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);
 
 #endif

@@ -15,11 +15,11 @@
  * one, an owner with any exclusive claim counts as exclusive, and fcntl can lock whole files only
  * (EINVAL).
  *
- * A request never conflicts with its *own* claims. These are the claims of its owner. To an fcntl
- * request, what its handle holds by creating and by flock is its own, too; to any other request,
- * the fcntl claims of an owner that holds nothing on the resource except through the request's
- * handle. Two fcntl owners that share a handle, such as parent and child, do conflict. So do the
- * fcntl claims of one process on two files of a resource.
+ * A request never conflicts with its *own* claims. These are the claims of its owner. For an fcntl
+ * request they include what its handle holds by creating and by flock. For any other request they
+ * include the fcntl claims of an owner that holds nothing on the resource except through the
+ * request's handle. Two fcntl owners that share a handle, such as parent and child, do conflict.
+ * The fcntl claims of one process on two files of a resource conflict, too.
  *
  * ACQUIRE takes these steps:
  *
@@ -34,7 +34,7 @@
  *     stays if it is refused or waits. What it holds beside the range keeps its token. A claim ends
  *     with its last byte.
  *  3. The request is granted if it conflicts with no claim, no delay is in force, and no waiter
- *     comes before it. A waiter that came earlier does so if it asks for bytes that conflict,
+ *     comes before it. An earlier waiter comes before it if the two ask for conflicting bytes,
  *     unless one of the request's own claims has a byte for which that waiter waits. Where owners
  *     are counted, every waiter comes before the request, unless the request has a claim of its own
  *     there. A request by creating is refused, too, if its file has any claim, or its handle holds
@@ -44,22 +44,22 @@
  *     with EDEADLK. All others join the end of the resource's FIFO queue.
  *
  * No waiter comes before an fcntl request that does not wait, nor before a request by fcntl or
- * flock whose command says `bypasses_queue`. And no such request waits for a waiter that cannot be
- * granted before the requester itself gives something up; see Deadlocks.
+ * flock whose command has `bypasses_queue`. A request also does not wait behind a waiter that
+ * cannot be granted before the requester itself gives something up; see Deadlocks.
  *
  * ENOLCK means that there is no room. A claim needs one of `claims`, a wait one of `waiters`, and
  * together they stay below the sum of both, so that every waiter can become a claim. A wait also
  * needs fewer than LIMIT_RANGE_WAITERS waits on its resource if parts of files are locked there,
  * and a new file needs room for its name. An upgrade by flock that finds no room has lost its
- * claim. Claims are stored in pieces (see byte_ranges.c), of which there are always enough to lock
+ * claim. Claims are stored in pieces (see pieces.c), of which there are always enough to lock
  * and unlock whole files; some are kept for unlocks that leave a hole.
  *
- * Granting waiters. A command first ends whatever it ends. Then it looks at each resource where a
+ * Granting waiters. A command first ends whatever it ends. Then it checks each resource where a
  * claim, a part of one, a wait or a delay has ended, where the limit was raised, or where the
  * handle or owner of a waiter has got another claim. It grants the first waiter that conflicts with
  * nothing and has no other one before it, and repeats this until there is none. Two threads may
  * wait through one handle: if the waiter then finds its lock held, as in step 2, that claim stays,
- * and the effect says `already_held`, with its token. A shared flock claim ends before an exclusive
+ * and the effect has `already_held`, with its token. A shared flock claim ends before an exclusive
  * one is granted, as converted.
  *
  * CANCEL ends the claim that its target was granted, if it was by creating or by flock. Of an fcntl
@@ -69,23 +69,24 @@
  * CANCEL ends nothing.
  *
  * Deadlocks. A waiting request closes a cycle if it cannot be granted before its own actor gives
- * something up, whatever those do who are not waiting for that actor. deadlock.c says who counts as
- * an actor, and which cycles are found. An fcntl request that closes a cycle of fcntl claims alone
- * fails with EDEADLK. Any other request is queued and marked, and EFFECT_DEADLOCK names it. The
- * mark stays while it waits, even if the cycle is broken; lock_table_is_in_deadlock() tells whether
- * a waiter is in a cycle now. A cycle that exists only because waiters keep their order is no
- * deadlock: those in it who hold something need not keep that order any longer.
+ * something up, regardless of what all other actors do that are not waiting for this one.
+ * deadlock.c defines actors, and which cycles are found. An fcntl request that closes a cycle of
+ * fcntl claims alone fails with EDEADLK. Any other request is queued and marked, and
+ * EFFECT_DEADLOCK names it. The mark stays while it waits, even if the cycle is broken;
+ * lock_table_is_in_deadlock() tells whether a waiter is in a cycle now. A cycle that exists only
+ * because waiters keep their order is no deadlock: the waiters in it that hold something bypass
+ * their queues.
  *
  * Sessions. Each node has one *current* session, which belongs to its latest incarnation. Older
  * ones exist as long as they have claims. INCARNATION replaces the current session and decides
  * about its claims:
  *
  *  - If the older daemon is proved dead (same boot and same file, see wire/command.h), its claims
- *    end at once, as unclean. But those whose handles the command lists as promised stay, as in
+ *    end at once, as unclean. But claims whose handles the command lists as promised stay, as in
  *    the last case.
  *  - If the same daemon begins a new session because its lease had run out (`lapsed`), the claims
- *    end at once, as unclean, since their holders have been told. Claims with a token above the
- *    command's `token` end as clean, because nobody was ever told of them.
+ *    end at once, as unclean, since their holders have been told of the loss. Claims with a token
+ *    above the command's `token` end as clean, because no caller was ever told of their grants.
  *  - Otherwise the claims stay until their leases run out, one by one. The older session is no
  *    longer current: its commands are ignored, and only commands of a leader and FORCE affect its
  *    claims.
@@ -99,16 +100,16 @@
  * under way.
  *
  * The waiters of a *suspect* session keep their places, but block nobody and are not granted. SOUND
- * ends that, and grants those that can be. New requests of a suspect session are treated like
- * anybody's.
+ * ends the suspicion, and grants its waiters where possible. New requests of a suspect session are
+ * treated like anybody's.
  *
  * A *revoked* claim (FORCE) is held until its node sends LOSE or its lease runs out. The effect
  * REVOKED informs the node. All else that its handle holds is revoked with it, and the handle's
  * waits are dropped at once. A revoked claim cannot be written (EPERM).
  *
- * A claim ends *unclean* by INCARNATION, by EXPIRE_CLAIM, and by LOSE unless that
- * says `clean` or the claim was revoked. If the lock has a delay, nobody is granted the resource
- * until END_DELAY names that delay; a new delay replaces an older one. A lock with a delay in force
+ * A claim ends *unclean* by INCARNATION, by EXPIRE_CLAIM, and by LOSE unless the command has
+ * `clean` or the claim was revoked. If the lock has a delay, nobody is granted the resource until
+ * END_DELAY names that delay; a new delay replaces an older one. A lock with a delay in force
  * cannot be removed.
  *
  * The TTL of a claim is that of its lock when it is granted; if that is 0, the cluster's; and while
@@ -123,9 +124,11 @@
 #ifndef FS_STATE_LOCK_TABLE_H
 #define FS_STATE_LOCK_TABLE_H
 
+#include "fs/base/text.h"
 #include "fs/wire/command.h"
 
 struct lock_table;
+struct manual_view;
 
 #define LOCK_TABLE_ROOT 1
 
@@ -134,11 +137,14 @@ struct lock_table_limits {
     uint32_t locks;
     uint32_t claims;
     uint32_t waiters;
+    uint32_t labels;
     uint32_t sessions; /* half of them for older ones, see LIMIT_SESSIONS */
-    uint32_t results;  /* of all nodes together: each keeps its part of them */
+    uint32_t results;  /* of all nodes together; each node gets an equal part */
     uint32_t files;    /* ordinary ones, see inodes.h */
     uint32_t file_bytes;
-    uint32_t idle_files; /* of each user */
+    uint32_t idle_files;    /* of each user */
+    uint32_t jobs;          /* see jobs.h */
+    uint32_t history_pages; /* 0: no history is kept; else at least 3 */
     uint64_t names_bytes;
     uint64_t contents_bytes;
 };
@@ -154,20 +160,24 @@ struct lock_table *lock_table_init(void *memory, const struct lock_table_limits 
 void lock_table_clear(struct lock_table *table);
 /* Exchanges the contents of two tables with the same limits, in constant time. */
 void lock_table_swap(struct lock_table *table, struct lock_table *other);
-/* Empties the table, and returns the memory behind it. Any part of that may be zeroed until the
- * next lock_table_clear(), before which the table must not be used. */
+/* Empties the table, and returns the memory of its records. The caller may zero any part of that
+ * memory, and must call lock_table_clear() before it uses the table again. */
 void *lock_table_release(struct lock_table *table, size_t *ret_bytes);
 
 enum effect_type {
     EFFECT_GRANTED = 1, /* a waiter became a claim */
     EFFECT_DROPPED,     /* a waiter left the queue without a claim */
     EFFECT_ENDED,       /* a claim ended */
-    EFFECT_DELAYED,  /* a delay began; `token` names it, see lock_table_next_delay(), and `target`
-                        the older one that it replaces, or 0 */
-    EFFECT_REVOKED,  /* a claim was revoked; its node must send LOSE */
+    EFFECT_DELAYED,     /* a delay began */
+    EFFECT_REVOKED,     /* a claim was revoked; its node must send LOSE */
     EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
     EFFECT_DOWNGRADED,       /* an exclusive flock claim has become shared */
     EFFECT_LOCKFILE_REMOVED, /* by expiry or by force; `name` is its path */
+    EFFECT_KEPT,             /* a claim has become manual, or was renewed: see manual_claims.h */
+    /* The next two concern no claim, and have only `job` and `run`. A run that ended with its claim
+     * is reported a second time if its node later reports another end. */
+    EFFECT_RUN_ENDED,
+    EFFECT_FORGOT, /* a job is removed: by FORGET_JOB, or to make room for another */
 };
 
 enum effect_cause {
@@ -177,37 +187,44 @@ enum effect_cause {
     CAUSE_UNLINKED,    /* its file was unlinked */
     CAUSE_CANCELLED,   /* its request was cancelled */
     CAUSE_INCARNATION, /* its daemon was restarted */
-    CAUSE_FORCED,      /* it was revoked, and then came LOSE, an expiry or DECLARE_DEAD */
-    CAUSE_LOST,        /* its lease ran out by its node's count: LOSE */
-    CAUSE_EXPIRED,     /* its lease ran out by the leader's count */
+    CAUSE_FORCED,      /* it was revoked, and LOSE, an expiry or DECLARE_DEAD followed */
+    CAUSE_LOST,        /* its lease ran out by its node's clock: LOSE */
+    CAUSE_EXPIRED,     /* its lease ran out by the leader's clock */
+    CAUSE_TIME_OVER,   /* it was manual, and its time is over */
 };
 
-/* What a command did to others than its sender, or beyond its result. */
+/* Something that a command did beyond its result, such as granting another node's waiter. */
 struct effect {
     enum effect_type type;
     enum effect_cause cause; /* of ENDED and DROPPED */
     uint64_t node;
     uint64_t incarnation; /* of its session */
     uint64_t handle;
-    uint64_t seq;    /* of the ACQUIRE */
-    uint64_t token;  /* of GRANTED, ENDED, REVOKED; of a delay */
-    uint64_t target; /* of DELAYED */
-    uint64_t owner;  /* of an fcntl claim */
+    uint64_t seq;            /* of the ACQUIRE */
+    uint64_t token;          /* of GRANTED, ENDED, REVOKED */
+    uint64_t delay;          /* DELAYED: the id of the delay */
+    uint64_t replaced_delay; /* DELAYED: the id of the delay that it replaces; 0: none */
+    uint64_t owner;          /* of an fcntl claim */
     uint32_t ttl_ms;
     bool already_held; /* GRANTED: the lock was already held, and nothing new was granted */
     bool converted;    /* GRANTED, by fcntl: it replaces another claim of its owner */
     uint64_t lock;
     struct span name; /* of the file */
     uint32_t uid;
+    uint32_t account;
     enum claim_kind kind;
     enum claim_mode claim_mode;
     struct process process;
     struct process opener; /* see wire/command.h */
-    bool same_boot;        /* ENDED by INCARNATION: the machine was not rebooted since the grant */
-    bool unclean;          /* ENDED: in a way that begins a delay, if the lock has one */
+    struct label label;
+    bool same_boot; /* ENDED by INCARNATION: the machine was not rebooted since the grant */
+    bool unclean;   /* ENDED: in a way that begins a delay, if the lock has one */
+    const struct manual_view *manual; /* NULL unless the claim is manual; then `node` is 0 */
     /* By the leaders' clocks, for statistics. ENDED: when it was granted; GRANTED: when it was
      * queued. */
     int64_t since_ms;
+    const struct job *job; /* see jobs.h */
+    const struct run *run;
 };
 
 /* Called during lock_table_apply(), which must not be called again meanwhile. `effect` is valid
@@ -217,14 +234,15 @@ typedef void effect_sink(void *context, const struct effect *effect);
 struct command_result lock_table_apply(struct lock_table *table, const struct command *command,
                                        effect_sink *sink, void *context);
 
-/* Like lock_table_apply(), but reports the result in its place among the effects: after what the
- * command ended, before what others are granted because of it. Both sinks may query the table. */
+/* Like lock_table_apply(), but reports the result in its place among the effects: after the effects
+ * for what the command has ended, and before the grants that follow from it. Both sinks may query
+ * the table. */
 typedef void result_sink(void *context, const struct command_result *result);
 
 void lock_table_apply_in_order(struct lock_table *table, const struct command *command,
-                               result_sink *tell_result, effect_sink *sink, void *context);
+                               result_sink *on_result, effect_sink *sink, void *context);
 
-/* What `.release` says of a lock. */
+/* The name of a release mode, as `.release` shows it. */
 const char *lock_table_release_name(enum release_mode release);
 
 /* Queries. Their results are copies, which stay valid. */
@@ -242,8 +260,8 @@ struct lock_view {
     uint32_t delay_ms;
     enum release_mode release;
     uint64_t last_token;
-    int64_t
-        stamp_ms; /* when it was made or touched, or a lock or a claim in it was made or ended */
+    /* When the lock was made or touched, or a lock or a claim in it was made or ended. */
+    int64_t stamp_ms;
     int64_t mtime_ns; /* by mkdir or utimens; LOCK_MTIME_IS_STAMP once its entries have changed */
     uint32_t locks_count;
     uint32_t claims_count;
@@ -284,11 +302,14 @@ struct claim_view {
     uint32_t ttl_ms;
     struct process process;
     struct process opener;
-    int64_t stamp_ms; /* when granted, or queued */
+    struct label label; /* no copy: its texts are valid until the table changes */
+    int64_t stamp_ms;   /* when granted, or queued */
     uint64_t incarnation;
     bool current; /* its session is its node's current one */
     bool suspect; /* its session is suspect */
     bool revoked;
+    /* NULL unless it is a manual claim, which has no session. Valid until the next command. */
+    const struct manual_view *manual;
     /* For a waiter, the range that it asks for. For a claim, its first and its last byte; others
      * may hold bytes between them, see lock_table_next_range(). */
     uint64_t range_start;
@@ -301,7 +322,7 @@ struct claim_view {
     char name[LIMIT_NAME_BYTES + 1];
 };
 
-/* A resource that nobody is granted for a while. */
+/* A time during which a resource is granted to nobody. */
 struct delay_view {
     uint64_t id;
     uint64_t lock;
@@ -328,30 +349,49 @@ struct session_view {
     uint32_t lockfiles_count;
 };
 
-/* The settings of the cluster: those of its first leader, with the latest TTL. */
+/* The settings of the cluster: those of its first leader, with the latest TTL and `away`. */
 struct settings_view {
     uint32_t ttl_ms; /* 0: there are no settings yet */
     uint32_t election_ms;
     uint32_t heartbeat_ms;
     uint32_t max_drift_permille;
-    bool default_directory_created; /* once, when the cluster began: it may have been removed
-                                         since */
-    uint32_t format;                /* see wire/format.h; 0: no member has said what it knows yet */
+    uint32_t away_ms; /* after so much silence a member is away (rule C15); 0: never set */
+    /* It is created once, when the cluster begins, and may have been removed since. */
+    bool default_directory_created;
+    uint32_t format; /* see wire/format.h; 0: no member has reported one yet */
 };
 
-/* The record of a member: what the cluster is to consist of. The leader changes the configuration
- * until it does. */
+/* The record of a member. The records describe the desired membership, and the leader changes the
+ * Raft configuration until it matches them. */
 struct member_view {
     uint64_t id;
     uint64_t identity;   /* of its data directory */
     bool leaves;         /* it is to leave */
-    bool drains;         /* but not before its claims have ended, unless it is silent */
+    bool drains;         /* it leaves only after its claims have ended, or when it is silent */
     bool learner;        /* it never votes */
+    bool ephemeral;      /* a learner that leaves when it stops, or has been silent for `away` */
+    bool expired;        /* it leaves because it was silent, not on request */
     uint64_t replaces;   /* the member whose successor it is; 0: none */
     uint64_t invitation; /* with which it has joined; 0: none */
     char address[LIMIT_ADDRESS_BYTES + 1];  /* empty: it has no port */
     char name[LIMIT_MEMBER_NAME_BYTES + 1]; /* no other member's; empty: not known yet */
     char version[LIMIT_VERSION_BYTES + 1];
+    /* A learner changes nothing but this path and what is below it. It begins with a slash and does
+     * not end with one. Empty: the learner is not confined. */
+    char only[LIMIT_ONLY_BYTES + 1];
+    char zone[LIMIT_ZONE_BYTES + 1]; /* empty: it has named none */
+    bool stops;                      /* its latest incarnation is stopping or has stopped */
+};
+
+/* What an invitation allows. Its secret is not here: see net/invitation.h. */
+struct invitation_terms {
+    uint64_t number;
+    uint64_t expires_ms; /* Unix time, or INVITATION_FOR_EVER */
+    uint64_t replaces;
+    uint32_t uses; /* that are left, or INVITATION_ANY_USES */
+    bool learner;
+    bool ephemeral;
+    char only[LIMIT_ONLY_BYTES + 1]; /* as in struct member_view */
 };
 
 /* These return false and do not write `ret_view` if there is no such thing. */
@@ -359,10 +399,15 @@ bool lock_table_get_lock(const struct lock_table *table, uint64_t lock, struct l
 /* The current session of a node, even if it has ended. */
 bool lock_table_get_session(const struct lock_table *table, uint64_t node,
                             struct session_view *ret_view);
+/* Whether there is a session of this incarnation, current or not. */
+bool lock_table_has_session(const struct lock_table *table, uint64_t node, uint64_t incarnation);
 /* The result of command `seq` of a node's current session, if it is still kept. */
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 void lock_table_get_settings(const struct lock_table *table, struct settings_view *ret_view);
+/* Whether the cluster's format has this type of command. If not, the command must stay out of the
+ * log, because it would stop the members that are not upgraded yet. */
+bool lock_table_format_has(const struct lock_table *table, enum command_type type);
 bool lock_table_get_member(const struct lock_table *table, uint64_t id,
                            struct member_view *ret_view);
 /* The member that has this data directory. */
@@ -373,19 +418,36 @@ bool lock_table_find_member_named(const struct lock_table *table, struct span na
                                   struct member_view *ret_view);
 /* The name of the member with this id, valid until the next command; NULL if it has none. */
 const char *lock_table_member_name(const struct lock_table *table, uint64_t id);
+/* Adds that name to a text, or the id if the member has none. */
+void lock_table_add_member_name(const struct lock_table *table, uint64_t id, struct text *text);
+/* Like lock_table_member_name(), but also for a node that has left and still has a session. */
+const char *lock_table_node_name(const struct lock_table *table, uint64_t id);
 /* The member with the next higher id. */
 bool lock_table_next_member(const struct lock_table *table, uint64_t after,
                             struct member_view *ret_view);
-/* The highest id that a member ever had: whoever has a lower one, and no record, has left. */
+/* The highest id that a member ever had: a node with an id up to this one and without a record has
+ * left. */
 uint64_t lock_table_last_member(const struct lock_table *table);
+/* The invitation with this index, oldest first; NULL after the last one. It may be used up or
+ * expired. */
+const struct invitation_terms *lock_table_invitation(const struct lock_table *table,
+                                                     uint32_t place);
 /* Whether the node with this data directory can join by this invitation at the Unix time `wall_ms`.
  * Returns 0, or a negative errno: EALREADY (it has done so), ENOKEY (the invitation is unknown),
  * EKEYEXPIRED, EKEYREVOKED (it is used up), ENOSPC (there are LIMIT_MEMBERS), EBUSY (there is no
- * record yet). */
+ * record yet), EEXIST (it is a member with other rights than the invitation gives to learners). */
 int lock_table_check_join(const struct lock_table *table, uint64_t invitation, uint64_t identity,
                           int64_t wall_ms);
-/* Whether there is such a member, and its record says `drains`. */
+/* Whether the data directory `identity` is a learner, or would be one by this invitation. */
+bool lock_table_joins_as_learner(const struct lock_table *table, uint64_t invitation,
+                                 uint64_t identity);
+bool lock_table_is_learner(const struct lock_table *table, uint64_t id);
+/* Whether there is such a member, and its record has `drains`. */
 bool lock_table_member_drains(const struct lock_table *table, uint64_t id);
+/* Whether a member is ephemeral, is not leaving yet, and has neither claims nor lockfiles. */
+bool lock_table_member_can_expire(const struct lock_table *table, uint64_t id);
+/* Counts the lockfiles of all sessions of a node. */
+uint32_t lock_table_count_lockfiles_of(const struct lock_table *table, uint64_t node);
 /* The claims of all incarnations of a node. */
 uint32_t lock_table_count_claims_of(const struct lock_table *table, uint64_t node);
 /* How often a record of a member was changed. */
@@ -435,7 +497,8 @@ bool lock_table_find_by_handle(const struct lock_table *table, uint64_t node, ui
                                uint64_t handle, struct claim_view *ret_view);
 /* How many claims an incarnation of a node has. */
 uint32_t lock_table_count_held(const struct lock_table *table, uint64_t node, uint64_t incarnation);
-/* Whether one of its handles has a claim whose token is not `except`; whether it waits for one. */
+/* These return whether a handle has a claim whose token is not `except`, and whether the handle
+ * waits for a claim. */
 bool lock_table_handle_holds(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                              uint64_t handle, uint64_t except);
 bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint64_t incarnation,
@@ -456,19 +519,19 @@ bool lock_table_next_delay(const struct lock_table *table, uint64_t after,
 /* The id of the next lock of the table, in no particular order; 0 at the end. `cursor` is 0 at
  * first. */
 uint64_t lock_table_walk(const struct lock_table *table, uint32_t *cursor);
-/* The same for all claims, and for all waiters. Each that exists from the first call to the last is
- * found once. A call looks at no more than `*steps` slots and subtracts them; WALK_MORE means that
- * they were used up. */
-enum walk {
+/* Walks over all claims, or over all waiters, in no particular order. Each one that exists from the
+ * first call to the last is found once. A call visits no more than `*steps` slots and subtracts
+ * them; WALK_MORE means that they were used up. */
+enum walk_result {
     WALK_END = 0,
     WALK_FOUND,
     WALK_MORE,
 };
 
-enum walk lock_table_walk_claims(const struct lock_table *table, uint32_t *cursor, uint32_t *steps,
-                                 struct claim_view *ret_view);
-enum walk lock_table_walk_waiters(const struct lock_table *table, uint32_t *cursor, uint32_t *steps,
-                                  struct claim_view *ret_view);
+enum walk_result lock_table_walk_claims(const struct lock_table *table, uint32_t *cursor,
+                                        uint32_t *steps, struct claim_view *ret_view);
+enum walk_result lock_table_walk_waiters(const struct lock_table *table, uint32_t *cursor,
+                                         uint32_t *steps, struct claim_view *ret_view);
 
 /* Whether a request for file `name` by somebody who holds nothing there would conflict. */
 bool lock_table_is_taken(const struct lock_table *table, uint64_t lock, struct span name,
@@ -479,9 +542,9 @@ bool lock_table_is_taken(const struct lock_table *table, uint64_t lock, struct s
  * table is not part of the state. */
 bool lock_table_is_in_deadlock(struct lock_table *table, uint64_t position);
 
-/* Whether somebody waits for a claim under this very name. */
+/* Whether there is a waiter for exactly this name. */
 bool lock_table_is_waited_for(const struct lock_table *table, uint64_t lock, struct span name);
-/* How many wait for the resource of file `name`: 0, 1, or 2 for any number above. */
+/* The number of waiters for the resource of file `name`: 0, 1, or 2 for any number above. */
 uint32_t lock_table_count_waiters(const struct lock_table *table, uint64_t lock, struct span name);
 
 /* The next range of bytes of a claim. Adjacent bytes of one mode are one range. `start` is 0 at
@@ -523,20 +586,20 @@ bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, stru
 /* Decides whether a claim counts. The caller may know more than the table. */
 typedef bool claim_filter(const void *context, const struct claim_view *claim);
 
-/* The same, for any conflicting range of a claim that counts. This is faster than finding the first
- * one where there are very many. */
+/* Like lock_table_get_obstacle(), but returns any conflicting range of a claim that `counts`
+ * accepts. Where there are very many, this is faster than finding the first. */
 bool lock_table_find_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
                               const struct fcntl_request *request, claim_filter *counts,
                               const void *context, struct claim_view *ret_view);
 
-/* As lock_table_get_file(), but the file exists only if one of its claims counts. `counts` is asked
- * about those of `node`; all others count. */
+/* As lock_table_get_file(), but the file exists only if one of its claims counts. `counts` is
+ * called for the claims of `node`; those of other nodes always count. */
 bool lock_table_get_file_if(const struct lock_table *table, uint64_t lock, struct span name,
                             uint64_t node, claim_filter *counts, const void *context,
                             struct file_view *ret_view);
 
 /* Whether such a request would be granted in a lock whose limit is a number, if only those claims
- * existed that `counts` accepts. It looks at each of them. */
+ * existed that `counts` accepts. The cost is linear in the number of the lock's claims. */
 bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struct span name,
                             const struct fcntl_request *request, claim_filter *counts,
                             const void *context);
@@ -556,6 +619,10 @@ enum table_pool {
     POOL_CONTENTS, /* bytes; a content counts for the user who last made it longer */
     POOL_FILES,    /* ordinary ones, see inodes.h; they and their bytes count for their owner */
     POOL_FILE_BYTES,
+    POOL_LABELS,
+    POOL_JOBS,
+    POOL_RUNS, /* that are under way */
+    POOL_MANUAL_CLAIMS,
     TABLE_POOLS,
 };
 
@@ -565,6 +632,8 @@ struct pool_names {
 };
 
 const struct pool_names *lock_table_pool_names(enum table_pool pool);
+uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool pool);
+uint64_t lock_table_used(const struct lock_table *table, enum table_pool pool);
 uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, enum table_pool pool);
 /* All accounts that have anything, in no particular order. `cursor` is 0 at first. False at the
  * end. */
@@ -576,14 +645,16 @@ struct lock_table_counts {
     uint64_t next_id; /* larger than the id of any lock or file */
     uint32_t claims;
     uint32_t waiters;
-    uint32_t locks_held;    /* and nobody waits for them */
-    uint32_t locks_awaited; /* somebody waits for them, or for a file in them */
+    uint32_t locks_held;    /* with claims, and without waiters */
+    uint32_t locks_awaited; /* with waiters */
     uint32_t delays;
+    uint32_t members;
     uint32_t files; /* ordinary ones, and their bytes, without orphans */
     uint32_t file_bytes;
     uint32_t orphans;
-    uint32_t lockfiles;
-    uint32_t pieces;        /* of claims and waiters, see byte_ranges.c */
+    uint32_t jobs;
+    uint32_t runs;          /* that are under way */
+    uint32_t pieces;        /* of claims and waiters, see pieces.c */
     uint64_t token;         /* the highest that was ever granted */
     uint32_t quarantine_ms; /* for this long a restored cluster still grants nothing (rule C14) */
     int64_t backup_ms;      /* when the last backup was saved; 0: never */
@@ -608,7 +679,7 @@ struct lock_table_cursor {
     uint32_t piece;
     uint32_t offset; /* in the content of an ordinary file */
     uint64_t seq;
-    uint32_t heads[LIMIT_SESSIONS];
+    uint32_t heads[1 + LIMIT_SESSIONS]; /* of the manual claims, and of each session */
 };
 
 /* Encodes the next record into `buffer`, which has LIMIT_SNAPSHOT_RECORD_BYTES, and returns its
@@ -618,14 +689,14 @@ size_t lock_table_save(const struct lock_table *table, struct lock_table_cursor 
 
 /* The largest size that the records can have in a file. */
 uint64_t lock_table_snapshot_bytes(const struct lock_table *table);
-/* The most that a command can add to that size. Commands that end something add nothing, not even
- * by what others are granted then, or by a delay. */
+/* The most that a command can add to that size. A command that only ends something adds nothing,
+ * even if grants or a delay follow from it. */
 uint64_t lock_table_snapshot_growth(const struct command *command);
 
 /* The progress of a restoration. All zeros at first. */
 struct lock_table_restoring {
     uint32_t part;
-    uint64_t last; /* the last number in its part, or how many there were */
+    uint64_t last; /* the last id or token in this part, or a count of its records */
     struct {
         uint32_t sessions;
         uint32_t results; /* that are still to come */
@@ -637,6 +708,9 @@ struct lock_table_restoring {
         uint32_t more_pieces;
         uint32_t inodes;
         uint32_t members;
+        uint32_t jobs;
+        uint32_t runs;
+        uint32_t history_pages;
     } expected;
     uint64_t pieces; /* of the last claim, still to come */
     uint32_t offset; /* in the content of the last ordinary file; 0: it is complete */
@@ -653,8 +727,8 @@ bool lock_table_is_restored(const struct lock_table *table,
 /* A number that is equal for equal states, however they were reached. For tests and the simulator.
  */
 uint64_t lock_table_digest(const struct lock_table *table);
-/* The same with another hash for the contents of ordinary files. The simulator compares tables
- * after each entry, and needs a faster one than the format prescribes. */
+/* Like lock_table_digest(), with another hash for the contents of ordinary files. The simulator
+ * compares tables after each entry, and needs a faster one than the format prescribes. */
 typedef uint64_t bytes_hash(uint64_t seed, const void *data, size_t len);
 uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash_content);
 

@@ -1,6 +1,5 @@
-/* The lock table: lockfiles, the ordinary names that go when their machine does (rule C21). When a
- * machine has been silent for long enough is decided in session/leader.c. */
-#include <errno.h>
+/* The lock table: lockfiles, the ordinary names that are removed when their machine is gone (rule
+ * C21). This file decides which names are lockfiles, and from whom they are protected. */
 #include <string.h>
 
 #include "lock_table_internal.h"
@@ -35,16 +34,18 @@ void lock_table__put_lockfile(struct lock_table *table, uint32_t slot, const str
     list_append(&table->dentries, in_lockfiles, &table->lockfiles, slot);
     session_at(table, from->session)->lockfiles_count++;
     table->lockfiles_count++;
+    history__record_lockfile(table, slot, CAUSE_NONE);
 }
 
-void lock_table__make_ordinary(struct lock_table *table, uint32_t slot)
+void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum effect_cause cause)
 {
     struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
     if (!lockfile->session)
         return;
+    history__record_lockfile(table, slot, cause);
     list_remove(&table->dentries, in_lockfiles, &table->lockfiles, slot);
     session_at(table, lockfile->session)->lockfiles_count--;
-    table->has_spent_session |= !session_at(table, lockfile->session)->current;
+    lock_table__note_if_empty(table, session_at(table, lockfile->session));
     table->lockfiles_count--;
     *lockfile = (struct lockfile){.session = 0};
 }
@@ -55,11 +56,11 @@ static uint32_t name_above(const struct lock_table *table, uint32_t slot)
     return inode_at(table, dentry_at(table, slot)->directory)->names.head;
 }
 
-/* A name that vanished under a locked inode would give two holders, and a large file is data. */
+/* Whether an inode must never expire. Removing the name of a locked inode would allow two holders,
+ * and a large file is data. */
 static bool must_stay(const struct inode *inode)
 {
-    return (inode->was_locked && !FS_MUTANT(LOCKED_LOCKFILE_EXPIRES)) ||
-           inode->content_len > LIMIT_LOCKFILE_BYTES;
+    return inode->was_locked || inode->content_len > LIMIT_LOCKFILE_BYTES;
 }
 
 void lock_table__review_lockfiles(struct lock_table *table, const struct inode *inode)
@@ -67,8 +68,8 @@ void lock_table__review_lockfiles(struct lock_table *table, const struct inode *
     if (!table->lockfiles_count || !must_stay(inode))
         return;
     for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
-        lock_table__make_ordinary(table, slot);
-        lock_table__make_ordinary(table, name_above(table, slot));
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+        lock_table__make_ordinary(table, name_above(table, slot), CAUSE_CONVERTED);
     }
 }
 
@@ -80,7 +81,7 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
     const uint32_t above = name_above(table, slot);
     if (must_stay(inode) || inode->type == FILE_DIRECTORY ||
         dentry_at(table, above)->lockfile.session != applying->session)
-        lock_table__make_ordinary(table, above);
+        lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
     if (applying->session && command_can_be_undone(command) && lockfile_has_name(command->name) &&
         !must_stay(inode))
         lock_table__put_lockfile(table, slot,
@@ -92,8 +93,9 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
 
 /* Protection */
 
-/* Whether a program may test the process that an inode names, or will name in a moment. It finds
- * that process only on the maker's machine, and would take the lockfile for stale elsewhere. */
+/* Whether an inode contains a process number, or is so young that one may still be written. A
+ * program on another machine would not find that process, and would remove the lockfile as
+ * stale. */
 static bool names_process(const struct lock_table *table, const struct inode *inode, bool is_young)
 {
     char text[64];
@@ -140,7 +142,22 @@ bool lock_table__is_protected(const struct applying *applying, const struct inod
     return slot;
 }
 
-/* Ending */
+static bool is_protected_from_node(const struct applying *applying, uint32_t slot)
+{
+    const uint32_t session = dentry_at(applying->table, slot)->lockfile.session;
+    return session_at(applying->table, session)->node != applying->command->node &&
+           is_protected(applying, slot);
+}
+
+bool lock_table__is_protected_from_node(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t slot = table->lockfiles_count ? inode->names.head : 0;
+    while (slot && !is_protected_from_node(applying, slot) &&
+           !is_protected_from_node(applying, name_above(table, slot)))
+        slot = dentry_at(table, slot)->in_inode.next;
+    return slot;
+}
 
 void lock_table__pass_lockfiles_on(struct lock_table *table, uint32_t from, uint32_t to)
 {
@@ -155,74 +172,7 @@ void lock_table__pass_lockfiles_on(struct lock_table *table, uint32_t from, uint
     }
 }
 
-static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_cause cause)
-{
-    struct lock_table *table = applying->table;
-    const struct dentry *dentry = dentry_at(table, slot);
-    const struct inode *inode = inode_at(table, dentry->inode);
-    char buffer[LIMIT_PATH_BYTES];
-    struct text path = {.data = buffer, .size = sizeof buffer};
-    lock_table__add_path(table, slot, &path);
-    applying->sink(applying->context,
-                   &(struct effect){.type = EFFECT_LOCKFILE_REMOVED,
-                                    .cause = cause,
-                                    .node = session_at(table, dentry->lockfile.session)->node,
-                                    .lock = inode->lock,
-                                    .name = {buffer, path.len},
-                                    .uid = inode->uid,
-                                    .process = dentry->lockfile.process});
-    while (inode->dentries.head)
-        lock_table__withdraw_name(applying, inode->dentries.head,
-                                  !FS_MUTANT(EXPIRED_CAN_BE_LOCKED));
-    lock_table__withdraw_name(applying, slot, !FS_MUTANT(EXPIRED_CAN_BE_LOCKED));
-}
-
-/* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
-static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot, uint32_t ttl_ms)
-{
-    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
-    const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
-    if (FS_MUTANT(LOCKFILES_END_WITH_LEASE))
-        return ttl_ms;
-    return (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
-           (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
-}
-
-uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
-                                          uint64_t incarnation)
-{
-    const uint32_t session = lock_table__session_of(table, node, incarnation);
-    uint32_t shortest_ms = UINT32_MAX;
-    for (uint32_t slot = table->lockfiles.head; slot;
-         slot = dentry_at(table, slot)->in_lockfiles.next) {
-        if (dentry_at(table, slot)->lockfile.session != session)
-            continue;
-        const uint32_t ms = lifetime_ms(table, slot, table->settings.ttl_ms);
-        shortest_ms = ms < shortest_ms ? ms : shortest_ms;
-    }
-    return shortest_ms;
-}
-
-int lock_table__expire_lockfiles(struct applying *applying)
-{
-    const struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    const uint32_t session =
-        lock_table__session_of(table, command->of_node, command->of_incarnation);
-    if (!session)
-        return -ESTALE;
-    /* From the newest to the oldest: a directory takes the names in it along, which are newer. */
-    for (uint32_t slot = table->lockfiles.tail, older; slot; slot = older) {
-        older = dentry_at(table, slot)->in_lockfiles.prev;
-        if (dentry_at(table, slot)->lockfile.session == session &&
-            lifetime_ms(table, slot, table->settings.ttl_ms) <= command->ttl_ms)
-            end_lockfile(applying, slot, CAUSE_EXPIRED);
-    }
-    return 0;
-}
-
-/* The name by which an inode is a lockfile; 0: there is none. */
-static uint32_t lockfile_of(const struct lock_table *table, const struct inode *inode)
+uint32_t lock_table__lockfile_of(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t slot = table->lockfiles_count ? inode->names.head : 0;
     while (slot && !dentry_at(table, slot)->lockfile.session)
@@ -230,33 +180,18 @@ static uint32_t lockfile_of(const struct lock_table *table, const struct inode *
     return slot;
 }
 
-int lock_table__break_lockfile(struct applying *applying)
-{
-    const struct lock_table *table = applying->table;
-    const struct command *command = applying->command;
-    const struct inode *inode = inode_at(table, lock_table__ordinary(table, command->inode));
-    const uint32_t slot = lockfile_of(table, inode);
-    if (!slot || inode->lock != command->lock)
-        return -ENODATA;
-    if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
-        !lock_table__is_owner(inode->uid, inode->account, command->uid, command->account))
-        return -EPERM;
-    end_lockfile(applying, slot, CAUSE_FORCED);
-    return 0;
-}
-
 /* Queries */
 
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id)
 {
-    return lockfile_of(table, inode_at(table, lock_table__ordinary(table, id)));
+    return lock_table__lockfile_of(table, inode_at(table, lock_table__inode(table, id)));
 }
 
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace)
 {
-    const struct inode *inode = inode_at(table, lock_table__ordinary(table, id));
-    uint32_t slot = lockfile_of(table, inode);
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    uint32_t slot = lock_table__lockfile_of(table, inode);
     if (!slot && inode->names.head)
         slot = name_above(table, inode->names.head);
     const struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;

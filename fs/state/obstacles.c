@@ -3,11 +3,6 @@
 
 #include "lock_table_internal.h"
 
-static enum claim_mode mode_of(const struct range *range)
-{
-    return range->exclusive ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
-}
-
 bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint64_t start,
                            struct range_view *ret_view)
 {
@@ -19,17 +14,17 @@ bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint6
         return false;
     const struct range *range = &piece_at(table, slot)->range;
     *ret_view =
-        (struct range_view){.start = range->start, .end = range->end, .mode = mode_of(range)};
+        (struct range_view){.start = range->start, .end = range->end, .mode = range_mode(range)};
     while ((slot = piece_at(table, slot)->in_claim.next)) {
         range = &piece_at(table, slot)->range;
-        if (range->start != ret_view->end + 1 || mode_of(range) != ret_view->mode)
+        if (range->start != ret_view->end + 1 || range_mode(range) != ret_view->mode)
             break;
         ret_view->end = range->end;
     }
     return true;
 }
 
-/* Widens a range by what its owner has beside it in the same mode. */
+/* Extends a range over the adjacent bytes that its owner holds in the same mode. */
 static void widen(const struct lock_table *table, uint32_t holding, struct range_view *view)
 {
     const struct holding *of = holding_at(table, holding);
@@ -42,7 +37,7 @@ static void widen(const struct lock_table *table, uint32_t holding, struct range
         while ((slot = ranges_next(&table->pieces, RANGE_OF_OWNER, of->pieces, slot, from, to,
                                    view->mode == CLAIM_EXCLUSIVE))) {
             const struct range *range = &piece_at(table, slot)->range;
-            if (mode_of(range) != view->mode)
+            if (range_mode(range) != view->mode)
                 continue;
             wider = wider || range->start < view->start || range->end > view->end;
             view->start = range->start < view->start ? range->start : view->start;
@@ -64,9 +59,9 @@ static struct claim request_by(const struct lock_table *table, uint32_t file,
                           .end = request->end};
 }
 
-/* The next piece that a request meets on a resource. */
-static uint32_t next_met(const struct lock_table *table, const struct queue *queue, uint32_t slot,
-                         const struct claim *request)
+/* The next piece on a resource that conflicts with a request. */
+static uint32_t next_conflict(const struct lock_table *table, const struct queue *queue,
+                              uint32_t slot, const struct claim *request)
 {
     while ((slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, queue->pieces, slot, request->start,
                                request->end, request->mode == CLAIM_SHARED)) &&
@@ -75,7 +70,8 @@ static uint32_t next_met(const struct lock_table *table, const struct queue *que
     return slot;
 }
 
-/* Whether a piece comes behind a place: that of the owner since `since`, and its byte `byte`. */
+/* Whether a piece comes after the position (`since`, `byte`) in the order of
+ * lock_table_get_obstacle(). */
 static bool is_behind(const struct lock_table *table, uint32_t slot, uint64_t since, uint64_t byte)
 {
     const struct piece *piece = piece_at(table, slot);
@@ -83,12 +79,13 @@ static bool is_behind(const struct lock_table *table, uint32_t slot, uint64_t si
     return own_since > since || (own_since == since && piece->range.start > byte);
 }
 
-/* As GETLK tells of a piece that is in the way. */
-static void view_met(const struct lock_table *table, uint32_t slot, struct claim_view *ret_view)
+/* Describes a conflicting piece as F_GETLK reports it. */
+static void view_conflict(const struct lock_table *table, uint32_t slot,
+                          struct claim_view *ret_view)
 {
     const struct claim *claim = claim_at(table, piece_at(table, slot)->claim);
     const struct range *range = &piece_at(table, slot)->range;
-    struct range_view view = {.start = range->start, .end = range->end, .mode = mode_of(range)};
+    struct range_view view = {.start = range->start, .end = range->end, .mode = range_mode(range)};
     widen(table, claim->holding, &view);
     lock_table__view_claim(table, claim, false, ret_view);
     ret_view->claim_mode = view.mode;
@@ -107,7 +104,7 @@ bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, stru
         return false;
     const struct queue *queue = lock_table__queue_for(table, lock_slot, file, CLAIM_FCNTL);
     uint32_t first = 0;
-    for (uint32_t slot = 0; (slot = next_met(table, queue, slot, &request));) {
+    for (uint32_t slot = 0; (slot = next_conflict(table, queue, slot, &request));) {
         if (after && !is_behind(table, slot, after->since, after->range_end))
             continue;
         if (!first ||
@@ -117,7 +114,7 @@ bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, stru
             first = slot;
     }
     if (first)
-        view_met(table, first, ret_view);
+        view_conflict(table, first, ret_view);
     return first != 0;
 }
 
@@ -131,12 +128,12 @@ bool lock_table_find_obstacle(const struct lock_table *table, uint64_t lock, str
     if (!lock_slot || lock_table__fits(table, lock_slot, file, &request))
         return false;
     const struct queue *queue = lock_table__queue_for(table, lock_slot, file, CLAIM_FCNTL);
-    for (uint32_t slot = 0; (slot = next_met(table, queue, slot, &request));) {
+    for (uint32_t slot = 0; (slot = next_conflict(table, queue, slot, &request));) {
         lock_table__view_claim(table, claim_at(table, piece_at(table, slot)->claim), false,
                                ret_view);
         if (!counts(context, ret_view))
             continue;
-        view_met(table, slot, ret_view);
+        view_conflict(table, slot, ret_view);
         return true;
     }
     return false;
@@ -151,10 +148,10 @@ static bool is_marked(const struct lock_table *table, uint32_t slot)
     return table->marks[slot / 64] >> slot % 64 & 1;
 }
 
-/* As what the owner of a claim counts by those of its claims that count. Marks them
- * all, so that each owner is looked at once, however many claims it has. */
-static uint8_t standing_by(const struct lock_table *table, const struct queue *queue,
-                           uint32_t of_slot, claim_filter *counts, const void *context)
+/* The strongest mode among the claims of one owner that `counts` accepts. All claims of the owner
+ * are marked, so that each owner is visited once. */
+static uint8_t accepted_mode(const struct lock_table *table, const struct queue *queue,
+                             uint32_t of_slot, claim_filter *counts, const void *context)
 {
     const struct claim *who = claim_at(table, of_slot);
     uint8_t mode = 0;
@@ -199,12 +196,12 @@ struct queue lock_table__count_owners(const struct lock_table *table, uint32_t l
     return count;
 }
 
-/* The same where bytes decide. */
+/* lock_table_fits_beside() for a lock whose conflicts are decided by bytes. */
 static bool fits_bytes_beside(const struct lock_table *table, const struct queue *queue,
                               const struct claim *request, claim_filter *counts,
                               const void *context)
 {
-    for (uint32_t slot = 0; (slot = next_met(table, queue, slot, request));) {
+    for (uint32_t slot = 0; (slot = next_conflict(table, queue, slot, request));) {
         struct claim_view view;
         lock_table__view_claim(table, claim_at(table, piece_at(table, slot)->claim), false, &view);
         if (counts(context, &view))
@@ -228,14 +225,15 @@ bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struc
 
     struct queue others = {0};
     const bool exclusive = request.mode == CLAIM_EXCLUSIVE;
-    request.mode = CLAIM_EXCLUSIVE; /* in a writer's way is who is not of its handle or owner */
+    /* An exclusive request conflicts with every claim that is not its own. */
+    request.mode = CLAIM_EXCLUSIVE;
     clear_marks(table);
     for (uint32_t slot = lock_at(table, lock_slot)->claims.head; slot;
          slot = claim_at(table, slot)->in_lock.next) {
         if (is_marked(table, slot))
             continue;
         const struct claim *claim = claim_at(table, slot);
-        uint8_t standing = standing_by(table, queue, slot, counts, context);
+        uint8_t standing = accepted_mode(table, queue, slot, counts, context);
         if (lock_table__is_obstacle(claim, &request))
             lock_table__count_owner(&others, 0, standing);
     }

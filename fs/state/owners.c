@@ -11,17 +11,12 @@ static bool separates_kinds(const struct lock_table *table, const struct file *f
 
 /* Finding claims */
 
-uint64_t lock_table__owner_hash(uint32_t session, uint64_t handle_or_owner)
-{
-    return hash_number(handle_or_owner ^ (uint64_t)session << 48);
-}
-
 uint64_t lock_table__handle_hash(uint32_t session, uint64_t handle, uint8_t kind)
 {
     return lock_table__owner_hash(session, handle) ^ (kind == CLAIM_FCNTL);
 }
 
-/* The next one by fcntl, or the next one that is not. */
+/* The next claim or waiter of a handle, either among those by fcntl or among the others. */
 static uint32_t next_of_kind(const struct index *index, uint32_t session, uint64_t handle,
                              uint32_t slot, bool fcntl)
 {
@@ -37,7 +32,7 @@ static uint32_t next_of_kind(const struct index *index, uint32_t session, uint64
     return 0;
 }
 
-/* Those by fcntl come last: there may be very many. */
+/* The next claim or waiter of a handle. Those by fcntl come last, since there may be very many. */
 static uint32_t next_of_handle(const struct index *index, uint32_t session, uint64_t handle,
                                uint32_t slot)
 {
@@ -56,7 +51,8 @@ uint32_t lock_table__claim_of(const struct lock_table *table, uint32_t session, 
     return next_of_handle(&table->claims_by_handle, session, handle, slot);
 }
 
-/* A handle has at most one by creating, and one by flock. */
+/* The next claim of a handle that is not by fcntl. There is at most one by creating and one by
+ * flock. */
 static uint32_t next_but_fcntl(const struct lock_table *table, uint32_t session, uint64_t handle,
                                uint32_t slot)
 {
@@ -66,6 +62,8 @@ static uint32_t next_but_fcntl(const struct lock_table *table, uint32_t session,
 uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session, uint64_t handle,
                                uint32_t slot)
 {
+    if (!session_at(table, session)->waiters_count)
+        return 0;
     return next_of_handle(&table->waiters_by_handle, session, handle, slot);
 }
 
@@ -99,11 +97,6 @@ bool lock_table__is_same_actor(const struct claim *a, const struct claim *b)
         return a->owner == b->owner;
     return a->pid == b->pid &&
            (a->pid ? a->process_start == b->process_start : a->handle == b->handle);
-}
-
-uint64_t lock_table__fcntl_hash(uint32_t session, uint64_t owner, uint32_t file)
-{
-    return hash_number(lock_table__owner_hash(session, owner) ^ hash_number(file));
 }
 
 /* The next claim of an fcntl owner on a file. */
@@ -156,7 +149,7 @@ struct queue *lock_table__queue_of(const struct lock_table *table, uint32_t file
     return separates_kinds(table, of) && kind == CLAIM_FCNTL ? &of->fcntl_queue : &of->queue;
 }
 
-/* An fcntl owner counts once for each file, so that the limit of a lock binds it, too. */
+/* An fcntl owner counts once for each file, so that the limit of a lock also applies to it. */
 static bool is_same_owner(const struct claim *a, const struct claim *b)
 {
     if (a->session != b->session || (a->kind == CLAIM_FCNTL) != (b->kind == CLAIM_FCNTL))
@@ -178,9 +171,10 @@ uint32_t lock_table__next_of_owner(const struct lock_table *table, const struct 
     return slot;
 }
 
-/* As what an owner counts on a resource, `without` one claim: 0 where it has no claim there. */
-static uint8_t standing_without(const struct lock_table *table, const struct claim *who,
-                                const struct queue *queue, uint32_t without)
+/* The strongest mode that an owner holds on a resource, ignoring the claim `without`; 0 if it has
+ * no other claim there. */
+static uint8_t mode_without(const struct lock_table *table, const struct claim *who,
+                            const struct queue *queue, uint32_t without)
 {
     uint8_t mode = 0;
     uint32_t slot = 0;
@@ -190,17 +184,18 @@ static uint8_t standing_without(const struct lock_table *table, const struct cla
     return mode;
 }
 
-uint8_t lock_table__standing(const struct lock_table *table, const struct claim *who,
-                             const struct queue *queue)
+uint8_t lock_table__owner_mode(const struct lock_table *table, const struct claim *who,
+                               const struct queue *queue)
 {
-    return standing_without(table, who, queue, 0);
+    return mode_without(table, who, queue, 0);
 }
 
-uint8_t lock_table__counted(const struct lock_table *table, const struct claim *who, uint32_t file)
+uint8_t lock_table__counted_mode(const struct lock_table *table, const struct claim *who,
+                                 uint32_t file)
 {
     if (has_bytes(lock_at(table, file_at(table, file)->lock)->limit))
         return 0;
-    return standing_without(table, who, lock_table__queue_of(table, file, who->kind), 0);
+    return mode_without(table, who, lock_table__queue_of(table, file, who->kind), 0);
 }
 
 static_assert((int)CLAIM_EXCLUSIVE > (int)CLAIM_SHARED, "an owner's stronger claim counts");
@@ -255,7 +250,7 @@ bool lock_table__is_other(const struct lock_table *table, const struct queue *qu
 static bool leave_out_own(const struct lock_table *table, const struct queue *queue,
                           const struct claim *request, struct queue *count)
 {
-    uint8_t own = lock_table__standing(table, request, queue);
+    uint8_t own = lock_table__owner_mode(table, request, queue);
     bool any = own != 0;
     lock_table__count_owner(count, own, 0);
     uint32_t slot = 0;
@@ -269,7 +264,7 @@ static bool leave_out_own(const struct lock_table *table, const struct queue *qu
         handle_counted = handle_counted || claim->kind != CLAIM_FCNTL;
         any = true;
         if (claim->kind != CLAIM_FCNTL || is_of_handle_only(table, claim, queue))
-            lock_table__count_owner(count, lock_table__standing(table, claim, queue), 0);
+            lock_table__count_owner(count, lock_table__owner_mode(table, claim, queue), 0);
     }
     return any;
 }
@@ -337,7 +332,7 @@ struct grant_check lock_table__check_grant(const struct lock_table *table,
     struct queue others = *queue;
     /* The claim that the request replaces does not count. */
     uint32_t older = lock_table__older_of(table, request, request->file);
-    uint8_t own = standing_without(table, request, queue, older);
+    uint8_t own = mode_without(table, request, queue, older);
     check.may_bypass_queue = leave_out_own(table, queue, request, &others);
     bool exclusive = request->mode == CLAIM_EXCLUSIVE || own == CLAIM_EXCLUSIVE;
     uint32_t places = others.exclusive_owners + 1 + (exclusive && others.shared_owners);

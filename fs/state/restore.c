@@ -7,6 +7,7 @@
 
 #include <pb_decode.h>
 
+#include "fs/base/text.h"
 #include "fs/wire/flat_codec.h"
 #include "snapshot.h"
 
@@ -14,7 +15,7 @@ FLAT_MESSAGE(lock_message, lockfs_SnapshotLock);
 FLAT_MESSAGE(file_message, lockfs_SnapshotFile);
 FLAT_MESSAGE(claim_message, lockfs_SnapshotClaim);
 
-/* What an errno can be, at most. */
+/* The largest errno. */
 enum { ERROR_MAX = 4095 };
 
 static bool is_behind(uint32_t part, uint32_t other)
@@ -35,16 +36,21 @@ static bool restore_member(struct lock_table *table, const lockfs_SnapshotMember
                                    .leaves = message->leaves,
                                    .drains = message->drains,
                                    .learner = message->learner,
+                                   .ephemeral = message->ephemeral,
+                                   .expired = message->expired,
                                    .replaces = message->replaces,
                                    .invitation = message->invitation};
     memcpy(member->address, message->address.bytes, message->address.size);
     memcpy(member->name, message->name.bytes, message->name.size);
+    member->stops = message->stops;
+    memcpy(member->zone, message->zone.bytes, message->zone.size);
     memcpy(member->version, message->version.bytes, message->version.size);
+    memcpy(member->only, message->only, strlen(message->only));
     table->members_count++;
     return true;
 }
 
-/* There is room for as many again, which the log behind the snapshot may add. */
+/* Sizes the indexes for twice the count, since the log after the snapshot may add more. */
 static void expect_claims(struct lock_table *table, uint64_t count)
 {
     index_expect(&table->files_by_id, 2 * count);
@@ -67,11 +73,16 @@ static bool restore_table(struct lock_table *table, struct lock_table_restoring 
     restoring->expected.delays = message->delays;
     restoring->expected.results = message->results;
     restoring->expected.members = message->members;
+    restoring->expected.jobs = message->jobs;
+    restoring->expected.runs = message->runs;
+    table->jobs_dropped_s = (int64_t)message->jobs_dropped_s;
+    restoring->expected.history_pages = message->history.pages;
     table->settings =
         (struct settings_view){.ttl_ms = message->ttl_ms,
                                .election_ms = message->election_ms,
                                .heartbeat_ms = message->heartbeat_ms,
                                .max_drift_permille = message->max_drift_permille,
+                               .away_ms = message->away_ms,
                                .default_directory_created = message->default_directory_created,
                                .format = message->format};
     restoring->expected.more_pieces = message->more_pieces;
@@ -88,9 +99,12 @@ static bool restore_table(struct lock_table *table, struct lock_table_restoring 
                                                           .expires_ms = terms->expires_ms,
                                                           .replaces = terms->replaces,
                                                           .uses = terms->uses,
-                                                          .learner = terms->learner};
+                                                          .learner = terms->learner,
+                                                          .ephemeral = terms->ephemeral};
+        memcpy(table->invitations[i].only, terms->only, strlen(terms->only));
     }
-    return message->next_id > LOCK_TABLE_ROOT && !(message->token >> 63) &&
+    return lock_table__restore_history(&table->history, &message->history) &&
+           message->next_id > LOCK_TABLE_ROOT && !(message->token >> 63) &&
            message->claims <= table->claims.capacity &&
            message->waiters <= table->waiters.capacity &&
            message->claims + message->waiters <= table->claims.capacity;
@@ -103,7 +117,7 @@ static bool restore_session(struct lock_table *table, const lockfs_SnapshotSessi
         (message->current && lock_table__session(table, message->node)) ||
         (message->ended && !message->current) || message->acked > message->seq)
         return false;
-    struct session session = {
+    struct table_session session = {
         .node = message->node,
         .incarnation = message->incarnation,
         .seq = message->seq,
@@ -111,11 +125,13 @@ static bool restore_session(struct lock_table *table, const lockfs_SnapshotSessi
         .file_device = message->file_device,
         .file_inode = message->file_inode,
         .format = message->format,
-        .current = message->current,
-        .ended = message->ended,
+        .state = message->ended     ? TABLE_SESSION_EXPIRED
+                 : message->current ? TABLE_SESSION_LIVE
+                                    : TABLE_SESSION_RETIRED,
         .suspect = message->suspect,
     };
     memcpy(session.boot_id, message->boot_id.bytes, BOOT_ID_BYTES);
+    memcpy(session.former_name, message->former_name, strlen(message->former_name));
     return lock_table__put_session(table, &session) != 0;
 }
 
@@ -125,7 +141,7 @@ static bool restore_result(struct lock_table *table, struct lock_table_restoring
     uint32_t slot = lock_table__session(table, message->node);
     if (!slot || !restoring->expected.results || message->error > ERROR_MAX)
         return false;
-    struct session *session = session_at(table, slot);
+    struct table_session *session = session_at(table, slot);
     if (message->seq <= lock_table__results_after(table, session) || message->seq > session->seq ||
         lock_table__result(table, session, message->seq))
         return false;
@@ -145,8 +161,8 @@ static bool restore_result(struct lock_table *table, struct lock_table_restoring
     return true;
 }
 
-/* A lock's place in the tree, the root being there and coming first. 0 where there is none for it.
- */
+/* Allocates a lock and inserts it into the tree. The root exists already, and is the first record.
+ * Returns 0 if the lock cannot be placed. */
 static uint32_t place_lock(struct lock_table *table, struct lock_table_restoring *restoring,
                            const lockfs_SnapshotLock *message)
 {
@@ -160,7 +176,7 @@ static uint32_t place_lock(struct lock_table *table, struct lock_table_restoring
     if (message->id <= LOCK_TABLE_ROOT || message->id >= table->next_id || !parent || !name.len ||
         lock_table__lock(table, message->id) || lock_table__child(table, parent, name) ||
         lock_at(table, parent)->depth >= LIMIT_DEPTH || table->locks.used == table->limits.locks ||
-        !lock_table__name_take(table, name, &chunks))
+        !lock_table__store_name(table, name, &chunks))
         return 0;
     uint32_t last = lock_at(table, parent)->locks.tail;
     if (last && lock_at(table, last)->id >= message->id)
@@ -196,6 +212,7 @@ static bool restore_lock(struct lock_table *table, struct lock_table_restoring *
     lock->last_token = message->last_token;
     lock->stamp_ms = (int64_t)message->stamp_ms;
     lock->mtime_ns = (int64_t)message->mtime_ns;
+    lock->learner = message->learner;
     lock->maker_incarnation = message->maker_incarnation;
     lock->maker_seq = message->maker_seq;
     return true;
@@ -215,8 +232,8 @@ static bool restore_file(struct lock_table *table, const lockfs_SnapshotFile *me
     uint32_t last = lock_at(table, lock)->files.tail;
     if (message->id <= (last ? file_at(table, last)->id : 0))
         return false;
-    uint32_t slot = lock_table__file_put(table, lock, name, message->id, message->name_account);
-    if (!slot || lock_table__content_resize(table, slot, content.len))
+    uint32_t slot = lock_table__put_file(table, lock, name, message->id, message->name_account);
+    if (!slot || lock_table__resize_content(table, slot, content.len))
         return false;
     struct file *file = file_at(table, slot);
     chunks_write(&table->chunks, file->content, 0, content);
@@ -234,16 +251,34 @@ static bool is_piece(const lockfs_SnapshotClaim *message, bool fcntl)
            (fcntl || (message->range_start == 0 && message->range_rest == 0));
 }
 
+static bool restore_label(struct lock_table *table, const lockfs_SnapshotClaim *message,
+                          struct claim *claim)
+{
+    const struct label label = {
+        {(const char *)message->label_command.bytes, message->label_command.size},
+        {(const char *)message->label_reason.bytes, message->label_reason.size}};
+    if (label_is_empty(label))
+        return true;
+    if (!FLAT_BYTES_FIT(message->label_command) || !FLAT_BYTES_FIT(message->label_reason) ||
+        !text_is_plain(label.command) || !text_is_plain(label.reason))
+        return false;
+    claim->label = lock_table__put_label(table, label, claim->account);
+    return claim->label != 0;
+}
+
 /* What claims and waiters have in common. */
-static bool decode_claim(const struct lock_table *table, const lockfs_SnapshotClaim *message,
+static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *message,
                          struct claim *ret_claim)
 {
     uint32_t session = lock_table__session_of(table, message->node, message->incarnation);
     uint32_t file = lock_table__file_by_id(table, message->file);
+    const bool is_manual = !message->node && !message->incarnation &&
+                           message->handle == message->order && message->kind == CLAIM_FLOCK &&
+                           message->mode == CLAIM_EXCLUSIVE && !message->revoked;
 
-    if (!session || !file || message->kind < CLAIM_CREATE || message->kind > CLAIM_FCNTL ||
-        message->mode < CLAIM_SHARED || message->mode > CLAIM_EXCLUSIVE ||
-        !is_piece(message, message->kind == CLAIM_FCNTL))
+    if (!(session || is_manual) || !file || message->kind < CLAIM_CREATE ||
+        message->kind > CLAIM_FCNTL || message->mode < CLAIM_SHARED ||
+        message->mode > CLAIM_EXCLUSIVE || !is_piece(message, message->kind == CLAIM_FCNTL))
         return false;
     *ret_claim = (struct claim){
         .order = message->order,
@@ -264,6 +299,7 @@ static bool decode_claim(const struct lock_table *table, const lockfs_SnapshotCl
         .kind = (uint8_t)message->kind,
         .mode = (uint8_t)message->mode,
         .may_bypass_queue = message->may_bypass_queue,
+        .ttl_is_chosen = message->ttl_is_chosen,
         .bypasses_queue = message->bypasses_queue,
         .revoked = message->revoked,
         .deadlock = message->deadlock,
@@ -271,10 +307,10 @@ static bool decode_claim(const struct lock_table *table, const lockfs_SnapshotCl
         .end = UINT64_MAX - message->range_rest,
     };
     memcpy(ret_claim->comm, message->comm.bytes, message->comm.size);
-    return true;
+    return restore_label(table, message, ret_claim);
 }
 
-/* The next piece of a claim, of bytes that its owner has no other for. */
+/* Restores the next piece of a claim. It must not overlap another piece of the same owner. */
 static bool restore_piece(struct lock_table *table, const lockfs_SnapshotClaim *message,
                           uint32_t slot)
 {
@@ -292,7 +328,7 @@ static bool restore_piece(struct lock_table *table, const lockfs_SnapshotClaim *
         !lock_table__can_cut(table, claim->holding, piece.range.start, piece.range.end, true))
         return false;
     lock_table__add_piece(table, slot, &piece);
-    lock_table__judge_mode(table, claim);
+    lock_table__update_mode(table, claim);
     return true;
 }
 
@@ -301,7 +337,7 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
 {
     struct claim claim;
     if (!decode_claim(table, message, &claim) || claim.may_bypass_queue || claim.bypasses_queue ||
-        claim.deadlock || table->claims.used == table->claims.capacity)
+        claim.deadlock || claim.ttl_is_chosen || table->claims.used == table->claims.capacity)
         return false;
     struct file *file = file_at(table, claim.file);
     uint32_t creator = file->create_claim;
@@ -335,7 +371,7 @@ static bool restore_more(struct lock_table *table, struct lock_table_restoring *
 static bool restore_waiter(struct lock_table *table, const lockfs_SnapshotClaim *message)
 {
     struct claim waiter;
-    if (!decode_claim(table, message, &waiter) || waiter.kind == CLAIM_CREATE ||
+    if (!decode_claim(table, message, &waiter) || !waiter.session || waiter.kind == CLAIM_CREATE ||
         (waiter.bypasses_queue && !waiter.may_bypass_queue) || waiter.order >= table->next_id ||
         table->waiters.used == table->limits.waiters || !lock_table__can_wait_for_range(table))
         return false;
@@ -364,7 +400,25 @@ static bool restore_delay(struct lock_table *table, const lockfs_SnapshotDelay *
                                                         .file = file}) != 0;
 }
 
-/* Sessions and files have another order, or none. */
+static struct span span_of(const char *string)
+{
+    return (struct span){string, strlen(string)};
+}
+
+static bool restore_manual(struct lock_table *table, const lockfs_SnapshotManual *message)
+{
+    const uint32_t slot = lock_table__claim(table, message->token);
+    struct manual manual = {.id = message->id,
+                            .view = {.left_ms = message->left_ms,
+                                     .counted_ms = (int64_t)message->counted_ms,
+                                     .by_learner = message->by_learner}};
+    lock_table__set_manual_texts(&manual.view, span_of(message->node), span_of(message->holder),
+                                 span_of(message->reason));
+    return slot && !claim_at(table, slot)->session && message->id < table->next_id &&
+           message->left_ms <= LIMIT_MANUAL_MS && lock_table__put_manual(table, slot, &manual);
+}
+
+/* Checks that the numbers of a part increase. Sessions and files are not in such an order. */
 static bool is_next_number(struct lock_table_restoring *restoring, uint64_t number)
 {
     bool is_larger = number > restoring->last;
@@ -385,7 +439,8 @@ static bool bytes_fit(const lockfs_SnapshotRecord *record)
         return FLAT_BYTES_FIT(record->record.waiter.comm);
     case PART_MEMBERS:
         return FLAT_BYTES_FIT(record->record.member.address) &&
-               FLAT_BYTES_FIT(record->record.member.version);
+               FLAT_BYTES_FIT(record->record.member.version) &&
+               FLAT_BYTES_FIT(record->record.member.zone);
     case PART_DENTRIES:
         return FLAT_BYTES_FIT(record->record.dentry.name);
     default:
@@ -420,7 +475,7 @@ bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *r
 
     if (!decode_record(bytes, &record))
         return false;
-    enum part part = record.which_record;
+    enum snapshot_part part = record.which_record;
     if (!is_behind(part, restoring->part) || (restoring->part == 0) != (part == PART_TABLE))
         return false;
     /* The root is always there. */
@@ -455,17 +510,27 @@ bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *r
     case PART_DELAYS:
         return is_next_number(restoring, record.record.delay.id) &&
                restore_delay(table, &record.record.delay);
+    case PART_MANUALS:
+        return is_next_number(restoring, record.record.manual.token) &&
+               restore_manual(table, &record.record.manual);
     case PART_INODES:
         return lock_table__restore_inode(table, restoring, &record.record.inode);
     case PART_DENTRIES:
         return is_next_number(restoring, record.record.dentry.id) &&
                lock_table__restore_dentry(table, &record.record.dentry);
+    case PART_JOBS:
+        return is_next_number(restoring, record.record.job.id) &&
+               lock_table__restore_job(table, &record.record.job);
+    case PART_RUNS:
+        return lock_table__restore_run(table, &record.record.run);
+    case PART_HISTORY:
+        return lock_table__restore_history_page(&table->history, &record.record.history_page);
     default:
         return false;
     }
 }
 
-/* A file is there for somebody, and its content for a claim. */
+/* A file must have a claim, a waiter or a delay. Only a file with a claim may have a content. */
 static bool is_wanted(const struct file *file)
 {
     return file->claims_count || ((file->waiters_count || file->queue.delay) && !file->content_len);
@@ -476,8 +541,11 @@ bool lock_table_is_restored(const struct lock_table *table,
 {
     if (!is_behind(restoring->part, PART_LOCKS) ||
         table->members_count != restoring->expected.members ||
+        table->history.pages.used != restoring->expected.history_pages ||
         table->sessions.used != restoring->expected.sessions ||
         table->locks.used != restoring->expected.locks ||
+        table->jobs.used != restoring->expected.jobs ||
+        table->runs.used != restoring->expected.runs ||
         table->files.used != restoring->expected.files ||
         table->claims.used != restoring->expected.claims ||
         table->waiters.used != restoring->expected.waiters ||
@@ -487,6 +555,10 @@ bool lock_table_is_restored(const struct lock_table *table,
         return false;
     for (uint32_t slot = 1; slot <= table->files.touched; slot++)
         if (!is_wanted(file_at(table, slot)))
+            return false;
+    for (uint32_t slot = table->manual_claims.head; slot;
+         slot = claim_at(table, slot)->in_session.next)
+        if (!claim_at(table, slot)->manual)
             return false;
     return lock_table__are_inodes_restored(table, restoring);
 }

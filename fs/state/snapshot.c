@@ -16,6 +16,11 @@ static_assert(sizeof(((lockfs_SnapshotMember *)0)->address.bytes) == LIMIT_ADDRE
                   sizeof(((lockfs_SnapshotMember *)0)->name.bytes) == LIMIT_MEMBER_NAME_BYTES &&
                   sizeof(((lockfs_SnapshotMember *)0)->version.bytes) == LIMIT_VERSION_BYTES,
               "wire/lockfs.options");
+static_assert(sizeof(((lockfs_SnapshotMember *)0)->only) == LIMIT_ONLY_BYTES + 1 &&
+                  sizeof(((lockfs_SnapshotInvitation *)0)->only) == LIMIT_ONLY_BYTES + 1,
+              "wire/lockfs.options");
+static_assert(sizeof(((lockfs_SnapshotMember *)0)->zone.bytes) == LIMIT_ZONE_BYTES,
+              "wire/lockfs.options");
 static_assert(sizeof(((lockfs_SnapshotLock *)0)->name.bytes) >= LIMIT_NAME_BYTES,
               "wire/lockfs.options");
 static_assert(sizeof(((lockfs_SnapshotFile *)0)->name.bytes) >= LIMIT_NAME_BYTES,
@@ -24,37 +29,53 @@ static_assert(sizeof(((lockfs_SnapshotFile *)0)->content.bytes) >= LIMIT_CONTENT
               "wire/lockfs.options");
 static_assert(sizeof(((lockfs_SnapshotClaim *)0)->comm.bytes) == LIMIT_COMM_BYTES,
               "wire/lockfs.options");
+static_assert(sizeof(((lockfs_SnapshotClaim *)0)->label_command.bytes) ==
+                      LIMIT_LABEL_COMMAND_BYTES &&
+                  sizeof(((lockfs_SnapshotClaim *)0)->label_reason.bytes) == LIMIT_REASON_BYTES,
+              "wire/lockfs.options");
 static_assert(sizeof(((lockfs_SnapshotSession *)0)->boot_id.bytes) == BOOT_ID_BYTES,
               "wire/lockfs.options");
 static_assert(sizeof(((lockfs_SnapshotTable *)0)->invitations) ==
                   LIMIT_INVITATIONS * sizeof(lockfs_SnapshotInvitation),
               "wire/lockfs.options");
+static_assert(sizeof(((lockfs_SnapshotManual *)0)->node) == LIMIT_MEMBER_NAME_BYTES + 1 &&
+                  sizeof(((lockfs_SnapshotManual *)0)->holder) == LIMIT_HOLDER_BYTES + 1 &&
+                  sizeof(((lockfs_SnapshotManual *)0)->reason) == LIMIT_REASON_BYTES + 1,
+              "wire/lockfs.options");
+static_assert(sizeof(((lockfs_SnapshotSession *)0)->former_name) == LIMIT_MEMBER_NAME_BYTES + 1,
+              "wire/lockfs.options");
 static_assert(lockfs_SnapshotRecord_size <= LIMIT_SNAPSHOT_RECORD_BYTES, "every record fits");
 
-/* What a record takes in the file, names and contents apart, at most. */
+/* The largest size of each record in the file, without names and contents. */
 enum {
-    EXTRA_BYTES =
-        lockfs_SnapshotRecord_size - lockfs_SnapshotFile_size + LIMIT_SNAPSHOT_FRAME_BYTES,
+    EXTRA_BYTES = LIMIT_SNAPSHOT_EXTRA_BYTES,
     TABLE_BYTES = lockfs_SnapshotTable_size + EXTRA_BYTES,
     MEMBER_BYTES = lockfs_SnapshotMember_size + EXTRA_BYTES,
     SESSION_BYTES = lockfs_SnapshotSession_size + EXTRA_BYTES,
     RESULT_BYTES = lockfs_SnapshotResult_size + EXTRA_BYTES,
     LOCK_BYTES = lockfs_SnapshotLock_size - LIMIT_NAME_BYTES + EXTRA_BYTES,
     FILE_BYTES = lockfs_SnapshotFile_size - LIMIT_NAME_BYTES - LIMIT_CONTENT_BYTES + EXTRA_BYTES,
-    CLAIM_BYTES = lockfs_SnapshotClaim_size + EXTRA_BYTES,
+    /* Two texts, their tags and their lengths. */
+    LABEL_BYTES = LIMIT_LABEL_COMMAND_BYTES + LIMIT_REASON_BYTES + 4 + 3,
+    CLAIM_BYTES = lockfs_SnapshotClaim_size - LABEL_BYTES + EXTRA_BYTES,
     /* `order`, `mode`, `before`, `range_start`, `range_rest`, `settled`, and their tags. */
     PIECE_BYTES = 11 + 6 + 7 + 12 + 10 + 3 + EXTRA_BYTES,
-    /* The tags of these two records take a byte more. */
+    /* The tags of these three records take a byte more. */
     INODE_BYTES = lockfs_SnapshotInode_size - LIMIT_CONTENT_BYTES + EXTRA_BYTES + 1,
     DENTRY_BYTES = lockfs_SnapshotDentry_size - LIMIT_NAME_BYTES + EXTRA_BYTES + 1,
+    HISTORY_PAGE_BYTES = lockfs_SnapshotHistoryPage_size + EXTRA_BYTES + 1,
     DELAY_BYTES = lockfs_SnapshotDelay_size + EXTRA_BYTES,
+    JOB_BYTES = lockfs_SnapshotJob_size + EXTRA_BYTES + 1,
+    RUN_BYTES = lockfs_SnapshotRun_size + EXTRA_BYTES + 1,
+    MANUAL_BYTES = lockfs_SnapshotManual_size + EXTRA_BYTES + 1,
 };
 
 static_assert((int)PIECE_BYTES <= (int)CLAIM_BYTES, "see lock_table_snapshot_bytes()");
-static_assert((int)LOCK_BYTES + (int)CLAIM_BYTES + (int)PIECE_BYTES + (int)FILE_BYTES +
-                      2 * (int)LIMIT_NAME_BYTES + (int)LIMIT_CONTENT_BYTES <=
+static_assert((int)LOCK_BYTES + (int)CLAIM_BYTES + (int)LABEL_BYTES + (int)PIECE_BYTES +
+                      (int)FILE_BYTES + 2 * (int)LIMIT_NAME_BYTES + (int)LIMIT_CONTENT_BYTES <=
                   (int)LIMIT_SNAPSHOT_GROWTH_BYTES,
               "see lock_table_snapshot_growth()");
+static_assert((int)JOB_BYTES + (int)RUN_BYTES <= (int)LIMIT_SNAPSHOT_GROWTH_BYTES, "likewise");
 
 uint32_t lock_table__part_after(uint32_t part)
 {
@@ -68,8 +89,14 @@ uint32_t lock_table__part_after(uint32_t part)
     case PART_RESULTS:
         return PART_LOCKS;
     case PART_DELAYS:
+        return PART_MANUALS;
+    case PART_MANUALS:
         return PART_INODES;
     case PART_DENTRIES:
+        return PART_JOBS;
+    case PART_RUNS:
+        return PART_HISTORY;
+    case PART_HISTORY:
         return PART_END;
     default:
         return part + 1;
@@ -78,35 +105,14 @@ uint32_t lock_table__part_after(uint32_t part)
 
 /* Saving */
 
-/* The highest token of a claim that is held. A table that had lost its counter would know no more.
- */
-static uint64_t highest_held(const struct lock_table *table)
-{
-    uint64_t token = 0;
-    for (uint32_t slot = table->sessions_in_order.head; slot;
-         slot = session_at(table, slot)->in_order.next) {
-        uint32_t last = session_at(table, slot)->claims.tail;
-        if (last && claim_at(table, last)->order > token)
-            token = claim_at(table, last)->order;
-    }
-    return token;
-}
-
-static uint64_t saved_token(const struct lock_table *table, uint64_t token)
-{
-    if (!FS_MUTANT(SNAPSHOT_FORGETS_TOKEN))
-        return token;
-    uint64_t held = highest_held(table);
-    return token < held ? token : held;
-}
-
 static uint32_t count_results(const struct lock_table *table)
 {
     uint32_t count = 0;
     for (uint32_t slot = table->sessions_in_order.head; slot;
          slot = session_at(table, slot)->in_order.next) {
-        const struct session *session = session_at(table, slot);
-        uint64_t seq = session->current ? lock_table__results_after(table, session) : session->seq;
+        const struct table_session *session = session_at(table, slot);
+        uint64_t seq =
+            is_current(session) ? lock_table__results_after(table, session) : session->seq;
         while (seq++ < session->seq)
             count += lock_table__result(table, session, seq) != NULL;
     }
@@ -115,7 +121,9 @@ static uint32_t count_results(const struct lock_table *table)
 
 static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret_message)
 {
-    ret_message->token = saved_token(table, table->token);
+    ret_message->token = table->token;
+    ret_message->has_history = true;
+    lock_table__save_history(&table->history, &ret_message->history);
     ret_message->next_id = table->next_id;
     ret_message->quarantine_ms = table->quarantine_ms;
     ret_message->backup_ms = (uint64_t)table->backup_ms;
@@ -126,11 +134,15 @@ static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret
     ret_message->claims = table->claims.used;
     ret_message->waiters = table->waiters.used;
     ret_message->delays = table->delays.used;
-    ret_message->results = FS_MUTANT(SNAPSHOT_FORGETS_RESULTS) ? 0 : count_results(table);
+    ret_message->jobs = table->jobs.used;
+    ret_message->runs = table->runs.used;
+    ret_message->jobs_dropped_s = (uint64_t)table->jobs_dropped_s;
+    ret_message->results = count_results(table);
     ret_message->ttl_ms = table->settings.ttl_ms;
     ret_message->election_ms = table->settings.election_ms;
     ret_message->heartbeat_ms = table->settings.heartbeat_ms;
     ret_message->max_drift_permille = table->settings.max_drift_permille;
+    ret_message->away_ms = table->settings.away_ms;
     ret_message->default_directory_created = table->settings.default_directory_created;
     ret_message->format = table->settings.format;
     ret_message->more_pieces = table->pieces.used - table->waiters.used - table->claims.used;
@@ -143,9 +155,11 @@ static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret
                                                                   .expires_ms = terms->expires_ms,
                                                                   .replaces = terms->replaces,
                                                                   .uses = terms->uses,
-                                                                  .learner = terms->learner};
+                                                                  .learner = terms->learner,
+                                                                  .ephemeral = terms->ephemeral};
+        memcpy(ret_message->invitations[i].only, terms->only, sizeof terms->only);
     }
-    ret_message->members = FS_MUTANT(SNAPSHOT_FORGETS_MEMBERS) ? 0 : table->members_count;
+    ret_message->members = table->members_count;
 }
 
 static void save_member(const struct member_view *member, lockfs_SnapshotMember *ret_message)
@@ -155,17 +169,23 @@ static void save_member(const struct member_view *member, lockfs_SnapshotMember 
     ret_message->leaves = member->leaves;
     ret_message->drains = member->drains;
     ret_message->learner = member->learner;
+    ret_message->ephemeral = member->ephemeral;
+    ret_message->expired = member->expired;
     ret_message->replaces = member->replaces;
     ret_message->invitation = member->invitation;
+    memcpy(ret_message->only, member->only, sizeof member->only);
     ret_message->address.size = (pb_size_t)strlen(member->address);
     memcpy(ret_message->address.bytes, member->address, ret_message->address.size);
     ret_message->name.size = (pb_size_t)strlen(member->name);
     memcpy(ret_message->name.bytes, member->name, ret_message->name.size);
     ret_message->version.size = (pb_size_t)strlen(member->version);
     memcpy(ret_message->version.bytes, member->version, ret_message->version.size);
+    ret_message->zone.size = (pb_size_t)strlen(member->zone);
+    memcpy(ret_message->zone.bytes, member->zone, ret_message->zone.size);
+    ret_message->stops = member->stops;
 }
 
-static void save_session(const struct session *session, lockfs_SnapshotSession *ret_message)
+static void save_session(const struct table_session *session, lockfs_SnapshotSession *ret_message)
 {
     ret_message->node = session->node;
     ret_message->incarnation = session->incarnation;
@@ -176,12 +196,13 @@ static void save_session(const struct session *session, lockfs_SnapshotSession *
     ret_message->file_device = session->file_device;
     ret_message->file_inode = session->file_inode;
     ret_message->format = session->format;
-    ret_message->current = session->current;
-    ret_message->ended = session->ended;
+    ret_message->current = is_current(session);
+    ret_message->ended = session->state == TABLE_SESSION_EXPIRED;
     ret_message->suspect = session->suspect;
+    memcpy(ret_message->former_name, session->former_name, sizeof session->former_name);
 }
 
-static void save_result(const struct session *session, const struct result *result,
+static void save_result(const struct table_session *session, const struct result *result,
                         lockfs_SnapshotResult *ret_message)
 {
     ret_message->node = session->node;
@@ -211,9 +232,10 @@ static void save_lock(const struct lock_table *table, const struct lock *lock,
     ret_message->ttl_ms = lock->ttl_ms;
     ret_message->release = lock->release;
     ret_message->delay_ms = lock->delay_ms;
-    ret_message->last_token = saved_token(table, lock->last_token);
+    ret_message->last_token = lock->last_token;
     ret_message->stamp_ms = (uint64_t)lock->stamp_ms;
     ret_message->mtime_ns = (uint64_t)lock->mtime_ns;
+    ret_message->learner = lock->learner;
     ret_message->maker_incarnation = lock->maker_incarnation;
     ret_message->maker_seq = lock->maker_seq;
 }
@@ -246,6 +268,16 @@ static void save_piece(const struct piece *piece, lockfs_SnapshotClaim *ret_mess
     ret_message->settled = !piece->open;
 }
 
+static void save_label(struct label label, lockfs_SnapshotClaim *ret_message)
+{
+    if (label_is_empty(label))
+        return;
+    ret_message->label_command.size = (pb_size_t)label.command.len;
+    memcpy(ret_message->label_command.bytes, label.command.data, label.command.len);
+    ret_message->label_reason.size = (pb_size_t)label.reason.len;
+    memcpy(ret_message->label_reason.bytes, label.reason.data, label.reason.len);
+}
+
 static void save_claim(const struct lock_table *table, const struct claim *claim,
                        lockfs_SnapshotClaim *ret_message)
 {
@@ -266,8 +298,9 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     ret_message->owner = claim->owner;
     ret_message->ttl_ms = claim->ttl_ms;
     ret_message->may_bypass_queue = claim->may_bypass_queue;
+    ret_message->ttl_is_chosen = claim->ttl_is_chosen;
     ret_message->bypasses_queue = claim->bypasses_queue;
-    ret_message->revoked = claim->revoked && !FS_MUTANT(SNAPSHOT_FORGETS_REVOCATIONS);
+    ret_message->revoked = claim->revoked;
     ret_message->uid = claim->uid;
     ret_message->account = claim->account;
     ret_message->pid = claim->pid;
@@ -281,9 +314,10 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     while (ret_message->comm.size < LIMIT_COMM_BYTES && claim->comm[ret_message->comm.size])
         ret_message->comm.size++;
     memcpy(ret_message->comm.bytes, claim->comm, ret_message->comm.size);
+    save_label(label_at(table, claim->label), ret_message);
 }
 
-/* Whether its file belongs to a claim. */
+/* Whether a claim has created its file. */
 static bool is_creator(const struct lock_table *table, uint32_t claim)
 {
     return file_at(table, claim_at(table, claim)->file)->create_claim == claim;
@@ -299,6 +333,23 @@ static void save_delay(const struct lock_table *table, const struct delay *delay
     ret_message->stamp_ms = (uint64_t)delay->stamp_ms;
 }
 
+static bool save_manual(const struct lock_table *table, struct lock_table_cursor *cursor,
+                        lockfs_SnapshotManual *ret_message)
+{
+    cursor->slot =
+        cursor->slot ? claim_at(table, cursor->slot)->in_session.next : table->manual_claims.head;
+    const struct manual *manual = manual_at(table, claim_at(table, cursor->slot)->manual);
+    ret_message->token = manual->view.token;
+    ret_message->id = manual->id;
+    ret_message->left_ms = manual->view.left_ms;
+    ret_message->counted_ms = (uint64_t)manual->view.counted_ms;
+    ret_message->by_learner = manual->view.by_learner;
+    memcpy(ret_message->node, manual->view.node, sizeof ret_message->node);
+    memcpy(ret_message->holder, manual->view.holder, sizeof ret_message->holder);
+    memcpy(ret_message->reason, manual->view.reason, sizeof ret_message->reason);
+    return cursor->slot != 0;
+}
+
 /* The next session after cursor->slot, 0 at the end. */
 static uint32_t next_session(const struct lock_table *table, struct lock_table_cursor *cursor)
 {
@@ -307,17 +358,17 @@ static uint32_t next_session(const struct lock_table *table, struct lock_table_c
     return cursor->slot;
 }
 
-/* The results of one session behind those of another; cursor->seq is that of the last one. */
+/* The next result, session by session. `cursor->seq` is the number of the previous one. */
 static const struct result *next_result(const struct lock_table *table,
                                         struct lock_table_cursor *cursor)
 {
-    if (FS_MUTANT(SNAPSHOT_FORGETS_RESULTS) || (!cursor->slot && !next_session(table, cursor)))
+    if (!cursor->slot && !next_session(table, cursor))
         return NULL;
     do {
-        const struct session *session = session_at(table, cursor->slot);
+        const struct table_session *session = session_at(table, cursor->slot);
         if (!cursor->seq)
             cursor->seq = lock_table__results_after(table, session);
-        while (session->current && cursor->seq < session->seq) {
+        while (is_current(session) && cursor->seq < session->seq) {
             const struct result *result = lock_table__result(table, session, ++cursor->seq);
             if (result)
                 return result;
@@ -335,7 +386,7 @@ static uint32_t next_lock(const struct lock_table *table, struct lock_table_curs
     return cursor->slot;
 }
 
-/* The files of one lock after those of another, locks in the order of their walk. */
+/* The next file, lock by lock in the order of lock_table__walk(). */
 static uint32_t next_file(const struct lock_table *table, struct lock_table_cursor *cursor)
 {
     if (!cursor->lock)
@@ -347,12 +398,13 @@ static uint32_t next_file(const struct lock_table *table, struct lock_table_curs
     return cursor->slot;
 }
 
-static uint32_t head_of(const struct session *session, bool waits)
+static uint32_t head_of(const struct table_session *session, bool waits)
 {
     return waits ? session->waiters.head : session->claims.head;
 }
 
-/* All claims, or all waiters, in their order: each session's are in order, and merged here. */
+/* The next claim by token, or the next waiter by position. This merges the sorted lists of all
+ * sessions. */
 static uint32_t next_claim(const struct lock_table *table, struct lock_table_cursor *cursor,
                            bool waits)
 {
@@ -360,11 +412,13 @@ static uint32_t next_claim(const struct lock_table *table, struct lock_table_cur
     uint32_t best = 0;
 
     assert(table->sessions.touched <= LIMIT_SESSIONS);
-    for (uint32_t i = 0; !cursor->slot && i < table->sessions.touched; i++) {
-        const struct session *session = session_at(table, i + 1);
+    if (!cursor->slot)
+        cursor->heads[0] = waits ? 0 : table->manual_claims.head;
+    for (uint32_t i = 1; !cursor->slot && i <= table->sessions.touched; i++) {
+        const struct table_session *session = session_at(table, i);
         cursor->heads[i] = session->node ? head_of(session, waits) : 0;
     }
-    for (uint32_t i = 0; i < table->sessions.touched; i++) {
+    for (uint32_t i = 0; i <= table->sessions.touched; i++) {
         const struct claim *claim = slab_at(slab, cursor->heads[i]);
         if (cursor->heads[i] &&
             (!best || claim->order < ((struct claim *)slab_at(slab, best))->order))
@@ -372,7 +426,7 @@ static uint32_t next_claim(const struct lock_table *table, struct lock_table_cur
     }
     if (best) {
         const struct claim *claim = slab_at(slab, best);
-        cursor->heads[claim->session - 1] = claim->in_session.next;
+        cursor->heads[claim->session] = claim->in_session.next;
     }
     cursor->slot = best;
     return best;
@@ -389,19 +443,19 @@ static void save_more(const struct lock_table *table, struct lock_table_cursor *
     cursor->piece = piece->in_claim.next;
 }
 
-/* Fills in the next record of the cursor's part. False where there is none (any more). */
+/* Fills in the next record of the cursor's part. Returns false at the end of the part. */
 static bool save_next(const struct lock_table *table, struct lock_table_cursor *cursor,
                       lockfs_SnapshotRecord *ret_record)
 {
     uint32_t slot;
-    switch ((enum part)cursor->part) {
+    switch ((enum snapshot_part)cursor->part) {
     case PART_TABLE:
         if (cursor->slot++)
             return false;
         save_table(table, &ret_record->record.table);
         return true;
     case PART_MEMBERS:
-        if (cursor->slot == table->members_count || FS_MUTANT(SNAPSHOT_FORGETS_MEMBERS))
+        if (cursor->slot == table->members_count)
             return false;
         save_member(&table->members[cursor->slot++], &ret_record->record.member);
         return true;
@@ -451,10 +505,19 @@ static bool save_next(const struct lock_table *table, struct lock_table_cursor *
         cursor->slot = slot;
         save_delay(table, delay_at(table, slot), &ret_record->record.delay);
         return true;
+    case PART_MANUALS:
+        return save_manual(table, cursor, &ret_record->record.manual);
     case PART_INODES:
         return lock_table__save_inode(table, cursor, &ret_record->record.inode);
     case PART_DENTRIES:
         return lock_table__save_dentry(table, cursor, &ret_record->record.dentry);
+    case PART_JOBS:
+        return lock_table__save_job(table, cursor, &ret_record->record.job);
+    case PART_RUNS:
+        return lock_table__save_run(table, cursor, &ret_record->record.run);
+    case PART_HISTORY:
+        return lock_table__save_history_page(&table->history, cursor,
+                                             &ret_record->record.history_page);
     case PART_END:
         break;
     }
@@ -490,12 +553,13 @@ static uint64_t ordinary_bytes(uint64_t inodes, uint64_t bytes)
 }
 
 /* This counts all sessions that can exist, because INCARNATION must not be refused, and all results
- * that the current ones can keep, so that releases need no room. */
+ * that the current ones can keep and a full history, so that releases need no room. */
 uint64_t lock_table_snapshot_bytes(const struct lock_table *table)
 {
-    /* There is one piece less, at least, than an owner has edges on a file; one of each claim is in
-     * its record. Each waiter may bring one more. So what a waiter is granted does not count for
-     * more than it did, nor do pieces that are left over when others' claims end. */
+    /* An owner with N edges on a file has at most N - 1 pieces there. The first piece of each claim
+     * is in the claim's record, and only the other pieces need records of their own. The grant of a
+     * waiter may add such a piece, which is counted now. So neither a grant nor the end of a claim
+     * makes this bound grow. */
     uint64_t owners = table->holdings.used + table->claims.used - table->claims_by_owner.count;
     uint64_t more_pieces =
         table->edges - owners - table->claims.used + (uint64_t)table->waiters.used;
@@ -503,14 +567,18 @@ uint64_t lock_table_snapshot_bytes(const struct lock_table *table)
     /* The end of a quarantine can begin a delay in each lock. */
     const uint64_t delays =
         (uint64_t)table->delays.used + (table->quarantine_ms ? table->locks.used : 0);
-    return TABLE_BYTES + (uint64_t)table->members_count * MEMBER_BYTES +
+    return TABLE_BYTES + (uint64_t)table->limits.history_pages * HISTORY_PAGE_BYTES +
+           (uint64_t)table->members_count * MEMBER_BYTES +
            (uint64_t)table->sessions.capacity * SESSION_BYTES +
            (uint64_t)table->windows.used * lock_table__window(&table->limits) * RESULT_BYTES +
            (uint64_t)table->locks.used * LOCK_BYTES + (uint64_t)table->files.used * FILE_BYTES +
            ((uint64_t)table->claims.used + table->waiters.used) * CLAIM_BYTES +
-           more_pieces * PIECE_BYTES + delays * DELAY_BYTES + table->names_bytes +
-           table->contents_bytes + ordinary_bytes(files.count, files.bytes) +
-           (uint64_t)table->dentries.used * DENTRY_BYTES + table->dentry_names_bytes;
+           (uint64_t)table->manuals.used * MANUAL_BYTES +
+           (uint64_t)table->labels.used * LABEL_BYTES + more_pieces * PIECE_BYTES +
+           delays * DELAY_BYTES + table->names_bytes + table->contents_bytes +
+           ordinary_bytes(files.count, files.bytes) +
+           (uint64_t)table->dentries.used * DENTRY_BYTES + table->dentry_names_bytes +
+           (uint64_t)table->jobs.used * JOB_BYTES + (uint64_t)table->runs.used * RUN_BYTES;
 }
 
 static uint64_t content_growth(uint64_t end)
@@ -527,11 +595,15 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
 {
     switch (command->type) {
     case COMMAND_INCARNATION:
-        return command->replaces ? 0 : (uint64_t)LIMIT_WINDOW * RESULT_BYTES;
+        return command->start.replaces ? 0 : (uint64_t)LIMIT_WINDOW * RESULT_BYTES;
     case COMMAND_ACQUIRE:
-        return CLAIM_BYTES + PIECE_BYTES + FILE_BYTES + command->name.len;
-    case COMMAND_UNLOCK: /* of a part, in whose place there is a hole */
-        return command->kind == CLAIM_FCNTL && !is_whole(command->range_start, command->range_end)
+        return CLAIM_BYTES + PIECE_BYTES + FILE_BYTES + command->name.len +
+               (label_is_empty(command->claim.label) ? 0 : LABEL_BYTES);
+    case COMMAND_KEEP:
+        return MANUAL_BYTES;
+    case COMMAND_UNLOCK: /* unlocking the middle of a piece splits it */
+        return command->claim.kind == CLAIM_FCNTL &&
+                       !is_whole(command->claim.range_start, command->claim.range_end)
                    ? 2 * PIECE_BYTES
                    : 0;
     case COMMAND_JOIN:
@@ -540,23 +612,27 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
     case COMMAND_CREATE_DEFAULT_DIRECTORY:
         return LOCK_BYTES + 2 * INODE_BYTES + command->name.len;
     case COMMAND_SET_LOCK:
-        return command->release == RELEASE_NEVER ? INODE_BYTES : 0;
+        return command->set.release == RELEASE_NEVER ? INODE_BYTES : 0;
     case COMMAND_FILE_CREATE:
-        return INODE_BYTES + DENTRY_BYTES + command->name.len + file_growth(command->data.len);
+        return INODE_BYTES + DENTRY_BYTES + command->name.len + file_growth(command->file.data.len);
     case COMMAND_FILE_LINK:
     case COMMAND_FILE_RENAME:
         return DENTRY_BYTES + command->name.len;
     case COMMAND_FILE_WRITE:
-        return file_growth(command->data.len +
-                           (command->append || command->follows ? 0 : command->offset));
+        return file_growth(command->file.data.len + (command->file.append || command->file.follows
+                                                         ? 0
+                                                         : command->file.offset));
     case COMMAND_FILE_SETATTR:
-        return file_growth(command->offset);
+        return file_growth(command->file.set.size);
+    case COMMAND_BEGIN_RUN:
+        return JOB_BYTES + RUN_BYTES;
     case COMMAND_MKDIR:
         return LOCK_BYTES + command->name.len;
     case COMMAND_WRITE:
-        return content_growth(command->data.len + (command->append ? 0 : command->offset));
+        return content_growth(command->write.data.len +
+                              (command->write.append ? 0 : command->write.offset));
     case COMMAND_TRUNCATE:
-        return content_growth(command->offset);
+        return content_growth(command->set.size);
     default:
         return 0;
     }

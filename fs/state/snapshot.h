@@ -6,7 +6,7 @@
 #include "lockfs.pb.h"
 
 /* The parts of a snapshot. */
-enum part {
+enum snapshot_part {
     PART_TABLE = lockfs_SnapshotRecord_table_tag,
     PART_SESSIONS = lockfs_SnapshotRecord_session_tag,
     PART_LOCKS = lockfs_SnapshotRecord_lock_tag,
@@ -18,11 +18,15 @@ enum part {
     PART_MEMBERS = lockfs_SnapshotRecord_member_tag,
     PART_INODES = lockfs_SnapshotRecord_inode_tag,
     PART_DENTRIES = lockfs_SnapshotRecord_dentry_tag,
+    PART_JOBS = lockfs_SnapshotRecord_job_tag,
+    PART_RUNS = lockfs_SnapshotRecord_run_tag,
+    PART_HISTORY = lockfs_SnapshotRecord_history_page_tag,
+    PART_MANUALS = lockfs_SnapshotRecord_manual_tag,
     PART_END,
 };
 
-/* They come in the order of their numbers, but for members, which come behind the table, and
- * results, which come behind the sessions. */
+/* Parts come in the order of their numbers, with three exceptions: members follow the table,
+ * results follow the sessions, and manual claims follow the delays. */
 uint32_t lock_table__part_after(uint32_t part);
 
 /* snapshot_inodes.c. Saving returns false at the end of the part, restoring if the record is not
@@ -37,5 +41,21 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
 /* After the last record: whether the inodes are complete, and form trees. */
 bool lock_table__are_inodes_restored(const struct lock_table *table,
                                      const struct lock_table_restoring *restoring);
+
+/* saved_jobs.c, likewise. */
+bool lock_table__save_job(const struct lock_table *table, struct lock_table_cursor *cursor,
+                          lockfs_SnapshotJob *to);
+bool lock_table__save_run(const struct lock_table *table, struct lock_table_cursor *cursor,
+                          lockfs_SnapshotRun *to);
+bool lock_table__restore_job(struct lock_table *table, const lockfs_SnapshotJob *from);
+bool lock_table__restore_run(struct lock_table *table, const lockfs_SnapshotRun *from);
+
+/* snapshot_history.c, likewise. */
+void lock_table__save_history(const struct history *history, lockfs_SnapshotHistory *ret_message);
+bool lock_table__save_history_page(const struct history *history, struct lock_table_cursor *cursor,
+                                   lockfs_SnapshotHistoryPage *ret_message);
+bool lock_table__restore_history(struct history *history, const lockfs_SnapshotHistory *message);
+bool lock_table__restore_history_page(struct history *history,
+                                      const lockfs_SnapshotHistoryPage *message);
 
 #endif

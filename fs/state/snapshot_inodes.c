@@ -11,7 +11,7 @@ static_assert(sizeof(((lockfs_SnapshotInode *)0)->content.bytes) == LIMIT_CONTEN
 bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cursor *cursor,
                             lockfs_SnapshotInode *ret_message)
 {
-    if (!cursor->offset && !(cursor->slot = lock_table__next_ordinary(table, cursor->slot)))
+    if (!cursor->offset && !(cursor->slot = lock_table__next_inode(table, cursor->slot)))
         return false;
     const struct inode *inode = inode_at(table, cursor->slot);
     ret_message->id = inode->id;
@@ -76,7 +76,7 @@ static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode 
                   message->type != FILE_DIRECTORY || !message->links)))
         return false;
     return message->id && message->id < table->next_id && message->lock &&
-           message->last_use < table->next_id && !lock_table__ordinary(table, message->id) &&
+           message->last_use < table->next_id && !lock_table__inode(table, message->id) &&
            message->type <= FILE_DIRECTORY && message->mode <= 07777 &&
            message->role <= ROLE_SUPERSEDED &&
            (!message->role || (message->type == FILE_PLAIN && message->links <= 1)) &&
@@ -88,7 +88,7 @@ static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode 
 
 static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *message)
 {
-    const uint32_t slot = lock_table__inode_make(table, message->id);
+    const uint32_t slot = lock_table__make_inode(table, message->id);
     struct inode *inode = inode_at(table, slot);
     inode->lock = message->lock;
     inode->type = (uint8_t)message->type;
@@ -117,7 +117,7 @@ bool lock_table__restore_inode(struct lock_table *table, struct lock_table_resto
         return false;
     if (!message->offset)
         put_inode(table, message);
-    const struct inode *inode = inode_at(table, lock_table__ordinary(table, message->id));
+    const struct inode *inode = inode_at(table, lock_table__inode(table, message->id));
     const uint32_t rest = inode->content_len - message->offset;
     if (content.len != (rest < LIMIT_CONTENT_BYTES ? rest : LIMIT_CONTENT_BYTES))
         return false;
@@ -134,8 +134,8 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
                                   .is_former = message->is_former,
                                   .maker_incarnation = message->maker_incarnation,
                                   .maker_seq = message->maker_seq,
-                                  .directory = lock_table__ordinary(table, message->directory),
-                                  .inode = lock_table__ordinary(table, message->inode)};
+                                  .directory = lock_table__inode(table, message->directory),
+                                  .inode = lock_table__inode(table, message->inode)};
     const struct inode *directory = inode_at(table, dentry.directory);
     const struct inode *inode = inode_at(table, dentry.inode);
     if (!dentry.directory || !dentry.inode || !name.len || dentry.id >= table->next_id ||
@@ -163,12 +163,12 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
 bool lock_table__are_inodes_restored(const struct lock_table *table,
                                      const struct lock_table_restoring *restoring)
 {
-    for (uint32_t slot = 0; (slot = lock_table__next_ordinary(table, slot));) {
+    for (uint32_t slot = 0; (slot = lock_table__next_inode(table, slot));) {
         const struct inode *inode = inode_at(table, slot);
         uint32_t links = inode->id == inode->lock;
         for (uint32_t name = inode->names.head; name; name = dentry_at(table, name)->in_inode.next)
             links++;
-        /* Directories that contain each other are too deep, too. */
+        /* The check of the depth also refuses directories that contain each other. */
         if (links != inode->links ||
             (inode->subdirectories && dentry_at(table, inode->names.head)->lockfile.session) ||
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))
@@ -176,7 +176,7 @@ bool lock_table__are_inodes_restored(const struct lock_table *table,
     }
     for (uint32_t slot = 1; slot <= table->locks.touched; slot++) {
         const struct lock *lock = lock_at(table, slot);
-        const uint32_t top = lock_table__ordinary(table, lock->id);
+        const uint32_t top = lock_table__inode(table, lock->id);
         if ((lock->release == RELEASE_NEVER) != (top != 0))
             return false;
     }

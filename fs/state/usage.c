@@ -17,6 +17,10 @@ static const struct pool_names pools[TABLE_POOLS] = {
     [POOL_CONTENTS] = {"contents_bytes", "bytes of contents of claims"},
     [POOL_FILES] = {"files", "ordinary files"},
     [POOL_FILE_BYTES] = {"file_bytes", "bytes of ordinary files"},
+    [POOL_LABELS] = {"labels", "labels of claims and waits"},
+    [POOL_JOBS] = {"jobs", "jobs"},
+    [POOL_RUNS] = {"runs", "runs of jobs"},
+    [POOL_MANUAL_CLAIMS] = {"manual_claims", "manual claims"},
 };
 
 const struct pool_names *lock_table_pool_names(enum table_pool pool)
@@ -24,7 +28,7 @@ const struct pool_names *lock_table_pool_names(enum table_pool pool)
     return &pools[pool];
 }
 
-static uint64_t capacity_of(const struct lock_table *table, enum table_pool pool)
+uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool pool)
 {
     switch (pool) {
     case POOL_LOCKS:
@@ -41,6 +45,14 @@ static uint64_t capacity_of(const struct lock_table *table, enum table_pool pool
         return table->limits.files;
     case POOL_FILE_BYTES:
         return table->limits.file_bytes;
+    case POOL_LABELS:
+        return table->limits.labels;
+    case POOL_JOBS:
+        return table->limits.jobs;
+    case POOL_RUNS:
+        return runs_under_way_max(&table->limits);
+    case POOL_MANUAL_CLAIMS:
+        return table->manuals.capacity;
     case TABLE_POOLS:
         break;
     }
@@ -49,7 +61,7 @@ static uint64_t capacity_of(const struct lock_table *table, enum table_pool pool
 
 static struct usage *usage_at(const struct lock_table *table, uint32_t slot)
 {
-    return slab_at(&table->usages, slot);
+    return SLAB_ITEM(struct usage, &table->usages, slot);
 }
 
 static uint32_t find(const struct lock_table *table, uint32_t account)
@@ -63,6 +75,11 @@ static uint32_t find(const struct lock_table *table, uint32_t account)
 struct usage *lock_table__usage(const struct lock_table *table, uint32_t account)
 {
     return usage_at(table, find(table, account));
+}
+
+uint64_t lock_table_used(const struct lock_table *table, enum table_pool pool)
+{
+    return table->used[pool];
 }
 
 uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, enum table_pool pool)
@@ -82,18 +99,19 @@ bool lock_table_walk_accounts(const struct lock_table *table, uint32_t *cursor,
     return false;
 }
 
-bool lock_table__may_use(struct applying *applying, enum table_pool pool, uint64_t count)
+bool lock_table__admit(struct applying *applying, enum table_pool pool, uint64_t count)
 {
-    return lock_table__is_in_share(applying, applying->command->account, pool, count);
+    return lock_table__admit_for(applying, applying->command->account, pool, count);
 }
 
-bool lock_table__is_in_share(struct applying *applying, uint32_t account, enum table_pool pool,
-                             uint64_t count)
+bool lock_table__admit_for(struct applying *applying, uint32_t account, enum table_pool pool,
+                           uint64_t count)
 {
     const struct lock_table *table = applying->table;
-    if (!account || !count ||
-        quota_is_share(capacity_of(table, pool), table->used[pool],
-                       lock_table_used_by(table, account, pool) + count))
+    const uint64_t capacity = lock_table_capacity(table, pool);
+    if (!count || (lock_table__leaves_room(applying, pool, capacity, count) &&
+                   (!account || quota_is_share(capacity, table->used[pool],
+                                               lock_table_used_by(table, account, pool) + count))))
         return true;
     applying->over_quota = 1 + pool;
     return false;
@@ -142,4 +160,20 @@ uint64_t lock_table__usage_digest(const struct lock_table *table)
             sum += hash_number((pool + 1) << 32 | usage->account) * usage->used[pool];
     }
     return sum;
+}
+
+bool lock_table__leaves_room(const struct applying *applying, enum table_pool pool,
+                             uint64_t capacity, uint64_t count)
+{
+    const struct lock_table *table = applying->table;
+    const struct table_session *session = session_at(table, applying->session);
+    const uint64_t open = capacity - capacity / LIMIT_TRUSTED_PART;
+    if (!applying->learner)
+        return true;
+    /* The table records the node of each claim and waiter, so each learner has its own share of
+     * these. */
+    const uint64_t own = pool == POOL_CLAIMS    ? lock_table_count_claims_of(table, session->node)
+                         : pool == POOL_WAITERS ? session->waiters_count
+                                                : 0;
+    return table->used[pool] + own + count <= open;
 }

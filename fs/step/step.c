@@ -14,6 +14,16 @@ void step_fail(struct step *step, const char *reason)
     fail(step, reason, false);
 }
 
+void step_fail_outdated(struct step *step)
+{
+    if (!step->failed)
+        step_emit(step, &(struct node_action){.type = NODE_ACTION_OUTDATED});
+    fail(step,
+         "the log has commands of this node that it has not sent: its machine was rolled back, or "
+         "has a clone",
+         false);
+}
+
 void step_fence(struct step *step)
 {
     fail(step, "another daemon runs under the identity of this one", true);
@@ -21,9 +31,18 @@ void step_fence(struct step *step)
 
 const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id)
 {
-    for (size_t i = 0; i < step->config.edge_peers_count; i++)
-        if (step->config.edge_peers[i].id == id)
-            return &step->config.edge_peers[i];
+    const struct node_edge_peer *peers = step->config.edge_peers;
+    size_t from = 0;
+    size_t to = step->config.edge_peers_count;
+    while (from < to) {
+        const size_t middle = (from + to) / 2;
+        if (peers[middle].id == id)
+            return &peers[middle];
+        if (peers[middle].id && peers[middle].id < id)
+            from = middle + 1;
+        else
+            to = middle;
+    }
     return NULL;
 }
 
@@ -41,7 +60,8 @@ uint64_t step_silent_ms(const struct step *step, uint64_t id)
                : 0;
 }
 
-/* A timer that is set for too early costs one step; setting it anew for each request costs more. */
+/* A timer that fires too early costs one step, which is cheaper than setting it for each request.
+ */
 void step_arm_timer(struct step *step, uint64_t at_ms)
 {
     if (!at_ms || (step->timer_at_ms && step->timer_at_ms <= at_ms))

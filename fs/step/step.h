@@ -11,7 +11,7 @@
 struct step {
     struct node_limits limits;
     struct node_config config;
-    /* Of the step under way, from its event. */
+    /* These come from the event of the current step. */
     uint64_t now_ms;
     int64_t wall_ms;
     uint64_t log_room;
@@ -25,8 +25,8 @@ struct step {
     uint64_t timer_at_ms;  /* the earliest deadline requested, or 0 */
     uint64_t timer_set_ms; /* the deadline of the last NODE_ACTION_TIMER */
     bool started;          /* NODE_EVENT_START has come */
-    bool catches_up; /* it will take over from another server, and begins no session of its own */
-    bool failed;     /* the node can do nothing any more */
+    bool catches_up;       /* the node will take over from another server, and begins no session */
+    bool failed;           /* the node can do nothing any more */
 };
 
 static inline void step_emit(struct step *step, const struct node_action *action)
@@ -52,14 +52,16 @@ static inline uint32_t step_max_drift_permille(const struct step *step)
 
 /* Stops the node for good. `reason` must be a static string. */
 void step_fail(struct step *step, const char *reason);
-/* The same, because another daemon has taken the place of this one. */
+/* Stops the node, because another daemon has taken the place of this one. */
 void step_fence(struct step *step);
+/* Stops the node, because the cluster knows of a later state of this node's session. */
+void step_fail_outdated(struct step *step);
 
 /* What the edges know of the connection to another node, or NULL. */
 const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id);
 /* Whether a node is this one, or is connected and not silent. */
 bool step_peer_is_up(const struct step *step, uint64_t id);
-/* For how long another node has not been heard; 0 if that is less than LIMIT_SILENT_MS. */
+/* For how long nothing was received from another node; 0 if that is less than LIMIT_SILENT_MS. */
 uint64_t step_silent_ms(const struct step *step, uint64_t id);
 
 /* step_arm_timer() requests a TIMER no later than `at_ms`, and ignores 0. At the end of the step,

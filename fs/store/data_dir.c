@@ -27,7 +27,9 @@
 enum {
     VERSION = 1,
     IDENTITY_BYTES_MAX = 128,
-    BIRTH_BYTES = 128,
+    BIRTH_BYTES = 192,
+    MACHINE_ID_CHARS = 32,
+    FIRST_CLUSTER_BYTES = 16384, /* more than all the files of a join need */
 };
 
 /* The directory that is being opened, and the buffer for an error message. */
@@ -48,6 +50,7 @@ static int check_is_new(const struct opening *opening, const char *missing);
 static int lock_directory(const struct opening *opening, int *ret_file);
 static int read_identity(const struct opening *opening, uint64_t *ret_identity);
 static int make_identity(const struct opening *opening, uint64_t *ret_identity);
+static int discard_unserved(const struct opening *opening);
 static bool has_log(const char *path);
 static void identify_lock(struct data_dir *data_dir);
 static void check_is_original(struct data_dir *data_dir);
@@ -68,6 +71,8 @@ static int open_with(const char *path, int inherited, const char *why_not_new, c
         error = check_is_new(&opening, "identity"); /* before anything is written */
     if (!error)
         error = lock_directory(&opening, &data_dir.lock_file);
+    if (!error && inherited < 0)
+        error = discard_unserved(&opening);
     if (!error)
         error = read_identity(&opening, &data_dir.identity);
     data_dir.made = error == -ENOENT && data_dir.lock_file >= 0;
@@ -179,7 +184,8 @@ static int make_one(const char *path)
         return synced == -EACCES ? 0 : synced; /* a writable parent may be unreadable */
     }
     int error = -errno;
-    /* Where it exists, mkdir may complain about other things first, a read-only filesystem say. */
+    /* If the directory exists, mkdir may still report another error, such as a read-only
+     * filesystem. */
     return stat(path, &status) == 0 ? 0 : error;
 }
 
@@ -353,13 +359,28 @@ static bool is_one_of(const char *name, const char *const *names)
     return *names != NULL;
 }
 
+/* Whether a name is that of a segment of the log, or of a snapshot. */
+static bool is_of_log(const char *name)
+{
+    enum { INDEX_DIGITS = 16 };
+    return (strncmp(name, "log-", 4) == 0 || strncmp(name, "snapshot-", 9) == 0) &&
+           strspn(strchr(name, '-') + 1, "0123456789") == INDEX_DIGITS;
+}
+
+/* Whether a file is one that only a member of a cluster has. */
+static bool is_of_member(const char *name)
+{
+    static const char *const names[] = {"cluster", "cluster.new", "reserve", NULL};
+    return is_of_log(name) || is_one_of(name, names);
+}
+
 /* A log without an identity is not a new node: something was deleted. And a directory with other
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
     static const char *const expected[] = {".",        "..",       "lock",       "identity.new",
                                            "promises", "original", "lost+found", "identity",
-                                           "invited",  NULL};
+                                           "invited",  "losers",   "unserved",   NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -368,8 +389,7 @@ static int check_is_new(const struct opening *opening, const char *missing)
     if (!directory)
         return refuse(opening, -errno, "cannot be listed: %s", strerror(errno));
     while ((entry = readdir(directory)) != NULL) {
-        if (strncmp(entry->d_name, "log-", 4) == 0 || strncmp(entry->d_name, "snapshot-", 9) == 0 ||
-            strncmp(entry->d_name, "cluster", 7) == 0 || strcmp(entry->d_name, "reserve") == 0)
+        if (is_of_member(entry->d_name))
             rest = true;
         else if (!is_one_of(entry->d_name, expected))
             snprintf(foreign, sizeof foreign, "%s", entry->d_name);
@@ -420,6 +440,23 @@ static int make_identity(const struct opening *opening, uint64_t *ret_identity)
     return 0;
 }
 
+static int delete_files(int directory, const char *path, bool (*is_chosen)(const char *name))
+{
+    const struct dirent *entry;
+    int error = 0;
+
+    DIR *listing = opendir(path);
+    if (!listing)
+        return -errno;
+    while (!error && (entry = readdir(listing)) != NULL)
+        if (is_chosen(entry->d_name) && unlinkat(directory, entry->d_name, 0) < 0 &&
+            errno != EISDIR)
+            error = -errno;
+    closedir(listing);
+    return error || fsync(directory) == 0 ? error : -errno;
+}
+
+/* Moves the files into a folder that is named after `identity`. */
 static int set_aside(const struct opening *opening, uint64_t identity, const char *keep)
 {
     static const char prefix[] = "abandoned-";
@@ -459,27 +496,45 @@ int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char 
     return make_identity(&opening, &data_dir->identity);
 }
 
+/* The cluster admits a node before that node stores its file `cluster`, so a trial write comes
+ * first. */
+static int try_to_store_cluster(int directory)
+{
+    static const char filler[FIRST_CLUSTER_BYTES];
+    if (faccessat(directory, "cluster", W_OK, AT_EACCESS) < 0 && errno == EPERM)
+        return -EPERM; /* it is immutable */
+    const int error =
+        disk_replace_file(directory, "cluster.new", "cluster.new", filler, sizeof filler);
+    unlinkat(directory, "cluster.new", 0);
+    return error;
+}
+
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size)
 {
     const struct opening opening = {
         .path = path, .directory = data_dir->directory, .message = message, .size = size};
-    unlinkat(data_dir->directory, "cluster.new", 0); /* an earlier attempt may have got so far */
+    /* An earlier attempt may have done this. */
+    unlinkat(data_dir->directory, "cluster.new", 0);
     int error = check_is_new(&opening, "cluster");
     if (error && !data_dir->is_invited)
         return error;
     data_dir->has_old_data = error != 0;
     error = data_dir_set_invited(data_dir->directory, true);
+    if (!error)
+        error = try_to_store_cluster(data_dir->directory);
     if (error)
         return refuse(&opening, error, "cannot be written: %s", strerror(-error));
     data_dir->is_invited = true;
-    return draw_identity(&opening, &data_dir->identity);
+    return 0;
 }
 
 int data_dir_finish_join(struct data_dir *data_dir, const char *path)
 {
     const struct opening opening = {.path = path, .directory = data_dir->directory};
     if (data_dir->has_old_data) {
-        const int error = set_aside(&opening, data_dir->identity, "invited");
+        const int error = data_dir->discards_old_data
+                              ? delete_files(data_dir->directory, path, is_of_member)
+                              : set_aside(&opening, data_dir->identity, "invited");
         if (error)
             return error;
         data_dir->has_old_data = data_dir->has_log = false;
@@ -490,23 +545,63 @@ int data_dir_finish_join(struct data_dir *data_dir, const char *path)
     return error;
 }
 
+static bool has_mark(int directory, const char *name)
+{
+    return faccessat(directory, name, F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+static int set_mark(int directory, const char *name, bool is_set)
+{
+    if (is_set) {
+        const int file = openat(directory, name, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
+        if (file < 0)
+            return -errno;
+        close(file);
+    } else if (unlinkat(directory, name, 0) < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    return fsync(directory) == 0 ? 0 : -errno;
+}
+
+/* Leaves the file `lock`. */
+static int delete_node(int directory, const char *path)
+{
+    const int error = delete_files(directory, path, is_of_member);
+    if (error)
+        return error;
+    unlinkat(directory, "promises", 0);
+    unlinkat(directory, "original", 0);
+    unlinkat(directory, "identity", 0);
+    return set_mark(directory, "unserved", false);
+}
+
+static int discard_unserved(const struct opening *opening)
+{
+    const int error = has_mark(opening->directory, "unserved")
+                          ? delete_node(opening->directory, opening->path)
+                          : 0;
+    return error ? refuse(opening, error, "cannot be emptied: %s", strerror(-error)) : 0;
+}
+
+void data_dir_discard(const struct data_dir *data_dir, const char *path)
+{
+    if (delete_node(data_dir->directory, path) == 0)
+        unlinkat(data_dir->directory, "lock", 0);
+}
+
+int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved)
+{
+    return set_mark(data_dir->directory, "unserved", is_unserved);
+}
+
 bool data_dir_is_invited(int directory)
 {
-    return faccessat(directory, "invited", F_OK, AT_SYMLINK_NOFOLLOW) == 0;
+    return has_mark(directory, "invited");
 }
 
 int data_dir_set_invited(int directory, bool is_invited)
 {
-    if (is_invited) {
-        const int file =
-            openat(directory, "invited", O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, 0600);
-        if (file < 0)
-            return -errno;
-        close(file);
-    } else if (unlinkat(directory, "invited", 0) < 0) {
-        return errno == ENOENT ? 0 : -errno;
-    }
-    return fsync(directory) == 0 ? 0 : -errno;
+    return set_mark(directory, "invited", is_invited);
 }
 
 static bool has_log(const char *path)
@@ -541,9 +636,9 @@ static void identify_lock(struct data_dir *data_dir)
 
 /* Copies */
 
-/* What no program that copies a file can preserve: the time of its creation, or its inode number
- * where the filesystem has no such time. The time of the last write shows most copies that were
- * written over the original. Returns the length. */
+/* Describes what no program that copies a file can preserve: the time of its creation, or its inode
+ * number where the filesystem has no such time. The time of the last write shows most copies that
+ * were written over the original. Returns the length. */
 static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t size)
 {
     struct statx status = {.stx_mask = 0};
@@ -557,12 +652,52 @@ static size_t describe_birth(const struct data_dir *data_dir, char *text, size_t
                                   (int64_t)status.stx_btime.tv_sec, status.stx_btime.tv_nsec);
 }
 
+/* Writes the line of the file `original` that names this machine, or nothing if it has no id.
+ * Returns whether that id will last: an id in memory changes at each boot, and a container's id
+ * changes with its image. */
+static bool describe_machine(char *text, size_t size)
+{
+    char id[MACHINE_ID_CHARS + 1] = "";
+    struct statfs filesystem;
+    const int file = open("/etc/machine-id", O_RDONLY | O_CLOEXEC);
+    text[0] = '\0';
+    if (file < 0)
+        return false;
+    const bool is_known =
+        read(file, id, MACHINE_ID_CHARS) == MACHINE_ID_CHARS && fstatfs(file, &filesystem) == 0;
+    close(file);
+    if (is_known)
+        snprintf(text, size, "machine %s\n", id);
+    return is_known && filesystem.f_type != TMPFS_MAGIC &&
+           filesystem.f_type != OVERLAYFS_SUPER_MAGIC;
+}
+
 void data_dir_mark_original(struct data_dir *data_dir)
 {
     char text[BIRTH_BYTES];
-    const size_t len = describe_birth(data_dir, text, sizeof text);
+    size_t len = describe_birth(data_dir, text, sizeof text);
+    if (describe_machine(text + len, sizeof text - len))
+        len = strlen(text);
     disk_replace_file(data_dir->directory, "original", "identity.new", text, len);
-    data_dir->is_copy = false;
+    data_dir->is_copy = data_dir->is_of_other_machine = data_dir->is_rolled_back = false;
+}
+
+static const char rolled_back[] = "rolled back\n";
+
+int data_dir_mark_rolled_back(struct data_dir *data_dir)
+{
+    const int error = disk_replace_file(data_dir->directory, "original", "identity.new",
+                                        rolled_back, strlen(rolled_back));
+    if (!error)
+        data_dir->is_copy = data_dir->is_rolled_back = true;
+    return error;
+}
+
+int data_dir_drop_log(struct data_dir *data_dir, const char *path)
+{
+    const int error = delete_files(data_dir->directory, path, is_of_log);
+    data_dir->has_log = error != 0;
+    return error;
 }
 
 /* By removing the file, an operator declares a copy to be the original. */
@@ -577,7 +712,16 @@ static void check_is_original(struct data_dir *data_dir)
         data_dir_mark_original(data_dir);
         return;
     }
-    describe_birth(data_dir, expected, sizeof expected);
-    data_dir->is_copy = read(file, found, sizeof found - 1) < 0 || strcmp(found, expected) != 0;
+    const size_t len = describe_birth(data_dir, expected, sizeof expected);
+    const bool was_read = read(file, found, sizeof found - 1) >= 0;
+    const char *machine = strstr(found, "machine ");
+    const bool id_lasts = describe_machine(expected + len, sizeof expected - len);
+    data_dir->is_of_other_machine =
+        machine && expected[len] && strcmp(machine, expected + len) != 0;
+    data_dir->is_copy =
+        !was_read || strncmp(found, expected, len) != 0 || data_dir->is_of_other_machine;
+    data_dir->is_rolled_back = strcmp(found, rolled_back) == 0;
+    if (!data_dir->is_copy && !machine && id_lasts)
+        data_dir_mark_original(data_dir);
     close(file);
 }

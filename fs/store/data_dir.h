@@ -4,11 +4,15 @@
  *
  *     lock      locked by the running daemon, like the directory itself; contains its pid
  *     identity  format version and identity, with a checksum
- *     original  when the file `identity` was created and written, which differs in a copy
+ *     original  when the file `identity` was created and written, which differs in a copy; and the
+ *               machine-id(5), which differs in a clone of the whole disk. Or it says that the
+ *               directory was rolled back
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
+ *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
  *     cluster   see net/cluster.h
  *     promises  see daemon/promises.h
+ *     losers    see daemon/losers.h
  *     restored, recovered   the backup with which the cluster began, see daemon/restore.c
  *     log-...   see wal.h
  *     snapshot-..., reserve   see snapshot_file.h
@@ -24,11 +28,14 @@ struct data_dir {
     int directory;
     int lock_file;
     uint64_t identity; /* not 0 */
-    bool made;         /* by this start, so tokens begin at 1 */
+    bool made;         /* created by this start, so tokens begin at 1 */
     bool has_log;
-    bool is_invited;   /* the file `invited` is there */
-    bool has_old_data; /* a join that succeeds must move them away */
-    bool is_copy;      /* it was copied, or moved to another filesystem, and may be out of date */
+    bool is_invited;          /* the file `invited` is there */
+    bool has_old_data;        /* a join that succeeds must move them away */
+    bool discards_old_data;   /* set by the caller: delete lockfs's old files instead */
+    bool is_of_other_machine; /* then it also counts as a copy */
+    bool is_copy;        /* it was copied, or moved to another filesystem, and may be out of date */
+    bool is_rolled_back; /* a copy whose log is known to be out of date */
     /* The locked file, if it is on a local filesystem, where its lock keeps other daemons out; else
      * 0. */
     uint64_t file_device;
@@ -47,30 +54,45 @@ int data_dir_open(const char *path, const char *why_not_new, char *message, size
 int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char *keep,
                         char *message, size_t size);
 
-/* The same with a copy of the `lock_file` of the last server, which has stayed locked. -ESTALE if
- * that is not the file `lock` of this directory. The caller keeps its descriptor. */
+/* Like data_dir_open(), with a copy of the last server's `lock_file`, which has stayed locked.
+ * Returns -ESTALE if that is not the file `lock` of this directory. The caller keeps its
+ * descriptor. */
 int data_dir_inherit(const char *path, int lock_file, char *message, size_t size,
                      struct data_dir *ret_data_dir);
 
-/* Before each attempt to join a cluster: makes the file `invited`, and draws a new identity, since
- * the machine may have been cloned after an earlier attempt. Refuses a directory with any data,
- * unless it has that file already. Changes nothing else, so a join that fails loses nothing.
- * Returns 0, or a negative errno with a sentence in `message`. */
+/* Before each attempt to join a cluster: makes the file `invited`. The caller then sets a new
+ * identity, since the machine may have been cloned after an earlier attempt. Refuses a directory
+ * that cannot be written, and one that has data but no file `invited` yet. Changes nothing else, so
+ * a join that fails loses nothing. Returns 0, or a negative errno with a sentence in `message`. */
 int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *message, size_t size);
 
 /* When the node is admitted: moves old data into a new folder "abandoned-...", and stores the new
  * identity. Returns 0 or a negative errno. */
 int data_dir_finish_join(struct data_dir *data_dir, const char *path);
 
+/* Deletes all files of lockfs, as far as it can. Only data_dir_close() may follow. */
+void data_dir_discard(const struct data_dir *data_dir, const char *path);
+
+/* While this is set, data_dir_open() deletes the data, and finds the directory new. Returns 0 or a
+ * negative errno. */
+int data_dir_set_unserved(const struct data_dir *data_dir, bool is_unserved);
+
 /* The file `invited`. These two need no lock. The second returns 0 or a negative errno. */
 bool data_dir_is_invited(int directory);
 int data_dir_set_invited(int directory, bool is_invited);
 
 /* From now on the directory does not count as a copy. If that cannot be written, the next start
- * finds it as this one did. */
+ * finds it a copy again. */
 void data_dir_mark_original(struct data_dir *data_dir);
 
-/* For a process that will not serve: nobody may find its pid in `lock`, and signal it later. */
+/* Until data_dir_mark_original(), each start finds the directory rolled back. Returns 0 or a
+ * negative errno. */
+int data_dir_mark_rolled_back(struct data_dir *data_dir);
+/* Deletes the log and the snapshots. Returns 0 or a negative errno. */
+int data_dir_drop_log(struct data_dir *data_dir, const char *path);
+
+/* A process that will not serve calls this, so that nobody finds its pid in `lock` and signals it
+ * later. */
 void data_dir_erase_pid(const struct data_dir *data_dir);
 
 /* Unlocks the directory. */

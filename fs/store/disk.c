@@ -1,4 +1,4 @@
-/* The real disk: system calls, repeated where they were interrupted or did a part. */
+/* The real disk: system calls, which are repeated after an interruption or a partial transfer. */
 #include "disk.h"
 
 #include <assert.h>

@@ -1,17 +1,17 @@
 /*
- * Snapshots on disk: what the entries of the log up to some index led to, so that these entries can
- * be dropped.
+ * Snapshots on disk: the state after the entries of the log up to some index, so that these entries
+ * can be dropped.
  *
  * A snapshot is a file "snapshot-" and the 16 decimal digits of that index. A child process writes
- * it as "snapshot-....new", from its copy of the memory, while the daemon goes on. When the file is
- * complete and durable, it gets its final name. Then the snapshot before it is deleted, and then
- * the entries of the log that are no longer needed. If there are two snapshots, the newer one
+ * it as "snapshot-....new", from its copy of the memory, while the daemon keeps running. When the
+ * file is complete and durable, it gets its final name. Then the snapshot before it is deleted, and
+ * then the entries of the log that are no longer needed. If there are two snapshots, the newer one
  * counts.
  *
  * A follower whose log ends before its leader's begins is sent the leader's snapshot. Such a file
- * ends with ".received" in its name: it was not made of this log, which may end before it, or have
- * entries that contradict it, without having lost anything. It is restored while it is checked, on
- * a thread of libuv's pool, beside the state of the node, which goes on with its work.
+ * ends with ".received" in its name: it was not made from this log. So the log may end before it,
+ * or contradict it, without having lost anything. A thread of libuv's pool checks the file and
+ * restores it into a second lock table, while the node keeps working.
  *
  * A damaged snapshot is an error. No older one is used instead, because the entries between them
  * are gone.
@@ -54,9 +54,9 @@ struct snapshot_options {
     /* A snapshot is made when the log has grown by this many bytes since the last one, or by twice
      * the size of that one, whichever is more. 0: LIMIT_SNAPSHOT_LOG_BYTES. */
     uint64_t log_bytes;
-    /* When the last one is this old, LIMIT_SNAPSHOT_OLD_LOG_BYTES replaces `log_bytes`. 0: never.
-     * One of an earlier server counts as old. Otherwise servers that die young would write none,
-     * and each would have more log to read than the one before. */
+    /* When the last snapshot is this old, LIMIT_SNAPSHOT_OLD_LOG_BYTES replaces `log_bytes`. 0:
+     * never. A snapshot of an earlier server counts as old. Otherwise short-lived servers would
+     * write none, and each would have more log to read than the one before. */
     uint32_t old_ms;
     /* Disk space that is reserved beyond the size of the next snapshot and an eighth more. 0:
      * LIMIT_SNAPSHOT_AHEAD_BYTES. */

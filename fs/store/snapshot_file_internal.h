@@ -1,7 +1,9 @@
 /*
  * What the files of the snapshots share: the format, and the state of all that happens to them.
  *
- *     snapshot_file.c          when one is made, the child that writes it, and its name
+ *     snapshot_file.c          when one is made, and the child that writes it
+ *     snapshot_file_jobs.c     the order of the jobs on the pool
+ *     snapshot_file_name.c     renaming a complete snapshot
  *     snapshot_file_load.c     which one a start finds, and restoring the node from it
  *     snapshot_file_send.c     the bytes for other servers
  *     snapshot_file_receive.c  a leader's
@@ -38,10 +40,12 @@ enum {
     /* A snapshot is synced in pieces of this size, so that a sync of the log waits for one at
      * most. */
     SNAPSHOT__SYNC_BYTES = 8 << 20,
+    SNAPSHOT__RETRY_MS_MIN = 1000, /* after a failure; doubled by each further one */
+    SNAPSHOT__RETRY_MS_MAX = 300 * 1000,
 };
 #define SNAPSHOT__END UINT32_MAX
 
-/* What names end with. */
+/* The suffixes of file names. */
 #define SNAPSHOT__RECEIVED   ".received"
 #define SNAPSHOT__UNFINISHED ".new"
 
@@ -51,7 +55,7 @@ struct snapshot__path {
 struct snapshot__path snapshot__path(const char *directory, uint64_t index, const char *suffix);
 struct snapshot__path snapshot__info_path(const char *directory, const struct snapshot_info *info);
 
-/* Where a snapshot is written: pieces are gathered into large writes. */
+/* The file to which a snapshot is written. Its buffer gathers records into large writes. */
 struct snapshot__output {
     const struct disk *disk;
     int file;
@@ -91,7 +95,7 @@ enum snapshot__stage {
 
 /* What the pool does with the child's file. In every case it then refills the reserve. */
 enum snapshot__work {
-    SNAPSHOT__GIVE_NAME,
+    SNAPSHOT__RENAME_WRITTEN,
     SNAPSHOT__GIVE_UP,
     SNAPSHOT__OVERTAKEN, /* discard it, because a received snapshot covers as much */
     SNAPSHOT__RESERVE_ONLY,
@@ -117,12 +121,12 @@ struct snapshot__child {
     struct snapshot_writer *writer;
 };
 
-/* What the pool does with what was received. */
+/* What the pool does with a received snapshot. */
 enum snapshot__step {
     SNAPSHOT__NOTHING,
     SNAPSHOT__SYNC_PART,
     SNAPSHOT__CHECK, /* restore and sync */
-    SNAPSHOT__NAME,
+    SNAPSHOT__RENAME_RECEIVED,
     SNAPSHOT__REMOVE, /* delete a snapshot that is refused */
     SNAPSHOT__FORGET, /* free the lock table that it has replaced */
 };
@@ -148,9 +152,12 @@ struct snapshot__receiving {
     uint64_t term;
     uint64_t offset; /* of the next chunk */
     uint64_t synced;
-    int file;      /* -1: none */
-    bool whole;    /* the last chunk has arrived */
-    bool checked;  /* and synced */
+    int file; /* -1: none */
+    enum {
+        SNAPSHOT__PARTIAL,
+        SNAPSHOT__WHOLE,   /* the last chunk has arrived */
+        SNAPSHOT__CHECKED, /* it is also restored and synced */
+    } progress;
     bool rejected; /* it will be refused */
     char why[512];
 };
@@ -165,7 +172,7 @@ struct snapshot_writer {
     void *context;
 
     struct snapshot_info last;   /* the newest one that is durable */
-    uint64_t last_written_bytes; /* of the log, when it was begun */
+    uint64_t last_written_bytes; /* wal_written_bytes() when `last` was begun */
     uint64_t last_ms;            /* when it was complete; 0: before the writer was opened */
     uint64_t written_bytes;      /* the latest wal_written_bytes() */
     int sending_file;            /* descriptor of `last`, or -1 */
@@ -175,8 +182,8 @@ struct snapshot_writer {
     uint64_t current_written_bytes;
     struct snapshot__child *child;
     struct snapshot__finishing *finishing;
-    bool name_waits; /* renaming waits until a received snapshot is renamed */
-    char why[256];   /* why writing has failed */
+    bool rename_waits; /* renaming waits until a received snapshot is renamed */
+    char why[256];     /* why writing has failed */
 
     struct snapshot__receiving receiving;
     struct snapshot__storing *storing;
@@ -188,29 +195,62 @@ struct snapshot_writer {
     uint64_t reserve_bytes; /* still counted while the child writes into the reserve */
     uint64_t reserve_retry_at_ms;
 
-    struct snapshot__output output; /* large: untouched before the first one */
+    struct snapshot__output output; /* large, and untouched until the first snapshot */
 };
 
-/* snapshot_file.c */
+static inline uint64_t snapshot__now_ms(void)
+{
+    return uv_hrtime() / 1000000;
+}
 
-/* Durably renames the unfinished file to be the newest snapshot, and removes the previous one.
- * Blocks. Must not run for a written and a received snapshot at the same time. */
-int snapshot__give_name(const struct snapshot_writer *writer, const char *unfinished,
-                        const char *path);
+/* snapshot_file_jobs.c: on the loop. */
+
 /* Records a new latest snapshot. `written_bytes` is wal_written_bytes() from when it was begun. */
 void snapshot__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
                         uint64_t written_bytes);
-/* The child has written all of its file, which gets its name now, or when it can. */
+/* Renames the file that the child has completed, at once or after the rename of a received
+ * snapshot. */
 void snapshot__finish_written(struct snapshot_writer *writer);
+/* Starts the next step for the snapshot being received, unless it has to wait. */
+void snapshot__continue_receiving(struct snapshot_writer *writer);
+bool snapshot__is_renaming_received(const struct snapshot_writer *writer);
+/* Starts the pool's job for the snapshot that was written here, or for the reserve alone. */
+void snapshot__finish(struct snapshot_writer *writer, enum snapshot__work work);
 
-/* snapshot_file_send.c */
+/* snapshot_file_receive.c: a snapshot from a leader. */
+
+struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer);
+void snapshot__close_receiving(struct snapshot_writer *writer);
+/* snapshot_receive_chunk(), without starting the next step. */
+void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                           uint64_t offset, const char *data, size_t len, bool done);
+struct snapshot__path snapshot__unfinished_path(const struct snapshot_writer *writer);
+/* Marks the snapshot to be refused. Only the first reason is kept. */
+__attribute__((format(printf, 2, 3))) void snapshot__reject(struct snapshot_writer *writer,
+                                                            const char *format, ...);
+void snapshot__free_storing(struct snapshot__storing *storing);
+void snapshot__store_on_pool(uv_work_t *request);
+
+/* snapshot_file_name.c: on the pool. */
+
+/* Durably renames the unfinished file to be the newest snapshot, and removes the previous one.
+ * Blocks. Must not run for a written and a received snapshot at the same time. */
+int snapshot__rename(const struct snapshot_writer *writer, const char *unfinished,
+                     const char *path);
+void snapshot__finish_on_pool(uv_work_t *request);
+
+/* snapshot_file_send.c: a snapshot for another node. */
+
 void snapshot__close_sending(struct snapshot_writer *writer);
 
-/* snapshot_file_receive.c */
-struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer);
-/* Starts the next step for the snapshot being received, unless it has to wait. */
-void snapshot__go_on_receiving(struct snapshot_writer *writer);
-bool snapshot__is_naming_received(const struct snapshot_writer *writer);
-void snapshot__close_receiving(struct snapshot_writer *writer);
+/* snapshot_file_reserve.c: the size of the reserve. */
+
+uint64_t snapshot__wanted_reserve(const struct snapshot_writer *writer);
+/* The reserve is refilled when a quarter of its margin is used. That is rare enough, and leaves
+ * room for the state to grow while a snapshot is written. */
+bool snapshot__is_reserve_short(const struct snapshot_writer *writer);
+/* A node that catches up reserves the most that each unapplied entry could add, which can be many
+ * times its state. That room must be given back, since other files need the disk too. */
+bool snapshot__is_reserve_excessive(const struct snapshot_writer *writer);
 
 #endif

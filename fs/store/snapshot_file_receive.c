@@ -1,7 +1,6 @@
 /*
- * Receives a snapshot from a leader. Chunks are written as they arrive. Then libuv's pool checks
- * and restores the file, syncs it, and renames it. These steps run one at a time, and share one
- * work request.
+ * The file operations for a snapshot from a leader: writing its chunks, and then checking,
+ * restoring, syncing and renaming it on libuv's pool. snapshot_file_jobs.c orders these steps.
  */
 #include <assert.h>
 #include <errno.h>
@@ -14,9 +13,6 @@
 
 #include "fs/os/lazy_memory.h"
 #include "snapshot_file_internal.h"
-
-static void store_on_pool(uv_work_t *request);
-static void stored(uv_work_t *request, int status);
 
 struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer)
 {
@@ -33,21 +29,20 @@ struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer)
     return storing;
 }
 
-static void free_storing(struct snapshot__storing *storing)
+void snapshot__free_storing(struct snapshot__storing *storing)
 {
     uv_sem_destroy(&storing->ended);
     free(storing);
 }
 
-static struct snapshot__path unfinished_path(const struct snapshot_writer *writer)
+struct snapshot__path snapshot__unfinished_path(const struct snapshot_writer *writer)
 {
     return snapshot__path(writer->directory, writer->receiving.index,
                           SNAPSHOT__RECEIVED SNAPSHOT__UNFINISHED);
 }
 
-/* Marks the snapshot to be refused. Only the first reason is kept. */
-__attribute__((format(printf, 2, 3))) static void reject(struct snapshot_writer *writer,
-                                                         const char *format, ...)
+__attribute__((format(printf, 2, 3))) void snapshot__reject(struct snapshot_writer *writer,
+                                                            const char *format, ...)
 {
     struct snapshot__receiving *receiving = &writer->receiving;
     va_list arguments;
@@ -60,7 +55,7 @@ __attribute__((format(printf, 2, 3))) static void reject(struct snapshot_writer 
     va_end(arguments);
 }
 
-/* Forgets what has come so far. */
+/* Discards the chunks that have arrived so far. */
 static void abandon(struct snapshot_writer *writer)
 {
     struct snapshot__receiving *receiving = &writer->receiving;
@@ -68,7 +63,7 @@ static void abandon(struct snapshot_writer *writer)
 
     if (receiving->file >= 0) {
         disk->close(disk->context, receiving->file);
-        disk->unlink(disk->context, unfinished_path(writer).text);
+        disk->unlink(disk->context, snapshot__unfinished_path(writer).text);
     }
     *receiving = (struct snapshot__receiving){.file = -1};
 }
@@ -81,73 +76,32 @@ static void begin(struct snapshot_writer *writer, uint64_t index, uint64_t term)
     abandon(writer);
     receiving->index = index;
     receiving->term = term;
-    struct snapshot__path path = unfinished_path(writer);
-    disk->unlink(disk->context, path.text); /* what an earlier failure could not take away */
+    struct snapshot__path path = snapshot__unfinished_path(writer);
+    disk->unlink(disk->context, path.text); /* a leftover of an earlier failure */
     receiving->file = disk->open(disk->context, path.text, O_RDWR | O_CREAT | O_EXCL);
     if (receiving->file < 0)
-        reject(writer, "%s: it cannot be made: %s", path.text, strerror(-receiving->file));
+        snapshot__reject(writer, "%s: it cannot be made: %s", path.text,
+                         strerror(-receiving->file));
 }
 
-void snapshot_receive_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
-                            uint64_t offset, const char *data, size_t len, bool done)
+void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                           uint64_t offset, const char *data, size_t len, bool done)
 {
     struct snapshot__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
 
-    assert(index && term && !receiving->whole);
+    assert(index && term && receiving->progress == SNAPSHOT__PARTIAL);
     if (offset == 0)
         begin(writer, index, term);
     assert(index == receiving->index && term == receiving->term && offset == receiving->offset);
     if (!receiving->rejected && len) {
         int error = disk->write(disk->context, receiving->file, data, len, offset);
         if (error)
-            reject(writer, "%s, byte %" PRIu64 ": it cannot be written: %s",
-                   unfinished_path(writer).text, offset, strerror(-error));
+            snapshot__reject(writer, "%s, byte %" PRIu64 ": it cannot be written: %s",
+                             snapshot__unfinished_path(writer).text, offset, strerror(-error));
     }
     receiving->offset += len;
-    receiving->whole = done;
-    snapshot__go_on_receiving(writer);
-}
-
-bool snapshot__is_naming_received(const struct snapshot_writer *writer)
-{
-    return writer->storing->step == SNAPSHOT__NAME;
-}
-
-static void submit(struct snapshot_writer *writer, enum snapshot__step step)
-{
-    struct snapshot__storing *storing = writer->storing;
-
-    storing->step = step;
-    storing->error = 0;
-    storing->path = unfinished_path(writer);
-    int error = uv_queue_work(writer->loop, &storing->request, store_on_pool, stored);
-    assert(!error);
-}
-
-void snapshot__go_on_receiving(struct snapshot_writer *writer)
-{
-    struct snapshot__receiving *receiving = &writer->receiving;
-    const bool names_own = writer->finishing && writer->finishing->work == SNAPSHOT__GIVE_NAME;
-
-    if (writer->storing->step != SNAPSHOT__NOTHING)
-        return;
-    if (!receiving->whole) {
-        if (!receiving->rejected && receiving->offset - receiving->synced >= SNAPSHOT__SYNC_BYTES) {
-            receiving->synced = receiving->offset;
-            submit(writer, SNAPSHOT__SYNC_PART);
-        }
-        return;
-    }
-    if (!receiving->rejected && receiving->checked && names_own)
-        return; /* wait for that rename, to see which snapshot is newer */
-    if (receiving->index <= writer->last.index)
-        reject(writer, "snapshot %" PRIu64 " was received, and snapshot %" PRIu64 " is there",
-               receiving->index, writer->last.index);
-    if (receiving->rejected)
-        submit(writer, SNAPSHOT__REMOVE);
-    else
-        submit(writer, receiving->checked ? SNAPSHOT__NAME : SNAPSHOT__CHECK);
+    receiving->progress = done ? SNAPSHOT__WHOLE : SNAPSHOT__PARTIAL;
 }
 
 /* On the pool */
@@ -155,11 +109,10 @@ void snapshot__go_on_receiving(struct snapshot_writer *writer)
 static bool take_record(void *context, struct span record)
 {
     struct snapshot__storing *storing = context;
-    const bool had_node = storing->restoring.has_node;
 
     if (!node_restore(storing->writer->node, &storing->restoring, record))
         return false;
-    return had_node || !storing->restoring.has_node ||
+    return storing->members_count == storing->restoring.members ||
            node_read_members(record, storing->members, &storing->members_count);
 }
 
@@ -178,10 +131,11 @@ static int check(struct snapshot__storing *storing)
     const struct snapshot_writer *writer = storing->writer;
     const struct snapshot__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
-    struct snapshot__path path = unfinished_path(writer);
+    struct snapshot__path path = snapshot__unfinished_path(writer);
 
     storing->members_count = 0;
     storing->restoring = (struct node_restoring){0};
+    storing->members_count = 0;
     node_begin_restore(writer->node);
     int error = snapshot__read(disk, path.text, receiving->index, take_record, storing,
                                &storing->info, storing->message, sizeof storing->message);
@@ -222,7 +176,7 @@ static void forget_restored(struct node *node)
     lazy_memory_forget(memory, bytes);
 }
 
-static void store_on_pool(uv_work_t *request)
+void snapshot__store_on_pool(uv_work_t *request)
 {
     struct snapshot__storing *storing = request->data;
     const struct snapshot_writer *writer = storing->writer;
@@ -237,9 +191,9 @@ static void store_on_pool(uv_work_t *request)
     case SNAPSHOT__CHECK:
         storing->error = check(storing);
         break;
-    case SNAPSHOT__NAME:
+    case SNAPSHOT__RENAME_RECEIVED:
         path = snapshot__path(writer->directory, writer->receiving.index, SNAPSHOT__RECEIVED);
-        storing->error = snapshot__give_name(writer, storing->path.text, path.text);
+        storing->error = snapshot__rename(writer, storing->path.text, path.text);
         break;
     case SNAPSHOT__REMOVE:
         if (writer->receiving.file >= 0)
@@ -254,77 +208,6 @@ static void store_on_pool(uv_work_t *request)
     uv_sem_post(&storing->ended);
 }
 
-/* Back on the loop */
-
-static void named(struct snapshot_writer *writer)
-{
-    struct snapshot__storing *storing = writer->storing;
-    struct snapshot_info info = storing->info;
-
-    info.received = true;
-    snapshot__set_last(writer, &info, writer->written_bytes);
-    writer->disk->close(writer->disk->context, writer->receiving.file);
-    writer->receiving = (struct snapshot__receiving){.file = -1};
-    if (writer->name_waits)
-        snapshot__finish_written(writer);
-    writer->handler->received(writer->context, &info, storing->members, storing->members_count);
-    submit(writer, SNAPSHOT__FORGET);
-}
-
-static void refused(struct snapshot_writer *writer)
-{
-    char why[sizeof writer->receiving.why];
-
-    memcpy(why, writer->receiving.why, sizeof why);
-    writer->receiving = (struct snapshot__receiving){.file = -1};
-    writer->handler->refused(writer->context, why);
-}
-
-static void stored(uv_work_t *request, int status)
-{
-    struct snapshot__storing *storing = request->data;
-    struct snapshot_writer *writer = storing->writer;
-    const enum snapshot__step step = storing->step;
-
-    if (!writer) {
-        free_storing(storing);
-        return;
-    }
-    assert(status == 0); /* only snapshot_writer_close() cancels */
-    (void)status;
-    uv_sem_wait(&storing->ended);
-    storing->step = SNAPSHOT__NOTHING;
-    switch (step) {
-    case SNAPSHOT__NOTHING:
-    case SNAPSHOT__FORGET:
-        break;
-    case SNAPSHOT__SYNC_PART:
-        if (storing->error)
-            reject(writer, "%s: it cannot be synced: %s", storing->path.text,
-                   strerror(-storing->error));
-        break;
-    case SNAPSHOT__CHECK:
-        writer->receiving.checked = !storing->error;
-        if (storing->error)
-            reject(writer, "%s", storing->message);
-        break;
-    case SNAPSHOT__NAME:
-        if (!storing->error) {
-            named(writer);
-            return;
-        }
-        reject(writer, "%s: a received snapshot cannot get its name: %s", writer->directory,
-               strerror(-storing->error));
-        if (writer->name_waits)
-            snapshot__finish_written(writer);
-        break;
-    case SNAPSHOT__REMOVE:
-        refused(writer);
-        return;
-    }
-    snapshot__go_on_receiving(writer);
-}
-
 void snapshot__close_receiving(struct snapshot_writer *writer)
 {
     struct snapshot__storing *storing = writer->storing;
@@ -337,7 +220,7 @@ void snapshot__close_receiving(struct snapshot_writer *writer)
         }
         storing->writer = NULL; /* its callback frees it */
     } else if (storing) {
-        free_storing(storing);
+        snapshot__free_storing(storing);
     }
     writer->storing = NULL;
     abandon(writer);

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "snapshot_file_internal.h"
 
@@ -38,4 +39,25 @@ uint64_t snapshot__reserve(const struct disk *disk, const char *directory, uint6
         disk->truncate(disk->context, file, wanted);
     disk->close(disk->context, file);
     return there < wanted ? there : wanted;
+}
+
+static uint64_t ahead_of(const struct snapshot_writer *writer)
+{
+    return writer->needed_bytes / 8 + writer->options.ahead_bytes;
+}
+
+uint64_t snapshot__wanted_reserve(const struct snapshot_writer *writer)
+{
+    return writer->needed_bytes + ahead_of(writer);
+}
+
+bool snapshot__is_reserve_short(const struct snapshot_writer *writer)
+{
+    return writer->reserve_bytes < writer->needed_bytes + ahead_of(writer) / 4 * 3 &&
+           snapshot__now_ms() >= writer->reserve_retry_at_ms;
+}
+
+bool snapshot__is_reserve_excessive(const struct snapshot_writer *writer)
+{
+    return writer->reserve_bytes > snapshot__wanted_reserve(writer) + 4 * ahead_of(writer);
 }

@@ -1,4 +1,4 @@
-/* The newest snapshot's bytes, for servers that lack what it covers. See snapshot_file.h. */
+/* Reads the newest snapshot for nodes that lack the entries that it covers. See snapshot_file.h. */
 #include <errno.h>
 #include <fcntl.h>
 

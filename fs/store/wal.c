@@ -1,12 +1,11 @@
-/* The log on disk: appending, batches, and the segments that are made ahead. */
-#include "wal_internal.h"
-
+/* The log on disk: opening and closing it, and writing one batch after another. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "wal_internal.h"
+
 enum {
-    BATCH_BYTES_FIRST = 16 << 10,            /* of its buffer, which then doubles */
     BATCH_BYTES_KEPT = 256 << 10,            /* larger buffers are given back after use */
     START_BYTES = 2 * WAL__RECORD_BYTES_MAX, /* of room, for what every start appends */
 };
@@ -16,21 +15,6 @@ static_assert((int)LIMIT_LOG_START_BYTES >= 3 * (int)START_BYTES / 2, "many star
 
 static void write_batch(void *context);
 static void written(void *context);
-static void make_on_pool(uv_work_t *request);
-static void made(uv_work_t *request, int status);
-
-static bool grow(void **items, size_t *capacity, size_t count, size_t item_bytes)
-{
-    if (count < *capacity)
-        return true;
-    size_t larger = *capacity ? *capacity * 2 : 16;
-    void *moved = realloc(*items, larger * item_bytes);
-    if (!moved)
-        return false;
-    *items = moved;
-    *capacity = larger;
-    return true;
-}
 
 /* Opening and closing */
 
@@ -48,26 +32,10 @@ static struct wal__work *new_work(struct wal *wal)
     return work;
 }
 
-void wal__free_work(struct wal__work *work)
-{
-    uv_sem_destroy(&work->done);
-    free(work);
-}
-
-static struct wal__segment next_segment(const struct wal *wal)
-{
-    size_t count = wal->segments_count;
-    return (struct wal__segment){
-        .number = count ? wal->segments[count - 1].number + 1 : 1,
-        .size = wal->segment_bytes,
-        .file = -1,
-    };
-}
-
 /* Blocks. For wal_open() only. */
 static int add_segment(struct wal *wal)
 {
-    struct wal__segment segment = next_segment(wal);
+    struct wal__segment segment = wal__next_segment(wal);
     if (!wal__reserve_segment(wal))
         return -ENOMEM;
     int error = wal__make_segment(wal->disk, wal->directory, &segment);
@@ -86,11 +54,11 @@ static int prepare_room(struct wal *wal, char *message, size_t message_size)
     while (!error && wal_room(wal) < LIMIT_LOG_RESERVE_BYTES)
         error = add_segment(wal);
     if (!error && is_new)
-        (void)add_segment(wal); /* made later where this fails */
+        (void)add_segment(wal); /* if this fails, it is made later */
     if (!error || wal_room(wal) >= START_BYTES)
         return 0;
-    wal__say(message, message_size, "%s: cannot make a file of %llu bytes for the log: %s",
-             wal->directory, (unsigned long long)wal->segment_bytes, strerror(-error));
+    wal__message(message, message_size, "%s: cannot make a file of %llu bytes for the log: %s",
+                 wal->directory, (unsigned long long)wal->segment_bytes, strerror(-error));
     return error == -EDQUOT ? -ENOSPC : error;
 }
 
@@ -98,8 +66,8 @@ static int start_writer(struct wal *wal, char *message, size_t message_size)
 {
     int error = worker_open(wal->loop, write_batch, written, wal, &wal->writer);
     if (error)
-        wal__say(message, message_size, "%s: cannot make a thread for the log: %s", wal->directory,
-                 strerror(-error));
+        wal__message(message, message_size, "%s: cannot make a thread for the log: %s",
+                     wal->directory, strerror(-error));
     return error;
 }
 
@@ -116,9 +84,9 @@ int wal_open(uv_loop_t *loop, const struct disk *disk, const char *directory,
     segment_bytes = options->segment_bytes ? options->segment_bytes : LIMIT_SEGMENT_BYTES;
     assert(segment_bytes >= WAL__SEGMENT_HEADER_BYTES + 2 * WAL__RECORD_BYTES_MAX);
     assert(segment_bytes % WAL__ALIGNMENT == 0);
-    wal__say(message, message_size, "%s: out of memory", directory);
+    wal__message(message, message_size, "%s: out of memory", directory);
     if (strlen(directory) + WAL__NAME_BYTES > sizeof((struct wal__path *)0)->text) {
-        wal__say(message, message_size, "%s: the name is too long", directory);
+        wal__message(message, message_size, "%s: the name is too long", directory);
         return -ENAMETOOLONG;
     }
     struct wal *wal = calloc(1, sizeof *wal);
@@ -209,257 +177,12 @@ void wal_close(struct wal *wal)
     free(wal);
 }
 
-/* Appending */
-
-/* Notes that record `number` replaces the entries from `index` on. */
-static bool note_cut(struct wal *wal, uint64_t number, uint64_t index)
-{
-    void *cuts = wal->cuts;
-
-    while (wal->cuts_count && wal->cuts[wal->cuts_count - 1].index >= index)
-        wal->cuts_count--;
-    if (!grow(&cuts, &wal->cuts_capacity, wal->cuts_count, sizeof *wal->cuts))
-        return false;
-    wal->cuts = cuts;
-    wal->cuts[wal->cuts_count++] = (struct wal__cut){.number = number, .index = index};
-    return true;
-}
-
-bool wal__note_entry(struct wal *wal, size_t segment, uint64_t number, uint64_t index)
-{
-    if (!wal->segments[segment].first_index)
-        wal->segments[segment].first_index = index;
-    if (index <= wal->last_index && !note_cut(wal, number, index))
-        return false;
-    if (index <= wal->durable_index)
-        wal->durable_index = index - 1;
-    wal->last_index = index;
-    return true;
-}
-
-bool wal__note_reset(struct wal *wal, uint64_t number, uint64_t index)
-{
-    if (!note_cut(wal, number, 0))
-        return false;
-    wal->durable_index = 0;
-    wal->base_index = wal->last_index = index;
-    return true;
-}
-
-static struct wal__batch *new_batch(struct wal *wal)
-{
-    struct wal__batch *batch = wal->idle_batch;
-    wal->idle_batch = NULL;
-    if (!batch)
-        batch = calloc(1, sizeof *batch);
-    if (!batch)
-        return NULL;
-    *batch = (struct wal__batch){
-        .segment = wal->segment,
-        .offset = wal->offset,
-        .first_number = wal->number,
-        .capacity = batch->capacity,
-        .bytes = batch->bytes,
-    };
-    if (wal->queue_tail)
-        wal->queue_tail->next = batch;
-    else
-        wal->queue = batch;
-    wal->queue_tail = batch;
-    return batch;
-}
-
-/* The batch that the next record goes into, with room for it. NULL where memory is out. */
-static struct wal__batch *batch_for(struct wal *wal, size_t bytes)
-{
-    struct wal__batch *batch = wal->queue_tail;
-    if (!batch || batch->segment != wal->segment)
-        batch = new_batch(wal);
-    if (!batch)
-        return NULL;
-    if (batch->len + bytes <= batch->capacity)
-        return batch;
-    size_t capacity = batch->capacity ? batch->capacity : BATCH_BYTES_FIRST;
-    while (capacity < batch->len + bytes)
-        capacity *= 2;
-    char *moved = realloc(batch->bytes, capacity);
-    if (!moved)
-        return NULL;
-    batch->bytes = moved;
-    batch->capacity = capacity;
-    return batch;
-}
-
-static void enter_next_segment(struct wal *wal, uint64_t write)
-{
-    /* The caller has asked wal_room(). */
-    assert(wal->segment + 1 < wal->segments_count);
-    wal->segment++;
-    wal->offset = WAL__SEGMENT_HEADER_BYTES;
-    if (wal->queue_tail && wal->queue_tail->write == write) {
-        wal->queue_tail->split = true;
-        wal->queue_tail->write = wal->previous_write;
-    }
-    wal_want_room(wal, wal->wanted_bytes);
-}
-
-/* Updates the bookkeeping of log and batch for a new record. Returns false if memory is
- * exhausted. */
-static bool note(struct wal *wal, struct wal__batch *batch, const struct wal__record *record)
-{
-    switch (record->kind) {
-    case WAL__STATE:
-        batch->has_state = true;
-        break;
-    case WAL__ENTRY:
-        if (!batch->lowest_index || record->index < batch->lowest_index)
-            batch->lowest_index = record->index;
-        return wal__note_entry(wal, wal->segment, wal->number, record->index);
-    case WAL__RESET:
-        batch->reset_index = record->index;
-        batch->lowest_index = 1;
-        return wal__note_reset(wal, wal->number, record->index);
-    }
-    return true;
-}
-
-static void append(struct wal *wal, uint64_t write, struct wal__record *record)
-{
-    size_t bytes = wal__record_bytes(record->len);
-
-    assert(write >= wal->write);
-    assert(record->len <= LIMIT_COMMAND_BYTES);
-    if (wal->error || wal->out_of_memory)
-        return;
-    if (wal->offset + bytes > wal->segments[wal->segment].size)
-        enter_next_segment(wal, write);
-    struct wal__batch *batch = batch_for(wal, bytes);
-    if (!batch || !note(wal, batch, record)) {
-        wal->out_of_memory = true;
-        return;
-    }
-    record->number = wal->number;
-    record->batch = batch->first_number;
-    wal__encode_record(record, wal->segments[wal->segment].mark, batch->bytes + batch->len);
-    wal__summarize(&wal->summary, record);
-    batch->summary = wal->summary;
-    batch->last_index = wal->last_index;
-    wal->written_bytes += bytes;
-    batch->len += bytes;
-    batch->write = write;
-    wal->number++;
-    wal->offset += bytes;
-    if (write != wal->write)
-        wal->previous_write = wal->write;
-    wal->write = write;
-}
-
-void wal_append_state(struct wal *wal, uint64_t write, uint64_t term, uint64_t vote)
-{
-    append(wal, write, &(struct wal__record){.kind = WAL__STATE, .term = term, .vote = vote});
-}
-
-/* The record reuses the last write number. That write does not depend on it, and may be reported
- * durable without it. */
-void wal__append_state_again(struct wal *wal)
-{
-    struct wal__batch *before = wal->queue_tail;
-
-    assert(wal->summary.term && wal->write);
-    wal_append_state(wal, wal->write, wal->summary.term, wal->summary.vote);
-    if (before && before->next) {
-        before->split = false;
-        before->write = wal->write;
-    }
-}
-
-void wal_append_entry(struct wal *wal, uint64_t write, uint64_t index, uint64_t term, uint32_t type,
-                      const char *data, size_t len)
-{
-    assert(index > wal->base_index &&
-           (!wal->last_index || index <= wal->last_index + 1 || wal->error || wal->out_of_memory));
-    append(wal, write,
-           &(struct wal__record){
-               .kind = WAL__ENTRY,
-               .index = index,
-               .term = term,
-               .entry_type = type,
-               .data = data,
-               .len = len,
-           });
-}
-
-void wal_append_reset(struct wal *wal, uint64_t write, uint64_t index, uint64_t term)
-{
-    assert(index && index >= wal->base_index);
-    append(wal, write, &(struct wal__record){.kind = WAL__RESET, .index = index, .term = term});
-}
-
 uint64_t wal_durable_index(const struct wal *wal)
 {
     return wal->durable_index;
 }
 
 /* Writing */
-
-static void write_next(struct wal *wal);
-
-void wal_flush(struct wal *wal)
-{
-    wal->urgent = wal->queue || wal->out_of_memory;
-    wal->held = false;
-    write_next(wal);
-}
-
-void wal_hold(struct wal *wal)
-{
-    wal->held = true;
-}
-
-void wal_resume(struct wal *wal)
-{
-    wal->held = false;
-    write_next(wal);
-}
-
-void wal_settle(struct wal *wal)
-{
-    uint64_t write = wal->write;
-
-    while (!wal->error && wal->reported_write < write) {
-        wal_flush(wal);
-        uv_run(wal->loop, UV_RUN_ONCE);
-    }
-}
-
-/* Starts writing the first queued batch, if a flush was requested and no write is in progress. */
-static void write_next(struct wal *wal)
-{
-    struct wal__work *work = wal->writing;
-
-    if (!wal->urgent || wal->held || work->stage != WAL__IDLE || wal->error)
-        return;
-    if (wal->out_of_memory) {
-        /* The error passes through the writer, so that the loop reports it like any failed
-         * write. */
-        work->error = -ENOMEM;
-        work->segment = wal->segments[wal->segment];
-    } else {
-        struct wal__batch *batch = wal->queue;
-        wal->queue = batch->next;
-        if (!wal->queue) {
-            wal->queue_tail = NULL;
-            wal->urgent = false;
-        }
-        batch->next = NULL;
-        work->error = 0;
-        work->batch = batch;
-        work->segment = wal->segments[batch->segment];
-    }
-    work->stage = WAL__WRITING;
-    work->begun_ns = uv_hrtime();
-    worker_begin(wal->writer);
-}
 
 /* Runs on the writer's thread. */
 static void write_batch(void *context)
@@ -552,109 +275,11 @@ static void written(void *context)
     }
     work->stage = WAL__IDLE;
     wal__drop(wal);
-    write_next(wal);
-}
-
-/* Room */
-
-bool wal__reserve_segment(struct wal *wal)
-{
-    void *segments = wal->segments;
-    if (!grow(&segments, &wal->segments_capacity, wal->segments_count, sizeof *wal->segments))
-        return false;
-    wal->segments = segments;
-    return true;
-}
-
-/* The last WAL__RECORD_BYTES_MAX of each segment are not counted, because a record may not fit
- * there. */
-uint64_t wal_room(const struct wal *wal)
-{
-    uint64_t room = 0;
-
-    if (wal->error || wal->out_of_memory)
-        return 0;
-    for (size_t i = wal->segment; i < wal->segments_count; i++) {
-        uint64_t used = i == wal->segment ? wal->offset : WAL__SEGMENT_HEADER_BYTES;
-        uint64_t rest = wal->segments[i].size - used;
-        if (rest > WAL__RECORD_BYTES_MAX)
-            room += rest - WAL__RECORD_BYTES_MAX;
-    }
-    return room;
-}
-
-void wal_want_room(struct wal *wal, uint64_t bytes)
-{
-    struct wal__work *work = wal->making;
-    bool has_spare = wal->segment + 1 < wal->segments_count;
-
-    wal->wanted_bytes = bytes;
-    if (work->stage != WAL__IDLE || wal->error || (has_spare && wal_room(wal) >= bytes))
-        return;
-    uint64_t now_ms = uv_hrtime() / 1000000;
-    if (now_ms < wal->retry_at_ms)
-        return;
-    if (!wal__reserve_segment(wal)) {
-        wal->retry_at_ms = now_ms + WAL__RETRY_MS;
-        return;
-    }
-    work->error = 0;
-    work->segment = next_segment(wal);
-    work->stage = WAL__ON_POOL;
-    int error = uv_queue_work(wal->loop, &work->request, make_on_pool, made);
-    assert(!error);
-}
-
-static void make_on_pool(uv_work_t *request)
-{
-    struct wal__work *work = request->data;
-    work->error = wal__make_segment(work->wal->disk, work->wal->directory, &work->segment);
-    uv_sem_post(&work->done);
-}
-
-/* If a segment cannot be created, the log does not fail. It only gains no room. */
-static void made(uv_work_t *request, int status)
-{
-    struct wal__work *work = request->data;
-    struct wal *wal = work->wal;
-
-    if (!wal) {
-        wal__free_work(work);
-        return;
-    }
-    assert(status == 0);
-    (void)status;
-    uv_sem_wait(&work->done);
-    work->stage = WAL__IDLE;
-    wal->short_of_room = work->error != 0;
-    if (work->error) {
-        wal->retry_at_ms = uv_hrtime() / 1000000 + WAL__RETRY_MS;
-        return;
-    }
-    wal->segments[wal->segments_count++] = work->segment;
-    wal_want_room(wal, wal->wanted_bytes);
-}
-
-bool wal_is_short_of_room(const struct wal *wal)
-{
-    return wal->short_of_room;
-}
-
-uint64_t wal_written_bytes(const struct wal *wal)
-{
-    return wal->written_bytes;
+    wal__write_next(wal);
 }
 
 uint64_t wal_write_ms(const struct wal *wal)
 {
     const struct wal__work *work = wal->writing;
     return work->stage == WAL__WRITING ? (uv_hrtime() - work->begun_ns) / 1000000 : 0;
-}
-
-uint64_t wal_disk_bytes(const struct wal *wal)
-{
-    uint64_t bytes = 0;
-    for (size_t i = 0; i < wal->segments_count; i++)
-        bytes += wal->segments[i].size;
-    return bytes;
 }

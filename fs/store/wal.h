@@ -4,8 +4,8 @@
  * A segment has LIMIT_SEGMENT_BYTES. It is filled with zeros before its first use, so an append
  * changes no metadata and costs one fdatasync. Each record has a length, a CRC32C, its number, and
  * the number of the first record of the batch with which it was written. Batches are written one
- * after another by a thread of the log's own, each with one fdatasync. Records that
- * are appended meanwhile go into the next batch, which begins when somebody waits for it, or soon.
+ * after another by a thread of the log's own, each with one fdatasync. Records that are appended
+ * meanwhile go into the next batch, which is written after the next wal_flush().
  *
  * The same fdatasync makes a summary durable in another block: the latest term and vote, and the
  * high-water mark, which says how far the entries have ever reached.
@@ -21,7 +21,7 @@
  * ignored.
  *
  * io_uring would be faster, but Linux finishes synchronous direct writes on workers that all
- * programs share. On a busy machine these may stand still until leases run out.
+ * programs share. On a busy machine these may stall until leases run out.
  *
  * Whole segments are deleted from the front of the log when a snapshot covers them, or when they
  * precede a reset.
@@ -108,8 +108,8 @@ void wal_append_entry(struct wal *wal, uint64_t write, uint64_t index, uint64_t 
  * by a durable snapshot. The files before are deleted when this is durable. */
 void wal_append_reset(struct wal *wal, uint64_t write, uint64_t index, uint64_t term);
 
-/* The last index up to which all entries are durable in the log, or were before they were deleted,
- * and none is being replaced; 0: none. A snapshot of this node's own must not cover more. */
+/* The highest index up to which every entry is durable and is not being replaced, or 0. Entries
+ * that were dropped count as durable. A snapshot that this node writes must not cover more. */
 uint64_t wal_durable_index(const struct wal *wal);
 
 /* Writes the queued records: at once, or as soon as the batch before is durable. Call this once in
@@ -119,8 +119,9 @@ void wal_flush(struct wal *wal);
 /* Ends wal_hold(). What was queued after the last wal_flush() is written with the next one. */
 void wal_resume(struct wal *wal);
 
-/* For `durable`: begin no further write before wal_flush() or wal_resume(), which the owner
- * calls at the end of this turn of the loop. So the rest of the turn goes into the same batch. */
+/* Call this from the `durable` callback. No further write begins before wal_flush() or
+ * wal_resume(), which the owner calls at the end of this turn of the loop. So the rest of the turn
+ * goes into the same batch. */
 void wal_hold(struct wal *wal);
 
 /* Writes the queued records, and runs the loop until they are durable or the log has failed.

@@ -32,7 +32,7 @@ struct wal__path wal__path(const char *directory, uint64_t segment, const char *
     return path;
 }
 
-void wal__say(char *message, size_t size, const char *format, ...)
+void wal__message(char *message, size_t size, const char *format, ...)
 {
     va_list arguments;
     va_start(arguments, format);
@@ -248,7 +248,7 @@ int wal__make_segment(const struct disk *disk, const char *directory, struct wal
         return error;
     made.end = WAL__SEGMENT_HEADER_BYTES;
     made.first_index = 0;
-    disk->unlink(disk->context, temporary.text); /* what an earlier failure could not take away */
+    disk->unlink(disk->context, temporary.text); /* a leftover of an earlier failure */
     made.file = disk->open(disk->context, temporary.text, O_RDWR | O_CREAT | O_EXCL);
     if (made.file < 0)
         return made.file;

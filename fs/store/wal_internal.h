@@ -1,10 +1,12 @@
 /*
  * What the files of the log share: the format, and the log's state.
  *
- *     wal.c          appending, batches, segments made ahead
+ *     wal.c          opening, closing, and writing a batch
  *     wal_recover.c  what wal_open() does with the log that it finds
  *     wal_read.c     reading entries back
  *     wal_drop.c     dropping what a snapshot covers
+ *     wal_append.c   collecting records in batches
+ *     wal_segments.c the list of segments, and segments made in advance
  *     wal_format.c   segments and records as bytes
  *     wal_summary.c  what must be known even if the last records are lost
  *
@@ -27,8 +29,8 @@
  *      0  CRC32C of bytes 4 to 47      16  term       32  index of the high-water mark
  *      8  mark of the segment          24  vote       40  term of the high-water mark
  *
- * The mark is a random number. What a user writes is in the log as it is, and without the mark
- * could be made to pass for a record where recovery searches behind a damaged one.
+ * The mark is a random number. Recovery searches for records behind a damaged one, and the log
+ * contains users' data unchanged. Without the mark, a user could forge a record there.
  *
  * A batch never spans segments. A record that does not fit into a segment begins the next one, and
  * zeros are left at the end.
@@ -72,11 +74,11 @@ struct wal__segment {
     uint64_t end;         /* offset at which its durable records end */
     uint64_t first_index; /* of its first entry; 0 if it has none; 1 after a durable reset */
     bool has_state;       /* a term and vote is durable in it */
-    int file;             /* open where it is or will be written, else -1 */
+    int file;             /* open if the segment is or will be written, else -1 */
 };
 
-/* Neither term and vote nor the high-water mark ever go back, so of two summaries the later parts
- * count. */
+/* Term, vote and high-water mark never go back. So two summaries are merged by taking the later
+ * term with its vote, and the higher mark. */
 struct wal__summary {
     uint64_t term; /* 0: no term and vote yet */
     uint64_t vote;
@@ -124,9 +126,9 @@ struct wal__batch {
     bool split;     /* the next batch has the rest of the last write */
     bool has_state;
     uint64_t reset_index;        /* of its last reset, 0: none */
-    uint64_t lowest_index;       /* of its entries, 1 where it has a reset; 0: none of either */
-    uint64_t last_index;         /* of the log when it ends */
-    struct wal__summary summary; /* likewise */
+    uint64_t lowest_index;       /* of its entries; 1 if it has a reset; 0 if it has neither */
+    uint64_t last_index;         /* of the log after this batch */
+    struct wal__summary summary; /* of the log after this batch */
     size_t len;
     size_t capacity;
     char *bytes;
@@ -193,9 +195,14 @@ enum {
     WAL__RETRY_MS = 1000, /* after the filesystem has refused something */
 };
 
-/* wal.c */
+/* wal_append.c */
 /* Appends term and vote again, so that older segments can be deleted. */
 void wal__append_state_again(struct wal *wal);
+/* Starts writing the first queued batch, if a flush was requested and no write is in progress. */
+void wal__write_next(struct wal *wal);
+
+/* wal_segments.c */
+struct wal__segment wal__next_segment(const struct wal *wal);
 void wal__free_work(struct wal__work *work);
 /* Notes the index of a record's entry. False if there is no memory. */
 bool wal__note_entry(struct wal *wal, size_t segment, uint64_t number, uint64_t index);
@@ -273,7 +280,7 @@ bool wal__is_zero(const char *bytes, size_t len);
 int wal__write_zeros(const struct disk *disk, int file, uint64_t offset, uint64_t end);
 int wal__draw_mark(uint64_t *ret_mark);
 int wal__write_header(const struct disk *disk, int file, const struct wal__segment *segment);
-/* Makes segment->file with the number segment->number, durably and under its final name. Leaves
+/* Creates segment->file with the number segment->number, durably and under its final name. Leaves
  * nothing behind if it fails. */
 int wal__make_segment(const struct disk *disk, const char *directory, struct wal__segment *segment);
 
@@ -286,8 +293,8 @@ enum wal__header {
 enum wal__header wal__decode_header(char *bytes, struct wal__segment *ret_segment,
                                     uint32_t *ret_version);
 
-__attribute__((format(printf, 3, 4))) void wal__say(char *message, size_t size, const char *format,
-                                                    ...);
+__attribute__((format(printf, 3, 4))) void wal__message(char *message, size_t size,
+                                                        const char *format, ...);
 
 /* wal_summary.c */
 void wal__summarize(struct wal__summary *summary, const struct wal__record *record);

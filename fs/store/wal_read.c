@@ -92,19 +92,19 @@ int wal_read(struct wal *wal, uint64_t first, uint64_t last, wal_visitor *visito
             break;
         int error = walk_segment(&walk, &wal->segments[i], &offset);
         if (error > 0) {
-            wal__say(message, message_size, "%s, byte %" PRIu64 ": a record is damaged", path.text,
-                     offset);
+            wal__message(message, message_size, "%s, byte %" PRIu64 ": a record is damaged",
+                         path.text, offset);
             return -EBADMSG;
         }
         if (error) {
-            wal__say(message, message_size, "%s: cannot read this file of the log: %s", path.text,
-                     strerror(-error));
+            wal__message(message, message_size, "%s: cannot read this file of the log: %s",
+                         path.text, strerror(-error));
             return error;
         }
     }
     if (!walk.stopped) {
-        wal__say(message, message_size, "%s: entry %" PRIu64 " is not in the log", wal->directory,
-                 walk.next);
+        wal__message(message, message_size, "%s: entry %" PRIu64 " is not in the log",
+                     wal->directory, walk.next);
         return -ENODATA;
     }
     return 0;

@@ -15,7 +15,7 @@ struct recovery {
     char *message;
     size_t message_size;
 
-    /* What the directory has. */
+    /* The files that were found in the directory. */
     uint64_t *numbers;
     size_t numbers_count;
     size_t numbers_capacity;
@@ -71,8 +71,8 @@ int wal__recover(struct wal *wal, char *message, size_t message_size)
 /* A call failed. Returns `error`. */
 static int refuse_call(struct recovery *recovery, const char *what, const char *path, int error)
 {
-    wal__say(recovery->message, recovery->message_size, "%s: cannot %s: %s", path, what,
-             strerror(-error));
+    wal__message(recovery->message, recovery->message_size, "%s: cannot %s: %s", path, what,
+                 strerror(-error));
     return error;
 }
 
@@ -81,8 +81,8 @@ static int refuse_damage(struct recovery *recovery, size_t segment, uint64_t off
                          const char *what)
 {
     const struct wal *wal = recovery->wal;
-    wal__say(recovery->message, recovery->message_size, "%s, byte %" PRIu64 ": %s",
-             wal__path(wal->directory, wal->segments[segment].number, "").text, offset, what);
+    wal__message(recovery->message, recovery->message_size, "%s, byte %" PRIu64 ": %s",
+                 wal__path(wal->directory, wal->segments[segment].number, "").text, offset, what);
     return -EBADMSG;
 }
 
@@ -102,7 +102,7 @@ static bool note_number(uint64_t **numbers, size_t *count, size_t *capacity, uin
     return true;
 }
 
-/* Files with other names are none of ours. */
+/* Files with other names are ignored. */
 static void note_name(void *context, const char *name)
 {
     struct recovery *recovery = context;
@@ -140,14 +140,14 @@ static int list_segments(struct recovery *recovery)
     if (recovery->numbers_count)
         qsort(recovery->numbers, recovery->numbers_count, sizeof *recovery->numbers,
               compare_numbers);
-    /* What a snapshot covers may be gone from the front. */
+    /* Segments that a snapshot covers may have been deleted from the front. */
     uint64_t first = wal->snapshot_index && recovery->numbers_count ? recovery->numbers[0] : 1;
     for (size_t i = 0; i < recovery->numbers_count; i++) {
         if (recovery->numbers[i] == first + i)
             continue;
-        wal__say(recovery->message, recovery->message_size,
-                 "%s: this file of the log is missing, while later ones are there",
-                 wal__path(wal->directory, first + i, "").text);
+        wal__message(recovery->message, recovery->message_size,
+                     "%s: this file of the log is missing, while later ones are there",
+                     wal__path(wal->directory, first + i, "").text);
         return -EBADMSG;
     }
     return 0;
@@ -239,9 +239,9 @@ static int open_segment(struct recovery *recovery, uint64_t number)
     case WAL__HEADER_ZERO:
         return 0; /* never used, or search_later() finds out */
     case WAL__HEADER_OTHER_VERSION:
-        wal__say(recovery->message, recovery->message_size,
-                 "%s: format version %" PRIu32 ", but this lockfsd knows version %d only",
-                 wal__path(wal->directory, number, "").text, version, WAL__VERSION);
+        wal__message(recovery->message, recovery->message_size,
+                     "%s: format version %" PRIu32 ", but this lockfsd knows version %d only",
+                     wal__path(wal->directory, number, "").text, version, WAL__VERSION);
         return -EPROTO;
     default:
         return refuse_damage(recovery, at, 0, "the header is damaged");
@@ -489,20 +489,20 @@ static int check_snapshot(struct recovery *recovery)
     const uint64_t first = recovery->first_index;
 
     if (wal->base_index > wal->snapshot_index) {
-        wal__say(recovery->message, recovery->message_size,
-                 "%s: the log begins behind entry %" PRIu64
-                 ", and the snapshot that should cover it ends with entry %" PRIu64,
-                 wal->directory, wal->base_index, wal->snapshot_index);
+        wal__message(recovery->message, recovery->message_size,
+                     "%s: the log begins behind entry %" PRIu64
+                     ", and the snapshot that should cover it ends with entry %" PRIu64,
+                     wal->directory, wal->base_index, wal->snapshot_index);
         return -EBADMSG;
     }
     if (fits_snapshot(recovery)) {
         wal->durable_index = wal->last_index;
         return 0;
     }
-    wal__say(recovery->message, recovery->message_size,
-             "%s: the log has entries %" PRIu64 " to %" PRIu64
-             ", and the snapshot ends with entry %" PRIu64 ", which should be one of them",
-             wal->directory, first, wal->last_index, wal->snapshot_index);
+    wal__message(recovery->message, recovery->message_size,
+                 "%s: the log has entries %" PRIu64 " to %" PRIu64
+                 ", and the snapshot ends with entry %" PRIu64 ", which should be one of them",
+                 wal->directory, first, wal->last_index, wal->snapshot_index);
     return -EBADMSG;
 }
 
@@ -531,9 +531,9 @@ static int repair(struct recovery *recovery)
     return 0;
 }
 
-/* After a kill, or after a failed write, the page cache shows what may be on no disk: records, and
- * zeros. So the last batch is written again whatever it looks like, and so are the zeros wherever
- * the batch after it can have been. */
+/* After a kill or a failed write, the page cache may show records or zeros that are not on the
+ * disk. So the last batch is always written again, and so are the zeros wherever a further batch
+ * could have been. */
 static bool may_hide_torn_batch(const struct recovery *recovery, size_t segment)
 {
     const struct wal *wal = recovery->wal;

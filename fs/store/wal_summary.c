@@ -19,7 +19,7 @@ static void note_state(struct wal__summary *summary, uint64_t term, uint64_t vot
     }
 }
 
-/* An entry of an older term also raises the index, because a leader may be told of it. */
+/* An entry of an older term also raises the index, because it may be acknowledged to a leader. */
 void wal__summarize(struct wal__summary *summary, const struct wal__record *record)
 {
     struct wal_position *high_water = &summary->high_water;

@@ -1,9 +1,10 @@
 /*
- * Claims by creating that have ended by their close (rule A3).
+ * Remembers claims by creating that were ended by close(2) (rule A3).
  *
- * Programs that were written for a disk close their lockfile and then unlink it. Here the close has
- * released the lock, and the name may be the next holder's by then. So the node remembers who has
- * closed a claim on which name, and an unlink by that process or by its descendants ends nothing.
+ * Programs that were written for a local disk close their lockfile and then unlink it. In lockfs
+ * the close has released the lock, and the name may belong to the next holder by the time of the
+ * unlink. So the node remembers which process has closed a claim on which name, and an unlink by
+ * that process or by its descendants ends no claim.
  */
 #include "view.h"
 
@@ -16,12 +17,12 @@ static uint64_t key_of(uint64_t lock, struct span name, const struct process *pr
 
 void requests__note_closed_claim(struct requests *requests, const struct handle *handle)
 {
-    const struct inode *inode = tree_at(&requests->tree, handle->inode);
-    char buffer[LIMIT_NAME_BYTES];
-    if (!handle->created || !(handle->create_token || handle->lost) || !handle->opener.pid)
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    if (!handle->created || !(handle->create_token || handle_is_lost(handle)) ||
+        !handle->opener.pid)
         return;
-    recent_put(&requests->closed_claims,
-               key_of(inode->lock, tree_name(&requests->tree, inode, buffer), &handle->opener));
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    recent_put(&requests->closed_claims, key_of(inode->lock, span_of_name(&copy), &handle->opener));
 }
 
 bool requests__unlinks_closed_claim(const struct requests *requests,

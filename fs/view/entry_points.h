@@ -6,7 +6,8 @@
 
 struct requests;
 
-/* Call this before a leader's snapshot replaces the lock table. */
+/* Call this before a leader's snapshot replaces the lock table. The snapshot may skip the end of
+ * claims of earlier incarnations, so their holders are noted as having lost them. */
 void requests_before_snapshot(struct requests *requests);
 /* Charges resources to this user's quota from now on. 0 stands for root and the node itself. */
 void requests_serve_for(struct requests *requests, uint32_t account);
@@ -17,6 +18,8 @@ void requests_refused(struct requests *requests, enum node_resource what, uint32
 /* fs/node.h describes these. */
 bool requests_next_lost_process(const struct requests *requests, uint32_t *cursor,
                                 struct process *ret_process);
+void requests_list_losers(const struct requests *requests, node_note_loser *note, void *context);
+void requests_add_loser(struct requests *requests, const struct node_loser *loser);
 bool requests_lost_process(const struct requests *requests, uint64_t inode,
                            struct process *ret_process);
 

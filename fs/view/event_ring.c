@@ -6,13 +6,13 @@
 
 #include "fs/base/text.h"
 
-void events_layout(struct events *events, struct arena *arena)
+void event_ring_layout(struct event_ring *events, struct arena *arena)
 {
     events->lines = arena_take(arena, sizeof *events->lines);
     events->line = arena_take(arena, LIMIT_CONTROL_LINE_BYTES);
 }
 
-void events_mirror(struct events *events, struct mirror *mirror)
+void event_ring_mirror(struct event_ring *events, struct mirror *mirror)
 {
     mirror_add_constant(mirror, LIMIT_EVENTS_BYTES);
     MIRROR_VALUE(mirror, "events", events, begin);
@@ -20,9 +20,9 @@ void events_mirror(struct events *events, struct mirror *mirror)
     MIRROR_VALUE(mirror, "events", events, last_ms);
 }
 
-/* Every node writes two lines for each lock that is taken anywhere, so base/json.h is too slow
- * here. These functions check no room, since the longest line fits into LIMIT_CONTROL_LINE_BYTES.
- * Each returns the end of what it has written. */
+/* Every node writes two lines for each lock that is taken anywhere in the cluster, and base/json.h
+ * is too slow for that. The next functions do not check for room, since the longest line fits into
+ * LIMIT_CONTROL_LINE_BYTES. Each returns the end of what it has written. */
 
 #define PUT(end, literal) ((char *)memcpy(end, literal, sizeof(literal) - 1) + sizeof(literal) - 1)
 #define KEY(end, key)     PUT(end, ",\"" key "\":")
@@ -57,7 +57,7 @@ static char *put_seconds(char *end, uint64_t ms)
 {
     char *point = text_put_number(end, ms / 1000);
     end = text_put_number(point, 1000 + ms % 1000);
-    *point = '.'; /* in place of that 1 */
+    *point = '.'; /* overwrites the leading 1 that kept the zeros */
     return end;
 }
 
@@ -72,6 +72,10 @@ static char *put_actors(char *end, const struct event *event)
     }
     if (actor && actor->comm[0])
         end = put_name(KEY(end, "comm"), (struct span){actor->comm, strlen(actor->comm)});
+    if (event->label.command.len)
+        end = put_name(KEY(end, "command"), event->label.command);
+    if (event->label.reason.len)
+        end = put_name(KEY(end, "reason"), event->label.reason);
     if (by) {
         end = text_put_number(KEY(end, "by_pid"), by->pid);
         end = text_put_number(KEY(end, "by_uid"), event->by.uid);
@@ -107,6 +111,8 @@ static char *put_event(char *end, const struct event *event)
         end = put_name(KEY(end, "value"), event->value);
     if (event->node && event->node_name)
         end = put_word(KEY(end, "node"), event->node_name);
+    else if (event->node_name) /* of a manual claim, and perhaps from a backup */
+        end = put_name(KEY(end, "node"), (struct span){event->node_name, strlen(event->node_name)});
     else if (event->node)
         end = PUT(text_put_number(PUT(KEY(end, "node"), "\""), event->node), "\"");
     return PUT(put_actors(end, event), "}\n");
@@ -120,7 +126,7 @@ static size_t at(uint64_t position)
 }
 
 /* The end of the line to which the byte at `position` belongs. */
-static uint64_t end_of_line(const struct events *events, uint64_t position)
+static uint64_t end_of_line(const struct event_ring *events, uint64_t position)
 {
     while (position < events->end) {
         uint64_t left = events->end - position;
@@ -134,7 +140,7 @@ static uint64_t end_of_line(const struct events *events, uint64_t position)
     return events->end;
 }
 
-void events_add(struct events *events, const struct event *event)
+void event_ring_add(struct event_ring *events, const struct event *event)
 {
     assert(event->lock.len + event->file.len <= LIMIT_PATH_BYTES &&
            event->value.len <= EVENT_VALUE_BYTES);
@@ -154,7 +160,7 @@ void events_add(struct events *events, const struct event *event)
     events->last_ms = event->time_ms;
 }
 
-void events_take_over(struct events *events)
+void event_ring_take_over(struct event_ring *events)
 {
     const uint64_t reached = events->lines->reached;
     if (reached < events->end)
@@ -163,7 +169,7 @@ void events_take_over(struct events *events)
         events->begin = end_of_line(events, reached - LIMIT_EVENTS_BYTES);
 }
 
-static size_t copy(const struct events *events, uint64_t *position, uint64_t end, char *buffer)
+static size_t copy(const struct event_ring *events, uint64_t *position, uint64_t end, char *buffer)
 {
     size_t copied = 0;
     while (*position < end) {
@@ -178,7 +184,8 @@ static size_t copy(const struct events *events, uint64_t *position, uint64_t end
     return copied;
 }
 
-size_t events_read(const struct events *events, uint64_t *position, char *buffer, size_t size)
+size_t event_ring_read(const struct event_ring *events, uint64_t *position, char *buffer,
+                       size_t size)
 {
     if (*position < events->begin)
         *position = events->begin;
@@ -188,11 +195,11 @@ size_t events_read(const struct events *events, uint64_t *position, char *buffer
     return copy(events, position, *position + (left < size ? left : size), buffer);
 }
 
-size_t events_read_rest(const struct events *events, uint64_t *position, char *buffer)
+size_t event_ring_read_rest(const struct event_ring *events, uint64_t *position, char *buffer)
 {
     bool inside = *position > events->begin && *position < events->end &&
                   events->lines->ring[at(*position - 1)] != '\n';
     const uint64_t end = inside ? end_of_line(events, *position) : *position;
-    /* No checksum covers the lines that another server has left. */
+    /* The length is checked because an earlier server may have left a damaged ring. */
     return end - *position <= LIMIT_CONTROL_LINE_BYTES ? copy(events, position, end, buffer) : 0;
 }

@@ -5,13 +5,13 @@
  * The position of a line never changes. It is the number of bytes that were ever written before the
  * line, including those that are overwritten by now.
  */
-#ifndef FS_REQUESTS_EVENT_RING_H
-#define FS_REQUESTS_EVENT_RING_H
+#ifndef FS_VIEW_EVENT_RING_H
+#define FS_VIEW_EVENT_RING_H
 
 #include "fs/base/mirror.h"
 #include "fs/step/events.h"
 
-struct events {
+struct event_ring {
     struct node_event_lines *lines;
     char *line;     /* LIMIT_CONTROL_LINE_BYTES, for the line that is being written */
     uint64_t begin; /* position of the oldest whole line */
@@ -22,7 +22,8 @@ struct events {
 
 enum { EVENT_VALUE_BYTES = 32 };
 
-/* Who did something. `process` is NULL if it runs on another node or is not known. */
+/* The process that caused an event, or that it concerns. `process` is NULL if it runs on another
+ * node or is not known. */
 struct event_actor {
     const struct process *process;
     uint32_t uid;
@@ -42,27 +43,30 @@ struct event {
     const char *setting;
     struct span value; /* of the setting, or of something else; at most EVENT_VALUE_BYTES */
     uint64_t node;
-    const char *node_name;    /* NULL: it has none, and its number is written */
-    struct event_actor actor; /* who has the claim; if there is no claim, who did it */
-    struct event_actor by;    /* who took it away */
+    const char *node_name; /* NULL: the node's number is written instead */
+    /* The holder of the claim; without a claim, the process that caused the event. */
+    struct event_actor actor;
+    struct label label;
+    struct event_actor by; /* the process that took the claim away */
 };
 
-void events_layout(struct events *events, struct arena *arena);
+void event_ring_layout(struct event_ring *events, struct arena *arena);
 
-/* Mirrors the positions only. The lines are the next server's if they lie in shared memory. */
-void events_mirror(struct events *events, struct mirror *mirror);
-/* After the mirror was loaded: gives up the lines that are not there, or that the last server has
- * overwritten in a step that was not committed. */
-void events_take_over(struct events *events);
+/* Mirrors the positions only. The next server finds the lines if they are in shared memory. */
+void event_ring_mirror(struct event_ring *events, struct mirror *mirror);
+/* Call this after the mirror was loaded. Drops the lines that are missing, and those that the last
+ * server has overwritten in a step that it did not commit. */
+void event_ring_take_over(struct event_ring *events);
 
-void events_add(struct events *events, const struct event *event);
+void event_ring_add(struct event_ring *events, const struct event *event);
 
 /* Copies at most `size` bytes from `*position` on, and advances the position. If the position is
  * overwritten by now, reading begins at the oldest line. Returns 0 at the end. */
-size_t events_read(const struct events *events, uint64_t *position, char *buffer, size_t size);
+size_t event_ring_read(const struct event_ring *events, uint64_t *position, char *buffer,
+                       size_t size);
 
 /* Copies the rest of the line in which the position is, and nothing if the position is between two
  * lines. `buffer` has LIMIT_CONTROL_LINE_BYTES. */
-size_t events_read_rest(const struct events *events, uint64_t *position, char *buffer);
+size_t event_ring_read_rest(const struct event_ring *events, uint64_t *position, char *buffer);
 
 #endif

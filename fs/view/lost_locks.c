@@ -1,40 +1,15 @@
 /*
- * Keeps a process that has lost a lock by flock or fcntl from doing harm by other ways than the
- * descriptor that held it (rule C20).
+ * Fences a process that has lost a flock or fcntl lock, even if it uses a path or another
+ * descriptor than the one that held the lock (rule C20).
  *
  * While that descriptor is open, the process and its descendants can neither lock nor change the
  * file. For an ordinary file this includes whichever file has its path by now, because the next
- * holder may have made it anew.
+ * holder may have replaced it.
  *
- * If the opener has ended, nobody knows who has the descriptor. Then no process of that user may
- * remove or move the file, unless it holds a lock there.
- *
- * SQLite opens and removes its journal by name, and locks only the database. So a change of the
- * journal counts as one of the database.
+ * If the opener has ended, the daemon cannot know which process has inherited the descriptor. Then
+ * no process of that user may remove or move the file, unless it holds a lock on it.
  */
-#include <assert.h>
-#include <string.h>
-
 #include "view.h"
-
-/* A hash of the path that an ordinary file has now, by the name under which it is locked. Returns 0
- * for any other name. */
-static uint64_t path_of(const struct requests *requests, uint64_t lock, struct span name)
-{
-    char buffer[LIMIT_PATH_BYTES];
-    if (!inode_of_lock_name(name))
-        return 0;
-    const struct span path = lock_table_shown_name(requests->table, name, buffer);
-    return hash_bytes(lock, path.data, path.len);
-}
-
-void requests__note_path(const struct requests *requests, struct handle *handle)
-{
-    const struct inode *inode = tree_at(&requests->tree, handle->inode);
-    char buffer[LIMIT_NAME_BYTES];
-    if (!handle->lost) /* the path of a lost handle is its key in an index */
-        handle->path = path_of(requests, inode->lock, tree_name(&requests->tree, inode, buffer));
-}
 
 static size_t min_of(size_t a, size_t b)
 {
@@ -49,11 +24,12 @@ static size_t generations_to_user(const struct node_request *request, const stru
                   requests__generations_to(request, &handle->locker));
 }
 
-/* The distance of a caller that is no descendant, but is of the same user as the opener. It may
- * have inherited the descriptor from a process that has ended. */
+/* Stands in for the number of generations if the caller is no descendant of the opener, but has the
+ * same user. It may have inherited the descriptor from a process that has ended. */
 static const size_t maybe_heir = SIZE_MAX - 1;
 
-/* The descriptor that has lost a lock on a file and is nearest to the caller. */
+/* Among the handles that have lost a lock on a file, the one whose process is the caller or its
+ * nearest ancestor. */
 struct loser {
     const struct handle *handle;
     size_t generations; /* or maybe_heir; SIZE_MAX: there is none */
@@ -82,7 +58,7 @@ static struct loser nearest_loser(const struct requests *requests,
         if (!handle->created) /* lost_claims.c has the rules for a claim by creating */
             consider(&nearest, request, handle);
     }
-    const uint64_t path = path_of(requests, lock, name);
+    const uint64_t path = requests__path_hash(requests, lock, name);
     for (uint32_t slot = path ? index_first(&requests->lost_by_path, path) : 0; slot;
          slot = index_next(&requests->lost_by_path, slot)) {
         const struct handle *handle = requests__handle_at(requests, slot);
@@ -133,8 +109,7 @@ bool requests__has_lost_lock(const struct requests *requests, const struct node_
                              uint64_t lock, struct span name)
 {
     const size_t loser = nearest_loser(requests, request, lock, name).generations;
-    if (loser == SIZE_MAX || (loser == maybe_heir && !request->holder_ended) ||
-        FS_MUTANT(LOSER_CHANGES_FILE))
+    if (loser == SIZE_MAX || (loser == maybe_heir && !request->holder_ended))
         return false;
     const struct handle *holder = requests__nearest_holder(requests, request, lock, name);
     return !holder || loser <= generations_to_user(request, holder);
@@ -178,11 +153,11 @@ bool requests__may_have_losers(const struct requests *requests)
 bool requests__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
                                 const struct handle *handle)
 {
-    const struct inode *inode = tree_at(&requests->tree, handle->inode);
-    char buffer[LIMIT_NAME_BYTES];
-    return requests->lost_handles.count && handle->type == HANDLE_FILE &&
-           requests__has_lost_lock(requests, request, inode->lock,
-                                   tree_name(&requests->tree, inode, buffer));
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    if (!requests->lost_handles.count || handle->type != HANDLE_FILE)
+        return false;
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    return requests__has_lost_lock(requests, request, inode->lock, span_of_name(&copy));
 }
 
 bool requests__shares_loss(const struct requests *requests, const struct handle *handle)
@@ -190,80 +165,4 @@ bool requests__shares_loss(const struct requests *requests, const struct handle 
     return !requests__handle_holds(handle) &&
            requests__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
                                       handle);
-}
-
-struct handle *requests__holding_handle(const struct requests *requests,
-                                        const struct handle *handle)
-{
-    const uint32_t slot =
-        handle->shares_with && !requests__handle_holds(handle)
-            ? requests__next_fcntl(requests, handle->inode, handle->shares_with, 0)
-            : 0;
-    const struct fcntl_record *record = slot ? slab_at(&requests->fcntl_records, slot) : NULL;
-    return requests__handle(requests, record ? record->handle : handle->number);
-}
-
-/* The database whose journal would have this name in a directory; 0: none. */
-static uint64_t database_of_name(const struct lock_table *table, uint64_t directory,
-                                 struct span name)
-{
-    static const char *const suffixes[] = {"-journal", "-wal"};
-    for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
-        const size_t len = strlen(suffixes[i]);
-        if (name.len > len && memcmp(name.data + name.len - len, suffixes[i], len) == 0)
-            return lock_table_look_up(table, directory, (struct span){name.data, name.len - len});
-    }
-    return 0;
-}
-
-static uint64_t database_of_file(const struct lock_table *table, uint64_t id)
-{
-    char lock_name[INODE_LOCK_NAME_BYTES];
-    char buffer[LIMIT_PATH_BYTES];
-    struct inode_view inode;
-    if (!lock_table_get_inode(table, id, &inode) || !inode.parent)
-        return 0;
-    const struct span path = lock_table_shown_name(table, inode_lock_name(id, lock_name), buffer);
-    size_t start = path.len;
-    while (start && path.data[start - 1] != '/')
-        start--;
-    return database_of_name(table, inode.parent,
-                            (struct span){path.data + start, path.len - start});
-}
-
-static void add_changed(const struct lock_table *table, struct changed_files *files, uint64_t id,
-                        bool is_database)
-{
-    struct inode_view inode;
-    if (!id || !lock_table_get_inode(table, id, &inode))
-        return;
-    assert(files->count < sizeof files->files / sizeof *files->files);
-    struct changed_file *file = &files->files[files->count++];
-    file->lock = inode.lock;
-    file->name_len = inode_lock_name(inode.id, file->name).len;
-    file->is_database = is_database;
-}
-
-struct changed_files requests__changed_files(const struct requests *requests,
-                                             const struct node_request *request)
-{
-    const uint64_t id = requests__ordinary_inode(requests, request->inode);
-    const struct lock_table *table = requests->table;
-    const enum node_op op = request->op;
-    struct changed_files files = {.count = 0};
-    if (op == NODE_OP_RENAME) {
-        const uint64_t to = requests__ordinary_inode(requests, request->rename.inode);
-        add_changed(table, &files, lock_table_look_up(table, to, request->rename.name), false);
-    }
-    if (op == NODE_OP_RENAME || op == NODE_OP_UNLINK ||
-        (op == NODE_OP_CREATE && request->open.truncate && !request->open.exclusive))
-        add_changed(table, &files, lock_table_look_up(table, id, request->name), false);
-    if (op == NODE_OP_UNLINK || op == NODE_OP_CREATE)
-        add_changed(table, &files, database_of_name(table, id, request->name), true);
-    if (op == NODE_OP_WRITE || op == NODE_OP_SETATTR ||
-        (op == NODE_OP_OPEN && request->open.truncate)) {
-        add_changed(table, &files, id, false);
-        add_changed(table, &files, database_of_file(table, id), true);
-    }
-    return files;
 }

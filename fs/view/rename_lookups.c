@@ -12,18 +12,16 @@
  */
 #include "view.h"
 
-/* Threads outside the daemon's pid namespace cannot be told apart. They share a row for each file,
- * which only a rename on this node ends. */
+/* Threads outside the daemon's pid namespace cannot be told apart. They share one row for each
+ * file, and only a rename of that file on this node ends the row. */
 static uint64_t key_of(const struct node_request *request, uint64_t id)
 {
     return request->thread ? request->thread : id | TREE_ORDINARY;
 }
 
-uint64_t requests__number_for_lookup(struct requests *requests, const struct node_request *request,
-                                     uint64_t id)
+uint64_t requests__note_lookup(struct requests *requests, const struct node_request *request,
+                               uint64_t id)
 {
-    if (FS_MUTANT(KERNEL_DECIDES_RENAME))
-        return id | TREE_ORDINARY;
     struct lookup_row *row = recent_put(&requests->lookup_rows, key_of(request, id));
     const uint64_t name = hash_bytes(requests__ordinary_inode(requests, request->inode),
                                      request->name.data, request->name.len);

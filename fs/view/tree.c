@@ -10,9 +10,9 @@ enum {
 
 void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes)
 {
-    slab_layout(&tree->inodes, arena, sizeof(struct inode), inodes);
+    slab_layout(&tree->inodes, arena, sizeof(struct kernel_inode), inodes);
     chunks_layout(&tree->chunks, arena, CHUNK_DATA_BYTES, (uint64_t)inodes * CHUNKS_OF_INODE);
-    index_layout(&tree->by_key, arena, &tree->inodes, offsetof(struct inode, by_key));
+    index_layout(&tree->by_key, arena, &tree->inodes, offsetof(struct kernel_inode, by_key));
     quota_layout(&tree->quota, arena, inodes);
 }
 
@@ -37,7 +37,7 @@ static uint32_t find(const struct tree *tree, uint64_t lock, struct span name)
 {
     uint32_t slot = index_first(&tree->by_key, key_hash(lock, name));
     for (; slot; slot = index_next(&tree->by_key, slot)) {
-        const struct inode *inode = tree_at(tree, slot);
+        const struct kernel_inode *inode = tree_at(tree, slot);
         if (inode->lock == lock && !inode->is_file &&
             chunks_equal(&tree->chunks, inode->name, inode->name_len, name))
             return slot;
@@ -68,27 +68,27 @@ static uint32_t make(struct tree *tree, uint64_t lock, uint32_t parent, struct s
         return 0;
     }
     chunks_write(&tree->chunks, chunks, 0, name);
-    *tree_at(tree, slot) = (struct inode){.account = tree->account,
-                                          .lock = lock,
-                                          .parent = parent,
-                                          .name = chunks,
-                                          .name_len = (uint32_t)name.len};
+    *tree_at(tree, slot) = (struct kernel_inode){.account = tree->account,
+                                                 .lock = lock,
+                                                 .parent = parent,
+                                                 .name = chunks,
+                                                 .name_len = (uint32_t)name.len};
     quota_take(&tree->quota, tree->account, cost(name.len));
     index_add(&tree->by_key, key_hash(lock, name), slot);
     return slot;
 }
 
-static bool is_live(const struct inode *inode)
+static bool is_live(const struct kernel_inode *inode)
 {
     return inode->lookups || inode->pins;
 }
 
-struct inode *tree_inode(const struct tree *tree, uint64_t number)
+struct kernel_inode *tree_inode(const struct tree *tree, uint64_t number)
 {
     uint32_t slot = tree_slot(number);
     if (!slot || slot > tree->inodes.touched || tree_control(number) >= CONTROL_COUNT)
         return NULL;
-    struct inode *inode = tree_at(tree, slot);
+    struct kernel_inode *inode = tree_at(tree, slot);
     return is_live(inode) ? inode : NULL;
 }
 
@@ -123,7 +123,7 @@ uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim)
 {
     uint32_t slot = index_first(&tree->by_key, file_hash(name, claim));
     for (; slot; slot = index_next(&tree->by_key, slot)) {
-        const struct inode *inode = tree_at(tree, slot);
+        const struct kernel_inode *inode = tree_at(tree, slot);
         if (inode->is_file && inode->parent == name && inode->claim == claim)
             return slot;
     }
@@ -138,8 +138,8 @@ uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim)
     tree->refused = tree->refused || !is_within_share(tree, 0);
     if (!is_within_share(tree, 0) || !(slot = slab_take(&tree->inodes)))
         return 0;
-    *tree_at(tree, slot) =
-        (struct inode){.account = tree->account, .parent = name, .claim = claim, .is_file = true};
+    *tree_at(tree, slot) = (struct kernel_inode){
+        .account = tree->account, .parent = name, .claim = claim, .is_file = true};
     quota_take(&tree->quota, tree->account, cost(0));
     index_add(&tree->by_key, file_hash(name, claim), slot);
     tree_pin(tree, name);
@@ -165,7 +165,7 @@ void tree_unpin(struct tree *tree, uint32_t slot)
 
 void tree_forget(struct tree *tree, uint64_t number, uint64_t count)
 {
-    struct inode *inode = tree_inode(tree, number);
+    struct kernel_inode *inode = tree_inode(tree, number);
     if (!inode)
         return;
     inode->lookups -= count < inode->lookups ? count : inode->lookups;
@@ -174,14 +174,14 @@ void tree_forget(struct tree *tree, uint64_t number, uint64_t count)
 
 void tree_drop_unused(struct tree *tree, uint32_t slot)
 {
-    struct inode *inode = tree_at(tree, slot);
+    struct kernel_inode *inode = tree_at(tree, slot);
     if (is_live(inode))
         return;
-    assert(!inode->waits_proposed && !inode->lost);
-    char buffer[LIMIT_NAME_BYTES];
+    assert(!inode->waits_proposed && !inode->lost && !inode->opens);
+    const struct copied_name copy = tree_name(tree, inode);
     index_remove(&tree->by_key,
                  inode->is_file ? file_hash(inode->parent, inode->claim)
-                                : key_hash(inode->lock, tree_name(tree, inode, buffer)),
+                                : key_hash(inode->lock, span_of_name(&copy)),
                  slot);
     chunks_resize(&tree->chunks, &inode->name, inode->name_len, 0);
     quota_give(&tree->quota, inode->account, cost(inode->name_len));
@@ -193,8 +193,10 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
         tree_unpin(tree, pinned);
 }
 
-struct span tree_name(const struct tree *tree, const struct inode *inode, char *buffer)
+struct copied_name tree_name(const struct tree *tree, const struct kernel_inode *inode)
 {
-    chunks_read(&tree->chunks, inode->name, 0, buffer, inode->name_len);
-    return (struct span){buffer, inode->name_len};
+    struct copied_name name;
+    name.len = inode->name_len;
+    chunks_read(&tree->chunks, inode->name, 0, name.bytes, name.len);
+    return name;
 }

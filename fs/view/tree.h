@@ -3,19 +3,19 @@
  *
  * An inode stands for one of three things: a lock, a name in a lock, or a file that has or had such
  * a name. A control file has no inode of its own: its number is that of its lock, with the kind of
- * control file in the high bits. An inode lives as long as the kernel refers to it, or this node
- * does (a pin).
+ * control file in the high bits. An inode lives as long as the kernel refers to it (a lookup), or
+ * this node does (a pin).
  *
- * The kernel is only told of files and locks, never of names. Each claim by creating is a file of
- * its own. So a process that has had a file open cannot
- * reach another file that has the name by now. What is locked is the name.
+ * The kernel gets the numbers of files and locks, never those of names. Each claim by creating is a
+ * new file, so a process that has an old file open cannot reach the file that has the name now. But
+ * flock and fcntl lock the name, whichever file the caller has open.
  */
-#ifndef FS_REQUESTS_TREE_H
-#define FS_REQUESTS_TREE_H
+#ifndef FS_VIEW_TREE_H
+#define FS_VIEW_TREE_H
 
 #include "fs/base/memory.h"
 #include "fs/base/quota.h"
-#include "reserved_names.h"
+#include "fs/base/reserved_names.h"
 
 /* An inode number for the FUSE protocol, made of the slot and the kind of control file. */
 static inline uint64_t tree_number(uint32_t slot, enum control control)
@@ -35,9 +35,11 @@ static inline enum control tree_control(uint64_t number)
 
 enum { TREE_ROOT = 1 };
 
-/* With this bit, the rest of a number is the id of an ordinary file, which has no inode here. */
+/* If this bit is set, the rest of an inode number is the id of an ordinary file, which has no
+ * record here. */
 #define TREE_ORDINARY (UINT64_C(1) << 63)
-/* Such a file has a second number, with this bit: see rename_lookups.c. */
+/* An ordinary file has a second inode number, in which this bit is set too: see
+ * rename_lookups.c. */
 #define TREE_ALIAS (UINT64_C(1) << 62)
 
 static inline uint64_t tree_ordinary_id(uint64_t number)
@@ -50,21 +52,22 @@ static inline bool tree_is_control(uint64_t number)
     return !(number & TREE_ORDINARY) && tree_control(number) != CONTROL_NONE;
 }
 
-struct inode {
+struct kernel_inode {
     uint32_t account; /* the user in whose share it counts */
-    uint64_t lock;    /* the lock itself, or the one in which a name is */
+    /* The id of the lock, or of the lock that has the name; 0 for a file. */
+    uint64_t lock;
     uint64_t lookups;
     uint32_t pins;
     /* The slot of another inode, which is pinned. For a name it is the lock's inode, for a file
      * that of its name. 0: this inode is a lock. */
     uint32_t parent;
-    uint32_t name; /* of a name: chunks */
+    uint32_t name; /* for a name: its text, in `chunks` */
     uint32_t name_len;
     struct chain by_key;
-    /* For a name: fcntl requests that are under way. */
+    /* For a name: how many fcntl records are reserved for requests on it. */
     uint32_t fcntl_requests;
-    /* For a name: requests that will wait for a claim, and whose commands are not applied yet. For
-     * a lock: the sum of all its names. */
+    /* For a name: how many blocking ACQUIRE commands on it are under way. For a lock: the sum over
+     * its names. */
     uint32_t waits_proposed;
     /* For a file: the token of its claim by creating; 0: nobody has claimed it. */
     uint64_t claim;
@@ -74,10 +77,10 @@ struct inode {
     uint32_t opens;   /* for a file: handles that the kernel has not closed */
     /* For a lock: when it was first looked up on this node. */
     uint64_t known_ms;
-    /* For a lock: the inode of its name in the lock above it, pinned, if the kernel was ever
-     * allowed to trust that name for a while; else 0. */
+    /* For a lock whose name the kernel was ever allowed to cache: the inode of that name in the
+     * parent lock, which is pinned; else 0. */
     uint32_t trusted_name;
-    /* For a lock: handles that have lost a claim in it. */
+    /* For a lock: how many handles have lost a claim in it. */
     uint32_t lost;
 };
 
@@ -94,13 +97,13 @@ void tree_layout(struct tree *tree, struct arena *arena, uint32_t inodes);
 /* Makes the root, which stays pinned. */
 void tree_init(struct tree *tree, uint64_t root_lock);
 
-static inline struct inode *tree_at(const struct tree *tree, uint32_t slot)
+static inline struct kernel_inode *tree_at(const struct tree *tree, uint32_t slot)
 {
     return slab_at(&tree->inodes, slot);
 }
 
 /* The inode with a number that the kernel uses, or NULL if there is none. */
-struct inode *tree_inode(const struct tree *tree, uint64_t number);
+struct kernel_inode *tree_inode(const struct tree *tree, uint64_t number);
 
 /* These functions return a slot. 0 means that there is no such inode, or no room for a new one. A
  * new inode has neither lookups nor pins, and tree_drop_unused() frees it unless it gets one. */
@@ -108,7 +111,8 @@ uint32_t tree_find_lock(const struct tree *tree, uint64_t lock);
 uint32_t tree_make_lock(struct tree *tree, uint64_t lock);
 uint32_t tree_find_name(const struct tree *tree, uint64_t lock, struct span name);
 uint32_t tree_make_name(struct tree *tree, uint32_t parent, struct span name);
-/* The file that has the name by this claim; 0: the file that nobody has claimed. */
+/* The file that the claim by creating `claim` has made with this name. With `claim` 0, the file
+ * that stands for the name while nobody has created it. */
 uint32_t tree_find_file(const struct tree *tree, uint32_t name, uint64_t claim);
 uint32_t tree_make_file(struct tree *tree, uint32_t name, uint64_t claim);
 /* Whether there is room for one more inode, also in the share of the user for whom it counts. */
@@ -119,7 +123,18 @@ void tree_unpin(struct tree *tree, uint32_t slot);
 void tree_forget(struct tree *tree, uint64_t number, uint64_t count);
 void tree_drop_unused(struct tree *tree, uint32_t slot);
 
-/* Copies a name; `buffer` has LIMIT_NAME_BYTES. */
-struct span tree_name(const struct tree *tree, const struct inode *inode, char *buffer);
+/* A name is stored in chunks, so it must be copied to be used as a span. */
+struct copied_name {
+    size_t len;
+    char bytes[LIMIT_NAME_BYTES];
+};
+
+struct copied_name tree_name(const struct tree *tree, const struct kernel_inode *inode);
+
+/* The span is valid as long as the copy. */
+static inline struct span span_of_name(const struct copied_name *name)
+{
+    return (struct span){name->bytes, name->len};
+}
 
 #endif

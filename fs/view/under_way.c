@@ -1,10 +1,10 @@
 /*
- * What the entries may change that this node has and has not applied. requests/unaffected_reads.c
- * says why that is wanted.
+ * Tracks what may be changed by the entries that are in this node's log and are not applied yet. A
+ * read of anything else need not wait for them: see requests/unaffected_reads.c.
  *
- * Each such entry is looked at once. The name and the lock that it may change are marked with its
- * index, so a mark ends when the entry is applied. Marks are found by a hash, and a collision only
- * makes a read wait. A command that this file does not know may change anything.
+ * Each entry is examined once. The name and the lock that it may change are marked with its index,
+ * so the mark expires when the entry is applied. Marks are found by a hash, and a collision only
+ * makes a read wait. A command that this file does not know is assumed to change everything.
  */
 #include "view.h"
 
@@ -49,16 +49,15 @@ static void mark_name(struct requests *requests, uint64_t lock, struct span name
     requests->under_way.marks[place_of_lock(lock)] = index;
 }
 
-/* A handle has all its claims and waits on one file. Returns false if it is not known yet which
- * one that is. */
+/* Marks the one file on which a handle has all its claims and waiters. Returns false if that file
+ * is not known yet. */
 static bool mark_handle(struct requests *requests, const struct command *command, uint64_t index)
 {
     struct claim_view claim;
     if (!lock_table_find_by_handle(requests->table, command->node, command->incarnation,
                                    command->handle, &claim))
         return !is_marked(requests, place_of_handle(command));
-    if (!FS_MUTANT(UNAFFECTED_BY_RELEASE))
-        mark_name(requests, claim.lock, (struct span){claim.name, claim.name_len}, index);
+    mark_name(requests, claim.lock, (struct span){claim.name, claim.name_len}, index);
     return true;
 }
 
@@ -68,8 +67,7 @@ static bool mark(struct requests *requests, const struct command *command, uint6
     switch (command->type) {
     case COMMAND_ACQUIRE:
         requests->under_way.marks[place_of_handle(command)] = index;
-        if (!FS_MUTANT(UNAFFECTED_BY_ACQUIRE))
-            mark_name(requests, command->lock, command->name, index);
+        mark_name(requests, command->lock, command->name, index);
         return true;
     case COMMAND_RELEASE:
     case COMMAND_UNLOCK:
@@ -81,9 +79,7 @@ static bool mark(struct requests *requests, const struct command *command, uint6
         return !command->handle || mark_handle(requests, command, index);
     default:
         if (!command_is_for_files(command->type))
-            return FS_MUTANT(UNAFFECTED_BY_OTHERS);
-        if (FS_MUTANT(UNAFFECTED_BY_FILES))
-            return true;
+            return false;
         requests->under_way.files = index;
         if (command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_SETATTR)
             requests->under_way.marks[place_of_inode(command->inode)] = index;
@@ -121,10 +117,9 @@ bool requests__lock_may_change(const struct requests *requests, const struct loc
 
 bool requests__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
 {
-    /* A waiter may get the name by a release of another one. */
+    /* The release of another name in the lock may grant this name to a waiter. */
     return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
-           (lock_table_is_waited_for(requests->table, lock, name) &&
-            !FS_MUTANT(UNAFFECTED_BY_WAITERS));
+           lock_table_is_waited_for(requests->table, lock, name);
 }
 
 bool requests__files_may_change(const struct requests *requests)

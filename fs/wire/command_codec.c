@@ -1,214 +1,238 @@
-/* Commands as bytes. */
+/* Commands as bytes. The shared members are copied here, and the families by the table in
+ * command_types.c.
+ */
 #include "command_codec.h"
 
 #include <assert.h>
 #include <string.h>
 
+#include "command_types.h"
 #include "flat_codec.h"
 #include "lockfs.pb.h"
 
 FLAT_MESSAGE(command_message, lockfs_Command);
 
-static_assert(sizeof(((lockfs_Command *)0)->name.bytes) >= LIMIT_NAME_BYTES, "lockfs.options");
-static_assert(sizeof(((lockfs_Command *)0)->from.bytes) >= LIMIT_NAME_BYTES, "lockfs.options");
-static_assert(sizeof(((lockfs_Command *)0)->data.bytes) >= LIMIT_CONTENT_BYTES, "lockfs.options");
-static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) >= LIMIT_COMM_BYTES, "lockfs.options");
+#define FITS_STORAGE(field)                                                                        \
+    (sizeof(((lockfs_Command *)0)->field.bytes) == sizeof(((struct codec_storage *)0)->field))
+static_assert(FITS_STORAGE(name) && FITS_STORAGE(from) && FITS_STORAGE(data) &&
+                  FITS_STORAGE(manual_holder) && FITS_STORAGE(manual_reason) &&
+                  FITS_STORAGE(label_command) && FITS_STORAGE(label_reason) &&
+                  FITS_STORAGE(period) && FITS_STORAGE(time_zone),
+              "lockfs.options");
+static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) == LIMIT_COMM_BYTES, "lockfs.options");
 static_assert(sizeof(((lockfs_Command *)0)->boot_id.bytes) == BOOT_ID_BYTES, "lockfs.options");
 static_assert(lockfs_Command_size <= LIMIT_COMMAND_BYTES, "every command fits");
 
-/* Most arrays of a command are empty, and may then be NULL. */
+/* An empty span may have no pointer. */
 static void copy(void *to, const void *from, size_t len)
 {
     if (len)
         memcpy(to, from, len);
 }
 
+/* Numbers of 1, 4 or 8 bytes. */
+
+static uint64_t load(const char *from, size_t size)
+{
+    uint32_t word;
+    uint64_t number;
+    if (size == sizeof number) {
+        memcpy(&number, from, sizeof number);
+        return number;
+    }
+    if (size == sizeof word) {
+        memcpy(&word, from, sizeof word);
+        return word;
+    }
+    assert(size == 1);
+    return (uint8_t)*from;
+}
+
+static void store(char *to, size_t size, uint64_t number)
+{
+    const uint32_t word = (uint32_t)number;
+    if (size == sizeof number) {
+        memcpy(to, &number, sizeof number);
+    } else if (size == sizeof word) {
+        memcpy(to, &word, sizeof word);
+    } else {
+        assert(size == 1);
+        *to = (char)number;
+    }
+}
+
+/* Converts between the value of a member and its value on the wire, in either direction. */
+static uint64_t convert(enum field_kind kind, uint64_t number)
+{
+    if (kind == FIELD_NEGATED)
+        return 0 - number;
+    return kind == FIELD_INVERTED ? ~number : number;
+}
+
+/* nanopb's fields of bytes: a length, and then the bytes. */
+
+static void put_bytes(char *wire, size_t wire_size, struct span bytes)
+{
+    const pb_size_t len = (pb_size_t)bytes.len;
+    assert(offsetof(pb_bytes_array_t, bytes) + bytes.len <= wire_size);
+    memcpy(wire, &len, sizeof len);
+    copy(wire + offsetof(pb_bytes_array_t, bytes), bytes.data, bytes.len);
+}
+
+static struct span get_bytes(const char *wire)
+{
+    pb_size_t len;
+    memcpy(&len, wire, sizeof len);
+    return (struct span){wire + offsetof(pb_bytes_array_t, bytes), len};
+}
+
+static bool is_bytes(const struct command_field *field)
+{
+    return field->kind == FIELD_SPAN || field->kind == FIELD_ARRAY;
+}
+
+/* Encoding */
+
+static void encode_shared(const struct command *command, lockfs_Command *message)
+{
+    message->type = command->type;
+    message->node = command->node;
+    message->incarnation = command->incarnation;
+    message->seq = command->seq;
+    message->acked = command->acked;
+    message->stamp_ms = (uint64_t)command->stamp_ms;
+    message->account = command->account;
+    message->uid = command->uid;
+    message->gid = command->gid;
+    message->pid = command->process.pid;
+    message->process_start = command->process.start;
+    while (message->comm.size < LIMIT_COMM_BYTES && command->process.comm[message->comm.size])
+        message->comm.size++;
+    memcpy(message->comm.bytes, command->process.comm, message->comm.size);
+    message->namespace_pid = command->pid_namespace.pid;
+    message->namespace_start = command->pid_namespace.start;
+    message->caller_uid = command->caller.uid;
+    message->caller_account = command->caller.account;
+    message->lock = command->lock;
+    message->inode = command->inode;
+    assert(command->name.len <= LIMIT_NAME_BYTES);
+    message->name.size = (pb_size_t)command->name.len;
+    copy(message->name.bytes, command->name.data, command->name.len);
+    message->handle = command->handle;
+    message->token = command->token;
+}
+
+static void encode_field(const struct command_field *field, const struct command *command,
+                         lockfs_Command *message)
+{
+    const char *member = (const char *)command + field->member_offset;
+    char *wire = (char *)message + field->wire_offset;
+    if (is_bytes(field)) {
+        struct span bytes = {member, field->member_size};
+        if (field->kind == FIELD_SPAN)
+            memcpy(&bytes, member, sizeof bytes);
+        put_bytes(wire, field->wire_size, bytes);
+        return;
+    }
+    uint64_t number = convert(field->kind, load(member, field->member_size));
+    if (field->kind == FIELD_BITS)
+        number = load(wire, field->wire_size) | number << field->shift;
+    store(wire, field->wire_size, number);
+}
+
 size_t codec_encode_command(const struct command *command, char buffer[LIMIT_COMMAND_BYTES])
 {
+    const struct command_layout *layout = command_layout_of(command->type);
     lockfs_Command message;
-    message.type = command->type;
-    message.node = command->node;
-    message.incarnation = command->incarnation;
-    message.seq = command->seq;
-    message.stamp_ms = (uint64_t)command->stamp_ms;
-    message.account = command->account;
-    message.lock = command->lock;
-    message.handle = command->handle;
-    message.token = command->token;
-    message.target = command->target;
-    message.replaces = command->replaces;
-    message.kind = command->kind;
-    message.claim_mode = command->claim_mode;
-    message.wait = command->wait;
-    message.bypasses_queue = command->bypasses_queue;
-    message.ttl_ms = command->ttl_ms;
-    message.pid = command->process.pid;
-    message.process_start = command->process.start;
-    message.opener_pid = command->opener.pid;
-    message.opener_start = command->opener.start;
-    message.namespace_pid = command->pid_namespace.pid;
-    message.namespace_start = command->pid_namespace.start;
-    message.attributes = command->attributes;
-    message.mode = command->mode;
-    message.uid = command->uid;
-    message.gid = command->gid;
-    message.offset = command->offset;
-    message.append = command->append;
-    message.inode = command->inode;
-    message.file_type = command->file_type;
-    message.exclusive = command->exclusive;
-    message.writes = command->writes;
-    message.losses = command->losses;
-    message.rest = command->rest;
-    message.follows = command->follows;
-    message.mtime_ns = (uint64_t)command->mtime_ns;
-    message.limit = command->limit;
-    message.release = command->release;
-    message.delay_ms = command->delay_ms;
-    message.owner = command->owner;
-    message.acked = command->acked;
-    message.of_node = command->of_node;
-    message.of_incarnation = command->of_incarnation;
-    message.error = (uint32_t)-command->error;
-    message.clean = command->clean;
-    message.by_holder = command->by_holder;
-    message.file_device = command->file_device;
-    message.file_inode = command->file_inode;
-    message.lapsed = command->lapsed;
-    message.election_ms = command->election_ms;
-    message.heartbeat_ms = command->heartbeat_ms;
-    message.max_drift_permille = command->max_drift_permille;
-    bool ranged = command->kind == CLAIM_FCNTL &&
-                  (command->type == COMMAND_ACQUIRE || command->type == COMMAND_UNLOCK);
-    message.range_start = ranged ? command->range_start : 0;
-    message.range_rest = ranged ? UINT64_MAX - command->range_end : 0;
-
-    assert(command->name.len <= LIMIT_NAME_BYTES && command->data.len <= LIMIT_CONTENT_BYTES);
-    assert(command->from.len <= LIMIT_NAME_BYTES);
-    message.from.size = (pb_size_t)command->from.len;
-    copy(message.from.bytes, command->from.data, command->from.len);
-    message.name.size = (pb_size_t)command->name.len;
-    copy(message.name.bytes, command->name.data, command->name.len);
-    message.data.size = (pb_size_t)command->data.len;
-    copy(message.data.bytes, command->data.data, command->data.len);
-    message.boot_id.size = command->type == COMMAND_INCARNATION ? BOOT_ID_BYTES : 0;
-    copy(message.boot_id.bytes, command->boot_id, message.boot_id.size);
-    message.comm.size = 0;
-    while (message.comm.size < LIMIT_COMM_BYTES && command->process.comm[message.comm.size])
-        message.comm.size++;
-    memcpy(message.comm.bytes, command->process.comm, message.comm.size);
-
+    assert(layout);
+    command_message.clear(&message);
+    encode_shared(command, &message);
+    for (const struct command_field *field = layout->fields; field->kind != FIELD_END; field++)
+        encode_field(field, command, &message);
+    /* Other kinds of claims are for the whole file, which takes no bytes. */
+    if (message.kind != CLAIM_FCNTL)
+        message.range_start = message.range_rest = 0;
     return command_message.encode(&message, buffer);
 }
 
-/* What each type of command must have for the lock table's assertions to hold. */
-static bool is_sound(const lockfs_Command *message)
+/* Decoding. These functions return false for a value that is not valid. */
+
+static bool decode_bytes(const struct command_field *field, const char *wire,
+                         struct codec_storage *storage, char *member)
 {
-    bool names =
-        message->type == COMMAND_MKDIR || message->type == COMMAND_RMDIR ||
-        message->type == COMMAND_ACQUIRE || message->type == COMMAND_UNLINK ||
-        message->type == COMMAND_SET_CLAIM || message->type == COMMAND_FORCE ||
-        (message->type >= COMMAND_CREATE_DEFAULT_DIRECTORY && message->type <= COMMAND_FILE_RENAME);
-    if (message->type < COMMAND_INCARNATION || message->type > COMMAND_TYPE_MAX)
+    struct span bytes = get_bytes(wire);
+    if (bytes.len < field->min || bytes.len > field->max)
         return false;
-    if (message->type == COMMAND_REFUSED && (message->error == 0 || message->error > 4095))
-        return false;
-    if (names && !message->name.size)
-        return false;
-    if (message->file_type > FILE_DIRECTORY ||
-        (message->type == COMMAND_FILE_CREATE &&
-         (message->file_type == FILE_SYMLINK) != (message->data.size != 0)))
-        return false;
-    if ((message->type == COMMAND_JOIN || message->type == COMMAND_MEMBER) &&
-        (!message->owner || message->data.size > LIMIT_ADDRESS_BYTES))
-        return false;
-    if (message->type == COMMAND_DESCRIBE &&
-        (!message->name.size || message->name.size > LIMIT_MEMBER_NAME_BYTES ||
-         message->data.size > LIMIT_VERSION_BYTES))
-        return false;
-    if (message->type == COMMAND_INCARNATION &&
-        (message->boot_id.size != BOOT_ID_BYTES || !message->node))
-        return false;
-    if (message->range_start > UINT64_MAX - message->range_rest)
-        return false;
-    /* It is a string: what is behind its end would be in no snapshot. */
-    if (memchr(message->comm.bytes, '\0', message->comm.size))
-        return false;
-    if (message->type == COMMAND_ACQUIRE)
-        return message->kind >= CLAIM_CREATE && message->kind <= CLAIM_FCNTL &&
-               (message->claim_mode == CLAIM_SHARED || message->claim_mode == CLAIM_EXCLUSIVE) &&
-               (message->kind != CLAIM_CREATE ||
-                (message->claim_mode == CLAIM_EXCLUSIVE && !message->wait));
+    char *to = field->kind == FIELD_SPAN ? (char *)storage + field->storage_offset : member;
+    copy(to, bytes.data, bytes.len);
+    bytes.data = to;
+    if (field->kind == FIELD_SPAN)
+        memcpy(member, &bytes, sizeof bytes);
     return true;
+}
+
+/* Removes the field from the message, so that no shared member gets its value too. */
+static bool take_field(const struct command_field *field, lockfs_Command *message,
+                       struct codec_storage *storage, struct command *command)
+{
+    char *member = (char *)command + field->member_offset;
+    char *wire = (char *)message + field->wire_offset;
+    if (is_bytes(field)) {
+        const bool is_valid = decode_bytes(field, wire, storage, member);
+        put_bytes(wire, field->wire_size, (struct span){NULL, 0});
+        return is_valid;
+    }
+    uint64_t number = load(wire, field->wire_size);
+    if (field->kind == FIELD_BITS)
+        number = number >> field->shift & ((UINT64_C(1) << field->width) - 1);
+    else
+        store(wire, field->wire_size, 0);
+    store(member, field->member_size, convert(field->kind, number));
+    return number >= field->min && number <= field->max;
+}
+
+static bool decode_shared(const lockfs_Command *message, struct codec_storage *storage,
+                          struct command *command)
+{
+    command->type = message->type;
+    command->node = message->node;
+    command->incarnation = message->incarnation;
+    command->seq = message->seq;
+    command->acked = message->acked;
+    command->stamp_ms = (int64_t)message->stamp_ms;
+    command->account = message->account;
+    command->uid = message->uid;
+    command->gid = message->gid;
+    command->process.pid = message->pid;
+    command->process.start = message->process_start;
+    copy(command->process.comm, message->comm.bytes, message->comm.size);
+    command->pid_namespace.pid = message->namespace_pid;
+    command->pid_namespace.start = message->namespace_start;
+    command->caller = (struct caller){message->caller_uid, message->caller_account};
+    command->lock = message->lock;
+    command->inode = message->inode;
+    command->name = (struct span){storage->name, message->name.size};
+    copy(storage->name, message->name.bytes, message->name.size);
+    command->handle = message->handle;
+    command->token = message->token;
+    /* Snapshots keep `comm` as a string, and so would lose the bytes behind a zero. */
+    return !memchr(message->comm.bytes, '\0', message->comm.size);
 }
 
 bool codec_decode_command(struct span bytes, struct codec_storage *storage,
                           struct command *ret_command)
 {
     lockfs_Command message;
-    if (!command_message.decode(bytes.data, bytes.len, &message) || !is_sound(&message))
+    if (!command_message.decode(bytes.data, bytes.len, &message))
         return false;
-
-    *ret_command = (struct command){
-        .type = message.type,
-        .node = message.node,
-        .incarnation = message.incarnation,
-        .seq = message.seq,
-        .stamp_ms = (int64_t)message.stamp_ms,
-        .account = message.account,
-        .lock = message.lock,
-        .name = {storage->name, message.name.size},
-        .handle = message.handle,
-        .token = message.token,
-        .target = message.target,
-        .replaces = message.replaces,
-        .kind = message.kind,
-        .claim_mode = message.claim_mode,
-        .wait = message.wait,
-        .bypasses_queue = message.bypasses_queue,
-        .ttl_ms = message.ttl_ms,
-        .process = {.pid = message.pid, .start = message.process_start},
-        .opener = {.pid = message.opener_pid, .start = message.opener_start},
-        .pid_namespace = {.pid = message.namespace_pid, .start = message.namespace_start},
-        .attributes = message.attributes,
-        .mode = message.mode,
-        .uid = message.uid,
-        .gid = message.gid,
-        .offset = message.offset,
-        .append = message.append,
-        .inode = message.inode,
-        .file_type = message.file_type,
-        .exclusive = message.exclusive,
-        .writes = message.writes,
-        .losses = message.losses,
-        .rest = message.rest,
-        .follows = message.follows,
-        .mtime_ns = (int64_t)message.mtime_ns,
-        .limit = message.limit,
-        .release = message.release,
-        .delay_ms = message.delay_ms,
-        .owner = message.owner,
-        .acked = message.acked,
-        .of_node = message.of_node,
-        .of_incarnation = message.of_incarnation,
-        .error = -(int)message.error,
-        .clean = message.clean,
-        .by_holder = message.by_holder,
-        .file_device = message.file_device,
-        .file_inode = message.file_inode,
-        .lapsed = message.lapsed,
-        .election_ms = message.election_ms,
-        .heartbeat_ms = message.heartbeat_ms,
-        .max_drift_permille = message.max_drift_permille,
-        .range_start = message.range_start,
-        .range_end = UINT64_MAX - message.range_rest,
-        .data = {storage->data, message.data.size},
-        .from = {storage->from, message.from.size},
-    };
-    copy(ret_command->boot_id, message.boot_id.bytes, message.boot_id.size);
-    copy(ret_command->process.comm, message.comm.bytes, message.comm.size);
-    copy(storage->name, message.name.bytes, message.name.size);
-    copy(storage->data, message.data.bytes, message.data.size);
-    copy(storage->from, message.from.bytes, message.from.size);
-    return true;
+    const struct command_layout *layout = command_layout_of(message.type);
+    if (!layout)
+        return false;
+    memset(ret_command, 0, sizeof *ret_command);
+    for (const struct command_field *field = layout->fields; field->kind != FIELD_END; field++)
+        if (!take_field(field, &message, storage, ret_command))
+            return false;
+    return decode_shared(&message, storage, ret_command) &&
+           (ret_command->name.len || !(layout->traits & TRAIT_NEEDS_NAME)) &&
+           (!layout->is_valid || layout->is_valid(ret_command));
 }

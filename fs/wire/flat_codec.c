@@ -1,4 +1,4 @@
-/* Messages that follow their length, see flat_codec.h. */
+/* Messages with a length prefix: see flat_codec.h. */
 #include "flat_codec.h"
 
 #include <assert.h>

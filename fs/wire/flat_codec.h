@@ -1,6 +1,6 @@
 /*
- * Protocol buffers whose fields are all single numbers, flags or bytes, for those messages of which
- * every lock needs several. It writes the same bytes as nanopb and reads what nanopb has written.
+ * A fast codec for protocol buffers whose fields are all single numbers, flags or bytes. It is used
+ * for the messages that are sent for every lock. It writes the same bytes as nanopb.
  * nanopb walks a table of fields, and takes several times as long as the code that FLAT_MESSAGE()
  * makes for each field; tests/unit/wire/test_codec_flat.c prints both. Structures and lists of
  * fields are those that nanopb generates. Pure.
@@ -17,28 +17,35 @@
 
 struct flat_message {
     size_t bytes_max; /* of an encoded message */
-    /* Returns the length. `buffer` has `bytes_max`. */
+    /* Sets every number and every length to 0. */
+    void (*clear)(void *message);
+    /* Returns the length. `buffer` has room for `bytes_max` bytes. */
     size_t (*encode)(const void *message, char *buffer);
     /* Returns false if `bytes` are not such a message. Missing fields become 0. Bytes of an array
      * after its length are not written. */
     bool (*decode)(const char *bytes, size_t len, void *message);
 };
 
-/* The same for a message that follows its length, which is below 2^14. `size` is at least two more
- * than `bytes_max`. */
+/* Encodes the length of a message, which must be below 2^14, and then the message. `size` is at
+ * least two more than `bytes_max`. */
 size_t flat_encode_delimited(const struct flat_message *type, const void *message, char *buffer,
                              size_t size);
-/* Moves `cursor` behind the message if there is one. */
+/* Decodes what flat_encode_delimited() wrote, and on success moves `cursor` past it. */
 bool flat_decode_delimited(const struct flat_message *type, const char **cursor, const char *end,
                            void *message);
 
-/* For what nanopb has decoded. Where `max_size` is odd, nanopb 0.4.7 also accepts a byte more,
- * since it counts the padding of the structure. */
+/* Checks the length of bytes that nanopb has decoded. Where `max_size` is odd, nanopb 0.4.7 also
+ * accepts a byte more, since it counts the padding of the structure. */
 #define FLAT_BYTES_FIT(member) ((member).size <= sizeof((member).bytes))
 
 /* Defines the constant `name`, which describes the message that nanopb calls `type`. Does not
  * compile if the message has fields that this codec does not support. */
 #define FLAT_MESSAGE(name, type)                                                                   \
+    static void name##_clear(void *fields)                                                         \
+    {                                                                                              \
+        type(*message) = fields;                                                                   \
+        type##_FIELDLIST(FLAT__CLEAR, message);                                                    \
+    }                                                                                              \
     static size_t name##_encode(const void *fields, char *buffer)                                  \
     {                                                                                              \
         const type *message = fields;                                                              \
@@ -50,7 +57,7 @@ bool flat_decode_delimited(const struct flat_message *type, const char **cursor,
     {                                                                                              \
         type(*message) = fields;                                                                   \
         struct flat__field field;                                                                  \
-        type##_FIELDLIST(FLAT__CLEAR, message);                                                    \
+        name##_clear(message);                                                                     \
         for (const char *const end = bytes + len; bytes < end;) {                                  \
             bool fits = flat__take_field(&bytes, end, &field);                                     \
             switch (fits ? field.number : 0) {                                                     \
@@ -63,7 +70,8 @@ bool flat_decode_delimited(const struct flat_message *type, const char **cursor,
         }                                                                                          \
         return true;                                                                               \
     }                                                                                              \
-    static const struct flat_message name = {type##_size, name##_encode, name##_decode}
+    static const struct flat_message name = {type##_size, name##_clear, name##_encode,             \
+                                             name##_decode}
 
 /* The rest of this file is for FLAT_MESSAGE() alone. */
 
@@ -106,7 +114,7 @@ enum flat__wire { FLAT__VARINT = 0, FLAT__FIXED64 = 1, FLAT__BYTES = 2, FLAT__FI
             (__typeof__(FLAT__VALUE_##type((message)->name)))field.value;                          \
         break;
 
-/* Most arguments of these functions are constants, so only a part of each is left at a call. */
+/* Most arguments of these functions are constants, so inlining removes most of their code. */
 #define FLAT__INLINE static inline __attribute__((always_inline))
 
 FLAT__INLINE char *flat__put_varint(char *at, uint64_t number)
@@ -137,7 +145,7 @@ FLAT__INLINE char *flat__put_field(char *at, uint32_t number, enum flat__wire wi
     return at + value;
 }
 
-/* Refuses numbers that are longer than they need be: each has one form. */
+/* Refuses a number that is longer than necessary, so that each value has one encoding. */
 FLAT__INLINE bool flat__take_varint(const char **cursor, const char *end, uint64_t *ret_number)
 {
     /* Most tags and numbers are one byte. */

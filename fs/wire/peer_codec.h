@@ -1,4 +1,4 @@
-/* Messages between the servers of the consensus core, as bytes: those of lockfs.proto. Pure. */
+/* Raft messages as bytes: PeerMessage, Entry and Change of lockfs.proto. Pure. */
 #ifndef FS_WIRE_PEER_CODEC_H
 #define FS_WIRE_PEER_CODEC_H
 
@@ -18,10 +18,10 @@ size_t codec_encode_message(const struct raft_message *message,
 size_t codec_encode_entry(uint64_t term, enum raft_entry_type type, uint32_t bytes,
                           char buffer[CODEC_PEER_ENTRY_BYTES]);
 
-/* A received message. It is large, so the caller keeps one for all. */
+/* A received message. It is large, so the caller reuses one for all messages. */
 struct codec_peer_message {
     struct raft_message message;
-    /* Those of an append. `data` points into the decoded bytes. */
+    /* The entries of an append. `data` points into the decoded bytes. */
     struct raft_entry entries[RAFT_APPEND_ENTRIES_MAX];
     struct span data[RAFT_APPEND_ENTRIES_MAX];
     struct span chunk; /* of a snapshot */

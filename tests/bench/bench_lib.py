@@ -25,7 +25,8 @@ REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__f
 DAEMON_IN_TREE = "/build/gcc/lockfsd"
 LOCKFSD = os.path.abspath(os.environ.get("LOCKFSD") or REPOSITORY + DAEMON_IN_TREE)
 BUILD = os.path.abspath(os.environ.get("BUILD") or os.path.dirname(LOCKFSD))
-sys.path.append(REPOSITORY + "/tests/cluster")  # for slow_network.py and everyday_commands.py
+sys.path.append(REPOSITORY + "/tests/cluster")  # for slow_network.py, everyday_commands.py and revisions.py
+import revisions
 
 SMOKE = sys.argv[1:] == ["--smoke"]
 TURNS = 1 if SMOKE else int(os.environ.get("TURNS") or 5)
@@ -230,19 +231,8 @@ def older_daemon(revision):
             raise RuntimeError("there is no %s" % (revision + DAEMON_IN_TREE))
         return os.path.abspath(revision) + DAEMON_IN_TREE
     tree = base() + "/old"
-    os.mkdir(tree)
-    archive = subprocess.Popen(["git", "-C", REPOSITORY, "archive", revision],
-                               stdout=subprocess.PIPE)
-    subprocess.run(["tar", "-x", "-C", tree], stdin=archive.stdout, check=True)
-    if archive.wait() != 0:
-        raise RuntimeError("there is no commit %s" % revision)
-    environment = {name: value for name, value in os.environ.items()
-                   if name not in ("BUILD", "MAKEFLAGS", "MAKELEVEL", "MFLAGS")}
-    result = subprocess.run(["make", "-C", tree, "-j%d" % os.cpu_count(), "all"], text=True,
-                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment,
-                            check=False)
-    if result.returncode != 0:
-        raise RuntimeError("%s does not build: %s" % (revision, result.stdout[-2000:]))
+    revisions.unpack(revision, tree)
+    revisions.make(tree, "all")
     return tree + DAEMON_IN_TREE
 
 

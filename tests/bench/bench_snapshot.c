@@ -55,11 +55,11 @@ static struct lock_table *make_table(uint32_t claims)
                                .lock = LOCK_TABLE_ROOT,
                                .name = {name, (size_t)len},
                                .handle = i,
-                               .kind = CLAIM_CREATE,
-                               .claim_mode = CLAIM_EXCLUSIVE,
-                               .ttl_ms = LIMIT_TTL_MS,
+                               .claim.kind = CLAIM_CREATE,
+                               .claim.mode = CLAIM_EXCLUSIVE,
+                               .claim.ttl_ms = LIMIT_TTL_MS,
                                .process = {.pid = 1, .start = 1, .comm = "bench"},
-                               .mode = 0644},
+                               .claim.file_mode = 0644},
               i);
     }
     return table;

@@ -78,11 +78,11 @@ static void acquire(struct bench *bench, uint32_t number, uint64_t lock)
         .lock = lock,
         .name = name_of(number, buffer),
         .handle = (uint64_t)number + 1,
-        .kind = CLAIM_CREATE,
-        .claim_mode = CLAIM_EXCLUSIVE,
-        .ttl_ms = 10000,
+        .claim.kind = CLAIM_CREATE,
+        .claim.mode = CLAIM_EXCLUSIVE,
+        .claim.ttl_ms = 10000,
         .process = {.pid = 4711, .start = 1, .comm = "bench"},
-        .mode = 0644,
+        .claim.file_mode = 0644,
     };
     struct command_result result = apply(bench, &command);
     assert(result.error == 0 && result.token);
@@ -103,7 +103,7 @@ static uint64_t make_lock(struct bench *bench, uint32_t number)
     struct command command = {.type = COMMAND_MKDIR,
                               .lock = LOCK_TABLE_ROOT,
                               .name = name_of(number | 1u << 31, buffer),
-                              .mode = 0755};
+                              .mkdir.mode = 0755};
     struct command_result result = apply(bench, &command);
     assert(result.error == 0 && result.lock);
     return result.lock;

@@ -63,7 +63,7 @@ def unlocks(one, two):
             lock(a, fd, TRY)
             b.force(way)
             succeeds("%s, %s: unlocking a lost lock succeeds" % (where, way), lock, a, fd, t.UNLOCK)
-            t.fails("ESTALE", "%s, %s: locking it again" % (where, way), lock, a, fd, TRY)
+            t.fails("ESTALE", "%s, %s: locking a lost lock again" % (where, way), lock, a, fd, TRY)
             a.close(fd)
             fd = a.acquire("unlinked")
             lock(a, fd, TRY)
@@ -94,16 +94,19 @@ def locks_anew(one, two):
             b.force(name)
             lock(a, lost, t.UNLOCK)
             anew, child = a.plain(name), a.child()
-            t.fails("ESTALE", label + "another byte by a new descriptor", a.lock_byte, anew, 1)
-            t.fails("ESTALE", label + "flock of a new descriptor", a.flock, anew, TRY)
-            t.fails("ESTALE", label + "another byte by a child", child.lock_byte, child.plain(name), 1)
+            t.fails("ESTALE", label + "after a loss, locking another byte by a new descriptor", a.lock_byte, anew, 1)
+            t.fails("ESTALE", label + "after a loss, flock of a new descriptor", a.flock, anew, TRY)
+            t.fails("ESTALE", label + "after a loss, a child's lock of another byte",
+                    child.lock_byte, child.plain(name), 1)
             child.kill()
             other = inside(one, place)
-            succeeds(label + "another process of that node locks", lock, other, other.plain(name), TRY)
+            succeeds(label + "after a loss, another process of that node can lock the file",
+                     lock, other, other.plain(name), TRY)
             other.kill()
-            succeeds(label + "another file can be locked", lock, a, a.plain(name + "-other"), TRY)
+            succeeds(label + "after a loss, the process can lock another file", lock, a, a.plain(name + "-other"), TRY)
             a.close(lost)
-            succeeds(label + "after the close it locks again", lock, a, anew, t.EXCLUSIVE)
+            succeeds(label + "the process can lock again after it has closed the lost descriptor",
+                     lock, a, anew, t.EXCLUSIVE)
 
 
 def second_descriptor(one, two):
@@ -137,7 +140,7 @@ def changes(one, two):
             label = "%s, %s: " % (who, whose)
             t.fails("ESTALE", label + "unlink", agent.unlink, "lease")
             t.fails("ESTALE", label + "rename", agent.rename, "lease", "moved")
-            t.fails("ESTALE", label + "rename over it", agent.rename, "spare", "lease")
+            t.fails("ESTALE", label + "rename over the file", agent.rename, "spare", "lease")
             t.fails("ESTALE", label + "O_TRUNC", agent.open, "lease", t.PLAIN | os.O_TRUNC)
             t.fails("ESTALE", label + "truncate", agent.truncate, "lease", 0)
             t.fails("ESTALE", label + "chmod", agent.chmod, "lease", 0)
@@ -192,10 +195,10 @@ def lost_by_restart(cluster, one, two):
     label = "a process that has lost its lock by a restart of the daemon: "
     t.fails("ESTALE", label + "rename of the next holder's file", a.rename, one.path(path), one.path("files/away"))
     t.fails("ESTALE", label + "unlink of the next holder's file", a.unlink, one.path(path))
-    t.ok(a.shell("rm " + one.path(path)).returncode, label + "its child's rm fails, too")
+    t.ok(a.shell("rm " + one.path(path)).returncode, label + "rm by a child fails")
     b.close(held)
     a.flock(a.plain(one.path(path)), t.EXCLUSIVE)
-    succeeds(label + "it locks the file again, and removes it", a.unlink, one.path(path))
+    succeeds(label + "unlink works after the process has locked the file again", a.unlink, one.path(path))
 
 
 def journal(cluster, one, two):
@@ -213,7 +216,7 @@ def journal(cluster, one, two):
         b.sql(there, "BEGIN IMMEDIATE", "UPDATE t SET v = v + 10")
         checksum = "cksum %s-journal" % there
         before = b.shell(checksum).stdout
-        t.same(a.sql(here, "UPDATE t SET v = v + 1", "COMMIT"), None, label + "its transaction fails")
+        t.same(a.sql(here, "UPDATE t SET v = v + 1", "COMMIT"), None, label + "the loser's transaction fails")
         t.ok(before and b.shell(checksum).stdout == before, label + "the next holder's journal is unchanged")
         t.same(b.sql(there, "COMMIT", "SELECT v FROM t"), [(10,)], label + "the next holder commits")
         t.same(a.sql(here, "UPDATE t SET v = v + 1", "SELECT v FROM t"), [(11,)], label + "a new connection commits")
@@ -226,7 +229,7 @@ def close_then_unlink(one, two):
         b = inside(node, t.UNLIMITED)
         held = t.eventually(b.acquire, "closed")
         succeeds("next holder on %s: an unlink after one's close succeeds" % where, a.unlink, "closed")
-        t.same(a.shell("rm closed").returncode, 0, "next holder on %s: so does a child's" % where)
+        t.same(a.shell("rm closed").returncode, 0, "next holder on %s: a child's rm after the close succeeds" % where)
         t.ok(isinstance(t.outcome(b.token_of, held), int), "the holder on %s keeps its claim" % where)
         b.close(held)
         t.eventually(b.acquire, "closed")

@@ -13,7 +13,7 @@ LOCKFS = t.BUILD + "/lockfs"
 
 
 def backup(node, path):
-    """Runs `lockfs backup`; None, or what it complains of."""
+    """Runs `lockfs backup`. Returns None, or its error message."""
     return node.eye().run_program([LOCKFS, "backup", "--mount", node.mount, path])
 
 
@@ -41,20 +41,20 @@ def test_backup(cluster, directory):
     t.ok(backup(three, path) and os.path.islink(path), "a link like /dev/stdout is not replaced")
     os.unlink(path)
     t.same(backup(three, path), None, "any node writes a backup")
-    t.same(stat.S_IMODE(os.stat(path).st_mode), 0o600, "which only root may read")
+    t.same(stat.S_IMODE(os.stat(path).st_mode), 0o600, "only root may read a backup")
     lines = read(path)
     t.same([line for line in lines if line.startswith("token ")], ["token %d" % number],
-           "it has the last number that was granted")
+           "a backup has the last token that was granted")
     t.ok("lock /db 755 0 0 3 0 close 0" in lines and
-         "lock /db/shard\\0401 755 0 0 1 0 close 0" in lines, "and all locks, with their settings")
-    t.same([line for line in lines if "held" in line], [], "but not who holds them")
+         "lock /db/shard\\0401 755 0 0 1 0 close 0" in lines, "a backup has all locks, with their settings")
+    t.same([line for line in lines if "held" in line], [], "a backup does not name the holders")
     t.ok(t.wait_until(lambda: "lockfs_backup_time_seconds 0" not in one.cat(".lockfs", "metrics")),
-         "a metric tells on every node when it was made")
-    t.ok("backup_age_s" in one.state(), "and so does the status")
+         "a metric on another node has the time of the backup")
+    t.ok("backup_age_s" in one.state(), "the status on another node has the age of the backup")
 
     cluster.isolate_from_reads(three)
-    t.ok("no majority" in backup(three, path), "a node that is cut off makes none")
-    t.same((read(path), os.listdir(directory)), (lines, ["backup"]), "and leaves the last one")
+    t.ok("no majority" in backup(three, path), "a backup fails on a node that is cut off")
+    t.same((read(path), os.listdir(directory)), (lines, ["backup"]), "a failed backup leaves the last one unchanged")
     cluster.heal()
     cluster.wait_ready(three)
     holder.kill()

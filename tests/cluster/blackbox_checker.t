@@ -34,18 +34,18 @@ def call(model, op, t0, t1, result="ok", node=1, **more):
     return dict(model=model, keys=["key"], op=op, t0=t0, t1=t1, result=result, node=node, client=node, **more)
 
 
-def random_call(dice):
-    op, t0 = dice.choice(["symlink", "symlink", "readlink", "unlink", "rename"]), dice.randrange(8)
-    result = dice.choice(["ok", "ok", "EEXIST" if op == "symlink" else "ENOENT", "ETIMEDOUT"])
-    name, to = dice.sample("ab", 2)
-    return call("names", op, t0, t0 + dice.randrange(5), result, name=name, to=to, value=dice.choice("xy"),
-                seen=dice.choice("xy"))
+def random_call(rng):
+    op, t0 = rng.choice(["symlink", "symlink", "readlink", "unlink", "rename"]), rng.randrange(8)
+    result = rng.choice(["ok", "ok", "EEXIST" if op == "symlink" else "ENOENT", "ETIMEDOUT"])
+    name, to = rng.sample("ab", 2)
+    return call("names", op, t0, t0 + rng.randrange(5), result, name=name, to=to, value=rng.choice("xy"),
+                seen=rng.choice("xy"))
 
 
-def test_search(dice):
+def test_search(rng):
     verdicts, wrong = [], []
     while len(verdicts) < CASES:
-        records = [random_call(dice) for _ in range(dice.randint(2, 5))]
+        records = [random_call(rng) for _ in range(rng.randint(2, 5))]
         operations, first = models.names(records)
         if len(operations) <= 5:
             verdicts.append(by_every_order(operations, first))

@@ -67,7 +67,7 @@ def rebooted(cluster, one, two, learner):
     result = sh(root, "setpriv --reuid=%d lockfs break --dead %s" % (NOBODY, lock))
     t.same((result.returncode, "root" in result.stderr), (77, True), "--dead is not for the lock's owner")
     result = sh(learner.agent(), "lockfs break --dead " + learner.path("long"))
-    t.same((result.returncode, "votes" in result.stderr), (77, True), "--dead is not for root on a learner")
+    t.same((result.returncode, "voter" in result.stderr), (77, True), "--dead is not for root on a learner")
     t.same(len(one.rows("long", "holders")), 1, "a --dead that is refused ends nothing")
 
     token = one.rows("long", "holders")[0].token

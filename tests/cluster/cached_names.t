@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
 """
-Free names that the kernel has cached, since programs open them again and again: none of them
-grants a lock, refuses one, or is in the way of another name.
+The kernel caches free names that programs open again and again. No cached name grants a lock,
+refuses one, or is in the way of another name.
 
-Whatever is tried, is tried right after a look has shown that the name is cached. Where the machine
-was too slow for that, and the kernel has forgotten it, the answers are the same.
+Each call is made right after an open(2) has shown that the name is cached. If the machine is so
+slow that the kernel has forgotten the name, the answers are the same.
 """
 
 import os
@@ -20,7 +20,7 @@ REQUESTS_MAX = 5
 
 
 def _cycle(path, count):
-    """What `flock FILE true` does, and what fails of it."""
+    """Makes the system calls of `flock FILE true` so many times."""
     for _ in range(count):
         fd = os.open(path, os.O_CREAT | os.O_RDONLY | os.O_CLOEXEC, 0o666)
         t.flock(fd, t.EXCLUSIVE)
@@ -28,7 +28,7 @@ def _cycle(path, count):
 
 
 def _cached_then(path, call, *args):
-    """Has the name cached, and makes the call: whether it was cached; and the outcome."""
+    """Gets the name cached, and makes the call. Returns whether the name was cached, and the outcome."""
     def is_cached():
         _cycle(path, 5)
         fd = t.outcome(os.open, path, os.O_RDONLY)
@@ -49,7 +49,7 @@ def check(agent, name, wanted, path, call, *args):
 
 
 def requests(one):
-    """Fewer than without the cache, as soon as the machine lets a process run on."""
+    """The cache saves requests, unless the machine is busy."""
     agent = one.agent()
     count = []
 
@@ -67,24 +67,24 @@ def requests(one):
 
 
 def free(one, two):
-    """What a free name is, is said as without the cache."""
+    """Calls on a cached free name get the same answers as without the cache."""
     a, b = one.agent(), two.agent()
     path = one.unlimited("free")
-    check(a, "stat of a name that nobody has open", "ENOENT", path, "stat", path)
+    check(a, "stat of a cached free name fails with ENOENT", "ENOENT", path, "stat", path)
     for call, args in (("unlink", ()), ("chmod", (0o600,)), ("truncate", (0,)), ("utime", ((1, 1),)),
                        ("rename", (path + "-2",))):
-        check(a, call, "ENOENT", path, call, path, *args)
-    t.ok("free" not in one.ls(t.UNLIMITED), "it is not listed")
+        check(a, call + " of a cached free name fails with ENOENT", "ENOENT", path, call, path, *args)
+    t.ok("free" not in one.ls(t.UNLIMITED), "a cached free name is not listed")
     a.cached_then(path, "getpid")
     result = a.shell("set -C; exec 9>'%s' && cat '%s'" % (path, one.unlimited("holders")))
-    t.ok(result.returncode == 0 and "free" in result.stdout, "set -C acquires it")
+    t.ok(result.returncode == 0 and "free" in result.stdout, "set -C acquires a cached free name")
     t.note(result.stderr)
-    check(a, "O_EXCL acquires it", "an fd", path, "acquire", path)
+    check(a, "O_EXCL acquires a cached free name", "an fd", path, "acquire", path)
     a.kill()
     a = one.agent()
     a.cached_then(path, "getpid")
     fd, _ = c.acquires_within(b, two.unlimited("free"), 10)
-    t.ok(isinstance(fd, int), "so it does on another node: %s" % fd)
+    t.ok(isinstance(fd, int), "O_EXCL on another node acquires a cached free name: %s" % fd)
     b.kill()
     a.kill()
 
@@ -98,9 +98,9 @@ def held(one, two):
     b.write(fd, b"42")
     t.fails("EAGAIN", "flock of what another node holds", a.flock, a.plain(path),
             t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EEXIST", "O_EXCL", a.acquire, path)
-    t.same(a.cat(path), "42", "its content is read")
-    t.fails("EBUSY", "unlink", a.unlink, path)
+    t.fails("EEXIST", "O_EXCL of a cached name that another node holds", a.acquire, path)
+    t.same(a.cat(path), "42", "a cached name shows the content of another node's claim")
+    t.fails("EBUSY", "unlink of a cached name that another node holds", a.unlink, path)
     b.close(fd)
     a.kill()
     b.kill()
@@ -112,30 +112,30 @@ def others(one, two):
         a, b = one.agent(), node.agent()
         path = one.unlimited(name)
         target = node.unlimited(name)
-        check(a, "link: a lock's directory has none", NO_LINKS, path, "link", one.unlimited("holders"),
+        check(a, "link onto a cached name in a lock is not supported", NO_LINKS, path, "link", one.unlimited("holders"),
               path)
-        check(a, "symlink neither", NO_LINKS, path, "symlink", "x", path)
+        check(a, "symlink onto a cached name in a lock is not supported", NO_LINKS, path, "symlink", "x", path)
         fd = b.acquire(node.unlimited("renamed"))
         a.cached_then(path, "getpid")
-        t.fails("EBUSY", "rename of a claim onto it", b.rename, node.unlimited("renamed"), target)
+        t.fails("EBUSY", "rename of a claim onto a cached name", b.rename, node.unlimited("renamed"), target)
         b.close(fd)
         a.cached_then(path, "getpid")
         # Another node may see the last release some milliseconds later.
         t.ok(t.wait_until(lambda: t.outcome(b.mkdir, target) is None),
-             "mkdir makes a lock of it, " + name)
+             "mkdir makes a lock of a cached name, " + name)
         fd = t.outcome(a.open, path, os.O_RDWR | os.O_CREAT)
         got = t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK) if isinstance(fd, int) else fd
-        t.ok(got in ("EISDIR", "ESTALE"), "whoever would flock the file is refused: %s" % got)
-        t.fails("EEXIST", "and the lock is there", a.mkdir, path)
-        t.same(t.outcome(b.rmdir, target), None, "until it is removed")
+        t.ok(got in ("EISDIR", "ESTALE"), "flock of a cached name that has become a lock is refused: %s" % got)
+        t.fails("EEXIST", "mkdir of a cached name that has become a lock", a.mkdir, path)
+        t.same(t.outcome(b.rmdir, target), None, "a lock that has replaced a cached name can be removed")
         a.kill()
         b.kill()
 
 
 def permissions(one, two):
     """
-    Who may not create a name may not open it from the cache, nor read there what somebody else has
-    claimed for himself since.
+    A user who may not create a name may not open it from the cache, nor read another user's private
+    claim of it.
     """
     owner = one.agent()
     owner.mkdir(one.path("private"), 0o755)
@@ -151,7 +151,7 @@ def permissions(one, two):
     fd, _ = c.acquires_within(there, two.path("private", "file"), 10)
     there.write(fd, b"secret")
     t.fails("EACCES", "open of another node's claim by a stranger", stranger.cat, path)
-    t.same(owner.cat(path), "secret", "its owner reads it")
+    t.same(owner.cat(path), "secret", "the owner reads another node's claim through a cached name")
     there.kill()
     owner.kill()
 

@@ -30,7 +30,7 @@ def churn(path, count):
 
 
 def churn_until(path, stop):
-    """The same until `stop` is there; how many."""
+    """Calls churn() until the file `stop` exists. Returns the number of writes."""
     count = 0
     while not os.path.exists(stop):
         churn(path, 10)
@@ -53,7 +53,7 @@ def snapshot_index(node):
 
 
 def work_on(cluster, dead):
-    """The others work with one of them dead."""
+    """The other nodes work while one is dead."""
     nodes = cluster.others(dead)
     workers = [node.agent() for node in nodes]
     before, sizes = None, []
@@ -67,10 +67,12 @@ def work_on(cluster, dead):
         sizes.append([log_bytes(node) >> 20 for node in nodes])
     after = [node.rss_kib() for node in nodes]
     t.note("resident, KiB: %r, then %r; logs on disk, MiB: %r" % (before, after, sizes))
-    t.ok(all(b - a < GROWTH_KIB * t.SLOW for a, b in zip(before, after)), "memory is bounded")
+    t.ok(all(b - a < GROWTH_KIB * t.SLOW for a, b in zip(before, after)),
+         "memory stays bounded while a follower is dead")
     # Some files of 4 MiB, whatever was written.
-    t.ok(all(size <= 24 for some in sizes for size in some), "so is the log")
-    t.ok(all(segments(node)[0] > "log-0000000000000001" for node in nodes), "its beginning is gone")
+    t.ok(all(size <= 24 for some in sizes for size in some), "the log stays bounded while a follower is dead")
+    t.ok(all(segments(node)[0] > "log-0000000000000001" for node in nodes),
+         "the first segment of the log is removed while a follower is dead")
     for worker in workers:
         worker.kill()
 
@@ -81,7 +83,7 @@ def write_often(fd, count):
 
 
 def quiet(cluster, dead, node):
-    """A snapshot of when nothing is held that was granted last: it has the numbers all the same."""
+    """A snapshot keeps the last token, even if the claim that got it has ended."""
     worker = node.agent()
     fd = worker.acquire(node.path("kept", "old"))
     dead.kill()
@@ -92,7 +94,7 @@ def quiet(cluster, dead, node):
     behind = snapshot_index(dead)
     dead.start()
     cluster.wait_ready(dead)
-    t.ok(snapshot_index(dead) > behind, "it comes back by a snapshot once more")
+    t.ok(snapshot_index(dead) > behind, "the follower catches up by a snapshot a second time")
     c.check_equal(cluster)
     worker.kill()
 
@@ -100,20 +102,20 @@ def quiet(cluster, dead, node):
 t.ACTS.update(churn=churn, churn_until=churn_until, write_often=write_often)
 
 
-def make_state(one, dice):
+def make_state(one, rng):
     """Locks with settings: what a snapshot has to bring."""
     state = {}
     for i in range(LOCKS):
         name = "lock-%03d" % i
         one.eye().mkdir(one.path(name))
-        if dice.random() < 0.3:
-            state[name] = dice.randrange(2, 100)
+        if rng.random() < 0.3:
+            state[name] = rng.randrange(2, 100)
             one.put(str(state[name]), name, ".limit")
     return state
 
 
 def same_view(cluster, state):
-    """What each node shows of it."""
+    """Returns the locks, limits and holders that all nodes show, or a list of them if the nodes differ."""
     def view(node):
         names = [name for name in node.ls() if name.startswith("lock-")]
         limits = {name: int(node.cat(name, ".limit")) for name in state if name in names}
@@ -124,7 +126,7 @@ def same_view(cluster, state):
 
 
 def test():
-    dice = random.Random(c.seed())
+    rng = random.Random(c.seed())
     cluster = c.Cluster("--ttl", "10", always=("--op-timeout", "20", "--snapshot-log-bytes",
                                                str(LOG_BYTES))).start()
     one = cluster.nodes[0]
@@ -134,7 +136,7 @@ def test():
     dead = cluster.followers()[0]
     alive = cluster.others(dead)
     dead.kill()
-    state = make_state(alive[0], dice)
+    state = make_state(alive[0], rng)
     alive[0].eye().rmdir(alive[0].path("gone"))
     keepers = [node.agent() for node in alive]
     fds = [keeper.acquire(node.path("kept", "of-%d" % node.number))
@@ -148,35 +150,36 @@ def test():
     behind = snapshot_index(dead)
     dead.start()
     cluster.wait_ready(dead)
-    t.ok(snapshot_index(dead) > behind, "the dead one comes back, by a snapshot")
-    t.ok("gone" not in dead.ls(), "it knows what went while it was away")
+    t.ok(snapshot_index(dead) > behind, "the restarted follower catches up by a snapshot")
+    t.ok("gone" not in dead.ls(), "the restarted follower does not list a lock that was removed meanwhile")
     t.same(c.tries(dead.eye(), dead.path("kept", "of-%d" % alive[0].number)), "EEXIST",
-           "and what is held")
+           "the restarted follower refuses a lock that was claimed meanwhile")
     mine = dead.agent()
     fd = mine.acquire(dead.path("kept", "mine"))
     first = int(dead.cat("busy", "last"))
-    t.ok(t.wait_until(lambda: int(dead.cat("busy", "last")) > first + 100), "the work goes on")
-    t.ok(mine.token_of(fd) > max(numbers), "it grants")
+    t.ok(t.wait_until(lambda: int(dead.cat("busy", "last")) > first + 100),
+         "the other nodes go on granting after the follower's return")
+    t.ok(mine.token_of(fd) > max(numbers), "the restarted follower grants a larger token")
     c.touch(stop)
     done = [worker.finish(60) for worker in workers]
-    t.ok(min(done) > 0, "while the others worked: %r" % done)
+    t.ok(min(done) > 0, "both workers have made progress during the catch-up: %r" % done)
     names, limits, rows = same_view(cluster, state)
     t.same(len(names), LOCKS, "all nodes show every lock")
-    t.same(limits, state, "with its limit")
+    t.same(limits, state, "all nodes show the limit of every lock")
     t.same(sorted(file for _, _, file in rows),
-           sorted(["mine"] + ["of-%d" % node.number for node in alive]), "and who holds")
+           sorted(["mine"] + ["of-%d" % node.number for node in alive]), "all nodes show the holders")
     t.same([c.held(keeper, fd) for keeper, fd in zip(keepers, fds)], numbers,
            "nobody has lost a lock meanwhile")
     indexes = [int(node.state()["applied_index"]) for node in cluster]
     t.ok(t.wait_until(lambda: int(dead.state()["applied_index"]) >= max(indexes)),
-         "it has all that the others have")
+         "the restarted follower has applied all that the others have")
     c.check_equal(cluster)
     # Now its voice counts: one of those that worked dies.
     alive[0].kill()
     cluster.wait_ready(dead, alive[1])
-    t.ok(True, "with it and one of the others, there is a majority")
+    t.ok(True, "the restarted follower and one other node make a majority")
     t.same([row.file for row in dead.rows("kept", "holders") if row.file == "mine"], ["mine"],
-           "which remembers")
+           "the restarted follower keeps its claim when another node dies")
     alive[0].start()
     cluster.wait_ready()
     quiet(cluster, dead, alive[1])

@@ -44,7 +44,7 @@ def boottime_ahead(node):
     return float(seen.stdout) - time.clock_gettime(time.CLOCK_BOOTTIME)
 
 
-def leaps(cluster, dice):
+def leaps(cluster, rng):
     agents = [node.agent() for node in cluster]
     fds = [agent.acquire(node.unlimited("kept-%d" % node.number))
            for agent, node in zip(agents, cluster)]
@@ -52,7 +52,7 @@ def leaps(cluster, dice):
     worker = cluster.nodes[0].agent()
     for step in STEPS:
         for node in cluster:
-            shift = step + dice.randrange(-600, 600) if step else 0
+            shift = step + rng.randrange(-600, 600) if step else 0
             set_clock(node.number, shift)
             t.ok(abs(seen_shift(node) - shift) < 30,
                  "the wall clock of node %d is moved by %d s" % (node.number, shift))
@@ -66,7 +66,7 @@ def leaps(cluster, dice):
             done += 1
         t.ok(time.monotonic() >= end, "for a TTL, every claim is granted: %d" % done)
         t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
-               "and nobody has lost one")
+               "no claim is lost when the wall clocks leap")
     victim = cluster.followers()[0]
     set_clock(victim.number, HOUR)
     other = cluster.others(victim)[0]
@@ -78,7 +78,7 @@ def leaps(cluster, dice):
     said = c.held(agents[victim.number - 1], fds[victim.number - 1])
     t.ok(isinstance(got, int) and took >= c.TTL_S / 2,
          "a lease runs out as ever while clocks leap: %.2f s" % took)
-    t.same(said, "ESTALE", "and its holder knows by then")
+    t.same(said, "ESTALE", "the cut-off holder gets ESTALE before the next grant, although clocks leap")
     cluster.heal()
 
 
@@ -98,15 +98,15 @@ def slewed(cluster):
     cluster.isolate(victim)
     got, took = c.acquires_within(b, cluster.others(victim)[0].unlimited("slewed"), c.FAILOVER_S)
     said = c.held(a, fd)
-    t.ok(isinstance(got, int), "somebody else is granted it after %.2f s" % took)
-    t.same(said, "ESTALE", "its holder knows by then, although its clock is slow")
+    t.ok(isinstance(got, int), "another node gets a cut-off holder's lock under slewed clocks, after %.2f s" % took)
+    t.same(said, "ESTALE", "the cut-off holder gets ESTALE before the next grant, although its clock is slow")
 
 
 def test():
-    dice = random.Random(c.seed())
+    rng = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
     cluster.leader().make_unlimited()
-    leaps(cluster, dice)
+    leaps(cluster, rng)
     slewed(cluster)
 
 

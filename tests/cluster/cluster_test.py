@@ -1,13 +1,13 @@
 """
 What the tests of clusters share: real daemons, each on what looks like a machine of its own.
 
-Each node has its own network, process numbers, host name and mounts. A switch, a bridge in a
-network of its own, joins them; nftables cuts there what goes from one node to another. All of it
-hangs on one process for each node, number 1 in there: when that ends, all that runs there and all
-that is mounted or connected is gone. It ends with the test, whatever ends that.
+Each node has its own network, pid, host name and mount namespaces. A bridge in a further network
+namespace is the switch between them, and its nftables rules drop packets from one node to another.
+The namespaces of a node belong to its process 1. When that process ends, the node's processes, mounts
+and connections are gone. It always ends with the test.
 
-Programs "on a node" are agents (lockfs_test), which the node makes. What a test looks at itself, it
-looks at through such agents: their answers are what the node says.
+Programs on a node are agents (lockfs_test), which the node starts. The test process does not see a
+node's mount, so it reads that through agents too.
 """
 
 import contextlib
@@ -17,6 +17,7 @@ import os
 import random
 import signal
 import socket
+import struct
 import subprocess
 import sys
 import time
@@ -30,11 +31,11 @@ PORT = 7101
 # What tests use where time matters: losses after 3 s, elections after 0.2 s.
 QUICK = ("--ttl", "3", "--election-ms", "200", "--heartbeat-ms", "40")
 TTL_S = 3
-# What nobody waits for longer than: the promise is twice the TTL, the rest is for a busy machine.
+# The longest wait for a failover: twice the TTL is promised, and the rest allows for a busy machine.
 FAILOVER_S = 2 * TTL_S + 10
 
-# A machine's uptime passes 2^32 ms when it has run for so long, where clusters are old: they have
-# begun by then.
+# With old clusters, a machine's uptime passes 2^32 ms after so many seconds, when its cluster has
+# begun.
 OLD_UPTIME_S = 6
 
 CLONE_NEWNS, CLONE_NEWUTS = 0x00020000, 0x04000000
@@ -45,7 +46,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def seed():
-    """The seed of this run, which is printed; SEED=n gives it back."""
+    """The seed of this run, which is printed. SEED=n repeats the run."""
     number = int(os.environ.get("SEED") or random.randrange(1 << 30))
     t.note("SEED=%d" % number)
     return number
@@ -56,12 +57,12 @@ def seed():
 
 @functools.lru_cache(maxsize=None)
 def _ahead_s():
-    """The clocks of all machines of a test show the same, so that what they saw can be compared."""
+    """One offset for the clocks of all machines of a test, so that their times can be compared."""
     return t.old_uptime(OLD_UPTIME_S)
 
 
 class Init(t.Agent):
-    """Process number 1 of namespaces of its own. It starts what runs there."""
+    """Process 1 of a machine's namespaces. It starts all other processes of the machine."""
 
     def __init__(self, name):
         mine, theirs = socket.socketpair()
@@ -73,7 +74,7 @@ class Init(t.Agent):
         theirs.close()
         os.close(write_end)
         self._become(mine, None)
-        t.forget_agent(self)  # it ends after all others
+        t.forget_agent(self)  # an init must outlive its daemons
         t.list_process(self.pid)
         with os.fdopen(read_end) as file:
             self.pid_here = int(file.read())
@@ -87,7 +88,7 @@ class Init(t.Agent):
 
 
 def _live(sock, write_end, name, ahead_s):
-    """The life of the process outside the namespaces, and of the one inside."""
+    """Makes the namespaces and forks their process 1, which serves as an agent. The parent waits for it."""
     try:
         t.check(_libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL))
         t.check(_libc.unshare(CLONE_NEWNS | CLONE_NEWUTS | CLONE_NEWPID | CLONE_NEWNET))
@@ -130,8 +131,16 @@ def _run_program(argv, text=None):
     return result.stderr.strip() or "failed" if result.returncode != 0 else None
 
 
+def _flush_connection_tracking():
+    """As `conntrack -F` does."""
+    netlink_netfilter, delete, request_with_answer = 12, 0x102, 5
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, netlink_netfilter) as sock:
+        sock.send(struct.pack("=IHHIII", 20, delete, request_with_answer, 0, 0, 0))
+        return struct.unpack_from("=i", sock.recv(4096), 16)[0]
+
+
 t.ACTS.update(spawn=_spawn, poll_child=_poll_child, run_program=_run_program,
-              code_and_output=t.code_and_output)
+              code_and_output=t.code_and_output, flush_connection_tracking=_flush_connection_tracking)
 
 
 class Process:
@@ -159,7 +168,7 @@ class Process:
             os.kill(self.pid, number)
 
     def terminate(self):
-        """SIGTERM, once: a second one means something else."""
+        """Sends SIGTERM only once, since a second one would cut the drain short."""
         if not self.terminated:
             self.terminated = True
             self.send_signal(signal.SIGTERM)
@@ -172,7 +181,7 @@ class Process:
 
 
 class ClusterNode(t.Node):
-    """Its mount is to be seen on its own machine only: by agent(), cat() and the like."""
+    """A node whose mount is visible only on its own machine: through agent(), cat() and the like."""
 
     # Tests of clusters stop and kill `process` in the place of a machine. supervised_test.py and
     # blackbox/machines.py add the supervisor.
@@ -197,7 +206,7 @@ class ClusterNode(t.Node):
         return self.init.child()
 
     def eye(self):
-        """An agent that only looks. One that hangs is left to itself."""
+        """A shared agent for short calls. If it hangs in a call, a new one replaces it."""
         if self._eye is None or self._eye.busy or not self._eye.lives:
             self._eye = self.agent()
         return self._eye
@@ -219,7 +228,7 @@ class ClusterNode(t.Node):
         return self
 
     def state(self):
-        """`.lockfs/status`, by its names."""
+        """`.lockfs/status` as a dictionary."""
         lines = self.cat(".lockfs", "status").splitlines()
         return dict(line.split(None, 1) for line in lines if " " in line)
 
@@ -227,7 +236,7 @@ class ClusterNode(t.Node):
         return tuple(self.eye().code_and_output(self.member_argv(*words)))
 
     def members(self):
-        """The other columns of `.lockfs/members`, by the names."""
+        """`.lockfs/members` as a dictionary from each name to the other columns."""
         lines = self.cat(".lockfs", "members").splitlines()
         return {line.split()[0]: line.split()[1:] for line in lines}
 
@@ -255,13 +264,16 @@ class ClusterNode(t.Node):
 
     @contextlib.contextmanager
     def without_f(self):
-        """Meanwhile its process is the one that waits for the daemon to go to the background."""
+        """Starts daemons without -f. `process` then ends when the daemon has gone to the background."""
         self.foreground = []
         yield
         self.foreground = ["-f"]
 
     def spawn(self, *options):
-        """Without options: as a new member the first time, and with nothing said later."""
+        """
+        Starts the daemon. Without options, the first start makes a new member, and later ones pass
+        none.
+        """
         if not options and not self.begun:
             options = (*self.first_options(), *self.options)
             if t.is_old() and self.number == 1:
@@ -282,7 +294,7 @@ class ClusterNode(t.Node):
         return super().start(*options)
 
     def unmount(self):
-        """Takes away what a killed daemon has left."""
+        """Removes the dead mount that a killed daemon has left."""
         while self.is_up():
             self.init.run("umount", "-l", self.mount)
 
@@ -290,8 +302,15 @@ class ClusterNode(t.Node):
         """The log from that length on."""
         return self.log()[since:]
 
+    def is_answered(self, word):
+        """From now on the daemon finds this word on its standard input."""
+        self.program = self.data + ".answers"
+        with open(self.program, "w") as file:
+            file.write('#!/bin/sh\nexec "%s" "$@" <<END\n%s\nEND\n' % (t.LOCKFSD, word))
+        os.chmod(self.program, 0o700)
+
     def refused(self, *options, timeout_s=30):
-        """Starts the daemon where it should refuse: its exit code, and what it said."""
+        """Starts a daemon that should refuse to start. Returns its exit code and its output."""
         before = len(self.log())
         self.unmount()
         self.spawn(*options)
@@ -303,14 +322,14 @@ class ClusterNode(t.Node):
         return code, said
 
     def server(self):
-        """The process that serves, or did so last, by its number on the node's machine."""
+        """The pid of the present or last server, in the node's pid namespace."""
         return int(t.cat(self.data + "/lock"))
 
     def server_pid(self):
         return self.process.pid if self.alone else t.pid_here(self.process.pid, self.server())
 
     def stop_clock(self):
-        """SIGSTOP, until go_on()."""
+        """Stops the daemon by SIGSTOP, until go_on()."""
         self.stopped = True
         t.suspend(self.process.pid)
 
@@ -324,9 +343,17 @@ class ClusterNode(t.Node):
         self.process.wait()
 
     def die(self):
-        """The machine goes down, and all that runs on it. It does not come back."""
+        """Kills the machine with all its processes."""
         self.init.kill()
         self.process = None
+
+    def boot(self):
+        """The machine that died is back, with its disk. Its daemon is not started yet."""
+        self.init = Init(self.name)
+        self._eye = None
+        # The kernel takes its time to remove the old wire.
+        self.cluster.switch.run_program(["ip", "link", "delete", "port%d" % self.number])
+        self.cluster._connect(self)
 
     def lives(self):
         return self.process is not None and self.process.poll() is None
@@ -341,6 +368,44 @@ class ClusterNode(t.Node):
         if isinstance(fd, int):
             self.eye().close(fd)
         return isinstance(fd, int) and self.state()["node"] == self.name
+
+
+class Nat:
+    """A router that masquerades, with these nodes behind it. Cluster.cut() and isolate() take it in
+    their place. It silently drops the packets of connections that it does not know."""
+
+    RULES = """table ip nat {
+        chain leaving { type nat hook postrouting priority 100; oifname "wire" masquerade random; }
+        chain passing { type filter hook forward priority 0; ct state invalid drop; iifname "wire" ct state new drop; }
+        chain arriving { type filter hook input priority 0; meta l4proto tcp drop; }
+    }
+    """
+
+    def __init__(self, cluster, *nodes, number=200):
+        self.number = number
+        self.init = Init("nat")
+        cluster._connect(self)
+        slow_network.make_bridge(slow_network.namespace_of(self.init.pid_here))
+        self.init.run("ip", "address", "add", "192.168.0.254/24", "dev", "bridge")
+        error = self.init.run_program(["nft", "-f", "-"], self.RULES)
+        if error:
+            raise RuntimeError("nft: " + error)
+        self.init.run("sh", "-ec", "cd /proc/sys/net; echo 1 >ipv4/ip_forward; echo 0 >netfilter/nf_conntrack_tcp_loose")
+        for node in nodes:
+            port = "port%d" % node.number
+            subprocess.run(["nsenter", "--net=/proc/%d/ns/net" % cluster.switch.pid_here,
+                            "ip", "link", "set", port, "netns", str(self.init.pid_here)], check=True)
+            self.init.run("ip", "link", "set", port, "master", "bridge", "up")
+            node.move("192.168.0.%d" % node.number)
+            node.init.run("ip", "route", "add", "default", "via", "192.168.0.254")
+
+    def address(self):
+        return slow_network.address(self.number)
+
+    def forget(self):
+        """Makes the router forget all connections. Neither end is notified."""
+        if self.init.flush_connection_tracking() != 0:
+            raise RuntimeError("the connection tracking cannot be flushed")
 
 
 class Cluster:
@@ -371,7 +436,7 @@ class Cluster:
 
     def _connect(self, node):
         port = "port%d" % node.number
-        # Each end is made where it belongs, so that tests beside this one do not meet it.
+        # Each end is made in its own namespace, so that its name cannot collide with another test's.
         subprocess.run(["ip", "link", "add", "wire", "netns", str(node.init.pid_here),
                         "type", "veth", "peer", "name", port,
                         "netns", str(self.switch.pid_here)], check=True)
@@ -392,7 +457,7 @@ class Cluster:
         return iter(self.nodes)
 
     def start(self, *nodes):
-        """Starts them (all), and waits until they serve, and as many vote as will."""
+        """Starts these nodes, by default all, and waits until they serve and the votes are given out."""
         nodes = nodes or self.nodes
         new = [node for node in nodes if not node.begun]
         for node in nodes:
@@ -404,14 +469,14 @@ class Cluster:
         return self
 
     def wait_ready(self, *nodes):
-        """Until each of them (all) serves."""
+        """Waits until these nodes serve, by default all."""
         for node in nodes or self.nodes:
             if not t.wait_until(node.serves, 60):
                 raise RuntimeError("node %d does not serve" % node.number)
         return self
 
     def leader(self, *nodes, timeout_s=30):
-        """Which of them (of those that answer) leads, as of the latest term."""
+        """Returns the leader of the latest term among these nodes, by default among all that answer."""
         def find():
             states = [(node, node.state()) for node in nodes or self.nodes if node.answers()]
             leading = [(int(state["term"]), node) for node, state in states
@@ -431,11 +496,11 @@ class Cluster:
     # the network
 
     def set_round_trip(self, ms, *nodes):
-        """From now on a round trip between each of them (all) and any other node takes so long."""
+        """Sets the round trip between these nodes, by default all, and any other node."""
         self.network.set_round_trip(ms, *(node.number for node in nodes))
 
     def cut(self, a, b, one_way=False):
-        """Nothing gets from a to b any more, nor back, if not one_way."""
+        """Drops all packets from a to b, and from b to a unless `one_way`."""
         self.drop([(a, b)] if one_way else [(a, b), (b, a)])
 
     def isolate(self, node):
@@ -482,7 +547,7 @@ class Cluster:
         for node in self.nodes:
             if node.stopped and node.lives():
                 node.go_on()
-        # At once: the last one alone would have nobody to agree with.
+        # All are stopped at once, since the last node alone would have no majority.
         ending = [node for node in self.nodes if node.lives()]
         for node in ending:
             node.process.terminate()
@@ -495,7 +560,7 @@ class Cluster:
 
 
 def held(agent, fd):
-    """What the handle says: its number, or the name of an errno."""
+    """Returns the token of the handle's claim, or the name of an errno."""
     return t.outcome(agent.token_of, fd)
 
 
@@ -505,7 +570,7 @@ def tries(agent, path):
 
 
 def acquires_within(agent, path, timeout_s):
-    """Tries until it gets it. The descriptor, else the last errno; and after how long."""
+    """Tries to acquire until the timeout. Returns the descriptor or the last errno, and the time taken."""
     began = time.monotonic()
     while True:
         got = tries(agent, path)
@@ -514,8 +579,17 @@ def acquires_within(agent, path, timeout_s):
             return got, took
 
 
+def token_at(node):
+    """The token of a claim that the node takes and releases."""
+    fd, _ = acquires_within(node.eye(), node.unlimited("job"), 30)
+    number = node.eye().token_of(fd)
+    node.eye().unlink(node.unlimited("job"))
+    node.eye().close(fd)
+    return number
+
+
 def check_equal(cluster):
-    """All nodes have applied the same, and it has made the same of them."""
+    """One test point: all nodes have applied the same entries, and report the same counts."""
     def differs():
         states = [node.state() for node in cluster]
         if len({state["applied_index"] for state in states}) > 1:
@@ -523,7 +597,7 @@ def check_equal(cluster):
         return [name for name in ("token", "locks", "claims", "waiters", "contents_bytes")
                 if len({state[name] for state in states}) > 1]
     equal = t.wait_until(lambda: differs() == [], 20)
-    return t.same([] if equal else differs(), [], "all nodes are equal")
+    return t.same([] if equal else differs(), [], "all nodes have the same applied index and the same state")
 
 
 def touch(path):

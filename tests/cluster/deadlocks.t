@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Deadlocks over three nodes: those of fcntl are broken, once each; those of flock are told of."""
+"""Deadlocks over three nodes: each one of fcntl is broken once, and those of flock are reported."""
 
 import fcntl
 import os
@@ -33,7 +33,7 @@ class Ring:
         return self.agents[i].plain(self.nodes[i].path("ring-%d" % (file % len(self.agents))))
 
     def want(self, i):
-        """It waits, or will soon."""
+        """Process `i` asks for the next one's file. It may not wait yet when this returns."""
         self.agents[i].begin(*self.call(self.open(i, i + 1)))
 
     def ready(self):
@@ -43,7 +43,7 @@ class Ring:
         return self.nodes[0].rows("waiters")
 
     def unwind(self, first):
-        """That one ends, so who waits for it gets what it wants, ends, and so on."""
+        """Kills process `first`. Its waiter gets the lock and is killed too, and so on."""
         outcomes = []
         self.agents[first].kill()
         for i in range(1, len(self.agents)):
@@ -59,17 +59,18 @@ def broken(cluster, length, at_once):
     for i in range(length):
         if i == length - 1 and not at_once:
             t.ok(t.wait_until(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
-                 how + "all but one wait")
+                 how + "all but one process wait before the cycle is closed")
         ring.want(i)
     t.wait_until(ring.ready)
     victims = ring.ready()
     t.same([t.outcome(ring.agents[i].finish) for i in victims], ["EDEADLK"],
-           how + "one gets EDEADLK")
+           how + "exactly one process gets EDEADLK")
     if not at_once:
-        t.same(victims, [length - 1], how + "the one that closed the cycle")
+        t.same(victims, [length - 1], how + "EDEADLK goes to the process that closed the cycle")
     t.ok(t.wait_until(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
-         how + "the others wait")
-    t.same(ring.unwind(victims[0]), [None] * (length - 1), how + "and get what they want")
+         how + "the other processes go on waiting after EDEADLK")
+    t.same(ring.unwind(victims[0]), [None] * (length - 1),
+           how + "the other processes get their locks when the victim ends")
 
 
 def told(cluster, length):
@@ -77,12 +78,12 @@ def told(cluster, length):
     how = "flock, %d processes: " % length
     for i in range(length):
         ring.want(i)
-    t.ok(t.wait_until(lambda: len(ring.waiters()) == length), how + "all wait")
+    t.ok(t.wait_until(lambda: len(ring.waiters()) == length), how + "all processes of the cycle wait")
     for node in cluster:
         t.same([row.marks for row in node.rows("waiters")], [["deadlock"]] * length,
-               how + "node %d marks them all" % node.number)
-    t.same(ring.ready(), [], how + "nobody gets an error")
-    t.same(ring.unwind(0), [None] * (length - 1), how + "one is killed, and the others go on")
+               how + "node %d marks all waiters as deadlocked" % node.number)
+    t.same(ring.ready(), [], how + "no waiter of the cycle gets an error")
+    t.same(ring.unwind(0), [None] * (length - 1), how + "the others get their locks when one process is killed")
 
 
 def _in_order(paths, rounds, seed):
@@ -104,7 +105,7 @@ t.ACTS["in_order"] = _in_order
 
 
 def none_where_there_is_none(cluster, seed):
-    """Who locks in one order, as the books say, never gets EDEADLK."""
+    """Processes that lock in one order never get EDEADLK."""
     agents = [node.agent() for node in cluster for _ in range(3)]
     for i, agent in enumerate(agents):
         node = cluster.nodes[i // 3]
@@ -124,7 +125,7 @@ def test():
         told(cluster, length)
     none_where_there_is_none(cluster, seed)
     t.same((cluster.nodes[0].cat("holders"), cluster.nodes[0].cat("waiters")), ("", ""),
-           "nothing is left")
+           "no holder and no waiter is left after the deadlocks")
 
 
 t.main(test)

@@ -54,23 +54,24 @@ def held(one, two):
     fd, other = a.plain(here), b.plain(there)
     a.lock_range(fd, fcntl.F_SETLK, fcntl.F_WRLCK)
     t.same(b.in_the_way(other), (fcntl.F_WRLCK, 0), "F_GETLK names no process of another node")
-    t.same(a.child().in_the_way(fd), (fcntl.F_WRLCK, a.pid), "but those of its own")
-    t.fails(("EAGAIN", "EACCES"), "fcntl", b.lock_range, other, fcntl.F_SETLK, fcntl.F_RDLCK)
-    t.fails("EAGAIN", "flock", b.flock, other, t.SHARED | t.NONBLOCK)
-    t.fails("EEXIST", "O_EXCL", b.acquire, there)
-    t.fails("ENOTEMPTY", "rmdir of its lock", b.rmdir, two.path("job"))
-    t.same(t.outcome(b.unlink, there), None, "unlink of what is held by fcntl: 0")
-    t.same(a.token_of(fd), int(two.cat("job", "token")), "and it is held")
+    t.same(a.child().in_the_way(fd), (fcntl.F_WRLCK, a.pid), "F_GETLK names a holder of its own node")
+    t.fails(("EAGAIN", "EACCES"), "F_SETLK of a file that another node has locked",
+            b.lock_range, other, fcntl.F_SETLK, fcntl.F_RDLCK)
+    t.fails("EAGAIN", "flock of a file that another node has locked", b.flock, other, t.SHARED | t.NONBLOCK)
+    t.fails("EEXIST", "O_EXCL of a file that another node has locked", b.acquire, there)
+    t.fails("ENOTEMPTY", "rmdir of a lock that another node holds", b.rmdir, two.path("job"))
+    t.same(t.outcome(b.unlink, there), None, "unlink of a file that another node holds by fcntl succeeds")
+    t.same(a.token_of(fd), int(two.cat("job", "token")), "the fcntl lock outlasts another node's unlink")
     a.close(fd)
     fd = a.acquire(here)
     t.fails("EBUSY", "unlink of what is held by creating", b.unlink, there)
-    t.fails("EBUSY", "rename of it", b.rename, there, two.path("job", "y"))
-    t.fails("EPERM", "a write", b.write, other, b"x")
-    t.fails("EPERM", "a touch", b.utime, there)
-    t.fails("EPERM", "ftruncate", b.ftruncate, other, 0)
-    t.fails("EINVAL", "a setting that cannot be while it is held", b.put,
+    t.fails("EBUSY", "rename of another node's claim", b.rename, there, two.path("job", "y"))
+    t.fails("EPERM", "a write to another node's claim", b.write, other, b"x")
+    t.fails("EPERM", "utime of another node's claim", b.utime, there)
+    t.fails("EPERM", "ftruncate of another node's claim", b.ftruncate, other, 0)
+    t.fails("EINVAL", "making a held lock unlimited", b.put,
             two.path("job", ".limit"), "unlimited\n")
-    t.same(a.token_of(fd), int(two.cat("job", "token")), "none of these did any harm")
+    t.same(a.token_of(fd), int(two.cat("job", "token")), "the claim outlasts the refused calls of another node")
     a.kill()
     b.kill()
 
@@ -87,18 +88,20 @@ def lockfiles(one, two):
         t.fails("EBUSY", "unlink of another node's " + name, b.unlink, name)
     t.fails("EBUSY", "rename of another node's directory", b.rename, "directory.lock", "moved")
     t.fails("EEXIST", "a symlink in the place of another node's file", b.symlink, "you", "file.lock")
-    t.fails("EBUSY", "a write to it", b.put, "file.lock", "x")
-    t.same(sorted(b.listdir(".")), ["directory.lock", "file.lock", "link.lock"], "all is there still")
+    t.fails("EBUSY", "a write to another node's lockfile", b.put, "file.lock", "x")
+    t.same(sorted(b.listdir(".")), ["directory.lock", "file.lock", "link.lock"],
+           "the lockfiles outlast the refused calls of another node")
     for name in ("directory.lock", "link.lock"):
         t.note(b.shell("'%s/lockfs' release --force %s" % (t.BUILD, name)).stderr)
-    t.same(a.listdir("."), ["file.lock"], "lockfs release --force takes them from anywhere")
-    t.same((a.shell(make + "; rm -r ./*").returncode, b.listdir(".")), (0, []), "their own node removes them")
+    t.same(a.listdir("."), ["file.lock"], "lockfs release --force removes another node's lockfiles")
+    t.same((a.shell(make + "; rm -r ./*").returncode, b.listdir(".")), (0, []),
+           "the node that made the lockfiles can remove them")
     a.kill()
     b.kill()
 
 
 def changes_hands(one, two):
-    """Who looks at a name, or opens it, while others take it in turn is never told ESTALE."""
+    """A process that looks a name up or opens it never gets ESTALE while others take the name in turn."""
     file, directory = ("job", "x"), ("files", "d.lock")
     lock, in_root = ("made",), lambda path: ("mkdir", path)
     looker = one.agent()
@@ -117,7 +120,8 @@ def changes_hands(one, two):
             found = looker.outcomes(500, call, one.path(*name), *args)
             t.note(dict(found))
             t.ok(found and not any("ESTALE" in result for result in found),
-                 "%s of %s that changes hands" % (" ".join(map(str, (call, *args))), name[-1]))
+                 "%s of %s never gets ESTALE while the name changes hands" %
+                 (" ".join(map(str, (call, *args))), name[-1]))
         for taker in takers:
             taker.kill()
     looker.kill()
@@ -130,14 +134,14 @@ def lost(one, two):
     a.on_loss(fd, signal.SIGUSR1)
     t.same(t.outcome(b.force, two.path("job", "x")), None, "another node revokes a claim")
     t.ok(t.wait_until(lambda: "process %d (errors.t) on %s revoked" % (b.pid, two.name)
-                      in one.log()), "whose log names who did it")
+                      in one.log()), "the log of the holder's node names who revoked the claim")
     t.same([t.outcome(a.token_of, fd), t.outcome(a.lease_of, fd), t.outcome(a.write, fd, b"x"),
             t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK),
             t.outcome(a.cat, one.path("job", "token"))],
-           ["ESTALE"] * 5, "its holder gets ESTALE for all that it does")
-    t.same(a.poll_loss(fd, 10000) & select.POLLERR, select.POLLERR, "POLLERR")
-    t.same(a.signals_seen(), [signal.SIGUSR1], "and the signal")
-    t.ok(isinstance(c.tries(b, two.path("job", "x")), int), "the other node gets it")
+           ["ESTALE"] * 5, "every call of a revoked holder gets ESTALE")
+    t.same(a.poll_loss(fd, 10000) & select.POLLERR, select.POLLERR, "poll of a revoked claim reports POLLERR")
+    t.same(a.signals_seen(), [signal.SIGUSR1], "a revoked holder gets its signal")
+    t.ok(isinstance(c.tries(b, two.path("job", "x")), int), "another node gets the revoked lock")
     a.kill()
     b.kill()
 
@@ -147,19 +151,23 @@ def waits_for_long(one, two):
     a, b, c = two.agent(), one.agent(), one.agent()
     state = one.state()
     t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]),
-           ("%d" % (WAIT_MAX_S * 1000), "fs.fuse.max_request_timeout"), "status says how long, and why")
+           ("%d" % (WAIT_MAX_S * 1000), "fs.fuse.max_request_timeout"),
+           "the status shows the longest wait and the sysctl that it follows from")
     t.ok(t.wait_until(lambda: "fs.fuse.max_request_timeout" in one.log()),
-         "so does the log, at the start")
-    t.ok("wait_max_ms" not in two.state(), "on that node alone")
+         "the log names fs.fuse.max_request_timeout at the start")
+    t.ok("wait_max_ms" not in two.state(), "a node without that sysctl has no longest wait")
     fd = a.flock_file(two.path("job", "x"), t.EXCLUSIVE)
     c.begin("shell", "'%s/lockfs' run '%s' -- echo done" % (t.BUILD, one.path("job")))
     t.ok(t.wait_until(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run waits")
-    t.fails("ENOLCK", "who waits too long", b.flock_file, one.path("job", "y"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: "(errors.t) has waited for too long" in one.log()), "as the log says")
-    t.ok(t.wait_until(lambda: "(lockfs) has waited for too long" in one.log()), "lockfs run, too")
-    t.ok(t.wait_until(lambda: len(one.rows("job", "waiters")) == 1), "which queues again")
+    t.fails("ENOLCK", "a flock that waits longer than the kernel allows",
+            b.flock_file, one.path("job", "y"), t.EXCLUSIVE)
+    t.ok(t.wait_until(lambda: "(errors.t) has waited for too long" in one.log()),
+         "the log names the process that has waited for too long")
+    t.ok(t.wait_until(lambda: "(echo) has waited for too long" in one.log()),
+         "the log names the command of lockfs run that has waited for too long")
+    t.ok(t.wait_until(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run queues again after ENOLCK")
     a.close(fd)
-    t.same(c.finish().stdout, "done\n", "and gets the lock")
+    t.same(c.finish().stdout, "done\n", "lockfs run gets the lock after it has queued again")
     for agent in (a, b, c):
         agent.kill()
 
@@ -170,15 +178,15 @@ def stops(one, two):
     fd, _ = c.acquires_within(a, one.path("job", "x"), 10)  # the last holder died a moment ago
     one.begin_drain()
     t.same(c.tries(b, one.unlimited("new")), "ENOLCK", "a node that drains: ENOLCK")
-    t.ok(isinstance(c.tries(two.eye(), two.unlimited("new")), int), "the others grant")
-    t.ok(a.token_of(fd) > 0, "and what is held is held")
+    t.ok(isinstance(c.tries(two.eye(), two.unlimited("new")), int), "other nodes grant locks while one drains")
+    t.ok(a.token_of(fd) > 0, "a claim stays held while its node drains")
     a.kill()
-    t.same(one.wait(), 0, "until it is released, and it ends")
+    t.same(one.wait(), 0, "a draining daemon exits with 0 when its last claim ends")
     b.kill()
 
 
 def unknown(cluster):
-    """A leader is cut off, and asked for a change that is logged by it, and done when it is back."""
+    """A cut-off leader logs a change, which may be committed when the leader is back."""
     leader = cluster.leader()
     agent = leader.agent()
     agent.mkdir(leader.path("changed"))
@@ -186,9 +194,10 @@ def unknown(cluster):
     result = agent.shell("'%s/lockfs' set '%s' delay=1" % (t.BUILD, leader.path("changed")))
     cluster.heal()
     cluster.wait_ready()
-    t.same(result.returncode, 69, "lockfs set without a majority")
+    t.same(result.returncode, 69, "lockfs set without a majority exits with 69")
     done = leader.cat("changed", ".delay") == "1\n"
-    t.ok("may still" in result.stderr or not done, "does not deny what is done later")
+    t.ok("may still" in result.stderr or not done,
+         "lockfs set warns that a change which timed out may still take effect")
     agent.kill()
 
 

@@ -12,6 +12,7 @@ FLOCK_IN_ROOT = "flock x true"
 NOCLOBBER = "set -C; exec 9>dir/x"
 RUN = "lockfs run x"
 ONCE_PER = "lockfs run --once-per"
+RECORD = "lockfs run --record"
 CAT_TOKEN = "cat token"
 LS = "ls -l of 100 names"
 LOCKFS_LS = "lockfs ls"
@@ -22,13 +23,14 @@ LINES = {
     NOCLOBBER: "set -C; exec 9>$M/dir-$PLACE/x",
     RUN: "$LOCKFS run $M/x -- true",
     ONCE_PER: "$LOCKFS run --once-per month $M/once-$PLACE -- true",
+    RECORD: "$LOCKFS run --record $M/x -- true",
     CAT_TOKEN: "cat $M/held/token",
     LS: "ls -l $M/many",
     LOCKFS_LS: "$LOCKFS ls $M/ten",
 }
 
 # These lines run before each run of a command, on another node, but with the same $PLACE.
-RESETS = {ONCE_PER: "rmdir $M/once-$PLACE/done@*"}
+RESETS = {ONCE_PER: "echo forget /once-$PLACE >$M/.lockfs/jobs"}
 
 # This line runs once. After it, another node holds the files of HELD by flock(2).
 PREPARE = " && ".join(["mkdir -p $M/{a/b,dir-follower,dir-learner,held,many,ten/{0..9}}",

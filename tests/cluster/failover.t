@@ -1,5 +1,8 @@
 #!/usr/bin/python3 -B
-"""Daemons are killed and stopped: who holds goes on holding, or knows first that it does not."""
+"""
+Daemons are killed and stopped. A holder either keeps its lock, or learns of the loss before the
+next grant.
+"""
 
 import time
 
@@ -21,18 +24,19 @@ def holder_killed(cluster):
     victim.kill()
     got, took = c.acquires_within(b, other.path("job", "x"), c.FAILOVER_S)
     t.ok(isinstance(got, int), "the holder's daemon is killed: another node gets the lock")
-    t.ok(took <= c.FAILOVER_S * t.SLOW, "after %.2f s, at most %g" % (took, c.FAILOVER_S))
+    t.ok(took <= c.FAILOVER_S * t.SLOW,
+         "the lock of a killed daemon is free after %.2f s, at most %g" % (took, c.FAILOVER_S))
     # A lease is renewed at a third of it.
-    t.ok(took >= c.TTL_S / 2, "and not before the lease ran out")
-    t.ok(b.token_of(got) > number, "with a larger number")
-    t.same(t.outcome(waiter.finish), None, "who waits by flock gets it, too")
-    t.ok(waiter.token_of(fw) > number2, "with a larger number")
-    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "the old handle says nothing any more")
+    t.ok(took >= c.TTL_S / 2, "the lock of a killed daemon is not granted before its lease has run out")
+    t.ok(b.token_of(got) > number, "the holder after a killed daemon gets a larger token")
+    t.same(t.outcome(waiter.finish), None, "a flock waiter gets the lock of a killed daemon")
+    t.ok(waiter.token_of(fw) > number2, "the flock waiter after a killed daemon gets a larger token")
+    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "a handle of a killed daemon fails")
     victim.start()
     cluster.wait_ready()
     t.same([row.node for row in victim.rows("job", "holders")], [other.name],
-           "the daemon comes back, and knows who holds")
-    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "the old handle says no more than before")
+           "the restarted daemon lists the new holder")
+    t.ok(c.held(a, fd) in ("ENOTCONN", "ECONNABORTED"), "a handle of a killed daemon still fails after the restart")
     for agent in (a, b, waiter):
         agent.kill()
 
@@ -55,24 +59,24 @@ def leader_killed(cluster):
     t.ok(isinstance(fd, int), "the leader is killed: locks are granted again")
     t.note("after %.2f s" % took)
     last = probe.token_of(fd)
-    t.ok(last > max(numbers), "with larger numbers")
+    t.ok(last > max(numbers), "the new leader grants larger tokens")
     new = cluster.leader(*nodes)
-    t.ok(new in nodes, "somebody else leads")
+    t.ok(new in nodes, "another node becomes the leader")
     # Whoever was to lose its lease by this has lost it then.
     t.wait_until(lambda: time.monotonic() > began + 2 * c.TTL_S)
     t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
-           "two TTLs later nobody has lost a lock")
+           "no claim is lost two TTLs after the leader's death")
     for node in nodes:
         t.same(sorted(int(row.token) for row in node.rows(t.UNLIMITED, "holders")
                       if row.file.startswith("kept-")), sorted(numbers),
-               "node %d says so" % node.number)
-    t.ok(not waiters[1].ready(), "who waits, waits")
+               "node %d lists all claims after the leader's death" % node.number)
+    t.ok(not waiters[1].ready(), "a waiter goes on waiting through the election")
     waiters[0].flock(fw[0], t.UNLOCK)
-    t.same(t.outcome(waiters[1].finish), None, "and is granted by the new leader")
+    t.same(t.outcome(waiters[1].finish), None, "the new leader grants the lock to the old waiter")
     leader.start()
     cluster.wait_ready()
     t.same([c.held(agent, fd) for agent, fd in zip(agents, fds)], numbers,
-           "the old leader comes back, and nobody has lost one")
+           "no claim is lost when the old leader returns")
     for agent in agents + waiters + [probe]:
         agent.kill()
 
@@ -91,25 +95,25 @@ def holder_stopped(cluster):
     for agent, *call in asking:
         agent.begin(*call)
     got, took = c.acquires_within(b, other.path(*path), c.FAILOVER_S)
-    t.ok(isinstance(got, int), "the holder's daemon sleeps: another node gets it")
-    t.ok(took >= c.TTL_S / 2, "not before the lease ran out: %.2f s" % took)
-    t.ok(b.token_of(got) > number, "with a larger number")
-    t.ok(not any(agent.ready() for agent, *_ in asking), "nobody has an answer from who sleeps")
+    t.ok(isinstance(got, int), "another node gets the lock of a stopped daemon")
+    t.ok(took >= c.TTL_S / 2, "the lock of a stopped daemon is not granted before its lease has run out: %.2f s" % took)
+    t.ok(b.token_of(got) > number, "the holder after a stopped daemon gets a larger token")
+    t.ok(not any(agent.ready() for agent, *_ in asking), "no call returns while the daemon is stopped")
     victim.go_on()
     answers = [t.outcome(agent.finish) for agent, *_ in asking]
     t.same([answers[i] for i in (0, 1, 3, 4)], ["ESTALE"] * 4,
-           "it wakes: number, lease, write and `token` say that it was lost, asked before or not")
-    t.same(c.held(a, fd), "ESTALE", "and for good")
-    t.ok(a.poll_loss(fd, 0) & 0x18 == 0x18, "poll says POLLERR and POLLHUP")
+           "calls that waited for a stopped daemon get ESTALE when it resumes")
+    t.same(c.held(a, fd), "ESTALE", "the claim of a resumed daemon stays lost")
+    t.ok(a.poll_loss(fd, 0) & 0x18 == 0x18, "poll of the lost claim reports POLLERR and POLLHUP")
     t.same([row.node for row in victim.rows("job", "holders")], [other.name],
-           "its node knows who holds")
+           "the resumed daemon lists the new holder")
     for agent in [one[0] for one in asking] + [a, b]:
         agent.kill()
     cluster.wait_ready()
 
 
 def leader_stopped(cluster):
-    """A look that the old leader was asked for in its sleep is not answered from its sleep."""
+    """A read that reaches the old leader while it is stopped is not answered from its old state."""
     leader = cluster.leader()
     nodes = cluster.others(leader)
     a, keeper = leader.agent(), nodes[1].agent()
@@ -121,24 +125,24 @@ def leader_stopped(cluster):
     began = time.monotonic()
     leader.stop_clock()
     new = cluster.leader(*nodes)
-    t.ok(new is not leader, "the leader sleeps: another one is elected")
+    t.ok(new is not leader, "another leader is elected while the leader is stopped")
     b = nodes[0].agent()
     t.ok(isinstance(c.acquires_within(b, nodes[0].unlimited("fresh"), c.FAILOVER_S)[0], int),
-         "and grants")
+         "the successor of a stopped leader grants locks")
     lists.begin("listdir", leader.unlimited())
     asks.begin("token_of", fd)
     got, _ = c.acquires_within(b, nodes[0].path("job", "x"), c.FAILOVER_S)
     took = time.monotonic() - began
-    t.ok(isinstance(got, int), "what the sleeper's node held is granted after its lease")
-    t.ok(took >= c.TTL_S / 2, "not before: %.2f s" % took)
-    t.same(c.held(keeper, kept), kept_number, "others have lost nothing")
+    t.ok(isinstance(got, int), "the lock of a stopped leader is granted to another node")
+    t.ok(took >= c.TTL_S / 2, "the lock of a stopped leader is not granted before its lease has run out: %.2f s" % took)
+    t.same(c.held(keeper, kept), kept_number, "other nodes lose no claim while the leader is stopped")
     leader.go_on()
-    t.same(t.outcome(asks.finish), "ESTALE", "it wakes: its holder is told")
+    t.same(t.outcome(asks.finish), "ESTALE", "the holder on a resumed leader gets ESTALE")
     seen = t.outcome(lists.finish)
-    t.ok(seen == "ETIMEDOUT" or "fresh" in seen, "a look shows what happened since, if anything")
-    t.ok(b.token_of(got) > number, "numbers grow")
+    t.ok(seen == "ETIMEDOUT" or "fresh" in seen, "a listing on a resumed leader is up to date, or times out")
+    t.ok(b.token_of(got) > number, "the holder after a stopped leader gets a larger token")
     cluster.wait_ready()
-    t.ok("fresh" in leader.ls(t.UNLIMITED), "it follows, and knows")
+    t.ok("fresh" in leader.ls(t.UNLIMITED), "the resumed leader lists what was claimed meanwhile")
     for agent in (a, b, keeper, lists, asks):
         agent.kill()
 

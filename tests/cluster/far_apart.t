@@ -19,7 +19,7 @@ def test_join():
          "a machine is taken in whose round trip is longer than the default election timeout")
     t.wait_until(lambda: "has joined" in far.said(), 90)
     t.ok("has joined. " in far.said() and "NAT" not in far.said(),
-         "it waits until it has caught up, and does not blame NAT for the time that this takes")
+         "a far machine waits until it has caught up, and does not blame NAT for the delay")
     far.die()
 
 
@@ -34,10 +34,12 @@ def test_warning():
          "a voter warns when a round trip takes more than half of the election timeout")
     found = re.findall(r"to node (\S+) takes (\d+) ms.* needs --election-ms (\d+) --ttl (\d+)",
                        one.said())
-    t.same([row[0] for row in found], [far.name], "it warns once, of the far voter only")
+    t.same([row[0] for row in found], [far.name], "the warning comes once, and names the far voter only")
     round_trip_ms, election_ms, ttl_s = map(int, found[0][1:])
     t.ok(round_trip_ms >= 549 and election_ms >= 7 * round_trip_ms and ttl_s * 50 == election_ms,
-         "it names the round trip, and settings that fit it")
+         "the warning names the round trip, and settings that fit it")
+    t.ok(f"--op-timeout {election_ms // 100} " in one.said(),
+         "the warning advises an --op-timeout of ten election timeouts")
     far.die()
 
 

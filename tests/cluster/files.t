@@ -42,10 +42,12 @@ t.ACTS.update(hammer=_hammer)
 
 def stays(one, two):
     t.same(one.cat("files", ".release"), "never\n", "a new cluster has a file directory")
-    t.same(sh(one, "touch F; exec 9<F; flock -n 9 && flock -u 9").returncode, 0, "touch, then flock")
-    t.same(two.ls("files"), ["F"], "the file stays")
-    t.same(sh(one, "set -C; exec 9>G; flock -n G true").returncode, 0, "O_EXCL acquires nothing")
-    t.same(inside(two).getxattr("F", "user.lockfs.maker"), one.name.encode(), "who made it")
+    t.same(sh(one, "touch F; exec 9<F; flock -n 9 && flock -u 9").returncode, 0,
+           "a file made by touch can be locked by flock")
+    t.same(two.ls("files"), ["F"], "a file stays after its flock has ended")
+    t.same(sh(one, "set -C; exec 9>G; flock -n G true").returncode, 0, "O_EXCL in a file directory acquires no lock")
+    t.same(inside(two).getxattr("F", "user.lockfs.maker"), one.name.encode(),
+           "user.lockfs.maker names the node that made a file")
     sh(one, "mkdir d && echo 1 >d/pid && echo 2 >d/new && mv d/new d/pid")
     t.same(two.cat("files", "d", "pid"), "2\n", "a pid file is replaced by rename")
 
@@ -57,12 +59,13 @@ def unlinked(one, two):
     a.flock(fd_a, TRY)
     t.fails("EAGAIN", "an unlinked file is locked across nodes", b.flock, fd_b, TRY)
     t.same([row.file for row in two.rows("files", "holders")], ["#%d" % b.fstat(fd_b).st_ino],
-           "holders shows its inode")
+           "holders shows an unlinked file by its inode")
     a.write(fd_a, b"still")
-    t.same((b.read(fd_b, 9), b.fstat(fd_b).st_nlink), (b"still", 0), "and written, and read")
+    t.same((b.read(fd_b, 9), b.fstat(fd_b).st_nlink), (b"still", 0),
+           "another node reads what is written to an unlinked file")
     b.begin("flock", fd_b, fcntl.LOCK_EX)
     a.kill()
-    t.same(t.outcome(b.finish), None, "a waiter gets it next")
+    t.same(t.outcome(b.finish), None, "a waiter gets the lock of an unlinked file")
     b.flock(fd_b, fcntl.LOCK_UN)
 
 
@@ -75,34 +78,38 @@ def control_files(one, two):
     a = inside(one)
     fd = a.open("d/pid", CREATE)
     a.flock(fd, TRY)
-    t.same(two.cat("files", "token"), "%d d/pid\n" % a.token_of(fd), "token has paths")
+    t.same(two.cat("files", "token"), "%d d/pid\n" % a.token_of(fd),
+           "`token` of a file directory names the path of each claim")
     t.same(a.getxattr("d/pid", "user.lockfs.node"), one.name.encode(), "attributes tell who holds")
-    t.ok('"file":"d/pid"' in two.cat(".lockfs", "events"), "so have events")
+    t.ok('"file":"d/pid"' in two.cat(".lockfs", "events"), "events name the path of a file")
     t.fails("EEXIST", "control files are reserved at the top", a.mkdir, "token")
-    t.fails("EBUSY", "and are not replaced", a.rename, "F", "holders")
-    t.same(sh(two, "$L run --try d/pid -- true").returncode, 75, "lockfs run finds it held")
-    t.same(sh(two, "$L ls . >/dev/null && $L break d/pid").returncode, 0, "lockfs break")
+    t.fails("EBUSY", "rename over a control file", a.rename, "F", "holders")
+    t.same(sh(two, "$L run --try d/pid -- true").returncode, 75, "lockfs run --try exits with 75 for a held file")
+    t.same(sh(two, "$L ls . >/dev/null && $L break d/pid").returncode, 0,
+           "lockfs ls and lockfs break work in a file directory")
     t.fails("ESTALE", "writing after the loss", a.write, fd, b"late")
-    t.fails("ESTALE", "truncating", a.ftruncate, fd, 0)
-    t.same(sh(two, "$L run d/pid -- cat d/pid").stdout, "2\n", "the file is as it was")
+    t.fails("ESTALE", "ftruncate after the loss", a.ftruncate, fd, 0)
+    t.same(sh(two, "$L run d/pid -- cat d/pid").stdout, "2\n", "the loser's calls have left the file unchanged")
     a.kill()
 
 
 def kinds(one):
     one.make_unlimited()
     a = inside(one)
-    t.same(sh(one, "$L create --files ../more && touch ../more/x").returncode, 0, "create --files")
-    t.same(sh(one, "$L create --files --limit 2 ../no").returncode, 64, "it has no limit")
-    t.same(sh(one, "$L create lock || test -e lock").returncode, 1, "and no locks in it")
+    t.same(sh(one, "$L create --files ../more && touch ../more/x").returncode, 0,
+           "lockfs create --files makes a file directory")
+    t.same(sh(one, "$L create --files --limit 2 ../no").returncode, 64, "lockfs create --files refuses --limit")
+    t.same(sh(one, "$L create lock || test -e lock").returncode, 1,
+           "lockfs create makes no lock inside a file directory")
     for other in ("../more/y", "../y", "../%s/y" % t.UNLIMITED):
         t.fails("EBUSY", "rename to " + other, a.rename, "F", other)
         t.fails("EBUSY", "link to " + other, a.link, "F", other)
-    t.fails("EINVAL", "with files it keeps its kind", one.put, "close", "more", ".release")
-    t.fails("EINVAL", "and its limit", one.put, "1", "more", ".limit")
-    t.fails("EINVAL", "the root keeps its kind", one.put, "close", ".release")
-    t.fails("ENOTEMPTY", "rmdir", a.rmdir, "../more")
-    t.same(sh(one, "rm -r ../more").returncode, 0, "rm -r")
-    t.fails("EPERM", "a named pipe", a.mkfifo, "pipe")
+    t.fails("EINVAL", "changing .release of a file directory that has files", one.put, "close", "more", ".release")
+    t.fails("EINVAL", "changing .limit of a file directory", one.put, "1", "more", ".limit")
+    t.fails("EINVAL", "changing .release of the root", one.put, "close", ".release")
+    t.fails("ENOTEMPTY", "rmdir of a file directory that has files", a.rmdir, "../more")
+    t.same(sh(one, "rm -r ../more").returncode, 0, "rm -r removes a file directory")
+    t.fails("EPERM", "mkfifo in a file directory", a.mkfifo, "pipe")
     t.fails("EOPNOTSUPP", "opening a directory to lock it", a.open, "d", os.O_RDONLY)
 
 
@@ -114,18 +121,18 @@ def limits(one, two):
     t.fails("EFBIG", "a write that does not fit as a whole", a.write, fd, data[:600000])
     t.same(a.fstat(fd).st_size, 600000, "a write that does not fit changes nothing")
     t.same(a.write(fd, data[600000:]), len(data) - 600000, "a file has up to 1 MiB")
-    t.fails("EFBIG", "one more byte", a.write, fd, b"x")
-    t.ok(b.read(b.open("large", os.O_RDONLY), 2 << 20) == data, "another node reads them")
+    t.fails("EFBIG", "a write beyond 1 MiB", a.write, fd, b"x")
+    t.ok(b.read(b.open("large", os.O_RDONLY), 2 << 20) == data, "another node reads a file of 1 MiB")
     t.same(sh(one, "for i in $(seq 12); do cp large copy$i & done; wait;"
                    "for i in $(seq 12); do cmp large copy$i || exit; done; rm copy*").returncode, 0,
-           "twelve such files are written at once")
+           "twelve files of 1 MiB are written at once")
     a.makedirs("x/" * 15)
-    t.fails("ENAMETOOLONG", "level 17", a.mkdir, "x/" * 16)
-    t.fails("ENAMETOOLONG", "also by rename", a.rename, "x", "d/x")
-    t.fails("ENAMETOOLONG", "a long name", a.mkdir, "n" * 256)
+    t.fails("ENAMETOOLONG", "mkdir at depth 17", a.mkdir, "x/" * 16)
+    t.fails("ENAMETOOLONG", "a rename that would reach depth 17", a.rename, "x", "d/x")
+    t.fails("ENAMETOOLONG", "mkdir of a name of 256 bytes", a.mkdir, "n" * 256)
     t.same(a.statvfs(".").f_files, 262144, "df shows the room for files")
     sh(one, "mkdir many && cd many && touch $(seq 200)")
-    t.same(len(two.ls("files", "many")), 200, "a long listing")
+    t.same(len(two.ls("files", "many")), 200, "another node lists a directory of 200 files")
 
 
 def lock_times(one, two):
@@ -159,7 +166,7 @@ def attributes(one, two):
     root.chown("given", 0, 0)
     t.fails("EPERM", "the former owner's fchmod, on another node", user.fchmod, mine, 0o666)
     root.chown("given", 65534, -1)
-    t.same(t.outcome(user.chmod, "given", 0o600), None, "a new owner may change it")
+    t.same(t.outcome(user.chmod, "given", 0o600), None, "the new owner of a file may chmod it")
     root.chmod("program", 0o6777)
     user.truncate("program", 0)
     t.same(root.fstat(fd).st_mode & 0o7777, 0o777, "truncate(2) clears setuid and setgid")
@@ -173,9 +180,9 @@ def moved_cwd(one, two):
     a.chdir("here")
     b.rename("here", "d/there")
     a.mkdir("made")
-    t.same(b.listdir("d/there"), ["made"], "a working directory that another node has moved")
+    t.same(b.listdir("d/there"), ["made"], "mkdir works in a working directory that another node has moved")
     b.removedirs("d/there/made")
-    t.fails("ENOENT", "and removed", a.mkdir, "again")
+    t.fails("ENOENT", "mkdir in a working directory that another node has removed", a.mkdir, "again")
 
 
 def cut_off(cluster):
@@ -188,7 +195,7 @@ def cut_off(cluster):
     cluster.isolate(victim)
     b.flock_file("held", fcntl.LOCK_EX)
     t.same(b.cat("held"), "mine", "the lock of a silent node ends, and its file stays")
-    t.fails("ESTALE", "its holder is told", a.write, fd, b"late")
+    t.fails("ESTALE", "a write by a holder whose node is cut off", a.write, fd, b"late")
     cluster.heal()
     cluster.wait_ready(victim)
     t.same(a.read(idle, 9), b"mine", "a descriptor without a lock works again")

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Descriptors from before a chown on another node give the former owner no power."""
+"""A descriptor from before a chown on another node gives the former owner no rights."""
 
 import os
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""A node's disk is full: the others go on, and so does it when there is room again."""
+"""A node's disk is full. The other nodes go on, and the node recovers when there is room again."""
 
 import concurrent.futures
 import itertools
@@ -66,33 +66,34 @@ def full(cluster, victim, name):
     own_fd = own.acquire(victim.unlimited("own"))
     filler = victim.agent()
     filling = filler.begin("fill", victim.data + "/filler")
-    t.ok(t.wait_until(lambda: victim.eye().is_full(victim.data)), name + ": its disk is full")
+    t.ok(t.wait_until(lambda: victim.eye().is_full(victim.data)), name + ": the disk is filled")
     error, done = a.begin("write_all", others[0].unlimited("big"), WRITES).finish(200)
-    t.same(error, None, name + ": the others go on, with %d writes" % done)
-    t.ok(t.wait_until(lambda: cluster.leader() in others), name + ": and one of them leads")
+    t.same(error, None, name + ": the other nodes go on, with %d writes" % done)
+    t.ok(t.wait_until(lambda: cluster.leader() in others), name + ": a node with room is the leader")
     b = others[1].agent()
     fd, took = c.acquires_within(b, others[1].unlimited("more"), c.FAILOVER_S)
-    t.ok(isinstance(fd, int), name + ": and claims, after %.2f s" % took)
-    t.same(c.held(keeper, kept), number, name + ": nobody has lost anything")
-    t.ok(victim.lives(), name + ": its daemon lives")
+    t.ok(isinstance(fd, int), name + ": a node with room grants a lock, after %.2f s" % took)
+    t.same(c.held(keeper, kept), number, name + ": a node with room keeps its claim")
+    t.ok(victim.lives(), name + ": the daemon survives its full disk")
     tool = "%s/lockfs " % t.BUILD
     result = victim.eye().shell(tool + "run -n %s true" % victim.path("refused"))
-    t.ok(result.returncode == 69 and "lockfs status" in result.stderr, name + ": " + result.stderr.strip())
-    t.ok(t.wait_until(lambda: victim.state()["state"] == "disk_full"), name + ": which does tell")
+    t.ok(result.returncode == 69 and "lockfs doctor" in result.stderr, name + ": " + result.stderr.strip())
+    t.ok(t.wait_until(lambda: victim.state()["state"] == "disk_full"), name + ": the status says disk_full")
     t.ok(t.wait_until(lambda: "this node's disk is full: make room" in
-                      victim.eye().shell(tool + "top --mount " + victim.mount).stdout), name + ": as does lockfs top")
+                      victim.eye().shell(tool + "top --mount " + victim.mount).stdout),
+         name + ": lockfs top says that the disk is full")
     t.ok(t.wait_until(lambda: "\nlockfs_failures_tolerated 0\n" in victim.cat(".lockfs", "metrics")),
-         name + ": it does not count itself as a spare node")
+         name + ": the metrics of the full node say that no failure is tolerated")
     t.note(name + ": it says: " + "; ".join(victim.log().splitlines()[-2:]))
-    t.same(t.outcome(own.close, own_fd), None, name + ": what it held can be given back")
+    t.same(t.outcome(own.close, own_fd), None, name + ": a claim can be closed on the full node")
     t.ok(t.wait_until(lambda: "own" not in [row.file for row in others[0].rows(t.UNLIMITED, "holders")]),
-         name + ": as the others see")
+         name + ": the other nodes see the release on the full node")
     victim.init.run("rm", victim.data + "/filler")
     filling.finish()
-    t.ok(t.wait_until(victim.serves, 60), name + ": with room again, it serves")
+    t.ok(t.wait_until(victim.serves, 60), name + ": the node serves when its disk has room again")
     t.ok(t.wait_until(lambda: victim.state()["applied_index"] >= others[0].state()["commit_index"]
                       or victim.state()["applied_index"] == others[0].state()["applied_index"]),
-         name + ": and has all that it missed")
+         name + ": the node catches up when its disk has room again")
     for agent in (a, b, keeper, own, filler):
         agent.kill()
     cluster.wait_ready()
@@ -107,7 +108,7 @@ def all_followers_full(cluster):
     """
     A busy machine may cause an election at any time, but a leader without room hands over to the
     node that has some. That the leader stays and no claim is lost is shown without a real clock, in
-    tests/unit/node/test_node_full.c.
+    tests/unit/node/test_node_full_disk.c.
     """
     leader = cluster.leader()
     followers = cluster.others(leader)

@@ -39,7 +39,8 @@ def test():
     df = empty.agent().begin("shell", "df " + empty.mount)
     s.send(leader, leader.server(), signal.SIGSTOP)
     t.ok(is_replaced(leader) and holds[leader](), "the stopped server of a leader is replaced, and its lock is held")
-    t.ok(is_replaced(empty) and df.finish().returncode == 0, "so is one without locks, and df returns")
+    t.ok(is_replaced(empty) and df.finish().returncode == 0,
+         "a stopped server without locks is replaced, and df returns")
 
     cluster.wait_ready()  # the time without a leader has used up a part of each lease
     s.send(spinning, spinning.server(), signal.SIGURG)

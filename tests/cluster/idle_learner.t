@@ -43,7 +43,7 @@ def test():
     t.ok(t.wait_until(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
     holder = voters[0].agent()
     t.eventually(holder.acquire, voters[0].unlimited("x"))
-    t.ok("x" in t.eventually(learner.ls, t.UNLIMITED), "the learner shows a new claim at the first look")
+    t.ok("x" in t.eventually(learner.ls, t.UNLIMITED), "the learner lists a new claim at the first read")
 
 
 t.main(test)

@@ -53,8 +53,9 @@ def second_node(cluster):
     program, option, invitation, mount = said.splitlines()[3].split()
     t.same((code, program, option, invitation.split("/")[0], mount, listens(one)),
            (0, "lockfsd", "--join", "%s:%d" % (one.address(), c.PORT), one.mount, True),
-           "lockfs member add opens it, and prints what to type")
-    t.same(said.splitlines()[1].split(), ["lockfs", "join", invitation], "also for the service")
+           "lockfs member add opens the port, and prints the command to join")
+    t.same(said.splitlines()[1].split(), ["lockfs", "join", invitation],
+           "lockfs member add also prints the command for the service")
     one.stop()
     given_up(two, invitation, signal.SIGTERM)
     given_up(two, invitation, signal.SIGINT)
@@ -63,17 +64,18 @@ def second_node(cluster):
     t.ok(t.wait_until(lambda: "cannot be reached" in two.said(before)),
          "a new node waits for the first")
     t.ok(invitation[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
-         "the secret is not in its command line")
+         "the secret of an invitation is not in the daemon's command line")
     one.start()
-    t.ok(t.wait_until(lambda: two.is_up() and "has joined" in two.log(), 60), "then it joins")
+    t.ok(t.wait_until(lambda: two.is_up() and "has joined" in two.log(), 60),
+         "a waiting node joins when the first one is back")
     cluster.wait_ready(two)
     t.same((one.voters(), two.state()["ttl_ms"]), (["node1"], "3000"),
-           "with the settings of the cluster, and without a vote")
-    t.same(two.member("add")[0], 77, "so it invites nobody")
+           "the second node gets the settings of the cluster, and no vote")
+    t.same(two.member("add")[0], 0, "a spare may invite others")
     two.stop()
     two.start("--join", invitation)
     cluster.wait_ready(two)
-    t.same(len(one.members()), 2, "the option may stay: it does nothing any more")
+    t.same(len(one.members()), 2, "--join does nothing on a node that has joined")
     return invitation
 
 
@@ -85,27 +87,28 @@ def third_node(cluster, used):
     good = one.invite()
     files = sorted(os.listdir(three.data))
     refused(three, "a data directory of another cluster", "another cluster", "--join", good)
-    t.same(sorted(os.listdir(three.data)), files, "and is left as it is")
+    t.same(sorted(os.listdir(three.data)), files, "a refused data directory is left unchanged")
     shutil.rmtree(three.data)
     refused(three, "an invitation that was used", "used up", "--join", used)
-    t.ok(t.wait_until(lambda: three.address() + " is refused" in one.log()), "and logged")
-    refused(three, "one that has expired", "has expired", "--join",
+    t.ok(t.wait_until(lambda: three.address() + " is refused" in one.log()),
+         "the inviting node logs a refused invitation")
+    refused(three, "an invitation that has expired", "has expired", "--join",
             one.invite("add", "--valid", "1ms"))
-    refused(three, "one of another cluster", "of another cluster", "--join", foreign)
-    t.same(len(one.members()), 2, "none of them has made a member")
+    refused(three, "an invitation of another cluster", "of another cluster", "--join", foreign)
+    t.same(len(one.members()), 2, "no refused invitation has made a member")
     with standard_input(three, good):
         three.start("--join", "-")
     t.ok(t.wait_until(lambda: all(len(node.voters()) == 3 for node in cluster)),
-         "one from standard input is taken, and three nodes vote")
+         "an invitation from standard input is accepted, and three nodes vote")
     three.stop()
     with standard_input(three, foreign):
-        refused(three, "one of another cluster from there", "another cluster", "--join", "-")
+        refused(three, "an invitation of another cluster on standard input", "another cluster", "--join", "-")
     three.start()
     cluster.wait_ready()
 
 
 def stopped_as_it_starts(node):
-    """It waits for the others, or has just given that up."""
+    """The daemon gets SIGTERM while it waits for the other nodes, or has just given that up."""
     before = len(node.log())
     with node.without_f():
         node.spawn()
@@ -117,21 +120,21 @@ def stopped_as_it_starts(node):
 
 
 def starts_again(cluster):
-    """None needs an option, and what was is there."""
+    """No node needs an option to start again, and the locks are still there."""
     one, two, three = cluster
     one.eye().mkdir(one.path("kept"))
     a = two.agent()
     number = a.token_of(a.acquire(two.path("kept", "x")))
     a.kill()
-    t.same(stop_all(cluster), [0, 0, 0], "all are stopped")
+    t.same(stop_all(cluster), [0, 0, 0], "all three daemons stop with 0")
     stopped_as_it_starts(one)
     for node in cluster:
         node.start()
     cluster.wait_ready()
-    t.ok(all("kept" in node.ls() for node in cluster), "started with no option, they know it all")
+    t.ok(all("kept" in node.ls() for node in cluster), "nodes that restart without options keep their locks")
     b = three.agent()
     fd, _ = c.acquires_within(b, three.path("kept", "x"), 20)
-    t.ok(isinstance(fd, int) and b.token_of(fd) > number, "and numbers go on")
+    t.ok(isinstance(fd, int) and b.token_of(fd) > number, "tokens grow across a restart of all nodes")
     b.kill()
 
 
@@ -139,9 +142,9 @@ def other_settings(cluster):
     two = cluster.nodes[1]
     two.stop()
     for option, value in (("--ttl", "6"), ("--election-ms", "100"), ("--max-drift", "4")):
-        refused(two, "another " + option, option, option, value)
+        refused(two, "a restart with another " + option, option, option, value)
     two.start(*two.options)
-    t.ok(t.wait_until(two.serves), "what the cluster began with may be said again")
+    t.ok(t.wait_until(two.serves), "a restart may repeat the options that the cluster began with")
 
 
 def all_connected(cluster):
@@ -163,8 +166,8 @@ def moves(cluster):
         node.start()
     for name, node in list(zip(one.members(), cluster))[1:]:
         t.same(one.member("move", name, "%s:%d" % (node.address(), c.PORT)), (0, ""),
-               "all have moved: one is told where node %d is" % node.number)
-    t.ok(all_connected(cluster), "which is enough for all to find each other")
+               "after all have moved, lockfs member move sets the address of node %d" % node.number)
+    t.ok(all_connected(cluster), "all nodes find each other once one knows the new addresses")
 
 
 def was_away():
@@ -182,7 +185,7 @@ def was_away():
     cluster.wait_ready(four)
     one.kill()
     three.start()
-    t.ok(t.wait_until(three.serves, 60), "that one elects a leader of which it has no record")
+    t.ok(t.wait_until(three.serves, 60), "a voter that was away elects a leader of which it has no record")
 
 
 def test():

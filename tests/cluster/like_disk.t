@@ -145,8 +145,8 @@ t.ACTS["call"] = _call
 # ---- random calls
 
 
-def draw(dice):
-    pick = dice.choice
+def draw(rng):
+    pick = rng.choice
 
     def path():
         return pick(["a", "a", "a", "b", "b", "d", "e", "d/a", "d/e", "e/a", "d/e/a", "d/token"])
@@ -158,7 +158,7 @@ def draw(dice):
         chosen = pick([os.O_RDONLY, os.O_WRONLY, os.O_RDWR, os.O_RDWR, os.O_RDWR])
         for flag, percent in ((os.O_CREAT, 70), (os.O_EXCL, 15), (os.O_TRUNC, 15),
                               (os.O_APPEND, 20), (os.O_NOFOLLOW, 10)):
-            chosen |= flag if dice.randrange(100) < percent else 0
+            chosen |= flag if rng.randrange(100) < percent else 0
         return chosen
 
     def flock(*waits):
@@ -167,7 +167,7 @@ def draw(dice):
     def lock_range(*commands):
         return ("fcntl", fd, pick(commands),
                 pick([fcntl.F_WRLCK, fcntl.F_WRLCK, fcntl.F_RDLCK, fcntl.F_UNLCK]),
-                dice.randrange(4), dice.randrange(3))
+                rng.randrange(4), rng.randrange(3))
 
     fd = pick(FDS)
     size = pick([0, 1, 7, 100, 4096, 4097, 9000])
@@ -176,7 +176,7 @@ def draw(dice):
         (20, ("open", fd, path(), flags(), mode & 0o777)),
         (1, ("open", fd, directory(), os.O_DIRECTORY, 0)),
         (2, ("close", fd)), (1, ("dup2", fd, pick(FDS))),
-        (6, ("write", fd, size, dice.randrange(1000))), (3, ("read", fd, size)),
+        (6, ("write", fd, size, rng.randrange(1000))), (3, ("read", fd, size)),
         (4, ("pread", fd, 65536, 0)), (1, ("lseek", fd, size, pick([os.SEEK_SET, os.SEEK_END]))),
         (1, ("ftruncate", fd, size)), (1, ("truncate", path(), size)),
         (3, ("link", path(), path())), (1, ("symlink", path(), path())), (1, ("readlink", path())),
@@ -185,13 +185,13 @@ def draw(dice):
         (2, ("rename", directory(), directory(), 0)),
         (5, ("mkdir", directory(), mode)), (2, ("rmdir", directory())), (1, ("mkdirat", fd, "e")),
         (1, ("chmod", directory(), mode)), (1, ("chown", path(), pick([0, NOBODY]), pick([-1, 7]))),
-        (4, ("utime", pick([path(), "."]), pick([-1, 0, dice.randrange(LONG_AGO_NS)]))),
+        (4, ("utime", pick([path(), "."]), pick([-1, 0, rng.randrange(LONG_AGO_NS)]))),
         (8, ("stat", path())), (1, ("stat", ".")), (5, ("fstat", fd)),
         (2, ("list", pick([".", directory()]))),
         (12, flock(fcntl.LOCK_NB, fcntl.LOCK_NB, 0)),
         (14, lock_range(fcntl.F_SETLK, fcntl.F_SETLK, fcntl.F_SETLKW, fcntl.F_GETLK)),
         (1, ("fork", *flock(fcntl.LOCK_NB))), (1, ("fork", *lock_range(fcntl.F_SETLK))))
-    return (dice.randrange(4), *dice.choices(calls, weights)[0])
+    return (rng.randrange(4), *rng.choices(calls, weights)[0])
 
 
 # ---- the two sides
@@ -282,15 +282,16 @@ def body():
     top = t.base() + "/ext4"
     device = t.loop_device(top + ".image", 32 + RUNS // 2)
     os.mkdir(top)
-    t.same(t.shell('mkfs.ext4 -q "$D" && mount "$D" "$M"', D=device, M=top).returncode, 0, "ext4")
+    t.same(t.shell('mkfs.ext4 -q "$D" && mount "$D" "$M"', D=device, M=top).returncode, 0,
+           "ext4 is made and mounted for the comparison")
     cluster = c.Cluster("--ttl", "30").start()
     nodes = [cluster.leader(), cluster.followers()[0]]
     first = c.seed()
     seen = collections.Counter()
     # Seeds 1 and 2 are known to meet the outcomes below.
     for seed in (1, 2, *range(first, first + RUNS - 2)):
-        dice = random.Random(seed)
-        calls = [draw(dice) for _ in range(CALLS)]
+        rng = random.Random(seed)
+        calls = [draw(rng) for _ in range(CALLS)]
         differs = compare(top, nodes, calls, seen)
         if not t.ok(not differs, "%d calls of seed %d have the same answers" % (CALLS, seed)):
             t.note("%r\next4: %.200r\nlockfs: %.200r" % (calls[differs[0] - 1], *differs[1]))
@@ -299,7 +300,7 @@ def body():
             return
     t.note(repr(dict(seen)))
     t.same({"blocks, EINTR", "EAGAIN", "EEXIST", "EACCES", "ENOTEMPTY", "EISDIR", "ENOTDIR",
-            "link", "rename", "write", "pread"} - set(seen), set(), "they try much")
+            "link", "rename", "write", "pread"} - set(seen), set(), "the random calls reach all the expected outcomes")
     c.check_equal(cluster)
 
 

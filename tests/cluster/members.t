@@ -42,22 +42,24 @@ def hangs(one, three):
     three.stop_clock()
     t.ok(t.wait_until(lambda: "silent" in one.member()[1]), "a daemon that hangs is shown as silent")
     t.note(one.member()[1])
-    t.ok("One more loss stops all grants. To replace node3" in one.member()[1], "with what to do")
+    t.ok("One more loss stops all grants. To replace node3" in one.member()[1],
+         "lockfs member says how to replace a silent voter")
     metrics = dict(line.rsplit(" ", 1) for line in one.cat(".lockfs", "metrics").splitlines())
     t.same((metrics["lockfs_failures_tolerated"],
             float(metrics['lockfs_peer_silent_seconds{peer="node3"}']) >= 3,
-            'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "and in the metrics")
+            'lockfs_peer_lag_entries{peer="node2"}' in metrics), ("0", True, True), "the metrics show a silent voter")
     code, said = one.member("lead", "node3")
-    t.same((code, "is silent" in said), (t.EXIT_REFUSED, True), "it is refused as a leader, and not waited for")
+    t.same((code, "is silent" in said), (t.EXIT_REFUSED, True), "lockfs member lead refuses a silent voter at once")
     code, said = one.member("remove", "node2")
-    t.same((code, "no majority" in said), (t.EXIT_REFUSED, True), "another voter cannot be removed")
-    t.same(one.member("remove", "node9")[0], 66, "nor can one that there is not")
+    t.same((code, "no majority" in said), (t.EXIT_REFUSED, True),
+           "a voter cannot be removed while another one is silent")
+    t.same(one.member("remove", "node9")[0], 66, "removing an unknown member exits with 66")
 
 
 def disk_is_lost(cluster, one, two, three):
     three.kill()
     shutil.move(three.data, three.data + ".old")
-    t.same(three.refused()[0], t.EXIT_REFUSED, "without its data it begins no cluster of its own")
+    t.same(three.refused()[0], t.EXIT_REFUSED, "a voter without its data begins no cluster of its own")
     three.start("--join", two.invite("replace", "node3"))
     cluster.wait_ready(three)
     wait_for(one, one, two, three)
@@ -65,7 +67,7 @@ def disk_is_lost(cluster, one, two, three):
 
 def comes_back(four, data):
     four.data, own = data, four.data
-    for turn in ("it is told", "it remembers that"):
+    for turn in ("its daemon learns that it was removed", "its daemon remembers that it was removed"):
         four.unmount()
         four.spawn("--op-timeout", "5")
         ends_removed(four, "the lost disk comes back in another machine: " + turn)
@@ -79,10 +81,11 @@ def is_replaced_alive(cluster, one, two, three, four):
     fd = holder.acquire(two.unlimited("waited-for"))
     four.name = "node2"
     four.start("--join", invitation)
-    t.ok(t.wait_until(lambda: "leaving" in one.member()[1]), "and while it holds a lock")
-    t.ok("add a third" not in one.member()[1], "meanwhile nobody is told to add a third voter")
+    t.ok(t.wait_until(lambda: "leaving" in one.member()[1]),
+         "a replaced member is listed as leaving while it holds a lock")
+    t.ok("add a third" not in one.member()[1], "lockfs member does not ask for a third voter during a replacement")
     holder.close(fd)
-    ends_removed(two, "then it ends")
+    ends_removed(two, "a replaced member exits as removed after its last release")
     cluster.wait_ready(four)
     wait_for(three, one, three, four)
 
@@ -96,18 +99,20 @@ def leader_is_removed(cluster, one, three, four):
     t.wait_until(lambda: three.state()["waiters"] == "1")
     operator.begin("code_and_output", one.member_argv("remove", "node3"))
     t.ok(waiter.finish()[0] != 0, "on a member that is to leave, waits end")
-    t.same(c.tries(three.eye(), three.unlimited("new")), "ENOLCK", "and new claims are refused")
+    t.same(c.tries(three.eye(), three.unlimited("new")), "ENOLCK",
+           "a member that is to leave refuses new claims with ENOLCK")
     code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
-    t.same((code, "removed" in said), (69, True), "lockfs run says that this may be the reason")
+    t.same((code, "removed" in said), (69, True), "lockfs run names the removal as a possible reason")
     t.ok(t.wait_until(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
-         "/healthz says that it is")
+         "/healthz says that the node is being removed")
     t.ok(not t.wait_until(operator.ready, 2) and isinstance(c.held(holder, fd), int),
-         "what is held there is waited for")
+         "a removal waits for the claims of the member")
     holder.close(fd)
     code, said = operator.finish()
     t.note(said)
-    t.same((code, "/drained" in said, "rekey" in said), (0, True, True), "and named")
-    ends_removed(three, "then the leader leaves")
+    t.same((code, "/drained" in said, "rekey" in said), (0, True, True),
+           "lockfs member remove names the claim that it waits for")
+    ends_removed(three, "a removed leader exits after its last release")
     wait_for(one, one, four)
 
 
@@ -120,14 +125,15 @@ def holder_is_cut_off(cluster, one, four, five, holder, fd):
     cluster.isolate(one)
     t.same(four.member("remove", "--force", "node1")[0], 0, "a holder that is cut off is removed")
     other, _ = c.acquires_within(four.eye(), four.unlimited("held"), 30)
-    t.same(c.held(holder, fd), "ESTALE", "nobody gets its lock before it has lost it")
-    t.ok(isinstance(other, int) and four.eye().token_of(other) > number, "then with a larger number")
+    t.same(c.held(holder, fd), "ESTALE", "the holder on a removed member gets ESTALE before the next grant")
+    t.ok(isinstance(other, int) and four.eye().token_of(other) > number,
+         "the holder after a removed member gets a larger token")
     events = [json.loads(line) for line in four.cat(".lockfs", "events").splitlines()]
     t.same([event["node"] for event in events if (event["event"], event.get("token")) == ("lost", number)],
            ["node1"], "the event of the loss has the name of the member that was removed")
     four.eye().close(other)
     cluster.heal()
-    ends_removed(one, "its daemon ends when it reaches a member")
+    ends_removed(one, "a removed daemon exits when it reaches a member")
 
 
 def test():
@@ -152,7 +158,7 @@ def test():
     comes_back(four, three.data + ".old")
     still_held("when a dead voter is replaced", three)
     is_replaced_alive(cluster, one, two, three, four)
-    still_held("when a living one is", four)
+    still_held("when a living voter is replaced", four)
     leader_is_removed(cluster, one, three, four)
     still_held("when the leader is removed", four)
     holder_is_cut_off(cluster, one, four, five, holder, fd)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The network is cut: the smaller side loses what it holds, and knows before anybody else has it."""
+"""The network is cut. The minority loses its claims, and its holders learn that before the next grant."""
 
 import os
 import re
@@ -35,17 +35,17 @@ class Holder:
     def check_loss(self, name):
         """Each of these is asked after somebody else was granted the lock."""
         agent, fd = self.agent, self.fd
-        t.same(self.says(), "ESTALE", name + ": the handle says that it was lost")
-        t.ok(signal.SIGUSR1 in agent.signals_seen(), name + ": the signal was sent")
-        t.ok(self.poller.ready(1), name + ": poll returns")
+        t.same(self.says(), "ESTALE", name + ": the ioctl for the token of a lost claim fails with ESTALE")
+        t.ok(signal.SIGUSR1 in agent.signals_seen(), name + ": the holder of a lost claim gets its signal")
+        t.ok(self.poller.ready(1), name + ": poll of a lost claim returns")
         events = self.poller.finish()
         t.same(events & (select.POLLERR | select.POLLHUP), select.POLLERR | select.POLLHUP,
-               name + ": with POLLERR and POLLHUP")
-        t.fails("ESTALE", name + ": a read of it", agent.pread, fd, 10, 0)
-        t.fails("ESTALE", name + ": a write to it", agent.write, fd, b"x")
-        t.fails("ESTALE", name + ": flock of it", agent.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
-        t.fails("ESTALE", name + ": its lease", agent.lease_of, fd)
-        t.fails("ESTALE", name + ": `token`", agent.pread, self.token, 100, 0)
+               name + ": poll of a lost claim reports POLLERR and POLLHUP")
+        t.fails("ESTALE", name + ": a read of a lost claim", agent.pread, fd, 10, 0)
+        t.fails("ESTALE", name + ": a write to a lost claim", agent.write, fd, b"x")
+        t.fails("ESTALE", name + ": flock of a lost claim", agent.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
+        t.fails("ESTALE", name + ": the ioctl for the lease of a lost claim", agent.lease_of, fd)
+        t.fails("ESTALE", name + ": a read of `token` that was opened before the loss", agent.pread, self.token, 100, 0)
 
     def end(self):
         self.poller.kill()
@@ -58,7 +58,10 @@ def _locks(agent, path):
 
 
 def misses(node, other):
-    """Whether its log says so last. A node misses one that it has something to say to."""
+    """
+    Returns whether the node's last log line about `other` says that it is unreachable. A node
+    notices that only if it has something to send.
+    """
     said = re.findall(r"node (?:node)?%d \(.*?\) (is lost|cannot be reached|is reached)" % other.number,
                       node.log())
     return said[-1:] not in ([], ["is reached"])
@@ -74,7 +77,7 @@ def minority(cluster, alone, name):
     blocker = others[1].agent()
     fb = blocker.flock_file(others[1].path("queue"), t.EXCLUSIVE)
     waiter.begin("flock", fw, t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: others[0].rows("waiters")), name + ": one waits there")
+    t.ok(t.wait_until(lambda: others[0].rows("waiters")), name + ": a waiter is queued before the cut")
     b = others[1].agent()
     # Nothing but renewals must be what keeps it: the grant is longer ago than a TTL.
     granted = time.monotonic()
@@ -83,54 +86,56 @@ def minority(cluster, alone, name):
     fg = ghost.plain(alone.path("ghost"))
     cluster.isolate(alone)
     ghost.begin("flock", fg, t.EXCLUSIVE | t.NONBLOCK)
-    t.same(holder.says(), holder.number, name + ": it holds for the rest of its lease")
+    t.same(holder.says(), holder.number, name + ": a cut-off holder holds for the rest of its lease")
     got, took = c.acquires_within(b, others[1].path("job", "x"), c.FAILOVER_S)
     said = holder.says()  # asked when the other had its answer
-    t.ok(isinstance(got, int), name + ": the others get the lock")
-    t.same(said, "ESTALE", name + ": and by then the one that was cut off knows")
-    t.ok(took >= c.TTL_S / 2, name + ": after its lease: %.2f s" % took)
+    t.ok(isinstance(got, int), name + ": the majority gets the lock of a cut-off holder")
+    t.same(said, "ESTALE", name + ": a cut-off holder gets ESTALE before the next grant")
+    t.ok(took >= c.TTL_S / 2, name + ": the next grant waits for the cut-off holder's lease: %.2f s" % took)
     holder.check_loss(name)
-    t.ok(b.token_of(got) > holder.number, name + ": numbers grow")
-    t.same(far.says(), far.number, name + ": the others have lost nothing")
+    t.ok(b.token_of(got) > holder.number, name + ": the holder after a cut gets a larger token")
+    t.same(far.says(), far.number, name + ": the majority loses no claim")
 
-    t.fails("ETIMEDOUT", name + ": what was asked for at once", ghost.finish)
+    t.fails("ETIMEDOUT", name + ": a non-blocking flock right after the cut", ghost.finish)
     t.wait_until(lambda: c.tries(alone.eye(), alone.unlimited("y")) == "ETIMEDOUT")
     began = time.monotonic()
     t.same([c.tries(alone.eye(), alone.unlimited("y")) for _ in range(5)], ["ETIMEDOUT"] * 5,
-           name + ": without a majority: ETIMEDOUT")
+           name + ": O_EXCL without a majority fails with ETIMEDOUT")
     t.ok(time.monotonic() - began < OP_TIMEOUT_S * t.SLOW,
-         name + ": after the first one at once: five in %.3f s" % (time.monotonic() - began))
-    t.ok(alone.says("no majority"), name + ": and the log says that it is missing")
-    t.fails("ETIMEDOUT", name + ": mkdir", alone.eye().mkdir, alone.path("new"))
-    t.fails("ESTALE", name + ": who lost reads so from `token`, by its path",
+         name + ": after the first timeout calls fail at once: five in %.3f s" % (time.monotonic() - began))
+    t.ok(alone.says("no majority"), name + ": the log of the cut-off node says that there is no majority")
+    t.fails("ETIMEDOUT", name + ": mkdir without a majority", alone.eye().mkdir, alone.path("new"))
+    t.fails("ESTALE", name + ": the loser's read of `token` by its path",
             holder.agent.cat, alone.path("job", "token"))
-    t.fails("ESTALE", name + ": and so do others", alone.eye().cat, alone.path("job", "token"))
-    t.fails("ETIMEDOUT", name + ": who holds by now is not known here",
+    t.fails("ESTALE", name + ": another process's read of `token` on the cut-off node",
+            alone.eye().cat, alone.path("job", "token"))
+    t.fails("ETIMEDOUT", name + ": a read of `holders` without a majority",
             alone.eye().cat, alone.path("job", "holders"))
-    t.ok(alone.state()["role"] != "leader", name + ": it does not lead")
-    t.ok("index" in alone.cat(".lockfs", "locks"), name + ": .lockfs/locks can be read")
-    t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": and the metrics")
-    t.ok(not waiter.ready(), name + ": who waits by flock, waits")
+    t.ok(alone.state()["role"] != "leader", name + ": the cut-off node is not the leader")
+    t.ok("index" in alone.cat(".lockfs", "locks"), name + ": .lockfs/locks can be read without a majority")
+    t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": the metrics can be read without a majority")
+    t.ok(not waiter.ready(), name + ": a flock waiter goes on waiting without a majority")
 
     t.ok(t.wait_until(lambda: all(misses(alone, other) for other in others)),
-         name + ": it misses the others")
+         name + ": the cut-off node logs that it cannot reach the others")
     cluster.heal()
-    t.ok(t.wait_until(alone.serves, 30), name + ": when it is healed, it serves again")
+    t.ok(t.wait_until(alone.serves, 30), name + ": the node serves again after the cut")
     t.ok(t.wait_until(lambda: "answered again" in alone.log().rpartition("no majority")[2]),
-         name + ": and the log says so")
+         name + ": the log says that the majority has answered again")
     t.ok(t.wait_until(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
-         name + ": as all do of each that they missed")
-    t.same(holder.says(), "ESTALE", name + ": what was lost stays lost")
-    t.fails("ESTALE", name + ": for `token`, too", holder.agent.cat, alone.path("job", "token"))
+         name + ": all nodes log that they reach each other again")
+    t.same(holder.says(), "ESTALE", name + ": a lost claim stays lost after the cut")
+    t.fails("ESTALE", name + ": the loser's read of `token` after the cut",
+            holder.agent.cat, alone.path("job", "token"))
     t.same([row.node for row in alone.rows("job", "holders")], [others[1].name],
-           name + ": it knows who holds")
+           name + ": the node lists the new holder after the cut")
     fd = t.wait_until(lambda: _locks(b, others[1].path("ghost")))
-    t.ok(fd, name + ": what was given up is free, though it may have been granted")
-    t.same(c.held(ghost, fg), "ENODATA", name + ": and its handle holds nothing")
+    t.ok(fd, name + ": a lock whose request timed out is free after the cut")
+    t.same(c.held(ghost, fg), "ENODATA", name + ": the handle of a request that timed out holds nothing")
     ghost.kill()
     blocker.flock(fb, t.UNLOCK)
-    t.same(t.outcome(waiter.finish, 30), None, name + ": and who waited is granted")
-    t.ok(waiter.token_of(fw) > holder.number, name + ": with its number")
+    t.same(t.outcome(waiter.finish, 30), None, name + ": a waiter from before the cut gets the lock")
+    t.ok(waiter.token_of(fw) > holder.number, name + ": a waiter from before the cut gets a larger token")
     for one in (holder, far):
         one.end()
     for agent in (waiter, blocker, b):
@@ -139,7 +144,7 @@ def minority(cluster, alone, name):
 
 
 def short(cluster):
-    """A cut that is over before a lease is: what was given up does not come back with the network."""
+    """A cut is shorter than a lease. A request that timed out during the cut holds nothing afterwards."""
     alone, other = cluster.followers()
     holder = Holder(alone, "job", "x")
     ghost, b = alone.agent(), other.agent()
@@ -156,10 +161,10 @@ def short(cluster):
         holder.end()
         holder = Holder(alone, "job", "x")
     t.ok(kept, "a short cut: the lease is kept")
-    t.same(got, "ETIMEDOUT", "what was asked for meanwhile, is given up")
+    t.same(got, "ETIMEDOUT", "a non-blocking flock during a short cut times out")
     fd = t.wait_until(lambda: _locks(b, other.path("ghost")), 10)
-    t.ok(fd, "and is free afterwards")
-    t.same(c.held(ghost, fg), "ENODATA", "its handle holds nothing")
+    t.ok(fd, "a lock whose request timed out in a short cut is free afterwards")
+    t.same(c.held(ghost, fg), "ENODATA", "the handle of a request that timed out in a short cut holds nothing")
     for agent in (ghost, b):
         agent.kill()
     holder.end()
@@ -167,7 +172,7 @@ def short(cluster):
 
 
 def nobody_left(cluster):
-    """Each is alone: nothing is granted, and nothing breaks."""
+    """Each node is cut off from both others: nothing is granted, and nothing breaks."""
     one, two, three = cluster
     holders = [Holder(node, t.UNLIMITED, "hold-%d" % node.number) for node in cluster]
     waiter = one.agent()
@@ -176,23 +181,23 @@ def nobody_left(cluster):
     cluster.cut(two, three)
     began = time.monotonic()
     t.ok(t.wait_until(lambda: [holder.says() for holder in holders] == ["ESTALE"] * 3),
-         "all are alone: all know that they have lost what they held")
+         "all holders get ESTALE when all nodes are cut apart")
     t.note("after %.2f s" % (time.monotonic() - began))
     waiter.begin("flock", fw, t.EXCLUSIVE)
     t.same([c.tries(node.eye(), node.unlimited("y")) for node in cluster], ["ETIMEDOUT"] * 3,
-           "nothing is granted anywhere")
-    t.same([node.state()["role"] == "leader" for node in cluster], [False] * 3, "nobody leads")
-    t.ok(not waiter.ready(), "a flock that was begun meanwhile waits")
+           "no node grants a lock when all are cut apart")
+    t.same([node.state()["role"] == "leader" for node in cluster], [False] * 3, "no node leads when all are cut apart")
+    t.ok(not waiter.ready(), "a blocking flock waits while all nodes are cut apart")
     cluster.heal()
-    t.same(t.outcome(waiter.finish, 30), None, "until it is healed: then it is granted")
+    t.same(t.outcome(waiter.finish, 30), None, "the waiting flock is granted when the nodes are joined again")
     cluster.wait_ready()
     t.ok(waiter.token_of(fw) > max(holder.number for holder in holders),
-         "with a larger number than those before")
+         "the token after a full partition is larger than all before")
     for holder in holders:
         holder.end()
     waiter.kill()
     t.ok(t.wait_until(lambda: not one.rows("holders") + one.rows(t.UNLIMITED, "holders")),
-         "and nobody is left")
+         "no holder is left after the full partition")
 
 
 def connects(cluster):
@@ -201,7 +206,7 @@ def connects(cluster):
 
 
 def blinks(cluster):
-    """Cuts that are over before TCP gives a connection up: all goes on, on the same ones."""
+    """Cuts that end before TCP gives up: the nodes go on with the same connections."""
     alone = cluster.followers()[0]
     holder, a = Holder(alone, "job", "x"), alone.agent()
     done = replaced = tries = 0
@@ -213,36 +218,36 @@ def blinks(cluster):
         cluster.heal()
         in_time = time.monotonic() - began < PATIENCE_S / 2
         got, took = c.acquires_within(a, alone.unlimited("y"), c.FAILOVER_S)
-        t.ok(isinstance(got, int), "a short cut: it is granted claims again, after %.2f s" % took)
+        t.ok(isinstance(got, int), "a node grants locks again after a brief cut, in %.2f s" % took)
         a.close(got)
         # On a busy machine TCP repeats what was lost too late, now and then.
         if in_time and connects(cluster) == before:
             done += 1
         elif in_time:
             replaced += 1
-    t.ok(done == 3, "three times on the connections that there were, %d times on others" % replaced)
-    t.same(holder.says(), holder.number, "nothing is lost")
+    t.ok(done == 3, "the connections survive three brief cuts; %d others replaced them" % replaced)
+    t.same(holder.says(), holder.number, "no claim is lost by brief cuts")
     holder.end()
     a.kill()
 
 
 def one_way(cluster, hears):
-    """A follower that only hears the leader, or is only heard by it."""
+    """A follower that only receives from the other nodes, or only sends to them."""
     leader = cluster.leader()
     odd, other = cluster.others(leader)
-    name = "a follower that is " + ("not heard" if hears else "deaf")
+    name = "a follower that is " + ("unable to send" if hears else "unable to receive")
     holder, far = Holder(odd, "job", "x"), Holder(other, t.UNLIMITED, "far")
     b = other.agent()
     for node in (leader, other):
         cluster.cut(*((odd, node) if hears else (node, odd)), one_way=True)
     got, took = c.acquires_within(b, other.path("job", "x"), c.FAILOVER_S)
     said = holder.says()
-    t.ok(isinstance(got, int), name + ": the others get what it held, %.2f s" % took)
-    t.same(said, "ESTALE", name + ": and it knows by then")
+    t.ok(isinstance(got, int), name + ": another node gets its lock, after %.2f s" % took)
+    t.same(said, "ESTALE", name + ": the holder there gets ESTALE before the next grant")
     holder.check_loss(name)
-    t.same(far.says(), far.number, name + ": the others have lost nothing")
+    t.same(far.says(), far.number, name + ": the other nodes lose no claim")
     cluster.heal()
-    t.ok(t.wait_until(odd.serves, 30), name + ": and is back when it is healed")
+    t.ok(t.wait_until(odd.serves, 30), name + ": the follower serves again after the cut")
     for one in (holder, far):
         one.end()
     b.kill()

@@ -60,7 +60,8 @@ def test():
 
     set_rtc(node.number, -7200 + 200 + TTL_S)
     t.ok(t.wait_until(holder[0].signals_seen, 5), "after a pause of a TTL the holder gets its signal without any call")
-    t.ok(c.held(*holder) == "ESTALE" and t.wait_until(lambda: NOTICED in node.log(), 5), "its claim is lost, and the log says why")
+    t.ok(c.held(*holder) == "ESTALE" and t.wait_until(lambda: NOTICED in node.log(), 5),
+         "a pause of a TTL ends the claim, and the log says why")
 
     holder = hold(node)
     s.stall(node)()
@@ -71,7 +72,8 @@ def test():
     holder = hold(leader)
     set_rtc(leader.number, 3 * TTL_S)
     t.ok(t.wait_until(holder[0].signals_seen, 5), "a leader loses its own claim by a pause")
-    t.ok(t.wait_until(leader.serves) and isinstance(c.held(*bystander), int), "it serves again, and has ended no claim of another node")
+    t.ok(t.wait_until(leader.serves) and isinstance(c.held(*bystander), int),
+         "a paused leader serves again, and has ended no claim of another node")
 
 
 t.main(test)

@@ -126,7 +126,10 @@ def expect(rows, node, part, when, wanted):
 
 
 def contend(rows, nodes):
-    """Both nodes get each lock, which also shows that they were refused for no other reason."""
+    """
+    Both nodes contend for each lock. That both get it also shows that only the other's lock refused
+    them.
+    """
     count = t.base() + "/count"
     with open(count, "w") as file:
         file.write(COUNT)

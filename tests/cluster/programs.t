@@ -27,20 +27,20 @@ def flock_options(one, two):
         return p.run(node, 'flock %s "$F" %s' % (options, command), F=node.path("opt")).returncode
 
     held = p.Way("opt", 'exec flock "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
-    t.ok(held.got(), "flock: held exclusively")
+    t.ok(held.got(), "flock(1) gets an exclusive lock")
     for options, code in (("-n", 1), ("-x -n", 1), ("-s -n", 1), ("-n -E 9", 9), ("-w 0.1", 1),
                           ("-w 0.1 -E 9", 9), ("--verbose -n", 1)):
-        t.same(says(two, options), code, "flock %s on the other node: %d" % (options, code))
+        t.same(says(two, options), code, "flock %s on the other node exits with %d" % (options, code))
     held.kill()
     held = p.Way("opt", 'exec flock -s "$F" $HOLD').start(one, one.path("opt"), holds_s=1000)
-    t.ok(held.got(), "flock -s: held by one node")
+    t.ok(held.got(), "flock -s gets a shared lock")
     t.same((says(two, "-s -n"), says(two, "-n"), says(two, "-x -w 0.1")), (0, 1, 1),
-           "the other one may share it, and nothing else")
+           "another node can share a shared flock, but not lock it exclusively")
     held.kill()
     script = 'exec 9>"$F"; flock 9; flock -u 9; $HOLD'
     held = p.Way("opt", script).start(one, one.path("opt"), holds_s=1000)
-    t.ok(held.got(), "flock -u: released, with the file open still")
-    t.same(says(two, "-n"), 0, "the other node gets it")
+    t.ok(held.got(), "flock -u succeeds while the file stays open")
+    t.same(says(two, "-n"), 0, "another node gets the lock after flock -u")
     held.kill()
 
 
@@ -72,7 +72,7 @@ def committers(one, two):
                          'svn --config-dir "$T/svn$N" mkdir -m m "file://$T/r/$N-$i"; done', "")
     t.same(sh(one, 'svnadmin verify -q "$T/r" && svnlook youngest "$T/r"', "").stdout, "6\n",
            "svn: two committers lose no revision")
-    t.ok(int(one.cat("files", "last")) >= before + 6, "and each commit took the lock")
+    t.ok(int(one.cat("files", "last")) >= before + 6, "each commit of svn took the lock")
 
 
 def ping_pong(one, two):
@@ -90,7 +90,7 @@ def ccache(one, two, program):
                        'echo "int a$N;" >"$T/$N.c" && {0} cc -c "$T/$N.c" -o "$T/$N.o" && '
                        '{0} --cleanup && grep -q "Acquired.*/lock/" "$T/log$N"'.format(program), "ccache")
     t.same([result.returncode for result in results], [0, 0], "ccache compiles and cleans up")
-    t.same(two.ls("files", "ccache"), [], "and leaves no lock")
+    t.same(two.ls("files", "ccache"), [], "ccache leaves no lock behind")
 
 
 def history(one, two):
@@ -113,10 +113,10 @@ def swap_files(one, two):
     sh(one, 'mkdir "$F"', "vim")
     first = vim.start(one, one.path("files", "vim"), holds_s=1000)
     t.ok(first.got(), "vim edits a file")
-    t.same(two.ls("files", "vim"), ["text.swp"], "its swap file is seen on another node")
+    t.same(two.ls("files", "vim"), ["text.swp"], "vim's swap file is seen on another node")
     second = vim.start(two, two.path("files", "vim"), holds_s=1000)
-    t.ok(second.got(), "where vim, which nobody can ask,")
-    t.same(two.ls("files", "vim"), ["text.swo", "text.swp"], "takes the next name for its own")
+    t.ok(second.got(), "a second vim edits the same file on another node")
+    t.same(two.ls("files", "vim"), ["text.swo", "text.swp"], "the second vim takes the next name for its swap file")
     first.kill()
     second.kill()
 

@@ -49,19 +49,19 @@ def test():
     calls = [agent.begin("fill", one.unlimited(str(i))) for i, agent in enumerate(writers)]
     t.same({call.finish(300) for call in calls}, {"EDQUOT"}, "a greedy user gets EDQUOT")
     greedy, other = user(two, GREEDY), user(two, OTHER)
-    t.same(writes(greedy, two.unlimited("more")), "EDQUOT", "on another node, too")
-    t.same(writes(other, two.unlimited("other")), 1, "where another user can write")
+    t.same(writes(greedy, two.unlimited("more")), "EDQUOT", "the greedy user gets EDQUOT on another node too")
+    t.same(writes(other, two.unlimited("other")), 1, "another user can write while one is over quota")
     three.ls()
     t.ok("%d cluster contents_bytes %d\n" % (GREEDY, SHARE) in three.cat(".lockfs", "users"),
-         ".lockfs/users shows on any node that he has half")
-    t.ok("%d node open_handles 1\n" % OTHER in two.cat(".lockfs", "users"), "and who has files open")
+         ".lockfs/users on any node shows that the greedy user has half of the room")
+    t.ok("%d node open_handles 1\n" % OTHER in two.cat(".lockfs", "users"), ".lockfs/users shows who has files open")
     t.ok('lockfs_quota_refusals_total{what="contents_bytes"} %d\n' % WRITERS in one.cat(".lockfs", "metrics"),
          "a metric counts the refusals")
     line = "user %d has %d bytes of contents" % (GREEDY, SHARE)
     t.ok(t.wait_until(lambda: line in one.log()) and one.log().count(line) < WRITERS,
-         "the log names him, but not each time")
+         "the log names the greedy user, but not at each refusal")
     writers[0].unlink(one.unlimited("0-0"))
-    t.same(writes(greedy, two.unlimited("again")), 1, "when he removes a file he can write again")
+    t.same(writes(greedy, two.unlimited("again")), 1, "the greedy user can write again after removing a file")
     for agent in (greedy, other, *writers):
         agent.kill()
 

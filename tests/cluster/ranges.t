@@ -11,7 +11,7 @@ STEPS = 12500
 
 
 def seen_from_here(node, name):
-    """A file on a node's mount. Who opens it so is a program of no node's, and no pid is known."""
+    """The path of a file on a node's mount from outside. The node sees no pid for a process that opens it."""
     return "/proc/%d/root%s" % (node.init.pid_here, node.path(name))
 
 
@@ -25,7 +25,7 @@ def test():
                                 stdout=subprocess.PIPE, text=True) for i in range(AT_ONCE)]
     for process in running:
         said, _ = process.communicate(timeout=400)
-        t.same(process.returncode, 0, "as on %s: %s" % (t.base(), said.strip()))
+        t.same(process.returncode, 0, "random range locks get the same answers as on %s: %s" % (t.base(), said.strip()))
     c.check_equal(cluster)
 
 

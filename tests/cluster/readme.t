@@ -4,7 +4,7 @@ README.md: its commands are run as they stand there, on machines like those that
 what it says that they print is what they print.
 
 Each machine has a root directory of its own, in which README's /locks, /var/lib/lockfs and
-/etc are not those of this machine, and /usr/local has what README's `make install` has
+/etc are not those of this machine, and /usr/local has what `make install` has
 installed. A command that this file does not know fails the test.
 """
 
@@ -16,6 +16,7 @@ import cluster_test as c
 from cluster_test import t
 
 README = t.REPOSITORY + "/README.md"
+MANUAL = t.REPOSITORY + "/client-tools/lockfs.7"
 # Makes a root directory at $1 out of this one, with what was installed below $2.
 NEW_ROOT = r"""
     mkdir -p "$1" && mount -t tmpfs tmpfs "$1" && cd / && for name in *; do
@@ -32,8 +33,6 @@ SYSTEMCTL = r"""#!/bin/sh
 unit=/usr/local/lib/systemd/system/$3.service
 eval "$(sed -n '/^ExecStart=/{s///; s/--foreground//; p}' "$unit")"
 """
-
-
 
 
 class Blocks:
@@ -94,8 +93,11 @@ class Machine:
         self.run("kill $(cat /var/lib/lockfs/lock); flock /var/lib/lockfs/lock true; rm -r /var/lib/lockfs;"
                  "lockfsd --remove-guard /locks; rmdir $(realpath /locks); rm -f /locks", "lockfs is taken away")
 
+    def status(self, script):
+        return self.agent.run_script(self.root, script)[0]
+
     def serves(self):
-        return self.agent.run_script(self.root, "flock -n /locks/serves%d true" % self.number)[0] == 0
+        return self.status("flock -n /locks/serves%d true" % self.number) == 0
 
 
 def make(command, **variables):
@@ -111,13 +113,13 @@ def make(command, **variables):
 def demonstration(blocks):
     printed = make(blocks.take("Try it"))
     shown = blocks.take("Try it", "text")
-    t.ok(re.sub(r"\d+", "N", shown) in re.sub(r"\d+", "N", printed), "it prints what README shows")
+    t.ok(re.sub(r"\d+", "N", shown) in re.sub(r"\d+", "N", printed), "the demonstration prints what README shows")
 
 
 def installed():
     """The folder below which everything is installed."""
     root = t.base() + "/installed"
-    make(inline("make install"), DESTDIR=root)
+    make("make install", DESTDIR=root)
     systemctl = root + "/usr/local/sbin/systemctl"
     with open(systemctl, "w") as file:
         file.write(SYSTEMCTL)
@@ -127,7 +129,7 @@ def installed():
 
 def as_installed(machines, blocks):
     """The block of the package without systemd. tests/system/package.t runs all of it, with systemd."""
-    build, install, init, first_lock, invite, join = blocks.take("Install").splitlines()
+    build, install, init, invite, join, doctor = blocks.take("# lockfs").splitlines()
     t.ok(build.startswith("make deb") and install.startswith("apt install"), "the package is installed first")
     first, second, third = machines
     second.run("mkdir /locks; systemctl enable --now lockfsd", "the command of the unit")
@@ -137,77 +139,140 @@ def as_installed(machines, blocks):
     said = first.run("touch /locks/old; ! lockfs init; rm -r /locks/old /var/lib/lockfs", "/locks has a file")
     t.ok("exclude no other machine" in said, "lockfs init warns that it has left /locks without a guard")
     first.run(init, "lockfs init")
-    t.same(first.run(first_lock, "the first lock"), "I have the lock\n", "is granted")
-    invitation = re.search(r"lockfs join (\S+)", first.run(invite, "an invitation"))[1]
+    t.ok(first.serves(), "the first machine grants a lock after lockfs init")
+    invitation = re.search(r"lockfs join (\S+)", first.run(invite, "lockfs member add prints an invitation"))[1]
     for machine in (second, third):
-        machine.run(join.replace("INVITATION", invitation) + "\n" + first_lock, "it joins, and gets a lock")
-    t.same(first.run("lockfs member", "the members").count("192.0.2."), 3, "all three are one cluster")
-    for machine in machines:
-        machine.forget()
+        machine.run(join.replace("INVITATION", invitation), "lockfs join")
+        t.ok(machine.serves(), "a machine grants a lock after lockfs join")
+    t.same(first.run("lockfs member", "lockfs member succeeds").count("192.0.2."), 3,
+           "lockfs member lists all three machines")
+    # What it finds depends on the machine that runs this test.
+    t.ok("votes" in first.agent.run_script(first.root, doctor)[1], "lockfs doctor examines the cluster")
 
 
-def one_machine(machine, blocks):
-    output = machine.run(blocks.take("Quick start"), "one machine alone")
-    t.same(output.splitlines()[-2:], ["I have the lock", "My number is 2"], "both commands run")
-    t.ok("begins a cluster of its own" in output, "lockfsd says that it begins a cluster")
-
-
-def three_machines(machines, blocks):
-    invitation = re.compile(r"(?<=--join )\S+")
-    printed = invitation.search(machines[0].run(inline("lockfs member add"), "the first of three"))
-    script = invitation.sub(printed[0], blocks.take("Quick start"))
+def by_hand(machines):
+    """The recipe "Without the package" of lockfs(7)."""
+    begin, join = re.findall(r"^\.Ql (lockfsd (?:--join INVITATION )?/locks)$", t.cat(MANUAL), re.M)
+    said = machines[0].run("mkdir /locks; " + begin, "a daemon that is started by hand")
+    t.ok("begins a cluster of its own" in said, "lockfsd says that it begins a cluster")
+    invitation = machines[0].run("lockfs member add --uses 2 --print-only",
+                                 "lockfs member add prints an invitation").strip()
     for machine in machines[1:]:
-        t.ok("has joined" in machine.run(script, "one of three"), "it says that it has joined")
-    t.ok(all(t.wait_until(machine.serves) for machine in machines), "all three serve")
+        said = machine.run("mkdir /locks; " + join.replace("INVITATION", invitation), "a daemon joins by hand")
+        t.ok("has joined" in said, "lockfsd says that it has joined")
+    t.ok(all(t.wait_until(machine.serves) for machine in machines),
+         "all three machines that were started by hand grant locks")
 
 
 def operate(machines, blocks):
     script = blocks.take("Operate")
     for machine in machines:
         output = machine.run(script, "the commands of an operator")
-        t.same(output.count("192.0.2."), 3, "which show the members")
-        t.ok(t.wait_until(machine.serves), "and start the daemon again")
+        t.same(output.count("192.0.2."), 3, "lockfs member shows three machines")
 
 
-def two_sentences(machines, blocks):
-    """The first screen: three lines for files, and three for a lock."""
-    first, second = machines[:2]
-    lock, make_lockfile, remove_lockfile = blocks.take("# lockfs").splitlines()
-    t.same(first.run(lock, "flock of a file"), "one machine at a time\n", "runs its command")
-    first.run(make_lockfile, "a lockfile is made")
-    t.same(second.agent.run_script(second.root, make_lockfile)[0], 75, "and keeps another machine out")
-    first.run(remove_lockfile, "the lockfile is removed")
-    second.run(make_lockfile + "\n" + remove_lockfile, "the other machine makes the lockfile")
+def recipe(title):
+    block = re.search(r"^\.Ss %s\n.*?^\.Bd .*?\n(.*?)^\.Ed" % title, t.cat(MANUAL), re.M | re.S)[1]
+    return block.replace("\\&", "")
 
+
+def same_as_recipe(block, title):
+    def words(text):
+        return re.sub(r"  #.*", "", text).split()
+
+    t.same(words(recipe(title)), words(block), "the recipe '%s' of lockfs(7) is that of README" % title)
+
+
+def home_with(name, **scripts):
+    home = "%s/%s" % (t.base(), name)
+    os.mkdir(home)
+    for file, text in scripts.items():
+        t.put("%s/%s.sh" % (home, file), text, t.PLAIN)
+        os.chmod("%s/%s.sh" % (home, file), 0o755)
+    return home
+
+
+def lockfile_script(machines, blocks):
     script = blocks.take("# lockfs")
+    same_as_recipe(script, "Use a lockfile")
+    first, second = machines[:2]
+
+    def is_there(machine):
+        return machine.status("test -e /locks/job.lock") == 0
+
+    for shell in ("dash", "bash"):
+        home = home_with(shell, script="#!/bin/%s\n%s" % (shell, script),
+                         job='#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done; eval "$THEN"\n')
+        start = "cd %s; ./script.sh" % home
+        first.agent.begin("run_script", first.root, start)
+        t.wait_until(lambda: os.path.exists(home + "/ran"))
+        t.same([machine.status(start) for machine in machines[1:]], [75, 75],
+               shell + ": the script exits with 75 while another machine has the lockfile")
+        t.same((is_there(second), t.cat(home + "/ran")), (True, "\n"),
+               shell + ": a refused script neither removes the lockfile nor runs the job")
+        c.touch(home + "/end")
+        t.same((first.agent.finish()[0], is_there(second)), (0, False), shell + ": a success removes the lockfile")
+        for then, status in (("exit 3", 3), ("kill $PPID", 1)):
+            t.same((second.status("export THEN='%s'; %s" % (then, start)), is_there(first)), (status, False),
+                   "%s: after '%s' in the job, the script fails and removes the lockfile" % (shell, then))
+    second.status("export THEN='kill -9 $PPID'; " + start)
+    t.ok(is_there(first), "the lockfile stays after kill -9")
+    first.run(re.search("lockfs break .*", script)[0] + "; " + start, "lockfs break lets the script run again")
+
+
+def python_program(machines, blocks):
+    program = blocks.take("# lockfs", "python")
+    same_as_recipe(program, "Lock in Python")
+    home = home_with("python")
+    waits = "    import os, time\n    os.mkdir('begun')\n    while not os.path.exists('end'): time.sleep(0.05)\n"
+    for name, text in (("plain", program), ("slow", program + waits), ("hasty", program.replace("=60", "=0.2"))):
+        t.put("%s/%s.py" % (home, name), text, t.PLAIN)
+    start = "cd %s; /usr/bin/python3 %%s.py" % home
+    first, second, third = machines
+    first.agent.begin("run_script", first.root, start % "slow")
+    t.wait_until(lambda: os.path.exists(home + "/begun"))
+    second.agent.begin("run_script", second.root, start % "plain")
+    status, said = third.agent.run_script(third.root, start % "hasty")
+    t.ok(status == 1 and "Timeout" in said, "FileLock raises Timeout while another machine has the lock")
+    c.touch(home + "/end")
+    t.same([machine.agent.finish() for machine in (first, second)], [(0, "one machine at a time\n")] * 2,
+           "two machines get the FileLock, one after the other")
+
+
+def more_ways(machines, blocks):
+    first, second = machines[:2]
+    first.run(inline("flock /locks/report").replace("COMMAND", "true"), "flock of a file")
+    script = blocks.take("More ways to lock")
     tokens = []
     for machine in (first, second):
         tokens.append(int(machine.run(script, "a directory is a lock")))
         # Other machines see a close a moment later.
         second.run("lockfs wait /locks/db", "the lock ends with the script")
     t.ok(tokens[0] < tokens[1], "the token grows with each holder")
+    home = home_with("recipes", job="#!/bin/sh\n")
+    for title in ("Lock in a script", "See who holds what"):
+        first.run("cd %s\n%s" % (home, recipe(title)), "the recipe '%s' of lockfs(7)" % title)
 
 
 def crontab(machines, blocks):
-    """The same line on all of them: one runs the job, and the others have given up when it ends.
-    PATH is that of cron."""
+    """The same line on all of them: one runs the job and is killed, another takes over, and the third
+    has nothing to do or to say. PATH is that of cron, and the place of `make install`.
+    once_per.t lets a whole machine die under this line."""
     line = blocks.take("# lockfs", "crontab")
+    same_as_recipe(line, "Run a cron job on one machine")
     command = line.split(None, 5)[5]
-    home = t.base() + "/home"
-    os.mkdir(home)
-    with open(home + "/nightly.sh", "w") as file:
-        file.write("#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n")
-    os.chmod(home + "/nightly.sh", 0o755)
+    home = home_with("cron", nightly="#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n"
+                                     "[ -e killed ] || { touch killed; kill -9 $PPID; sleep 1000; }\n")
     for machine in machines:
         machine.agent.begin("run_script", machine.root,
-                            "PATH=/usr/bin:/bin; cd %s; %s" % (home, command))
-    t.wait_until(lambda: sum(machine.agent.ready() for machine in machines) == 2)
+                            "export TZ=%s; PATH=/usr/bin:/bin:/usr/local/bin; cd %s; %s" %
+                            (t.zone_at_noon(), home, command))
+    t.wait_until(lambda: os.path.exists(home + "/ran"))
     with open(home + "/end", "w"):
         pass
-    statuses = sorted(machine.agent.finish()[0] for machine in machines)
-    t.same(statuses, [0, 75, 75], "the crontab's line: one machine runs the job")
-    with open(home + "/ran") as file:
-        t.same(file.read(), "\n", "once")
+    results = [machine.agent.finish() for machine in machines]
+    t.ok((0, "") in results and (75, "") in results, "the crontab's line: one succeeds, one is silent: %s" % results)
+    t.same(t.cat(home + "/ran"), "\n\n", "the job has had two attempts")
 
 
 def test():
@@ -216,14 +281,18 @@ def test():
     files = installed()
     machines = [Machine(node, files) for node in c.Cluster().nodes]
     as_installed(machines, blocks)
-    one_machine(machines[0], blocks)
-    three_machines(machines, blocks)
-    two_sentences(machines, blocks)
     crontab(machines, blocks)
+    lockfile_script(machines, blocks)
+    python_program(machines, blocks)
+    more_ways(machines, blocks)
     operate(machines, blocks)
+    for machine in machines:
+        machine.forget()
+    by_hand(machines)
+    blocks.take("Did the job run?", "console")  # cron_week.t compares it
     blocks.take("How it works", "text")
     # This test is a part of it.
-    t.same(blocks.take("Contribute").split()[:2], ["make", "check"], "make check")
+    t.same(blocks.take("Contribute").split()[:2], ["make", "check"], "README's command for the tests is `make check`")
     t.same(blocks.left, [], "every block of README was tried")
 
 

@@ -47,7 +47,7 @@ def test():
         t.same(got, {wanted}, what)
     # The follower may learn of a commit before the leader does.
     got = [_race(there + name, here + name, True, "stat", here + name + "/token") for name in owners]
-    t.same({error for error in got if isinstance(error, str)}, set(), "what the new lock has is found")
+    t.same({error for error in got if isinstance(error, str)}, set(), "`token` of a lock that was made again is found")
     os.close(claim)
 
 

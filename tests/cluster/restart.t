@@ -10,7 +10,7 @@ ROUNDS = 3
 
 
 def test():
-    dice = random.Random(c.seed())
+    rng = random.Random(c.seed())
     cluster = c.Cluster(*c.QUICK, always=("--op-timeout", "2")).start()
     one = cluster.nodes[0]
     one.make_unlimited()
@@ -24,30 +24,31 @@ def test():
             agent.put(node.path(node.name + ".lock"), str(agent.pid), t.CLAIM)
         waiter = one.agent()
         waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)
-        t.ok(t.wait_until(lambda: one.rows(t.UNLIMITED, "waiters")), name + ": one waits")
-        t.ok(min(numbers) > highest, name + ": numbers are larger than all before")
+        t.ok(t.wait_until(lambda: one.rows(t.UNLIMITED, "waiters")),
+             name + ": a waiter is queued before the daemons are killed")
+        t.ok(min(numbers) > highest, name + ": tokens are larger than all before")
         highest = max(numbers)
         order = list(cluster)
-        dice.shuffle(order)
+        rng.shuffle(order)
         for node in order:
             node.process.kill()
         for node in order:
             node.wait()
         t.ok(t.outcome(waiter.finish) in ("ENOTCONN", "ECONNABORTED"),
-             name + ": all daemons are killed: who waits is told")
+             name + ": the waiter gets an error when all daemons are killed")
         for node in order:
             node.unmount()
             node.spawn()
         cluster.wait_ready()
         three = cluster.nodes[2]
         t.ok(t.wait_until(lambda: not three.rows(t.UNLIMITED, "holders"), 3 * c.TTL_S),
-             name + ": the claims have ended")
+             name + ": the claims have ended after the restart")
         t.same([sorted((row.node, row.file) for row in node.rows("holders") if row.mode == "lockfile")
                 for node in cluster], [[(node.name, node.name + ".lock") for node in cluster]] * 3,
-               name + ": the lockfiles stay, as all nodes say")
+               name + ": all nodes list the lockfiles after the restart")
         fd, _ = c.acquires_within(waiter, one.unlimited("of-2"), 3 * c.TTL_S)
         t.ok(isinstance(fd, int) and waiter.token_of(fd) > highest,
-             name + ": the next number is larger")
+             name + ": the first token after the restart is larger")
         highest = waiter.token_of(fd)
         for node in cluster:
             node.eye().unlink(node.path(node.name + ".lock"))
@@ -55,7 +56,7 @@ def test():
             agent.kill()
         waiter.kill()
         t.ok(t.wait_until(lambda: not three.rows("holders") + three.rows(t.UNLIMITED, "holders")),
-             name + ": all of it can be given back")
+             name + ": all claims and lockfiles can be released")
     c.check_equal(cluster)
 
 

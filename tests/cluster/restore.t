@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""A new cluster from a survivor, and from a backup: its numbers are above all old ones, it waits for
-the old claims, and old nodes take no part in it (rule C14)."""
+"""
+A new cluster from a survivor, and from a backup: its tokens are above all old ones, it waits for
+the old claims, and old nodes take no part in it (rule C14).
+"""
 
 import os
 import re
@@ -14,20 +16,12 @@ numbers = []
 
 
 def grows(node, what):
-    """Takes a lock, whose number must be above all before."""
+    """Takes a lock, whose token must be above all before."""
     fd = node.eye().flock_file(node.path("db", "job"), t.EXCLUSIVE)
     number = node.eye().token_of(fd)
     node.eye().close(fd)
-    t.ok(number > max(numbers, default=0), "%s: the number grows, to %d" % (what, number))
+    t.ok(number > max(numbers, default=0), "%s: the token grows, to %d" % (what, number))
     numbers.append(number)
-
-
-def answers(node, word):
-    """From now on the daemon finds this word on its standard input."""
-    node.program = node.data + ".answers"
-    with open(node.program, "w") as file:
-        file.write('#!/bin/sh\nexec "%s" "$@" <<END\n%s\nEND\n' % (t.LOCKFSD, word))
-    os.chmod(node.program, 0o700)
 
 
 def is_refused(node, why, what, *options):
@@ -38,23 +32,23 @@ def is_refused(node, why, what, *options):
 
 def quarantine(node):
     t.same(node.state()["state"], "quarantined", "the new cluster is in quarantine")
-    t.same(c.tries(node.eye(), node.unlimited("free")), "EEXIST", "every lock counts as held")
+    t.same(c.tries(node.eye(), node.unlimited("free")), "EEXIST", "every lock counts as held in the quarantine")
     code, said = node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--try", node.path("free"), "true"])
-    t.same((code, "restored" in said), (69, True), "but lockfs run --try names the reason, and exits with 69")
+    t.same((code, "restored" in said), (69, True), "lockfs run --try names the quarantine, and exits with 69")
     node.stop()
     node.start("--recover", "--others-stopped")
-    t.ok(node.says("--recover does nothing"), "the options do nothing a second time")
-    t.ok(3000000 < int(node.state()["quarantine_ms"]) <= 3600000, "and the hour outlasts a restart")
+    t.ok(node.says("--recover does nothing"), "--recover does nothing a second time")
+    t.ok(3000000 < int(node.state()["quarantine_ms"]) <= 3600000, "the quarantine of an hour outlasts a restart")
     waiter = node.agent()
     call = waiter.begin("flock_file", node.path("free"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: node.state()["waiters"] == "1"), "a request can wait")
+    t.ok(t.wait_until(lambda: node.state()["waiters"] == "1"), "a request can wait in the quarantine")
     said = t.base() + "/run.log"
     run = c.Process(node.init, [t.BUILD + "/lockfs", "run", node.path("other"), "true"], said, {})
     why = "lockfs: waiting for %s: the cluster was restored, and waits: see lockfs(7)\n" % node.path("other")
     t.ok(t.wait_until(lambda: why in t.cat(said)), "lockfs run says why it waits, without a terminal too")
     node.put("quarantine 0\n", ".lockfs", "settings")
-    t.ok(waiter.token_of(call.finish(30)) > max(numbers), "the request is granted when the operator says so")
-    t.same((run.wait(), t.cat(said)), (0, why), "and lockfs run runs its command, and says no more")
+    t.ok(waiter.token_of(call.finish(30)) > max(numbers), "a waiter is granted when the operator ends the quarantine")
+    t.same((run.wait(), t.cat(said)), (0, why), "lockfs run runs its command after the quarantine, and prints no more")
     waiter.kill()
 
 
@@ -67,22 +61,39 @@ def recovery(cluster):
     one.kill()
     two.kill()
 
-    said = is_refused(three, "nothing was changed", "--recover needs a word", "--recover")
-    t.same(re.findall(r"the member (\w+)\.", said), ["node1", "node2"], "and says who would be lost")
-    answers(three, "yes")
-    is_refused(three, "nothing was changed", "not any word will do", "--recover")
-    answers(three, re.search(r"abandon-\w+", said)[0])
+    said = is_refused(three, "nothing was changed", "--recover is refused without a confirmation", "--recover")
+    t.same(re.findall(r"the member (\w+)\.", said), ["node1", "node2"],
+           "--recover names the members that would be lost")
+    three.is_answered("yes")
+    is_refused(three, "nothing was changed", "--recover is refused with a wrong confirmation", "--recover")
+    three.is_answered(re.search(r"abandon-\w+", said)[0])
     three.start("--recover")
     t.same(("after-backup" in three.ls(), three.cat("db", ".limit")), (True, "3\n"),
-           "one of three goes on, with all locks and their settings")
+           "a recovered node has all locks and their settings")
     quarantine(three)
     grows(three, "recovered")
 
     one.start()
     t.same(c.tries(one.eye(), one.path("old")), "ETIMEDOUT", "an old node that returns grants nothing")
-    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "and is no member")
+    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "an old node is no member of the recovered cluster")
     one.kill()
     three.stop()
+
+
+def old_majority_returns(cluster):
+    """Row 30 of tests/unit/node/README.md: the operator has ignored the warning of --recover."""
+    one, _, three = cluster
+    for node in cluster:
+        node.start()
+    for node in cluster:
+        cluster.wait_ready(node)
+    fd = one.eye().flock_file(one.path("db", "job"), t.EXCLUSIVE)
+    t.ok(one.eye().token_of(fd) < numbers[-1], "a returned old majority grants only tokens below the new cluster's")
+    one.eye().close(fd)
+    t.same(len(three.cat(".lockfs", "members").splitlines()), 1, "a returned old majority does not join the new cluster")
+    grows(three, "beside a returned old majority")
+    for node in cluster:
+        node.kill()
 
 
 def copy_data(node):
@@ -97,7 +108,7 @@ def put_back(node):
 
 
 def old_copies(cluster):
-    """Of all nodes, so that none of them knows better."""
+    """All nodes get old copies of their data, so that none has the later state."""
     one, two, _ = cluster
     for node in cluster:
         node.stop()
@@ -117,26 +128,26 @@ def old_copies(cluster):
         node.start()
     t.ok(t.wait_until(lambda: all("both copies" in node.log() for node in cluster)),
          "old copies of all nodes refuse each other")
-    t.same(c.tries(two.eye(), two.path("x")), "ETIMEDOUT", "and grant nothing")
+    t.same(c.tries(two.eye(), two.path("x")), "ETIMEDOUT", "old copies of all nodes grant nothing")
     for node in cluster:
         node.kill()
     ended = time.time()
     is_refused(two, "Wait until", "a recovery so soon after a restore needs --ignore-clock", "--recover")
-    answers(two, re.search(r"abandon-\w+", two.refused("--recover", "--ignore-clock")[1])[0])
+    two.is_answered(re.search(r"abandon-\w+", two.refused("--recover", "--ignore-clock")[1])[0])
     time.sleep(1)
     age_us = (time.time() - ended - 0.01) * 1e6
     two.start("--recover", "--others-stopped", "--ignore-clock")
     grows(two, "recovered from an old copy")
     t.ok(numbers[-1] > numbers[-2] + 10**9 + age_us,
-         "also by the age of the data, so a second recovery of them would repeat no number")
+         "a recovery raises the tokens by the age of the data too, so that a second one repeats none")
     two.stop()
     copy_data(two)
     is_refused(two, "is a copy", "the only voter does not start on a copy")
-    is_refused(two, "abandon-", "which can be recovered, although a recovery has made its original",
+    is_refused(two, "abandon-", "--recover offers to recover a copy of a node that a recovery has made",
                "--recover", "--ignore-clock")
     os.unlink(two.data + "/original")
     two.start()
-    grows(two, "unless the operator vouches for it")
+    grows(two, "on a copy that the operator vouches for")
     join_again(one, two)
     cluster.wait_ready(one)
     two.stop()
@@ -157,8 +168,8 @@ def wrong_backups(node, backup):
         with open(backup + ".wrong", "w") as file:
             file.write(wrong)
         is_refused(node, why, "a backup is refused: " + why, "--restore", backup + ".wrong")
-    is_refused(node, "No such file", "and one that is missing", "--restore", backup + ".none")
-    t.ok(not os.path.exists(node.data), "none of them has left a data directory")
+    is_refused(node, "No such file", "a missing backup is refused", "--restore", backup + ".none")
+    t.ok(not os.path.exists(node.data), "no refused backup has left a data directory")
 
 
 def interrupted(node, backup):
@@ -171,7 +182,7 @@ def interrupted(node, backup):
     node.environment = environment
     node.start()
     t.same((node.state()["state"], "db" in node.ls()), ("quarantined", True),
-           "the next start completes it, even without the option")
+           "the next start completes a failed restore, even without the option")
     node.stop()
 
 
@@ -187,7 +198,8 @@ def restore(cluster, backup):
     t.same(("after-backup" in one.ls(), one.cat("db", ".limit"), one.state()["ttl_ms"]),
            (False, "3\n", "3000"), "a restored cluster has the locks and settings of the backup")
     grows(one, "restored")
-    t.ok(numbers[-1] > max(began_us, numbers[0] + 10**9), "beyond the clock, and by 10^9 at least")
+    t.ok(numbers[-1] > max(began_us, numbers[0] + 10**9),
+         "tokens after a restore are beyond the clock, and larger by 10^9 at least")
     one.eye().mkdir(one.path("after-restore"))
     one.stop()
     one.start(*options)
@@ -198,7 +210,7 @@ def restore(cluster, backup):
     for node in cluster.others(one):
         join_again(node, one)
     t.ok(t.wait_until(lambda: len(two.voters()) == 3, 60), "machines can join during the quarantine")
-    t.same(c.tries(two.eye(), two.unlimited("free")), "EEXIST", "and are in it, too")
+    t.same(c.tries(two.eye(), two.unlimited("free")), "EEXIST", "a machine that has joined is in the quarantine too")
     two.put("quarantine 0\n", ".lockfs", "settings")
     cluster.wait_ready()
     grows(two, "restored a second time from one file")
@@ -213,6 +225,7 @@ def test():
     grows(one, "at first")
     one.init.run(t.BUILD + "/lockfs", "backup", "--mount", one.mount, backup)
     recovery(cluster)
+    old_majority_returns(cluster)
     restore(cluster, backup)
     old_copies(cluster)
 

@@ -56,17 +56,19 @@ def protection(one, two):
     t.same(says(two, "rm files/other.lock"), "", "a lockfile without a process can be taken over")
     t.same([(row.mode, row.file) for row in two.rows("files", "holders")], [("lockfile", "j.pid")],
            "holders shows a lockfile")
-    t.same(says(one, "rm files/j.pid"), "", "its own machine removes it")
+    t.same(says(one, "rm files/j.pid"), "", "the machine that made a lockfile can remove it")
 
 
 def removed_flock_file(one, two):
     holder = one.agent()
     fd = holder.flock_file(one.path("f"), t.fcntl.LOCK_EX)
     t.same(says(two, "rm f; test -e f || echo gone"), "gone\n", "a held flock file can be removed")
-    t.ok("exists" in says(two, "ln -s x f"), "nothing else gets its name while it is held")
-    t.same(sh(two, "flock -n f true").returncode, 1, "who makes it again is kept out")
+    t.ok("exists" in says(two, "ln -s x f"), "symlink cannot take the name of a removed file that is still held")
+    t.same(sh(two, "flock -n f true").returncode, 1,
+           "flock of a file that is made again is refused while the removed one is held")
     holder.flock(fd, t.fcntl.LOCK_UN)
-    t.same(sh(two, "flock -n f true").returncode, 0, "and gets it after the holder")
+    t.same(sh(two, "flock -n f true").returncode, 0,
+           "flock of a file that is made again succeeds after the holder's unlock")
 
 
 def contention(one, two, place, manner):
@@ -100,12 +102,13 @@ def with_its_machine(cluster, dying, living):
     dying.die()
     t.same(existing(living, LOCKFILES), list(LOCKFILES), "lockfiles outlast a restart of the daemon")
     t.ok(t.wait_until(lambda: time.sleep(0.2) or not existing(living, LOCKFILES), 90),
-         "they go with their machine")
-    t.ok(time.monotonic() - began > GRACE_S + TTL_S / 2, "not before the TTL and 15 seconds")
-    t.same(existing(living, ordinary), ordinary, "ordinary files stay")
-    t.same(existing(living, ["living.lock"]), ["living.lock"], "so do a living machine's lockfiles")
+         "lockfiles are removed when their machine is dead")
+    t.ok(time.monotonic() - began > GRACE_S + TTL_S / 2,
+         "the lockfiles of a dead machine stay for the TTL and 15 seconds")
+    t.same(existing(living, ordinary), ordinary, "ordinary files of a dead machine stay")
+    t.same(existing(living, ["living.lock"]), ["living.lock"], "the lockfiles of a living machine stay")
     t.same(living.cat(".lockfs", "events").count('"lockfile_removed"'), len(LOCKFILES),
-           "an event reports each")
+           "an event reports each removed lockfile")
 
 
 def body():

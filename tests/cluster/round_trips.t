@@ -2,7 +2,7 @@
 """
 Everyday commands wait for the leader as seldom as they should, on a follower and on a learner.
 
-A command waits for reads and for entries of the log. Both are counted, and nothing is timed. A busy
+A command waits for reads and for entries of the log. Both are counted. A busy
 machine may add to the counts: a lent lease ends in the middle of a command, or there is an election.
 The least count of several tries is therefore the one that is judged.
 """
@@ -29,7 +29,9 @@ MOST = {
     everyday.FLOCK_IN_ROOT: (1, 2),
     everyday.NOCLOBBER: (1, 2),
     everyday.RUN: (1, 2),
-    everyday.ONCE_PER: (1, 3),
+    # A run is one more round trip, for its beginning. Its end travels with the release: see recording().
+    everyday.ONCE_PER: (1, 4),
+    everyday.RECORD: (1, 4),
     everyday.CAT_TOKEN: (1, 0),
     everyday.LS: (1, 0),
     everyday.LOCKFS_LS: (1, 0),
@@ -61,6 +63,31 @@ def start():
     learner.start("--join", leader.member("add", "--learner", "--print-only")[1].strip())
     cluster.wait_ready(learner)
     return cluster, leader, *cluster.others(leader)
+
+
+def recording(cluster, nodes):
+    """Entries that travel together are one round trip, which only a clock shows. Load can only add
+    to a time, so the least of several counts, and a round trip is made long."""
+    round_trip_s = 0.2
+    cluster.set_round_trip(round_trip_s * 1000)
+
+    def seconds(name, place):
+        if name == everyday.ONCE_PER:
+            shell(nodes["leader"], everyday.RESETS[name] + " || true", place)
+        began = time.monotonic()
+        shell(nodes[place], everyday.LINES[name], place)
+        return time.monotonic() - began
+
+    for place in nodes:
+        seconds(everyday.ONCE_PER, place)  # makes its file
+        least = dict.fromkeys((everyday.RUN, everyday.ONCE_PER, everyday.RECORD), float("inf"))
+
+        def is_cheap():
+            for name in least:
+                least[name] = min(least[name], seconds(name, place) / round_trip_s)
+            return max(least.values()) < least[everyday.RUN] + 1.5
+        t.ok(t.wait_until(is_cheap, TRYING_S), "on a %s, recording costs one more round trip" % place)
+        t.note("round trips on a %s: %s" % (place, {name: round(count, 1) for name, count in least.items()}))
 
 
 def test():
@@ -98,6 +125,7 @@ def test():
     t.ok(count(everyday.CAT_TOKEN, "learner")[0] > 0,
          "after a pause a read takes a round trip, and that is counted")
     holder.kill()
+    recording(cluster, {"leader": leader, "follower": follower})
 
 
 t.main(test)

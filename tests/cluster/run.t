@@ -29,7 +29,7 @@ class Command:
         self.pids = {}
 
     def begun(self):
-        """Whether it runs; then `pids` are those of the command and of the keeper, by name."""
+        """Returns whether the command runs. If so, `pids` has the pids of command and keeper, by name."""
         self.pids = dict(reversed(line.split()) for line in t.run(
             ["ps", "--ppid", str(self.process.pid), "-o", "pid=,comm="]).stdout.splitlines())
         return "sleep" in self.pids
@@ -42,13 +42,13 @@ class Command:
             return file.read().strip()
 
 
-def begin(cluster, dice):
+def begin(cluster, rng):
     """Commands whose keepers ask at different times."""
     commands = []
     for i in range(COMMANDS):
         for node in cluster:
             commands.append(Command(node, "run-%d-%d" % (node.number, i)))
-            time.sleep(dice.uniform(0, 0.1))
+            time.sleep(rng.uniform(0, 0.1))
     t.ok(t.wait_until(lambda: all(command.begun() for command in commands)),
          "%d commands run" % len(commands))
     return commands
@@ -63,7 +63,7 @@ def lasts(seconds, start, stop):
     return time.monotonic() - began
 
 
-def shortly(cluster, commands, dice):
+def shortly(cluster, commands, rng):
     def send(number):
         for command in commands:
             os.kill(int(command.pids["lockfs-keeper"]), number)
@@ -79,8 +79,8 @@ def shortly(cluster, commands, dice):
     for what, trouble in troubles.items():
         done = 0
         while done < ROUNDS:
-            time.sleep(TTL_S / 4 + dice.uniform(0, TTL_S / 10))  # at any time between two renewals
-            node = cluster.leader() if "leader" in what else dice.choice(cluster.followers())
+            time.sleep(TTL_S / 4 + rng.uniform(0, TTL_S / 10))  # at any time between two renewals
+            node = cluster.leader() if "leader" in what else rng.choice(cluster.followers())
             lasted = lasts(TTL_S * 0.48, *trouble(node))
             if lasted < TTL_S / 2:
                 done += 1
@@ -95,7 +95,7 @@ def shortly(cluster, commands, dice):
 
 
 def for_long(cluster, commands):
-    """Whoever gets a lock finds nobody who still works under it."""
+    """After a long cut, each command has ended before another node gets its lock."""
     node = cluster.followers()[0]
     other = cluster.others(node)[0]
     cluster.isolate(node)
@@ -117,15 +117,15 @@ def for_long(cluster, commands):
 
 
 def test():
-    dice = random.Random(c.seed())
+    rng = random.Random(c.seed())
     cluster = c.Cluster("--ttl", str(TTL_S)).start()
-    commands = begin(cluster, dice)
-    shortly(cluster, commands, dice)
+    commands = begin(cluster, rng)
+    shortly(cluster, commands, rng)
     for_long(cluster, commands)
     for command in commands:
         command.process.terminate()
     t.ok(t.wait_until(lambda: all(command.process.poll() is not None for command in commands)),
-         "all end when they are told")
+         "each lockfs run ends after SIGTERM")
 
 
 t.main(test)

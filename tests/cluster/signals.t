@@ -104,7 +104,7 @@ def without_answers(cluster, node):
     s.send(node, node.server(), signal.SIGKILL)
     cluster.heal()
     t.same(maker.finish(), 0, "a mkdir that had a signal succeeds")
-    t.same(t.outcome(lucky.finish), None, "so does a blocking flock of a free lock")
+    t.same(t.outcome(lucky.finish), None, "a blocking flock of a free lock that had a signal succeeds")
     t.fails("EINTR", "a signal before a flock is known to wait ends the wait, also after a takeover",
             waiter.finish)
 

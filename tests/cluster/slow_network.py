@@ -87,7 +87,7 @@ def _make_tap(name):
 
 
 def address(number):
-    return "10.77.0.%d" % number
+    return "10.77.%d.%d" % divmod(number, 256)
 
 
 def make_bridge(switch):

@@ -74,9 +74,9 @@ def test():
     os.unlink(flag(follower.number))
     t.ok(t.wait_until(lambda: "a snapshot up to entry" in follower.said(before)),
          "a follower is sent a snapshot")
-    t.ok(longest < whole / 4, "it answers meanwhile: the longest wait took %.2f of %.2f s" %
+    t.ok(longest < whole / 4, "a follower answers while it reads a snapshot: the longest wait took %.2f of %.2f s" %
          (longest, whole))
-    t.ok(isinstance(c.held(mine, fd), int), "what is held there still is")
+    t.ok(isinstance(c.held(mine, fd), int), "a follower keeps its claim while it reads a snapshot")
     c.check_equal(cluster)
     for agent in (keeper, worker, mine, watcher):
         agent.kill()

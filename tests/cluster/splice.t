@@ -18,7 +18,7 @@ PROGRAMS = ('cat "$1"', 'busybox cat "$1"', 'busybox cat "$1" | cat', 'tail -n 9
             'busybox tail -n 9999 "$1"', 'tac "$1" | tac', 'cp "$1" "$2"; cat "$2"',
             'busybox cp "$1" "$2"; cat "$2"', 'cat "$1" >"$2"; cat "$2"')
 OF_LOCK = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release", ".delay")
-OF_NODE = ("status", "locks", "events", "metrics", "settings", "members", "backup", "users")
+OF_NODE = ("status", "locks", "events", "metrics", "settings", "members", "backup", "users", "history")
 
 
 def _through_cache(fd, scratch):

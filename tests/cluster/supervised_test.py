@@ -54,12 +54,12 @@ class Lone(c.ClusterNode):
                 t.outcome(os.readlink, proc + name + "/exe").startswith(self.program)]
 
 
-def cluster(*options, **named):
+def cluster(*options, program=t.LOCKFSD, **named):
     """Three nodes that serve. No call times out because a busy machine is slow to start a server."""
     made = c.Cluster(*options, always=("--op-timeout", "60s"), **named)
     for node in made:
         node.alone = []
-        install(node, t.LOCKFSD)
+        install(node, program)
     return made.start()
 
 

@@ -31,8 +31,8 @@ class Holder:
 
     def check_told(self):
         t.ok(t.wait_until(self.agent.signals_seen), "the holder gets its signal without any call")
-        t.fails(("ECONNABORTED", "ENOTCONN"), "the waiter is free", self.waiter.finish)
-        t.fails("ENOTCONN", "the held file fails", self.agent.token_of, self.fd)
+        t.fails(("ECONNABORTED", "ENOTCONN"), "a waiter's call when the mount is given up", self.waiter.finish)
+        t.fails("ENOTCONN", "the ioctl for the token when the mount is given up", self.agent.token_of, self.fd)
 
 
 def reloads():
@@ -42,16 +42,18 @@ def reloads():
     node.configure("nonsense\n")
     t.ok(s.reload(node) == t.EXIT_REFUSED and node.says("conf:1:"), "a wrong option: the reload is refused")
     node.configure("election-ms 600\n")
-    t.same(s.reload(node), t.EXIT_REFUSED, "so is one that contradicts the cluster")
+    t.same(s.reload(node), t.EXIT_REFUSED, "a reload with an option that contradicts the cluster is refused")
     node.configure("listen 192.0.2.1:7101\n")
-    t.same(s.reload(node), t.EXIT_REFUSED, "so is another address to listen on")
+    t.same(s.reload(node), t.EXIT_REFUSED, "a reload with another address to listen on is refused")
     node.configure("log-format json\nmetrics-listen 192.0.2.1:7102\n")
     s.install(node, "/bin/true")
-    t.same((s.reload(node), node.server()), (t.EXIT_REFUSED, server), "so is a program that cannot take over")
+    t.same((s.reload(node), node.server()), (t.EXIT_REFUSED, server),
+           "a reload into a program that cannot take over is refused")
     s.install(node, t.LOCKFSD)
     t.ok(s.reload(node) == 0 and holder.holds(), "a new program takes the lock over, even without its metrics")
-    t.same(os.readlink("/proc/%d/exe" % node.process.pid), node.program, "the supervisor is new, too")
-    t.ok(node.says('"level":"info"'), "and the options were read again")
+    t.same(os.readlink("/proc/%d/exe" % node.process.pid), node.program,
+           "the supervisor runs the new program after a reload")
+    t.ok(node.says('"level":"info"'), "a reload reads the options again")
     s.send(node, node.server(), signal.SIGSTOP)
     node.process.send_signal(signal.SIGUSR2)
     t.ok(holder.holds(), "a server that does not leave is killed, and loses nothing")
@@ -67,13 +69,16 @@ def between_servers():
     killed.signal(signal.SIGKILL)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.fails("EINTR", "a wait is interrupted while nobody serves", holder.waiter.finish)
-    t.ok(t.wait_until(lambda: not node.rows("job", "waiters")), "it leaves the queue, and so does a killed one")
+    t.ok(t.wait_until(lambda: not node.rows("job", "waiters")),
+         "an interrupted and a killed waiter leave the queue after a takeover")
     s.stall(node)()
     node.process.terminate()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(node.says("stopping: no new claims") and holder.holds(), "SIGTERM meanwhile: the successor drains")
+    t.ok(node.says("stopping: no new claims") and holder.holds(),
+         "SIGTERM between two servers makes the successor drain")
     holder.agent.close(holder.fd)
-    t.same((node.wait(), holder.agent.signals_seen()), (0, []), "and ends with the claim, which is no loss")
+    t.same((node.wait(), holder.agent.signals_seen()), (0, []),
+           "the draining successor exits with 0 after the release, and signals no loss")
 
 
 def third_death():
@@ -82,9 +87,10 @@ def third_death():
     kill = s.stall(node)
     kill()
     kill()
-    t.same((node.lives(), holder.agent.signals_seen()), (True, []), "two deaths in a row end nothing")
+    t.same((node.lives(), holder.agent.signals_seen()), (True, []), "two deaths of the server in a row end no claim")
     kill()
-    t.same((node.wait(), node.is_up()), (t.EXIT_FAILED, False), "at the third the supervisor gives up")
+    t.same((node.wait(), node.is_up()), (t.EXIT_FAILED, False),
+           "the supervisor gives up at the third death of the server in a row")
     holder.check_told()
 
 
@@ -94,7 +100,8 @@ def no_successor():
     holder = Holder(node)
     s.stall(node)()
     holder.check_told()
-    t.ok(t.wait_until(lambda: "no server has taken over in time" in node.log()), "because the lease has ended")
+    t.ok(t.wait_until(lambda: "no server has taken over in time" in node.log()),
+         "the log says that no server has taken over within the lease")
     other.agent().flock_file(other.path("job", "c"), t.EXCLUSIVE)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.ok(t.wait_until(node.serves), "the next server starts over")
@@ -125,7 +132,7 @@ def without_root():
     token = user.token_of(fd)
     t.ok(s.crash(node) and s.reload(node) == 0 and user.token_of(fd) == token, "a crash and a reload end no lock")
     user.close(fd)
-    t.same((node.stop(), node.is_up()), (0, False), "SIGTERM unmounts")
+    t.same((node.stop(), node.is_up()), (0, False), "SIGTERM unmounts a daemon that runs without root")
 
 
 def deaths():
@@ -134,12 +141,12 @@ def deaths():
     s.install(node, "/bin/false")
     node.configure("nonsense\n")
     t.ok(s.crash(node) and locks(node), "a dead server is replaced, whatever was installed or edited since")
-    t.ok(node.says("has died (Killed)"), "and the log says so")
+    t.ok(node.says("has died (Killed)"), "the log reports the death of the server")
     node.configure("")
     node.process.kill()
     t.ok(node.says("the supervisor has died"), "the server replaces a dead supervisor")
-    t.ok(s.crash(node) and locks(node), "which replaces the server in turn")
-    t.ok(holder.holds(), "a lock was held all the time")
+    t.ok(s.crash(node) and locks(node), "the new supervisor replaces a dead server")
+    t.ok(holder.holds(), "a lock outlasts the deaths of server and supervisor")
     holder.waiter.kill()
     holder.agent.kill()
     s.send(node, node.server(), signal.SIGTERM)
@@ -154,7 +161,8 @@ def death_of_a_supervisor_at_work():
     new = int(re.search(r"process (\d+) takes its place", node.log())[1])
     files = "/proc/%d/root/proc/%d/fd/" % (node.init.pid_here, new)
     t.wait_until(lambda: any("signalfd" in t.outcome(os.readlink, files + name) for name in os.listdir(files)))
-    t.ok(t.wait_until(lambda: s.reload(node, new) == 0) and holder.holds(), "the next one finds that server")
+    t.ok(t.wait_until(lambda: s.reload(node, new) == 0) and holder.holds(),
+         "the next supervisor finds a server that its predecessor was starting")
 
     def kill_supervisor():
         before = node.log().count("the supervisor has died")
@@ -164,7 +172,7 @@ def death_of_a_supervisor_at_work():
     os.unlink(node.home + "/conf")
     os.mkfifo(node.home + "/conf")  # a new supervisor waits there
     kill_supervisor()
-    t.ok(kill_supervisor(), "one that is killed as it starts is replaced, too")
+    t.ok(kill_supervisor(), "a supervisor that is killed as it starts is replaced")
     node.die()
 
 
@@ -189,7 +197,7 @@ def stops():
     node.says("stopping: no new claims")
     t.same(holder.poll_loss(fd, 300), 0, "SIGTERM to both processes is one signal: the daemon waits")
     node.process.send_signal(signal.SIGTERM)
-    t.same((node.wait(), node.is_up()), (0, False), "a second one ends the waiting")
+    t.same((node.wait(), node.is_up()), (0, False), "a second SIGTERM ends the drain")
 
     node = s.Lone().start()
     node.process.send_signal(signal.SIGUSR1)
@@ -197,7 +205,7 @@ def stops():
 
     node = s.Lone().start()
     node.init.run("umount", node.mount)
-    t.same((node.wait(), s.starts(node)), (t.EXIT_FAILED, 1), "umount is final")
+    t.same((node.wait(), s.starts(node)), (t.EXIT_FAILED, 1), "umount ends the daemon, and no server follows")
 
 
 def in_background():

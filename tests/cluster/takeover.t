@@ -114,16 +114,17 @@ def restarts(node, agent, role, take_role):
             time.sleep(random.random() / 20)  # any moment is a good one
             if not restart(node):
                 raise RuntimeError("no server follows after " + name)
-        t.same(agent.changed(), (0, 0), "%s, %d times %s: all are held, all wait" % (role, count, name))
+        t.same(agent.changed(), (0, 0), "%s, %d times %s: no claim is lost and no wait ends" % (role, count, name))
 
 
 def upgrade(node, agent):
     s.install(node, s.AHEAD)
     t.same((s.reload(node), agent.changed()), (0, (0, 0)), "a build with another layout takes over")
-    t.ok(s.crash(node) and agent.changed() == (0, 0), "and so does its own successor")
+    t.ok(s.crash(node) and agent.changed() == (0, 0), "a build with another layout survives its own crash")
     s.install(node, t.LOCKFSD)
-    t.same((s.reload(node), agent.changed()), (t.EXIT_REFUSED, (0, 0)), "the way back is refused")
-    t.ok(t.wait_until(lambda: "cannot read the state of the server" in node.log()), "because of that layout")
+    t.same((s.reload(node), agent.changed()), (t.EXIT_REFUSED, (0, 0)), "a reload back to the older layout is refused")
+    t.ok(t.wait_until(lambda: "cannot read the state of the server" in node.log()),
+         "the log says that the older build cannot read the state")
 
 
 def under_load(node, roles, then=lambda node, agent: None):
@@ -134,7 +135,7 @@ def under_load(node, roles, then=lambda node, agent: None):
     then(node, agent)
     t.same(agent.signals_seen(), [], "nobody was told of a loss")
     cycles, queues = agent.end_programs()
-    t.ok(cycles > 0, "%d grants meanwhile, without an error or a second holder" % cycles)
+    t.ok(cycles > 0, "%d grants during the takeovers, without an error or a second holder" % cycles)
     t.same(queues, [sorted(queue) for queue in queues], "the waiters are granted in their order")
     t.ok(t.wait_until(lambda: node.state()["claims"] == "0"), "no claim is left over")
 

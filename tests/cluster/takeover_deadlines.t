@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""The supervisor tells each holder whom no server tells, and gives the mount up only when it must."""
+"""The supervisor signals the holders that no server signals, and gives the mount up only when it must."""
 
 import glob
 import os
@@ -37,8 +37,9 @@ def stopped_server(node):
     s.send(node, node.server(), signal.SIGSTOP)
     t.ok(t.wait_until(short.signals_seen), "a holder gets its signal while no server makes a step")
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.fails("ESTALE", "the next server agrees", short.token_of, short_fd)
-    t.same(len(short.signals_seen()), 1, "and does not send the signal again")
+    t.fails("ESTALE", "the next server's answer to a holder that the supervisor has signalled",
+            short.token_of, short_fd)
+    t.same(len(short.signals_seen()), 1, "the next server does not repeat the supervisor's signal")
     t.ok(isinstance(c.held(long, long_fd), int) and not long.signals_seen(), "a claim with a longer lease is still held")
 
 
@@ -63,7 +64,8 @@ def new_key(node, other):
     agent.write(fd, b"rekey\n")
     s.crash(node)
     s.send(other, server, signal.SIGCONT)
-    t.ok(isinstance(t.outcome(agent.read, fd, 1000), bytes), "who waits for a new key gets an answer after a crash")
+    t.ok(isinstance(t.outcome(agent.read, fd, 1000), bytes),
+         "a process that waits for a new key gets an answer after a crash")
 
 
 def successor_without_supervisor(cluster, node):
@@ -82,7 +84,7 @@ def successor_without_supervisor(cluster, node):
     node.process.kill()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.ok(t.wait_until(agent.signals_seen), "the supervisor dies while a successor waits: the holder is told")
-    t.fails("ENOTCONN", "and its call returns", agent.token_of, fd)
+    t.fails("ENOTCONN", "the holder's call after the supervisor has died", agent.token_of, fd)
     node.die()
 
 
@@ -111,8 +113,9 @@ def wrong_options_and_no_server():
     node.eye().shell(start)
     t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the server lives")
     s.send(node, node.server(), signal.SIGKILL)
-    t.ok(t.wait_until(lambda: node.eye().shell(start) and agent.signals_seen()), "without it, the holder is told")
-    t.same(node.is_up(), False, "and the mount is given up")
+    t.ok(t.wait_until(lambda: node.eye().shell(start) and agent.signals_seen()),
+         "a restart with wrong options and no server signals the holder")
+    t.same(node.is_up(), False, "a restart with wrong options and no server gives the mount up")
     node.die()
 
 

@@ -55,7 +55,7 @@ def check_port_is_kept(node, holder, when, begin_gap=None, gap_s=0):
     t.wait_until(lambda: t.cat(node.environment["LOCKFS_TEST_FLAG"]) not in ("", server))
     t.fails("EADDRINUSE", "%s, a stranger cannot have the port" % when, stranger.listen, "0.0.0.0", c.PORT)
     time.sleep(gap_s)
-    t.ok(go_on(node) and holder.holds(), "and the next server keeps the lock")
+    t.ok(go_on(node) and holder.holds(), "the next server keeps the lock after a stranger has tried its port")
     stranger.kill()
 
 
@@ -99,8 +99,8 @@ def name_has_another_address():
     for host in ("0.0.0.0", "127.0.0.3"):
         t.put(hosts, host + " moving\n", t.PLAIN | os.O_TRUNC)
         t.ok(s.crash(node) and holder.holds(), "the name in --listen now stands for " + host)
-    t.fails("EADDRINUSE", "the server listens there", holder.agent.listen, "127.0.0.3", c.PORT)
-    t.ok(isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int), "and the first address is free")
+    t.fails("EADDRINUSE", "listening on the server's new address", holder.agent.listen, "127.0.0.3", c.PORT)
+    t.ok(isinstance(t.outcome(holder.agent.listen, "127.0.0.2", c.PORT), int), "the server has freed its first address")
     node.die()
 
 
@@ -126,7 +126,7 @@ def peers_wait():
     cluster = s.cluster("--ttl", "120s", "--election-ms", "200", "--heartbeat-ms", "40", environment=s.stallable)
     node = cluster.followers()[0]
     check_port_is_kept(node, Holder(node), "on a node that has joined", gap_s=3)
-    t.ok(t.wait_until(node.serves), "the other nodes reach that server")
+    t.ok(t.wait_until(node.serves), "the other nodes reach the next server after a long gap")
     c.check_equal(cluster)
 
 

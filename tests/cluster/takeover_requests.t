@@ -51,12 +51,12 @@ def every_point():
             agent.write(held, b"x")  # this server is of use, so its death is not one of three in a row
     os.unlink(points)
     t.ok(s.starts(node) > 40, "servers have died at %d points" % (len(results) - 1))
-    t.same(set(results), {(b"once", 1)}, "and each call has taken effect once")
+    t.same(set(results), {(b"once", 1)}, "each call takes effect once, wherever its server dies")
 
     agent.write(held, b"x")
     t.fails("EIO", "a request of which two servers die fails", agent.stat, node.path("poison"))
-    t.ok(node.says("two servers have died of one request"), "the log says so")
-    t.same(agent.token_of(held), token, "a claim has outlived all of this")
+    t.ok(node.says("two servers have died of one request"), "the log says that two servers have died of one request")
+    t.same(agent.token_of(held), token, "a claim outlives the deaths of servers at all points")
 
 
 def is_in(agent, function):
@@ -93,8 +93,9 @@ def groups():
         rounds.append(together(node, appends, points, len(rounds) + 1))
     os.unlink(points)
     t.ok(s.starts(node) > 3 * len(agents), "servers have died at %d points of a group" % (len(rounds) - 1))
-    t.same({result for results in rounds for result in results}, {1}, "each call has got its answer")
-    t.same({len(node.cat(t.UNLIMITED, "held-%d" % i)) for i in range(len(agents))}, {len(rounds)}, "and has taken effect once")
+    t.same({result for results in rounds for result in results}, {1}, "each call of a group gets its answer")
+    t.same({len(node.cat(t.UNLIMITED, "held-%d" % i)) for i in range(len(agents))}, {len(rounds)},
+           "each call of a group takes effect once")
 
     appends[2] = (agents[2], "write", fds[2], b"poison")
     t.same(together(node, appends), [1, 1, "EIO", 1], "of a group, only the request that makes servers die fails")
@@ -117,8 +118,9 @@ def what_callers_wait_for():
     begun = reader.read(events, 10)
     reader.read(backup, 10)
 
-    t.ok(s.crash(node) and node.state() and s.crash(node), "two servers die")
-    t.ok((begun + reader.read(events, 65536)).decode().startswith(history), "`events` is read on")
+    t.ok(s.crash(node) and node.state() and s.crash(node), "two servers in a row are killed and replaced")
+    t.ok((begun + reader.read(events, 65536)).decode().startswith(history),
+         "a reader of `events` goes on at its place after a takeover")
     t.fails("ESTALE", "a backup that might miss locks fails", reader.read, backup, 10)
     interrupted.signal(signal.SIGINT)
     t.fails("EINTR", "a signal interrupts a wait", interrupted.finish)
@@ -126,12 +128,12 @@ def what_callers_wait_for():
     t.ok(t.wait_until(lambda: len(node.rows("lock", "waiters")) == 1), "a killed waiter leaves the queue")
     node.eye().force(node.path("lock", "held"))
     t.same(holder.finish(), select.POLLERR | select.POLLHUP, "a poll(2) from before is woken by a loss")
-    t.ok(patient.token_of(patient.finish()), "and the last waiter gets the lock")
-    t.same(reader.signals_seen(), [], "the signal of a loss has not come")
+    t.ok(patient.token_of(patient.finish()), "a waiter from before the takeovers gets the lock")
+    t.same(reader.signals_seen(), [], "a takeover sends no signal of a loss")
     node.eye().force(node.unlimited("signalled"))
-    t.ok(t.wait_until(reader.signals_seen), "and comes with the loss")
+    t.ok(t.wait_until(reader.signals_seen), "a signal that was asked for before a takeover comes with the loss")
     s.crash(node)
-    t.fails("ESTALE", "what was lost stays lost", holder.token_of, fd)
+    t.fails("ESTALE", "the ioctl for the token of a lost claim after a takeover", holder.token_of, fd)
 
 
 def open_shared(node):
@@ -148,8 +150,8 @@ def spoil(node, offset):
 
 def starts_over(node, agent, fd, why):
     t.ok(s.crash(node) and node.says(why), "the next server starts over, and the log says: " + why)
-    t.fails("ENOTCONN", "the holder learns of it", agent.token_of, fd)
-    t.ok(agent.acquire(node.unlimited("held")), "and can take the lock again")
+    t.fails("ENOTCONN", "the holder's call after the next server has started over", agent.token_of, fd)
+    t.ok(agent.acquire(node.unlimited("held")), "the holder can take the lock again after the server has started over")
 
 
 def cannot_take_over():
@@ -180,7 +182,8 @@ def shared_file_in_use():
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
         t.fails(("ECONNABORTED", "ENOTCONN"), "no server takes over while another process has locked the shared file",
                 agent.token_of, fd)
-    t.ok(node.says("the last server still runs") and t.wait_until(lambda: s.starts(node) == 2), "it starts over")
+    t.ok(node.says("the last server still runs") and t.wait_until(lambda: s.starts(node) == 2),
+         "a server starts over if the shared file stays locked")
 
 
 def without_majority():
@@ -196,7 +199,8 @@ def without_majority():
     node.state()
     left = agent.lease_of(fd)
     t.ok(s.crash(node) and node.state(), "a server takes over without a majority, and `.lockfs` can be read")
-    t.ok(agent.token_of(fd) == token and agent.lease_of(fd) < left, "the claim is held, and its lease runs on")
+    t.ok(agent.token_of(fd) == token and agent.lease_of(fd) < left,
+         "a claim outlasts a takeover without a majority, and its lease runs on")
     agent.close(fd)
     s.crash(node)
     cluster.heal()

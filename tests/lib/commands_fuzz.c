@@ -18,11 +18,14 @@ static const struct lock_table_limits limits = {
     .locks = 16,
     .claims = 24,
     .waiters = 8,
+    .labels = 4,
     .sessions = 8,
     .results = 64,
     .files = 8,
     .file_bytes = 8192,
     .idle_files = 2,
+    .jobs = 2,
+    .history_pages = 6,
     .names_bytes = 4096,
     .contents_bytes = 16384,
 };
@@ -41,7 +44,7 @@ static void make_next(const struct lock_table *table, struct command *command)
     command->node = 1 + command->node % NODES;
     lock_table_get_session(table, command->node, &session);
     if (command->type == COMMAND_INCARNATION) {
-        command->replaces = session.incarnation;
+        command->start.replaces = session.incarnation;
         command->incarnation = session.incarnation + 1;
     } else {
         command->incarnation = session.incarnation;

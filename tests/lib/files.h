@@ -1,4 +1,4 @@
-/* Files that a test looks at and removes. */
+/* Counts and removes the files that a test has made. */
 #ifndef TESTS_LIB_FILES_H
 #define TESTS_LIB_FILES_H
 
@@ -8,7 +8,7 @@
 /* How many names in a directory match the pattern of glob(3). */
 size_t files_count(const char *directory, const char *pattern);
 
-/* For nftw(3): removes what it finds. */
+/* A callback for nftw(3) that removes each file. */
 int files_remove_one(const char *path, const struct stat *status, int type, struct FTW *at);
 
 #endif

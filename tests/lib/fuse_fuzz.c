@@ -96,18 +96,10 @@ static void on_turn_end(void *bench)
     assert(!((struct bench *)bench)->failed);
 }
 
-/* No caller has a process, so there is nothing to find out about one. */
-static bool wants_nothing(void *bench, const struct node_request *request)
+static struct node_needs on_needs(void *bench, const struct node_request *request)
 {
-    (void)bench;
-    (void)request;
-    return false;
-}
-
-static bool wants_namespace(void *bench, const struct node_request *request,
-                            struct pid_namespace *ret_makers)
-{
-    return node_wants_namespace(((struct bench *)bench)->node, request, ret_makers);
+    const struct node_needs needs = node_needs_of(((struct bench *)bench)->node, request);
+    return (struct node_needs){.pid_namespace = needs.pid_namespace, .makers = needs.makers};
 }
 
 /* The kernel's side */
@@ -434,12 +426,8 @@ static void play(const struct record *record)
 
 static void start(void)
 {
-    static const struct fuse_edge_handler handler = {.event = on_event,
-                                                     .turn_end = on_turn_end,
-                                                     .flush_unlocks = wants_nothing,
-                                                     .wants_groups = wants_nothing,
-                                                     .wants_ancestors = wants_nothing,
-                                                     .wants_namespace = wants_namespace};
+    static const struct fuse_edge_handler handler = {
+        .event = on_event, .turn_end = on_turn_end, .needs = on_needs};
     const struct fuse_edge_options options = {.mount_point = "/usr", /* nothing is mounted there */
                                               .requests_max = bench_limits.requests,
                                               .handle_slots = node_handle_slots(&bench_limits)};

@@ -14,10 +14,10 @@ static const struct {
     const char *name;
     fuzz_part *part;
 } parts[] = {
-    {"frames", fuzz_frames},       {"hello", fuzz_hello},      {"invitation", fuzz_invitation},
-    {"handshake", fuzz_handshake}, {"control", fuzz_control},  {"backup", fuzz_backup},
-    {"fuse", fuzz_fuse},           {"log", fuzz_log},          {"snapshot", fuzz_snapshot},
-    {"commands", fuzz_commands},   {"requests", fuzz_requests}};
+    {"frames", fuzz_frames},       {"hello", fuzz_hello},       {"invitation", fuzz_invitation},
+    {"handshake", fuzz_handshake}, {"control", fuzz_control},   {"backup", fuzz_backup},
+    {"fuse", fuzz_fuse},           {"log", fuzz_log},           {"snapshot", fuzz_snapshot},
+    {"commands", fuzz_commands},   {"requests", fuzz_requests}, {"learner", fuzz_learner}};
 
 static bool checksums_ignored;
 
@@ -44,7 +44,8 @@ const char *fuzz_file_name(uint8_t which)
                                         "locks",   "events",
                                         "metrics", "a.lock",
                                         "files",   "users",
-                                        "backup",  "user.lockfs.token"};
+                                        "backup",  "user.lockfs.token",
+                                        "jobs",    "user.lockfs.job.a"};
     return names[which % (sizeof names / sizeof *names)];
 }
 

@@ -10,7 +10,7 @@
 
 typedef void fuzz_part(const uint8_t *data, size_t size);
 
-/* What comes on a connection between nodes: peer_fuzz.c. */
+/* Bytes on a connection between nodes: peer_fuzz.c. */
 fuzz_part fuzz_handshake;
 fuzz_part fuzz_invitation;
 fuzz_part fuzz_hello;
@@ -20,23 +20,25 @@ fuzz_part fuzz_control;
 fuzz_part fuzz_backup;
 /* Requests as the kernel sends them: fuse_fuzz.c. */
 fuzz_part fuzz_fuse;
-/* What comes from the disk, or in a snapshot from a leader: disk_fuzz.c. */
+/* Bytes from the disk, or in a leader's snapshot: disk_fuzz.c. */
 fuzz_part fuzz_log;
 fuzz_part fuzz_snapshot;
 /* Commands of other nodes, applied to a lock table: commands_fuzz.c. */
 fuzz_part fuzz_commands;
+/* Messages of a learner with a modified daemon, to a cluster of nodes: learner_fuzz.c. */
+fuzz_part fuzz_learner;
 /* Requests of programs, control files included: requests_fuzz.c. */
 fuzz_part fuzz_requests;
 
 /* Returns NULL if there is no such part. */
 fuzz_part *fuzz_find(const char *name);
-/* The name of each part; NULL behind the last one. */
+/* Returns the name of a part, or NULL after the last one. */
 const char *fuzz_name(size_t at);
 
 /* One of the names that requests use: of locks, files and control files. */
 const char *fuzz_file_name(uint8_t which);
 
-/* From now on, every checksum is the same number, so that what is behind one can be reached. */
+/* Makes all checksums equal from now on, so that fuzzed input gets past them. */
 void fuzz_ignore_checksums(void);
 
 #endif

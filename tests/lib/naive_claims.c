@@ -349,6 +349,8 @@ static void grant(struct naive_model *model, struct naive_claim *claim, int64_t 
     claim->ttl_ms = claim->session_ttl_ms;
     if (model->settings.ttl_ms != 0)
         claim->ttl_ms = model->settings.ttl_ms;
+    if (claim->chosen_ttl_ms != 0)
+        claim->ttl_ms = claim->chosen_ttl_ms;
     if (lock->ttl_ms != 0)
         claim->ttl_ms = lock->ttl_ms;
     if (claim->ttl_ms < claim->replaced_ttl_ms)
@@ -646,10 +648,10 @@ void naive__release(struct naive_model *model, const struct command *command)
 static int unlock_range(struct naive_model *model, const struct command *command)
 {
     struct fcntl_request range = {.node = command->node,
-                                  .owner = command->owner,
+                                  .owner = command->claim.owner,
                                   .mode = CLAIM_EXCLUSIVE,
-                                  .start = command->range_start,
-                                  .end = command->range_end};
+                                  .start = command->claim.range_start,
+                                  .end = command->claim.range_end};
     if (!naive_lock(model, command->lock))
         return 0;
     struct naive_claim wanted = naive__fcntl_wanted(model, command->lock, command->name, &range);
@@ -681,7 +683,7 @@ static int unlock_range(struct naive_model *model, const struct command *command
 
 int naive__unlock(struct naive_model *model, const struct command *command)
 {
-    if (command->kind == CLAIM_FCNTL)
+    if (command->claim.kind == CLAIM_FCNTL)
         return unlock_range(model, command);
     for (size_t i = 0; i < model->claims.count; i++) {
         struct naive_claim *claim = naive_claim_at(model, i);
@@ -708,12 +710,12 @@ int naive__unlink(struct naive_model *model, const struct command *command)
 
 void naive__cancel_claims(struct naive_model *model, const struct command *command)
 {
-    if (command->target == 0)
+    if (command->cancel.seq == 0)
         return; /* no command has this number */
     struct naive_claim *weakened = NULL;
     for (size_t i = 0; i < model->claims.count; i++) {
         struct naive_claim *claim = naive_claim_at(model, i);
-        bool gained = naive__is_of_handle(claim, command) && claim->seq == command->target;
+        bool gained = naive__is_of_handle(claim, command) && claim->seq == command->cancel.seq;
         claim->doomed = gained;
         if (!gained || claim->kind != CLAIM_FCNTL)
             continue;
@@ -725,7 +727,7 @@ void naive__cancel_claims(struct naive_model *model, const struct command *comma
     }
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
-        waiter->doomed = naive__is_of_handle(waiter, command) && waiter->seq == command->target;
+        waiter->doomed = naive__is_of_handle(waiter, command) && waiter->seq == command->cancel.seq;
     }
     if (weakened) {
         naive__give_up(weakened);
@@ -744,7 +746,7 @@ void naive__end_delay(struct naive_model *model, const struct command *command)
 {
     for (size_t i = 0; i < model->delays.count; i++) {
         struct naive_delay *ended = naive_delay_at(model, i);
-        if (ended->id != command->target)
+        if (ended->id != command->delay.id)
             continue;
         naive__remove(&model->delays, ended);
         naive__let_in(model, ended->lock, ended->name, command->stamp_ms);
@@ -903,8 +905,8 @@ static struct naive_claim *new_claim(const struct command *command, struct span 
     claim->seq = command->seq;
     claim->kind = kind;
     claim->claim_mode = CLAIM_EXCLUSIVE;
-    claim->owner = kind == CLAIM_FCNTL ? command->owner : 0;
-    claim->session_ttl_ms = command->ttl_ms;
+    claim->owner = kind == CLAIM_FCNTL ? command->claim.owner : 0;
+    claim->session_ttl_ms = command->claim.ttl_ms;
     claim->process = command->process;
     claim->pid_namespace = command->pid_namespace;
     claim->uid = command->uid;
@@ -921,21 +923,24 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
         refused.error = -EINVAL;
         return refused;
     }
-    struct naive_claim *wanted = new_claim(command, command->name, command->kind);
-    wanted->claim_mode = command->claim_mode;
-    wanted->bypasses = command->bypasses_queue;
-    bool fcntl = command->kind == CLAIM_FCNTL;
-    naive__set_range(wanted, fcntl ? command->range_start : 0,
-                     fcntl ? command->range_end : UINT64_MAX, command->claim_mode);
+    struct naive_claim *wanted = new_claim(command, command->name, command->claim.kind);
+    wanted->claim_mode = command->claim.mode;
+    wanted->bypasses = command->claim.bypasses_queue;
+    if (command->claim.ttl_is_chosen && command->claim.ttl_ms <= LIMIT_TTL_MS &&
+        command->claim.ttl_ms / LIMIT_TTL_ELECTIONS >= model->settings.election_ms)
+        wanted->chosen_ttl_ms = command->claim.ttl_ms;
+    bool fcntl = command->claim.kind == CLAIM_FCNTL;
+    naive__set_range(wanted, fcntl ? command->claim.range_start : 0,
+                     fcntl ? command->claim.range_end : UINT64_MAX, command->claim.mode);
     if (limit_of(model, command->lock) > 1 && naive_is_partial(wanted)) {
         naive__free_claim(wanted);
         refused.error = -EINVAL;
         return refused;
     }
-    struct command_result result = request(model, wanted, command->wait, command->stamp_ms);
-    if (result.error == 0 && command->kind == CLAIM_CREATE) {
+    struct command_result result = request(model, wanted, command->claim.wait, command->stamp_ms);
+    if (result.error == 0 && command->claim.kind == CLAIM_CREATE) {
         struct naive_file *file = naive_file(model, command->lock, command->name);
-        file->mode = command->mode;
+        file->mode = command->claim.file_mode;
         file->uid = command->uid;
         file->gid = command->gid;
         file->stamp_ms = command->stamp_ms;

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "naive_internal.h"
+#include "span_of.h"
 
 #define UNTOUCHED 0x5a5a5a5a5a5a5a5a
 
@@ -21,14 +22,14 @@ static bool same(struct naive_compare *c, const char *what, uint64_t got, uint64
     char name[41] = "";
     if (got == expected)
         return true;
-    if (c->look_name)
-        snprintf(name, sizeof(name), "%s", c->look_name);
+    if (c->query_name)
+        snprintf(name, sizeof(name), "%s", c->query_name);
     for (char *byte = name; *byte; byte++)
         *byte = *byte > ' ' && *byte < 127 ? *byte : '?';
     snprintf(c->message, sizeof(c->message),
              "%s of lock %" PRIu64 " \"%s\": %s is %" PRIu64 " (0x%" PRIx64
              ") and should be %" PRIu64 " (0x%" PRIx64 ")",
-             c->look, c->look_lock, name, what, got, got, expected, expected);
+             c->query, c->query_lock, name, what, got, got, expected, expected);
     return false;
 }
 
@@ -47,26 +48,21 @@ static bool same_string(struct naive_compare *c, const char *got, size_t got_len
            same(c, "name", memcmp(got, expected, got_len) == 0 && got[got_len] == 0, true);
 }
 
-static void look_at(struct naive_compare *c, const char *look, uint64_t lock, const char *name)
+static void begin_query(struct naive_compare *c, const char *query, uint64_t lock, const char *name)
 {
-    c->look = look;
-    c->look_lock = lock;
-    c->look_name = name;
+    c->query = query;
+    c->query_lock = lock;
+    c->query_name = name;
 }
 
-/* Looks: each compares one thing, and ends at the first difference. */
-
-static struct span span_of(const char *name)
-{
-    return (struct span){name, strlen(name)};
-}
+/* Queries: each compares one thing, and ends at the first difference. */
 
 static bool check_counts(struct naive_compare *c)
 {
     const struct naive_model *model = c->model;
     struct lock_table_counts counts;
     lock_table_get_counts(c->table, &counts);
-    look_at(c, "counts", 0, NULL);
+    begin_query(c, "counts", 0, NULL);
     return same(c, "locks", counts.locks, model->locks.count) &&
            same(c, "claims", counts.claims, model->claims.count) &&
            same(c, "waiters", counts.waiters, model->waiters.count) &&
@@ -101,7 +97,7 @@ static bool check_results(struct naive_compare *c, const struct naive_session *s
         const struct command_result *kept = naive_result(session, seq);
         struct command_result result;
         memset(&result, 0x5a, sizeof(result));
-        look_at(c, "result (of node)", session->node, NULL);
+        begin_query(c, "result (of node)", session->node, NULL);
         bool found = lock_table_get_result(c->table, session->node, seq, &result);
         if (!same(c, "found", found, kept != NULL))
             return false;
@@ -127,7 +123,7 @@ static bool check_all_sessions(struct naive_compare *c)
     uint32_t cursor = 0;
     size_t current = 0;
     size_t count = 0;
-    look_at(c, "walk_sessions", 0, NULL);
+    begin_query(c, "walk_sessions", 0, NULL);
     while (lock_table_walk_sessions(c->table, &cursor, &view)) {
         const struct naive_session *session =
             naive_session_of(c->model, view.node, view.incarnation);
@@ -158,7 +154,7 @@ static bool check_sessions(struct naive_compare *c)
         const struct naive_session *session = naive_session(c->model, node);
         struct session_view view;
         memset(&view, 0x5a, sizeof(view));
-        look_at(c, "session (of node)", node, NULL);
+        begin_query(c, "session (of node)", node, NULL);
         bool found = lock_table_get_session(c->table, node, &view);
         if (!same(c, "found", found, session != NULL))
             return false;
@@ -254,7 +250,7 @@ static bool check_ranges(struct naive_compare *c, const struct naive_claim *clai
     uint64_t from = 0;
     struct range_view range;
     struct range_view got;
-    look_at(c, "next_range", claim->lock, claim->name);
+    begin_query(c, "next_range", claim->lock, claim->name);
     while (naive_range(claim, from, &range)) {
         if (!same(c, "found", lock_table_next_range(c->table, claim->token, from, &got), true) ||
             !same(c, "start", got.start, range.start) || !same(c, "end", got.end, range.end) ||
@@ -301,7 +297,7 @@ static bool check_content(struct naive_compare *c, const struct naive_file *file
     size_t left = offset < file->content_len ? file->content_len - (size_t)offset : 0;
     size_t expected = size < left ? size : left;
     char *buffer = malloc(size); /* of exactly that size, for the sanitizer */
-    look_at(c, "content", file->lock, file->name);
+    begin_query(c, "content", file->lock, file->name);
     size_t got = lock_table_read(c->table, file->lock, span_of(file->name), offset, buffer, size);
     bool ok = same(c, "bytes read", got, expected) &&
               (expected == 0 ||
@@ -324,7 +320,7 @@ static bool check_child_locks(struct naive_compare *c, uint64_t lock)
         const struct naive_lock *child = naive_lock_at(model, i);
         if (child->parent != lock)
             continue;
-        look_at(c, "next_lock", lock, child->name);
+        begin_query(c, "next_lock", lock, child->name);
         if (!same(c, "found", lock_table_next_lock(c->table, lock, after, &view), true) ||
             !check_lock_view(c, &view, child))
             return false;
@@ -332,10 +328,10 @@ static bool check_child_locks(struct naive_compare *c, uint64_t lock)
         if (child->id > anywhere && !from_anywhere)
             from_anywhere = child->id;
     }
-    look_at(c, "next_lock", lock, "");
+    begin_query(c, "next_lock", lock, "");
     if (!same(c, "one more", lock_table_next_lock(c->table, lock, after, &view), false))
         return false;
-    look_at(c, "next_lock from anywhere", lock, "");
+    begin_query(c, "next_lock from anywhere", lock, "");
     bool found = lock_table_next_lock(c->table, lock, anywhere, &view);
     return same(c, "id", found ? view.id : 0, from_anywhere);
 }
@@ -351,7 +347,7 @@ static bool check_files(struct naive_compare *c, uint64_t lock)
         struct naive_file *file = naive_file_at(model, i);
         if (file->lock != lock || !naive_is_claimed(model, lock, file->name))
             continue;
-        look_at(c, "next_file", lock, file->name);
+        begin_query(c, "next_file", lock, file->name);
         if (!same(c, "found", lock_table_next_file(c->table, lock, after, &view), true) ||
             !check_file_view(c, &view, file) || !check_content(c, file))
             return false;
@@ -359,10 +355,10 @@ static bool check_files(struct naive_compare *c, uint64_t lock)
         if (view.id > anywhere && !from_anywhere)
             from_anywhere = view.id;
     }
-    look_at(c, "next_file", lock, "");
+    begin_query(c, "next_file", lock, "");
     if (!same(c, "one more", lock_table_next_file(c->table, lock, after, &view), false))
         return false;
-    look_at(c, "next_file from anywhere", lock, "");
+    begin_query(c, "next_file from anywhere", lock, "");
     bool found = lock_table_next_file(c->table, lock, anywhere, &view);
     return same(c, "id", found ? view.id : 0, from_anywhere);
 }
@@ -378,11 +374,11 @@ static bool check_claims(struct naive_compare *c, uint64_t lock)
         const struct naive_claim *claim = naive_claim_at(model, i);
         if (claim->lock != lock)
             continue;
-        look_at(c, "next_claim", lock, claim->name);
+        begin_query(c, "next_claim", lock, claim->name);
         if (!same(c, "found", lock_table_next_claim(c->table, lock, after, &view), true) ||
             !check_claim_view(c, &view, claim))
             return false;
-        look_at(c, "get_claim", lock, claim->name);
+        begin_query(c, "get_claim", lock, claim->name);
         if (!same(c, "found", lock_table_get_claim(c->table, lock, claim->token, &view), true) ||
             !check_claim_view(c, &view, claim) || !check_ranges(c, claim))
             return false;
@@ -390,10 +386,10 @@ static bool check_claims(struct naive_compare *c, uint64_t lock)
         if (view.token > anywhere && !from_anywhere)
             from_anywhere = claim->token;
     }
-    look_at(c, "next_claim", lock, "");
+    begin_query(c, "next_claim", lock, "");
     if (!same(c, "one more", lock_table_next_claim(c->table, lock, after, &view), false))
         return false;
-    look_at(c, "next_claim from anywhere", lock, "");
+    begin_query(c, "next_claim from anywhere", lock, "");
     bool found = lock_table_next_claim(c->table, lock, anywhere, &view);
     return same(c, "token", found ? view.token : 0, from_anywhere);
 }
@@ -409,7 +405,7 @@ static bool check_waiters(struct naive_compare *c, uint64_t lock)
         struct naive_claim *waiter = naive_waiter_at(model, i);
         if (waiter->lock != lock)
             continue;
-        look_at(c, "next_waiter", lock, waiter->name);
+        begin_query(c, "next_waiter", lock, waiter->name);
         if (!same(c, "found", lock_table_next_waiter(c->table, lock, after, &view), true) ||
             !check_claim_view(c, &view, waiter))
             return false;
@@ -425,10 +421,10 @@ static bool check_waiters(struct naive_compare *c, uint64_t lock)
         if (view.position > anywhere && !from_anywhere)
             from_anywhere = view.position;
     }
-    look_at(c, "next_waiter", lock, "");
+    begin_query(c, "next_waiter", lock, "");
     if (!same(c, "one more", lock_table_next_waiter(c->table, lock, after, &view), false))
         return false;
-    look_at(c, "next_waiter from anywhere", lock, "");
+    begin_query(c, "next_waiter from anywhere", lock, "");
     bool found = lock_table_next_waiter(c->table, lock, anywhere, &view);
     return same(c, "position", found ? view.position : 0, from_anywhere);
 }
@@ -439,7 +435,7 @@ static bool check_found(struct naive_compare *c, const struct naive_claim *claim
     const struct naive_session *session =
         naive_session_of(c->model, claim->node, claim->incarnation);
     struct claim_view view;
-    look_at(c, claim->token ? "find_claim" : "find_waiter", claim->lock, claim->name);
+    begin_query(c, claim->token ? "find_claim" : "find_waiter", claim->lock, claim->name);
     bool found =
         claim->token
             ? lock_table_find_claim(c->table, claim->node, claim->handle, claim->seq, &view)
@@ -447,7 +443,7 @@ static bool check_found(struct naive_compare *c, const struct naive_claim *claim
     if (session->current && (!same(c, "found", found, claim->seq != 0) ||
                              (found && !check_claim_view(c, &view, claim))))
         return false;
-    look_at(c, "find_token", claim->lock, claim->name);
+    begin_query(c, "find_token", claim->lock, claim->name);
     return !claim->token ||
            (same(c, "found", lock_table_find_token(c->table, claim->token, &view), true) &&
             check_claim_view(c, &view, claim));
@@ -474,7 +470,7 @@ static bool check_walk_of(struct naive_compare *c, const struct naive_session *s
         const struct naive_claim *claim = list->items[i];
         if (claim->node != session->node || claim->incarnation != session->incarnation)
             continue;
-        look_at(c, waits ? "next_waiter_of" : "next_claim_of", claim->lock, claim->name);
+        begin_query(c, waits ? "next_waiter_of" : "next_claim_of", claim->lock, claim->name);
         if (!same(c, "found", next_of(c, session, waits, after, &view), true) ||
             !check_claim_view(c, &view, claim) || !check_found(c, claim))
             return false;
@@ -482,7 +478,7 @@ static bool check_walk_of(struct naive_compare *c, const struct naive_session *s
         if (view.position > anywhere && !from_anywhere)
             from_anywhere = view.position;
     }
-    look_at(c, waits ? "next_waiter_of" : "next_claim_of", session->node, "");
+    begin_query(c, waits ? "next_waiter_of" : "next_claim_of", session->node, "");
     if (!same(c, "one more", next_of(c, session, waits, after, &view), false))
         return false;
     bool found = next_of(c, session, waits, anywhere, &view);
@@ -497,7 +493,7 @@ static bool check_walks_of(struct naive_compare *c)
             return false;
     }
     struct claim_view view;
-    look_at(c, "what never was", 0, "");
+    begin_query(c, "what never was", 0, "");
     return same(c, "next_claim_of", lock_table_next_claim_of(c->table, 1, 1, 0, &view), false) &&
            same(c, "next_waiter_of", lock_table_next_waiter_of(c->table, 1, 1, 0, &view), false) &&
            same(c, "find_token", lock_table_find_token(c->table, c->model->token + 1, &view),
@@ -524,7 +520,7 @@ static bool check_delays(struct naive_compare *c)
     struct delay_view view;
     for (size_t i = 0; i < model->delays.count; i++) {
         const struct naive_delay *delay = naive_delay_at(model, i);
-        look_at(c, "next_delay", delay->lock, delay->name);
+        begin_query(c, "next_delay", delay->lock, delay->name);
         if (!same(c, "found", lock_table_next_delay(c->table, after, &view), true) ||
             !check_delay_view(c, &view, delay))
             return false;
@@ -532,12 +528,12 @@ static bool check_delays(struct naive_compare *c)
         if (view.id > anywhere && !from_anywhere)
             from_anywhere = view.id;
     }
-    look_at(c, "next_delay", 0, "");
+    begin_query(c, "next_delay", 0, "");
     memset(&view, 0x5a, sizeof(view));
     if (!same(c, "one more", lock_table_next_delay(c->table, after, &view), false) ||
         !same(c, "an untouched view", view.id, UNTOUCHED))
         return false;
-    look_at(c, "next_delay from anywhere", 0, "");
+    begin_query(c, "next_delay from anywhere", 0, "");
     bool found = lock_table_next_delay(c->table, anywhere, &view);
     return same(c, "id", found ? view.id : 0, from_anywhere);
 }
@@ -553,7 +549,7 @@ static bool check_walk(struct naive_compare *c)
     bool ok = true;
     while (ok && (id = lock_table_walk(c->table, &cursor)) != 0) {
         size_t i = 0;
-        look_at(c, "walk", id, "");
+        begin_query(c, "walk", id, "");
         while (i < model->locks.count && naive_lock_at(model, i)->id != id)
             i++;
         ok = same(c, "a lock that is there", i < model->locks.count, true) &&
@@ -582,7 +578,7 @@ static bool check_obstacles_of(struct naive_compare *c, uint64_t lock, struct sp
         struct claim_view view;
         bool expected = naive_obstacle(c->model, lock, name, request, n, &obstacle);
         memset(&view, 0x5a, sizeof(view));
-        look_at(c, "get_obstacle", lock, expected ? obstacle.claim->name : "(none)");
+        begin_query(c, "get_obstacle", lock, expected ? obstacle.claim->name : "(none)");
         bool found =
             lock_table_get_obstacle(c->table, lock, name, request, n ? &before : NULL, &view);
         c->obstacles += expected;
@@ -629,7 +625,7 @@ static bool check_obstacle(struct naive_compare *c)
     }
     if (below(c, 50) == 0)
         lock = model->highest_lock + 1;
-    look_at(c, "is_taken", lock, "");
+    begin_query(c, "is_taken", lock, "");
     if (!same(c, mode == CLAIM_SHARED ? "shared" : "exclusive",
               lock_table_is_taken(c->table, lock, name, mode),
               naive_is_taken(model, lock, name, mode)))
@@ -644,7 +640,7 @@ static bool check_obstacle(struct naive_compare *c)
     }
     const struct naive_lock *in = naive_lock(model, lock);
     uint64_t but = 2 + below(c, 3);
-    look_at(c, "fits_beside", lock, "");
+    begin_query(c, "fits_beside", lock, "");
     if (in && in->limit &&
         !same(c, mode == CLAIM_SHARED ? "shared" : "exclusive",
               lock_table_fits_beside(c->table, lock, name, &request, is_no_multiple, &but),
@@ -657,7 +653,7 @@ static bool check_obstacle(struct naive_compare *c)
 static bool check_file_ids(struct naive_compare *c)
 {
     uint64_t before = 0;
-    look_at(c, "files", 0, "");
+    begin_query(c, "files", 0, "");
     for (size_t i = 0; i < c->model->files.count; i++) {
         uint64_t id = naive_file_at(c->model, i)->mark;
         if (id == 0)
@@ -673,7 +669,7 @@ static bool check_file_ids(struct naive_compare *c)
 static bool check_positions(struct naive_compare *c)
 {
     uint64_t before = 0;
-    look_at(c, "waiters", 0, "");
+    begin_query(c, "waiters", 0, "");
     for (size_t i = 0; i < c->model->waiters.count; i++) {
         uint64_t position = naive_waiter_at(c->model, i)->mark;
         if (!same(c, "a position above the one before", position > before, true))
@@ -696,14 +692,14 @@ static bool check_claims_on(struct naive_compare *c, uint64_t lock, struct span 
         if (claim->lock != lock || strlen(claim->name) != name.len ||
             memcmp(claim->name, name.data, name.len) != 0)
             continue;
-        look_at(c, "prev_claim_on", lock, claim->name);
+        begin_query(c, "prev_claim_on", lock, claim->name);
         if (!same(c, "found", lock_table_prev_claim_on(c->table, lock, name, before, &view),
                   true) ||
             !check_claim_view(c, &view, claim))
             return false;
         before = view.token;
     }
-    look_at(c, "prev_claim_on", lock, "");
+    begin_query(c, "prev_claim_on", lock, "");
     return same(c, "one more", lock_table_prev_claim_on(c->table, lock, name, before, &view),
                 false);
 }
@@ -714,12 +710,12 @@ static bool check_name(struct naive_compare *c, uint64_t lock, struct span name)
     struct naive_file *file = naive_file(c->model, lock, name);
     struct file_view view;
     memset(&view, 0x5a, sizeof(view));
-    look_at(c, "find", lock, NULL);
+    begin_query(c, "find", lock, NULL);
     if (!same(c, "id", lock_table_find(c->table, lock, name), child ? child->id : 0))
         return false;
     if (!check_claims_on(c, lock, name))
         return false;
-    look_at(c, "get_file", lock, file ? file->name : "(none)");
+    begin_query(c, "get_file", lock, file ? file->name : "(none)");
     if (!same(c, "found", lock_table_get_file(c->table, lock, name, &view), file != NULL))
         return false;
     if (file)
@@ -736,7 +732,7 @@ static bool check_no_lock(struct naive_compare *c, uint64_t lock)
     struct file_view file;
     struct claim_view claim;
     memset(&view, 0x5a, sizeof(view));
-    look_at(c, "absence", lock, "");
+    begin_query(c, "absence", lock, "");
     return same(c, "get_lock", lock_table_get_lock(c->table, lock, &view), false) &&
            same(c, "an untouched view", view.id, UNTOUCHED) &&
            same(c, "next_lock", lock_table_next_lock(c->table, lock, 0, &view), false) &&
@@ -749,7 +745,7 @@ static bool check_no_lock(struct naive_compare *c, uint64_t lock)
 static bool check_lock(struct naive_compare *c, const struct naive_lock *lock)
 {
     struct lock_view view;
-    look_at(c, "get_lock", lock->id, lock->name);
+    begin_query(c, "get_lock", lock->id, lock->name);
     if (!same(c, "found", lock_table_get_lock(c->table, lock->id, &view), true) ||
         !check_lock_view(c, &view, lock) || !check_child_locks(c, lock->id) ||
         !check_claims(c, lock->id) || !check_waiters(c, lock->id))

@@ -125,7 +125,7 @@ static void add(struct naive_files *files, const char *text, struct body *body,
     if (path - files->paths > files->last_path)
         files->last_path = path - files->paths;
     *path = (struct path){.body = body, .incarnation = command->incarnation};
-    path->seq = command->exclusive || command->type == COMMAND_FILE_LINK ? command->seq : 0;
+    path->seq = command->file.exclusive || command->type == COMMAND_FILE_LINK ? command->seq : 0;
     strcpy(path->text, text);
 }
 
@@ -148,11 +148,14 @@ static int change_content(struct naive_files *files, const struct command *comma
     if (!body)
         return -ESTALE;
     if (command->type == COMMAND_FILE_SETATTR)
-        return command->attributes & ATTRIBUTE_SIZE ? resize(body, command->offset) : 0;
-    const uint64_t end = (command->append ? body->size : command->offset) + command->data.len;
+        return command->file.set.attributes & ATTRIBUTE_SIZE ? resize(body, command->file.set.size)
+                                                             : 0;
+    const uint64_t end =
+        (command->file.append ? body->size : command->file.offset) + command->file.data.len;
     const int error = resize(body, end > body->size ? end : body->size);
     if (!error)
-        memcpy(body->content + end - command->data.len, command->data.data, command->data.len);
+        memcpy(body->content + end - command->file.data.len, command->file.data.data,
+               command->file.data.len);
     return error;
 }
 
@@ -160,26 +163,26 @@ static int create(struct naive_files *files, const char *text, const struct comm
                   uint64_t id)
 {
     const struct path *there = find(files, text);
-    if (there && command->exclusive)
+    if (there && command->file.exclusive)
         return -EEXIST;
     if (there && there->body->type == FILE_SYMLINK)
         return -ESTALE;
     if (there)
-        return resize(there->body, command->attributes & ATTRIBUTE_SIZE ? 0 : there->body->size);
+        return resize(there->body, command->file.truncates ? 0 : there->body->size);
     struct body *body = body_of(files, 0);
     assert(body);
     body->id = id;
-    body->type = command->file_type;
-    body->size = command->data.len;
+    body->type = command->file.type;
+    body->size = command->file.data.len;
     if (body->size)
-        memcpy(body->content, command->data.data, body->size);
+        memcpy(body->content, command->file.data.data, body->size);
     add(files, text, body, command);
     return 0;
 }
 
 static int add_link(struct naive_files *files, const char *text, const struct command *command)
 {
-    const struct path *source = path_of(files, command->target);
+    const struct path *source = path_of(files, command->file.linked_inode);
     if (find(files, text))
         return -EEXIST;
     if (!source || source->body->type == FILE_DIRECTORY)
@@ -203,12 +206,12 @@ static int remove_path(struct naive_files *files, struct path *path, enum file_t
 static int move(struct naive_files *files, const char *to, const struct command *command)
 {
     char from[PATH_BYTES];
-    int error = join(files, command->target, command->from, from);
+    int error = join(files, command->file.old_directory, command->file.old_name, from);
     if (error)
         return error;
     struct path *source = find(files, from);
     struct path *target = find(files, to);
-    if (!source || (target && command->exclusive))
+    if (!source || (target && command->file.exclusive))
         return source ? -EEXIST : -ENOENT;
     if (target && target->body == source->body)
         return 0;
@@ -278,9 +281,9 @@ static int change(struct naive_files *files, const struct command *command, uint
     if (command->type == COMMAND_FILE_RENAME)
         return move(files, text, command);
     struct path *path = find(files, text);
-    if (path && command->target && command->target != path->body->id)
+    if (path && command->file.expected_inode && command->file.expected_inode != path->body->id)
         return -ENOENT;
-    return remove_path(files, path, command->file_type);
+    return remove_path(files, path, command->file.type);
 }
 
 static const char *compare(struct naive_files *files)
@@ -326,15 +329,17 @@ const char *naive_files_follow(struct naive_files *files, const struct lock_tabl
                          result->error == -ENAMETOOLONG || result->error == -EAGAIN;
     const char *wrong = NULL;
     files->table = table;
+    if (result->distrusted)
+        return compare(files);
     if (command->type == COMMAND_FILE_UNDO) {
         EACH_PATH(path)
         {
-            if (path->seq && path->seq == command->target &&
-                path->incarnation == command->of_incarnation)
+            if (path->seq && path->seq == command->undo.seq &&
+                path->incarnation == command->undo.incarnation)
                 wrong = undo(files, path);
         }
     } else if (command_is_for_files(command->type) && !refused &&
-               change(files, command, result->lock) != result->error) {
+               change(files, command, result->inode) != result->error) {
         wrong = "a command has another result";
     }
     return wrong ? wrong : compare(files);

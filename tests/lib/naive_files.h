@@ -11,7 +11,7 @@ struct naive_files;
 struct naive_files *naive_files_open(uint64_t top);
 void naive_files_close(struct naive_files *files); /* NULL is fine */
 
-/* Follows a command that the table has just applied. Commands that the table has ignored because of
+/* Applies a command that the table has just applied. Commands that the table has ignored because of
  * their session must be left out. Returns NULL, or a static text that says how the two differ. */
 const char *naive_files_follow(struct naive_files *files, const struct lock_table *table,
                                const struct command *command, const struct command_result *result);

@@ -15,23 +15,23 @@ void naive__free_claim(struct naive_claim *claim);
 void naive__free_delay(struct naive_delay *delay);
 void naive__free_session(struct naive_session *session);
 
-/* Whoever claims it or waits for it, or nobody, where it is delayed. */
+/* Finds a file that is claimed, waited for or delayed. */
 struct naive_file *naive__find_file(const struct naive_model *model, uint64_t lock,
                                     struct span name);
 void naive__need_file(struct naive_model *model, uint64_t lock, const char *name);
-/* The content is gone with the last claim, the file itself when nothing needs its name. */
+/* Drops the content of files without a claim, and the files whose names nothing needs. */
 void naive__forget_files(struct naive_model *model);
-/* The name of each lock once, and of each file once. */
+/* Sums the lengths of the names of all locks and files. */
 uint64_t naive__names_bytes(const struct naive_model *model);
 bool naive__same_file(const struct naive_claim *claim, uint64_t lock, const char *name);
-/* Whether a claim is of the handle of the one that sends a command, or of another claim. */
+/* Whether a claim has the same handle as a command, or as another claim. */
 bool naive__is_of_handle(const struct naive_claim *claim, const struct command *command);
 bool naive__same_handle(const struct naive_claim *a, const struct naive_claim *b);
 /* The claim by creating that UNLINK and SET_CLAIM name. */
 struct naive_claim *naive__named_creator(const struct naive_model *model,
                                          const struct command *command);
 
-/* naive_claims.c: who gets what, and what ends it. */
+/* naive_claims.c: granting and ending claims. */
 
 struct command_result naive__acquire(struct naive_model *model, const struct command *command);
 void naive__release(struct naive_model *model, const struct command *command);
@@ -39,7 +39,7 @@ int naive__unlock(struct naive_model *model, const struct command *command);
 int naive__unlink(struct naive_model *model, const struct command *command);
 void naive__cancel_claims(struct naive_model *model, const struct command *command);
 void naive__end_delay(struct naive_model *model, const struct command *command);
-/* Ends what is doomed, all of it before anybody gains by it. */
+/* Ends all claims that are marked `doomed`, and only then grants waiters. */
 void naive__sweep(struct naive_model *model, enum effect_cause cause, bool unclean, bool same_boot,
                   int64_t stamp_ms);
 void naive__tell(struct naive_model *model, enum effect_type type, const struct naive_claim *claim);
@@ -53,7 +53,7 @@ bool naive__competes(const struct naive_model *model, const struct naive_claim *
 struct naive_list naive__claims_on(const struct naive_model *model, uint64_t lock,
                                    const char *name);
 bool naive__same_owner(const struct naive_claim *a, const struct naive_claim *b);
-/* Whether the owner of `one` can be in the way of a request. */
+/* Whether the owner of `one` can conflict with a request. */
 bool naive__is_other_owner(const struct naive_list *claims, const struct naive_claim *one,
                            const struct naive_claim *wanted);
 bool naive__fits_beside(const struct naive_model *model, const struct naive_list *claims,
@@ -64,54 +64,54 @@ bool naive__is_behind(const struct naive_model *model, const struct naive_claim 
                       const struct naive_claim *waiter);
 /* Whether the owner or the handle has any claim on what it asks for. */
 bool naive__holds(const struct naive_model *model, const struct naive_claim *wanted);
-/* A claim of nothing yet. */
+/* Returns a claim for the request, without any bytes yet. */
 struct naive_claim naive__fcntl_wanted(const struct naive_model *model, uint64_t lock,
                                        struct span name, const struct fcntl_request *request);
 
-/* naive_bytes.c: which bytes are whose. */
+/* naive_bytes.c: byte ranges. */
 
-/* What a range has, and nothing else, in one mode. */
+/* Sets the claim to exactly this range, in one mode. */
 void naive__set_range(struct naive_claim *claim, uint64_t start, uint64_t end,
                       enum claim_mode mode);
-/* Whether two have a byte in common that not both of them share. */
+/* Whether two claims have a common byte that at least one has exclusively. */
 bool naive__meet(const struct naive_claim *a, const struct naive_claim *b);
 bool naive__overlap(const struct naive_claim *a, const struct naive_claim *b);
 bool naive__is_empty(const struct naive_claim *claim);
-/* The claim that has all that is wanted, in its mode. */
+/* Returns the claim that already has all wanted bytes in the wanted mode. */
 struct naive_claim *naive__held_by_one(const struct naive_model *model,
                                        const struct naive_claim *wanted);
 void naive__confirm(struct naive_claim *held, const struct naive_claim *wanted);
 /* Takes bytes from a claim. */
 void naive__take(struct naive_claim *claim, const struct naive_claim *wanted);
-/* What is granted remembers what its owner had before; true where that was something. */
+/* Saves in `wanted` what its owner held before. Returns true if the owner held anything. */
 bool naive__remember(const struct naive_model *model, struct naive_claim *wanted);
-/* The request of a claim is given up. */
+/* Undoes the request of a claim that was cancelled. */
 void naive__give_up(struct naive_claim *claim);
 bool naive__are_bytes_free(const struct naive_list *claims, const struct naive_claim *wanted);
-/* Whether there is room for two ends of what is wanted, or those of them that are new. */
+/* Whether there is room for those boundaries of the wanted range that are new. */
 bool naive__has_edges(const struct naive_model *model, const struct naive_claim *wanted, bool waits,
                       bool is_release);
-/* Whether one of its owner's claims has nothing but what is wanted. */
+/* Whether one of the owner's claims lies wholly within the wanted range. */
 bool naive__frees_a_claim(const struct naive_model *model, const struct naive_claim *wanted);
 
 /* naive_deadlock.c */
 enum naive_cycle {
-    NAIVE_FCNTL,  /* of owners by fcntl who wait for what another one holds */
-    NAIVE_CLAIMS, /* of whoever waits for what another one holds */
-    NAIVE_TURNS,  /* or for another one's turn */
+    NAIVE_FCNTL,  /* fcntl owners that wait for each other's claims */
+    NAIVE_CLAIMS, /* any waiters that wait for each other's claims */
+    NAIVE_TURNS,  /* also waits behind another waiter in a queue */
 };
 
-/* Leaves marks of who is stuck by the request's actor. */
+/* Also sets `stuck` in the waiters that the request's actor blocks. */
 bool naive__closes_cycle(const struct naive_model *model, const struct naive_claim *wanted,
                          enum naive_cycle cycle);
 /* Whether the actor of a waiter holds anything. */
 bool naive__has_claims(const struct naive_model *model, const struct naive_claim *waiter);
 
-/* naive_sessions.c: who says something, and what becomes of what it had. */
+/* naive_sessions.c: sessions, and what happens to their claims. */
 
 bool naive__is_of(const struct naive_claim *claim, uint64_t node, uint64_t incarnation);
 void naive__forget_sessions(struct naive_model *model);
-/* Whether a command counts, or why not. */
+/* Returns 0 if the command is the next one of its session, and otherwise the error. */
 int naive__check_turn(struct naive_model *model, const struct command *command);
 void naive__keep_result(struct naive_model *model, const struct command *command,
                         const struct command_result *result);
@@ -125,7 +125,7 @@ int naive__settings(struct naive_model *model, const struct command *command);
 int naive__set_ttl(struct naive_model *model, const struct command *command);
 int naive__token_floor(struct naive_model *model, const struct command *command);
 
-/* Lets in who waits for the resource of a file, as far as there is room now. */
+/* Grants the waiters for a file's resource, as far as its limit allows. */
 void naive__let_in(struct naive_model *model, uint64_t lock, const char *name, int64_t stamp_ms);
 
 #endif

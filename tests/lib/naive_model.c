@@ -349,7 +349,7 @@ static int apply_mkdir(struct naive_model *model, const struct command *command,
     lock->name = name;
     lock->uid = command->uid;
     lock->gid = command->gid;
-    lock->mode = command->mode;
+    lock->mode = command->mkdir.mode;
     lock->limit = 1;
     lock->release = RELEASE_CLOSE;
     lock->stamp_ms = command->stamp_ms;
@@ -428,7 +428,7 @@ static void apply_cancel(struct naive_model *model, const struct command *comman
     naive__cancel_claims(model, command);
     struct naive_lock *lock = naive_child(model, command->lock, command->name);
     if (lock && lock->node == command->node && lock->incarnation == command->incarnation &&
-        lock->seq == command->target && lock->last_token == 0 && is_empty(model, lock->id))
+        lock->seq == command->cancel.seq && lock->last_token == 0 && is_empty(model, lock->id))
         remove_lock(model, lock, command->stamp_ms);
 }
 
@@ -462,17 +462,17 @@ static int apply_write(struct naive_model *model, const struct command *command)
     struct naive_file *file = writable_file(model, command);
     if (!file)
         return -EPERM;
-    uint64_t offset = command->append ? file->content_len : command->offset;
-    if (offset > LIMIT_CONTENT_BYTES || command->data.len > LIMIT_CONTENT_BYTES - offset)
+    uint64_t offset = command->write.append ? file->content_len : command->write.offset;
+    if (offset > LIMIT_CONTENT_BYTES || command->write.data.len > LIMIT_CONTENT_BYTES - offset)
         return -EFBIG;
-    if (command->data.len == 0)
+    if (command->write.data.len == 0)
         return 0;
-    if (offset + command->data.len > file->content_len) {
-        const int error = resize(model, file, offset + command->data.len);
+    if (offset + command->write.data.len > file->content_len) {
+        const int error = resize(model, file, offset + command->write.data.len);
         if (error)
             return error;
     }
-    memcpy(file->content + offset, command->data.data, command->data.len);
+    memcpy(file->content + offset, command->write.data.data, command->write.data.len);
     return 0;
 }
 
@@ -481,19 +481,19 @@ static int apply_truncate(struct naive_model *model, const struct command *comma
     struct naive_file *file = writable_file(model, command);
     if (!file)
         return -EPERM;
-    if (command->offset > LIMIT_CONTENT_BYTES)
+    if (command->set.size > LIMIT_CONTENT_BYTES)
         return -EFBIG;
-    return resize(model, file, command->offset);
+    return resize(model, file, command->set.size);
 }
 
 static void set(const struct command *command, uint32_t *mode, uint32_t *uid, uint32_t *gid)
 {
-    if (command->attributes & ATTRIBUTE_MODE)
-        *mode = command->mode;
-    if (command->attributes & ATTRIBUTE_UID)
-        *uid = command->uid;
-    if (command->attributes & ATTRIBUTE_GID)
-        *gid = command->gid;
+    if (command->set.attributes & ATTRIBUTE_MODE)
+        *mode = command->set.mode;
+    if (command->set.attributes & ATTRIBUTE_UID)
+        *uid = command->set.uid;
+    if (command->set.attributes & ATTRIBUTE_GID)
+        *gid = command->set.gid;
 }
 
 static bool has_partial(const struct naive_model *model, uint64_t lock)
@@ -512,17 +512,17 @@ static bool has_partial(const struct naive_model *model, uint64_t lock)
 static bool can_be_set(const struct naive_model *model, const struct naive_lock *lock,
                        const struct command *command)
 {
-    if (command->attributes & ATTRIBUTE_LIMIT) {
-        if (command->limit > LIMIT_CLAIMS)
+    if (command->set.attributes & ATTRIBUTE_LIMIT) {
+        if (command->set.limit > LIMIT_CLAIMS)
             return false;
-        if ((command->limit == 0) != (lock->limit == 0) && is_in_use(model, lock->id))
+        if ((command->set.limit == 0) != (lock->limit == 0) && is_in_use(model, lock->id))
             return false;
-        if (command->limit != 0 && lock->limit != 0 && command->limit != lock->limit &&
-            (command->limit < naive_held(model, lock->id, "") || has_partial(model, lock->id)))
+        if (command->set.limit != 0 && lock->limit != 0 && command->set.limit != lock->limit &&
+            (command->set.limit < naive_held(model, lock->id, "") || has_partial(model, lock->id)))
             return false;
     }
-    if (command->attributes & ATTRIBUTE_RELEASE)
-        return command->release == RELEASE_CLOSE;
+    if (command->set.attributes & ATTRIBUTE_RELEASE)
+        return command->set.release == RELEASE_CLOSE;
     return true;
 }
 
@@ -534,19 +534,19 @@ static int apply_set_lock(struct naive_model *model, const struct command *comma
     if (!can_be_set(model, lock, command))
         return -EINVAL;
     set(command, &lock->mode, &lock->uid, &lock->gid);
-    if (command->attributes & ATTRIBUTE_MTIME) {
+    if (command->set.attributes & ATTRIBUTE_MTIME) {
         lock->stamp_ms = command->stamp_ms;
-        lock->mtime_ns = command->mtime_ns;
+        lock->mtime_ns = command->set.mtime_ns;
     }
-    if (command->attributes & ATTRIBUTE_TTL)
-        lock->ttl_ms = command->ttl_ms;
-    if (command->attributes & ATTRIBUTE_RELEASE)
-        lock->release = command->release;
-    if (command->attributes & ATTRIBUTE_DELAY)
-        lock->delay_ms = command->delay_ms;
-    if (command->attributes & ATTRIBUTE_LIMIT) {
-        bool raised = lock->limit != 0 && command->limit > lock->limit;
-        lock->limit = command->limit;
+    if (command->set.attributes & ATTRIBUTE_TTL)
+        lock->ttl_ms = command->set.ttl_ms;
+    if (command->set.attributes & ATTRIBUTE_RELEASE)
+        lock->release = command->set.release;
+    if (command->set.attributes & ATTRIBUTE_DELAY)
+        lock->delay_ms = command->set.delay_ms;
+    if (command->set.attributes & ATTRIBUTE_LIMIT) {
+        bool raised = lock->limit != 0 && command->set.limit > lock->limit;
+        lock->limit = command->set.limit;
         if (raised)
             naive__let_in(model, lock->id, "", command->stamp_ms);
     }
@@ -613,7 +613,7 @@ static struct command_result apply(struct naive_model *model, const struct comma
         naive__lose(model, command);
         break;
     case COMMAND_REFUSED:
-        result.error = command->error;
+        result.error = command->refused.error;
         break;
     case COMMAND_SET_TTL:
         result.error = naive__set_ttl(model, command);

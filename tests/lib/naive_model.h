@@ -3,14 +3,14 @@
  * was written from fs/wire/command.h and fs/state/lock_table.h alone, and shares the types of these
  * headers and nothing else, so that a mistake in one of the two shows as a difference.
  *
- * Everything in it may be looked at; but for `mark`, nothing but naive_apply() may change it.
+ * Tests may read all members. Only naive_apply() changes them, except for `mark`.
  */
 #ifndef TESTS_NAIVE_MODEL_H
 #define TESTS_NAIVE_MODEL_H
 
 #include "fs/state/lock_table.h"
 
-/* Pointers to things of one kind, in the order in which they came. */
+/* A list of pointers, in order of insertion. */
 struct naive_list {
     void **items;
     size_t count;
@@ -36,18 +36,19 @@ struct naive_lock {
     uint64_t seq;
 };
 
-/* Bytes of a file: the last one stands for all behind it, so that ranges begin at one of these, and
- * end before the last one or at UINT64_MAX. */
+/* A file has this many bytes, of which the last stands for all further ones. So a range ends
+ * before the last byte, or at UINT64_MAX. */
 enum { NAIVE_BYTES = 16 };
 
-/* One byte of a claim: the mode that it is held in, or asked for in; 0: not this one. */
+/* One byte of a claim. `mode` is the mode that is held or requested; 0: the byte is not
+ * included. */
 struct naive_byte {
     uint8_t mode;
     uint8_t before; /* what its owner had there before */
     bool open;      /* a CANCEL gives it back */
 };
 
-/* A claim, or a waiter: `token` is 0 then. */
+/* A claim, or a waiter if `token` is 0. */
 struct naive_claim {
     uint64_t token;
     uint64_t lock;
@@ -62,30 +63,31 @@ struct naive_claim {
     struct naive_byte bytes[NAIVE_BYTES];
     uint64_t since; /* the first token of its owner since it held nothing of the file */
     bool deadlock;  /* of a waiter */
-    bool bypasses;  /* of a request or waiter: it waits for nobody's turn */
-    bool stuck;     /* of the search that is going on */
-    bool assumed;   /* likewise: to be stuck, which is still to be seen */
-    bool excluded;  /* likewise: it is known not to be */
+    bool bypasses;  /* the request or waiter bypasses the queue */
+    bool stuck;     /* a mark of the current deadlock search */
+    bool assumed;   /* likewise: assumed to be stuck, not proved yet */
+    bool excluded;  /* likewise: known not to be stuck */
     uint32_t session_ttl_ms;
+    uint32_t chosen_ttl_ms;   /* 0: none, or one out of bounds */
     uint32_t replaced_ttl_ms; /* the longest of what it replaces, fcntl only */
     uint32_t ttl_ms;          /* of a claim */
     struct process process;
     struct pid_namespace pid_namespace;
     int64_t stamp_ms;
-    uint32_t uid;   /* of who asked */
+    uint32_t uid;   /* of the requester */
     bool converted; /* by fcntl: it replaced something of its owner's */
     bool revoked;
     bool doomed;   /* ends with the command that is being applied */
-    bool untold;   /* and then nobody was told of it */
+    bool untold;   /* it ends before its caller received the grant */
     uint64_t mark; /* the caller's own note, 0 at first */
 };
 
-/* There while somebody has a claim on it or waits for one, or while it is delayed; seen only while
- * somebody has a claim. */
+/* A file exists while it is claimed, waited for or delayed. It is visible only while it is
+ * claimed. */
 struct naive_file {
     uint64_t lock;
     char *name;
-    uint32_t mode; /* where there is a claim by creating, as the next three */
+    uint32_t mode; /* this and the next three are valid for a claim by creating */
     uint32_t uid;
     uint32_t gid;
     int64_t stamp_ms;
@@ -94,7 +96,7 @@ struct naive_file {
     uint64_t mark; /* the caller's own note, 0 at first */
 };
 
-/* A resource that nobody is granted. */
+/* A resource that cannot be granted until its delay ends. */
 struct naive_delay {
     uint64_t id; /* 0 until the table's choice is known */
     uint64_t lock;
@@ -103,7 +105,7 @@ struct naive_delay {
     int64_t stamp_ms;
 };
 
-/* What came of a command. */
+/* The result of a command. */
 struct naive_result {
     uint64_t seq;
     struct command_result result;
@@ -135,9 +137,9 @@ struct naive_model {
     uint64_t highest_delay; /* likewise */
     struct settings_view settings;
     uint64_t token;
-    uint64_t passes; /* waiters that were let in past another one, so far */
-    /* Requests, and waiters, that were granted out of turn since they would have waited for their
-     * own owner; requests by fcntl that were since they did not wait. */
+    uint64_t passes; /* counts the waiters that were granted ahead of another one */
+    /* These count grants out of turn: to requests and to waiters that would have waited for
+     * their own owner, and to non-blocking fcntl requests for free bytes. */
     uint64_t bypasses;
     uint64_t late_bypasses;
     uint64_t free_bytes;
@@ -150,19 +152,16 @@ struct naive_model {
 struct naive_model *naive_new(const struct lock_table_limits *limits);
 void naive_free(struct naive_model *model);
 
-/*
- * The table is free to choose in which order it serves the queues of several resources, where one
- * command ends claims on them: the model then serves them in the order in which `order`, the
- * effects that the table had, grants something on them.
- */
+/* If one command ends claims on several resources, the table may serve their queues in any
+ * order. `order` holds the table's effects, and the model follows the order of the grants there. */
 struct command_result naive_apply(struct naive_model *model, const struct command *command,
                                   effect_sink *sink, void *context, const struct effect *order,
                                   size_t order_count);
 
-/* Ids are the table's to choose: the lock that MKDIR has just made takes this one. */
+/* The table chooses ids. This gives `id` to the lock that MKDIR has just made. */
 void naive_set_lock_id(struct naive_model *model, uint64_t lock, uint64_t id);
-/* Likewise the delay of this resource, which has just begun: delays that begin together may do so
- * in any order. False where there is no such one. */
+/* The same for the delay that has just begun on this resource, since delays that begin together
+ * may do so in any order. Returns false if there is no such delay. */
 bool naive_set_delay_id(struct naive_model *model, uint64_t lock, struct span name, uint64_t id);
 
 /* Typed access to the lists. */
@@ -172,20 +171,20 @@ struct naive_claim *naive_waiter_at(const struct naive_model *model, size_t i);
 struct naive_file *naive_file_at(const struct naive_model *model, size_t i);
 struct naive_delay *naive_delay_at(const struct naive_model *model, size_t i);
 
-/* NULL where there is no such thing. */
+/* These return NULL if nothing matches. */
 struct naive_lock *naive_lock(const struct naive_model *model, uint64_t id);
 struct naive_lock *naive_child(const struct naive_model *model, uint64_t parent, struct span name);
 bool naive_is_claimed(const struct naive_model *model, uint64_t lock, const char *name);
 /* A claimed file. */
 struct naive_file *naive_file(const struct naive_model *model, uint64_t lock, struct span name);
-/* The current one of a node. */
+/* The current session of a node. */
 struct naive_session *naive_session(const struct naive_model *model, uint64_t node);
 struct naive_session *naive_session_of(const struct naive_model *model, uint64_t node,
                                        uint64_t incarnation);
 struct naive_session *naive_session_at(const struct naive_model *model, size_t i);
 /* How many of the claims, or of the waiters, are a session's. */
 size_t naive_count_of(const struct naive_list *claims, const struct naive_session *session);
-/* What is kept of its command `seq`, if anything. */
+/* The kept result of the session's command `seq`, or NULL. */
 const struct command_result *naive_result(const struct naive_session *session, uint64_t seq);
 /* How many results each session keeps at most. */
 uint32_t naive_window(const struct naive_model *model);
@@ -198,11 +197,11 @@ struct naive_claim *naive_fcntl_claim(const struct naive_model *model, uint64_t 
                                       struct span name, uint64_t node, uint64_t owner);
 /* How many owners hold something on the resource of a file, all shared ones counted as one. */
 uint32_t naive_held(const struct naive_model *model, uint64_t lock, const char *name);
-/* Whether the resource of a file has no place for somebody who holds nothing there. */
+/* Whether the resource of a file has no room for a new owner. */
 bool naive_is_taken(const struct naive_model *model, uint64_t lock, struct span name,
                     enum claim_mode mode);
-/* What stands in the way of a request by fcntl: the n-th range, with the claim that has the first
- * byte of it that is in the way. False where there are not so many. */
+/* A range that conflicts with an fcntl request, and the claim that holds its first conflicting
+ * byte. naive_obstacle() finds the n-th one, and returns false if there are fewer. */
 struct naive_obstacle {
     const struct naive_claim *claim;
     uint64_t start;
@@ -216,9 +215,9 @@ bool naive_obstacle(const struct naive_model *model, uint64_t lock, struct span 
 /* Whether such a request would fit beside those claims whose token is no multiple of `but`. */
 bool naive_fits_beside(const struct naive_model *model, uint64_t lock, struct span name,
                        const struct fcntl_request *request, uint64_t but);
-/* The ranges of a claim: the first one from byte `from` on. False where there is none. */
+/* Finds the first range of a claim from the byte `from` on. Returns false if there is none. */
 bool naive_range(const struct naive_claim *claim, uint64_t from, struct range_view *ret_view);
-/* Whether a claim, or a waiter, has or wants less than a whole file, or not all of it alike. */
+/* Whether a claim or waiter covers less than a whole file, or has mixed modes. */
 bool naive_is_partial(const struct naive_claim *claim);
 
 /* Levels below the root. */

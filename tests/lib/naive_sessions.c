@@ -1,4 +1,4 @@
-/* The sessions of the naive model: who says something, and what becomes of what it had. */
+/* The sessions of the naive model, and what happens to their claims. */
 #include "naive_internal.h"
 
 #include <errno.h>
@@ -145,14 +145,14 @@ static size_t count_current(const struct naive_model *model)
 
 static bool same_boot(const struct naive_session *session, const struct command *command)
 {
-    return memcmp(session->boot_id, command->boot_id, BOOT_ID_BYTES) == 0;
+    return memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
 }
 
 static bool is_proved_dead(const struct naive_session *session, const struct command *command)
 {
-    return same_boot(session, command) && command->file_inode != 0 &&
-           session->file_inode == command->file_inode &&
-           session->file_device == command->file_device;
+    return same_boot(session, command) && command->start.file_inode != 0 &&
+           session->file_inode == command->start.file_inode &&
+           session->file_device == command->start.file_device;
 }
 
 static bool has_promised(const struct naive_model *model, const struct naive_session *older,
@@ -160,7 +160,7 @@ static bool has_promised(const struct naive_model *model, const struct naive_ses
 {
     for (size_t i = 0; i < model->claims.count; i++)
         if (naive__is_of(naive_claim_at(model, i), older->node, older->incarnation) &&
-            promised_has(command->data, naive_claim_at(model, i)->handle))
+            promised_has(command->start.promised, naive_claim_at(model, i)->handle))
             return true;
     return false;
 }
@@ -173,8 +173,9 @@ static void end_older(struct naive_model *model, struct naive_session *older,
         struct naive_claim *claim = naive_claim_at(model, i);
         if (!naive__is_of(claim, older->node, older->incarnation))
             continue;
-        claim->untold = command->lapsed && claim->since > command->token;
-        claim->doomed = command->lapsed || (dead && !promised_has(command->data, claim->handle));
+        claim->untold = command->start.lapsed && claim->since > command->start.last_told_token;
+        claim->doomed = command->start.lapsed ||
+                        (dead && !promised_has(command->start.promised, claim->handle));
     }
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
@@ -187,11 +188,12 @@ int naive__incarnation(struct naive_model *model, const struct command *command)
 {
     struct naive_session *older = naive_session(model, command->node);
     if (naive_session_of(model, command->node, command->incarnation) ||
-        command->replaces != (older ? older->incarnation : 0))
+        command->start.replaces != (older ? older->incarnation : 0))
         return -ESTALE;
     if (!older && count_current(model) == nodes_max(model))
         return -ENOSPC;
-    bool older_stays = older && naive_count_of(&model->claims, older) != 0 && !command->lapsed &&
+    bool older_stays = older && naive_count_of(&model->claims, older) != 0 &&
+                       !command->start.lapsed &&
                        (!is_proved_dead(older, command) || has_promised(model, older, command));
     if ((!older || older_stays) && model->sessions.count == model->limits.sessions)
         return -EAGAIN;
@@ -199,9 +201,9 @@ int naive__incarnation(struct naive_model *model, const struct command *command)
     session->node = command->node;
     session->incarnation = command->incarnation;
     session->seq = session->acked = command->seq;
-    memcpy(session->boot_id, command->boot_id, BOOT_ID_BYTES);
-    session->file_device = command->file_device;
-    session->file_inode = command->file_inode;
+    memcpy(session->boot_id, command->start.boot_id, BOOT_ID_BYTES);
+    session->file_device = command->start.file_device;
+    session->file_inode = command->start.file_inode;
     session->current = true;
     naive__append(&model->sessions, session);
     if (older) {
@@ -211,7 +213,7 @@ int naive__incarnation(struct naive_model *model, const struct command *command)
     return 0;
 }
 
-/* What a session says of its claims. */
+/* Commands of a session about its claims. */
 
 static struct naive_claim *claim_by_token(const struct naive_model *model, uint64_t token)
 {
@@ -237,7 +239,7 @@ void naive__lose(struct naive_model *model, const struct command *command)
     if (claim->revoked)
         naive__sweep(model, CAUSE_FORCED, false, false, command->stamp_ms);
     else
-        naive__sweep(model, CAUSE_LOST, !command->clean, false, command->stamp_ms);
+        naive__sweep(model, CAUSE_LOST, !command->lose.clean, false, command->stamp_ms);
 }
 
 static bool is_forced(const struct naive_claim *claim, const struct command *command)
@@ -270,12 +272,12 @@ struct command_result naive__force(struct naive_model *model, const struct comma
     return result;
 }
 
-/* What a leader says. */
+/* Commands of a leader. */
 
 int naive__expire_claim(struct naive_model *model, const struct command *command)
 {
     struct naive_claim *claim = claim_by_token(model, command->token);
-    if (!claim || !naive__is_of(claim, command->of_node, command->of_incarnation))
+    if (!claim || !naive__is_of(claim, command->session.node, command->session.incarnation))
         return -ESTALE;
     claim->doomed = true;
     naive__sweep(model, claim->revoked ? CAUSE_FORCED : CAUSE_EXPIRED, true, false,
@@ -287,7 +289,7 @@ static struct naive_session *living_session(const struct naive_model *model,
                                             const struct command *command)
 {
     struct naive_session *session =
-        naive_session_of(model, command->of_node, command->of_incarnation);
+        naive_session_of(model, command->session.node, command->session.incarnation);
     return session && session->current && !session->ended ? session : NULL;
 }
 
@@ -319,29 +321,29 @@ int naive__settings(struct naive_model *model, const struct command *command)
 {
     if (model->settings.ttl_ms != 0)
         return -EEXIST;
-    if (command->ttl_ms == 0)
+    if (command->cluster.ttl_ms == 0)
         return -EINVAL;
-    model->settings.ttl_ms = command->ttl_ms;
-    model->settings.election_ms = command->election_ms;
-    model->settings.heartbeat_ms = command->heartbeat_ms;
-    model->settings.max_drift_permille = command->max_drift_permille;
+    model->settings.ttl_ms = command->cluster.ttl_ms;
+    model->settings.election_ms = command->cluster.election_ms;
+    model->settings.heartbeat_ms = command->cluster.heartbeat_ms;
+    model->settings.max_drift_permille = command->cluster.max_drift_permille;
     return 0;
 }
 
 int naive__set_ttl(struct naive_model *model, const struct command *command)
 {
-    const bool allowed = command->ttl_ms >= 1 && command->ttl_ms <= LIMIT_TTL_MS;
+    const bool allowed = command->cluster.ttl_ms >= 1 && command->cluster.ttl_ms <= LIMIT_TTL_MS;
     if (!allowed || model->settings.ttl_ms == 0)
         return -EINVAL;
-    model->settings.ttl_ms = command->ttl_ms;
+    model->settings.ttl_ms = command->cluster.ttl_ms;
     return 0;
 }
 
 int naive__token_floor(struct naive_model *model, const struct command *command)
 {
-    if (command->token > LIMIT_TOKEN_FLOOR)
+    if (command->cluster.token_floor > LIMIT_TOKEN_FLOOR)
         return -EINVAL;
-    if (command->token > model->token)
-        model->token = command->token;
+    if (command->cluster.token_floor > model->token)
+        model->token = command->cluster.token_floor;
     return 0;
 }

@@ -1,4 +1,4 @@
-/* A node on a workbench. */
+/* A test bench for one node; see node_bench.h. */
 #include "node_bench.h"
 
 #include <assert.h>
@@ -9,13 +9,16 @@
 #include <sys/mman.h>
 
 #include "raft/raft.h"
+#include "span_of.h"
 
 const struct node_limits bench_limits = {
     .table =
         {
+            .jobs = 4,
             .locks = 64,
             .claims = 48,
             .waiters = 16,
+            .labels = 8,
             .sessions = 4,
             .files = 24,
             .file_bytes = 64 << 10,
@@ -285,11 +288,6 @@ static int error_of(const struct node_reply *reply)
     if (!reply)
         return -EINPROGRESS;
     return reply->type == NODE_REPLY_ERROR ? reply->error : 0;
-}
-
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
 }
 
 static int entry(struct bench *bench, enum node_op op, uint64_t parent, const char *name,

@@ -11,20 +11,23 @@
 #include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 #include "node_cluster_disk.h"
-#include "node_cluster_look.h"
+#include "node_inspect.h"
 
 static const struct node_limits limits = {
     .table =
         {
+            .jobs = 4,
             .locks = 64,
             .claims = 2048,
             .waiters = 2000,
+            .labels = 64,
             .sessions = 16,
             .results = 8 * LIMIT_WINDOW,
             .files = 256,
             .file_bytes = LIMIT_FILE_BYTES,
             .names_bytes = 256 << 10,
             .contents_bytes = 256 << 10,
+            .history_pages = 6,
         },
     .handles = NODES_SLOTS,
     .requests = NODES_SLOTS,
@@ -41,7 +44,7 @@ struct nodes_server *nodes_at(const struct nodes *nodes, uint32_t at)
 
 struct raft *nodes_raft(const struct nodes *nodes, uint32_t at)
 {
-    return node_cluster_look_raft(nodes_at(nodes, at)->node);
+    return node_inspect_raft(nodes_at(nodes, at)->node);
 }
 
 /* Messages as bytes */
@@ -274,11 +277,13 @@ static void read_members(const struct nodes_snapshot *snapshot, struct raft_memb
                          size_t *ret_count)
 {
     bool found = false;
-    for (size_t at = 0; at < snapshot->len && !found;) {
+    *ret_count = 0;
+    for (size_t at = 0; at < snapshot->len;) {
         uint32_t len;
         memcpy(&len, snapshot->bytes + at, sizeof len);
         at += sizeof len;
-        found = node_read_members((struct span){snapshot->bytes + at, len}, ret_members, ret_count);
+        found |=
+            node_read_members((struct span){snapshot->bytes + at, len}, ret_members, ret_count);
         at += len;
     }
     assert(found);
@@ -340,7 +345,7 @@ static void finish(struct nodes *nodes, struct nodes_server *server)
             break;
         }
     }
-    nodes__log_drop(&server->log, raft_get_log_base(node_cluster_look_raft(server->node)));
+    nodes__log_drop(&server->log, raft_get_log_base(node_inspect_raft(server->node)));
 }
 
 void nodes_timer(struct nodes *nodes, uint32_t at)
@@ -459,6 +464,18 @@ void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss)
     nodes_drop(nodes, 0, server->id, NODES_ALL);
 }
 
+void nodes_drop_log(struct nodes *nodes, uint32_t at)
+{
+    struct nodes_server *server = nodes_at(nodes, at);
+    assert(!server->node);
+    nodes__log_reset(&server->log, 0);
+    nodes__log_reset(&server->durable, 0);
+    free(server->snapshot.bytes);
+    server->snapshot = (struct nodes_snapshot){0};
+    server->term = server->durable_term = server->vote = server->durable_vote = 0;
+    server->dropped_log = true;
+}
+
 static void recover(struct nodes *nodes, struct nodes_server *server)
 {
     if (server->term)
@@ -511,11 +528,14 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .ttl_ms = server->ttl_ms,
         .format = server->format,
         .compare_ms = server->compare_ms,
+        .creates_default_directory = server->creates_default_directory,
         .ttl_min_ms = 10 * NODES_ELECTION_MS,
         .op_timeout_ms = NODES_OP_TIMEOUT_MS,
         .version = "test",
         .members = members,
-        .members_count = nodes->count,
+        .members_count = server->dropped_log ? 0 : nodes->count,
+        .joins = server->dropped_log,
+        .dropped_log = server->dropped_log,
         .election_ms = NODES_ELECTION_MS,
         .heartbeat_ms = NODES_HEARTBEAT_MS,
         .max_drift_permille = NODE_MAX_DRIFT_PERMILLE_DEFAULT,
@@ -702,7 +722,7 @@ uint32_t nodes_leader(const struct nodes *nodes)
         const struct nodes_server *server = nodes->servers[at];
         if (!server || !server->node)
             continue;
-        const struct raft *raft = node_cluster_look_raft(server->node);
+        const struct raft *raft = node_inspect_raft(server->node);
         if (raft_get_role(raft) == RAFT_LEADER && raft_get_term(raft) > term) {
             leader = at;
             term = raft_get_term(raft);

@@ -7,15 +7,11 @@
 
 #include "fs/wire/command_codec.h"
 #include "node_cluster.h"
+#include "span_of.h"
 
 static struct process process_of(uint32_t pid)
 {
     return (struct process){.pid = pid, .start = (uint64_t)pid * 10, .comm = "test"};
-}
-
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
 }
 
 /* Requests and answers */
@@ -352,7 +348,7 @@ void nodes_check_watched(struct nodes *nodes)
     }
 }
 
-/* Looks */
+/* Inspection */
 
 /* The next entry with such a command from `*at_entry` on, which is moved behind it. */
 static bool next_logged(const struct nodes_log *log, enum command_type type, uint64_t node,
@@ -365,7 +361,7 @@ static bool next_logged(const struct nodes_log *log, enum command_type type, uin
             codec_decode_command((struct span){entry->data, entry->len}, &storage, ret_command) &&
             ret_command->type == type &&
             (!node ||
-             node == (command_is_leaders(type) ? ret_command->of_node : ret_command->node)))
+             node == (command_is_leaders(type) ? ret_command->session.node : ret_command->node)))
             return true;
     }
     return false;

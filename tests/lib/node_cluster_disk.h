@@ -7,18 +7,18 @@
 void *nodes__copy_bytes(const void *data, size_t len);
 struct nodes_entry nodes__copy_entry(const struct nodes_entry *entry);
 
-/* NULL where there is no such entry (any more). */
+/* Returns NULL if the log does not have the entry. */
 struct nodes_entry *nodes__log_at(const struct nodes_log *log, uint64_t index);
 void nodes__log_reset(struct nodes_log *log, uint64_t base);
-/* The log takes the entry's bytes, and drops what it had from there on. */
+/* Replaces the entries from `index` on. The log then owns the entry's bytes. */
 void nodes__log_put(struct nodes_log *log, uint64_t index, struct nodes_entry entry);
 void nodes__log_drop(struct nodes_log *log, uint64_t base);
 void nodes__log_copy(struct nodes_log *to, const struct nodes_log *from);
 void nodes__log_free(struct nodes_log *log);
 
-/* A write is asked for; the bytes of an entry go with it. */
+/* Queues a write, which then owns the bytes of its entry. */
 void nodes__note_write(struct nodes_server *server, struct nodes_write write);
-/* All that was asked for. */
+/* Makes all queued writes durable. */
 void nodes__make_durable(struct nodes_server *server);
 void nodes__forget_writes(struct nodes_server *server);
 

@@ -43,9 +43,9 @@ static enum nodes_kind kind_of_session(enum session_message_type type)
     case SESSION_WANT:
         return NODES_WANT;
     case SESSION_READ:
-        return NODES_LOOK;
+        return NODES_READ;
     case SESSION_READ_INDEX:
-        return NODES_LOOKED;
+        return NODES_READ_INDEX;
     }
     return NODES_OTHER;
 }

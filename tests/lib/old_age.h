@@ -7,7 +7,7 @@
 
 #include "fs/node.h"
 
-/* Each is the last number that was given. */
+/* The last value that each counter has handed out. */
 struct old_age {
     uint64_t token;
     uint64_t id; /* of locks, files, waiters, and so on */
@@ -15,12 +15,12 @@ struct old_age {
     uint64_t term;
 };
 
-/* `age` is the exponent of 2 that the next tokens pass. False where there is no such age. */
+/* The next tokens will pass 2 to the power of `age`. Returns false for an unsupported age. */
 bool old_age_get(uint64_t age, struct old_age *ret_old);
 
 typedef void old_age_visitor(void *context, struct span record);
 
-/* Walks through the records of a snapshot of such a cluster, whose members the config names. */
+/* Visits the snapshot records of such a cluster, with the members of `config`. */
 void old_age_save(const struct old_age *old, const struct node_limits *limits,
                   const struct node_config *config, old_age_visitor *visitor, void *context);
 

@@ -47,11 +47,11 @@ static void judge(const struct peer_hello *hello, bool original_runs)
         .number = 1,
         .members = {{.id = 1, .identity = 1}, {.id = 2, .identity = 2, .starts = 1}},
         .members_count = 2};
-    struct cluster_speaker speaker;
+    struct cluster_sender speaker;
     const struct cluster_member *member = &speaker.member;
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
-    if (cluster_hear(&cluster, hello->from, original_runs, hello->carried, &speaker, sentence,
-                     sizeof sentence) == CLUSTER_FINE)
+    if (cluster_check_hello(&cluster, hello->from, original_runs, hello->carried, &speaker,
+                            sentence, sizeof sentence) == CLUSTER_FINE)
         assert(member->id == hello->from && !(original_runs && speaker.is_copy) &&
                (member->id != 2 || (member->identity == 2 && member->starts)));
 }
@@ -64,7 +64,7 @@ void fuzz_hello(const uint8_t *data, size_t size)
     struct peer_hello hello;
     char buffer[LIMIT_PEER_HELLO_BYTES];
     uint32_t version;
-    /* What was understood can be said again. */
+    /* What was decoded can be encoded again. */
     if (peer_decode_hello(payload, FORMAT, &carried, &hello, &version) == PEER_DECODED) {
         (void)peer_encode_hello(&hello, buffer);
         for (int runs = 0; runs <= 1; runs++)
@@ -90,7 +90,7 @@ static void try_frames(char *bytes, size_t len)
 
 static void try_handshake(struct span bytes, uint64_t dialled)
 {
-    static const struct peer_keys key = {{{"the key that all nodes have here", 1}}, 1};
+    static const struct peer_keys key = {{{"the key that all nodes have here", 1}}, 1, 0};
     static struct peer__tls_context *context;
     struct peer__buffer out = {.data = NULL};
     char plain[1024];

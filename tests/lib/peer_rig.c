@@ -23,8 +23,9 @@ static bool loop_is_open;
 static uv_timer_t tick;
 static char frame_buffer[RIG_FRAME_BYTES];
 
-const struct peer_keys rig_common_key = {{{"the key that all nodes have here", 1}}, 1};
+const struct peer_keys rig_common_key = {{{"the key that all nodes have here", 1}}, 1, 0};
 const struct peer_keys *rig_key = &rig_common_key;
+uint64_t rig_learner;
 
 uint64_t rig_now_ms(void)
 {
@@ -74,7 +75,7 @@ static void called(struct rig_node *node, enum rig_call call)
     if (node->hello_again_in & call && !node->closed) {
         node->hello_again_in = 0;
         strcat(node->carried, "'");
-        peers_hello_again(node->peers);
+        peers_reconnect(node->peers);
     }
 }
 
@@ -182,8 +183,14 @@ static void stranger(void *context, const char *address, const struct peer_hello
     node->strangers++;
 }
 
-static const struct peers_handler handler = {make_hello, hello,   stranger, welcomed, connected,
-                                             refused,    message, turn_end, NULL};
+static const struct peers_handler handler = {.make_hello = make_hello,
+                                             .hello = hello,
+                                             .stranger = stranger,
+                                             .welcomed = welcomed,
+                                             .connected = connected,
+                                             .refused = refused,
+                                             .message = message,
+                                             .turn_end = turn_end};
 
 /* Nodes */
 
@@ -239,8 +246,9 @@ int rig_open_with(struct rig_node *node, const struct peers_options *options, ch
 
 int peer_rig_open(struct rig_node *node, uint64_t id, const uint16_t *ports, size_t count)
 {
-    struct peer_option peers[RIG_PORTS_MAX];
+    struct peer_endpoint peers[RIG_PORTS_MAX];
     struct peers_options options = {.id = id,
+                                    .only_dials = id == rig_learner,
                                     .peers = peers,
                                     .election_ms = RIG_ELECTION_MS,
                                     .heartbeat_ms = RIG_HEARTBEAT_MS,
@@ -251,6 +259,7 @@ int peer_rig_open(struct rig_node *node, uint64_t id, const uint16_t *ports, siz
         struct peer_address *address = &options.listen;
         if (i + 1 != id) {
             peers[options.peers_count].id = i + 1;
+            peers[options.peers_count].learner = rig_learner && i + 1 >= rig_learner;
             address = &peers[options.peers_count++].address;
         }
         snprintf(address->host, sizeof address->host, "%s", rig_host());
@@ -279,10 +288,10 @@ struct peer_status rig_status(const struct rig_node *node, size_t i)
     return status;
 }
 
-struct peers_counts rig_counts(const struct rig_node *node)
+struct stranger_counts rig_counts(const struct rig_node *node)
 {
-    struct peers_counts counts;
-    peers_get_counts(node->peers, &counts);
+    struct stranger_counts counts;
+    peers_get_stranger_counts(node->peers, &counts);
     return counts;
 }
 
@@ -314,7 +323,7 @@ void rig_send(struct rig_node *node, uint64_t to, size_t bytes)
 
 size_t rig_frame_hello(char *frame, uint64_t from, uint64_t to)
 {
-    struct peer_hello said = {.from = from, .to = to};
+    struct peer_hello said = {.from = from, .to = to, .identity = from};
     const size_t len = peer_encode_hello(&said, frame + PEER_FRAME_HEADER_BYTES);
     peer_frame_seal(frame, len);
     return PEER_FRAME_HEADER_BYTES + len;
@@ -406,14 +415,31 @@ static void write_sealed(int file)
     out->len = 0;
 }
 
+/* A context is kept until the test ends, since connections may still use it. */
+static struct peer__tls_context *context_of(uint64_t id, const struct peer_keys *keys)
+{
+    static struct {
+        uint64_t id;
+        const struct peer_keys *keys;
+        struct peer__tls_context *context;
+    } kept[256];
+    size_t at = 0;
+    while (kept[at].context && (kept[at].id != id || kept[at].keys != keys)) {
+        at++;
+        assert(at < sizeof kept / sizeof *kept);
+    }
+    if (!kept[at].context) {
+        kept[at].id = id;
+        kept[at].keys = keys;
+        kept[at].context = peer__tls_context_new(id, keys, NULL);
+    }
+    return kept[at].context;
+}
+
 void rig_encrypt(int file, uint64_t from, uint64_t to)
 {
-    static struct peer__tls_context *contexts[RIG_PORTS_MAX];
-    static const struct peer_keys *keys[RIG_PORTS_MAX];
     struct encryption *encryption = &encryptions[file];
-    if (keys[from] != rig_key) /* connections may still use the last one */
-        contexts[from] = peer__tls_context_new(from, keys[from] = rig_key, NULL);
-    encryption->tls = peer__tls_new(contexts[from], to, &encryption->out);
+    encryption->tls = peer__tls_new(context_of(from, rig_key), to, &encryption->out);
     check(encryption->tls, "TLS");
     if (to)
         rig_write(file, NULL, 0);

@@ -1,6 +1,6 @@
 /*
- * Nodes that talk to each other over loopback, all on one loop, and sockets that say what no node
- * would. Each process has a loopback address of its own, so that ports are nobody else's.
+ * A test rig for fs/net: endpoints that connect over loopback on one event loop, and raw sockets
+ * that send invalid data. Each process has its own loopback address, so its ports are free.
  */
 #ifndef TESTS_PEER_RIG_H
 #define TESTS_PEER_RIG_H
@@ -27,19 +27,20 @@ enum rig_call {
     RIG_TURN_END = 64,
 };
 
-/* What nodes have that are opened from then on. */
+/* Settings for the nodes that are opened afterwards. */
 extern const struct peer_keys *rig_key;
-extern const struct peer_keys rig_common_key; /* which is the first value */
+extern const struct peer_keys rig_common_key; /* the initial value of rig_key */
+extern uint64_t rig_learner;                  /* peers from this id on count as learners; 0: none */
 
 struct rig_node {
     struct peers *peers;
     uint64_t id;
     char carried[32]; /* what its hellos and welcomes carry */
-    /* What it does. */
-    enum peer_refusal refuses; /* hellos, with its name in the sentence */
-    uint32_t closes_in;        /* enum rig_call: where it closes its peers */
-    uint32_t hello_again_in;   /* once */
-    /* What happened to it. */
+    /* Behaviour that the test sets. */
+    enum peer_refusal refuses; /* how it refuses hellos; the sentence has its name */
+    uint32_t closes_in;        /* enum rig_call: the callbacks in which it closes its peers */
+    uint32_t hello_again_in;   /* likewise, to send another hello once */
+    /* What the node has observed. */
     uint32_t calls_after_close;
     uint32_t hellos;
     uint32_t strangers; /* hellos of nodes that are none of its peers */
@@ -66,7 +67,7 @@ struct rig_node {
 };
 
 uv_loop_t *rig_loop(void);
-/* Such as 127.1.2.3, and ports of it that nobody uses, each another. */
+/* The address of this process, such as 127.1.2.3, and distinct free ports on it. */
 const char *rig_host(void);
 void rig_ports(uint16_t *ports, size_t count);
 
@@ -76,8 +77,8 @@ int peer_rig_open(struct rig_node *node, uint64_t id, const uint16_t *ports, siz
 int rig_open_with(struct rig_node *node, const struct peers_options *options, char *message,
                   size_t size);
 void peer_rig_close(struct rig_node *node);
-/* Runs the loop until it has nothing left to do, and closes it: true where nothing was left over.
- * The next rig_loop() is a new one. */
+/* Runs the loop until it is idle, and closes it. Returns true if no handle was left. The next
+ * rig_loop() makes a new loop. */
 bool rig_end(void);
 
 /* Runs the loop until the condition holds; false where it does not for RIG_WAIT_MS. */
@@ -95,39 +96,37 @@ uint64_t rig_now_ms(void);
 void rig_turn(void);
 
 struct peer_status rig_status(const struct rig_node *node, size_t i);
-struct peers_counts rig_counts(const struct rig_node *node);
+struct stranger_counts rig_counts(const struct rig_node *node);
 
-/* A message of the node with `bytes` of what its receiver can check, numbered by node and receiver.
- * Not flushed. */
+/* Queues a numbered message with `bytes` bytes that its receiver can verify. It is not flushed. */
 void rig_send(struct rig_node *node, uint64_t to, size_t bytes);
-/* The same as bytes of a frame, which has room for it; returns the length. */
+/* These encode a frame into `frame`, which must be large enough, and return its length. */
 size_t rig_frame_message(char *frame, uint64_t from, uint64_t to, uint64_t number, size_t bytes);
 size_t rig_frame_hello(char *frame, uint64_t from, uint64_t to);
 size_t rig_frame_answer(char *frame, const struct peer_answer *answer);
 enum { RIG_FRAME_BYTES = LIMIT_PEER_FRAME_BYTES + 8 };
 
-/* Sockets; all abort where the system fails. */
+/* Raw sockets. These functions abort if a system call fails. */
 int rig_connect(uint16_t port);
-/* An address of this machine that was not used before: a node is short with who connects often. */
+/* Returns a new local address, since a node limits an address that connects often. */
 uint32_t rig_other_host(void);
 /* From another address of this machine, such as 0x7f000002. */
 int rig_connect_from(uint32_t host, uint16_t port);
 int rig_connect_from_port(uint32_t host, uint16_t from_port, uint16_t port);
 int rig_listen(uint16_t port);
-/* -1 where nobody has come. */
+/* Returns -1 if no connection is waiting. */
 int rig_accept(int listener);
-/* From then on rig_write() and rig_read() speak TLS, as node `from` that has dialled node `to`, or
- * with `to` 0 has accepted. */
+/* Makes rig_write() and rig_read() use TLS as the node `from`: as the client of the node `to`,
+ * or as the server if `to` is 0. */
 void rig_encrypt(int file, uint64_t from, uint64_t to);
 /* The same, as a node that dials with an invitation. */
 void rig_encrypt_invited(int file, const struct invitation *invitation);
-/* The same as encrypted bytes, of which the test does with them what it wants. */
+/* Returns the encrypted form of `bytes` without sending it. */
 struct span rig_seal(int file, const void *bytes, size_t len);
-/* Past the encryption. */
+/* Writes without encrypting. */
 void rig_write_raw(int file, const void *bytes, size_t len);
 void rig_write(int file, const void *bytes, size_t len);
-/* Whether the other side has closed; what it said until then, or up to now, is added to what was
- * read before. */
+/* Appends the bytes received so far at `*len`. Returns true if the other side has closed. */
 bool rig_read(int file, char *bytes, size_t size, size_t *len);
 
 #endif

@@ -3,11 +3,11 @@
  * durable and what is only written, and likewise for names.
  *
  * At a loss of power each 512-byte sector of each write that was not synced has reached the disk or
- * not, at random, but of several writes to one sector never a later one without the earlier. Of the
- * changes of names that were not synced the first few have, a random number of them. Room that was
- * allocated is a write of zeros, a file that was cut off and not synced is cut off or not. A sync
- * that fails loses writes as Linux does: they go on being seen, no later sync writes them, and the
- * next loss of power shows what is missing.
+ * not, at random, but of several writes to one sector never a later one without the earlier. A
+ * random prefix of the unsynced changes of names survives. An allocation counts as a write of
+ * zeros, and an unsynced truncation may or may not survive. A failed sync loses writes as Linux
+ * does: they stay readable, no later sync writes them, and they are missing after the next loss of
+ * power.
  *
  * Paths are strings without meaning: there is one flat set of them, and a directory is what stands
  * before the last slash. All functions may be called from any thread. To replay a run, let libuv's
@@ -42,13 +42,12 @@ enum powerless_call {
 struct powerless_disk *powerless_disk_new(uint64_t seed);
 void powerless_disk_free(struct powerless_disk *disk);
 
-/* What the code under test is given. It lives as long as the disk. */
+/* The interface for the code under test. It is valid as long as the disk. */
 const struct disk *powerless_disk_calls(struct powerless_disk *disk);
 
-/* Stops the world at the n-th call from now, n >= 1, of those that change something: create, write,
- * allocate, truncate, sync, sync_directory, rename, unlink. That call may do a part of its work. It
- * fails with EIO, and so does every later call, reads included, until the power is back. 0: does
- * not stop. */
+/* Makes the disk fail from the n-th modifying call on (create, write, allocate, truncate, sync,
+ * sync_directory, rename, unlink). That call may do a part of its work. It and all later calls,
+ * reads included, fail with EIO until the power is back. 0 turns this off. */
 void powerless_disk_stop_at(struct powerless_disk *disk, uint64_t n);
 bool powerless_disk_stopped(struct powerless_disk *disk);
 /* How many calls changed something so far. */
@@ -66,14 +65,13 @@ void powerless_disk_fail(struct powerless_disk *disk, enum powerless_call call, 
                          uint64_t times, int error);
 uint64_t powerless_disk_count(struct powerless_disk *disk, enum powerless_call call);
 
-/* Bytes of all files together, beyond which a write or an allocation fails with -ENOSPC. At first
- * there is no end.
- */
+/* Limits the total size of all files; a write or allocation beyond it fails with -ENOSPC. A new
+ * disk has no limit. */
 void powerless_disk_set_capacity(struct powerless_disk *disk, uint64_t bytes);
 uint64_t powerless_disk_used(struct powerless_disk *disk);
 
-/* Looks at a file, or damages it, behind everybody's back: what is seen and what is durable. False
- * where there is no such file, or no such bytes. */
+/* These read or damage a file directly, in both the cache and the durable copy. They return
+ * false if the file or the bytes do not exist. */
 bool powerless_disk_peek(struct powerless_disk *disk, const char *path, uint64_t offset,
                          void *bytes, size_t len);
 bool powerless_disk_poke(struct powerless_disk *disk, const char *path, uint64_t offset,

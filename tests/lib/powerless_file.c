@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "rng.h"
+
 void *powerless__must(void *memory)
 {
     if (!memory)
@@ -22,10 +24,7 @@ void *powerless__grow(void *items, size_t *capacity, size_t count, size_t item_b
 
 uint64_t powerless__random(uint64_t *random, uint64_t end)
 {
-    uint64_t z = *random += 0x9e3779b97f4a7c15;
-    z = (z ^ z >> 30) * 0xbf58476d1ce4e5b9;
-    z = (z ^ z >> 27) * 0x94d049bb133111eb;
-    return (z ^ z >> 31) % end;
+    return rng_advance(random) % end;
 }
 
 static bool is_zero(const char *bytes, size_t len)

@@ -1,6 +1,6 @@
 /*
- * One file of a powerless disk: what is seen of it, what is durable, and the writes between. For
- * powerless_disk.c only; nothing here locks.
+ * One file of a powerless disk: its readable contents, its durable contents, and the unsynced
+ * writes. Only powerless_disk.c uses this, and does the locking.
  */
 #ifndef TESTS_POWERLESS_FILE_H
 #define TESTS_POWERLESS_FILE_H
@@ -36,7 +36,7 @@ struct file {
     size_t pending_count;
     size_t pending_capacity;
     bool is_cut;         /* since the last sync */
-    unsigned char *lost; /* while power is cut: sectors that take no more of what was pending */
+    unsigned char *lost; /* during a power loss: sectors that take no further pending write */
 };
 
 enum side {
@@ -45,23 +45,23 @@ enum side {
 };
 
 void file_put(struct file *file, enum side side, uint64_t offset, const char *bytes, size_t len);
-/* What is seen. */
+/* Reads the readable contents. */
 void file_get(const struct file *file, uint64_t offset, char *bytes, size_t len);
-/* Seen at once, durable with file_sync(). */
+/* The change is readable at once, and durable after file_sync(). */
 void file_write(struct file *file, const char *bytes, size_t len, uint64_t offset);
 /* Likewise. */
 void file_truncate(struct file *file, uint64_t size);
 void file_sync(struct file *file);
-/* Of what is not synced, `percent` of the sectors become durable, and the others never will. What
- * is seen stays as it is. */
+/* Makes `percent` of the unsynced sectors durable, and drops the other writes. The readable
+ * contents do not change. */
 void file_lose(struct file *file, uint64_t *random, uint64_t percent);
 void file_see_durable(struct file *file);
 void file_free(struct file *file);
 
-/* Memory, or abort(). */
+/* These abort if memory runs out. */
 void *powerless__must(void *memory);
 void *powerless__grow(void *items, size_t *capacity, size_t count, size_t item_bytes);
-/* Below `end`; `random` is the state. */
+/* Returns a number below `end`. `random` is the generator's state. */
 uint64_t powerless__random(uint64_t *random, uint64_t end);
 
 #endif

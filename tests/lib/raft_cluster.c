@@ -18,13 +18,13 @@ static void carry_out(struct cluster *cluster, struct cluster_server *server,
             tap_note("%s:%d: violated: %s", __FILE__, __LINE__, #condition);                       \
     } while (0)
 
-static void must(bool ok, const char *what)
+static _Noreturn void fail(const char *what)
 {
-    if (ok)
-        return;
     fprintf(stderr, "raft_cluster: %s\n", what);
     abort();
 }
+
+#define must(ok, what) ((ok) ? (void)0 : fail(what))
 
 static void init_core(struct cluster *cluster, struct cluster_server *server)
 {

@@ -1,7 +1,7 @@
 /*
  * Servers of the consensus core, each with a model of its disk, and the messages between them: for
- * tests that decide themselves what is delivered and what becomes durable, and when. What Raft
- * promises is checked at every action, from outside of the core:
+ * tests that decide themselves what is delivered and what becomes durable, and when. Raft's
+ * guarantees are checked at every action, from outside of the core:
  *
  *     a term has one leader, and it has every committed entry (thesis 3.4, 3.6.3)
  *     no two servers commit different entries at one index; a snapshot holds what was committed
@@ -30,7 +30,7 @@ enum {
     CLUSTER_DRIFT_PERMILLE = 50,
 };
 
-/* An entry, and a name that no other one ever had. */
+/* An entry, with a number that is unique among all entries. */
 struct cluster_entry {
     struct raft_entry raft;
     uint64_t name;
@@ -115,7 +115,7 @@ struct cluster {
     uint64_t leaders[CLUSTER_TERMS_MAX]; /* by term */
 
     long violations;
-    /* NULL, or told of every action after it was carried out; `message` of a SEND. */
+    /* If not NULL, is called after each action. `message` is that of a SEND. */
     void (*watch)(void *context, const struct cluster_server *server,
                   const struct raft_action *action, const struct cluster_message *message);
     void *watch_context;
@@ -123,7 +123,7 @@ struct cluster {
 
 struct cluster *cluster_new(size_t voters, size_t joining);
 void cluster_free(struct cluster *cluster);
-/* A server that knows no configuration, or the first one; not started. */
+/* Adds a server without starting it. Only a founding server knows the first configuration. */
 struct cluster_server *cluster_add(struct cluster *cluster, bool founding);
 struct cluster_server *cluster_server(struct cluster *cluster, uint64_t id);
 
@@ -132,28 +132,29 @@ enum raft_error cluster_step(struct cluster *cluster, struct cluster_server *ser
                              struct raft_event event);
 enum raft_error cluster_start(struct cluster *cluster, struct cluster_server *server);
 void cluster_turn_end(struct cluster *cluster, struct cluster_server *server);
-/* A process ends, and another begins with what is durable; of the writes under way those up to
- * `kept` have reached the disk all the same. Not started. False where the core refuses the disk. */
+/* Replaces the server's process by one that has recovered from the disk, but is not started. The
+ * writes up to `kept` have reached the disk, even if they were not reported. Returns false if
+ * the core refuses the disk. */
 bool cluster_restart(struct cluster *cluster, struct cluster_server *server, uint64_t kept);
 /* Every write up to `write` is durable, and reported. */
 enum raft_error cluster_persisted(struct cluster *cluster, struct cluster_server *server,
                                   uint64_t write);
-/* A snapshot of the server's own making becomes durable, and entries up to `log_base` go. */
+/* Makes a durable snapshot on the server, and drops the entries up to `log_base`. */
 enum raft_error cluster_snapshot(struct cluster *cluster, struct cluster_server *server,
                                  uint64_t index, uint64_t log_base, uint64_t bytes);
-/* The incoming snapshot that is whole becomes durable. */
+/* Makes the completely received snapshot durable. */
 enum raft_error cluster_installed(struct cluster *cluster, struct cluster_server *server);
 enum raft_error cluster_read(struct cluster *cluster, struct cluster_server *server);
 
-/* Takes a message out of the queue; it is the caller's then. */
+/* Takes a message out of the queue. The caller must free it. */
 struct cluster_message *cluster_take(struct cluster *cluster, size_t at);
 /* Puts a copy of a message at the end of the queue. */
 void cluster_put(struct cluster *cluster, const struct cluster_message *message);
 void cluster_message_free(struct cluster_message *message);
-/* Hands a message over; the caller still owns it. */
+/* Delivers a message. The caller still owns it. */
 void cluster_deliver(struct cluster *cluster, const struct cluster_message *message);
-/* Delivers, makes durable and ends turns until nothing is left to do at this time; not the disks of
- * servers that are cut. */
+/* Delivers messages, completes writes and ends turns until nothing is left to do. No time
+ * passes, and the writes of servers that are cut off stay pending. */
 void cluster_settle(struct cluster *cluster);
 
 #endif

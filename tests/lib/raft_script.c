@@ -401,9 +401,9 @@ static bool command_timeout(struct script *script, struct cluster_server *server
     return step(script, server, (struct raft_event){.type = RAFT_EVENT_TICK});
 }
 
-/* Looks, which change nothing. */
-static bool run_look(struct script *script, struct cluster_server *server, char **words,
-                     size_t count, bool *ret_known)
+/* Queries, which change nothing. */
+static bool run_query(struct script *script, struct cluster_server *server, char **words,
+                      size_t count, bool *ret_known)
 {
     uint64_t number;
 
@@ -579,7 +579,7 @@ static bool run_command(struct script *script, char **words, size_t count)
     count -= !script->alone;
     if (count == 0)
         return false;
-    ok = run_look(script, server, words, count, &known);
+    ok = run_query(script, server, words, count, &known);
     if (known)
         return ok;
     ok = run_disk(script, server, words, count, &known);
@@ -590,7 +590,7 @@ static bool run_command(struct script *script, char **words, size_t count)
     return ok;
 }
 
-/* Whether a command that shows nothing says so: one that is an event. */
+/* Whether the transcript notes that a command had no effect. It does so for events. */
 static bool is_event(const char *line)
 {
     static const char *others[] = {"cluster ", "time ", "cut ", "heal ", "manual-turns", "restart"};

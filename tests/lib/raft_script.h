@@ -1,6 +1,6 @@
 /*
- * Scripts of the consensus core: commands to servers and to the network between them, and what
- * comes of each command. tests/unit/raft/test_raft_transcripts.c has the language.
+ * Runs scripts on the servers of raft_cluster.h, and prints the result of each command.
+ * tests/unit/raft/test_raft_transcripts.c describes the language.
  */
 #ifndef TESTS_RAFT_SCRIPT_H
 #define TESTS_RAFT_SCRIPT_H
@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* Runs `script` (expectations in it are ignored) and writes the transcript to `out`. False, with a
- * test comment, where a line is no command, or a promise of Raft is broken. */
+/* Runs `script`, ignoring its expectations, and writes the transcript to `out`. Prints a TAP
+ * comment and returns false if a line is invalid or a guarantee of Raft is broken. */
 bool script_run(const char *script, FILE *out);
 
 #endif

@@ -1,4 +1,4 @@
-/* What a script shows of what its servers do; for raft_script.c. */
+/* Prints the transcript for raft_script.c. */
 #ifndef TESTS_RAFT_SCRIPT_SHOW_H
 #define TESTS_RAFT_SCRIPT_SHOW_H
 
@@ -28,7 +28,7 @@ struct script {
     FILE *out;
 };
 
-/* A line; of a server, or NULL. */
+/* Prints a line about `server`, which may be NULL. */
 __attribute__((format(printf, 3, 4))) void
 script_show(struct script *script, const struct cluster_server *server, const char *format, ...);
 char script_name_of(uint64_t id);

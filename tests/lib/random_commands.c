@@ -4,22 +4,12 @@
 #include <stdio.h>
 #include <string.h>
 
-static uint64_t next_random(struct random_commands *r)
-{
-    uint64_t z = r->random += 0x9e3779b97f4a7c15u;
-    z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9u;
-    z = (z ^ (z >> 27)) * 0x94d049bb133111ebu;
-    return z ^ (z >> 31);
-}
+#include "rng.h"
+#include "span_of.h"
 
 static uint64_t below(struct random_commands *r, uint64_t n)
 {
-    return next_random(r) % n;
-}
-
-static struct span span_of(const char *name)
-{
-    return (struct span){name, strlen(name)};
+    return rng_advance(&r->random) % n;
 }
 
 static bool chance(struct random_commands *r, uint32_t percent)
@@ -100,11 +90,12 @@ static const struct naive_claim *some_creator(struct random_commands *r)
     return claim;
 }
 
-static void choose_attributes(struct random_commands *r, struct command *command)
+static void choose_permissions(struct random_commands *r, uint32_t *mode, uint32_t *uid,
+                               uint32_t *gid)
 {
-    command->mode = (uint32_t)below(r, 010000);
-    command->uid = (uint32_t)below(r, 3) * 1000;
-    command->gid = (uint32_t)below(r, 3) * 100;
+    *mode = (uint32_t)below(r, 010000);
+    *uid = (uint32_t)below(r, 3) * 1000;
+    *gid = (uint32_t)below(r, 3) * 100;
 }
 
 /* What a handle holds or waits for; NULL where that is nothing. */
@@ -158,7 +149,7 @@ static void choose_place_beside(struct random_commands *r, struct command *comma
     command->name = span_of(beside->name);
     command->handle = beside->handle;
     if (beside->kind == CLAIM_FCNTL && chance(r, 60))
-        command->owner = beside->owner;
+        command->claim.owner = beside->owner;
     for (int tries = 0; tries < 5 && chance(r, 75); tries++) {
         uint64_t handle = handle_number(r);
         const struct naive_claim *on = claim_of_handle(r, command->node, handle);
@@ -173,13 +164,14 @@ static void choose_place_beside(struct random_commands *r, struct command *comma
 static void choose_range(struct random_commands *r, struct command *command)
 {
     const struct naive_lock *lock = naive_lock(r->model, command->lock);
-    command->range_end = UINT64_MAX;
+    command->claim.range_end = UINT64_MAX;
     if (!chance(r, lock && lock->limit > 1 ? 2 : r->profile->ranges))
         return;
-    command->range_start = below(r, NAIVE_BYTES);
-    command->range_end = command->range_start + below(r, NAIVE_BYTES - command->range_start);
-    if (command->range_end == NAIVE_BYTES - 1)
-        command->range_end = UINT64_MAX;
+    command->claim.range_start = below(r, NAIVE_BYTES);
+    command->claim.range_end =
+        command->claim.range_start + below(r, NAIVE_BYTES - command->claim.range_start);
+    if (command->claim.range_end == NAIVE_BYTES - 1)
+        command->claim.range_end = UINT64_MAX;
 }
 
 static void choose_acquire(struct random_commands *r, struct command *command)
@@ -188,30 +180,33 @@ static void choose_acquire(struct random_commands *r, struct command *command)
     const struct profile *profile = r->profile;
     const struct naive_claim *beside = some_claim(r);
     bool fcntl = chance(r, profile->fcntls);
-    command->owner = owner_number(r);
+    command->claim.owner = owner_number(r);
     if (beside && chance(r, fcntl ? 60 : 5))
         choose_place_beside(r, command, beside);
     else
         choose_place(r, command);
     /* A handle makes one file at most: that is its CREATE. */
     if (!has_created(r, command->node, command->handle) && chance(r, profile->creates))
-        command->kind = CLAIM_CREATE;
+        command->claim.kind = CLAIM_CREATE;
     else
-        command->kind = fcntl ? CLAIM_FCNTL : CLAIM_FLOCK;
-    command->claim_mode = command->kind != CLAIM_CREATE && chance(r, profile->shared)
+        command->claim.kind = fcntl ? CLAIM_FCNTL : CLAIM_FLOCK;
+    command->claim.mode = command->claim.kind != CLAIM_CREATE && chance(r, profile->shared)
                               ? CLAIM_SHARED
                               : CLAIM_EXCLUSIVE;
-    command->wait = chance(r, profile->waits);
-    command->bypasses_queue = chance(r, 5);
-    command->ttl_ms = 10000 + (uint32_t)below(r, 3);
+    command->claim.wait = chance(r, profile->waits);
+    command->claim.bypasses_queue = chance(r, 5);
+    command->claim.ttl_ms = 10000 + (uint32_t)below(r, 3);
+    command->claim.ttl_is_chosen = command->claim.ttl_ms == 10001;
     choose_range(r, command);
     /* Often one of a few processes. */
     command->process.pid = (uint32_t)below(r, chance(r, 70) ? 4 : 1000);
-    command->process.start = command->process.pid < 4 ? 7 : next_random(r);
-    memcpy(command->process.comm, comm, below(r, sizeof(comm)));
+    command->process.start = command->process.pid < 4 ? 7 : rng_advance(&r->random);
+    const size_t comm_len = below(r, sizeof(comm));
+    memcpy(command->process.comm, comm, comm_len);
+    if (comm_len % 3 == 0)
+        command->claim.label = (struct label){{comm, comm_len}, {comm, comm_len % 2}};
     command->pid_namespace = (struct pid_namespace){command->process.pid % 3, 5};
-    command->attributes = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID;
-    choose_attributes(r, command);
+    choose_permissions(r, &command->claim.file_mode, &command->uid, &command->gid);
 }
 
 /* The handle of some claim or waiter, or any handle. */
@@ -229,9 +224,9 @@ static void choose_handle(struct random_commands *r, struct command *command)
 static void choose_unlock(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_claim(r);
-    command->kind = chance(r, r->profile->fcntls) ? CLAIM_FCNTL : CLAIM_FLOCK;
+    command->claim.kind = chance(r, r->profile->fcntls) ? CLAIM_FCNTL : CLAIM_FLOCK;
     command->handle = handle_number(r);
-    command->owner = owner_number(r);
+    command->claim.owner = owner_number(r);
     command->lock = some_lock(r);
     command->name = name_of_file(r);
     choose_range(r, command);
@@ -243,8 +238,8 @@ static void choose_unlock(struct random_commands *r, struct command *command)
     command->name = span_of(claim->name);
     if (claim->kind == CLAIM_CREATE || chance(r, 10))
         return;
-    command->kind = claim->kind;
-    command->owner = claim->owner;
+    command->claim.kind = claim->kind;
+    command->claim.owner = claim->owner;
     if (claim->kind == CLAIM_FCNTL && chance(r, 50))
         command->handle = handle_number(r);
 }
@@ -268,12 +263,12 @@ static void choose_forced(struct random_commands *r, struct command *command)
 static void choose_delay(struct random_commands *r, struct command *command)
 {
     const struct naive_model *model = r->model;
-    command->target = chance(r, 70) ? below(r, model->highest_delay + 1) : next_random(r);
+    command->delay.id =
+        chance(r, 70) ? below(r, model->highest_delay + 1) : rng_advance(&r->random);
     if (model->delays.count == 0 || chance(r, 25))
         return;
     const struct naive_delay *delay = naive_delay_at(model, below(r, model->delays.count));
-    command->target = delay->id;
-    command->lock = delay->lock;
+    command->delay.id = delay->id;
 }
 
 static void choose_settings(struct random_commands *r, struct command *command)
@@ -282,23 +277,23 @@ static void choose_settings(struct random_commands *r, struct command *command)
     for (int tries = 0; tries < 5 && chance(r, 40) && naive_is_asked_for(r->model, command->lock);
          tries++)
         command->lock = some_lock(r);
-    command->attributes = (uint32_t)below(r, 128);
+    command->set.attributes = (uint32_t)below(r, 128);
     if (chance(r, 50))
-        command->attributes = ATTRIBUTE_LIMIT;
-    if (command->attributes & ATTRIBUTE_GID) {
-        command->attributes |= ATTRIBUTE_MTIME;
-        command->mtime_ns = command->attributes;
+        command->set.attributes = ATTRIBUTE_LIMIT;
+    if (command->set.attributes & ATTRIBUTE_GID) {
+        command->set.attributes |= ATTRIBUTE_MTIME;
+        command->set.mtime_ns = command->set.attributes;
     }
-    choose_attributes(r, command);
+    choose_permissions(r, &command->set.mode, &command->set.uid, &command->set.gid);
     bool unlimited = chance(r, naive_is_asked_for(r->model, command->lock) ? 15 : 50);
-    command->limit = unlimited ? 0 : 1 + (uint32_t)below(r, r->profile->limit);
+    command->set.limit = unlimited ? 0 : 1 + (uint32_t)below(r, r->profile->limit);
     if (chance(r, 2))
-        command->limit = chance(r, 50) ? LIMIT_CLAIMS + 1 : UINT32_MAX;
-    command->ttl_ms = chance(r, 50) ? 0 : 20000 + (uint32_t)below(r, 5);
-    command->release = RELEASE_CLOSE;
+        command->set.limit = chance(r, 50) ? LIMIT_CLAIMS + 1 : UINT32_MAX;
+    command->set.ttl_ms = chance(r, 50) ? 0 : 20000 + (uint32_t)below(r, 5);
+    command->set.release = RELEASE_CLOSE;
     if (chance(r, 3))
-        command->release = chance(r, 50) ? 0 : RELEASE_NEVER + 1;
-    command->delay_ms = chance(r, r->profile->delays) ? 1000 + (uint32_t)below(r, 5) : 0;
+        command->set.release = chance(r, 50) ? 0 : RELEASE_NEVER + 1;
+    command->set.delay_ms = chance(r, r->profile->delays) ? 1000 + (uint32_t)below(r, 5) : 0;
 }
 
 /* UNLINK and SET_CLAIM. */
@@ -326,7 +321,7 @@ static void choose_cancel(struct random_commands *r, struct command *command)
     const struct naive_lock *lock = naive_lock_at(r->model, below(r, r->model->locks.count));
     const struct naive_session *session = naive_session(r->model, command->node);
     command->handle = handle_number(r);
-    command->target = below(r, session ? session->seq + 3 : 3);
+    command->cancel.seq = below(r, session ? session->seq + 3 : 3);
     command->lock = some_lock(r);
     command->name = name_of_lock(r);
     if (chance(r, 40)) {
@@ -334,14 +329,14 @@ static void choose_cancel(struct random_commands *r, struct command *command)
             command->node = lock->node;
         command->lock = lock->parent;
         command->name = span_of(lock->name);
-        command->target = lock->seq;
+        command->cancel.seq = lock->seq;
         command->handle = 0;
     } else if (claim) {
         command->node = claim->node;
         if (chance(r, 90))
             command->handle = claim->handle;
         if (chance(r, 90))
-            command->target = claim->seq;
+            command->cancel.seq = claim->seq;
         if (chance(r, 60)) {
             command->lock = claim->lock;
             command->name = span_of(claim->name);
@@ -353,23 +348,28 @@ static void choose_cancel(struct random_commands *r, struct command *command)
 static void choose_data(struct random_commands *r, struct command *command)
 {
     static char data[LIMIT_CONTENT_BYTES + 200];
-    uint64_t first = next_random(r);
+    struct write_command write;
+    uint64_t first = rng_advance(&r->random);
     choose_handle(r, command);
-    command->append = chance(r, 30);
-    command->offset = below(r, r->profile->data_bytes);
-    command->data.len = chance(r, 80) ? below(r, 40) : below(r, r->profile->data_bytes);
-    if (command->data.len > LIMIT_CONTENT_BYTES)
-        command->data.len = LIMIT_CONTENT_BYTES;
+    write.append = chance(r, 30);
+    write.offset = below(r, r->profile->data_bytes);
+    write.data.len = chance(r, 80) ? below(r, 40) : below(r, r->profile->data_bytes);
+    if (write.data.len > LIMIT_CONTENT_BYTES)
+        write.data.len = LIMIT_CONTENT_BYTES;
     if (chance(r, 1))
-        command->offset = UINT64_MAX - below(r, 3);
+        write.offset = UINT64_MAX - below(r, 3);
     if (chance(r, 3))
-        command->offset = LIMIT_CONTENT_BYTES + below(r, 3) - 1;
+        write.offset = LIMIT_CONTENT_BYTES + below(r, 3) - 1;
     /* Whether a write of nothing beyond the end is EFBIG is left open. */
-    if (command->data.len == 0 && command->offset > LIMIT_CONTENT_BYTES)
-        command->data.len = 1;
-    for (size_t i = 0; i < command->data.len; i++)
+    if (write.data.len == 0 && write.offset > LIMIT_CONTENT_BYTES)
+        write.data.len = 1;
+    for (size_t i = 0; i < write.data.len; i++)
         data[i] = (char)(first >> (i % 8 * 8)) ^ (char)i;
-    command->data.data = data;
+    write.data.data = data;
+    if (command->type == COMMAND_WRITE)
+        command->write = write;
+    else
+        command->set.size = write.offset;
 }
 
 static void choose_incarnation(struct random_commands *r, struct command *command)
@@ -377,24 +377,24 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
     const struct naive_session *session = naive_session(r->model, command->node);
     command->incarnation = ++r->incarnations * 0x9e3779b97f4a7c15u;
     command->seq = r->incarnations % 3 ? UINT32_MAX - r->incarnations % 20 : 0;
-    command->replaces = session ? session->incarnation : 0;
+    command->start.replaces = session ? session->incarnation : 0;
     if (session && chance(r, 50))
-        memcpy(command->boot_id, session->boot_id, BOOT_ID_BYTES);
+        memcpy(command->start.boot_id, session->boot_id, BOOT_ID_BYTES);
     else
-        command->boot_id[below(r, BOOT_ID_BYTES)] = (uint8_t)next_random(r);
+        command->start.boot_id[below(r, BOOT_ID_BYTES)] = (uint8_t)rng_advance(&r->random);
     /* The data directory stays mostly where it was; some are on no local filesystem. */
-    command->file_device = 1 + chance(r, 5);
-    command->file_inode = chance(r, 10) ? 0 : command->node + chance(r, 5);
-    command->lapsed = chance(r, 10);
+    command->start.file_device = 1 + chance(r, 5);
+    command->start.file_inode = chance(r, 10) ? 0 : command->node + chance(r, 5);
+    command->start.lapsed = chance(r, 10);
     static struct promised_handles promised;
     promised.len = 0;
     for (size_t i = 0; r->incarnations % 2 && i < r->model->claims.count; i += 3)
         promised_add(&promised, naive_claim_at(r->model, i)->handle);
-    command->data = (struct span){promised.bytes, promised.len};
-    command->token =
+    command->start.promised = (struct span){promised.bytes, promised.len};
+    command->start.last_told_token =
         chance(r, 50) ? r->model->token : r->model->token - below(r, 1 + r->model->token);
     if (chance(r, 10))
-        command->replaces = chance(r, 50) ? 0 : next_random(r);
+        command->start.replaces = chance(r, 50) ? 0 : rng_advance(&r->random);
     if (session && chance(r, 5)) {
         const struct naive_session *used =
             naive_session_at(r->model, below(r, r->model->sessions.count));
@@ -402,7 +402,7 @@ static void choose_incarnation(struct random_commands *r, struct command *comman
         if (chance(r, 80))
             command->node = used->node;
         session = naive_session(r->model, command->node);
-        command->replaces = session ? session->incarnation : 0;
+        command->start.replaces = session ? session->incarnation : 0;
     }
 }
 
@@ -423,7 +423,7 @@ static const struct naive_claim *some_doomed(struct random_commands *r)
 static void choose_lost(struct random_commands *r, struct command *command)
 {
     const struct naive_claim *claim = some_doomed(r);
-    command->clean = chance(r, 30);
+    command->lose.clean = chance(r, 30);
     command->token = below(r, r->model->token + 2);
     if (!claim)
         return;
@@ -439,8 +439,8 @@ static void choose_expired_claim(struct random_commands *r, struct command *comm
     if (!claim)
         return;
     command->token = claim->token;
-    command->of_node = claim->node + chance(r, 5);
-    command->of_incarnation = claim->incarnation + chance(r, 5);
+    command->session.node = claim->node + chance(r, 5);
+    command->session.incarnation = claim->incarnation + chance(r, 5);
 }
 
 /* EXPIRE_SESSION, SUSPECT, SOUND. */
@@ -456,25 +456,27 @@ static void choose_session(struct random_commands *r, struct command *command)
         if (fits && session->current)
             break;
     }
-    command->of_node = session ? session->node + chance(r, 3) : 1;
-    command->of_incarnation = session ? session->incarnation + chance(r, 3) : 1;
+    command->session.node = session ? session->node + chance(r, 3) : 1;
+    command->session.incarnation = session ? session->incarnation + chance(r, 3) : 1;
 }
 
 static void choose_ttl(struct random_commands *r, struct command *command)
 {
     static const uint32_t odd[] = {0, 1, LIMIT_TTL_MS, LIMIT_TTL_MS + 1, UINT32_MAX};
-    command->ttl_ms =
+    command->cluster.ttl_ms =
         chance(r, 20) ? odd[below(r, sizeof odd / sizeof *odd)] : 40000 + (uint32_t)below(r, 5);
 }
 
 /* SETTINGS, TOKEN_FLOOR. */
 static void choose_cluster(struct random_commands *r, struct command *command)
 {
-    command->ttl_ms = chance(r, 20) ? 0 : 30000 + (uint32_t)below(r, 5);
-    command->election_ms = (uint32_t)next_random(r);
-    command->heartbeat_ms = (uint32_t)next_random(r);
-    command->max_drift_permille = (uint32_t)next_random(r);
-    command->token = chance(r, 90) ? below(r, r->model->token + 20) : LIMIT_TOKEN_FLOOR + 1;
+    command->cluster.ttl_ms = chance(r, 20) ? 0 : 30000 + (uint32_t)below(r, 5);
+    /* A chosen TTL of ten seconds is valid with the smaller half of these. */
+    command->cluster.election_ms = (uint32_t)rng_advance(&r->random) % 2000;
+    command->cluster.heartbeat_ms = (uint32_t)rng_advance(&r->random);
+    command->cluster.max_drift_permille = (uint32_t)rng_advance(&r->random);
+    command->cluster.token_floor =
+        chance(r, 90) ? below(r, r->model->token + 20) : LIMIT_TOKEN_FLOOR + 1;
 }
 
 static enum command_type choose_type(struct random_commands *r)
@@ -507,8 +509,7 @@ void random_commands_next(struct random_commands *r, struct command *command)
     case COMMAND_MKDIR:
         command->lock = chance(r, r->profile->deep) ? deepest_lock(r) : some_lock(r);
         command->name = name_of_lock(r);
-        command->attributes = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID;
-        choose_attributes(r, command);
+        choose_permissions(r, &command->mkdir.mode, &command->uid, &command->gid);
         break;
     case COMMAND_RMDIR: {
         const struct naive_lock *lock = naive_lock_at(r->model, below(r, r->model->locks.count));
@@ -540,8 +541,8 @@ void random_commands_next(struct random_commands *r, struct command *command)
         break;
     case COMMAND_SET_CLAIM:
         choose_creator(r, command);
-        command->attributes = (uint32_t)below(r, 8);
-        choose_attributes(r, command);
+        command->set.attributes = (uint32_t)below(r, 8);
+        choose_permissions(r, &command->set.mode, &command->set.uid, &command->set.gid);
         break;
     case COMMAND_FORCE:
         choose_forced(r, command);
@@ -553,7 +554,7 @@ void random_commands_next(struct random_commands *r, struct command *command)
         choose_lost(r, command);
         break;
     case COMMAND_REFUSED:
-        command->error = -1 - (int)below(r, 60); /* neither EPROTO nor EALREADY */
+        command->refused.error = -1 - (int)below(r, 60); /* neither EPROTO nor EALREADY */
         break;
     case COMMAND_SET_TTL:
         choose_ttl(r, command);
@@ -579,7 +580,7 @@ void random_commands_next(struct random_commands *r, struct command *command)
     if (command->type == COMMAND_INCARNATION || command_is_leaders(command->type))
         return;
     const struct naive_session *session = naive_session(r->model, command->node);
-    command->incarnation = session ? session->incarnation : next_random(r);
+    command->incarnation = session ? session->incarnation : rng_advance(&r->random);
     command->seq = session ? session->seq + 1 : 1;
     uint64_t behind = below(r, chance(r, 90) ? 30 : 3);
     command->acked = command->seq + 1 > behind ? command->seq + 1 - behind : 0;

@@ -1,5 +1,7 @@
-/* Makes commands for the lock table up, so that most of them make sense in the state that the naive
- * model is in. */
+/*
+ * Generates random commands for the lock table. Most are valid in the current state of the naive
+ * model.
+ */
 #ifndef TESTS_RANDOM_COMMANDS_H
 #define TESTS_RANDOM_COMMANDS_H
 
@@ -8,7 +10,7 @@
 #define RANDOM_NAMES_MAX 64
 #define COMMAND_TYPES    (COMMAND_TOKEN_FLOOR + 1)
 
-/* What kind of life the tables lead. Percentages unless the name says otherwise. */
+/* A workload. The values are percentages unless their names imply otherwise. */
 struct profile {
     const char *name;
     struct lock_table_limits limits;
@@ -47,11 +49,11 @@ struct random_commands {
     struct span names[RANDOM_NAMES_MAX];
 };
 
-/* The model, which is the caller's to set and to replace, is looked at with each command. */
+/* The caller sets `model`, and may replace it. Each new command is based on it. */
 void random_commands_init(struct random_commands *commands, const struct profile *profile,
                           uint64_t seed);
 
-/* What the command points to may be gone when the model has changed. */
+/* The command's pointers are valid only until the model changes. */
 void random_commands_next(struct random_commands *commands, struct command *ret_command);
 
 #endif

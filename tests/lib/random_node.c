@@ -28,17 +28,17 @@ void random_node_begin(struct random_node *run, uint64_t steps_max)
         drawn = 1;
     run->seed = from_environment("SEED", drawn);
     run->steps_max = from_environment("STEPS", steps_max);
-    run->dice = (run->seed + 1) * UINT64_C(0x9e3779b97f4a7c15);
+    run->rng_state = (run->seed + 1) * UINT64_C(0x9e3779b97f4a7c15);
     run->what = "";
     tap_note("SEED=%" PRIu64 " STEPS=%" PRIu64, run->seed, run->steps_max);
 }
 
 uint64_t random_node_draw(struct random_node *run)
 {
-    run->dice ^= run->dice << 13;
-    run->dice ^= run->dice >> 7;
-    run->dice ^= run->dice << 17;
-    return run->dice * UINT64_C(0x2545f4914f6cdd1d) >> 16;
+    run->rng_state ^= run->rng_state << 13;
+    run->rng_state ^= run->rng_state >> 7;
+    run->rng_state ^= run->rng_state << 17;
+    return run->rng_state * UINT64_C(0x2545f4914f6cdd1d) >> 16;
 }
 
 uint32_t random_node_below(struct random_node *run, uint32_t bound)
@@ -60,7 +60,7 @@ void random_node_fail(const struct random_node *run, const char *format, ...)
     vprintf(format, arguments);
     va_end(arguments);
     printf("\n");
-    tap_ok(false, "random requests");
+    tap_ok(false, "random requests keep the invariants");
     exit(tap_done());
 }
 
@@ -118,10 +118,10 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
         random_node_fail(run, "%u claims, %u waiters, %" PRIu64 " bytes are left", counts.claims,
                          counts.waiters, counts.contents_bytes);
     if (node->session->claims_told || node->session->acquires || node->requests->fcntl_requests ||
-        node->requests->forces)
+        node->requests->pending->forces)
         random_node_fail(run, "claims held %u, acquires %u, fcntl requests %u, forces %u",
                          node->session->claims_told, node->session->acquires,
-                         node->requests->fcntl_requests, node->requests->forces);
+                         node->requests->fcntl_requests, node->requests->pending->forces);
     if (node->requests->handles.used || node->requests->open_files.used ||
         node->requests->readers.used)
         random_node_fail(run, "handles %u, open %u, readers %u", node->requests->handles.used,
@@ -133,11 +133,12 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
         node->session->leader.delays.used)
         random_node_fail(run, "fcntl records %u, delays %u", node->requests->fcntl_records.used,
                          node->session->leader.delays.used);
-    if (node->requests->process_numbers.used || node->requests->numbers_by_process.count)
+    if (node->requests->process_tokens.used || node->requests->tokens_by_process.count)
         random_node_fail(run, "numbers of %u processes are left",
-                         node->requests->process_numbers.used);
-    if (node->requests->requests_by_seq.count || node->requests->deadlines.head)
-        random_node_fail(run, "%u requests are left", node->requests->requests_by_seq.count);
+                         node->requests->process_tokens.used);
+    if (node->requests->pending->requests_by_seq.count || node->requests->pending->deadlines.head)
+        random_node_fail(run, "%u requests are left",
+                         node->requests->pending->requests_by_seq.count);
     if (node->replica->pending_chunks.used)
         random_node_fail(run, "%u chunks of entries are left", node->replica->pending_chunks.used);
     if (node->requests->tree.inodes.used != inodes)

@@ -1,8 +1,8 @@
 /*
- * What tests of a node under random requests share: dice that can be thrown again, failures that
- * say how to repeat them, and a disk and a clock that go on by chance.
+ * Shared parts of the tests that send random requests to one node: a seeded generator, failures
+ * that print the seed, and random progress of the disk and the clock.
  *
- * SEED repeats a run, STEPS says how many steps.
+ * SEED repeats a run, and STEPS sets its length.
  */
 #ifndef TESTS_RANDOM_NODE_H
 #define TESTS_RANDOM_NODE_H
@@ -15,14 +15,15 @@ struct random_node {
     uint64_t seed;
     uint64_t steps_max;
     uint64_t step_number;
-    const char *what; /* is being done, for a failure */
-    uint64_t dice;
-    /* Of the test: after each step of the node; and after one that may have brought answers. */
+    const char *what; /* the current action, for the message of a failure */
+    uint64_t rng_state;
+    /* The test's callbacks: after each step of the node, and after one that may have brought
+     * replies. */
     void (*stepped)(void);
     void (*collect)(void);
 };
 
-/* From the environment, or by chance, and noted. `steps_max` is used unless STEPS is there. */
+/* Takes the seed from SEED or picks one, and prints it. STEPS overrides `steps_max`. */
 void random_node_begin(struct random_node *run, uint64_t steps_max);
 
 uint64_t random_node_draw(struct random_node *run);
@@ -34,13 +35,14 @@ __attribute__((format(printf, 2, 3), noreturn)) void random_node_fail(const stru
                                                                       const char *format, ...);
 
 void random_node_step(struct random_node *run, struct node_event event);
-/* The next `count` writes become durable; there are as many. */
+/* Makes the next `count` writes durable. At least that many must be pending. */
 void random_node_persist(struct random_node *run, uint64_t count);
 uint64_t random_node_unwritten(const struct random_node *run);
 void random_node_let_time_pass(struct random_node *run, uint32_t ms);
-/* Interrupts one of the slots 1 to BENCH_SLOTS - 1, if it can one that is in use. */
+/* Interrupts one of the slots 1 to BENCH_SLOTS - 1, preferably one that is in use. */
 void random_node_interrupt(struct random_node *run, bool (*is_used)(uint32_t slot));
-/* Everybody has let go: nothing but `inodes` inodes is counted or kept by the node any more. */
+/* Checks that the node keeps nothing but `inodes` inodes, after all callers have closed their
+ * files. */
 void random_node_check_quiet(const struct random_node *run, uint32_t inodes);
 
 #endif

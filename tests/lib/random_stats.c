@@ -181,12 +181,20 @@ static bool are_waiters_suspect(const struct naive_model *model, const struct co
     return any;
 }
 
+static bool is_fcntl(const struct command *command)
+{
+    return (command->type == COMMAND_ACQUIRE || command->type == COMMAND_UNLOCK) &&
+           command->claim.kind == CLAIM_FCNTL;
+}
+
 void random_stats_before(struct random_stats *stats, const struct naive_model *model,
                          const struct command *command)
 {
     const struct naive_lock *lock = naive_lock(model, command->lock);
-    const struct naive_claim *held =
-        naive_fcntl_claim(model, command->lock, command->name, command->node, command->owner);
+    const struct naive_claim *held = is_fcntl(command)
+                                         ? naive_fcntl_claim(model, command->lock, command->name,
+                                                             command->node, command->claim.owner)
+                                         : NULL;
     stats->token = model->token;
     stats->passes = model->passes;
     stats->locks = model->locks.count;
@@ -196,7 +204,7 @@ void random_stats_before(struct random_stats *stats, const struct naive_model *m
     stats->passed_over =
         command->type == COMMAND_ACQUIRE && lock && are_waiters_suspect(model, command);
     stats->highest_delay = model->highest_delay;
-    stats->is_held = command->kind == CLAIM_FCNTL && held;
+    stats->is_held = held != NULL;
     stats->held_mode = held ? held->claim_mode : 0;
     stats->elsewhere =
         command->type == COMMAND_UNLOCK && stats->is_held && held->handle != command->handle;
@@ -212,7 +220,7 @@ void random_stats_before(struct random_stats *stats, const struct naive_model *m
     for (size_t i = 0; command->type == COMMAND_CANCEL && i < model->claims.count; i++) {
         const struct naive_claim *claim = naive_claim_at(model, i);
         stats->converted |= claim->node == command->node && claim->handle == command->handle &&
-                            claim->seq == command->target && claim->converted &&
+                            claim->seq == command->cancel.seq && claim->converted &&
                             claim->claim_mode == CLAIM_EXCLUSIVE;
     }
     if (command->type == COMMAND_SET_LOCK && lock) {
@@ -278,14 +286,14 @@ static void count_error(struct random_stats *stats, const struct command *comman
     counts[STAT_REVOKED_WRITES] +=
         command->type == COMMAND_WRITE && error == -EPERM && stats->is_revoked;
     counts[STAT_EXPIRED_VOID] += command->type == COMMAND_EXPIRE_CLAIM;
-    if (command->type == COMMAND_REFUSED && error == command->error)
+    if (command->type == COMMAND_REFUSED && error == command->refused.error)
         counts[STAT_REFUSED]++;
     else if (command->type == COMMAND_INCARNATION && error == -EAGAIN)
         counts[STAT_EAGAIN_SESSIONS]++;
     else if (command->type == COMMAND_INCARNATION && error == -ENOSPC)
         counts[STAT_ENOSPC_SESSIONS]++;
     else if (command->type == COMMAND_SET_LOCK && error == -EINVAL)
-        counts[command->limit > LIMIT_CLAIMS || command->release != RELEASE_CLOSE
+        counts[command->set.limit > LIMIT_CLAIMS || command->set.release != RELEASE_CLOSE
                    ? STAT_SETTINGS_EINVAL
                    : STAT_LIMITS_EINVAL]++;
     else if (command->type == COMMAND_SET_TTL && error == -EINVAL)
@@ -306,14 +314,14 @@ static void count_acquire(struct random_stats *stats, const struct naive_model *
     uint64_t *counts = stats->counts;
     const struct naive_lock *lock = naive_lock(model, command->lock);
     bool waited_for = is_waited_for(model, command);
-    bool converts = stats->is_held && stats->held_mode != command->claim_mode;
+    bool converts = stats->is_held && stats->held_mode != command->claim.mode;
     if (result->queued) {
         counts[STAT_WAITS]++;
         counts[STAT_DELAYED_WAITS] += stats->is_delayed;
         counts[STAT_WAITING_CONVERSIONS] += converts;
         for (size_t i = 0; converts && i < model->waiters.count; i++) {
             const struct naive_claim *waiter = naive_waiter_at(model, i);
-            if (waiter->lock == command->lock && waiter->owner != command->owner &&
+            if (waiter->lock == command->lock && waiter->owner != command->claim.owner &&
                 (lock->limit != 0 || naive_same_name(waiter->name, command->name))) {
                 counts[STAT_WAITING_CONVERSIONS_BEHIND]++;
                 break;
@@ -322,18 +330,18 @@ static void count_acquire(struct random_stats *stats, const struct naive_model *
         return;
     }
     if (result->already_held) {
-        counts[command->kind == CLAIM_FCNTL ? STAT_FCNTL_AGAIN : STAT_AGAIN]++;
+        counts[command->claim.kind == CLAIM_FCNTL ? STAT_FCNTL_AGAIN : STAT_AGAIN]++;
         return;
     }
     counts[STAT_GRANTS]++;
-    counts[STAT_SHARED_GRANTS] += command->claim_mode == CLAIM_SHARED;
+    counts[STAT_SHARED_GRANTS] += command->claim.mode == CLAIM_SHARED;
     counts[STAT_PASSES] += waited_for;
     counts[STAT_PASSED_OVER] += stats->passed_over;
     counts[STAT_LOCK_TTL] += lock->ttl_ms != 0;
-    counts[STAT_FCNTL_GRANTS] += command->kind == CLAIM_FCNTL;
-    counts[STAT_UPGRADES] += converts && command->claim_mode == CLAIM_EXCLUSIVE;
-    counts[STAT_UPGRADES_PAST] += converts && command->claim_mode == CLAIM_EXCLUSIVE && waited_for;
-    counts[STAT_DOWNGRADES] += converts && command->claim_mode == CLAIM_SHARED;
+    counts[STAT_FCNTL_GRANTS] += command->claim.kind == CLAIM_FCNTL;
+    counts[STAT_UPGRADES] += converts && command->claim.mode == CLAIM_EXCLUSIVE;
+    counts[STAT_UPGRADES_PAST] += converts && command->claim.mode == CLAIM_EXCLUSIVE && waited_for;
+    counts[STAT_DOWNGRADES] += converts && command->claim.mode == CLAIM_SHARED;
     if (lock->limit > 1 && naive_held(model, lock->id, "") > 1)
         counts[STAT_BESIDE]++;
 }
@@ -342,16 +350,16 @@ static void count_settings(struct random_stats *stats, const struct command *com
                            size_t effects_count)
 {
     uint64_t *counts = stats->counts;
-    if (!(command->attributes & ATTRIBUTE_LIMIT) || command->limit == stats->limit)
+    if (!(command->set.attributes & ATTRIBUTE_LIMIT) || command->set.limit == stats->limit)
         return;
-    if (command->limit == 0) {
+    if (command->set.limit == 0) {
         counts[STAT_TO_UNLIMITED]++;
     } else if (stats->limit == 0) {
         counts[STAT_TO_NUMBER]++;
     } else {
-        counts[STAT_LIMITS_RAISED] += command->limit > stats->limit;
-        counts[STAT_RAISED_HAND_OFFS] += command->limit > stats->limit && effects_count > 0;
-        counts[STAT_LIMITS_LOWERED] += command->limit < stats->limit;
+        counts[STAT_LIMITS_RAISED] += command->set.limit > stats->limit;
+        counts[STAT_RAISED_HAND_OFFS] += command->set.limit > stats->limit && effects_count > 0;
+        counts[STAT_LIMITS_LOWERED] += command->set.limit < stats->limit;
         counts[STAT_LIMITS_HELD] += stats->in_use;
         counts[STAT_LIMITS_WAITED_FOR] += stats->waited_for;
     }
@@ -364,7 +372,7 @@ static void count_end_of_delay(struct random_stats *stats, const struct naive_mo
     if (model->delays.count < stats->delays) {
         counts[STAT_DELAYS_ENDED]++;
         counts[STAT_DELAYS_ENDED_HAND_OFFS] += effects_count > 0;
-    } else if (command->target != 0 && command->target <= stats->highest_delay) {
+    } else if (command->delay.id != 0 && command->delay.id <= stats->highest_delay) {
         counts[STAT_DELAYS_DEAD]++;
     } else {
         counts[STAT_DELAYS_WRONG]++;
@@ -388,8 +396,8 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
         count_error(stats, command, result->error);
         return;
     }
-    bool range = command->kind == CLAIM_FCNTL &&
-                 (command->range_start != 0 || command->range_end != UINT64_MAX);
+    bool range = is_fcntl(command) &&
+                 (command->claim.range_start != 0 || command->claim.range_end != UINT64_MAX);
     counts[STAT_RANGE_UNLOCKS] += range && command->type == COMMAND_UNLOCK;
     counts[STAT_RANGE_GRANTS] += range && command->type == COMMAND_ACQUIRE && !result->queued;
     counts[STAT_RANGE_WAITS] += range && command->type == COMMAND_ACQUIRE && result->queued;
@@ -428,12 +436,12 @@ void random_stats_after(struct random_stats *stats, const struct naive_model *mo
         break;
     case COMMAND_INCARNATION:
         counts[STAT_INCARNATIONS]++;
-        counts[STAT_STAYED] += command->replaces && model->sessions.count > stats->sessions;
-        counts[STAT_LAPSED] += command->lapsed;
+        counts[STAT_STAYED] += command->start.replaces && model->sessions.count > stats->sessions;
+        counts[STAT_LAPSED] += command->start.lapsed;
         break;
     case COMMAND_EXPIRE_CLAIM: {
-        const struct naive_session *session = naive_session(model, command->of_node);
-        counts[STAT_EXPIRED_OLD] += session && session->incarnation != command->of_incarnation;
+        const struct naive_session *session = naive_session(model, command->session.node);
+        counts[STAT_EXPIRED_OLD] += session && session->incarnation != command->session.incarnation;
         break;
     }
     case COMMAND_EXPIRE_SESSION:

@@ -1,4 +1,4 @@
-/* Counts what random commands met, so that a test can tell that it saw all there is to see. */
+/* Counts the cases that random commands reach, so that a test can check that it has covered all. */
 #ifndef TESTS_RANDOM_STATS_H
 #define TESTS_RANDOM_STATS_H
 
@@ -114,23 +114,23 @@ enum random_stat {
 
 struct random_stats {
     uint64_t counts[RANDOM_STATS];
-    /* Of the model, before the present command. */
+    /* The model's state before the current command. */
     uint64_t token;
     uint64_t passes;
     size_t locks;
     size_t delays;
     uint64_t highest_delay;
-    bool is_held; /* ACQUIRE: what it asks for, by its owner, in held_mode */
+    bool is_held; /* ACQUIRE: its owner already holds the file, in held_mode */
     enum claim_mode held_mode;
-    bool is_delayed;   /* ACQUIRE: the resource */
+    bool is_delayed;   /* ACQUIRE: the resource is delayed */
     bool converted;    /* CANCEL: its target is an exclusive claim by fcntl that replaced another */
     bool elsewhere;    /* UNLOCK: of a claim by fcntl that came through another handle */
     uint32_t limit;    /* SET_LOCK */
     bool in_use;       /* SET_LOCK: held or waited for */
     bool waited_for;   /* SET_LOCK */
     bool only_delayed; /* RMDIR: a delay is all that is in the lock */
-    bool is_revoked;   /* what the command's handle or token has */
-    bool passed_over;  /* ACQUIRE: all that wait there are suspects, and some do */
+    bool is_revoked;   /* the claim of the command's handle or token is revoked */
+    bool passed_over;  /* ACQUIRE: there are waiters, and all are suspects */
     size_t sessions;
 };
 

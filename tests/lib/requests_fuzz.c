@@ -7,6 +7,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "fs/lockfs.h"
 #include "fuzz.h"
 #include "node_bench.h"
 
@@ -99,6 +100,12 @@ static bool is_on_handle(enum node_op op)
     case NODE_OP_IOC_FORCE:
     case NODE_OP_IOC_REVOKE:
     case NODE_OP_IOC_DEAD:
+    case NODE_OP_IOC_LABEL:
+    case NODE_OP_IOC_TTL:
+    case NODE_OP_IOC_BEGIN_RUN:
+    case NODE_OP_IOC_END_RUN:
+    case NODE_OP_IOC_KEEP:
+    case NODE_OP_IOC_GIVE_BACK:
     case NODE_OP_POLL:
         return true;
     default:
@@ -190,6 +197,19 @@ static void fill_in(struct run *run, uint32_t slot, struct node_request *request
     case NODE_OP_IOC_DEAD:
         request->force.token = choice;
         break;
+    case NODE_OP_IOC_BEGIN_RUN: {
+        static const struct lockfs_run runs[] = {{.due = 5},
+                                                 {5, 0, 10, 2, 0, "10s", "UTC"},
+                                                 {15, 10, 20, 1, 3, "10s", "CET"},
+                                                 {.due = -1}};
+        request->structure = (struct span){(const char *)&runs[choice % 4], sizeof *runs};
+        break;
+    }
+    case NODE_OP_IOC_END_RUN: {
+        static const uint32_t ends[] = {0, 1, LOCKFS_END_LOST, UINT32_MAX};
+        request->structure = (struct span){(const char *)&ends[choice % 4], sizeof *ends};
+        break;
+    }
     case NODE_OP_RENAME:
         request->rename.inode = next_inode(run);
         request->rename.name =
@@ -210,7 +230,7 @@ static void ask(struct run *run, enum node_op op)
 {
     struct node_request request = {.op = op, .mode = 0644};
     struct open_file *file = NULL;
-    uint32_t slot = 0;
+    uint32_t slot = 1; /* bench_release() uses the first */
     while (slot < SLOTS && run->asked[slot].waits)
         slot++;
     if (slot == SLOTS || (is_on_handle(op) && !(file = next_file(run, op))))
@@ -222,7 +242,7 @@ static void ask(struct run *run, enum node_op op)
         request.inode = next_inode(run);
         request.name = next_name(run, slot);
     }
-    if (op == NODE_OP_RELEASE || op == NODE_OP_RELEASEDIR)
+    if (file && (op == NODE_OP_RELEASE || op == NODE_OP_RELEASEDIR))
         *file = (struct open_file){.handle = 0};
     fill_in(run, slot, &request);
     const uint32_t pid = 100 + next(&run->input) % 4;

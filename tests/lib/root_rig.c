@@ -4,14 +4,10 @@
 #include <string.h>
 
 #include "fs/state/backup.h"
+#include "span_of.h"
 
 struct root_rig root;
 unsigned root_wrong_snapshots;
-
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
 
 static void start_nodes(void)
 {
@@ -23,9 +19,9 @@ void root_begin(const struct lock_table_limits *limits)
 {
     root_end();
     root = (struct root_rig){.bench = table_bench_open_with(limits), .node = 1, .now_ms = 1000000};
-    root_say((struct command){.type = COMMAND_SETTINGS, .ttl_ms = ROOT_TTL_MS});
-    root_say((struct command){
-        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("files"), .mode = 01777});
+    root_submit((struct command){.type = COMMAND_SETTINGS, .cluster.ttl_ms = ROOT_TTL_MS});
+    root_submit((struct command){
+        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("files"), .mkdir.mode = 01777});
     start_nodes();
     root.user = 1000;
 }
@@ -63,19 +59,39 @@ static uint64_t saved_bytes(void)
     return bytes;
 }
 
-int64_t root_say(struct command command)
+static void change_as_user(struct attribute_change *change)
+{
+    change->caller_uid = change->uid = change->gid = root.user;
+}
+
+int64_t root_submit(struct command command)
 {
     command.uid = command.gid = command.account = root.user;
-    command.owner = command.owner ? command.owner : root.user;
+    if (command.type == COMMAND_SET_LOCK || command.type == COMMAND_SET_CLAIM)
+        change_as_user(&command.set);
+    if (command.type == COMMAND_FILE_SETATTR)
+        change_as_user(&command.file.set);
     command.process = (struct process){.pid = 42, .comm = "program"};
     command.pid_namespace = root.pid_namespace;
     command.stamp_ms = root.now_ms;
     const struct command_result result =
-        table_bench_say(root.bench, command_is_leaders(command.type) ? 0 : root.node, command);
+        table_bench_submit(root.bench, command_is_leaders(command.type) ? 0 : root.node, command);
     if (!root.skips_snapshots)
         root_wrong_snapshots += saved_bytes() > lock_table_snapshot_bytes(root.bench->table) ||
                                 !table_bench_restore(root.bench);
     return result.error ? result.error : (int64_t)(result.lock | result.token);
+}
+
+void root_add_learner(uint64_t id, const char *only)
+{
+    root_submit((struct command){.type = COMMAND_INVITE,
+                                 .invite.number = id,
+                                 .invite.uses = 1,
+                                 .invite.valid_ms = INVITATION_FOR_EVER,
+                                 .invite.learner = true,
+                                 .invite.only = span_of(only)});
+    root_submit((struct command){
+        .type = COMMAND_JOIN, .member.invitation = id, .member.identity = 10 + id});
 }
 
 static uint64_t find_in(uint64_t directory, struct span name)
@@ -89,22 +105,27 @@ struct command root_naming(enum command_type type, const char *path)
     uint64_t directory = LOCK_TABLE_ROOT;
     for (const char *slash; (slash = strchr(path, '/')); path = slash + 1)
         directory = find_in(directory, (struct span){path, (size_t)(slash - path)});
-    return (struct command){
-        .type = type, .lock = directory, .inode = directory, .name = span_of(path), .mode = 0666};
+    struct command command = {
+        .type = type, .lock = directory, .inode = directory, .name = span_of(path)};
+    if (type == COMMAND_MKDIR)
+        command.mkdir.mode = 0666;
+    else if (type == COMMAND_FILE_CREATE)
+        command.file.mode = 0666;
+    return command;
 }
 
 int64_t root_open(const char *path)
 {
-    return root_say(root_naming(COMMAND_FILE_CREATE, path));
+    return root_submit(root_naming(COMMAND_FILE_CREATE, path));
 }
 
 static int64_t make(const char *path, enum file_type type, const char *content)
 {
     struct command command = root_naming(COMMAND_FILE_CREATE, path);
-    command.exclusive = true;
-    command.file_type = type;
-    command.data = span_of(content);
-    return root_say(command);
+    command.file.exclusive = true;
+    command.file.type = type;
+    command.file.data = span_of(content);
+    return root_submit(command);
 }
 
 int64_t root_create(const char *path)
@@ -116,7 +137,7 @@ int64_t root_mkdir(const char *path)
 {
     if (strchr(path, '/'))
         return make(path, FILE_DIRECTORY, "");
-    return root_say(root_naming(COMMAND_MKDIR, path));
+    return root_submit(root_naming(COMMAND_MKDIR, path));
 }
 
 int64_t root_symlink(const char *target, const char *path)
@@ -127,44 +148,45 @@ int64_t root_symlink(const char *target, const char *path)
 int64_t root_link(int64_t inode, const char *path)
 {
     struct command command = root_naming(COMMAND_FILE_LINK, path);
-    command.target = (uint64_t)inode;
-    return root_say(command);
+    command.file.linked_inode = (uint64_t)inode;
+    return root_submit(command);
 }
 
 int64_t root_rename(const char *from, const char *to)
 {
     const struct command source = root_naming(COMMAND_FILE_RENAME, from);
     struct command command = root_naming(COMMAND_FILE_RENAME, to);
-    command.target = source.inode;
-    command.from = source.name;
-    return root_say(command);
+    command.file.old_directory = source.inode;
+    command.file.old_name = source.name;
+    return root_submit(command);
 }
 
 int64_t root_unlink(const char *path)
 {
-    return root_say(root_naming(COMMAND_FILE_UNLINK, path));
+    return root_submit(root_naming(COMMAND_FILE_UNLINK, path));
 }
 
 int64_t root_rmdir(const char *path)
 {
     struct command command =
         root_naming(strchr(path, '/') ? COMMAND_FILE_UNLINK : COMMAND_RMDIR, path);
-    command.file_type = FILE_DIRECTORY;
-    return root_say(command);
+    if (command.type == COMMAND_FILE_UNLINK)
+        command.file.type = FILE_DIRECTORY;
+    return root_submit(command);
 }
 
 int64_t root_write(int64_t inode, const char *text)
 {
-    return root_say((struct command){
-        .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .data = span_of(text)});
+    return root_submit((struct command){
+        .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .file.data = span_of(text)});
 }
 
 int64_t root_truncate(int64_t inode, uint64_t size)
 {
-    return root_say((struct command){.type = COMMAND_FILE_SETATTR,
-                                     .inode = (uint64_t)inode,
-                                     .attributes = ATTRIBUTE_SIZE,
-                                     .offset = size});
+    return root_submit((struct command){.type = COMMAND_FILE_SETATTR,
+                                        .inode = (uint64_t)inode,
+                                        .file.set.attributes = ATTRIBUTE_SIZE,
+                                        .file.set.size = size});
 }
 
 int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool waits)
@@ -174,9 +196,9 @@ int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool wai
     struct command command = table_bench_acquire(lock ? lock : LOCK_TABLE_ROOT, "", handle, kind,
                                                  CLAIM_EXCLUSIVE, waits);
     command.name = inode_lock_name((uint64_t)inode, buffer);
-    command.owner = handle;
-    command.range_end = UINT64_MAX;
-    return root_say(command);
+    command.claim.owner = handle;
+    command.claim.range_end = UINT64_MAX;
+    return root_submit(command);
 }
 
 int64_t root_flock(int64_t inode, uint64_t handle)
@@ -186,21 +208,21 @@ int64_t root_flock(int64_t inode, uint64_t handle)
 
 void root_close(uint64_t handle)
 {
-    root_say((struct command){.type = COMMAND_RELEASE, .handle = handle});
+    root_submit((struct command){.type = COMMAND_RELEASE, .handle = handle});
 }
 
 int64_t root_expire(uint64_t node, uint32_t silent_ms)
 {
-    return root_say((struct command){.type = COMMAND_EXPIRE_LOCKFILES,
-                                     .of_node = node,
-                                     .of_incarnation = root.bench->incarnations[node],
-                                     .ttl_ms = silent_ms});
+    return root_submit((struct command){.type = COMMAND_EXPIRE_LOCKFILES,
+                                        .session.node = node,
+                                        .session.incarnation = root.bench->incarnations[node],
+                                        .session.silent_ms = silent_ms});
 }
 
 int64_t root_break(const char *path)
 {
     const int64_t inode = root_find(path);
-    return root_say((struct command){
+    return root_submit((struct command){
         .type = COMMAND_FILE_BREAK, .lock = root_stat(inode).lock, .inode = (uint64_t)inode});
 }
 

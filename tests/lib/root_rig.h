@@ -1,6 +1,6 @@
 /*
- * A lock table as a cluster begins with it, and the system calls of programs as its commands. The
- * root is a directory for files, and so is `files` in it.
+ * A test rig that turns system calls into commands for the lock table of a new cluster. The root
+ * and its directory `files` can hold ordinary files.
  *
  * Paths begin below the root. The calls return an id or a token, or 0, or a negative errno.
  */
@@ -25,17 +25,20 @@ struct root_rig {
 };
 
 extern struct root_rig root;
-/* Snapshots that gave another table or were larger than was said, since the program began. */
+/* Counts the snapshots that restored a different table, or were larger than predicted. */
 extern unsigned root_wrong_snapshots;
 
-/* Begins anew, with the user 1000 on node 1. Node n runs on host n: see table_bench_start(). */
+/* Starts with a new table, as the user 1000 on node 1. Node n runs on host n: see
+ * table_bench_start(). */
 void root_begin(const struct lock_table_limits *limits);
 void root_end(void);
 /* Replaces the table by what its backup restores. False if a line of that was left out. */
 bool root_restore_backup(void);
 
-/* A command of the caller, or of the leader. `root_naming` makes one for a path. */
-int64_t root_say(struct command command);
+/* Applies a command of the caller or of the leader. root_naming() makes a command for a path. */
+int64_t root_submit(struct command command);
+/* Lets a learner join that is confined to the path `only`, unless that is empty. */
+void root_add_learner(uint64_t id, const char *only);
 struct command root_naming(enum command_type type, const char *path);
 
 int64_t root_open(const char *path);   /* O_CREAT */
@@ -52,7 +55,7 @@ int64_t root_truncate(int64_t inode, uint64_t size);
 int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool waits);
 int64_t root_flock(int64_t inode, uint64_t handle); /* it does not wait */
 void root_close(uint64_t handle);
-/* The leader has not heard from the current session of a node for so long. */
+/* Applies the expiry of a node's current session after `silent_ms` without a renewal. */
 int64_t root_expire(uint64_t node, uint32_t silent_ms);
 int64_t root_break(const char *path);
 

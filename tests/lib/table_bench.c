@@ -5,10 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "span_of.h"
+
 const struct lock_table_limits table_bench_limits = {
     .locks = 16,
     .claims = 64,
     .waiters = 32,
+    .labels = 8,
     .sessions = 16,
     .results = 64,
     .names_bytes = 4096,
@@ -16,6 +19,8 @@ const struct lock_table_limits table_bench_limits = {
     .files = 32,
     .file_bytes = 96 << 10,
     .idle_files = 4,
+    .jobs = 8,
+    .history_pages = 6,
 };
 
 static void begin_table(struct table_bench *bench)
@@ -59,8 +64,8 @@ struct command_result table_bench_apply(struct table_bench *bench, const struct 
     return lock_table_apply(bench->table, command, on_effect, bench);
 }
 
-struct command_result table_bench_say(struct table_bench *bench, uint64_t node,
-                                      struct command command)
+struct command_result table_bench_submit(struct table_bench *bench, uint64_t node,
+                                         struct command command)
 {
     if (node) {
         command.node = node;
@@ -82,10 +87,10 @@ int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host)
     struct command command = {.type = COMMAND_INCARNATION,
                               .node = node,
                               .incarnation = session.incarnation + 1000 + node,
-                              .replaces = session.incarnation,
-                              .boot_id = {host, 1},
-                              .file_device = 8,
-                              .file_inode = 100 + host};
+                              .start.replaces = session.incarnation,
+                              .start.boot_id = {host, 1},
+                              .start.file_device = 8,
+                              .start.file_inode = 100 + host};
     struct command_result result = table_bench_apply(bench, &command);
     if (!result.error) {
         bench->incarnations[node] = command.incarnation;
@@ -94,19 +99,11 @@ int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host)
     return result.error;
 }
 
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
-
 uint64_t table_bench_mkdir(struct table_bench *bench, const char *name)
 {
-    struct command command = {.type = COMMAND_MKDIR,
-                              .lock = LOCK_TABLE_ROOT,
-                              .name = span_of(name),
-                              .attributes = ATTRIBUTE_MODE,
-                              .mode = 0755};
-    struct command_result result = table_bench_say(bench, 1, command);
+    struct command command = {
+        .type = COMMAND_MKDIR, .lock = LOCK_TABLE_ROOT, .name = span_of(name), .mkdir.mode = 0755};
+    struct command_result result = table_bench_submit(bench, 1, command);
     assert(!result.error);
     return result.lock;
 }
@@ -118,19 +115,19 @@ struct command table_bench_acquire(uint64_t lock, const char *name, uint64_t han
                             .lock = lock,
                             .name = span_of(name),
                             .handle = handle,
-                            .kind = kind,
-                            .claim_mode = mode,
-                            .wait = wait,
-                            .ttl_ms = 10000,
+                            .claim.kind = kind,
+                            .claim.mode = mode,
+                            .claim.wait = wait,
+                            .claim.ttl_ms = 10000,
                             .process = {.pid = 7, .start = 70, .comm = "test"},
-                            .mode = 0644};
+                            .claim.file_mode = 0644};
 }
 
 struct command table_bench_fcntl(uint64_t lock, const char *name, uint64_t handle, uint64_t owner,
                                  enum claim_mode mode, bool wait)
 {
     struct command command = table_bench_acquire(lock, name, handle, CLAIM_FCNTL, mode, wait);
-    command.owner = owner;
+    command.claim.owner = owner;
     return command;
 }
 

@@ -1,4 +1,4 @@
-/* A lock table on a workbench: commands under the right numbers, effects kept. */
+/* A test bench for a lock table. It numbers the commands of each node, and keeps their effects. */
 #ifndef TESTS_TABLE_BENCH_H
 #define TESTS_TABLE_BENCH_H
 
@@ -22,17 +22,17 @@ struct table_bench *table_bench_open(void);
 struct table_bench *table_bench_open_with(const struct lock_table_limits *limits);
 void table_bench_close(struct table_bench *bench);
 
-/* As it is. */
+/* Applies the command unchanged. */
 struct command_result table_bench_apply(struct table_bench *bench, const struct command *command);
-/* A command of a node, or a leader's (`node` 0): who says so is filled in, and its number. */
-struct command_result table_bench_say(struct table_bench *bench, uint64_t node,
-                                      struct command command);
-/* The number of the command that a node has said last. */
+/* Applies a command of a node, or of the leader if `node` is 0. Fills in its session and number. */
+struct command_result table_bench_submit(struct table_bench *bench, uint64_t node,
+                                         struct command command);
+/* The number of the node's last command. */
 uint64_t table_bench_seq(const struct table_bench *bench, uint64_t node);
-/* A daemon starts: another incarnation, which names the one that the table has. `host` tells the
- * machine and the file: equal ones prove that the last daemon is dead. */
+/* Applies the INCARNATION of a restarted daemon. `host` stands for its machine and lock file;
+ * the same value as before proves that the previous daemon is dead. */
 int table_bench_start(struct table_bench *bench, uint64_t node, uint8_t host);
-/* The lock, made by node 1. */
+/* Makes a lock as node 1, and returns its id. */
 uint64_t table_bench_mkdir(struct table_bench *bench, const char *name);
 struct command table_bench_acquire(uint64_t lock, const char *name, uint64_t handle,
                                    enum claim_kind kind, enum claim_mode mode, bool wait);
@@ -41,7 +41,7 @@ struct command table_bench_fcntl(uint64_t lock, const char *name, uint64_t handl
                                  enum claim_mode mode, bool wait);
 /* The first effect of this type of the last command, NULL: there was none. */
 const struct effect *table_bench_effect(const struct table_bench *bench, enum effect_type type);
-/* A table that is what a snapshot of this one says, in its place. False where it cannot be. */
+/* Replaces the table by one restored from its snapshot. Returns false if that fails. */
 bool table_bench_restore(struct table_bench *bench);
 
 #endif

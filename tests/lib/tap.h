@@ -6,12 +6,17 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 static int tap__count;
 static int tap__failed;
 
-/* One test point. Returns `ok`, so that a caller can give up. */
-__attribute__((format(printf, 2, 3), unused)) static bool tap_ok(bool ok, const char *format, ...)
+/* One test point: tap_ok(condition, label, ...). A failure also prints its file, line and function.
+ * Returns the condition, so that a caller can give up. */
+#define tap_ok(...) tap__point(__FILE__, __LINE__, __func__, __VA_ARGS__)
+
+__attribute__((format(printf, 5, 6), unused)) static bool
+tap__point(const char *file, int line, const char *function, bool ok, const char *format, ...)
 {
     va_list args;
     tap__count++;
@@ -22,8 +27,16 @@ __attribute__((format(printf, 2, 3), unused)) static bool tap_ok(bool ok, const 
     vprintf(format, args);
     va_end(args);
     printf("\n");
+    if (!ok)
+        printf("# failed at %s:%d, in %s()\n", file, line, function);
     fflush(stdout);
     return ok;
+}
+
+/* Returns true, and reports that `what` is skipped, unless the test runs as root. */
+__attribute__((unused)) static bool tap_skips_without_root(const char *what)
+{
+    return geteuid() != 0 && tap_ok(true, "# SKIP only root can test %s", what);
 }
 
 /* A comment line. */
@@ -44,7 +57,7 @@ __attribute__((format(printf, 1, 2), unused)) static void tap_note(const char *f
         long long tap__a = (long long)(actual);                                                    \
         long long tap__e = (long long)(expected);                                                  \
         if (!tap_ok(tap__a == tap__e, __VA_ARGS__))                                                \
-            tap_note("%s:%d: got %lld, expected %lld", __FILE__, __LINE__, tap__a, tap__e);        \
+            tap_note("got %lld, expected %lld", tap__a, tap__e);                                   \
     } while (0)
 
 /* The last call of main(): prints the plan, returns the exit status. */

@@ -9,13 +9,13 @@
 
 /* Control files */
 
-enum { CONTROLS = 7, WRITES_PER_NODE = 1 << 14, PID = 100 };
+enum { CONTROLS = 8, WRITES_PER_NODE = 1 << 14, PID = 100 };
 
 static struct bench *open_controls(struct node_request *ret_writes)
 {
     static const char *const paths[CONTROLS][2] = {
-        {"a", ".limit"}, {"a", ".ttl"},           {"a", ".release"},     {"a", ".delay"},
-        {"a", "token"},  {".lockfs", "settings"}, {".lockfs", "members"}};
+        {"a", ".limit"}, {"a", ".ttl"},           {"a", ".release"},      {"a", ".delay"},
+        {"a", "token"},  {".lockfs", "settings"}, {".lockfs", "members"}, {".lockfs", "jobs"}};
     struct bench *bench = bench_open(&bench_limits);
     bench_mkdir(bench, NODE_ROOT_INODE, "a", NULL);
     for (size_t i = 0; i < CONTROLS; i++) {

@@ -8,13 +8,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "wal_look.h"
+#include "wal_inspect.h"
 
 enum { DATA_BYTES_MAX = LIMIT_COMMAND_BYTES };
 
 uint64_t rig_random(struct rig *rig, uint64_t end)
 {
-    return wal_look_random(&rig->random) % end;
+    return rng_advance(&rig->random) % end;
 }
 
 bool rig_check(struct rig *rig, bool ok, const char *format, ...)
@@ -43,7 +43,7 @@ void rig_init(struct rig *rig, uint64_t seed, uint64_t segment_bytes)
     *rig = (struct rig){.random = seed, .segment_bytes = segment_bytes, .term = 1};
     int error = uv_loop_init(&rig->loop);
     assert(!error);
-    rig->disk = powerless_disk_new(wal_look_random(&rig->random));
+    rig->disk = powerless_disk_new(rng_advance(&rig->random));
 }
 
 void rig_free(struct rig *rig)
@@ -61,7 +61,7 @@ void rig_run(struct rig *rig)
     uv_run(&rig->loop, UV_RUN_DEFAULT);
 }
 
-/* What the log says */
+/* Callbacks of the log */
 
 static void on_state(void *context, uint64_t term, uint64_t vote)
 {
@@ -208,7 +208,7 @@ void rig_close(struct rig *rig)
 static void fill(uint64_t content, char *data, size_t len)
 {
     for (size_t i = 0; i < len; i += sizeof(uint64_t)) {
-        uint64_t value = wal_look_random(&content);
+        uint64_t value = rng_advance(&content);
         memcpy(data + i, &value, len - i < sizeof value ? len - i : sizeof value);
     }
 }
@@ -245,7 +245,7 @@ void rig_entry(struct rig *rig, bool same_write, uint64_t index, size_t len)
     record->term = rig->term;
     record->type = (uint32_t)(1 + index % 2);
     record->len = len;
-    record->content = wal_look_random(&rig->random);
+    record->content = rng_advance(&rig->random);
     fill(record->content, data, len);
     wal_append_entry(rig->wal, record->write, index, record->term, record->type, data, len);
 }

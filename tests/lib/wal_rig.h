@@ -1,7 +1,7 @@
 /*
- * A log on a powerless disk, together with a model of what was appended to it: a plain list of
- * records. After each opening the log must hold a beginning of that list, and at least all of it
- * that was reported durable.
+ * A test rig with a write-ahead log on a powerless disk, and a list of the appended records as
+ * its model. After each open, the log must hold a prefix of the list that includes every record
+ * reported durable.
  */
 #ifndef TESTS_WAL_RIG_H
 #define TESTS_WAL_RIG_H
@@ -68,35 +68,35 @@ struct rig {
     char failed_file[256];
     bool close_when_failed;
 
-    char error[512]; /* the first thing that is wrong, "" where all is right */
+    char error[512]; /* the first error; empty if there is none */
 };
 
-/* The seed of a test program, $SEED or the time. From then on the pool has one thread, so that
- * calls come in the same order each time. */
+/* Returns $SEED, or the time. Also limits libuv's pool to one thread, so that runs can be
+ * repeated. */
 uint64_t rig_seed(void);
 
 void rig_init(struct rig *rig, uint64_t seed, uint64_t segment_bytes);
-/* Closes, and takes everything back. */
+/* Closes the log and frees everything. */
 void rig_free(struct rig *rig);
 
 uint64_t rig_random(struct rig *rig, uint64_t end);
 
-/* As wal_open(). Where it works, what was recovered is compared with the model, and the model is
- * cut to it. */
+/* Calls wal_open(). On success, compares the recovered records with the model, and cuts the
+ * model to them. */
 int rig_open(struct rig *rig);
 void rig_close(struct rig *rig);
 
-/* Appends one record. `write` is that of the record before where `same_write`. */
+/* These append one record. With `same_write` it belongs to the same write as the previous one. */
 void rig_state(struct rig *rig, bool same_write, uint64_t term, uint64_t vote);
 void rig_entry(struct rig *rig, bool same_write, uint64_t index, size_t len);
-/* The next entry, or whatever comes. */
+/* These append the next entry, or a random record. */
 void rig_next_entry(struct rig *rig, size_t len);
 void rig_random_record(struct rig *rig);
 /* As wal_flush(): what is appended next belongs to another write. */
 void rig_flush(struct rig *rig);
 uint64_t rig_last_index(const struct rig *rig);
 
-/* One batch of entries, until it is durable. */
+/* Appends one batch of entries, and waits until it is durable. */
 void rig_batch(struct rig *rig, size_t count, size_t len);
 /* Closes, opens and compares, contents too. */
 bool rig_reopen(struct rig *rig);

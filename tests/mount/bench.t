@@ -16,6 +16,7 @@ TABLES = {
     "against": ("Three nodes beside",),
     "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
                  "Grants on the leader when", "Beside the older version"),
+    "fleet": ("All learners try", "The median grant", "The idle leader", "Targets"),
 }
 
 
@@ -30,9 +31,9 @@ def smoke(part):
     if not t.same(result.returncode, 0, "every measurement succeeds"):
         t.note(result.stderr)
     for title in TABLES[part]:
-        t.ok("\n" + title in result.stdout, "a table: " + title)
+        t.ok("\n" + title in result.stdout, "the benchmark prints the table: " + title)
     t.same(os.listdir(t.base()), [".pids"] if os.path.exists(t.base() + "/.pids") else [],
-           "nothing is left behind")
+           "the benchmark leaves no file behind")
 
 
 def test():
@@ -45,7 +46,7 @@ def test():
             is_tmpfs = any(line.split()[4] == name and " - tmpfs " in line for line in file)
         if is_tmpfs:
             result = bench("node", BENCH_DIR=name)
-            t.ok(result.returncode == 1 and "tmpfs" in result.stderr, "no figures of a tmpfs")
+            t.ok(result.returncode == 1 and "tmpfs" in result.stderr, "the benchmark refuses to measure a tmpfs")
             break
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""kill -9 of the daemon while 16 programs work, 50 times: numbers go up, nobody is inside twice."""
+"""kill -9 of the daemon while 16 programs work, 50 times: tokens grow, and no lock has two holders."""
 
 import os
 import random
@@ -58,7 +58,7 @@ def overlapping(grants, kills):
 def test():
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     node = t.Node().start()
     os.mkdir(node.path("lock"))
     journals = ["%s/journal-%d" % (t.base(), i) for i in range(WORKERS)]
@@ -71,7 +71,7 @@ def test():
             if not t.wait_until(lambda: int(t.cat(node.path("lock", "last"))) >=
                                 first + GRANTS_PER_ROUND, 30):
                 idle_rounds += 1
-            time.sleep(dice.random() * 0.1)  # not to synchronise: any moment is a good one
+            time.sleep(rng.random() * 0.1)  # not to synchronise: any moment is a good one
             kills.append(time.monotonic_ns())
             node.kill()
             node.start()
@@ -81,21 +81,21 @@ def test():
         for worker in workers:
             worker.terminate()
         codes = [worker.wait(60 * t.SLOW) for worker in workers]
-    t.same(codes, [0] * WORKERS, "the workers come to their end")
+    t.same(codes, [0] * WORKERS, "all workers exit with 0")
     t.same(idle_rounds, 0, "%d times the daemon starts again, and locks are granted" % KILLS)
     grants, summaries = read_journals(journals)
     t.note("%d grants, %d refusals, %d failed calls, %.1f s" % (
         len(grants), sum(one["refusals"] for one in summaries),
         sum(one["failures"] for one in summaries), time.monotonic() - started))
-    t.ok(len(grants) >= KILLS * GRANTS_PER_ROUND / 2, "much was granted")
+    t.ok(len(grants) >= KILLS * GRANTS_PER_ROUND / 2, "the workers got enough grants for the test to mean something")
     t.same({how: any(grant.how == how for grant in grants) for how in (0, 1, 2)},
-           {0: True, 1: True, 2: True}, "in each way")
-    t.same({one["unexpected"] for one in summaries}, {0}, "no error but those of a dead daemon")
-    t.same(len({grant.token for grant in grants}), len(grants), "no number was given twice")
-    t.same(out_of_order(grants)[:5], [], "numbers only go up")
-    t.same(overlapping(grants, kills)[:5], [], "never two inside under one daemon")
+           {0: True, 1: True, 2: True}, "the workers got grants in each of the three ways")
+    t.same({one["unexpected"] for one in summaries}, {0}, "the workers got no errors but those of a dead daemon")
+    t.same(len({grant.token for grant in grants}), len(grants), "no token was given twice")
+    t.same(out_of_order(grants)[:5], [], "tokens only grow across crashes")
+    t.same(overlapping(grants, kills)[:5], [], "no two workers held the lock at once under one daemon")
     t.same((t.cat(node.path("lock", "holders")), t.cat(node.path("lock", "waiters"))), ("", ""),
-           "nobody is left")
+           "no holder and no waiter is left after the crashes")
 
 
 t.main(test)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""`.delay`: after a claim ended unclean, nobody is granted its resource for a while."""
+"""`.delay`: after a claim has ended uncleanly, its resource is not granted for a while."""
 
 import os
 import time
@@ -25,14 +25,14 @@ def delays(path):
 
 
 def crash(node):
-    """kill -9, and a new start. When that was, at the latest."""
+    """Kills and restarts the daemon. Returns a time by which it had started."""
     node.kill()
     node.start()
     return time.monotonic()
 
 
 def clean(node):
-    """What ends clean delays nobody."""
+    """A clean end causes no delay."""
     path = make(node, "clean", LONG)
     a = t.Agent()
     a.close(a.acquire(path + "/x"))
@@ -48,21 +48,21 @@ def clean(node):
     t.same((t.cat(path + "/holders"), delays(path)), ("", []),
            "close, unlock, unlink and kill -9 of the holder leave no delay")
     fd = t.outcome(t.acquire, path + "/x")
-    t.ok(isinstance(fd, int), "the next one is granted at once")
+    t.ok(isinstance(fd, int), "the next claim after a clean end is granted at once")
     os.close(fd)
     node.restart()
-    t.same(delays(path), [], "nor a stop of the daemon while nothing is held")
+    t.same(delays(path), [], "a stop of the daemon while nothing is held leaves no delay")
     crash(node)
-    t.same(delays(path), [], "nor kill -9 of it")
+    t.same(delays(path), [], "kill -9 of the daemon while nothing is held leaves no delay")
     fd = t.outcome(t.acquire, path + "/x")
-    t.ok(isinstance(fd, int), "the lock is free")
+    t.ok(isinstance(fd, int), "a lock that was free at a crash is free after it")
     os.unlink(path + "/x")
     os.close(fd)
     os.rmdir(path)
 
 
 def refusals(node):
-    """While it lasts."""
+    """What is refused during a delay."""
     path = make(node, "long", LONG)
     other = make(node, "none", "0")
     a, b, c = t.Agent(), t.Agent(), t.Agent()
@@ -72,38 +72,38 @@ def refusals(node):
     found = delays(path)
     t.same([(line[1], line[0], line[2:5], len(line)) for line in found],
            [("delay", "-", ["-"] * 3, 8)], "`holders` has a line for the delay")
-    t.ok(0 <= int(found[0][5]) <= 60, "with the seconds since")
-    t.fails("EEXIST", "O_EXCL, the same name", c.acquire, path + "/x")
-    t.fails("EEXIST", "another name", c.acquire, path + "/y")
-    t.fails("EAGAIN", "flock", c.flock_file, path + "/x", t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EAGAIN", "shared flock", c.flock_file, path + "/y", t.SHARED | t.NONBLOCK)
+    t.ok(0 <= int(found[0][5]) <= 60, "the line of a delay has the seconds since it began")
+    t.fails("EEXIST", "O_EXCL of the same name during a delay", c.acquire, path + "/x")
+    t.fails("EEXIST", "O_EXCL of another name during a delay", c.acquire, path + "/y")
+    t.fails("EAGAIN", "flock during a delay", c.flock_file, path + "/x", t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("EAGAIN", "a shared flock during a delay", c.flock_file, path + "/y", t.SHARED | t.NONBLOCK)
     fd = c.plain(path + "/x")
-    t.fails("EAGAIN", "lockf", c.lockf, fd, os.F_TLOCK, 0)
-    t.ok("x" not in os.listdir(path), "the claim is gone")
-    t.fails("ENOTEMPTY", "rmdir", os.rmdir, path)
-    t.fails("EINVAL", "`.limit` to unlimited", t.put, path + "/.limit", "unlimited\n")
-    t.same(t.outcome(t.put, path + "/.delay", "0\n"), 2, "`.delay` can be changed")
-    t.fails("EEXIST", "and concerns later ends", c.acquire, path + "/x")
+    t.fails("EAGAIN", "lockf during a delay", c.lockf, fd, os.F_TLOCK, 0)
+    t.ok("x" not in os.listdir(path), "the claim that has caused a delay is not listed")
+    t.fails("ENOTEMPTY", "rmdir during a delay", os.rmdir, path)
+    t.fails("EINVAL", "making a lock unlimited during a delay", t.put, path + "/.limit", "unlimited\n")
+    t.same(t.outcome(t.put, path + "/.delay", "0\n"), 2, "`.delay` can be changed during a delay")
+    t.fails("EEXIST", "O_EXCL in a running delay after `.delay` was set to 0", c.acquire, path + "/x")
     result = t.run([t.BUILD + "/lockfs", "release", "--force", path])
     t.same((result.returncode, "delay" in result.stderr), (66, True),
-           "`lockfs release --force` does not end it, and says what there is")
-    t.same(delays(other), [], "a lock with no delay has none")
+           "`lockfs release --force` does not end a delay, and names it")
+    t.same(delays(other), [], "a lock with `.delay` 0 has no delay after a crash")
     fo = t.outcome(c.acquire, other + "/x")
-    t.ok(isinstance(fo, int), "and is granted at once")
+    t.ok(isinstance(fo, int), "a lock with `.delay` 0 is granted at once after a crash")
     c.close(fo)
     c.begin("flock", fd, t.EXCLUSIVE)
     t.ok(t.wait_until(lambda: t.pids(path + "/waiters") == [c.pid]) and not c.ready(),
-         "flock without LOCK_NB waits")
+         "a blocking flock waits during a delay")
     c.signal(2)
-    t.same(t.outcome(c.finish), "EINTR", "and can be interrupted")
+    t.same(t.outcome(c.finish), "EINTR", "a signal interrupts the wait for a delay")
     c.close(fd)
     os.rmdir(other)
     for agent in (a, b, c):
         agent.kill()
     # The delay itself stays: the node keeps it over every restart below.
     crash(node)
-    t.same(len(delays(path)), 1, "a second restart has the delay still")
-    t.same(len(delays(path)), 1, "and one of it")
+    t.same(len(delays(path)), 1, "a delay outlasts a second restart")
+    t.same(len(delays(path)), 1, "a second restart does not duplicate a delay")
 
 
 def granted_when_over(node):
@@ -118,24 +118,24 @@ def granted_when_over(node):
     t.wait_until(lambda: t.pids(path + "/waiters") == [b.pid])
     c.begin("lockf", fc, os.F_LOCK, 0)
     t.wait_until(lambda: t.pids(path + "/waiters") == [b.pid, c.pid])
-    t.same(len(delays(path)), 1, "two wait for the end of a delay")
+    t.same(len(delays(path)), 1, "the delay is still listed while two processes wait")
     b.finish()
     took = time.monotonic()
-    t.ok(took - down >= 2, "who waits is not granted before it is over")
-    t.ok(took - up < 2 + 1 * t.SLOW + 1, "but soon after (%.2f s)" % (took - up))
+    t.ok(took - down >= 2, "a waiter is not granted before the delay is over")
+    t.ok(took - up < 2 + 1 * t.SLOW + 1, "a waiter is granted soon after the delay (%.2f s)" % (took - up))
     t.same((t.pids(path + "/holders"), t.pids(path + "/waiters")), ([b.pid], [c.pid]),
-           "the first, and that one alone")
-    t.same(delays(path), [], "the line is gone")
+           "only the first waiter is granted after the delay")
+    t.same(delays(path), [], "`holders` has no line for a delay that is over")
     b.flock(fb, t.UNLOCK)
     c.finish()
-    t.same(t.pids(path + "/holders"), [c.pid], "the second without another delay")
+    t.same(t.pids(path + "/holders"), [c.pid], "the second waiter is granted without another delay")
     for agent in (a, b, c):
         agent.kill()
     fd = t.outcome(t.acquire, path + "/x")
-    t.ok(isinstance(fd, int), "nor has the next one any")
+    t.ok(isinstance(fd, int), "a killed holder causes no new delay")
     os.unlink(path + "/x")
     os.close(fd)
-    t.same(t.outcome(os.rmdir, path), None, "rmdir")
+    t.same(t.outcome(os.rmdir, path), None, "rmdir succeeds after the delay")
 
 
 def counted_anew(node):
@@ -147,11 +147,11 @@ def counted_anew(node):
     time.sleep(1.2)  # more than half of it passes
     again = time.monotonic()
     crash(node)
-    t.same(len(delays(path)), 1, "a restart in the middle of a delay: it goes on")
+    t.same(len(delays(path)), 1, "a delay outlasts a restart in its middle")
     fb = b.plain(path + "/x")
     b.begin("flock", fb, t.EXCLUSIVE)
     b.finish()
-    t.ok(time.monotonic() - again >= 2, "and counts in full again")
+    t.ok(time.monotonic() - again >= 2, "a delay counts in full again after a restart")
     a.kill()
     b.kill()
 
@@ -161,10 +161,10 @@ def counted_anew(node):
     down = time.monotonic()
     crash(node)
     fd = t.eventually(b.acquire, path + "/x", timeout_s=20)
-    t.ok(isinstance(fd, int) and time.monotonic() - down >= 2, "O_EXCL is granted when it is over")
+    t.ok(isinstance(fd, int) and time.monotonic() - down >= 2, "O_EXCL is granted when the delay is over")
     a.kill()
     b.kill()
-    t.same(t.outcome(os.rmdir, path), None, "rmdir")
+    t.same(t.outcome(os.rmdir, path), None, "rmdir succeeds after a delay that was restarted")
 
 
 def by_name(node):
@@ -175,16 +175,17 @@ def by_name(node):
     a.flock_file(path + "/y", t.SHARED)
     crash(node)
     t.same(sorted(line[6] for line in delays(path)), ["x", "y"], "each name has its delay")
-    t.fails("EEXIST", "x is delayed", b.acquire, path + "/x")
-    t.fails("EAGAIN", "y, too", b.flock_file, path + "/y", t.SHARED | t.NONBLOCK)
-    t.same(os.listdir(path), [], "neither is listed")
+    t.fails("EEXIST", "O_EXCL of a delayed name in an unlimited lock", b.acquire, path + "/x")
+    t.fails("EAGAIN", "flock of a delayed name in an unlimited lock", b.flock_file, path + "/y", t.SHARED | t.NONBLOCK)
+    t.same(os.listdir(path), [], "delayed names are not listed")
     fd = t.outcome(b.acquire, path + "/z")
-    t.ok(isinstance(fd, int), "z is free")
-    t.fails("EINVAL", "`.limit` to a number", t.put, path + "/.limit", "3\n")
+    t.ok(isinstance(fd, int), "another name is free beside delayed names")
+    t.fails("EINVAL", "limiting an unlimited lock with delayed names", t.put, path + "/.limit", "3\n")
     b.unlink(path + "/z")
-    t.fails("ENOTEMPTY", "rmdir", os.rmdir, path)
+    t.fails("ENOTEMPTY", "rmdir of an unlimited lock with delayed names", os.rmdir, path)
     crash(node)
-    t.same(sorted(line[6] for line in delays(path)), ["x", "y"], "a restart keeps both, no more")
+    t.same(sorted(line[6] for line in delays(path)), ["x", "y"],
+           "a restart keeps the delays of both names, and adds none")
     a.kill()
     b.kill()
 
@@ -196,11 +197,11 @@ def semaphore(node):
     a.acquire(path + "/x")
     crash(node)
     t.same(len(delays(path)), 1, "a semaphore has one delay")
-    t.fails("EEXIST", "and no place is given while it lasts", b.acquire, path + "/y")
-    t.same(t.outcome(t.put, path + "/.limit", "5\n"), 2, "the limit can be raised")
-    t.fails("EEXIST", "which lets nobody in", b.acquire, path + "/y")
+    t.fails("EEXIST", "O_EXCL in a semaphore during its delay", b.acquire, path + "/y")
+    t.same(t.outcome(t.put, path + "/.limit", "5\n"), 2, "the limit of a semaphore can be raised during its delay")
+    t.fails("EEXIST", "O_EXCL in a delayed semaphore whose limit was raised", b.acquire, path + "/y")
     fd = t.eventually(b.acquire, path + "/y", timeout_s=20)
-    t.ok(isinstance(fd, int), "then it is")
+    t.ok(isinstance(fd, int), "a semaphore grants again after its delay")
     a.kill()
     b.kill()
 
@@ -211,9 +212,9 @@ def drained(node):
     a = t.Agent()
     a.acquire(path + "/x")
     node.process.terminate()
-    t.same(node.wait(), 0, "the drain's time is up")
+    t.same(node.wait(), 0, "the daemon exits with 0 when the drain times out")
     node.start()
-    t.same(len(delays(path)), 1, "what it waited for in vain leaves a delay")
+    t.same(len(delays(path)), 1, "a claim that outlasts the drain leaves a delay")
     a.kill()
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""SIGTERM drains: nobody new gets in, and the daemon waits for those that are."""
+"""SIGTERM drains: new claims are refused, and the daemon waits for the present ones."""
 
 import fcntl
 import os
@@ -25,22 +25,22 @@ def patient(node):
     node.start().make_unlimited()
     os.makedirs(node.path("apt", "partial"))
     a, b, c, fd = begin(node)
-    t.same(t.outcome(b.finish), "ENOLCK", "who waits gets ENOLCK")
-    t.fails("ENOLCK", "a new claim", c.acquire, node.unlimited("other"))
-    t.fails("ENOLCK", "a new flock", c.flock_file, node.path("other"), t.SHARED)
+    t.same(t.outcome(b.finish), "ENOLCK", "a waiter gets ENOLCK when the drain begins")
+    t.fails("ENOLCK", "O_EXCL during a drain", c.acquire, node.unlimited("other"))
+    t.fails("ENOLCK", "flock during a drain", c.flock_file, node.path("other"), t.SHARED)
     fc = c.plain(node.path("other"))
-    t.fails("ETIMEDOUT", "a new lock by fcntl", c.lock_range, fc, fcntl.F_SETLK, fcntl.F_WRLCK)
+    t.fails("ETIMEDOUT", "F_SETLK during a drain", c.lock_range, fc, fcntl.F_SETLK, fcntl.F_WRLCK)
     c.close(fc)
     result = t.run(["apt-get", "-o", "Dir::Cache::archives=" + node.path("apt"), "clean"])
     t.same((result.returncode, "Not using locking" in result.stderr), (100, False),
-           "apt, which takes ENOLCK there for leave to go on without a lock, does not")
-    t.ok(a.token_of(fd) > 0, "the claim stands")
-    t.same(a.write(fd, b"still"), 5, "and can be written")
-    t.same(c.cat(node.path("lock", "x")), "still", "others can look")
-    t.same(node.process.poll(), None, "the daemon waits for it")
+           "apt does not go on without its lock during a drain, as it would after ENOLCK")
+    t.ok(a.token_of(fd) > 0, "a claim stays held during a drain")
+    t.same(a.write(fd, b"still"), 5, "a claim can be written during a drain")
+    t.same(c.cat(node.path("lock", "x")), "still", "a claim can be read during a drain")
+    t.same(node.process.poll(), None, "a draining daemon waits for the claim")
     a.close(fd)
-    t.same(node.wait(), 0, "its release ends the daemon with 0")
-    t.same(t.mounts(node.mount), [t.GUARD], "nothing but the guard is left")
+    t.same(node.wait(), 0, "the last release ends a draining daemon with 0")
+    t.same(t.mounts(node.mount), [t.GUARD], "only the guard is mounted after a drain")
     for agent in (a, b, c):
         agent.kill()
 
@@ -50,8 +50,8 @@ def impatient(node):
     started = time.monotonic()
     a, b, c, fd = begin(node)
     t.same(node.wait(), 0, "--drain-timeout 1: the daemon ends although a claim is held")
-    t.ok(0.9 <= time.monotonic() - started, "not before its time")
-    t.fails(("ENOTCONN", "ESTALE"), "the claim is lost", a.token_of, fd)
+    t.ok(0.9 <= time.monotonic() - started, "a draining daemon waits for the whole --drain-timeout")
+    t.fails(("ENOTCONN", "ESTALE"), "the ioctl for the token after --drain-timeout", a.token_of, fd)
     for agent in (a, b, c):
         agent.kill()
 
@@ -59,18 +59,19 @@ def impatient(node):
 def twice(node):
     node.start("--drain-timeout", "3600")
     a, b, c, fd = begin(node)
-    t.same(t.outcome(b.finish), "ENOLCK", "it drains")
+    t.same(t.outcome(b.finish), "ENOLCK", "the first SIGTERM begins a drain")
     node.process.terminate()
-    t.same(node.wait(30), 0, "a second SIGTERM ends it at once")
-    t.fails(("ENOTCONN", "ESTALE"), "the claim is lost", a.token_of, fd)
+    t.same(node.wait(30), 0, "a second SIGTERM ends the daemon at once")
+    t.fails(("ENOTCONN", "ESTALE"), "the ioctl for the token after a second SIGTERM", a.token_of, fd)
     node.start()
-    t.same(t.cat(node.path("lock", "holders")), "", "and not there after the next start")
+    t.same(t.cat(node.path("lock", "holders")), "",
+           "a claim that a second SIGTERM has ended is gone after the next start")
     for agent in (a, b, c):
         agent.kill()
     started = time.monotonic()
-    t.same(node.stop(), 0, "without claims SIGTERM ends it")
-    t.ok("no claims are held" in node.log(), "which says that nothing is waited for")
-    t.ok(time.monotonic() - started < 10 * t.SLOW, "at once")
+    t.same(node.stop(), 0, "SIGTERM ends a daemon without claims with 0")
+    t.ok("no claims are held" in node.log(), "a daemon without claims logs that it waits for nothing")
+    t.ok(time.monotonic() - started < 10 * t.SLOW, "a daemon without claims ends at once")
 
 
 def open_handles(node):
@@ -81,7 +82,7 @@ def open_handles(node):
     a.open(node.path("lock"), os.O_RDONLY | os.O_DIRECTORY)
     a.chdir(node.path("lock"))
     t.same(node.stop(), 0, "open files and working directories do not keep the daemon")
-    t.same(t.mounts(node.mount), [t.GUARD], "nor the mount")
+    t.same(t.mounts(node.mount), [t.GUARD], "open files and working directories do not keep the mount")
     a.kill()
 
 

@@ -2,6 +2,7 @@
 """examples/: each runs on a real mount, and what it says about locks and fencing is so."""
 
 import os
+import re
 import signal
 import sqlite3
 import subprocess
@@ -26,15 +27,15 @@ def cron_once(node, methods):
             for method in methods]
     try:
         first = t.wait_until(lambda: [job for job in jobs if job.poll() is not None])
-        t.same([job.returncode for job in first], [75], title + "one of them ends with 75")
-        t.same([job.stderr.read() for job in first], [""], title + "and cron has no mail to send")
+        t.same([job.returncode for job in first], [75], title + "one of the two jobs ends with 75")
+        t.same([job.stderr.read() for job in first], [""], title + "the refused job prints nothing for cron to mail")
         t.ok(t.wait_until(lambda: os.path.exists(ran)), title + "the other runs the job")
     finally:
         open(end, "w").close()
     codes = sorted(job.wait(60) for job in jobs)
-    t.same(codes, [9, 75], title + "and ends with the status of the job")
+    t.same(codes, [9, 75], title + "the running job's status is passed on")
     with open(ran) as file:
-        t.same(file.read(), "\n", title + "which ran once")
+        t.same(file.read(), "\n", title + "the job ran once")
     for path in (ran, end):
         os.unlink(path)
     for job in jobs:
@@ -45,7 +46,7 @@ def cron_codes(node):
     for method in ("flock", "run"):
         for code in (0, 9):
             result = t.run([CRON_JOB, method, node.mount, "sh", "-c", "exit %d" % code])
-            t.same(result.returncode, code, "cron-job.sh %s: the job's %d" % (method, code))
+            t.same(result.returncode, code, "cron-job.sh %s passes the job's status %d on" % (method, code))
     result = t.run([CRON_JOB, "run", t.base(), "echo", "ran"])
     t.same((result.returncode, result.stdout), (69, ""),
            "cron-job.sh run: 69 in a plain directory, and the job does not run")
@@ -54,7 +55,7 @@ def cron_codes(node):
     revoke = 'lockfs release --force "$LOCKFS_LOCK" || exit 1; sleep 1000'
     result = t.run([CRON_JOB, "run", node.mount, "sh", "-c", revoke])
     t.same(result.returncode, 70, "cron-job.sh run: 70 when the lock is lost")
-    t.ok("lost" in result.stderr, "and says so")
+    t.ok("lost" in result.stderr, "cron-job.sh run says that the lock was lost")
 
 
 def cron_without_daemon(node):
@@ -62,7 +63,7 @@ def cron_without_daemon(node):
         result = t.run([CRON_JOB, method, node.mount, "echo", "ran"])
         t.same((result.returncode, result.stdout), (69, ""),
                "cron-job.sh %s: 69 without a daemon, and the job does not run" % method)
-        t.ok(result.stderr != "", "and says why")
+        t.ok(result.stderr != "", "cron-job.sh says why it fails without a daemon")
 
 
 def unit():
@@ -74,14 +75,39 @@ def unit():
     with open(copy, "w") as file:
         file.write(text.replace("=lockfsd ", "=%s " % t.LOCKFSD))
     result = t.run(["systemd-analyze", "verify", "--man=no", copy])
-    t.same((result.returncode, result.stderr), (0, ""), "and systemd finds no fault with it")
+    t.same((result.returncode, result.stderr), (0, ""), "systemd finds no fault with lockfsd.service")
     command = text.partition("ExecStart=lockfsd ")[2].split("\n")[0].split()
-    t.same(command, ["--config", "/etc/lockfs/lockfsd.conf", "--wait-for-cluster", "--foreground", "/locks"],
-           "on /locks, without beginning a cluster, with the options of /etc/lockfs/lockfsd.conf")
+    t.same(command, ["--config", "/etc/lockfs/lockfsd.conf", "--wait-for-cluster", "--foreground"],
+           "lockfsd.service begins no cluster, and takes its options from /etc/lockfs/lockfsd.conf")
     lines = text.splitlines()
     t.ok("Restart=on-failure" in lines and "StartLimitIntervalSec=0" in lines,
-         "after each failure systemd starts it again, and never gives up")
-    t.ok("RestartSec=2" in lines, "not at once: what stood in its way has time to go")
+         "lockfsd.service restarts after each failure, and never gives up")
+    t.ok("RestartSec=2" in lines, "lockfsd.service waits two seconds before a restart")
+
+
+def timer(node):
+    """The units for a daily job: systemd's own check, and the command of the service."""
+    job = t.base() + "/nightly.sh"
+    with open(job, "w") as file:
+        file.write('#!/bin/sh\nexit "$STATUS"\n')
+    os.chmod(job, 0o755)
+    for name in ("nightly.timer", "nightly.service"):
+        text = t.cat(EXAMPLES + "/" + name).replace("=lockfs ", "=%s/lockfs " % t.BUILD)
+        text = text.replace("/usr/local/bin/nightly.sh", job).replace("/locks/", node.mount + "/")
+        with open(t.base() + "/" + name, "w") as file:
+            file.write(text)
+    result = t.run(["systemd-analyze", "verify", "--man=no", t.base() + "/nightly.timer", t.base() + "/nightly.service"])
+    t.same((result.returncode, result.stderr), (0, ""), "systemd finds no fault with nightly.timer and its service")
+    event = t.cat(EXAMPLES + "/nightly.timer").partition("OnCalendar=")[2].split("\n")[0]
+    for zone in ("Atlantic/Azores", "Europe/London", "Europe/Berlin", "Europe/Helsinki", "America/Nuuk"):
+        result = t.run(["systemd-analyze", "calendar", "--iterations=3", "--base-time=2025-03-29 00:00", event],
+                       env=dict(os.environ, TZ=zone))
+        t.ok("Sun 2025-03-30" in re.sub(r".*in UTC.*", "", result.stdout),
+             "nightly.timer does not leave out the day on which summer time begins in " + zone)
+    command = text.partition("ExecStart=")[2].split("\n")[0].split()
+    t.same([t.run(command, env=dict(os.environ, STATUS=status, TZ=t.zone_at_noon())).returncode
+            for status in ("75", "0", "1")], [75, 0, 0],
+           "nightly.service: a job's own 75 is a failure, and a day that is done is none")
 
 
 def rows(db):
@@ -102,12 +128,12 @@ def fence():
     t.same([write(5, "a").returncode, write(5, "b").returncode, write(7, "c").returncode],
            [WRITTEN] * 3, "write.py: the same token, and a larger one, may write")
     result = write(6, "late")
-    t.same(result.returncode, STALE, "write.py: a smaller one is refused")
-    t.ok("stale" in result.stderr and "7" in result.stderr, "and it says which has been here")
+    t.same(result.returncode, STALE, "write.py refuses a smaller token")
+    t.ok("stale" in result.stderr and "7" in result.stderr, "write.py names the highest token when it refuses one")
     t.same(write(1, "d", "--resource", "other").returncode, WRITTEN,
            "write.py: another resource has a highest token of its own")
-    t.same(write(2**63 - 1, "e").returncode, WRITTEN, "write.py: the largest token")
-    t.same(write(8, "late").returncode, STALE, "write.py: and it was stored")
+    t.same(write(2**63 - 1, "e").returncode, WRITTEN, "write.py accepts the largest token")
+    t.same(write(8, "late").returncode, STALE, "write.py has stored the largest token")
     t.same([write(token, "x").returncode for token in (0, -1, 2**63, "", "x")], [USAGE] * 5,
            "write.py: what is no token is refused")
     t.same(t.run([FENCED + "write.py", "--db", t.base(), "--token", "1", "x"]).returncode, 1,
@@ -130,14 +156,14 @@ def paused_holder(node, title, break_lock):
         first = int(t.cat(lock + "/token"))
         second = [FENCED + "holder.sh", lock, "B", db, "B's line"]
         t.same(t.run(second).returncode, 75, title + "while A has the lock, B is refused")
-        t.ok(not os.path.exists(db), title + "and has written nothing")
+        t.ok(not os.path.exists(db), title + "the refused B has written nothing")
         t.same(t.run(break_lock + [lock + "/A"]).returncode, 0, title + "A's lock is broken")
         t.same(t.run(second).returncode, WRITTEN, title + "B acquires and writes")
     finally:
         holder.send_signal(signal.SIGCONT)
         out, err = holder.communicate(timeout=60)
     t.same(holder.returncode, STALE, title + "A's late write is refused")
-    t.ok("token %d is stale" % first in err, title + "with its own token")
+    t.ok("token %d is stale" % first in err, title + "the refusal names A's token")
     last = int(t.cat(lock + "/last"))
     t.ok(last > first, title + "B's token is larger")
     t.same(rows(db), [(last, "B's line")], title + "the database has B's line alone")
@@ -151,7 +177,7 @@ def demo(node):
     before = os.listdir(node.mount)
     result = t.run([FENCED + "demo.sh", node.mount], env=dict(os.environ, TMPDIR=directory))
     t.note(result.stdout + result.stderr)
-    t.same(result.returncode, 0, "demo.sh: goes as it should")
+    t.same(result.returncode, 0, "demo.sh exits with 0")
     lines = result.stdout.splitlines()
     t.ok(lines and lines[-1].endswith(" B's line"), "demo.sh: B's line is in the database")
     t.ok("is stale" in result.stderr, "demo.sh: A's late write was refused")
@@ -162,14 +188,14 @@ def demo(node):
 
 
 def members(mount):
-    """(leader's number, numbers of those that are up) as this node knows."""
+    """Returns the names of the leaders, and those of the members that are up, as this node knows them."""
     lines = [line.split() for line in t.cat(mount + "/.lockfs/members").splitlines()]
     return ([line[0] for line in lines if line[2] == "leader"],
             [line[0] for line in lines if line[3] in ("self", "up")])
 
 
 def pids_of_cluster(directory):
-    """Their numbers, which are also told to the janitor."""
+    """Returns the pids of the daemons, and lists them for the janitor."""
     pids = []
     for number in "123":
         with open("%s/%s.data/lock" % (directory, number)) as file:
@@ -189,41 +215,44 @@ def three_nodes():
 
     result = t.run(start)
     t.note(result.stdout + result.stderr)
-    t.same(result.returncode, 0, "three-nodes.sh: starts")
+    t.same(result.returncode, 0, "three-nodes.sh starts three nodes")
     pids = pids_of_cluster(directory)
     mounts = ["%s/%d" % (directory, number) for number in (1, 2, 3)]
     t.ok(t.wait_until(lambda: all(len(members(mount)[0]) == 1 and len(members(mount)[1]) == 3
-                                  for mount in mounts)), "each knows one leader and all the others")
+                                  for mount in mounts)), "three-nodes.sh: each node knows one leader and all members")
     # As it says itself.
     os.mkdir(mounts[0] + "/backup")
     t.same([os.listdir(mount) for mount in mounts[1:]], [[".lockfs", "files", "backup"]] * 2,
-           "one tree")
+           "three-nodes.sh: all nodes show one tree")
     locks = [mount + "/backup" for mount in mounts]
     holder = subprocess.Popen(["flock", locks[0] + "/web1", "sleep", "1000"],
                               stdout=subprocess.DEVNULL, start_new_session=True)
     try:
-        t.ok(t.wait_until(lambda: t.rows(locks[1] + "/holders")), "what node 1 locks, node 2 sees")
-        t.same(t.run(["flock", "-n", locks[1] + "/web2", "echo"]).returncode, 1, "and is refused")
+        t.ok(t.wait_until(lambda: t.rows(locks[1] + "/holders")), "three-nodes.sh: node 2 lists the holder on node 1")
+        t.same(t.run(["flock", "-n", locks[1] + "/web2", "echo"]).returncode, 1,
+               "three-nodes.sh: node 2 is refused the lock that node 1 holds")
         os.kill(pids[0], signal.SIGKILL)
         result = t.run(["flock", "-w", "60", locks[1] + "/web2", "cat", locks[1] + "/token"])
-        t.same((result.returncode, result.stdout), (0, "2\n"), "node 1 is killed: node 2 has it")
+        t.same((result.returncode, result.stdout), (0, "2\n"),
+               "three-nodes.sh: node 2 gets the lock after node 1 is killed")
     finally:
         os.killpg(holder.pid, signal.SIGKILL)
         holder.wait()
     t.same(t.run(start).returncode, 0, "three-nodes.sh: starts node 1 again")
     again = pids_of_cluster(directory)
-    t.same((again[0] != pids[0], again[1:]), (True, pids[1:]), "and only that")
-    t.same(t.cat(locks[0] + "/last"), "2\n", "which knows what happened meanwhile")
+    t.same((again[0] != pids[0], again[1:]), (True, pids[1:]), "three-nodes.sh leaves the running nodes alone")
+    t.same(t.cat(locks[0] + "/last"), "2\n", "three-nodes.sh: the restarted node knows the grant that it has missed")
     for pid in again[1:]:
         os.kill(pid, signal.SIGKILL)
-    t.same(t.run(["flock", mounts[0] + "/x", "echo"]).stdout, "", "without a majority: nothing")
+    t.same(t.run(["flock", mounts[0] + "/x", "echo"]).stdout, "",
+           "three-nodes.sh: no lock is granted without a majority")
 
-    t.same(t.run(stop).returncode, 0, "three-nodes.sh: stops")
+    t.same(t.run(stop).returncode, 0, "three-nodes.sh stops the nodes")
     t.same(([kind for mount in mounts for kind in t.mounts(mount)], os.path.exists(directory)),
-           ([], False), "and leaves nothing")
+           ([], False), "three-nodes.sh leaves no mount and no directory")
     # Nobody may have waited for those that have ended: these have no command line.
     t.same([pid for pid in again if os.path.exists("/proc/%d" % pid)
-            and t.cat("/proc/%d/cmdline" % pid)], [], "nor a process")
+            and t.cat("/proc/%d/cmdline" % pid)], [], "three-nodes.sh leaves no process")
 
 
 def body():
@@ -233,6 +262,7 @@ def body():
     for methods in (("flock", "flock"), ("run", "run"), ("flock", "run")):
         cron_once(node, methods)
     cron_codes(node)
+    timer(node)
     fence()
     paused_holder(node, "rm: ", ["rm"])
     paused_holder(node, "lockfs release --force: ", ["lockfs", "release", "--force"])

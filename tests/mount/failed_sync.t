@@ -16,7 +16,7 @@ def test():
     fd = t.acquire(node.path("lock", "x"))
     first = t.token_of(fd)
     os.close(fd)
-    t.same(t.cat(node.path("lock", "holders")), "", "acquired and released while all is well")
+    t.same(t.cat(node.path("lock", "holders")), "", "a lock is acquired and released while fdatasync works")
 
     with open(flag, "w"):
         pass
@@ -26,21 +26,21 @@ def test():
     for name, agent in (("O_EXCL", b), ("flock", c), ("mkdir", d)):
         got = t.outcome(agent.finish)
         t.note("%s: %s" % (name, got))
-        t.ok(isinstance(got, str), name + " does not succeed")
-    t.same(node.wait(), t.EXIT_FAILED, "the daemon ends as failed")
-    t.ok("Input/output error" in node.log(), "the message has the error")
-    t.ok(node.data in node.log(), "and names the file")
+        t.ok(isinstance(got, str), name + " fails after a failed fdatasync")
+    t.same(node.wait(), t.EXIT_FAILED, "the daemon exits as failed after a failed fdatasync")
+    t.ok("Input/output error" in node.log(), "the log has the error of fdatasync")
+    t.ok(node.data in node.log(), "the log names the file whose fdatasync has failed")
     t.note("it says: " + [line for line in node.log().splitlines() if "Input/output" in line][-1])
-    t.fails(("EROFS", "ENOTCONN"), "nothing can be created without it", t.plain, node.path("x"))
-    t.fails("ENOTCONN", "what was held is lost", a.token_of, held)
+    t.fails(("EROFS", "ENOTCONN"), "creating a file after the daemon has failed", t.plain, node.path("x"))
+    t.fails("ENOTCONN", "the ioctl for the token after the daemon has failed", a.token_of, held)
 
     os.unlink(flag)
     node.start()
     t.ok(os.path.isdir(node.path("lock")), "after a restart what was durable is there")
     t.same([t.cat(node.path(lock, "holders")) for lock in ("lock", t.UNLIMITED, ".")], [""] * 3,
-           "and nobody holds anything")
+           "no claim is left after a failed fdatasync and a restart")
     fd = t.acquire(node.path("lock", "x"))
-    t.ok(t.token_of(fd) > first, "numbers go on increasing")
+    t.ok(t.token_of(fd) > first, "tokens grow across a failed fdatasync")
     os.close(fd)
 
     with open(flag, "w"):
@@ -49,7 +49,7 @@ def test():
     result = t.attempt(node)
     t.ok(result.returncode not in (0, None), "a start that cannot sync is refused")
     t.ok("Input/output error" in result.stderr and node.data in result.stderr,
-         "with the error and the file")
+         "a start that cannot sync names the error and the file")
 
 
 t.main(test)

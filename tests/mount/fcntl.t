@@ -22,7 +22,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def lock(fd, command, kind, start=0, length=0, whence=os.SEEK_SET):
-    """fcntl(2) itself: that of Python goes on waiting after a signal. What F_GETLK wrote."""
+    """Calls fcntl(2) directly, since Python repeats it after a signal. Returns what F_GETLK wrote."""
     buffer = ctypes.create_string_buffer(struct.pack("hhqqi4x", kind, whence, start, length, 0))
     if _libc.fcntl(fd, command, buffer) != 0:
         number = ctypes.get_errno()
@@ -69,63 +69,64 @@ def exclusion(node):
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
     a.lock(fa, TRY, WRITE)
-    t.same((lock_.holders(), lock_.modes()), ([a.pid], ["exclusive"]), "F_SETLK: `holders` has it")
-    t.ok("x" in os.listdir(lock_.path), "the file is listed")
+    t.same((lock_.holders(), lock_.modes()), ([a.pid], ["exclusive"]), "`holders` lists a lock of F_SETLK")
+    t.ok("x" in os.listdir(lock_.path), "a file that fcntl has locked is listed")
     token = a.token_of(fa)
-    t.same(int(a.cat(lock_.path + "/token")), token, "the handle and `token` have its number")
+    t.same(int(a.cat(lock_.path + "/token")), token, "the handle and `token` have the same token")
     t.same(t.run(["grep", ":%d " % os.stat(lock_.file).st_ino, "/proc/locks"]).returncode, 1,
            "the kernel holds no lock of its own")
-    t.fails("EAGAIN", "another process: F_WRLCK", b.lock, fb, TRY, WRITE)
-    t.fails("EAGAIN", "another process: F_RDLCK", b.lock, fb, TRY, READ)
-    t.fails("EAGAIN", "another process: lockf", b.lockf, fb, os.F_TLOCK, 0)
-    t.fails("EAGAIN", "another process: OFD", b.lock, fb, OFD_TRY, WRITE)
-    t.fails("EAGAIN", "another process: flock", b.flock, fb, t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EEXIST", "another process: O_EXCL", b.acquire, lock_.path + "/y")
+    t.fails("EAGAIN", "F_WRLCK beside another process's write lock", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "F_RDLCK beside another process's write lock", b.lock, fb, TRY, READ)
+    t.fails("EAGAIN", "lockf beside another process's write lock", b.lockf, fb, os.F_TLOCK, 0)
+    t.fails("EAGAIN", "F_OFD_SETLK beside another process's write lock", b.lock, fb, OFD_TRY, WRITE)
+    t.fails("EAGAIN", "flock beside another process's write lock", b.flock, fb, t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("EEXIST", "O_EXCL beside another process's write lock", b.acquire, lock_.path + "/y")
     second = a.plain(lock_.file)
     t.same(t.outcome(a.lock, second, TRY, WRITE), (WRITE, 0, 0, 0),
            "the same process through another descriptor is not blocked")
-    t.same((len(lock_.holders()), a.token_of(fa)), (1, token), "it has held it already")
-    t.fails("EAGAIN", "but its flock through the other one is", a.flock, second,
+    t.same((len(lock_.holders()), a.token_of(fa)), (1, token),
+           "locking again through another descriptor makes no new claim")
+    t.fails("EAGAIN", "the holder's flock through another descriptor", a.flock, second,
             t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EAGAIN", "and an OFD lock, too", a.lock, second, OFD_TRY, READ)
+    t.fails("EAGAIN", "the holder's OFD lock through another descriptor", a.lock, second, OFD_TRY, READ)
     t.same(t.outcome(a.in_thread, "lock", (fa, TRY, WRITE)), (WRITE, 0, 0, 0),
            "another thread of the process is not blocked")
-    t.same(lock_.holders(), [a.pid], "nor does its end release")
+    t.same(lock_.holders(), [a.pid], "the end of a thread releases nothing")
     a.lock(fa, TRY, FREE)
     t.same((lock_.holders(), os.listdir(lock_.path).count("x")), ([], 0), "F_UNLCK releases")
-    t.same(t.outcome(a.lock, fa, TRY, FREE), (FREE, 0, 0, 0), "and again: no error")
-    t.fails("ENODATA", "the handle has no number any more", a.token_of, fa)
+    t.same(t.outcome(a.lock, fa, TRY, FREE), (FREE, 0, 0, 0), "a second F_UNLCK succeeds")
+    t.fails("ENODATA", "the ioctl for the token after F_UNLCK", a.token_of, fa)
     a.close(second)
 
     a.lock(fa, TRY, READ)
     b.lock(fb, TRY, READ)
     t.same((sorted(lock_.holders()), lock_.modes()), (sorted([a.pid, b.pid]), ["shared"] * 2),
-           "two read locks at once")
+           "two processes hold read locks at once")
     third = t.Agent()
-    t.fails("EAGAIN", "no write lock beside them", third.lock, third.plain(lock_.file), TRY, WRITE)
+    t.fails("EAGAIN", "a write lock beside read locks", third.lock, third.plain(lock_.file), TRY, WRITE)
     t.same(t.outcome(third.flock_file, lock_.file, t.SHARED | t.NONBLOCK) is not None, True,
-           "but a shared flock")
+           "a shared flock is granted beside read locks")
     close_all(a, b, third)
-    t.same(lock_.holders(), [], "kill -9 releases all")
+    t.same(lock_.holders(), [], "kill -9 releases all fcntl locks")
 
     a = t.Agent()
     reader = a.open(lock_.file, os.O_RDONLY | os.O_CREAT)
-    t.fails("EBADF", "a write lock needs a descriptor that can write", a.lock, reader, TRY, WRITE)
+    t.fails("EBADF", "a write lock through a read-only descriptor", a.lock, reader, TRY, WRITE)
     writer = a.open(lock_.file, os.O_WRONLY | os.O_CREAT)
-    t.fails("EBADF", "a read lock one that can read", a.lock, writer, TRY, READ)
-    t.same(t.outcome(a.lockf, writer, os.F_LOCK, 0), None, "lockf")
-    t.same(lock_.holders(), [a.pid], "lockf holds")
-    t.same(t.outcome(a.lockf, writer, os.F_TEST, 0), None, "F_TEST by the holder")
+    t.fails("EBADF", "a read lock through a write-only descriptor", a.lock, writer, TRY, READ)
+    t.same(t.outcome(a.lockf, writer, os.F_LOCK, 0), None, "lockf with F_LOCK succeeds on a free file")
+    t.same(lock_.holders(), [a.pid], "`holders` lists a lock of lockf")
+    t.same(t.outcome(a.lockf, writer, os.F_TEST, 0), None, "F_TEST by the holder succeeds")
     b = t.Agent()
     fb = b.plain(lock_.file)
-    t.fails(("EAGAIN", "EACCES"), "F_TEST by another one", b.lockf, fb, os.F_TEST, 0)
+    t.fails(("EAGAIN", "EACCES"), "F_TEST by another process", b.lockf, fb, os.F_TEST, 0)
     a.lockf(writer, os.F_ULOCK, 0)
     t.same(lock_.holders(), [], "F_ULOCK releases")
     close_all(a, b)
 
 
 def places(node, name):
-    """A file of each kind of directory, and the lock whose `waiters` has those who wait for it."""
+    """Returns a file in each kind of directory, with the lock whose `waiters` lists its waiters."""
     mutex, semaphore = Lock(node, name + "-mutex"), Lock(node, name + "-semaphore")
     t.put(semaphore.path + "/.limit", "2")
     root, files = Lock(node, name + "-root"), Lock(node, name + "-files")
@@ -183,7 +184,7 @@ def descendants(node):
     outer.stdout.readline()
     writer, stranger = t.Agent(), t.Agent()
     lock_.enqueue(writer, "flock", writer.plain(lock_.file), t.EXCLUSIVE)
-    t.fails("EAGAIN", "who is no descendant of the reader does not pass the writer",
+    t.fails("EAGAIN", "a shared flock behind a waiting writer, by a process that does not descend from the reader",
             stranger.flock, stranger.plain(lock_.file), t.SHARED | t.NONBLOCK)
     outer.communicate(b"\n")
     t.same(outer.returncode, 0, "`flock -s` inside `flock -s` passes the writer")
@@ -212,9 +213,10 @@ def two_files(node):
         fds = [a.plain("%s/%d" % (lock_.path, n)) for n in range(5)]
         how = "limit %d, one process: " % limit
         t.same([t.outcome(a.lock, fd, TRY, WRITE) for fd in fds],
-               [(WRITE, 0, 0, 0)] * limit + ["EAGAIN"] * (5 - limit), how + "as many files are locked")
+               [(WRITE, 0, 0, 0)] * limit + ["EAGAIN"] * (5 - limit),
+               how + "as many files can be locked as the limit allows")
         t.same(a.lock(fds[4], GET, WRITE)[:2], (WRITE, a.pid), how + "F_GETLK names the process")
-        t.fails("EDEADLK", how + "F_SETLKW does not wait for itself", a.lock, fds[4], WAIT, WRITE)
+        t.fails("EDEADLK", how + "F_SETLKW that would wait for its own process", a.lock, fds[4], WAIT, WRITE)
         a.close(fds[0])
         t.same([t.outcome(a.lock, fd, TRY, READ) for fd in fds[3:]], [(READ, 0, 0, 0)] * 2,
                how + "a close makes room, and shared locks count as one")
@@ -244,20 +246,20 @@ def closing(node):
         fd = a.plain(lock_.file)
         a.lock(fd, TRY, WRITE)
         second = other(fd)
-        t.fails("EAGAIN", "held", b.lock, fb, TRY, WRITE)
+        t.fails("EAGAIN", "F_SETLK while the holder has both descriptors open", b.lock, fb, TRY, WRITE)
         a.close(second)
         t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0),
                "close of %s releases at once" % name)
-        t.fails("ENODATA", "and the first descriptor has no number", a.token_of, fd)
+        t.fails("ENODATA", "the ioctl for the token after the close of another descriptor", a.token_of, fd)
         b.lock(fb, TRY, FREE)
         a.close(fd)
     fd = a.plain(lock_.file)
     a.lock(fd, TRY, WRITE)
     a.cat(lock_.file)
-    t.same(lock_.holders(), [], "so does reading the file with open, read, close")
+    t.same(lock_.holders(), [], "the holder's open, read and close of the file releases its POSIX lock")
     a.lock(fd, TRY, WRITE)
     b.cat(lock_.file)
-    t.same(lock_.holders(), [a.pid], "which does nothing when another process does it")
+    t.same(lock_.holders(), [a.pid], "another process's open, read and close releases nothing")
     a.kill()
     b.kill()
 
@@ -276,7 +278,7 @@ def closing(node):
 
 
 def close_while_waiting(fd, path):
-    """Closes the descriptor through which another thread waits: what that thread is told."""
+    """Closes the descriptor through which another thread waits. Returns the outcome of that wait."""
     answers = []
     thread = threading.Thread(target=lambda: answers.append(t.outcome(lock, fd, WAIT, WRITE)))
     thread.start()
@@ -287,7 +289,7 @@ def close_while_waiting(fd, path):
 
 
 def closed_while_waiting(node):
-    """What was waited for through a descriptor that is closed meanwhile is nobody's."""
+    """A wait through a descriptor that is closed meanwhile gets no lock."""
     lock_ = Lock(node, "closed")
     a, b = t.Agent(), t.Agent()
     fb = b.plain(lock_.file)
@@ -297,9 +299,9 @@ def closed_while_waiting(node):
     child.begin("close_while_waiting", fd, lock_.path)
     t.ok(child.ready(5), "a thread waits, another one closes its descriptor: the wait is over")
     b.lock(fb, TRY, FREE)
-    t.same(child.finish(), "EBADF", "as elsewhere, with EBADF")
-    t.same(lock_.holders(), [], "nobody holds it, although a parent has the file open, too")
-    t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0), "another one can have it")
+    t.same(child.finish(), "EBADF", "a wait whose descriptor is closed fails with EBADF")
+    t.same(lock_.holders(), [], "a wait whose descriptor is closed holds nothing, although a parent has the file open")
+    t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0), "another process gets the lock after a wait was closed")
     close_all(child, a, b)
 
 
@@ -313,28 +315,28 @@ def conversion(node):
     a.lock(fa, TRY, READ)
     t.same((lock_.modes(), t.cat(lock_.file)), (["shared"], "4711\n"),
            "a downgrade keeps what the holder wrote")
-    t.ok(a.token_of(fa) > first, "and has a new number")
+    t.ok(a.token_of(fa) > first, "a downgrade by fcntl has a new token")
     b.lock(fb, TRY, READ)
-    t.same(len(lock_.holders()), 2, "it lets a reader in")
+    t.same(len(lock_.holders()), 2, "a downgrade lets a reader in")
     second = a.token_of(fa)
     t.fails("EAGAIN", "an upgrade beside another reader", a.lock, fa, TRY, WRITE)
     t.same((lock_.modes(), a.token_of(fa)), (["shared"] * 2, second),
-           "which fails keeps the old lock, and its number")
-    t.same(t.cat(lock_.file), "4711\n", "and the content")
+           "a refused upgrade keeps the old lock and its token")
+    t.same(t.cat(lock_.file), "4711\n", "a refused upgrade keeps the content")
     lock_.enqueue(c, "lock", fc, WAIT, WRITE)
     lock_.enqueue(a, "lock", fa, WAIT, WRITE)
     t.same(sorted(lock_.holders()), sorted([a.pid, b.pid]),
-           "an upgrade that waits keeps the old lock, too")
-    t.same(lock_.waiters(), [c.pid, a.pid], "it waits")
+           "a waiting upgrade keeps the old lock")
+    t.same(lock_.waiters(), [c.pid, a.pid], "a waiting upgrade is listed in `waiters`")
     a.signal(signal.SIGINT)
-    t.same(t.outcome(a.finish), "EINTR", "a signal interrupts it")
+    t.same(t.outcome(a.finish), "EINTR", "a signal interrupts a waiting upgrade")
     t.same((sorted(lock_.holders()), a.token_of(fa)), (sorted([a.pid, b.pid]), second),
-           "and leaves the old lock")
+           "an interrupted upgrade keeps the old lock")
     lock_.enqueue(a, "lock", fa, WAIT, WRITE)
     b.lock(fb, TRY, FREE)
     a.finish()
     t.same((lock_.holders(), lock_.modes(), lock_.waiters()), ([a.pid], ["exclusive"], [c.pid]),
-           "it passes those who wait for its own lock")
+           "an upgrade passes the waiters that wait for its own lock")
     t.same(t.cat(lock_.file), "4711\n", "an upgrade keeps the content")
     lock_.enqueue(d, "lock", fd, WAIT, READ)
     a.lock(fa, TRY, READ)
@@ -342,14 +344,15 @@ def conversion(node):
            "a downgrade lets nobody pass a writer that waits")
     c.kill()
     d.finish()
-    t.same(sorted(lock_.holders()), sorted([a.pid, d.pid]), "who goes lets the reader in")
+    t.same(sorted(lock_.holders()), sorted([a.pid, d.pid]),
+           "the death of a waiting writer lets the reader behind it in")
     a.lock(fa, TRY, FREE)
     d.lock(fd, TRY, WRITE)
     t.same((lock_.holders(), t.cat(lock_.file)), ([d.pid], "4711\n"),
            "content lives while anybody holds the file")
     d.lock(fd, TRY, FREE)
     d.lock(fd, TRY, WRITE)
-    t.same(t.cat(lock_.file), "", "and no longer")
+    t.same(t.cat(lock_.file), "", "the content is gone after the last unlock")
     d.lock(fd, TRY, READ)
     b.lock(fb, WAIT, READ)
     d.lock(fd, TRY, FREE)
@@ -359,7 +362,7 @@ def conversion(node):
 
 
 def never_free(node):
-    """Up and down again: there is no moment in which another one gets in."""
+    """No other process gets the lock between a downgrade and an upgrade."""
     lock_ = Lock(node, "atomic")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
@@ -394,18 +397,18 @@ def queue(node):
     b.finish()
     t.same((lock_.holders(), lock_.waiters()), ([b.pid], [c.pid, d.pid, e.pid]),
            "close grants the first")
-    t.fails("EAGAIN", "who does not wait does not overtake", a.lock, a.plain(lock_.file), TRY, READ)
+    t.fails("EAGAIN", "F_SETLK beside the waiter that was granted", a.lock, a.plain(lock_.file), TRY, READ)
     b.lock(fds[1], TRY, FREE)
     c.finish()
-    t.same(lock_.holders(), [c.pid], "unlock grants the next, by flock")
+    t.same(lock_.holders(), [c.pid], "an unlock grants the next waiter, which uses flock")
     c.kill()
     d.finish()
-    t.same(lock_.holders(), [d.pid], "kill -9 the next, by lockf")
+    t.same(lock_.holders(), [d.pid], "kill -9 grants the next waiter, which uses lockf")
     d.kill()
     e.finish()
-    t.same(lock_.holders(), [e.pid], "and the last")
+    t.same(lock_.holders(), [e.pid], "kill -9 grants the last waiter, which uses an OFD lock")
     e.close(fds[4])
-    t.same(lock_.holders(), [], "all are through")
+    t.same(lock_.holders(), [], "no holder is left when the queue is through")
     close_all(*agents)
 
     a, b, c = agents = [t.Agent() for _ in range(3)]
@@ -416,19 +419,19 @@ def queue(node):
     b.signal(signal.SIGINT)
     t.same(t.outcome(b.finish), "EINTR", "a signal interrupts F_SETLKW")
     c.signal(signal.SIGINT)
-    t.same(t.outcome(c.finish), "EINTR", "and F_OFD_SETLKW")
-    t.ok(t.wait_until(lambda: not lock_.waiters()), "both are out of the queue")
+    t.same(t.outcome(c.finish), "EINTR", "a signal interrupts F_OFD_SETLKW")
+    t.ok(t.wait_until(lambda: not lock_.waiters()), "interrupted waiters leave the queue")
     lock_.enqueue(b, "lock", fb, WAIT, WRITE)
     b.kill()
-    t.ok(t.wait_until(lambda: not lock_.waiters()), "kill -9 of a waiter, too")
+    t.ok(t.wait_until(lambda: not lock_.waiters()), "a killed waiter leaves the queue")
     a.lock(fa, TRY, FREE)
-    t.same(lock_.holders(), [], "none of them gets it later")
-    t.same(t.outcome(c.lock, fc, TRY, WRITE), (WRITE, 0, 0, 0), "one can lock again")
+    t.same(lock_.holders(), [], "no interrupted or killed waiter gets the lock later")
+    t.same(t.outcome(c.lock, fc, TRY, WRITE), (WRITE, 0, 0, 0), "an interrupted waiter can lock again")
     close_all(*agents)
 
 
 def turns(node):
-    """Order refuses nobody what nobody holds, and makes no deadlock."""
+    """The order of the queue refuses no free bytes, and causes no deadlock."""
     for command, name in ((TRY, "F_SETLK"), (WAIT, "F_SETLKW")):
         lock_ = Lock(node, "turns-" + name)
         agents = p, q, r, stranger = [t.Agent() for _ in range(4)]
@@ -437,20 +440,20 @@ def turns(node):
         lock_.enqueue(q, "lock", fq, WAIT, WRITE)
         lock_.enqueue(r, "lock", fr, WAIT, WRITE, 5, 1)
         t.same(t.outcome(p.lock, fp, command, WRITE, 5, 1), (WRITE, 0, 5, 1),
-               name + " passes who waits for its own process, and those behind")
+               name + " passes a waiter that waits for its own process, and the waiters behind it")
         t.same(t.outcome(stranger.lock, fs, GET, WRITE, 7, 1), (FREE, 0, 7, 1),
-               "what F_GETLK calls free")
+               "F_GETLK reports free bytes as free, although they are waited for")
         t.same(t.outcome(stranger.lock, fs, TRY, WRITE, 7, 1), (WRITE, 0, 7, 1),
-               "F_SETLK gets, whoever waits for it")
+               "F_SETLK gets free bytes, although they are waited for")
         stranger.close(fs)
         p.close(fp)
         q.finish()
-        t.same((lock_.holders(), lock_.waiters()), ([q.pid], [r.pid]), "the others keep their order")
+        t.same((lock_.holders(), lock_.waiters()), ([q.pid], [r.pid]), "waiters that were passed keep their order")
         close_all(*agents)
 
 
 def interrupted_often(node):
-    """A wait, of an upgrade too, that is given up while it is granted leaves what was before."""
+    """A wait or an upgrade that is interrupted at the moment of its grant leaves what was held before."""
     lock_ = Lock(node, "often")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
@@ -471,7 +474,7 @@ def interrupted_often(node):
         if not t.wait_until(lambda: (lock_.modes(), lock_.waiters()) == (wanted, []), 5):
             wrong.append((turn, got, lock_.modes(), lock_.waiters()))
         b.lock(fb, TRY, FREE)
-    t.same(wrong, [], "60 signals at the moment of the grant")
+    t.same(wrong, [], "60 signals at the moment of the grant leave the lock as fcntl has reported")
     t.note(counts)
     close_all(a, b)
 
@@ -480,30 +483,32 @@ def get(node):
     lock_ = Lock(node, "get")
     a, b, c = agents = [t.Agent() for _ in range(3)]
     fa, fb, fc = [agent.plain(lock_.file) for agent in agents]
-    t.same(a.lock(fa, GET, WRITE)[0], FREE, "F_GETLK of what is free: F_UNLCK")
+    t.same(a.lock(fa, GET, WRITE)[0], FREE, "F_GETLK of a free file reports F_UNLCK")
     a.lock(fa, TRY, WRITE)
     t.same(b.lock(fb, GET, WRITE), (WRITE, a.pid, 0, 0),
-           "of what is held: its type, its holder's pid, the whole file")
-    t.same(b.lock(fb, GET, READ), (WRITE, a.pid, 0, 0), "a reader meets it, too")
-    t.same(a.lock(fa, GET, WRITE)[0], FREE, "the holder itself meets nothing")
-    t.same(a.lock(a.plain(lock_.file), GET, WRITE)[0], FREE, "through any descriptor of the file")
+           "F_GETLK of a held file reports the type, the holder's pid and the whole file")
+    t.same(b.lock(fb, GET, READ), (WRITE, a.pid, 0, 0), "F_GETLK for reading reports a write lock")
+    t.same(a.lock(fa, GET, WRITE)[0], FREE, "F_GETLK does not report the caller's own lock")
+    t.same(a.lock(a.plain(lock_.file), GET, WRITE)[0], FREE,
+           "F_GETLK does not report the caller's own lock through another descriptor")
     a.lock(fa, TRY, READ)
-    t.same(b.lock(fb, GET, READ)[0], FREE, "a read lock is not in a reader's way")
-    t.same(b.lock(fb, GET, WRITE), (READ, a.pid, 0, 0), "but in a writer's")
+    t.same(b.lock(fb, GET, READ)[0], FREE, "F_GETLK for reading does not report a read lock")
+    t.same(b.lock(fb, GET, WRITE), (READ, a.pid, 0, 0), "F_GETLK for writing reports a read lock")
     a.lock(fa, TRY, FREE)
     a.flock(fa, t.EXCLUSIVE)
-    t.same(b.lock(fb, GET, WRITE)[:2], (WRITE, a.pid), "a flock holder is named as well")
-    t.same(b.lock(fb, OFD_GET, WRITE)[0], WRITE, "F_OFD_GETLK sees it")
-    t.same(a.lock(fa, GET, WRITE)[0], FREE, "one's own handle's flock is not in the way")
+    t.same(b.lock(fb, GET, WRITE)[:2], (WRITE, a.pid), "F_GETLK reports a flock holder")
+    t.same(b.lock(fb, OFD_GET, WRITE)[0], WRITE, "F_OFD_GETLK reports a flock holder")
+    t.same(a.lock(fa, GET, WRITE)[0], FREE, "F_GETLK does not report the flock of its own handle")
     a.flock(fa, t.UNLOCK)
     claim = a.acquire(lock_.path + "/y")
-    t.same(b.lock(fb, GET, WRITE)[:2], (WRITE, a.pid), "so is one who created another file")
-    t.same(a.lock(a.dup(claim), GET, WRITE)[0], FREE, "but not to its own handle")
+    t.same(b.lock(fb, GET, WRITE)[:2], (WRITE, a.pid),
+           "F_GETLK reports a claim by creating on another file of the lock")
+    t.same(a.lock(a.dup(claim), GET, WRITE)[0], FREE, "F_GETLK does not report the claim by creating of its own handle")
     a.kill()
     b.lock(fb, OFD_TRY, READ)
-    t.same(c.lock(fc, GET, WRITE)[0], READ, "an OFD lock is in the way")
-    t.same(b.lock(fb, OFD_GET, WRITE)[0], FREE, "though not of its own open file")
-    t.same(b.lock(fb, GET, WRITE)[0], READ, "but of a POSIX lock through that, as fcntl(2) says")
+    t.same(c.lock(fc, GET, WRITE)[0], READ, "F_GETLK reports an OFD lock")
+    t.same(b.lock(fb, OFD_GET, WRITE)[0], FREE, "F_OFD_GETLK does not report the lock of its own open file")
+    t.same(b.lock(fb, GET, WRITE)[0], READ, "F_GETLK reports the OFD lock of its own open file, as fcntl(2) says")
     t.same(t.status(node)["waiters"], "0", "F_GETLK leaves nothing behind")
     close_all(*agents)
 
@@ -514,24 +519,24 @@ def inheritance(node):
     fd, fb = a.plain(lock_.file), b.plain(lock_.file)
     a.lock(fd, TRY, WRITE)
     child = a.child()
-    t.fails("EAGAIN", "a child does not inherit a POSIX lock", child.lock, fd, TRY, WRITE)
-    t.same(child.lock(fd, GET, WRITE)[:2], (WRITE, a.pid), "it meets its parent's")
+    t.fails("EAGAIN", "a child's F_SETLK of what its parent has locked", child.lock, fd, TRY, WRITE)
+    t.same(child.lock(fd, GET, WRITE)[:2], (WRITE, a.pid), "a child's F_GETLK reports its parent's lock")
     child.close(fd)
-    t.same(lock_.holders(), [a.pid], "its close of the descriptor releases nothing")
+    t.same(lock_.holders(), [a.pid], "a child's close does not release its parent's POSIX lock")
     child.kill()
-    t.same(lock_.holders(), [a.pid], "nor does its end")
+    t.same(lock_.holders(), [a.pid], "a child's death does not release its parent's POSIX lock")
     child = a.child()
     child.begin("lock", fd, WAIT, WRITE)
     t.ok(t.wait_until(lambda: lock_.waiters() == [child.pid] or child.ready()) and
          not child.ready(), "a child waits for its parent through what it inherited")
     a.lock(fd, TRY, FREE)
     child.finish()
-    t.same(lock_.holders(), [child.pid], "and is granted after it")
-    t.fails("EAGAIN", "and keeps its parent out", a.lock, fd, TRY, WRITE)
+    t.same(lock_.holders(), [child.pid], "a waiting child is granted after its parent's unlock")
+    t.fails("EAGAIN", "the parent's F_SETLK while its child holds", a.lock, fd, TRY, WRITE)
     a.kill()
-    t.fails("EAGAIN", "also when that one has gone", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "F_SETLK while a child holds whose parent has died", b.lock, fb, TRY, WRITE)
     child.kill()
-    t.ok(t.wait_until(lambda: lock_.holders() == []), "until it goes itself")
+    t.ok(t.wait_until(lambda: lock_.holders() == []), "a child's POSIX lock ends with the child")
 
     a = t.Agent()
     fd = a.plain(lock_.file)
@@ -546,16 +551,16 @@ def inheritance(node):
     fd = a.plain(lock_.file)
     a.lock(fd, OFD_TRY, WRITE)
     child = a.child()
-    t.same(t.outcome(child.lock, fd, OFD_TRY, WRITE), (WRITE, 0, 0, 0), "it inherits an OFD lock")
+    t.same(t.outcome(child.lock, fd, OFD_TRY, WRITE), (WRITE, 0, 0, 0), "a child inherits an OFD lock")
     a.close(fd)
-    t.fails("EAGAIN", "which lives on when the parent closes", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "F_SETLK beside an inherited OFD lock after the parent's close", b.lock, fb, TRY, WRITE)
     a.kill()
-    t.fails("EAGAIN", "and when it ends", b.lock, fb, OFD_TRY, READ)
+    t.fails("EAGAIN", "F_OFD_SETLK beside an inherited OFD lock after the parent's death", b.lock, fb, OFD_TRY, READ)
     child.lock(fd, OFD_TRY, READ)
-    t.same(t.outcome(b.lock, fb, OFD_TRY, READ), (READ, 0, 0, 0), "the child can downgrade it")
+    t.same(t.outcome(b.lock, fb, OFD_TRY, READ), (READ, 0, 0, 0), "a child can downgrade an inherited OFD lock")
     b.lock(fb, OFD_TRY, FREE)
     child.kill()
-    t.ok(t.wait_until(lambda: lock_.holders() == []), "the end of the last one releases it")
+    t.ok(t.wait_until(lambda: lock_.holders() == []), "an OFD lock ends with the last process that has its file open")
     close_all(b)
 
 
@@ -575,7 +580,7 @@ def forked_before(node):
 
 
 def take_turns(fd, inside, number, times):
-    """The most that were inside at once."""
+    """Returns the most processes that held the lock at once."""
     most, mine = 0, "%s/%d" % (inside, number)
     for _ in range(times):
         lock(fd, WAIT, WRITE)
@@ -593,13 +598,14 @@ def inherited_claim(node):
     fd = a.acquire(lock_.file)
     a.lock(fd, TRY, WRITE)
     child = a.child()
-    t.fails("EAGAIN", "a child does not inherit the lock", child.lock, fd, TRY, WRITE)
+    t.fails("EAGAIN", "a child's F_SETLK of its parent's pid file", child.lock, fd, TRY, WRITE)
     a.kill()
-    t.ok(t.wait_until(lambda: len(lock_.holders()) == 1, 5), "which ends with the parent")
-    t.same(t.outcome(child.lock, fd, TRY, WRITE), (WRITE, 0, 0, 0), "then the child has it")
+    t.ok(t.wait_until(lambda: len(lock_.holders()) == 1, 5), "the POSIX lock of a pid file ends with the parent")
+    t.same(t.outcome(child.lock, fd, TRY, WRITE), (WRITE, 0, 0, 0),
+           "the child locks the pid file after its parent's death")
     child.unlink(lock_.file)
     child.kill()
-    t.same(lock_.holders(), [], "and nothing is left")
+    t.same(lock_.holders(), [], "no holder is left after the child has removed its pid file")
 
 
 def across_exec(node):
@@ -614,9 +620,9 @@ def across_exec(node):
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         process.stdout.readline()
         t.same(lock_.holders(), [process.pid] * wanted,
-               "exec with the descriptor %s: POSIX says so" % how)
+               "exec with the descriptor %s treats the lock as POSIX says" % how)
         process.communicate(b"\n")
-        t.same(lock_.holders(), [], "and all is released at the end")
+        t.same(lock_.holders(), [], "the lock ends with the program that was executed")
 
 
 def ofd(node):
@@ -624,26 +630,27 @@ def ofd(node):
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
     a.lock(fa, OFD_TRY, WRITE)
-    t.same((lock_.holders(), lock_.modes()), ([a.pid], ["exclusive"]), "F_OFD_SETLK")
+    t.same((lock_.holders(), lock_.modes()), ([a.pid], ["exclusive"]), "`holders` lists a lock of F_OFD_SETLK")
     other = a.plain(lock_.file)
-    t.fails("EAGAIN", "the same process through another open file", a.lock, other, OFD_TRY, WRITE)
-    t.fails("EAGAIN", "its POSIX lock through that", a.lock, other, TRY, READ)
-    t.fails("EAGAIN", "another process", b.lock, fb, OFD_TRY, READ)
+    t.fails("EAGAIN", "the OFD holder's second OFD lock through another open file", a.lock, other, OFD_TRY, WRITE)
+    t.fails("EAGAIN", "the OFD holder's POSIX lock through another open file", a.lock, other, TRY, READ)
+    t.fails("EAGAIN", "another process's lock beside an OFD lock", b.lock, fb, OFD_TRY, READ)
     a.close(other)
-    t.same(lock_.holders(), [a.pid], "the close of another open file does not release it")
-    t.fails("EAGAIN", "a POSIX lock through the very same open file, as fcntl(2) says", a.lock, fa,
+    t.same(lock_.holders(), [a.pid], "the close of another open file does not release an OFD lock")
+    t.fails("EAGAIN", "a POSIX lock through the open file that has an OFD lock", a.lock, fa,
             TRY, WRITE)
     a.close(a.plain(lock_.file))
-    t.fails("EAGAIN", "what drops POSIX locks leaves the OFD one", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "F_SETLK beside an OFD lock after a close that drops POSIX locks", b.lock, fb, TRY, WRITE)
     duplicate = a.dup(fa)
     a.close(fa)
-    t.fails("EAGAIN", "it lives while there is a duplicate", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "F_SETLK beside an OFD lock that only a duplicate keeps", b.lock, fb, TRY, WRITE)
     a.lock(duplicate, OFD_TRY, READ)
-    t.same(t.outcome(b.lock, fb, OFD_TRY, READ), (READ, 0, 0, 0), "which can downgrade it")
+    t.same(t.outcome(b.lock, fb, OFD_TRY, READ), (READ, 0, 0, 0), "a duplicate can downgrade an OFD lock")
     b.lock(fb, OFD_TRY, FREE)
     a.close(duplicate)
-    t.same(lock_.holders(), [], "the last close releases it")
-    t.same(t.outcome(b.lock, fb, OFD_TRY, WRITE), (WRITE, 0, 0, 0), "for others, too")
+    t.same(lock_.holders(), [], "the last close releases an OFD lock")
+    t.same(t.outcome(b.lock, fb, OFD_TRY, WRITE), (WRITE, 0, 0, 0),
+           "another process gets the lock after the last close of an OFD lock")
     close_all(a, b)
 
 
@@ -658,23 +665,23 @@ def mixed(node):
         first = a.token_of(fd)
         kind = WRITE if name == "created" else READ
         t.same(t.outcome(a.lock, fd, TRY, kind), (kind, 0, 0, 0),
-               "F_SETLK on a handle that has %s it" % name)
-        t.ok(a.token_of(fd) > first, "has a number of its own")
-        t.fails("EAGAIN", "another process", b.lock, fb, TRY, READ)
+               "F_SETLK succeeds on a handle that has %s the file" % name)
+        t.ok(a.token_of(fd) > first, "F_SETLK on a handle that holds already gets a new token")
+        t.fails("EAGAIN", "another process's F_SETLK beside a handle with two claims", b.lock, fb, TRY, READ)
         a.lock(fd, TRY, FREE)
-        t.fails("EAGAIN", "F_UNLCK leaves what was before", b.lock, fb, TRY, READ)
-        t.same(lock_.holders(), [a.pid], "one claim")
+        t.fails("EAGAIN", "another process's F_SETLK after F_UNLCK of a handle with two claims", b.lock, fb, TRY, READ)
+        t.same(lock_.holders(), [a.pid], "F_UNLCK leaves the handle's other claim")
         a.close(fd)
-        t.same(lock_.holders(), [], "the close ends it")
+        t.same(lock_.holders(), [], "the close ends the handle's other claim")
     fd = a.plain(lock_.file)
     a.lock(fd, TRY, WRITE)
-    t.same(t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK), None, "flock where fcntl has locked")
+    t.same(t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK), None, "flock succeeds on a handle that fcntl has locked")
     a.lock(fd, TRY, FREE)
-    t.fails("EAGAIN", "the flock holds on", b.lock, fb, TRY, READ)
-    t.fails("EEXIST", "against O_EXCL, too", b.acquire, lock_.path + "/z")
+    t.fails("EAGAIN", "F_SETLK beside a flock that has outlasted F_UNLCK", b.lock, fb, TRY, READ)
+    t.fails("EEXIST", "O_EXCL beside a flock that has outlasted F_UNLCK", b.acquire, lock_.path + "/z")
     a.lock(fd, TRY, WRITE)
     a.flock(fd, t.UNLOCK)
-    t.fails("EAGAIN", "and the other way round", b.flock, fb, t.SHARED | t.NONBLOCK)
+    t.fails("EAGAIN", "flock beside an fcntl lock that has outlasted LOCK_UN", b.flock, fb, t.SHARED | t.NONBLOCK)
     a.close(fd)
     fd = b.acquire(lock_.file)
     b.lock(fd, TRY, WRITE)
@@ -687,58 +694,59 @@ PENDING, RESERVED, SHARED_FIRST = 1 << 30, (1 << 30) + 1, (1 << 30) + 2  # sqlit
 
 
 def ranges(node):
-    """Bytes that touch nobody else's are nobody else's business."""
+    """Ranges that do not overlap do not conflict."""
     lock_ = Lock(node, "ranges")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock_.file), b.plain(lock_.file)
     a.lock(fa, TRY, WRITE, 0, 10)
-    t.same(t.outcome(b.lock, fb, TRY, WRITE, 10, 10), (WRITE, 0, 10, 10), "beside each other")
+    t.same(t.outcome(b.lock, fb, TRY, WRITE, 10, 10), (WRITE, 0, 10, 10), "two processes lock adjacent ranges")
     t.same((sorted(lock_.holders()), lock_.modes()), (sorted([a.pid, b.pid]), ["exclusive"] * 2),
-           "`holders` has both")
-    t.fails("EAGAIN", "one byte in common", b.lock, fb, TRY, READ, 9, 2)
-    t.fails("EAGAIN", "flock wants all of them", b.flock, fb, t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EEXIST", "and so does O_EXCL", t.Agent().acquire, lock_.path + "/y")
-    t.same(b.lock(fb, GET, WRITE, 5, 100), (WRITE, a.pid, 0, 10), "F_GETLK: whose, and from where")
-    t.same(a.lock(fa, GET, READ, 0, 0), (WRITE, b.pid, 10, 10), "and the other way round")
+           "`holders` lists both ranges")
+    t.fails("EAGAIN", "F_SETLK of a range with one held byte", b.lock, fb, TRY, READ, 9, 2)
+    t.fails("EAGAIN", "flock of a file with a held range", b.flock, fb, t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("EEXIST", "O_EXCL in a lock with a held range", t.Agent().acquire, lock_.path + "/y")
+    t.same(b.lock(fb, GET, WRITE, 5, 100), (WRITE, a.pid, 0, 10), "F_GETLK reports the holder and the range")
+    t.same(a.lock(fa, GET, READ, 0, 0), (WRITE, b.pid, 10, 10),
+           "F_GETLK of the whole file reports the other process's range")
 
     a.lock(fa, TRY, FREE, 3, 4)
-    t.same(t.outcome(b.lock, fb, TRY, WRITE, 3, 4), (WRITE, 0, 3, 4), "a hole is free")
-    t.same(b.lock(fb, GET, WRITE, 2, 1)[2:], (0, 3), "on both sides of it all is as before")
-    t.same(b.lock(fb, GET, WRITE, 7, 1)[2:], (7, 3), "really")
+    t.same(t.outcome(b.lock, fb, TRY, WRITE, 3, 4), (WRITE, 0, 3, 4), "an unlocked hole in a range is free")
+    t.same(b.lock(fb, GET, WRITE, 2, 1)[2:], (0, 3), "the bytes before a hole stay locked")
+    t.same(b.lock(fb, GET, WRITE, 7, 1)[2:], (7, 3), "the bytes behind a hole stay locked")
     a.lock(fa, TRY, READ, 0, 3)
     c = t.Agent()
     fc = c.plain(lock_.file)
-    t.same(t.outcome(c.lock, fc, TRY, READ, 0, 3), (READ, 0, 0, 3), "a part is converted")
-    t.fails("EAGAIN", "the rest is not", c.lock, fc, TRY, READ, 7, 1)
+    t.same(t.outcome(c.lock, fc, TRY, READ, 0, 3), (READ, 0, 0, 3), "a part of a range can be downgraded")
+    t.fails("EAGAIN", "a read lock on the part that was not downgraded", c.lock, fc, TRY, READ, 7, 1)
 
     lock_.enqueue(c, "lock", fc, WAIT, WRITE, 7, 3)
     d = t.Agent()
     fd = d.plain(lock_.file)
     t.same(t.outcome(d.lock, fd, TRY, WRITE, 100, 0), (WRITE, 0, 100, 0),
-           "who waits for other bytes is not waited for")
-    t.fails("EAGAIN", "who waits for the same ones is", d.lock, fd, TRY, READ, 0, 0)
+           "a waiter for other bytes does not hold up F_SETLK")
+    t.fails("EAGAIN", "F_SETLK of bytes that are held and waited for", d.lock, fd, TRY, READ, 0, 0)
     a.lock(fa, TRY, FREE, 7, 3)
     t.same(c.finish()[0], WRITE, "F_SETLKW is granted when its bytes are free")
     close_all(b, c, d)
-    t.same(lock_.holders(), [a.pid], "killed: theirs are free")
+    t.same(lock_.holders(), [a.pid], "the ranges of killed processes are free")
     a.close(a.plain(lock_.file))
     t.same(lock_.holders(), [], "closing any descriptor gives up all ranges")
     a.lock(fa, OFD_TRY, WRITE, 0, 1)
     a.lock(fa, OFD_TRY, WRITE, 5, 1)
     a.close(a.plain(lock_.file))
-    t.same(len(lock_.holders()), 2, "but those of an open file")
+    t.same(len(lock_.holders()), 2, "the close of another descriptor leaves OFD ranges")
     a.close(fa)
-    t.same(lock_.holders(), [], "which go with it")
+    t.same(lock_.holders(), [], "OFD ranges end with their open file")
 
     fa = a.plain(lock_.file)
     a.lock(fa, TRY, WRITE, 0, 1)
-    t.fails("EINVAL", "a range keeps the lock from becoming a semaphore", t.put,
+    t.fails("EINVAL", "making a semaphore of a lock with a held range", t.put,
             lock_.path + "/.limit", "2")
     a.lock(fa, TRY, FREE)
     t.put(lock_.path + "/.limit", "2")
-    t.fails("EINVAL", "a semaphore has no ranges", a.lock, fa, TRY, WRITE, 0, 1)
-    t.fails("EINVAL", "nor F_GETLK of one", a.lock, fa, GET, WRITE, 0, 1)
-    t.same(t.outcome(a.lock, fa, TRY, WRITE), (WRITE, 0, 0, 0), "whole files are fine")
+    t.fails("EINVAL", "F_SETLK of a range in a semaphore", a.lock, fa, TRY, WRITE, 0, 1)
+    t.fails("EINVAL", "F_GETLK of a range in a semaphore", a.lock, fa, GET, WRITE, 0, 1)
+    t.same(t.outcome(a.lock, fa, TRY, WRITE), (WRITE, 0, 0, 0), "F_SETLK of a whole file succeeds in a semaphore")
     close_all(a)
 
 
@@ -756,19 +764,20 @@ def databases(node):
     read(a, fa)
     read(b, fb)
     a.lock(fa, TRY, WRITE, RESERVED, 1)
-    t.fails("EAGAIN", "one writer at a time", b.lock, fb, TRY, WRITE, RESERVED, 1)
+    t.fails("EAGAIN", "SQLite's order: a second RESERVED lock", b.lock, fb, TRY, WRITE, RESERVED, 1)
     a.lock(fa, TRY, WRITE, PENDING, 1)
-    t.fails("EAGAIN", "he waits for readers", a.lock, fa, TRY, WRITE, SHARED_FIRST, 510)
-    t.fails("EAGAIN", "of whom no new ones come in", t.Agent().lock_file, lock_.file, TRY, READ,
+    t.fails("EAGAIN", "SQLite's order: the EXCLUSIVE lock beside a reader", a.lock, fa, TRY, WRITE, SHARED_FIRST, 510)
+    t.fails("EAGAIN", "SQLite's order: a new reader during PENDING", t.Agent().lock_file, lock_.file, TRY, READ,
             PENDING, 1)
     b.lock(fb, TRY, FREE)
-    t.same(t.outcome(a.lock, fa, TRY, WRITE, SHARED_FIRST, 510)[0], WRITE, "and gets it")
-    t.fails("EAGAIN", "all to himself", b.lock, fb, TRY, READ, SHARED_FIRST, 510)
+    t.same(t.outcome(a.lock, fa, TRY, WRITE, SHARED_FIRST, 510)[0], WRITE,
+           "SQLite's order: the writer gets EXCLUSIVE when the reader has left")
+    t.fails("EAGAIN", "SQLite's order: a reader during EXCLUSIVE", b.lock, fb, TRY, READ, SHARED_FIRST, 510)
     a.lock(fa, TRY, READ, SHARED_FIRST, 510)
     a.lock(fa, TRY, FREE, PENDING, 2)
-    t.same(t.outcome(read, b, fb), None, "he reads on, and so does the other one")
+    t.same(t.outcome(read, b, fb), None, "SQLite's order: both read after the writer's downgrade")
     close_all(a, b)
-    t.same(lock_.holders(), [], "nothing is left")
+    t.same(lock_.holders(), [], "SQLite's order: no holder is left")
 
 
 def like_local(node):
@@ -782,7 +791,7 @@ def like_local(node):
                for i in range(at_once)]
     for process in running:
         said, _ = process.communicate(timeout=300)
-        t.same(process.returncode, 0, "as on %s: %s" % (t.base(), said.strip()))
+        t.same(process.returncode, 0, "random range locks get the same answers as on %s: %s" % (t.base(), said.strip()))
 
 
 def as_programs_do(node):
@@ -793,13 +802,13 @@ def as_programs_do(node):
     fa = a.open(lock_.path + "/lock-frontend", flags, 0o640)
     a.lock(fa, TRY, WRITE)
     fb = b.open(lock_.path + "/lock-frontend", flags, 0o640)
-    t.fails("EAGAIN", "dpkg: a second one", b.lock, fb, TRY, WRITE)
-    t.same(b.lock(fb, GET, WRITE)[1], a.pid, "and it can say who has it")
+    t.fails("EAGAIN", "as dpkg: the lock of a second process", b.lock, fb, TRY, WRITE)
+    t.same(b.lock(fb, GET, WRITE)[1], a.pid, "as dpkg: F_GETLK names the holder")
     b.close(fb)
-    t.same(lock_.holders(), [a.pid], "the first one has it still")
+    t.same(lock_.holders(), [a.pid], "as dpkg: the first process still holds after the second has closed")
     a.kill()
     fb = b.open(lock_.path + "/lock-frontend", flags, 0o640)
-    t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0), "dpkg: when the first was killed")
+    t.same(t.outcome(b.lock, fb, TRY, WRITE), (WRITE, 0, 0, 0), "as dpkg: the lock is free after its holder was killed")
     b.close(fb)
 
     a = t.Agent()
@@ -808,17 +817,17 @@ def as_programs_do(node):
     a.lock(fd, TRY, WRITE)
     a.write(fd, b"%d\n" % a.pid)
     a.fsync(fd)
-    t.fails("EEXIST", "daemon: a second one", b.open, pidfile,
+    t.fails("EEXIST", "as a daemon: O_EXCL of a held pid file", b.open, pidfile,
             os.O_RDWR | os.O_CREAT | os.O_EXCL, 0o644)
-    t.same(int(b.cat(pidfile)), a.pid, "reads the pid of the first")
+    t.same(int(b.cat(pidfile)), a.pid, "as a daemon: a second process reads the pid of the first")
     fb = b.open(pidfile, os.O_RDWR)
-    t.fails("EAGAIN", "and cannot lock the file", b.lock, fb, TRY, WRITE)
+    t.fails("EAGAIN", "as a daemon: F_SETLK of a held pid file", b.lock, fb, TRY, WRITE)
     child = a.child()
     a.kill()
-    t.same(t.cat(pidfile), "%d\n" % a.pid, "daemon: its child has inherited the claim by creating")
+    t.same(t.cat(pidfile), "%d\n" % a.pid, "as a daemon: the child has inherited the claim by creating")
     child.unlink(pidfile)
-    t.same(lock_.holders(), [], "unlink at the end releases")
-    t.same(t.outcome(b.close, b.acquire(pidfile)), None, "and the next one can start")
+    t.same(lock_.holders(), [], "as a daemon: unlink of the pid file releases the lock")
+    t.same(t.outcome(b.close, b.acquire(pidfile)), None, "as a daemon: the next process can make the pid file")
     close_all(child, b)
 
 
@@ -840,22 +849,23 @@ def permissions(node):
              lambda agent, fd: agent.lock(fd, OFD_TRY, READ)]
 
     def refused(agent, name):
-        """EACCES when it opens the file, or at each attempt to lock it."""
+        """The agent gets EACCES when it opens the file, or at each attempt to lock it."""
         fd = t.outcome(agent.open, path + "/x", os.O_RDONLY)
         if fd == "EACCES":
-            return t.ok(True, name + ": EACCES on open")
+            return t.ok(True, name + ": open fails with EACCES")
         got = [t.outcome(attempt, agent, fd) for attempt in tries]
         agent.close(fd)
-        return t.same(got, ["EACCES"] * len(tries), name + ": opens it, EACCES from each lock call")
+        return t.same(got, ["EACCES"] * len(tries), name + ": each call that locks fails with EACCES")
 
     for kind, begin in (("a claim by creating", lambda: root.acquire(path + "/x")),
                         ("a flock", lambda: root.flock_file(path + "/x", t.SHARED)),
                         ("an fcntl lock", lambda: _fcntl_file(root, path + "/x"))):
         fd = begin()
         refused(nobody, "0755, %s of root's on it" % kind)
-        t.same(t.pids(path + "/holders"), [root.pid], "root holds it alone")
+        t.same(t.pids(path + "/holders"), [root.pid], "root is the only holder after a user was refused")
         root.close(fd)
-    t.fails("EACCES", "a file that nobody holds", nobody.flock_file, path + "/x", t.SHARED)
+    t.fails("EACCES", "flock of a free file without write permission on the lock",
+            nobody.flock_file, path + "/x", t.SHARED)
 
     # By the group, supplementary ones included, and by the last three bits.
     os.chown(path, 0, GROUP)
@@ -886,7 +896,7 @@ def permissions(node):
         fd = root.flock_file(path + "/x", t.SHARED)
         if mode == 0o757:
             mine = nobody.plain(path + "/x")
-            t.same(t.outcome(nobody.flock, mine, t.SHARED), None, "757: somebody else locks")
+            t.same(t.outcome(nobody.flock, mine, t.SHARED), None, "another user can lock in a lock of mode 757")
             nobody.close(mine)
         else:
             refused(nobody, "%o: somebody else" % mode)
@@ -898,19 +908,21 @@ def permissions(node):
     nobody.flock(fd, t.SHARED)
     os.chmod(path, 0o755)
     t.same(t.pids(path + "/holders"), [nobody.pid], "chmod takes away nothing that is held")
-    t.same(t.outcome(nobody.flock, fd, t.UNLOCK), None, "it can be unlocked")
-    t.same(t.outcome(nobody.flock, fd, t.SHARED), None, "and locked again")
-    refused(nobody, "what is opened now")
-    t.same(t.outcome(nobody.lock, fd, TRY, FREE), (FREE, 0, 0, 0), "F_UNLCK is no error")
+    t.same(t.outcome(nobody.flock, fd, t.UNLOCK), None,
+           "a flock can be unlocked after a chmod has taken the permission away")
+    t.same(t.outcome(nobody.flock, fd, t.SHARED), None, "a descriptor from before a chmod can lock again")
+    refused(nobody, "a file that is opened after the chmod")
+    t.same(t.outcome(nobody.lock, fd, TRY, FREE), (FREE, 0, 0, 0),
+           "F_UNLCK succeeds after a chmod has taken the permission away")
     nobody.close(fd)
     os.chown(path, NOBODY, GROUP)
     fd = nobody.plain(path + "/x")
-    t.same(t.outcome(nobody.lock, fd, TRY, WRITE), (WRITE, 0, 0, 0), "the owner locks")
+    t.same(t.outcome(nobody.lock, fd, TRY, WRITE), (WRITE, 0, 0, 0), "the owner of a lock can lock in it")
     nobody.close(fd)
     os.chmod(path, 0o575)
-    t.fails("EACCES", "unless he has no right to write", nobody.plain, path + "/x")
+    t.fails("EACCES", "the owner's open in a lock without write permission", nobody.plain, path + "/x")
     fd = root.plain(path + "/x")
-    t.same(t.outcome(root.flock, fd, t.EXCLUSIVE), None, "root always does")
+    t.same(t.outcome(root.flock, fd, t.EXCLUSIVE), None, "root can lock without write permission")
     close_all(root, nobody, *members)
     os.rmdir(path)
 
@@ -928,9 +940,9 @@ def limits(node):
     fds = [agent.plain(lock_.file) for agent in agents]
     for agent, fd in zip(agents, fds):
         agent.lock(fd, TRY, READ)
-    t.same(len(set(lock_.holders())), 20, "20 readers")
+    t.same(len(set(lock_.holders())), 20, "`holders` lists 20 readers")
     close_all(*agents)
-    t.same(lock_.holders(), [], "killed, all of them")
+    t.same(lock_.holders(), [], "no holder is left after 20 readers are killed")
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items(), 10),
          "nothing is left of the whole test")

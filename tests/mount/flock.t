@@ -35,7 +35,7 @@ class Lock:
 
 
 def marks(path):
-    """Who waits for a lock, and what stands behind the columns."""
+    """Returns the pid and the marks of each waiter."""
     return [(row.pid, row.marks) for row in t.rows(path + "/waiters")]
 
 
@@ -51,7 +51,7 @@ def fifo(node):
     agents[0].flock(fds[0], t.EXCLUSIVE)
     for agent, fd in zip(agents[1:], fds[1:]):
         lock.enqueue(agent, fd, t.EXCLUSIVE)
-    t.same(lock.waiters(), [agent.pid for agent in agents[1:]], "`waiters` has the order")
+    t.same(lock.waiters(), [agent.pid for agent in agents[1:]], "`waiters` lists the waiters in their order")
     t.fails("ENOTEMPTY", "rmdir of a lock with waiters", os.rmdir, lock.path)
     order, tokens = [], [agents[0].token_of(fds[0])]
     for agent, fd, following in zip(agents, fds, agents[1:]):
@@ -63,9 +63,9 @@ def fifo(node):
         if any(other.ready() for other in rest):
             order.append("somebody else was granted, too")
     t.same(order, [[agent.pid] for agent in agents[1:]], "waiters are granted in their order")
-    t.same(tokens, sorted(set(tokens)), "their numbers increase")
+    t.same(tokens, sorted(set(tokens)), "the tokens of the waiters increase")
     close_all(*agents)
-    t.same(t.cat(lock.path + "/holders"), "", "the end of a process releases")
+    t.same(t.cat(lock.path + "/holders"), "", "the end of a process releases its flock")
 
 
 def sharing(node):
@@ -74,30 +74,30 @@ def sharing(node):
     fa, fb, fc, fd, fe = [agent.plain(lock.file) for agent in agents]
     a.flock(fa, t.SHARED)
     b.flock(fb, t.SHARED)
-    t.same(sorted(lock.holders()), sorted([a.pid, b.pid]), "two shared at once")
-    t.fails("EAGAIN", "an exclusive one is refused", c.flock, fc,
+    t.same(sorted(lock.holders()), sorted([a.pid, b.pid]), "two processes hold shared flocks at once")
+    t.fails("EAGAIN", "an exclusive flock beside shared ones", c.flock, fc,
             t.EXCLUSIVE | t.NONBLOCK)
     b.flock(fb, t.UNLOCK)
     lock.enqueue(c, fc, t.EXCLUSIVE)
-    t.fails("EAGAIN", "a shared request does not overtake a waiting exclusive",
+    t.fails("EAGAIN", "a shared flock behind a waiting exclusive one",
             b.flock, fb, t.SHARED | t.NONBLOCK)
     lock.enqueue(d, fd, t.SHARED)
     lock.enqueue(e, fe, t.SHARED)
     lock.enqueue(b, fb, t.EXCLUSIVE)
-    t.ok(not d.ready() and not e.ready(), "and waits behind it")
+    t.ok(not d.ready() and not e.ready(), "blocking shared flocks wait behind a waiting exclusive one")
     a.flock(fa, t.UNLOCK)
     c.finish()
-    t.same(lock.holders(), [c.pid], "the exclusive one is granted first, alone")
-    t.same(lock.waiters(), [d.pid, e.pid, b.pid], "the others wait on")
+    t.same(lock.holders(), [c.pid], "the exclusive waiter is granted first, alone")
+    t.same(lock.waiters(), [d.pid, e.pid, b.pid], "the later waiters stay queued while the exclusive one holds")
     c.flock(fc, t.UNLOCK)
     d.finish()
     e.finish()
-    t.same(sorted(lock.holders()), sorted([d.pid, e.pid]), "neighbouring shared ones come together")
-    t.same(lock.waiters(), [b.pid], "the exclusive one behind them waits")
+    t.same(sorted(lock.holders()), sorted([d.pid, e.pid]), "adjacent shared waiters are granted together")
+    t.same(lock.waiters(), [b.pid], "an exclusive waiter waits for the shared holders")
     d.flock(fd, t.UNLOCK)
     e.flock(fe, t.UNLOCK)
     b.finish()
-    t.same(lock.holders(), [b.pid], "and is granted after them")
+    t.same(lock.holders(), [b.pid], "an exclusive waiter is granted after the shared holders")
     close_all(*agents)
 
     a, b, c, d = agents = [t.Agent() for _ in range(4)]
@@ -108,12 +108,12 @@ def sharing(node):
     b.kill()
     c.finish()
     t.same(sorted(lock.holders()), sorted([a.pid, c.pid]),
-           "a waiting exclusive one that goes lets those behind it in")
+           "the death of an exclusive waiter lets the shared ones behind it in")
     close_all(*agents)
 
 
 def never_queued(node):
-    """O_EXCL and LOCK_NB ask once: who was refused is forgotten."""
+    """O_EXCL and LOCK_NB try once: a refused request is not queued."""
     lock = Lock(node, "never-queued")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock.file), b.plain(lock.file)
@@ -121,12 +121,12 @@ def never_queued(node):
         a.flock(fa, mode)
         refusals = [t.outcome(b.acquire, lock.file), t.outcome(b.acquire, lock.path + "/y"),
                     t.outcome(b.flock, fb, t.EXCLUSIVE | t.NONBLOCK)]
-        t.same(refusals, ["EEXIST", "EEXIST", "EAGAIN"], "refused")
-        t.same(lock.waiters(), [], "and waits for nothing")
+        t.same(refusals, ["EEXIST", "EEXIST", "EAGAIN"], "O_EXCL and LOCK_NB are refused in a held lock")
+        t.same(lock.waiters(), [], "a refused request is not queued")
         a.flock(fa, t.UNLOCK)
         t.same((lock.holders(), "y" in os.listdir(lock.path)), ([], False),
-               "nor is it granted when the lock is free")
-        t.fails("ENODATA", "or has a number", b.token_of, fb)
+               "a refused request is not granted when the lock is free")
+        t.fails("ENODATA", "the ioctl for the token of a refused handle", b.token_of, fb)
     close_all(a, b)
 
 
@@ -146,12 +146,12 @@ def ends(node):
     t.same(lock.holders(), [b.pid], "kill -9 of the holder grants the next")
     d.signal(signal.SIGINT)
     t.same(t.outcome(d.finish), "EINTR", "a signal interrupts a wait")
-    t.ok(t.wait_until(lambda: lock.waiters() == []), "and takes it out of the queue")
-    t.same(lock.holders(), [b.pid], "nothing else has changed")
+    t.ok(t.wait_until(lambda: lock.waiters() == []), "an interrupted waiter leaves the queue")
+    t.same(lock.holders(), [b.pid], "an interrupted wait leaves the holder alone")
     b.flock(fb, t.UNLOCK)
-    t.same(lock.holders(), [], "nobody gets what only the interrupted one had waited for")
+    t.same(lock.holders(), [], "an interrupted waiter is not granted later")
     d.flock(fd, t.EXCLUSIVE | t.NONBLOCK)
-    t.same(lock.holders(), [d.pid], "who was interrupted can lock again")
+    t.same(lock.holders(), [d.pid], "an interrupted waiter can lock again")
     close_all(*agents)
 
 
@@ -160,13 +160,13 @@ def interrupted_often(node):
     lock = Lock(node, "often")
     a, b = t.Agent(), t.Agent()
     fa, fb = a.plain(lock.file), b.plain(lock.file)
-    dice, wrong = random.Random(1), []
+    rng, wrong = random.Random(1), []
     granted = 0
     for _ in range(ROUNDS):
         a.flock(fa, t.EXCLUSIVE)
         lock.enqueue(b, fb, t.EXCLUSIVE)
         a.begin("flock", fa, t.UNLOCK)
-        time.sleep(dice.random() * 0.002)  # not to synchronise: every order should come
+        time.sleep(rng.random() * 0.002)  # not to synchronise: every order should come
         b.signal(signal.SIGINT)
         a.finish()
         got = t.outcome(b.finish)
@@ -179,7 +179,7 @@ def interrupted_often(node):
         if not t.wait_until(lambda: lock.holders() == [] and lock.waiters() == []):
             wrong.append("%s, and something is left" % got)
             break
-    t.same(wrong, [], "%d signals at the moment of the grant" % ROUNDS)
+    t.same(wrong, [], "%d signals at the moment of the grant leave the lock as flock has reported" % ROUNDS)
     t.note("%d were granted, the others interrupted" % granted)
     close_all(a, b)
 
@@ -193,28 +193,29 @@ def locks_again(fd):
 def killed_often(node):
     """kill -9 in the middle of a call leaves nothing behind, in the count of claims neither."""
     lock = Lock(node, "killed")
-    dice = random.Random(2)
+    rng = random.Random(2)
     for _ in range(40):
         a = t.Agent()
         fd = a.flock_file(lock.file, t.EXCLUSIVE)
         a.begin("locks_again", fd)
-        time.sleep(dice.random() * 0.01)  # not to synchronise: any moment will do
+        time.sleep(rng.random() * 0.01)  # not to synchronise: any moment will do
         a.kill()
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     if not t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items(), 10),
-                "40 times kill -9 of one that asks again for what it has: nothing is left"):
+                "nothing is left after 40 processes were killed while they repeated their flock"):
         t.note(t.status(node))
     a = t.Agent()
     fd = a.flock_file(lock.file, t.EXCLUSIVE)
-    t.same((os.path.exists(lock.file), lock.holders()), (True, [a.pid]), "the next one is seen")
+    t.same((os.path.exists(lock.file), lock.holders()), (True, [a.pid]), "a flock after the kills is listed")
     a.close(fd)
     fd = a.acquire(lock.file)
-    t.same((os.path.exists(lock.file), lock.holders()), (True, [a.pid]), "one by creating, too")
+    t.same((os.path.exists(lock.file), lock.holders()), (True, [a.pid]),
+           "a claim by creating after the kills is listed")
     a.kill()
 
 
 def crosswise(node):
-    """flock(2) knows no EDEADLK: two that wait for each other are told of, and wait."""
+    """flock(2) has no EDEADLK: two processes that wait for each other are reported, and go on waiting."""
     first, second = Lock(node, "cross a"), Lock(node, "cross b")
     a, b = agents = [t.Agent() for _ in range(2)]
     a.flock_file(first.file, t.EXCLUSIVE)
@@ -227,31 +228,31 @@ def crosswise(node):
                 if event["event"] == "deadlock"]
 
     t.same((marks(second.path), told(), "deadlock" in node.log()), ([(a.pid, [])], [], False),
-           "who waits for one that does not is no deadlock")
+           "a wait for a holder that does not wait is no deadlock")
     first.enqueue(b, fb, t.EXCLUSIVE)
     t.same(marks(first.path) + marks(second.path), [(b.pid, ["deadlock"]), (a.pid, ["deadlock"])],
-           "who closes the cycle is marked, and who was in it before")
+           "both waiters of a cycle are marked as deadlocked")
     t.same([(row.pid, row.marks) for row in t.rows(first.path + "/holders")], [(a.pid, [])],
-           "no holder is")
+           "no holder is marked as deadlocked")
     lines = [line for line in t.cat(node.path(".lockfs/locks")).splitlines()
              if line.startswith("waiter /cross\\040a ")]
-    t.same([line.split()[-1] for line in lines], ["deadlock"], "in .lockfs/locks, too")
+    t.same([line.split()[-1] for line in lines], ["deadlock"], ".lockfs/locks marks the deadlock")
     t.same([(event["lock"], event["file"], event["kind"], event["pid"]) for event in told()],
-           [("/cross\\040a", "x", "flock", b.pid)], "and in events")
+           [("/cross\\040a", "x", "flock", b.pid)], "`events` has the deadlock")
     t.ok(t.wait_until(lambda: "cross a/x: process %d (" % b.pid in node.log()) and
-         node.log().count("a deadlock") == 1, "the log has it, once")
+         node.log().count("a deadlock") == 1, "the log reports the deadlock once")
     shown = t.run([LOCKFS, "status", first.path]).stdout
     t.same([line.split()[-1] for line in shown.splitlines() if " %d " % b.pid in line],
-           ["deadlock"], "lockfs status shows it")
+           ["deadlock"], "lockfs status shows the deadlock")
     shown = json.loads(t.run([LOCKFS, "status", "--json", first.path]).stdout)
     t.same([(row["pid"], row.get("deadlock")) for row in shown["waiters"] + shown["holders"]],
-           [(b.pid, True), (a.pid, None)], "as JSON, too")
-    t.ok(not a.ready(0.3) and not b.ready(), "both wait on")
+           [(b.pid, True), (a.pid, None)], "lockfs status --json shows the deadlock")
+    t.ok(not a.ready(0.3) and not b.ready(), "both deadlocked flocks go on waiting")
     a.kill()
     b.finish()
     t.same((first.holders(), second.holders(), first.waiters(), second.waiters()),
-           ([b.pid], [b.pid], [], []), "until one is killed: the other has both then")
-    t.same((len(told()), node.log().count("a deadlock")), (1, 1), "it was told once")
+           ([b.pid], [b.pid], [], []), "the survivor of a deadlock gets both locks")
+    t.same((len(told()), node.log().count("a deadlock")), (1, 1), "the deadlock was reported only once")
     close_all(*agents)
 
 
@@ -289,25 +290,25 @@ def conversion(node):
     t.same(a.token_of(fa), first, "locking again in the same mode changes nothing")
     a.flock(fa, t.SHARED)
     a.flock(fa, t.EXCLUSIVE)
-    t.ok(a.token_of(fa) > first, "an upgrade has a new number")
+    t.ok(a.token_of(fa) > first, "an upgrade has a new token")
     a.flock(fa, t.SHARED)
     b.flock(fb, t.SHARED | t.NONBLOCK)
     t.same(sorted(lock.holders()), sorted([a.pid, b.pid]), "exclusive to shared lets another in")
-    t.fails("EAGAIN", "shared to exclusive without waiting is refused", a.flock, fa,
+    t.fails("EAGAIN", "an upgrade with LOCK_NB beside another reader", a.flock, fa,
             t.EXCLUSIVE | t.NONBLOCK)
-    t.same(lock.holders(), [b.pid], "and the lock is lost by it, as flock(2) says")
-    t.fails("ENODATA", "so the handle has no number", a.token_of, fa)
+    t.same(lock.holders(), [b.pid], "a refused upgrade loses the shared lock, as flock(2) says")
+    t.fails("ENODATA", "the ioctl for the token after a refused upgrade", a.token_of, fa)
     lock.enqueue(c, fc, t.EXCLUSIVE)
     lock.enqueue(a, fa, t.SHARED)
     b.begin("flock", fb, t.EXCLUSIVE)
     c.finish()
     t.same(lock.holders(), [c.pid], "a conversion that waits lets go, and the queue moves on")
-    t.ok(t.wait_until(lambda: lock.waiters() == [a.pid, b.pid]), "it waits at the tail")
+    t.ok(t.wait_until(lambda: lock.waiters() == [a.pid, b.pid]), "a waiting conversion is at the tail of the queue")
     c.flock(fc, t.UNLOCK)
     a.finish()
     a.flock(fa, t.UNLOCK)
     b.finish()
-    t.same(lock.holders(), [b.pid], "and is granted in its turn")
+    t.same(lock.holders(), [b.pid], "a waiting conversion is granted in its turn")
     close_all(*agents)
 
 
@@ -319,16 +320,16 @@ def inheritance(node):
     child = a.child()
     a.close(fd)
     fo = other.plain(lock.file)
-    t.fails("EAGAIN", "a child keeps what its parent closed", other.flock, fo,
+    t.fails("EAGAIN", "flock beside a child that has inherited what its parent closed", other.flock, fo,
             t.EXCLUSIVE | t.NONBLOCK)
     child.flock(fd, t.UNLOCK)
-    t.same(t.outcome(other.flock, fo, t.EXCLUSIVE | t.NONBLOCK), None, "and can unlock it")
+    t.same(t.outcome(other.flock, fo, t.EXCLUSIVE | t.NONBLOCK), None, "a child can unlock an inherited flock")
     other.flock(fo, t.UNLOCK)
     child.flock(fd, t.EXCLUSIVE)
     a.kill()
     t.same(len(lock.holders()), 1, "the death of the parent does not release a child's")
     child.kill()
-    t.ok(t.wait_until(lambda: lock.holders() == []), "that of the last one does")
+    t.ok(t.wait_until(lambda: lock.holders() == []), "a flock ends with the last process that has its file open")
 
     a = t.Agent()
     fd = a.acquire(lock.file)
@@ -336,7 +337,7 @@ def inheritance(node):
     a.close(fd)
     t.same(lock.holders(), [a.pid], "a duplicate keeps a claim by creating")
     a.close(duplicate)
-    t.same(lock.holders(), [], "until it is closed, too")
+    t.same(lock.holders(), [], "a claim by creating ends with its last duplicate")
     close_all(a, other)
 
 
@@ -347,23 +348,24 @@ def with_create(node):
     fd = a.acquire(lock.file)
     first = a.token_of(fd)
     t.same(t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK), None,
-           "flock on the handle that claims by creating")
+           "flock succeeds on the handle that claims by creating")
     second = a.token_of(fd)
-    t.ok(second > first, "has a number of its own")
+    t.ok(second > first, "flock on a handle that claims by creating gets a new token")
     a.flock(fd, t.UNLOCK)
     t.same(lock.holders(), [a.pid], "`flock -u` leaves the claim by creating")
-    t.same(a.token_of(fd), second, "the handle's number is the largest that it got meanwhile")
-    t.same(os.path.exists(lock.file), True, "and the file is there")
+    t.same(a.token_of(fd), second, "the handle keeps the largest token that it has had")
+    t.same(os.path.exists(lock.file), True, "a created file stays after `flock -u`")
     for name in ("x", "y"):
         fb = b.plain(lock.path + "/" + name)
-        t.fails("EAGAIN", "a claim by creating excludes flock (x, %s)" % name, b.flock, fb,
+        t.fails("EAGAIN", "flock beside a claim by creating (x, %s)" % name, b.flock, fb,
                 t.EXCLUSIVE | t.NONBLOCK)
-        t.fails("EAGAIN", "shared flock, too (x, %s)" % name, b.flock, fb, t.SHARED | t.NONBLOCK)
+        t.fails("EAGAIN", "a shared flock beside a claim by creating (x, %s)" % name,
+                b.flock, fb, t.SHARED | t.NONBLOCK)
         b.close(fb)
     fa = a.plain(lock.file)
-    t.fails("EAGAIN", "another handle of the same process is another one", a.flock, fa,
+    t.fails("EAGAIN", "the creator's flock through another handle", a.flock, fa,
             t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("EEXIST", "creating is never re-entrant", a.acquire, lock.path + "/z")
+    t.fails("EEXIST", "the creator's second O_EXCL in the lock", a.acquire, lock.path + "/z")
     a.close(fa)
     fb = b.plain(lock.path + "/y")
     lock.enqueue(b, fb, t.SHARED)
@@ -371,11 +373,11 @@ def with_create(node):
     b.finish()
     t.same(lock.holders(), [b.pid], "close of the claim grants the waiting flock")
     for name in ("x", "y"):
-        t.fails("EEXIST", "flock excludes creating (y, %s)" % name, a.acquire,
+        t.fails("EEXIST", "O_EXCL beside a flock (y, %s)" % name, a.acquire,
                 lock.path + "/" + name)
     b.flock(fb, t.UNLOCK)
     fd = a.acquire(lock.path + "/y")
-    t.same(t.cat(lock.path + "/holders").count("\n"), 1, "creating a file that others have open")
+    t.same(t.cat(lock.path + "/holders").count("\n"), 1, "O_EXCL acquires a free file that others have open")
     a.close(fd)
     close_all(a, b)
 
@@ -385,20 +387,21 @@ def unlimited(node):
     node.make_unlimited()
     a, b = t.Agent(), t.Agent()
     fx = a.acquire(node.unlimited("x"))
-    t.fails("EEXIST", "one name excludes", b.acquire, node.unlimited("x"))
+    t.fails("EEXIST", "O_EXCL of a held name in an unlimited lock", b.acquire, node.unlimited("x"))
     fy = b.acquire(node.unlimited("y"))
     fz = b.flock_file(node.unlimited("z"), t.EXCLUSIVE | t.NONBLOCK)
     t.same(sorted(set("xyz") & set(os.listdir(node.unlimited()))), ["x", "y", "z"],
            "different names do not interfere")
-    t.fails("EEXIST", "flock and creating exclude each other there, too", a.acquire, node.unlimited("z"))
+    t.fails("EEXIST", "O_EXCL of a flocked name in an unlimited lock", a.acquire, node.unlimited("z"))
     other = a.plain(node.unlimited("y"))
-    t.fails("EAGAIN", "both ways", a.flock, other, t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("EAGAIN", "flock of a created name in an unlimited lock", a.flock, other, t.EXCLUSIVE | t.NONBLOCK)
     b.close(fy)
     a.flock(other, t.EXCLUSIVE | t.NONBLOCK)
     a.close(other)
     a.close(fx)
     b.close(fz)
-    t.same(set("xyz") & set(os.listdir(node.unlimited())), set(), "all are gone after release")
+    t.same(set("xyz") & set(os.listdir(node.unlimited())), set(),
+           "the names of an unlimited lock are gone after their release")
     close_all(a, b)
 
 

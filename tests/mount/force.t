@@ -36,8 +36,9 @@ def lost(agent, fd, name):
     t.same([t.outcome(agent.token_of, fd), t.outcome(agent.lease_of, fd),
             t.outcome(agent.read, fd, 1), t.outcome(agent.flock, fd, t.EXCLUSIVE | t.NONBLOCK),
             t.outcome(agent.lock_range, fd, fcntl.F_SETLK, fcntl.F_RDLCK)], ["ESTALE"] * 5,
-           name + ": number, lease, read, flock and fcntl through its handle give ESTALE")
-    t.same(agent.poll_loss(fd, 10000) & select.POLLERR, select.POLLERR, name + ": POLLERR")
+           name + ": token, lease, read, flock and fcntl through the lost handle give ESTALE")
+    t.same(agent.poll_loss(fd, 10000) & select.POLLERR, select.POLLERR,
+           name + ": poll of the lost handle reports POLLERR")
 
 
 def of_all_kinds(node):
@@ -55,49 +56,51 @@ def of_all_kinds(node):
         lock.enqueue(b, "flock", fb, t.EXCLUSIVE)
         t.force(lock.file)
         b.finish()
-        t.same(lock.holders(), [b.pid], name + ": revoked, and who waits is granted")
-        t.ok(b.token_of(fb) > token, name + ": with a larger number")
+        t.same(lock.holders(), [b.pid], name + ": the waiter is granted after a force")
+        t.ok(b.token_of(fb) > token, name + ": the holder after a force gets a larger token")
         lost(a, fd, name)
-        t.ok(t.wait_until(lambda: signal.SIGUSR1 in a.signals_seen()), name + ": its signal comes")
-        t.fails("ESTALE", name + ": `token` for it", a.cat, lock.path + "/token")
-        t.same(int(b.cat(lock.path + "/token")), b.token_of(fb), name + ": and for the new holder")
-        t.fails("ESTALE", name + ": a bystander reads ESTALE while that handle is open", t.cat,
+        t.ok(t.wait_until(lambda: signal.SIGUSR1 in a.signals_seen()), name + ": the revoked holder gets its signal")
+        t.fails("ESTALE", name + ": the revoked holder's read of `token`", a.cat, lock.path + "/token")
+        t.same(int(b.cat(lock.path + "/token")), b.token_of(fb),
+               name + ": the new holder reads its own token from `token`")
+        t.fails("ESTALE", name + ": a bystander's read of `token` while the lost handle is open", t.cat,
                 lock.path + "/token")
         t.ok(t.wait_until(lambda: "%s/x: process %d (force.t) revoked the claim %d of process %d"
                           % (lock.name, os.getpid(), token, a.pid) in node.log()),
-             name + ": the log names who did it, and to whom")
+             name + ": the log names who revoked whose claim")
         a.close(fd)
         t.same(lock.holders(), [b.pid], name + ": the close of the lost handle ends nothing")
-        t.same(int(t.cat(lock.path + "/token")), b.token_of(fb), name + ": bystanders look again")
+        t.same(int(t.cat(lock.path + "/token")), b.token_of(fb),
+               name + ": a bystander reads `token` again after the lost handle is closed")
         a.kill()
         b.kill()
-    t.same(lock.holders(), [], "all are over")
+    t.same(lock.holders(), [], "no holder is left after all forces")
 
 
 def nothing_there(node):
     lock = Lock(node, "nothing")
-    t.fails("ENOENT", "a file that nobody claims has no name", t.force, lock.file)
-    t.fails("ENODATA", "opened with O_CREAT: ENODATA", t.force, lock.file, 0, t.PLAIN)
+    t.fails("ENOENT", "force of a free name", t.force, lock.file)
+    t.fails("ENODATA", "force of a free name that is opened with O_CREAT", t.force, lock.file, 0, t.PLAIN)
     a, b = t.Agent(), t.Agent()
     fd = a.acquire(lock.file)
     token = a.token_of(fd)
-    t.fails("ENODATA", "another file of the lock", t.force, lock.path + "/y", 0, t.PLAIN)
-    t.fails("ENODATA", "another number", t.force, lock.file, token + 1)
-    t.fails("ENODATA", "an older number", t.force, lock.file, token - 1)
-    t.fails("ENODATA", "a huge number", t.force, lock.file, (1 << 64) - 1)
-    t.same((lock.holders(), a.token_of(fd)), ([a.pid], token), "it stands")
-    t.fails("ENOTTY", "a directory cannot be forced", _force_directory, lock.path)
-    t.fails(("EOPNOTSUPP", "ENOTTY", "EINVAL"), "a control file, neither", t.force,
+    t.fails("ENODATA", "force through another file of the lock", t.force, lock.path + "/y", 0, t.PLAIN)
+    t.fails("ENODATA", "force with a later token", t.force, lock.file, token + 1)
+    t.fails("ENODATA", "force with an older token", t.force, lock.file, token - 1)
+    t.fails("ENODATA", "force with the largest token", t.force, lock.file, (1 << 64) - 1)
+    t.same((lock.holders(), a.token_of(fd)), ([a.pid], token), "a claim outlasts forces with wrong tokens")
+    t.fails("ENOTTY", "force of a directory", _force_directory, lock.path)
+    t.fails(("EOPNOTSUPP", "ENOTTY", "EINVAL"), "force of a control file", t.force,
             lock.path + "/holders")
-    t.fails(("EOPNOTSUPP", "ENOTTY", "EINVAL"), "by number, through `holders` only", t.force,
+    t.fails(("EOPNOTSUPP", "ENOTTY", "EINVAL"), "force by token through `last`", t.force,
             lock.path + "/last", token)
-    t.fails("ENODATA", "another number, through `holders`", t.force, lock.path + "/holders",
+    t.fails("ENODATA", "force with a wrong token through `holders`", t.force, lock.path + "/holders",
             token + 1)
-    t.same(a.token_of(fd), token, "it still stands")
-    t.same(t.outcome(t.force, lock.file, token), None, "its own number revokes it")
-    t.fails("ENOENT", "and once only", t.force, lock.file, token)
+    t.same(a.token_of(fd), token, "a claim outlasts forces through control files")
+    t.same(t.outcome(t.force, lock.file, token), None, "force with the right token revokes the claim")
+    t.fails("ENOENT", "a second force of a revoked claim", t.force, lock.file, token)
     fb = b.plain(lock.file)
-    t.fails("ENODATA", "with another handle to it open, ENODATA", t.force, lock.file, token,
+    t.fails("ENODATA", "a second force while another handle has the file open", t.force, lock.file, token,
             t.PLAIN)
     b.close(fb)
     a.kill()
@@ -119,51 +122,53 @@ def who(node):
     root, owner, other, holder = (t.Agent(), t.Agent(uid=NOBODY), t.Agent(uid=DAEMON),
                                   t.Agent(uid=DAEMON))
     fd = holder.acquire(lock.file)
-    t.fails("EPERM", "another user", t.Agent(uid=2).force, lock.file)
-    t.fails("EPERM", "the holder's own user", other.force, lock.file)
-    t.fails("EPERM", "the holder itself, through its handle", holder.ioctl_force, fd)
-    t.fails("EPERM", "who asks for a number that is not there", other.force, lock.file, 1)
-    t.same((lock.holders(), holder.token_of(fd) > 0), ([holder.pid], True), "it stands")
-    t.same(t.outcome(owner.force, lock.file), None, "the owner of the lock may")
-    t.fails("ESTALE", "it is lost", holder.token_of, fd)
+    t.fails("EPERM", "force by another user", t.Agent(uid=2).force, lock.file)
+    t.fails("EPERM", "force by the holder's own user", other.force, lock.file)
+    t.fails("EPERM", "force by the holder through its own handle", holder.ioctl_force, fd)
+    t.fails("EPERM", "force by another user with a wrong token", other.force, lock.file, 1)
+    t.same((lock.holders(), holder.token_of(fd) > 0), ([holder.pid], True),
+           "a claim outlasts forces without permission")
+    t.same(t.outcome(owner.force, lock.file), None, "the owner of the lock may force")
+    t.fails("ESTALE", "the ioctl for the token after the owner's force", holder.token_of, fd)
     t.ok(t.wait_until(lambda: "process %d (force.t) revoked" % owner.pid in node.log()),
          "the log names the owner's process")
     holder.close(fd)
     fd = holder.acquire(lock.file)
-    t.same(t.outcome(root.force, lock.file), None, "root may")
-    t.fails("ESTALE", "it is lost", holder.token_of, fd)
+    t.same(t.outcome(root.force, lock.file), None, "root may force")
+    t.fails("ESTALE", "the ioctl for the token after root's force", holder.token_of, fd)
     holder.close(fd)
     fd = holder.flock_file(lock.file, t.EXCLUSIVE)
-    t.fails("EPERM", "a flock: not by another user", other.force, lock.file)
-    t.same(t.outcome(owner.force, lock.file), None, "but by the owner")
+    t.fails("EPERM", "force of a flock by another user", other.force, lock.file)
+    t.same(t.outcome(owner.force, lock.file), None, "the owner of the lock may force a flock")
     holder.close(fd)
     child = t.Agent(uid=NOBODY)
     own = child.acquire(lock.file)
-    t.same(t.outcome(child.ioctl_force, own), None, "one's own claim, as the owner of the lock")
-    t.fails("ESTALE", "is then lost as any other", child.token_of, own)
+    t.same(t.outcome(child.ioctl_force, own), None, "the owner of the lock may force a claim of their own")
+    t.fails("ESTALE", "the ioctl for the token after forcing one's own claim", child.token_of, own)
     for agent in (root, owner, other, holder, child):
         agent.kill()
 
 
 def several(node):
-    """One number of several, or all of a file; other files of a semaphore stay."""
+    """Force revokes one token of several, or all claims of a file. Other files of a semaphore stay."""
     lock = Lock(node, "several")
     agents = [t.Agent() for _ in range(3)]
     fds = [agent.flock_file(lock.file, t.SHARED) for agent in agents]
     tokens = [agent.token_of(fd) for agent, fd in zip(agents, fds)]
     t.force(lock.file, tokens[1])
-    t.same(lock.holders(), [agents[0].pid, agents[2].pid], "the one of three with that number")
+    t.same(lock.holders(), [agents[0].pid, agents[2].pid],
+           "force with a token revokes only that one of three shared claims")
     t.same([t.outcome(agent.token_of, fd) for agent, fd in zip(agents, fds)],
-           [tokens[0], "ESTALE", tokens[2]], "the others have theirs")
-    t.same(t.outcome(agents[0].poll_loss, fds[0], 0), 0, "and see no loss")
+           [tokens[0], "ESTALE", tokens[2]], "the other shared holders keep their tokens")
+    t.same(t.outcome(agents[0].poll_loss, fds[0], 0), 0, "the other shared holders see no loss")
     waiting = t.Agent()
     fw = waiting.plain(lock.path + "/y")
     lock.enqueue(waiting, "flock", fw, t.EXCLUSIVE)
     t.force(lock.file, tokens[0])
-    t.same(waiting.ready(), False, "who waits for all waits on")
+    t.same(waiting.ready(), False, "an exclusive waiter waits on while a shared holder is left")
     t.force(lock.file)
     waiting.finish()
-    t.same(lock.holders(), [waiting.pid], "0 revokes all the rest")
+    t.same(lock.holders(), [waiting.pid], "force with token 0 revokes all remaining claims")
     for agent in agents + [waiting]:
         agent.kill()
 
@@ -171,9 +176,9 @@ def several(node):
     agents = [t.Agent() for _ in range(3)]
     fds = [agent.acquire("%s/%s" % (lock.path, name)) for agent, name in zip(agents, "abc")]
     t.force(lock.path + "/b")
-    t.same(lock.holders(), [agents[0].pid, agents[2].pid], "of a semaphore, what is on that file")
+    t.same(lock.holders(), [agents[0].pid, agents[2].pid], "force in a semaphore revokes only the claim on that file")
     fd = agents[0].plain(lock.path + "/d")
-    t.same(t.outcome(agents[0].flock, fd, t.EXCLUSIVE | t.NONBLOCK), None, "its place is free")
+    t.same(t.outcome(agents[0].flock, fd, t.EXCLUSIVE | t.NONBLOCK), None, "the slot of a revoked claim is free")
     for agent in agents:
         agent.kill()
 
@@ -187,7 +192,8 @@ def several(node):
     a.close(fd)
     fa, fb = (agent.fcntl_file(lock.file, fcntl.F_RDLCK) for agent in (a, b))
     t.force(lock.file, a.token_of(fa))
-    t.same((lock.holders(), b.token_of(fb) > 0), ([b.pid], True), "one of two POSIX readers")
+    t.same((lock.holders(), b.token_of(fb) > 0), ([b.pid], True),
+           "force with a token revokes only one of two POSIX readers")
     a.kill()
     b.kill()
 
@@ -199,9 +205,9 @@ def waits_of_the_lost(node):
     fa, fb = (agent.fcntl_file(lock.file, fcntl.F_RDLCK) for agent in (a, b))
     lock.enqueue(a, "lock_range", fa, fcntl.F_SETLKW, fcntl.F_WRLCK)
     t.force(lock.file, int(t.rows(lock.path + "/holders")[0].token))
-    t.same(t.outcome(a.finish), "ESTALE", "an upgrade that waits, when its lock is revoked")
-    t.same((lock.holders(), lock.waiters()), ([b.pid], []), "and it waits no more")
-    t.ok(b.token_of(fb) > 0, "the other one holds")
+    t.same(t.outcome(a.finish), "ESTALE", "a waiting upgrade gets ESTALE when its lock is revoked")
+    t.same((lock.holders(), lock.waiters()), ([b.pid], []), "the upgrade of a revoked lock leaves the queue")
+    t.ok(b.token_of(fb) > 0, "the other reader keeps its lock when an upgrade is revoked")
     a.kill()
     b.kill()
 
@@ -216,16 +222,16 @@ def of_token(node):
     lock.enqueue(b, "flock", fb, t.EXCLUSIVE)
     t.force(lock.file, token)
     b.finish()
-    t.same(lock.holders(), [b.pid], "revoked, and who waits is granted")
-    t.fails("ESTALE", "its process reads ESTALE from `token`", a.cat, lock.path + "/token")
-    t.fails("ESTALE", "as do bystanders, while it lives", t.cat, lock.path + "/token")
-    t.same(int(b.cat(lock.path + "/token")), b.token_of(fb), "the holder reads its own")
+    t.same(lock.holders(), [b.pid], "the waiter is granted after a force by token")
+    t.fails("ESTALE", "the revoked process's read of `token`", a.cat, lock.path + "/token")
+    t.fails("ESTALE", "a bystander's read of `token` while the revoked process lives", t.cat, lock.path + "/token")
+    t.same(int(b.cat(lock.path + "/token")), b.token_of(fb), "the new holder reads its own token")
     t.ok(t.wait_until(lambda: "revoked the claim %d of process %d" % (token, a.pid) in node.log()),
-         "the log names it")
+         "the log names the revoked claim")
     a.kill()
-    t.same(lock.holders(), [b.pid], "its end ends nothing any more")
+    t.same(lock.holders(), [b.pid], "the death of the revoked process leaves the new holder alone")
     t.ok(t.wait_until(lambda: t.outcome(t.cat, lock.path + "/token") == "%d\n" % b.token_of(fb)),
-         "and bystanders look again")
+         "a bystander reads `token` again after the revoked process has died")
     b.kill()
 
     t.put(lock.path + "/.limit", "2\n")
@@ -233,13 +239,14 @@ def of_token(node):
     a.acquire(lock.file)
     a.acquire(lock.path + "/y")
     tokens = [int(row.token) for row in t.rows(lock.path + "/holders")]
-    t.same(int(a.cat(lock.path + "/token")), tokens[1], "of two the process reads the larger number")
+    t.same(int(a.cat(lock.path + "/token")), tokens[1], "a process with two claims reads the larger token")
     t.force(lock.path + "/y")
-    t.same(lock.holders(), [a.pid], "that one is revoked")
-    t.fails("ESTALE", "and `token` says so", a.cat, lock.path + "/token")
+    t.same(lock.holders(), [a.pid], "force revokes one of a process's two claims")
+    t.fails("ESTALE", "a read of `token` by a process that has lost one of two claims", a.cat, lock.path + "/token")
     a.kill()
     wanted = {"claims": "0", "claims_of_this_node": "0", "waiters": "0"}
-    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()), "nothing is left")
+    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()),
+         "no claim and no waiter is left after the forces")
 
 
 def acquire_rw(path):

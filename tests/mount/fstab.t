@@ -42,9 +42,9 @@ def use_and_unmount(node):
     held = t.acquire(node.make_unlimited().unlimited("a"))
     t.same(t.run(["umount", node.mount]).returncode, 32, "umount fails while a lock is held")
     os.close(held)
-    t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "and succeeds afterwards")
-    t.ok(select.select([daemon], [], [], 60)[0], "the daemon ends")
-    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays")
+    t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds after the release")
+    t.ok(select.select([daemon], [], [], 60)[0], "umount ends the daemon")
+    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays after umount")
 
 
 def test():
@@ -53,20 +53,21 @@ def test():
     by_hand = ["-t", "fuse.lockfs", node.data, node.mount]
     for option in ("nonsense", "ro", "recover"):
         t.same(mount("-o", option, *by_hand), 1, "-o %s is wrong usage" % option)
-    t.same(mount("-t", "fuse.lockfs", node.data, t.base() + "/sbin"), 32, "a start that fails is 32")
+    t.same(mount("-t", "fuse.lockfs", node.data, t.base() + "/sbin"), 32,
+           "mount exits with 32 if the daemon cannot start")
     t.same((mount("--fake", *by_hand), t.mounts(node.mount)), (0, []), "--fake mounts nothing")
-    t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs")
-    t.fails("ENONET", "a mount begins no cluster", t.acquire, node.path("a"))
+    t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs succeeds")
+    t.fails("ENONET", "O_EXCL on a new mount, which begins no cluster", t.acquire, node.path("a"))
     waiting = os.pidfd_open(int(t.status(node)["pid"]))
     t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds without a cluster")
-    t.ok(select.select([waiting], [], [], 60)[0], "and ends the daemon")
-    t.same(mount("-o", "ttl=20s", *by_hand), 0, "it is mounted again")
-    t.same(t.run([t.BUILD + "/lockfs", "init", "--mount", node.mount]).returncode, 0, "lockfs init --mount")
+    t.ok(select.select([waiting], [], [], 60)[0], "umount ends a daemon that waits for a cluster")
+    t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount succeeds again after umount")
+    t.same(t.run([t.BUILD + "/lockfs", "init", "--mount", node.mount]).returncode, 0, "lockfs init --mount succeeds")
     use_and_unmount(node)
 
     fstab = t.base() + "/fstab"
     t.put(fstab, "%s %s fuse.lockfs defaults,_netdev,nofail,ttl=20s 0 0\n" % (node.data, node.mount), t.PLAIN)
-    t.same([mount("--fstab", fstab, "-a") for _ in range(2)], [0, 0], "mount -a, twice")
+    t.same([mount("--fstab", fstab, "-a") for _ in range(2)], [0, 0], "mount -a succeeds twice")
     use_and_unmount(node)
 
 

@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""A full disk: what lives within the room that is reserved goes on, what does not gets a clear error,
-releases go on, and nothing is damaged."""
+"""
+On a full disk, work that fits the reserved room goes on, other work gets a clear error, releases
+succeed, and nothing is damaged.
+"""
 
 import os
 import re
@@ -37,7 +39,7 @@ class Disk:
 
 
 def use_up(node):
-    """Claims, writes and keeps until a claim is refused. Who holds, and the error."""
+    """Claims and writes until a claim is refused. Returns the holders and the error."""
     agents, claims, got = [], 0, None
     while claims < 20 * CLAIMS_EACH:
         if claims % CLAIMS_EACH == 0:
@@ -75,16 +77,17 @@ def cycles(disk):
         rounds += 1
     t.note("%d rounds; log files %s" % (rounds, files(node, r"log-\d+")))
     t.same(len(firsts), 3, "on a full disk, the work goes on, and the log is cut off")
-    t.same(len(files(node, r"snapshot-\d+")), 1, "behind a snapshot")
-    t.ok(os.stat(node.data + "/reserve").st_blocks * 512 >= 1 << 20, "there is room for another")
+    t.same(len(files(node, r"snapshot-\d+")), 1, "one snapshot is kept on the full disk")
+    t.ok(os.stat(node.data + "/reserve").st_blocks * 512 >= 1 << 20, "the reserve has room for another snapshot")
     last = number_of_last(node)
     kept.kill()
     node.kill()
     node.start()
-    t.ok(number_of_last(node) >= last > number, "what it led to is known to the next daemon")
-    t.same(t.cat(node.unlimited("holders")), "", "no claim is left")
-    t.ok(churn(node), "and goes on")
-    t.same([line for line in node.log().splitlines() if "error" in line], [], "without an error")
+    t.ok(number_of_last(node) >= last > number, "the next daemon knows the tokens that were granted on the full disk")
+    t.same(t.cat(node.unlimited("holders")), "", "no claim is left after a restart on the full disk")
+    t.ok(churn(node), "a restarted daemon works on the full disk")
+    t.same([line for line in node.log().splitlines() if "error" in line], [],
+           "no error is logged while the work fits the reserve")
     node.stop()
     disk.free()
 
@@ -109,15 +112,15 @@ def full(node, disk):
     t.wait_until(lambda: t.cat(node.path("waiters")))
     disk.fill()
     users, error = use_up(node)
-    t.same(error, "ENOSPC", "a claim on the full disk")
-    t.ok(t.wait_until(lambda: SAYS_FULL.search(node.log())), "the log says why")
+    t.same(error, "ENOSPC", "a claim on the full disk fails with ENOSPC")
+    t.ok(t.wait_until(lambda: SAYS_FULL.search(node.log())), "the log says that the disk is full")
     t.note("it says: " + node.log().strip().splitlines()[-1])
-    t.fails("ENOSPC", "flock", t.flock_file, node.path("other"), t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("ENOSPC", "mkdir", os.mkdir, node.path("new"))
+    t.fails("ENOSPC", "flock on the full disk", t.flock_file, node.path("other"), t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("ENOSPC", "mkdir on the full disk", os.mkdir, node.path("new"))
     names = [row.file for row in holders_of(node)]
     t.same(sum(not name.startswith("use-") for name in names), 16,
-           "what is held is held, and can be looked at")
-    t.ok(holders[0].token_of(creates[0]) > 0, "its number can be read")
+           "all claims are still listed on the full disk")
+    t.ok(holders[0].token_of(creates[0]) > 0, "a token can be read on the full disk")
     for agent in users:
         agent.kill()
     for agent, fd in zip(holders, creates):
@@ -126,13 +129,14 @@ def full(node, disk):
         agent.flock(fd, t.UNLOCK)
     holders[0].kill()
     waiter.finish()
-    t.same([row.pid for row in holders_of(node)], [waiter.pid], "releases work, and grant who waits")
+    t.same([row.pid for row in holders_of(node)], [waiter.pid],
+           "releases work on the full disk, and the waiter is granted")
     waiter.close(fw)
-    t.same(holders_of(node), [], "nothing is held any more")
-    t.same(node.process.poll(), None, "the daemon lives")
+    t.same(holders_of(node), [], "the last release works on the full disk")
+    t.same(node.process.poll(), None, "the daemon survives the full disk")
     disk.free()
     t.ok(t.wait_until(lambda: t.outcome(os.mkdir, node.path("new")) is None),
-         "with room again, it goes on")
+         "mkdir succeeds when the disk has room again")
     for agent in holders + [waiter]:
         agent.kill()
 
@@ -147,7 +151,7 @@ def restarts(node, disk):
             numbers.append(agent.token_of(fd))
             disk.fill()
             users, error = use_up(node)
-            t.same(error, "ENOSPC", "full again")
+            t.same(error, "ENOSPC", "claims get ENOSPC when the disk is filled again")
             for user in users:
                 user.kill()
             if how == "kill":
@@ -159,10 +163,10 @@ def restarts(node, disk):
         node.spawn()
         t.wait_until(lambda: node.is_up() or node.process.poll() is not None, 60)
         if node.process.poll() is None:
-            t.ok(node.is_up(), how + ": it starts on the full disk")
+            t.ok(node.is_up(), how + ": the daemon starts on the full disk")
         else:
             t.ok(SAYS_FULL.search(node.log().strip().splitlines()[-1]),
-                 how + ": it is refused with a clear message")
+                 how + ": a start on the full disk is refused with a clear message")
             t.note("it says: " + node.log().strip().splitlines()[-1])
             disk.free()
             node.start()
@@ -171,8 +175,8 @@ def restarts(node, disk):
         if os.path.exists(disk.path + "/filler"):
             disk.free()
         t.ok(t.wait_until(lambda: isinstance(t.outcome(_once, node, numbers), int)),
-             how + ": with room again, it goes on")
-    t.same(numbers, sorted(set(numbers)), "numbers increase")
+             how + ": locks are granted when the disk has room again")
+    t.same(numbers, sorted(set(numbers)), "tokens grow across restarts on the full disk")
 
 
 def _once(node, numbers):

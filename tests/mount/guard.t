@@ -34,28 +34,28 @@ def nothing_looks_free(node):
 def guard(node):
     t.same(t.mounts(node.mount), [], "before the first start nothing is mounted")
     node.start()
-    t.same(len(t.mounts(node.mount)), 2, "the guard, and the mount above it")
-    t.same(t.mounts(node.mount)[0], t.GUARD, "the guard lies below")
+    t.same(len(t.mounts(node.mount)), 2, "a start mounts the guard, and lockfs above it")
+    t.same(t.mounts(node.mount)[0], t.GUARD, "the guard lies below the mount")
     result = t.run([t.LOCKFSD, "--remove-guard", node.mount])
     t.ok(result.returncode not in (0, None) and result.stderr.strip() != "",
-         "--remove-guard is refused while it is mounted")
+         "--remove-guard is refused while lockfs is mounted")
     t.note("it says: " + result.stderr.strip())
-    t.same(len(t.mounts(node.mount)), 2, "and changes nothing")
+    t.same(len(t.mounts(node.mount)), 2, "a refused --remove-guard changes nothing")
     os.mkdir(node.path("lock"))
 
     t.same(node.stop(), 0, "SIGTERM ends the daemon with 0")
-    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays")
-    t.ok("--remove-guard" in node.log(), "and the daemon says how to take it away")
+    t.same(t.mounts(node.mount), [t.GUARD], "the guard stays after a stop")
+    t.ok("--remove-guard" in node.log(), "a stopping daemon says how to remove the guard")
     cannot_create(node, "stopped", "ENOTCONN")
     nothing_looks_free(node)
 
     node.start()
-    t.ok(os.path.isdir(node.path("lock")), "the next start has everything")
+    t.ok(os.path.isdir(node.path("lock")), "a lock outlasts a stop")
     node.kill()
     cannot_create(node, "killed", "ENOTCONN")
     node.start()
     t.same(len(t.mounts(node.mount)), 2, "a start takes the dead mount away")
-    t.ok(os.path.isdir(node.path("lock")), "and has everything")
+    t.ok(os.path.isdir(node.path("lock")), "a lock outlasts a kill")
     for _ in range(5):
         node.kill()
         node.start()
@@ -63,10 +63,10 @@ def guard(node):
         node.start()
     t.same(len(t.mounts(node.mount)), 2, "guards do not stack over ten restarts")
     node.process.send_signal(signal.SIGINT)
-    t.same(node.wait(), 0, "SIGINT ends it, too")
+    t.same(node.wait(), 0, "SIGINT ends the daemon with 0")
 
     subprocess.run(["umount", node.mount], check=True)
-    t.same(t.mounts(node.mount), [], "the guard taken away by hand")
+    t.same(t.mounts(node.mount), [], "umount removes the guard")
     if _immutable_works():
         cannot_create(node, "below the guard", ("EPERM", "EACCES"))
     else:
@@ -74,12 +74,12 @@ def guard(node):
     node.start()
     node.stop()
     result = t.run([t.LOCKFSD, "--remove-guard", node.mount])
-    t.same((result.returncode, t.mounts(node.mount)), (0, []), "--remove-guard takes it away")
+    t.same((result.returncode, t.mounts(node.mount)), (0, []), "--remove-guard removes the guard")
     os.mkdir(node.path("d"))
     os.rmdir(node.path("d"))
-    t.ok(True, "and the directory below is an ordinary one again")
+    t.ok(True, "the mount point is an ordinary directory after --remove-guard")
     result = t.run([t.LOCKFSD, "--remove-guard", node.mount])
-    t.same((result.returncode, t.mounts(node.mount)), (0, []), "and a second time nothing")
+    t.same((result.returncode, t.mounts(node.mount)), (0, []), "a second --remove-guard succeeds")
 
 
 def _immutable_works():
@@ -95,7 +95,7 @@ def unguarded():
     node.start()
     t.same(len(t.mounts(node.mount)), 1, "--unguarded lays no guard")
     node.stop()
-    t.same(t.mounts(node.mount), [], "and nothing is left")
+    t.same(t.mounts(node.mount), [], "a daemon with --unguarded leaves nothing mounted")
     os.mkdir(node.path("d"))
     os.rmdir(node.path("d"))
 
@@ -104,7 +104,7 @@ def refused(node, name, *words, code=t.EXIT_REFUSED):
     """A start that must not happen: its exit code, and a message that has one of these words."""
     before = t.mounts(node.mount)
     result = t.attempt(node)
-    t.same(result.returncode, code, name + ": refused")
+    t.same(result.returncode, code, name + ": the start is refused")
     t.ok(any(word in result.stderr for word in words), name + ": the message says why")
     t.ok(t.mounts(node.mount) in (before, before + [t.GUARD]), name + ": nothing is mounted")
 
@@ -114,7 +114,7 @@ def refusals():
     fd = t.acquire(node.unlimited("x"))
     refused(t.Node(data=node.data), "a second daemon on the same data", node.data)
     refused(t.Node(mount=node.mount), "a second daemon on the same mount", node.mount)
-    t.same(t.token_of(fd) > 0, True, "the first one goes on")
+    t.same(t.token_of(fd) > 0, True, "the first daemon keeps its claim when a second one is refused")
     os.close(fd)
     node.stop()
 
@@ -127,7 +127,7 @@ def refusals():
     below = t.Node()
     below.data = below.path("data")
     refused(below, "data below the mount point", "below", code=t.EXIT_USAGE)
-    t.ok(not os.path.exists(below.path("data")), "and it makes nothing there")
+    t.ok(not os.path.exists(below.path("data")), "a start with data below the mount point makes nothing there")
 
     readonly = t.Node()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "ro", "none", readonly.data], check=True)
@@ -137,7 +137,7 @@ def refusals():
     absent = t.Node()
     os.rmdir(absent.mount)
     refused(absent, "no mount point", absent.mount)
-    t.ok(not os.path.exists(absent.mount), "and it makes none")
+    t.ok(not os.path.exists(absent.mount), "a start does not make a missing mount point")
 
     file = t.Node()
     os.rmdir(file.data)
@@ -149,17 +149,17 @@ def refusals():
     os.rmdir(fresh.data)
     fresh.start()
     t.ok(os.path.isdir(fresh.data), "a data directory that does not exist is made")
-    t.same(os.stat(fresh.data).st_mode & 0o077, 0, "for its owner only")
+    t.same(os.stat(fresh.data).st_mode & 0o077, 0, "a new data directory is for its owner only")
 
 
 def command_line():
     result = t.run([t.LOCKFSD, "--help"])
-    t.same(result.returncode, 0, "--help")
+    t.same(result.returncode, 0, "lockfsd --help exits with 0")
     t.ok(all(option in result.stdout for option in
              ("--data", "--ttl", "--op-timeout", "--drain-timeout", "--remove-guard", "--unguarded",
-              "--version", "-f")), "names the options")
+              "--version", "-f")), "lockfsd --help names the options")
     result = t.run([t.LOCKFSD, "--version"])
-    t.ok(result.returncode == 0 and result.stdout.startswith("lockfsd"), "--version")
+    t.ok(result.returncode == 0 and result.stdout.startswith("lockfsd"), "lockfsd --version prints the version")
     for argv in ([], ["--nonsense", "/nowhere"], ["--ttl", "x", "/nowhere"], ["--data"],
                  ["--ttl", "0", "/nowhere"], ["--drain-timeout", "-1", "/nowhere"]):
         result = t.run([t.LOCKFSD] + argv)
@@ -175,12 +175,12 @@ def background():
         code = subprocess.run(argv, stdin=subprocess.DEVNULL, stdout=log, stderr=log, check=False,
                               timeout=60 * t.SLOW).returncode
     t.same(code, 0, "in the background: the command returns 0")
-    t.ok(node.is_up(), "and it is mounted")
+    t.ok(node.is_up(), "lockfs is mounted when a start without -f returns")
     os.close(t.acquire(node.make_unlimited().unlimited("x")))
     t.ok(t.wait_until(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
     os.kill(node.server_pid(), signal.SIGTERM)
-    t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends both")
-    t.same(t.mounts(node.mount), [t.GUARD], "and the mount with it")
+    t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and server")
+    t.same(t.mounts(node.mount), [t.GUARD], "SIGTERM unmounts a daemon in the background")
 
 
 def test():

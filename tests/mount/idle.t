@@ -17,7 +17,7 @@ WAKEUPS = 5
 
 
 def wakeups(node):
-    """How often it went to sleep. That others took its processor away is not its doing."""
+    """How often the server has gone to sleep. Preemptions do not count."""
     return sum(int(node.status("voluntary_ctxt_switches", task))
                for task in os.listdir("/proc/%d/task" % node.server_pid()))
 
@@ -64,7 +64,7 @@ def test():
     t.ok(node.rss_kib() < limit, "resident memory is below %d KiB" % limit)
     charged = charged_kib(node)
     charged_max = CHARGED_SANITIZED_KIB if t.SLOW > 1 else CHARGED_KIB
-    t.ok(charged < charged_max, "it is charged with %d KiB, below %d" % (charged, charged_max))
+    t.ok(charged < charged_max, "the server is charged with %d KiB, below %d" % (charged, charged_max))
     a, b = t.Agent(), t.Agent()
     os.mkdir(node.path("lock"))
     fd = a.flock_file(node.path("lock", "x"), t.EXCLUSIVE)

@@ -69,7 +69,7 @@ def token(node):
 def excludes(one, other):
     one.make_unlimited()
     fd = t.acquire(one.unlimited("both"))
-    t.fails("EEXIST", "a lock of the cluster is held on the new machine", t.acquire, other.unlimited("both"))
+    t.fails("EEXIST", "O_EXCL on the new machine of a name that the cluster holds", t.acquire, other.unlimited("both"))
     os.unlink(one.unlimited("both"))
     os.close(fd)
 
@@ -81,20 +81,20 @@ def without_cluster(node):
     user = t.Agent(uid=65534)
     t.ok("'lockfs join INVITATION'" in user.shell("cat " + reason).stdout, "any user can read what to do")
     t.same(user.shell("%s init --mount %s" % (t.for_all_users(LOCKFS), node.mount)).returncode, 77,
-           "but he cannot begin the cluster")
-    t.ok(node.says("belongs to no cluster"), "the log has the reason")
+           "an ordinary user cannot begin the cluster")
+    t.ok(node.says("belongs to no cluster"), "the log says that the node belongs to no cluster")
     for command in (["status", node.mount], ["ls", node.mount], ["member", "--mount", node.mount]):
         code, said = t.code_and_output([LOCKFS, *command])
-        t.same((code, "no cluster" in said), (t.EXIT_REFUSED, True), "so has lockfs " + command[0])
+        t.same((code, "no cluster" in said), (t.EXIT_REFUSED, True),
+               "the missing cluster is named by lockfs " + command[0])
     with open(reason) as file:
         t.fails("ENONET", "flock of the file with the reason", fcntl.flock, file, fcntl.LOCK_EX)
         t.fails("ENONET", "fcntl of the file with the reason", fcntl.lockf, file, fcntl.LOCK_SH)
     t.ok(t.run(["flock", node.mount, "true"]).returncode != 0, "flock of the mount point fails")
-    t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0, "a reload succeeds")
-    t.wait_until(lambda: node.log().count("belongs to no cluster") == 2)
-    refuses(node, "after a reload")
+    t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0, "a reload succeeds without a cluster")
+    refuses(node, "right after a reload")
     t.same(node.stop(), 0, "SIGTERM ends the daemon with 0")
-    t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "and leaves the guard")
+    t.ok(t.run(["flock", node.path("x"), "true"]).returncode != 0, "a daemon without a cluster leaves the guard")
     node.start().kill()
     refuses(node.start(), "after SIGKILL and a new start")
 
@@ -113,14 +113,16 @@ def tells_systemd():
 
 
 def init(node):
+    t.run([t.LOCKFSD, "--reload", str(node.process.pid)])
     both = [subprocess.Popen(node.argv_of("init"), stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
             for _ in range(2)]
-    t.same(sorted(process.wait() for process in both), [0, t.EXIT_REFUSED], "one of two lockfs init succeeds")
+    t.same(sorted(process.wait() for process in both), [0, t.EXIT_REFUSED],
+           "right after a reload, one of two lockfs init succeeds")
     t.same((token(node), node.process.poll()), (1, None), "the same daemon grants the first lock")
     code, said = node.lockfs("init")
     t.same((code, "already" in said), (t.EXIT_REFUSED, True), "a later lockfs init is refused")
     code, said = node.lockfs("join", node.invite())
-    t.same((code, "has made the invitation" in said), (t.EXIT_REFUSED, True), "so is a join of itself")
+    t.same((code, "already" in said), (0, True), "a join of itself changes nothing")
     t.same(token(node.restart()), 2, "a restart goes on with the cluster")
 
 
@@ -143,6 +145,7 @@ def failed_joins(first, node):
     first.stop()
     code, said = node.lockfs("join", "--timeout", "200ms", invitation)
     t.same((code, "in time" in said), (t.EXIT_REFUSED, True), "a join that nobody answers gives up")
+    t.ok("let TCP through" in said, "a join that nobody answers says what to do")
     for number in (signal.SIGINT, signal.SIGKILL):
         join = subprocess.Popen(node.argv_of("join", invitation), stderr=subprocess.PIPE, text=True)
         t.note(join.stderr.readline())
@@ -159,8 +162,11 @@ def failed_joins(first, node):
     t.same(result.returncode, 0, "the join succeeds when the cluster is back")
     excludes(first, node)
     for one in (node, first):
-        code, said = one.lockfs("join", invitation)
-        t.same((code, "member of a cluster" in said), (t.EXIT_REFUSED, True), "a member does not join")
+        pid = t.status(one)["pid"]
+        t.same((one.lockfs("join", invitation)[0], t.status(one)["pid"]), (0, pid),
+               "a member that joins again succeeds, and keeps its daemon")
+        code, said = one.lockfs("join", mistyped(invitation))
+        t.same((code, "member of a cluster" in said), (t.EXIT_REFUSED, True), "a member joins no other cluster")
     node.stop()
 
 
@@ -181,15 +187,17 @@ def own_cluster(first, node):
     code, said = node.lockfs("join", "nonsense")
     t.same((code, "not a whole invitation" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
            (t.EXIT_REFUSED, True, pid, False), "a malformed invitation leaves a cluster of one as it was")
-    t.same(node.lockfs("join", mistyped(invitation))[0], t.EXIT_REFUSED, "its join with a mistyped one fails")
+    t.same(node.lockfs("join", mistyped(invitation))[0], t.EXIT_REFUSED,
+           "a cluster of one cannot join with a mistyped invitation")
     refuses(node, "after the failed join of a cluster of one")
-    t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after that")
-    t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2), "with the old locks and numbers")
+    t.same(node.lockfs("init")[0], 0, "lockfs init succeeds after a failed join")
+    t.same((os.path.isdir(node.path("mine")), token(node)), (True, 2),
+           "lockfs init after a failed join keeps the old locks and tokens")
     code, said = node.lockfs("join", invitation)
     t.same((code, "lockfs init" in said), (0, False), "a cluster of one joins, and is not told to begin a cluster")
     excludes(first, node)
     t.same((os.path.isdir(node.path("mine")), len(glob.glob(node.data + "/abandoned-*/cluster"))), (False, 1),
-           "its old data are set aside")
+           "the old data of a cluster of one are set aside when it joins")
     node.end()
     excludes(first, node.start())
 
@@ -197,7 +205,9 @@ def own_cluster(first, node):
 def removed(first, node):
     name = t.status(node)["node"]
     t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED), "a member is removed")
-    t.same(t.attempt(node, "--prepare", "init").returncode, t.EXIT_REFUSED, "it begins no cluster")
+    result = t.attempt(node, "--prepare", "init")
+    t.same((result.returncode, "--remove-guard" in result.stderr), (t.EXIT_REFUSED, True),
+           "a removed member begins no cluster, and says how it could")
     t.attempt(node, "--prepare", "leave")  # as `lockfs join` does where the service has ended
     refuses(node.start("--wait-for-cluster"), "before it joins again")
     t.same(node.lockfs("join", first.invite("add", "--learner"))[0], 0, "a removed member joins again")

@@ -17,7 +17,7 @@ def refused():
     node = t.Node(environment=dict(t.preload("strip_init"), LOCKFS_TEST_STRIP="0"))
     node.start().make_unlimited()
     os.close(t.acquire(node.unlimited("x")))
-    t.same(node.stop(), 0, "with all capabilities it works")
+    t.same(node.stop(), 0, "the daemon works on a kernel with all capabilities")
     for name, mask in MASKS.items():
         node.environment["LOCKFS_TEST_STRIP"] = str(mask)
         result = t.attempt(node)
@@ -43,9 +43,11 @@ def overlay():
         if mask:
             t.same(result.returncode, 0, "a kernel before Linux 6.9 mounts an overlay filesystem")
         if result.returncode == 0:
-            t.ok(t.wait_until(lambda: "overlay" in node.log()[before:]), "of which the log warns")
+            t.ok(t.wait_until(lambda: "overlay" in node.log()[before:]),
+                 "the log warns that the kernel allows overlay filesystems")
         else:
-            t.ok("overlay" not in node.log()[before:], "later ones refuse it")
+            t.ok("overlay" not in node.log()[before:],
+                 "the log does not warn of overlays on a kernel that refuses them")
         node.stop()
 
 
@@ -62,11 +64,12 @@ def request_timeout():
         state = dict(line.split(None, 1) for line in t.cat(node.path(".lockfs/status")).splitlines())
         t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]), (str(wait_max_ms), name),
                name + " limits how long one may wait, as status says")
-        t.ok(t.wait_until(lambda: "with the setting " + name in node.log()), "and the log")
+        t.ok(t.wait_until(lambda: "with the setting " + name in node.log()),
+             "the log names the sysctl that limits waits")
         os.close(t.flock_file(node.path("x"), t.EXCLUSIVE))
         node.stop()
     node.start()
-    t.ok("wait_max_ms" not in t.cat(node.path(".lockfs/status")), "else there is no limit")
+    t.ok("wait_max_ms" not in t.cat(node.path(".lockfs/status")), "waits have no limit without those sysctls")
     node.stop()
 
 

@@ -26,16 +26,16 @@ def test():
     os.mkdir(node.path("all"))
     sizes = [node.rss_kib()]
     for _ in range(WARM_UP + MEASURED):
-        t.ok(churn(node), "%d cycles" % CYCLES)
+        t.ok(churn(node), "%d cycles of churn succeed" % CYCLES)
         sizes.append(node.rss_kib())
     t.note("resident: %s KiB" % sizes)
     t.ok(sizes[-1] - sizes[WARM_UP] < GROWTH_KIB, "the last %d cycles take less than %d KiB"
          % (MEASURED * CYCLES, GROWTH_KIB))
     descriptors = len(os.listdir("/proc/%d/fd" % node.server_pid()))
-    t.ok(descriptors < 64 + PROCESSES_KNOWN, "and has few descriptors: %d" % descriptors)
-    t.same(t.cat(node.path("all", "holders")), "", "nobody holds anything")
+    t.ok(descriptors < 64 + PROCESSES_KNOWN, "the daemon has few descriptors open: %d" % descriptors)
+    t.same(t.cat(node.path("all", "holders")), "", "no holder is left after the churn")
     t.same([name for name in os.listdir(node.path("all")) if name.startswith("churn")], [],
-           "nothing is left")
+           "no file is left after the churn")
 
 
 t.main(test)

@@ -41,7 +41,7 @@ def take_turns(nodes, what):
         tokens.append(t.token_of(fd))
         os.unlink(node.unlimited("x"))
         os.close(fd)
-    t.same(tokens, sorted(set(tokens)), "each takes the same lock, with growing numbers, " + what)
+    t.same(tokens, sorted(set(tokens)), "each learner takes the same lock, with growing tokens, " + what)
 
 
 def test():
@@ -53,20 +53,20 @@ def test():
     began = time.monotonic()
     join(learners, invitation)
     t.note("%d learners have joined in %.1f s" % (LEARNERS, time.monotonic() - began))
-    t.ok("used up" in t.attempt(late, "--join", invitation).stderr, "one more is refused")
+    t.ok("used up" in t.attempt(late, "--join", invitation).stderr, "an invitation is refused after its last use")
     join(voters[1:], first.invite("add", "--uses", "2"))
     expected = ["voter"] + ["learner"] * LEARNERS + ["voter"] * 2
     t.ok(t.wait_until(lambda: all(roles(node) == expected for node in nodes[:-1]), 120),
-         "all know %d learners, and the voters that came after them" % LEARNERS)
+         "all members list %d learners, and the voters that came after them" % LEARNERS)
     t.ok(t.wait_until(lambda: {peers_up(node) for node in learners} == {VOTERS}, 120),
          "a learner is connected to the voters only")
-    t.ok(t.wait_until(lambda: peers_up(voters[2]) == len(expected) - 1, 120), "and a voter to all")
+    t.ok(t.wait_until(lambda: peers_up(voters[2]) == len(expected) - 1, 120), "a voter is connected to all members")
     take_turns(learners, "under the first leader")
     first.stop()
-    take_turns(learners, "and under the next one")
+    take_turns(learners, "under the second leader")
     for node in learners + voters[1:]:
         node.process.terminate()
-    t.same({node.wait() for node in learners + voters[1:]}, {0}, "all end with 0")
+    t.same({node.wait() for node in learners + voters[1:]}, {0}, "all learners and voters end with 0")
 
 
 # Other tests need not see all these mounts.

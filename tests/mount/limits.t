@@ -56,31 +56,33 @@ def contents(node):
         agent.begin("fill_many", node.path("many%d" % i, ""), files)
     results = [agent.finish(200) for agent in agents]
     t.same([(len(fds), error) for fds, error in results], [(files, 0)] * len(agents),
-           "%d contents of %d bytes" % (CONTENTS // CONTENT, CONTENT))
+           "there is room for %d contents of %d bytes" % (CONTENTS // CONTENT, CONTENT))
     t.same(free_blocks(node), 0, "statvfs says that nothing is free")
     fd = t.acquire(node.unlimited("more"))
-    t.fails("ENOSPC", "one byte more", os.write, fd, b"x")
-    t.fails("ENOSPC", "by ftruncate", os.ftruncate, fd, 1)
+    t.fails("ENOSPC", "a write of one byte beyond the room for contents", os.write, fd, b"x")
+    t.fails("ENOSPC", "ftruncate beyond the room for contents", os.ftruncate, fd, 1)
     result = t.shell('set -C; exec 9>"$L" && echo $$ >&9', L=node.unlimited("shell"))
-    t.ok(result.returncode != 0 and "No space" in result.stderr, "a shell says so")
-    t.same(os.fstat(fd).st_size, 0, "nothing was written")
+    t.ok(result.returncode != 0 and "No space" in result.stderr,
+         "a shell reports \"No space\" when the room for contents is used up")
+    t.same(os.fstat(fd).st_size, 0, "a write that is refused with ENOSPC writes nothing")
     first = results[0][0]
-    t.same(agents[0].rewrite(first[0]), CONTENT, "a content can be replaced")
-    t.same(len(t.cat(node.path("many3", "1"))), CONTENT, "and others read")
+    t.same(agents[0].rewrite(first[0]), CONTENT, "a content can be replaced when the room is used up")
+    t.same(len(t.cat(node.path("many3", "1"))), CONTENT, "contents can be read when the room is used up")
     agents[0].ftruncate(first[1], CONTENT - 10)
-    t.same(t.outcome(os.write, fd, b"x" * 10), 10, "ten bytes less are room for ten")
-    t.fails("ENOSPC", "not for eleven", os.write, fd, b"x")
+    t.same(t.outcome(os.write, fd, b"x" * 10), 10, "truncating by ten bytes makes room for ten")
+    t.fails("ENOSPC", "a write of an eleventh byte when ten were freed", os.write, fd, b"x")
     agents[1].close(results[1][0][0])
     t.same(os.pwrite(fd, b"z" * CONTENT, 0), CONTENT, "a release makes room")
-    t.same(t.outcome(os.unlink, node.path("many2", "0")), None, "an unlink")
-    t.ok(t.wait_until(lambda: free_blocks(node) > 0), "too")
+    t.same(t.outcome(os.unlink, node.path("many2", "0")), None, "unlink succeeds when the room for contents is used up")
+    t.ok(t.wait_until(lambda: free_blocks(node) > 0), "unlink makes room for contents")
     other = t.flock_file(node.path("empty"), t.EXCLUSIVE | t.NONBLOCK)
     os.close(other)
     os.close(fd)
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: t.status(node)["contents_bytes"] == "0"), "killed: all is free")
-    t.same(t.status(node)["claims"], "0", "no claim is left")
+    t.ok(t.wait_until(lambda: t.status(node)["contents_bytes"] == "0"),
+         "all contents are freed when their holders are killed")
+    t.same(t.status(node)["claims"], "0", "no claim is left after the holders of contents are killed")
 
 
 def handles(node):
@@ -91,30 +93,30 @@ def handles(node):
     for agent in agents[1:]:
         agent.begin("open_many", path, share)
     results = [agent.finish(200) for agent in agents[1:]]
-    t.same([error for _, error in results], [0] * 3, "three programs with %d open files" % share)
+    t.same([error for _, error in results], [0] * 3, "three programs open %d files each" % share)
     fds, error = agents[0].open_many(path, HANDLES)
-    t.same(t.errno.errorcode[error], "ENOLCK", "the fourth one's last: ENOLCK")
-    t.same(len(fds) + 3 * share, HANDLES, "there are %d" % HANDLES)
-    t.fails("ENOLCK", "a claim", t.acquire, node.unlimited("claim"))
-    t.fails("ENOLCK", "a control file", t.cat, node.path("holders"))
-    t.fails("ENOLCK", "ls", os.listdir, node.mount)
-    t.same(os.path.isdir(node.mount), True, "stat goes on")
+    t.same(t.errno.errorcode[error], "ENOLCK", "the open beyond the limit of handles fails with ENOLCK")
+    t.same(len(fds) + 3 * share, HANDLES, "a node allows %d handles" % HANDLES)
+    t.fails("ENOLCK", "O_EXCL at the limit of handles", t.acquire, node.unlimited("claim"))
+    t.fails("ENOLCK", "opening a control file at the limit of handles", t.cat, node.path("holders"))
+    t.fails("ENOLCK", "a listing at the limit of handles", os.listdir, node.mount)
+    t.same(os.path.isdir(node.mount), True, "stat works at the limit of handles")
     agents[0].flock(fds[0], t.EXCLUSIVE)
-    t.ok(agents[0].token_of(fds[0]) > 0, "who has a file open can lock it")
-    t.fails("EAGAIN", "and the others wait", agents[1].flock, results[0][0][0],
+    t.ok(agents[0].token_of(fds[0]) > 0, "an open file can be locked at the limit of handles")
+    t.fails("EAGAIN", "flock of a held file at the limit of handles", agents[1].flock, results[0][0][0],
             t.EXCLUSIVE | t.NONBLOCK)
     agents[1].begin("flock", results[0][0][0], t.EXCLUSIVE)
-    t.ok(not agents[1].ready(0.1), "in the queue")
+    t.ok(not agents[1].ready(0.1), "a blocking flock waits at the limit of handles")
     agents[0].flock(fds[0], t.UNLOCK)
-    t.same(agents[1].finish(), None, "an unlock lets the next one in")
+    t.same(agents[1].finish(), None, "an unlock grants the waiter at the limit of handles")
     agents[0].close(fds[1])
     fd = t.eventually(t.acquire, node.unlimited("claim"))
-    t.ok(isinstance(fd, int), "when one is closed, a claim is possible")
+    t.ok(isinstance(fd, int), "O_EXCL succeeds after one handle is closed")
     os.close(fd)
     for agent in agents:
         agent.kill()
     t.ok(t.wait_until(lambda: t.outcome(lambda: t.status(node)["open_handles"]) == "1"),
-         "killed: none is open but the one that asks")
+         "all handles of killed programs are closed")
 
 
 def control_files(node):
@@ -123,11 +125,11 @@ def control_files(node):
     t.same((len(fds), t.errno.errorcode.get(error)), (CONTROL_READERS, "ENOLCK"),
            "%d open control files, then ENOLCK" % CONTROL_READERS)
     fd = t.acquire(node.unlimited("claim"))
-    t.ok(t.token_of(fd) > 0, "claims go on")
+    t.ok(t.token_of(fd) > 0, "claims work at the limit of open control files")
     os.close(fd)
     os.close(fds.pop())
     fd = t.eventually(os.open, path, os.O_RDONLY)
-    t.ok(isinstance(fd, int), "when one is closed, another can be opened")
+    t.ok(isinstance(fd, int), "a control file can be opened after another is closed")
     for fd in [fd] + fds:
         os.close(fd)
 
@@ -137,28 +139,28 @@ def one_content(node):
     os.write(fd, b"before")
     for size in (CONTENT + 1, 1 << 17, (1 << 17) + 1, 1 << 20):
         t.fails("EFBIG", "a write of %d bytes" % size, os.pwrite, fd, b"x" * size, 0)
-    t.same(t.cat(node.unlimited("claim")), "before", "of which nothing is written")
-    t.same(os.write(fd, b"x" * (CONTENT - 6)), CONTENT - 6, "up to %d" % CONTENT)
-    t.fails("EFBIG", "no further", os.write, fd, b"x")
+    t.same(t.cat(node.unlimited("claim")), "before", "a write that is refused with EFBIG writes nothing")
+    t.same(os.write(fd, b"x" * (CONTENT - 6)), CONTENT - 6, "a claim takes up to %d bytes" % CONTENT)
+    t.fails("EFBIG", "a write beyond the largest content of a claim", os.write, fd, b"x")
     os.close(fd)
 
 
 def names(node):
     for size, wanted in ((255, None), (256, "ENAMETOOLONG"), (1025, "ENAMETOOLONG")):
         path = node.path("n" * size)
-        t.same(t.outcome(os.mkdir, path), wanted, "mkdir: %d bytes" % size)
+        t.same(t.outcome(os.mkdir, path), wanted, "mkdir of a name of %d bytes has the expected outcome" % size)
         if wanted is None:
             os.rmdir(path)
         else:
-            t.fails(wanted, "create", t.acquire, path)
-            t.fails(wanted, "open", t.plain, path)
-            t.fails(wanted, "stat", os.stat, path)
-            t.fails(wanted, "unlink", os.unlink, path)
-            t.fails(wanted, "symlink", os.symlink, "x", path)
+            t.fails(wanted, "O_EXCL of a name that is too long", t.acquire, path)
+            t.fails(wanted, "open of a name that is too long", t.plain, path)
+            t.fails(wanted, "stat of a name that is too long", os.stat, path)
+            t.fails(wanted, "unlink of a name that is too long", os.unlink, path)
+            t.fails(wanted, "symlink of a name that is too long", os.symlink, "x", path)
     umlauts = node.path("\u00e4" * 127)
     os.mkdir(umlauts)
     os.rmdir(umlauts)
-    t.fails("ENAMETOOLONG", "it is bytes that count", os.mkdir, node.path("\u00e4" * 128))
+    t.fails("ENAMETOOLONG", "mkdir of a name of 128 letters and 256 bytes", os.mkdir, node.path("\u00e4" * 128))
 
 
 def settings(node):
@@ -173,7 +175,7 @@ def settings(node):
 
 
 def ancestors(node):
-    """`token` looks at so many processes; the descendants of a holder below them are bystanders."""
+    """`token` examines a limited number of ancestors. Deeper descendants of a holder are bystanders."""
     lock = node.path("lock")
     os.mkdir(lock)
     holder, newest = t.Agent(), t.Agent()
@@ -184,7 +186,8 @@ def ancestors(node):
     for _ in range(ANCESTORS):
         line.append(line[-1].child())
     seen = [int(agent.cat(lock + "/token")) for agent in line[-2:]]
-    t.same(seen, [mine, theirs], "the holder is the %dth process, or one further" % ANCESTORS)
+    t.same(seen, [mine, theirs],
+           "`token` finds a holder among %d processes of the caller's ancestry, and no further" % ANCESTORS)
     newest.kill()
     for agent in reversed(line):
         agent.kill()
@@ -205,12 +208,12 @@ def file_size():
     resource.setrlimit(resource.RLIMIT_FSIZE, (soft, hard))
     user = t.Agent()
     fds, error = user.fill_many(node.unlimited("size"), 4000)
-    t.same(error, errno.ENOSPC, "the room for a snapshot cannot grow: ENOSPC")
-    t.ok(len(fds) > 1000, "after some thousand claims")
+    t.same(error, errno.ENOSPC, "claims get ENOSPC when the file size limit keeps the reserve from growing")
+    t.ok(len(fds) > 1000, "over a thousand claims fit under the file size limit")
     user.kill()
-    t.ok(t.wait_until(lambda: t.status(node)["claims"] == "0", 10), "which end")
+    t.ok(t.wait_until(lambda: t.status(node)["claims"] == "0", 10), "claims end under the file size limit")
     os.close(t.acquire(node.unlimited("size")))
-    t.same(node.stop(), 0, "and it goes on")
+    t.same(node.stop(), 0, "the daemon stops with 0 after it has reached the file size limit")
 
 
 def test():

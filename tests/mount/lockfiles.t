@@ -20,17 +20,20 @@ def write(path, text):
 
 
 def by_liblockfile(node):
-    """dotlockfile unlinks what was given back while it looked at it, and is another's by then."""
+    """
+    dotlockfile unlinks a lockfile that was released while it examined it, and that may be another's
+    by then.
+    """
     path = make(node, "liblockfile")
     a, b = t.Agent(), t.Agent()
     a.close(a.acquire(path + "/.lk1"))
     b.close(b.acquire(path + "/f.lock"))
-    t.fails("ENOENT", "it has not seen this one", a.unlink, path + "/f.lock")
-    t.fails("EEXIST", "and asks again", a.link, path + "/.lk1", path + "/f.lock")
+    t.fails("ENOENT", "dotlockfile's unlink of a lockfile that it has not seen", a.unlink, path + "/f.lock")
+    t.fails("EEXIST", "dotlockfile's next link to the held lockfile", a.link, path + "/.lk1", path + "/f.lock")
     a.close(a.open(path + "/f.lock", os.O_RDONLY))
     a.unlink(path + "/f.lock")
     b.close(b.acquire(path + "/f.lock"))
-    t.fails("ENOENT", "what it has seen is gone", a.unlink, path + "/f.lock")
+    t.fails("ENOENT", "dotlockfile's unlink after the lockfile that it saw was replaced", a.unlink, path + "/f.lock")
     b.unlink(path + "/f.lock")
     a.link(path + "/.lk1", path + "/f.lock")
     a.unlink(path + "/.lk1")
@@ -39,7 +42,7 @@ def by_liblockfile(node):
     b.close(b.acquire(path + "/f.lock"))
     a.unlink(path + "/f.lock")
     a.unlink(path + "/lk1")
-    t.same(os.listdir(path), [], "others remove what they like")
+    t.same(os.listdir(path), [], "programs that do not act like dotlockfile can remove any lockfile")
     a.kill()
     b.kill()
 
@@ -55,9 +58,9 @@ def followed(node):
     os.unlink(path + "/f.lock")
     os.close(t.acquire(path + "/f.lock"))
     write(path + "/f.lock", "second\n")
-    t.ok(select.select([tail.stdout], [], [], 30)[0], "and the next one by its name")
+    t.ok(select.select([tail.stdout], [], [], 30)[0], "tail -F notices the next lockfile of that name")
     tail.kill()
-    t.same(tail.communicate()[0], "second\n", "as it is")
+    t.same(tail.communicate()[0], "second\n", "tail -F shows the content of the next lockfile")
     os.unlink(path + "/f.lock")
 
 
@@ -77,10 +80,10 @@ def listed_and_changed(node):
         else:
             os.unlink(entry.path)
             os.close(t.acquire(entry.path))
-    t.same(sorted(set(read)), names, "each entry is read")
-    t.ok(len(read) <= 2 * len(names), "not again and again: %d" % len(read))
-    t.same(len(os.listdir(path)), len(names), "and then all that there is")
-    t.same(t.run(["rm", "-r", path]).returncode, 0, "all can be removed")
+    t.same(sorted(set(read)), names, "a listing has each entry although all are changed meanwhile")
+    t.ok(len(read) <= 2 * len(names), "a listing does not repeat changed entries without end: %d" % len(read))
+    t.same(len(os.listdir(path)), len(names), "the directory has as many entries after the changes")
+    t.same(t.run(["rm", "-r", path]).returncode, 0, "rm -r removes the changed lockfiles")
 
 
 class Container:
@@ -94,7 +97,7 @@ class Container:
         self.runs(":")  # it is there
 
     def runs(self, command):
-        """Its exit status, and the last thing that it said."""
+        """Runs the command, and returns the last line that it has printed."""
         self.process.stdin.write("(%s) 2>&1; echo; echo =$?\n" % command)
         self.process.stdin.flush()
         said = ""
@@ -118,57 +121,61 @@ class Container:
 
 
 def in_containers(node):
-    """Who looks by its number whether a process lives finds none of another container."""
+    """A program that checks a lockfile by its pid finds no process of another container."""
     path = make(node, "contained")
     lock = path + "/x.lock"
     take = "dotlockfile -p -r 0 -l " + lock
     holder = subprocess.Popen(["sh", "-c", take + " && echo got && read x"], stdin=subprocess.PIPE,
                               stdout=subprocess.PIPE, text=True)
-    t.same(holder.stdout.readline(), "got\n", "dotlockfile -p: taken")
+    t.same(holder.stdout.readline(), "got\n", "dotlockfile -p takes a free lockfile")
     written = t.cat(lock)
     one, two = Container(), Container()
-    t.ok(not one.does(take), "in a container it finds the process dead, and does not get the lock")
-    t.same(t.cat(lock), written, "which is as it was")
-    t.ok(t.wait_until(lambda: os.listdir(path) == ["x.lock"]), "its temporary file goes with it")
+    t.ok(not one.does(take), "dotlockfile -p in a container does not get the host's lockfile")
+    t.same(t.cat(lock), written, "the host's lockfile is unchanged after a container's attempt")
+    t.ok(t.wait_until(lambda: os.listdir(path) == ["x.lock"]), "dotlockfile's temporary file is gone after its attempt")
     t.ok(node.says("(dotlockfile) was kept from removing a lockfile") and "files/contained/x.lock: " in node.log(),
-         "the log says why, and names the lockfile")
+         "the log names the lockfile that a container was kept from removing")
     busy = "Device or resource busy"
     for command, why in (("rm -f L", busy), ("mv L L2", busy), ("echo 1 >>L", "I/O error"),
                          ("touch L", busy), ("chmod 0 L", busy), ("ln L L2 && truncate -s0 L2", busy)):
-        t.ok(why in one.runs(command.replace("L", lock)), "%s: %s" % (command, why))
-    t.same(t.cat(lock), written, "nothing has changed")
+        t.ok(why in one.runs(command.replace("L", lock)),
+             "in a container `%s` of the host's lockfile fails: %s" % (command, why))
+    t.same(t.cat(lock), written, "the host's lockfile is unchanged after a container's commands")
     os.unlink(lock + "2")
     holder.communicate("\n")
-    t.ok(not one.does(take), "nor when that process has ended: who knows that there")
-    t.same(t.run(["sh", "-c", take]).returncode, 0, "but here it is known")
+    t.ok(not one.does(take), "a container does not get the host's lockfile after its process has ended")
+    t.same(t.run(["sh", "-c", take]).returncode, 0,
+           "dotlockfile -p on the host takes over the lockfile of a dead process")
     os.unlink(lock)
 
-    t.ok(one.does("mkdir %s && echo 1 >%s/pid" % (lock, lock)), "a container takes it by mkdir")
+    t.ok(one.does("mkdir %s && echo 1 >%s/pid" % (lock, lock)), "a container takes a lockfile by mkdir")
     for command in ("rmdir L", "rm L/pid", "echo 2 >L/pid", "mv L L2"):
-        t.ok(busy in two.runs(command.replace("L", lock)), "another one: " + command)
-    t.fails("EBUSY", "and we ourselves", os.unlink, lock + "/pid")
+        t.ok(busy in two.runs(command.replace("L", lock)), "another container is refused with EBUSY: " + command)
+    t.fails("EBUSY", "the host's unlink in a container's lockfile", os.unlink, lock + "/pid")
     node.kill()
     node.start()
     for container in (one, two):
         container.end()
     two, three = Container(), Container()
     t.ok(three.does("rm -r " + lock),
-         "when the container has ended, the next one may, over a restart, too")
+         "the lockfile of a container that has ended can be removed, also after a restart")
 
     joined = ["nsenter", "-t", two.first(), "-p", "-m"]
-    t.same(t.run(joined + ["sh", "-c", take + "; exit $?"]).returncode, 0, "who has entered a container takes it")
-    t.ok(busy in three.runs("rm -f " + lock), "for that container")
-    t.ok(two.does("dotlockfile -u " + lock), "whose own processes may remove it")
+    t.same(t.run(joined + ["sh", "-c", take + "; exit $?"]).returncode, 0,
+           "a process that has entered a container takes a lockfile")
+    t.ok(busy in three.runs("rm -f " + lock),
+         "the lockfile of a process that has entered a container is protected from others")
+    t.ok(two.does("dotlockfile -u " + lock), "a container's own processes may remove its lockfile")
     # Numbers are small in containers: this one must not be somebody else's in the next.
     two.runs("for i in $(seq 50); do /bin/true; done")
-    t.ok(two.does(take), "taken again")
+    t.ok(two.does(take), "the container takes the lockfile again")
     two.end()
-    t.ok(three.does(take), "the container has ended: dotlockfile -p finds so, and takes it")
-    t.fails("EBUSY", "out of reach", os.unlink, lock)
+    t.ok(three.does(take), "dotlockfile -p takes over the lockfile of a container that has ended")
+    t.fails("EBUSY", "the host's unlink of a living container's lockfile", os.unlink, lock)
     t.break_lockfile(node.path("files"), lock)
     t.ok(not os.path.exists(lock), "a protected lockfile is removed by force")
     three.end()
-    t.same(t.run(["rm", "-rf", path]).returncode, 0, "all can be removed")
+    t.same(t.run(["rm", "-rf", path]).returncode, 0, "rm -rf removes the directory of the containers' lockfiles")
 
 
 def daemon_in_container(_):
@@ -179,7 +186,7 @@ def daemon_in_container(_):
         result = t.run(["unshare", "-pf", "--kill-child", "--mount-proc", "sh", "-c",
                         script + does + ' "$L/x.lock"; said=$?; kill $!; wait $!; exit $said', "sh",
                         *node.argv()], env=os.environ | {"L": node.path("files")})
-        t.same(result.returncode, 0, "lockfsd in a container: " + name)
+        t.same(result.returncode, 0, "lockfsd in a container: a lockfile is: " + name)
 
 
 def over_restart(node):
@@ -195,9 +202,10 @@ def over_restart(node):
         t.same((os.readlink(path + "/s.lock"), t.cat(path + "/d.lock/pid")), ("target", "4711"),
                when + "a symbolic link and a directory are as they were")
         t.same(sorted((row.mode, row.file) for row in t.rows(node.path("files", "holders"))),
-               [("lockfile", "restart/d.lock"), ("lockfile", "restart/s.lock")], when + "both are still lockfiles")
-        t.fails("EEXIST", when + "symlink", os.symlink, "x", path + "/s.lock")
-        t.fails("EEXIST", when + "mkdir", os.mkdir, path + "/d.lock")
+               [("lockfile", "restart/d.lock"), ("lockfile", "restart/s.lock")],
+               when + "the link and the directory are still lockfiles")
+        t.fails("EEXIST", when + "symlink onto a lockfile", os.symlink, "x", path + "/s.lock")
+        t.fails("EEXIST", when + "mkdir onto a lockfile", os.mkdir, path + "/d.lock")
     t.same((t.run(["rm", "-r", path]).returncode, t.cat(node.path("files", "holders"))), (0, ""),
            "rm -r ends the lockfiles of an earlier daemon")
 

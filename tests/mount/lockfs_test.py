@@ -2,8 +2,8 @@
 What the tests of a mounted lockfs share: TAP lines, nodes, and agents.
 
 A node is a lockfsd with a mount point and a data directory of its own. An agent is a process that
-opens, locks and looks as it is told, so that one test can act as several programs and users. A
-janitor, a process apart, ends and removes everything when the test itself dies or hangs.
+makes system calls on the test's orders, so that one test can act as several programs and users. The
+janitor is a separate process that ends and removes everything if the test itself dies or hangs.
 
 Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has the helpers), OLD
 (how old clusters are when they begin, see tests/README.md), SLOW (a factor for all timeouts).
@@ -45,9 +45,12 @@ IOC_TOKEN = 2 << 30 | 8 << 16 | ord("L") << 8 | 1
 IOC_LEASE = 2 << 30 | 8 << 16 | ord("L") << 8 | 2
 IOC_ON_LOSS = 1 << 30 | 4 << 16 | ord("L") << 8 | 3
 IOC_FORCE = 1 << 30 | 8 << 16 | ord("L") << 8 | 4
+IOC_LABEL = 1 << 30 | 320 << 16 | ord("L") << 8 | 7
+IOC_KEEP = 3 << 30 | 400 << 16 | ord("L") << 8 | 10
+IOC_GIVE_BACK = 3 << 30 | 400 << 16 | ord("L") << 8 | 11
 LOCKFILE = 1 << 63
 
-# After this run_test ends a test file.
+# run_test ends a test file after so many seconds.
 TIMEOUT_S = int(os.environ.get("TEST_TIMEOUT", 600))
 
 # The type of the guard among mounts().
@@ -74,14 +77,27 @@ _count = 0
 _failed = 0
 
 
+def _call_sites():
+    """The lines of the test that have led to the present check, the innermost first."""
+    return ["%s:%d, in %s()" % (os.path.relpath(frame.filename, REPOSITORY), frame.lineno, frame.name)
+            for frame in reversed(traceback.extract_stack())
+            if frame.filename != __file__ and frame.name != "<module>"]
+
+
 def ok(condition, name):
-    """One test point. Returns whether it holds."""
+    """
+    One test point. Returns whether it holds. A failure is read alone, so `name` is a whole statement
+    with its subject, and the place of the check is printed below it.
+    """
     global _count, _failed
     _count += 1
     if not condition:
         _failed += 1
     name = name.replace("#", "").replace("\n", " ")
     print("%sok %d - %s" % ("" if condition else "not ", _count, name), flush=True)
+    if not condition:
+        for depth, site in enumerate(_call_sites()):
+            note(("called from " if depth else "failed at ") + site)
     return bool(condition)
 
 
@@ -97,12 +113,12 @@ def note(text):
         print("# " + line, flush=True)
 
 
-# Numbers with two names, by the one that the manuals use.
+# These errnos have two names. Tests use the one that the manual uses.
 _ALIASES = {errno.EOPNOTSUPP: "EOPNOTSUPP", errno.EDEADLK: "EDEADLK"}
 
 
 def outcome(call, *args, **named):
-    """What a call returned; for one that failed the name of its errno."""
+    """Returns the result of a call, or the name of its errno if it fails."""
     try:
         return call(*args, **named)
     except OSError as error:
@@ -122,15 +138,15 @@ def eventually(call, *args, timeout_s=30):
 
 
 def fails(errnos, name, call, *args, **named):
-    """The call fails with this errno (or one of these), given by name."""
+    """One test point: the call, which `name` describes, fails with this errno or one of these."""
     errnos = (errnos,) if isinstance(errnos, str) else errnos
     got = outcome(call, *args, **named)
-    if not ok(got in errnos, "%s: %s" % (name, " or ".join(errnos))):
+    if not ok(got in errnos, "%s: must fail with %s" % (name, " or ".join(errnos))):
         note("got: %r" % (got,))
 
 
 def wait_until(condition, timeout_s=30):
-    """Waits until condition() is true, and returns what it returned; else its last, false value."""
+    """Calls condition() until it is true or the time is over. Returns its last value."""
     end = time.monotonic() + timeout_s * SLOW
     while True:
         value = condition()
@@ -143,7 +159,7 @@ def wait_until(condition, timeout_s=30):
 
 
 def run(argv, timeout_s=60, **named):
-    """Runs a program to its end. One that hangs gets killed: its returncode is then None."""
+    """Runs a program to its end. A program that hangs is killed, and its returncode is None."""
     named.setdefault("stdin", subprocess.DEVNULL)
     named.setdefault("stdout", subprocess.PIPE)
     named.setdefault("stderr", subprocess.PIPE)
@@ -165,6 +181,11 @@ def shell(script, program="bash", timeout_s=60, **variables):
 def helper(name):
     """The path of a program made from tests/mount/helpers/NAME.c."""
     return "%s/tests/mount/helpers/%s" % (BUILD, name)
+
+
+def zone_at_noon():
+    """A value of TZ in which no day ends while a test runs."""
+    return "NOON%d" % (time.gmtime().tm_hour - 12)
 
 
 def preload(name):
@@ -199,7 +220,7 @@ def mounts(path):
 
 
 def cat(path):
-    """Reads as cat(1) does, whatever size stat tells."""
+    """Reads to the end as cat(1) does, whatever size stat(2) reports."""
     fd = os.open(path, os.O_RDONLY)
     try:
         parts = []
@@ -225,13 +246,13 @@ def user_name(uid):
 
 
 class Row:
-    """A line of `holders` or `waiters`; `marks` are what stands behind the columns."""
+    """A line of `holders` or `waiters`; `marks` are the words after the fixed columns."""
 
     def __init__(self, line):
         self.line = line
         (self.token, self.mode, self.node, self.pid, self.user, self.seconds, self.file,
          self.command, *self.marks) = line.split()
-        self.pid = int(self.pid)
+        self.pid = 0 if self.pid == "-" else int(self.pid)
 
 
 def rows(path):
@@ -243,7 +264,7 @@ def pids(path):
 
 
 def status(node):
-    """`.lockfs/status`, by its names."""
+    """`.lockfs/status` as a dictionary."""
     lines = cat(node.path(".lockfs", "status")).splitlines()
     return dict(line.split(None, 1) for line in lines if " " in line)
 
@@ -265,7 +286,7 @@ def make_old_argv(argv, age=None):
 
 
 def make_old(argv, age=None):
-    """Before the first start of a daemon by `argv`: its cluster is old already."""
+    """Prepares the data of a daemon that `argv` will start, so that its new cluster is already old."""
     result = run(make_old_argv(argv, age))
     if result.returncode != 0:
         raise RuntimeError(result.stderr)
@@ -273,14 +294,14 @@ def make_old(argv, age=None):
 
 def old_uptime(passes_s):
     """
-    By how much clocks are ahead on a machine whose uptime, in milliseconds, passes 2^32 in so many
-    seconds. 0: it is as young as this one.
+    Returns the seconds to add to the clocks so that the uptime passes 2^32 ms in `passes_s` seconds,
+    or 0 if the clusters of this test are not old.
     """
     return int((1 << 32) / 1000 - time.clock_gettime(time.CLOCK_BOOTTIME)) + passes_s if _old else 0
 
 
 def enter_uptime(ahead_s):
-    """This process, which has one thread, and its children live on such a machine."""
+    """Puts this single-threaded process and its children into a time namespace that is `ahead_s` ahead."""
     if not ahead_s:
         return
     check(_libc.unshare(CLONE_NEWTIME))
@@ -292,7 +313,7 @@ def enter_uptime(ahead_s):
 
 
 def check(result):
-    """Of a call of the C library."""
+    """Raises OSError if a call of the C library has failed."""
     if result != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
@@ -310,7 +331,7 @@ def base():
 
 
 def own_address():
-    """On loopback, for this process alone: a free port of 127.0.0.1 may be taken meanwhile."""
+    """A loopback address for this process alone. On 127.0.0.1 another test could take a free port."""
     return str(ipaddress.ip_address(0x7f010000 + os.getpid()))
 
 
@@ -355,7 +376,7 @@ class Node:
             return file.read()
 
     def says(self, text):
-        """Waits for the text in its log, which a thread writes after the caller is answered."""
+        """Waits for the text in the log. The daemon may write it after it has answered the call."""
         return wait_until(lambda: text in self.log(), 60)
 
     def argv(self, *options):
@@ -377,11 +398,11 @@ class Node:
         return [BUILD + "/lockfs", "member", "--mount", self.mount, *words]
 
     def member(self, *words):
-        """Runs `lockfs member`: its exit code, and all that it has printed."""
+        """Runs `lockfs member`. Returns its exit code and its output."""
         return code_and_output(self.member_argv(*words))
 
     def invite(self, *words):
-        """An invitation, by `lockfs member add` or by these words."""
+        """Returns an invitation from `lockfs member` with these words, by default `add`."""
         code, said = self.member(*(words or ["add"]), "--print-only")
         if code != 0:
             raise RuntimeError(said)
@@ -394,7 +415,7 @@ class Node:
         # For a daemon that has died the kernel may still answer stat(2), but not statfs(2).
         if isinstance(outcome(os.statvfs, self.mount), str):
             return False
-        # A dead mount may be taken away between the two looks.
+        # A dead mount may be taken away between the reading of mountinfo and this stat(2).
         return outcome(lambda: os.stat(self.mount).st_dev) == lines[-1][0]
 
     def start(self, *options):
@@ -407,19 +428,19 @@ class Node:
         return self
 
     def wait(self, timeout_s=60):
-        """The exit code; None when it does not end."""
+        """Returns the daemon's exit code, or None if it does not end in time."""
         try:
             return self.process.wait(timeout_s * SLOW)
         except subprocess.TimeoutExpired:
             return None
 
     def stop(self):
-        """SIGTERM, and its exit code. What still holds claims is waited for, as the drain says."""
+        """Sends SIGTERM, waits for the end of the drain, and returns the exit code."""
         self.process.terminate()
         return self.wait()
 
     def begin_drain(self):
-        """SIGTERM, and it drains when this returns: new claims are refused."""
+        """Sends SIGTERM, and returns when the daemon drains, which means that it refuses new claims."""
         self.process.terminate()
         if not wait_until(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
             raise RuntimeError("lockfsd does not drain")
@@ -473,7 +494,7 @@ def suspend(pid):
 
 
 def daemon_pids(directory):
-    """The supervisors and servers that live, and have this directory or a path in it as an argument."""
+    """The pids of the supervisors and servers that have this directory or a path in it as an argument."""
     found = []
     for name in filter(str.isdigit, os.listdir("/proc")):
         program, *words = outcome(cat, "/proc/%s/cmdline" % name).split("\0")
@@ -484,7 +505,7 @@ def daemon_pids(directory):
 
 
 def attempt(node, *options, timeout_s=20):
-    """Runs the daemon where it should refuse; its result, as run() gives it."""
+    """Runs a daemon that should refuse to start. Returns the result of run()."""
     result = run(node.argv(*options), timeout_s, env=dict(os.environ, **node.environment))
     note("lockfsd said: " + result.stderr.strip())
     return result
@@ -515,9 +536,9 @@ def _unmount_below(directory):
 
 class Agent:
     """
-    A process apart. agent.open(path, flags), agent.flock(fd, operation) and so on do there what
-    os, fcntl and this module do here, and raise what they raise. agent.begin("flock", ...) does
-    not wait for the end: see ready() and finish().
+    A separate process that makes calls for the test. agent.open(path, flags), agent.flock(fd,
+    operation) and so on run the function of `os` or of ACTS in that process, and return or raise
+    what it does. agent.begin("flock", ...) only starts the call: see ready() and finish().
     """
 
     def __init__(self, uid=None, umask=None):
@@ -576,7 +597,7 @@ class Agent:
         os.kill(self.pid_here, number)
 
     def kill(self):
-        """SIGKILL, and it is gone when this returns."""
+        """Kills the agent by SIGKILL, and waits until it has ended."""
         if not self.lives:
             return
         self.lives = False
@@ -597,12 +618,12 @@ _agents = []
 
 
 def forget_agent(agent):
-    """The end of the test does not end this one before its daemons."""
+    """Exempts an agent from being killed before the daemons at the end of the test."""
     _agents.remove(agent)
 
 
 def pid_here(parent, number):
-    """The process whose parent has the number `parent` here, and which is `number` where it is."""
+    """Returns our pid for the child of `parent` that has the pid `number` in its own pid namespace."""
     for name in os.listdir("/proc"):
         if not name.isdigit():
             continue
@@ -633,7 +654,7 @@ _libc = ctypes.CDLL(None, use_errno=True)
 
 
 def serve(sock, uid, umask):
-    """The life of an agent."""
+    """The main loop of an agent."""
     try:
         for name in os.listdir("/proc/self/fd"):
             if int(name) > 2 and int(name) != sock.fileno():
@@ -688,7 +709,7 @@ def _number(fd, code):
 
 
 def token_of(fd):
-    """The number of this handle's claim."""
+    """The token of this handle's claim."""
     return _number(fd, IOC_TOKEN)
 
 
@@ -700,24 +721,39 @@ def on_loss(fd, number):
     fcntl.ioctl(fd, IOC_ON_LOSS, struct.pack("i", number))
 
 
+def label(fd, command, reason=b""):
+    fcntl.ioctl(fd, IOC_LABEL, struct.pack("64s256s", command, reason))
+
+
+def keep(fd, holder, reason=b"", duration_ms=0):
+    """Makes the handle's claim manual, or renews the holder's manual claim. Returns the token."""
+    asked = struct.pack("QQ128s256s", duration_ms, 0, holder, reason)
+    return struct.unpack_from("QQ", fcntl.ioctl(fd, IOC_KEEP, asked))[1]
+
+
+def give_back(fd, holder, token=0):
+    asked = struct.pack("QQ128s256s", 0, token, holder, b"")
+    return struct.unpack_from("QQ", fcntl.ioctl(fd, IOC_GIVE_BACK, asked))[1]
+
+
 def unknown_ioctl(fd):
     return _number(fd, 2 << 30 | 8 << 16 | ord("L") << 8 | 99)
 
 
 def flock(fd, operation):
-    """flock(2) itself: that of Python goes on waiting after a signal."""
+    """Calls flock(2) directly, since Python repeats it after a signal."""
     if _libc.flock(fd, operation) != 0:
         number = ctypes.get_errno()
         raise OSError(number, os.strerror(number))
 
 
 def lock_range(fd, command, kind):
-    """fcntl(2): the whole file."""
+    """Locks or unlocks the whole file by fcntl(2)."""
     fcntl.fcntl(fd, command, struct.pack("hhqqi4x", kind, os.SEEK_SET, 0, 0, 0))
 
 
 def force(path, token=0, flags=os.O_RDONLY):
-    """Opens the file, and revokes what holds it, or that claim of it."""
+    """Revokes the file's claim with this token, or all of its claims if the token is 0."""
     fd = os.open(path, flags, 0o666)
     try:
         fcntl.ioctl(fd, IOC_FORCE, struct.pack("Q", token))
@@ -731,7 +767,7 @@ def break_lockfile(top, path):
 
 
 def poll_loss(fd, timeout_ms):
-    """What poll(2) says when it is asked for nothing but loss, as a number."""
+    """Returns the events of a poll(2) that asks for none, and so reports only a loss."""
     poll = select.poll()
     poll.register(fd, 0)
     events = poll.poll(timeout_ms)
@@ -739,7 +775,7 @@ def poll_loss(fd, timeout_ms):
 
 
 def in_thread(name, args):
-    """Does it in a second thread of this process."""
+    """Makes the call in a second thread of this process."""
     answers = []
     thread = threading.Thread(target=lambda: answers.append(_act(name, args)))
     thread.start()
@@ -758,7 +794,7 @@ def plain(path):
 
 
 def flock_file(path, operation):
-    """Opens and locks; the descriptor."""
+    """Opens the file and flocks it. Returns the descriptor."""
     fd = os.open(path, os.O_RDONLY | os.O_CREAT, 0o666)
     try:
         flock(fd, operation)
@@ -782,7 +818,7 @@ ACTS = {
     "in_thread": in_thread, "lease_of": lease_of, "lock_range": lock_range,
     "make_unlimited": make_unlimited, "on_loss": on_loss, "plain": plain, "poll_loss": poll_loss,
     "put": put, "shell": shell, "signals_seen": lambda: list(_signals_seen), "token_of": token_of,
-    "unknown_ioctl": unknown_ioctl,
+    "keep": keep, "give_back": give_back, "label": label, "unknown_ioctl": unknown_ioctl,
 }
 
 
@@ -791,8 +827,8 @@ ACTS = {
 
 class setting:
     """
-    A value under /proc/sys for the time of a `with`. Tests that run beside this one and want to
-    change a setting wait.
+    Sets a value under /proc/sys for the time of a `with`. Other tests that change the same setting
+    wait meanwhile.
     """
 
     def __init__(self, name, value):
@@ -821,13 +857,13 @@ class setting:
 
 
 def _started(pid):
-    """When it started, in ticks: a number may be given to somebody else later."""
+    """The start time of a process in ticks, which tells it from a later process with the same pid."""
     with open("/proc/%d/stat" % pid) as file:
         return file.read().rpartition(")")[2].split()[19]
 
 
 def list_process(pid):
-    """This process must be gone when the test is."""
+    """Lists a process to be killed at the end of the test."""
     with open(_base + "/.pids", "a") as file:
         file.write("%d %s\n" % (pid, _started(pid)))
 
@@ -840,7 +876,10 @@ def _lives(pid, started):
 
 
 def _end_daemons():
-    """Returns whether none was left. All are stopped first, since they would replace each other."""
+    """
+    Kills the test's daemons, and returns whether there was none. All processes are stopped first,
+    since supervisor and server replace each other.
+    """
     pids = daemon_pids(_base)
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in pids:
@@ -923,12 +962,12 @@ _at_end = []
 
 
 def at_end(call):
-    """Is called when the test is over, before its daemons are ended."""
+    """Registers a function to be called when the test is over, before its daemons are ended."""
     _at_end.append(call)
 
 
 def _finish(node):
-    """Ends a node of a test that is over. Its daemon ends well, and its guard goes."""
+    """Stops a node at the end of the test, checks that its daemon exits with 0, and removes its guard."""
     if node.process is not None and node.process.poll() is None:
         code = node.stop()
         if not ok(code == 0, "the daemon on %s ends with 0" % os.path.basename(node.mount)):
@@ -951,8 +990,8 @@ def for_all_users(program):
 
 def main(body, limit_s=240, old=0):
     """
-    Runs the test `body`, which calls ok() and its like. The last call of a script. `old`: how old
-    clusters are, where the environment does not say it.
+    Runs the test `body`, which calls ok() and its like. The last call of a script. `old` is the
+    age of its clusters, unless the environment has OLD.
     """
     global SLOW, _base, _old
     if not os.path.exists(LOCKFSD):

@@ -18,10 +18,10 @@ def as_json():
     t.same({tuple(line) for line in lines}, {("time", "level", "priority", "pid", "message")},
            "each line is an object with the members that lockfsd(8) names")
     serves = next(line for line in lines if " serves " in line["message"])
-    t.same((serves["level"], serves["priority"]), ("info", 6), "with the priority of syslog")
-    t.ok(datetime.datetime.fromisoformat(serves["time"]).tzinfo, "and a time with its zone")
+    t.same((serves["level"], serves["priority"]), ("info", 6), "a JSON line has the priority of syslog")
+    t.ok(datetime.datetime.fromisoformat(serves["time"]).tzinfo, "a JSON line has a time with its zone")
     t.ok('/a"b\\\\c\\x0aä.mnt' in serves["message"], "odd names read as they do in text")
-    t.same(t.attempt(node, "--log-format", "xml").returncode, t.EXIT_USAGE, "other formats are refused")
+    t.same(t.attempt(node, "--log-format", "xml").returncode, t.EXIT_USAGE, "an unknown --log-format is refused")
 
 
 def to_journal(log_format, beginning):
@@ -35,7 +35,8 @@ def to_journal(log_format, beginning):
     lines = node.log().splitlines()
     t.same({line[:3] for line in lines} - {"<3>"}, {"<6>", "<4>"},
            log_format + ": the journal is told priorities")
-    t.ok(any(line.startswith("<4>" + beginning) for line in lines), "and the message follows at once")
+    t.ok(any(line.startswith("<4>" + beginning) for line in lines),
+         "the message follows its priority for the journal directly")
 
 
 def test():

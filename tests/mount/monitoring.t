@@ -29,9 +29,10 @@ def answers(node, port):
     t.same((status, names(served)), (200, names(t.cat(node.path(".lockfs", "metrics")))),
            "/metrics has the samples of .lockfs/metrics")
     t.ok(t.wait_until(lambda: ask(port, "/healthz") == (200, "This node can grant locks.\n")),
-         "/healthz")
-    t.same(ask(port, "/metrics", "HEAD"), (200, ""), "HEAD")
-    t.same((ask(port, "/")[0], ask(port, "/metrics", "POST")[0]), (404, 405), "nothing else")
+         "/healthz answers 200 on a node that serves")
+    t.same(ask(port, "/metrics", "HEAD"), (200, ""), "HEAD of /metrics answers 200 without a body")
+    t.same((ask(port, "/")[0], ask(port, "/metrics", "POST")[0]), (404, 405),
+           "other paths get 404, and other methods 405")
 
 
 def connect(port):
@@ -53,7 +54,7 @@ def bad_clients(node, port):
     for _ in range(200):
         agent.close(agent.acquire(node.unlimited("lock")))
     t.note("200 locks took %.3f s" % (time.monotonic() - begun))
-    t.ok(int(node.status("VmRSS").split()[0]) - before < 4096, "their daemon takes no more memory")
+    t.ok(int(node.status("VmRSS").split()[0]) - before < 4096, "bad HTTP clients do not make the daemon grow")
     t.ok(t.wait_until(lambda: t.outcome(ask, port, "/healthz") == (200, "This node can grant locks.\n")),
          "idle connections end, and others are served")
     for client in clients:
@@ -66,9 +67,9 @@ def stopping(node, port):
     agent.acquire(node.unlimited("held"))
     node.process.terminate()
     t.ok(t.wait_until(lambda: ask(port, "/healthz") == (503, "This node is being stopped.\n")),
-         "a node that is being stopped says so")
+         "/healthz answers 503 while the node is being stopped")
     agent.kill()
-    t.same(node.wait(), 0, "and stops")
+    t.same(node.wait(), 0, "a daemon that serves metrics stops with 0")
 
 
 def test():
@@ -79,7 +80,7 @@ def test():
     other = t.Node("--metrics-listen", "127.0.0.1:%d" % port)
     other.spawn()
     t.same((other.wait(), "cannot serve metrics on 127.0.0.1:%d: Address already in use" % port
-            in other.log()), (t.EXIT_REFUSED, True), "a port that is in use")
+            in other.log()), (t.EXIT_REFUSED, True), "a start is refused if the port of the metrics is in use")
     stopping(node, port)
 
 

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""One user takes all that he can get, and the others work on."""
+"""One user takes as much as possible, and the others work on."""
 
 import errno
 import os
@@ -40,15 +40,16 @@ def used(node, what):
 
 
 def works(node, agent, who):
-    """Whoever has not too much can do all that there is to do."""
+    """A user within the quota can still lock, read the status and list the mount."""
     path = node.path("of-%s" % who)
     fd = agent.flock_file(path, t.EXCLUSIVE)
-    t.ok(agent.token_of(fd) > 0, "%s: flock" % who)
+    t.ok(agent.token_of(fd) > 0, "%s can flock while a user is over quota" % who)
     claim = agent.acquire(node.unlimited("of-%s" % who))
     agent.close(claim)
     agent.close(fd)
-    t.ok("state serving" in agent.cat(node.path(".lockfs", "status")), "%s: status" % who)
-    t.ok(".lockfs" in agent.listdir(node.mount), "%s: ls" % who)
+    t.ok("state serving" in agent.cat(node.path(".lockfs", "status")),
+         "%s can read the status while a user is over quota" % who)
+    t.ok(".lockfs" in agent.listdir(node.mount), "%s can list the mount while a user is over quota" % who)
 
 
 def files(node, root, other):
@@ -57,39 +58,43 @@ def files(node, root, other):
     greedy = [t.Agent(uid=GREEDY) for _ in range(2)]
     mine = share(HANDLES)
     first, error = greedy[0].begin("open_many", path, mine // 2, t.PLAIN).finish(200)
-    t.same(error, None, "half of his share")
+    t.same(error, None, "a user can open half of their share of files")
     second, error = greedy[1].begin("open_many", path, HANDLES, t.PLAIN).finish(200)
     t.same((len(first) + len(second), error), (mine, "ENOLCK"),
            "a user gets %d open files of %d, then ENOLCK" % (mine, HANDLES))
     works(node, root, "root")
     works(node, other, "another user")
-    t.ok("state serving" in greedy[0].cat(node.path(".lockfs", "status")), "he himself reads, too")
+    t.ok("state serving" in greedy[0].cat(node.path(".lockfs", "status")),
+         "a user at the quota of open files can still read the status")
     greedy[0].flock(first[0], t.EXCLUSIVE)
     greedy[0].flock(first[0], t.UNLOCK)
     greedy[0].close(first[0])
     t.ok(isinstance(t.eventually(greedy[0].acquire, node.unlimited("one")), int),
-         "when he closes one he gets one")
-    t.ok(metric(node, "lockfs_quota_refusals_total", "open_handles") > 0, "a metric counts")
+         "a user at the quota can open a file after closing one")
+    t.ok(metric(node, "lockfs_quota_refusals_total", "open_handles") > 0, "a metric counts the refusals of open files")
     for agent in greedy:
         agent.kill()
-    t.ok(t.wait_until(lambda: used(node, "open_handles") == 1), "he has ended: all is free")
+    t.ok(t.wait_until(lambda: used(node, "open_handles") == 1),
+         "the greedy user's handles are closed when the processes end")
 
 
 def control_files(node, root, other):
     path = node.path("holders")
     greedy = t.Agent(uid=GREEDY)
     fds, error = greedy.open_many(path, CONTROL_READERS, os.O_RDONLY)
-    t.same((len(fds), error), (share(CONTROL_READERS), "ENOLCK"), "his share of control files")
+    t.same((len(fds), error), (share(CONTROL_READERS), "ENOLCK"),
+           "a user gets a share of the control files, then ENOLCK")
     works(node, root, "root")
     works(node, other, "another user")
-    t.fails("ENOLCK", "he is told each time", greedy.cat, path)
+    t.fails("ENOLCK", "another read of a control file beyond the user's share", greedy.cat, path)
     said = greedy.shell("'%s' status '%s'" % (t.for_all_users(t.BUILD + "/lockfs"), node.mount))
     t.same((said.returncode, "share" in said.stderr, "lockfs status" in said.stderr), (69, True, False),
-           "lockfs status speaks of his share, and does not refer to itself")
+           "lockfs status names the user's share, and does not refer to itself")
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
-    t.same(node.says(line) and node.log().count(line), 1, "and the log once a minute")
+    t.same(node.says(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
     greedy.kill()
-    t.ok(t.wait_until(lambda: used(node, "control_readers") == 1), "all are closed")
+    t.ok(t.wait_until(lambda: used(node, "control_readers") == 1),
+         "the greedy user's control files are closed when the process ends")
 
 
 def names(node, root, other):
@@ -97,7 +102,8 @@ def names(node, root, other):
     greedy = t.Agent(uid=GREEDY)
     t.same(greedy.begin("open_names", node.unlimited("name"), REMEMBERED).finish(200), None,
            "%d names are opened, and closed" % REMEMBERED)
-    t.ok(t.wait_until(lambda: used(node, "inodes") < REMEMBERED, 120), "the kernel forgets them")
+    t.ok(t.wait_until(lambda: used(node, "inodes") < REMEMBERED, 120),
+         "the kernel forgets names that were opened and closed")
     greedy.kill()
 
 
@@ -111,12 +117,13 @@ def byte_ranges(node, root, other):
     greedy = t.Agent(uid=GREEDY)
     fd = greedy.plain(node.path("ranges"))
     count, error = greedy.begin("lock_bytes", fd, HANDLES).finish(200)
-    t.same(error, "ETIMEDOUT", "he locks byte by byte: ETIMEDOUT, as fcntl says for ENOLCK")
-    t.ok(HANDLES // 4 < count < HANDLES // 2, "after %d" % count)
+    t.same(error, "ETIMEDOUT", "byte locks beyond the quota get ETIMEDOUT, which stands for ENOLCK in fcntl")
+    t.ok(HANDLES // 4 < count < HANDLES // 2, "a user gets a fair share of byte locks: %d" % count)
     works(node, root, "root")
     works(node, other, "another user")
     greedy.kill()
-    t.ok(t.wait_until(lambda: used(node, "commands") == 0), "nothing of him is left")
+    t.ok(t.wait_until(lambda: used(node, "commands") == 0),
+         "the greedy user's byte locks are freed when the process ends")
 
 
 def lock_bytes(fd, count):

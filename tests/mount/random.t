@@ -27,8 +27,8 @@ class Handle:
 class World:
     """The mount, what should be there, and one random step."""
 
-    def __init__(self, node, dice):
-        self.node, self.dice = node, dice
+    def __init__(self, node, rng):
+        self.node, self.rng = node, rng
         self.agents = [t.Agent() for _ in range(AGENTS)]
         self.handles = []
         self.closed = set()  # (agent, lock, name) of claims that ended by their close
@@ -74,14 +74,14 @@ class World:
     # Steps
 
     def place(self):
-        return self.dice.choice(sorted(self.locks)), self.dice.choice(NAMES)
+        return self.rng.choice(sorted(self.locks)), self.rng.choice(NAMES)
 
     def path(self, lock, name):
         return self.node.unlimited(lock, name)
 
     def acquire(self):
         lock, name = self.place()
-        agent = self.dice.choice(self.agents)
+        agent = self.rng.choice(self.agents)
         wanted = "EEXIST" if self.refuses(lock, name, "exclusive") else 0
         fd = t.outcome(agent.open, self.path(lock, name), t.CLAIM & ~os.O_WRONLY | os.O_RDWR)
         self.expect("acquire", fd if isinstance(fd, str) else 0, wanted)
@@ -96,7 +96,7 @@ class World:
 
     def open(self):
         lock, name = self.place()
-        agent = self.dice.choice(self.agents)
+        agent = self.rng.choice(self.agents)
         fd = t.outcome(agent.plain, self.path(lock, name))
         self.opens[lock, name] += 1
         self.expect("open", fd if isinstance(fd, str) else 0, 0)
@@ -106,8 +106,8 @@ class World:
     def flock(self):
         if not self.handles:
             return
-        handle = self.dice.choice(self.handles)
-        mode = self.dice.choice(("exclusive", "shared"))
+        handle = self.rng.choice(self.handles)
+        mode = self.rng.choice(("exclusive", "shared"))
         wanted = None
         changes = handle.claims.get("flock") != mode
         if handle.stale:
@@ -132,7 +132,7 @@ class World:
     def unlock(self):
         if not self.handles:
             return
-        handle = self.dice.choice(self.handles)
+        handle = self.rng.choice(self.handles)
         self.expect("unlock", t.outcome(handle.agent.flock, handle.fd, t.UNLOCK), None)
         handle.claims.pop("flock", None)
         self.tidy(handle.lock, handle.name)
@@ -140,7 +140,7 @@ class World:
     def close(self):
         if not self.handles:
             return
-        handle = self.handles.pop(self.dice.randrange(len(self.handles)))
+        handle = self.handles.pop(self.rng.randrange(len(self.handles)))
         self.expect("close", t.outcome(handle.agent.close, handle.fd), None)
         if "create" in handle.claims or handle.lost:
             self.closed.add((handle.agent, handle.lock, handle.name))
@@ -154,7 +154,7 @@ class World:
         lock, name = self.place()
         holders = self.on_file(lock, name)
         wanted = None if holders else "ENOENT"
-        agent = self.dice.choice(self.agents)
+        agent = self.rng.choice(self.agents)
         owners = [handle.agent for handle in holders if "create" in handle.claims]
         has_closed = agent not in owners and (agent, lock, name) in self.closed
         if owners and agent not in owners and not has_closed and self.lost_by(agent, lock, name):
@@ -176,8 +176,8 @@ class World:
     def write(self):
         if not self.handles:
             return
-        handle = self.dice.choice(self.handles)
-        data = b"%d" % self.dice.randrange(100)
+        handle = self.rng.choice(self.handles)
+        data = b"%d" % self.rng.randrange(100)
         wanted = len(data)
         if handle.stale:
             wanted = "ESTALE"
@@ -193,21 +193,21 @@ class World:
         wanted = "ENOENT"
         if self.on_file(lock, name):
             wanted = self.contents.get((lock, name), "")
-        got = t.outcome(self.dice.choice(self.agents).cat, self.path(lock, name))
+        got = t.outcome(self.rng.choice(self.agents).cat, self.path(lock, name))
         # The kernel may have cached a free name that was opened again and again.
         if (got, wanted) == ("", "ENOENT") and self.opens[lock, name] >= OPENED_OFTEN:
             wanted = ""
         self.expect("cat", got, wanted)
 
     def holders(self):
-        lock = self.dice.choice(sorted(self.locks))
+        lock = self.rng.choice(sorted(self.locks))
         wanted = sorted((handle.agent.pid, mode, handle.name) for handle in self.handles
                         if handle.lock == lock for mode in handle.claims.values())
         got = sorted((row.pid, row.mode, row.file) for row in t.rows(self.path(lock, "holders")))
         self.expect("holders", got, wanted)
 
     def token(self):
-        lock = self.dice.choice(sorted(self.locks))
+        lock = self.rng.choice(sorted(self.locks))
         wanted = "a number"
         if not any(handle.claims for handle in self.handles if handle.lock == lock):
             wanted = "ENODATA"
@@ -218,10 +218,10 @@ class World:
         self.expect("token", got if got.startswith("E") else "a number", wanted)
 
     def lock(self):
-        lock = self.dice.choice(LOCKS[1:])
+        lock = self.rng.choice(LOCKS[1:])
         parent = os.path.dirname(lock)
-        agent = self.dice.choice(self.agents)
-        if self.dice.random() < 0.5:
+        agent = self.rng.choice(self.agents)
+        if self.rng.random() < 0.5:
             wanted = "EEXIST" if lock in self.locks else None if parent in self.locks else "ENOENT"
             self.expect("mkdir", t.outcome(agent.mkdir, self.node.unlimited(lock)), wanted)
             self.locks.update([lock] if wanted is None else [])
@@ -241,9 +241,9 @@ class World:
 
     def die(self):
         """A process ends, and another one takes its place."""
-        if self.dice.random() > 0.2:
+        if self.rng.random() > 0.2:
             return
-        victim = self.dice.choice(self.agents)
+        victim = self.rng.choice(self.agents)
         self.agents.remove(victim)
         victim.kill()
         for handle in [handle for handle in self.handles if handle.agent is victim]:
@@ -252,7 +252,7 @@ class World:
         self.agents.append(t.Agent())
 
     def step(self):
-        step = self.dice.choice((self.acquire, self.acquire, self.open, self.flock, self.flock,
+        step = self.rng.choice((self.acquire, self.acquire, self.open, self.flock, self.flock,
                                  self.unlock, self.close, self.close, self.unlink, self.write,
                                  self.cat, self.holders, self.token, self.lock, self.die))
         step()
@@ -271,10 +271,10 @@ def test():
             t.note("step %d, after %s" % (step, " ".join(trace)))
             t.note("\n".join(map(repr, world.handles)))
             break
-    t.same(world.wrong, [], "%d random calls" % STEPS)
+    t.same(world.wrong, [], "%d random calls get the answers of the model" % STEPS)
     for what, count in sorted(world.seen.items()):
         t.note("%6d %s" % (count, what))
-    t.ok(len(world.seen) >= 25, "they saw much")
+    t.ok(len(world.seen) >= 25, "the random calls reach at least 25 kinds of outcome")
 
     for agent in world.agents:
         agent.kill()
@@ -282,11 +282,12 @@ def test():
            [""] * len(world.locks), "the end of all processes releases all")
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
     left = set(os.listdir(node.mount)) - {".lockfs"}
-    t.same((result.returncode, left), (0, set()), "and all can be removed")
+    t.same((result.returncode, left), (0, set()), "rm -rf removes all locks after the random calls")
     wanted = dict.fromkeys(("locks", "claims", "waiters", "claims_of_this_node"), "0")
     # One handle reads the status.
     t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()
-                      and int(t.status(node)["open_handles"]) <= 1), "the daemon has forgotten all")
+                      and int(t.status(node)["open_handles"]) <= 1),
+         "the daemon has no lock, claim, waiter or handle left")
     t.note(t.status(node))
 
 

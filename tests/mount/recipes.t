@@ -29,7 +29,7 @@ def once_a_day(node):
            "cron-job.sh once: of four machines one runs it")
     result = t.run([EXAMPLES + "/cron-job.sh", "once", node.mount, "sh", "-c", "echo x >>" + marks])
     t.same((result.returncode, result.stderr, lines_of(marks)), (75, "", ["x"]),
-           "cron-job.sh once: nor does one whose clock is behind")
+           "cron-job.sh once: a later machine does not run the job again")
 
 
 def leader(node):
@@ -49,18 +49,20 @@ def leader(node):
     holder, = t.pids(node.path("holders"))
     os.kill(holder, signal.SIGTERM)
     t.ok(t.wait_until(lambda: lines_of(ending)), "leader.sh: SIGTERM to the holder reaches the service")
-    t.same((t.pids(node.path("holders")), len(lines_of(log))), ([holder], 1), "which leads until it has ended")
+    t.same((t.pids(node.path("holders")), len(lines_of(log))), ([holder], 1),
+           "leader.sh: the holder leads until its service has ended")
     open(may_end, "w").close()
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 2), "then the next one does")
-    t.ok(t.wait_until(lambda: len(t.rows(node.path("waiters"))) == 2), "and the old one waits again")
+    t.ok(t.wait_until(lambda: len(lines_of(log)) == 2), "leader.sh: the next candidate leads after the handover")
+    t.ok(t.wait_until(lambda: len(t.rows(node.path("waiters"))) == 2), "leader.sh: the former leader waits again")
     os.killpg(candidates["b"].pid, signal.SIGKILL)
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 3), "a leader that is killed is followed")
+    t.ok(t.wait_until(lambda: len(lines_of(log)) == 3), "leader.sh: a killed leader gets a successor")
     t.run([LOCKFS, "break", lock])
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 4), "and so is one whose lock is broken")
+    t.ok(t.wait_until(lambda: len(lines_of(log)) == 4), "leader.sh: a leader whose lock is broken gets a successor")
     seen = [line.split(":") for line in lines_of(log)]
-    t.same([name for name, _ in seen], ["a", "b", "c", "a"], "in the order in which they have waited")
+    t.same([name for name, _ in seen], ["a", "b", "c", "a"],
+           "leader.sh: candidates lead in the order in which they have waited")
     numbers = [int(number) for _, number in seen]
-    t.same(sorted(set(numbers)), numbers, "each with a larger number")
+    t.same(sorted(set(numbers)), numbers, "leader.sh: each leader has a larger token")
     for candidate in candidates.values():
         try:
             os.killpg(candidate.pid, signal.SIGKILL)
@@ -121,27 +123,21 @@ def fenced_postgres(node):
     """A holder is paused right before its write, loses the lock, and writes when another one has."""
     server = Postgres()
     t.same(t.run([*server.psql, "-f", EXAMPLES + "/fenced-write/fence.sql"]).returncode, 0,
-           "fence.sql: loads")
+           "PostgreSQL loads fence.sql")
     server.ask("CREATE TABLE report (writer text)")
     lock = node.path("report.lock")
     write = (" ".join(server.psql) + " -c 'BEGIN' -c \"SELECT fence('report', $LOCKFS_TOKEN)\""
              " -c \"INSERT INTO report VALUES ('$0')\" -c COMMIT")
-    go, log = t.base() + "/go", t.base() + "/late"
-    # In a session of its own: as a machine that stands still, it is not ended with its lock. It says
-    # "begun" only from there, since until setsid(2) it would be ended with the command's group.
-    late = ("setsid sh -c 'echo begun; until [ -e %s ]; do sleep 0.05; done; %s; echo $? >>%s' \"$0\" 2>%s.err & "
-            "sleep 1000" % (go, write.replace("'", "'\\''"), log, log))
-    holder = subprocess.Popen([LOCKFS, "run", lock, "--", "sh", "-c", late, "late"],
+    holder = subprocess.Popen([LOCKFS, "run", lock, "-c", "echo $LOCKFS_TOKEN; exec sleep 1000"],
                               stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-    holder.stdout.readline()
+    token = holder.stdout.readline().strip()
     t.run([LOCKFS, "break", lock])
     t.same(t.run([LOCKFS, "run", lock, "--", "sh", "-c", write, "next"]).returncode, 0,
-           "the next holder writes")
-    open(go, "w").close()
-    t.ok(t.wait_until(lambda: lines_of(log)), "the paused one goes on, and writes")
-    with open(log + ".err") as file:
-        said = file.read()
-    t.ok(lines_of(log) != ["0"] and "is stale" in said, "which is refused: " + said.strip())
+           "fence.sql lets the next holder write")
+    # The paused one writes from outside `lockfs run`, which would have ended it.
+    late = t.run(["sh", "-c", write, "late"], env=dict(os.environ, LOCKFS_TOKEN=token))
+    t.ok(late.returncode != 0 and "is stale" in late.stderr,
+         "fence.sql refuses the paused holder: " + late.stderr.strip())
     t.same(server.ask("SELECT writer FROM report").stdout, "next\n", "the table has what was allowed")
     t.same(t.run([LOCKFS, "run", lock, "--", "sh", "-c", write + " && " + write, "more"]).returncode, 0,
            "one holder may write twice")
@@ -166,16 +162,18 @@ def from_redis(node):
                                    stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
         process.stdout.readline()
         result = t.run(job(second, "echo", "ran"), env=environment)
-        t.same((result.returncode, result.stdout), (75, ""), "from-redis: step %s beside %s" % (second, first))
+        t.same((result.returncode, result.stdout), (75, ""),
+               "from-redis: a job of step %s is kept out by one of step %s" % (second, first))
         process.communicate("\n")
-        t.same(process.returncode, 4, "from-redis: the status of the job")
+        t.same(process.returncode, 4, "from-redis: the status of the job is passed on")
     t.same(t.run(job("1", "echo", "ran"), env=environment).stdout, "ran\n", "from-redis: the key is free again")
     t.run(["redis-cli", "-s", path, "CONFIG", "SET", "requirepass", "secret"])
     result = t.run(job("2", "echo", "ran"), env=environment)
     t.ok(result.returncode == 69 and "NOAUTH" in result.stderr, "from-redis: a refusal is not taken for a holder")
     server.terminate()
     server.wait()
-    t.same(t.run(job("2", "echo", "ran"), env=environment).returncode, 69, "from-redis: nor is a dead server")
+    t.same(t.run(job("2", "echo", "ran"), env=environment).returncode, 69,
+           "from-redis: a dead server is not taken for a holder")
 
 
 def body():

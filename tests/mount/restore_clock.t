@@ -1,6 +1,8 @@
 #!/usr/bin/python3 -B
-"""The numbers of a restored cluster begin at the clock and never ahead of it, so they grow whichever
-backup is restored next. Only --ignore-clock makes an exception (rule C14)."""
+"""
+The tokens of a restored cluster begin at the clock and never ahead of it, so they grow whichever
+backup is restored next. Only --ignore-clock makes an exception (rule C14).
+"""
 
 import os
 import subprocess
@@ -20,7 +22,7 @@ def set_clock(ahead_s):
 
 
 def live(node, *options):
-    """The life of a cluster. Returns a backup, and a number that was granted after it."""
+    """Runs a cluster. Returns a backup, and a token that was granted after it."""
     node.start(*options)
     backup = node.data + ".backup"
     subprocess.run([t.BUILD + "/lockfs", "backup", "--mount", node.mount, backup], check=True)
@@ -54,16 +56,17 @@ def test():
     set_clock(HOUR_S)
     _, second = restored(early)
     early, third = restored(oldest)
-    t.ok(first < second < third, "numbers grow, also if an older backup follows one of a young cluster")
+    t.ok(first < second < third, "tokens grow, also if an older backup follows one of a young cluster")
 
     is_refused(early, "Wait until", "a restore within 17 minutes of the last one")
     node = machine()
     _, fourth = restored(early, "--ignore-clock", node=node)
-    t.ok(fourth >= third + 10**9 and node.says("ahead of the clock"), "which leaps by 10^9, and warns")
+    t.ok(fourth >= third + 10**9 and node.says("ahead of the clock"),
+         "a restore with --ignore-clock raises the tokens by 10^9, and warns")
 
     set_clock(-HOUR_S)
     is_refused(oldest, "set the clock", "a backup from the future")
-    t.ok(restored(oldest, "--ignore-clock")[1] > 10**9, "which restores it")
+    t.ok(restored(oldest, "--ignore-clock")[1] > 10**9, "--ignore-clock restores a backup from the future")
 
 
 # Numbers near 2^62 are ahead of any clock.

@@ -31,7 +31,8 @@ def files_and_locks(node):
            "ls shows files and locks")
     node.kill()
     node.start()
-    t.same((sorted(os.listdir(node.mount)), t.cat(node.path("bash"))), (names, "1\n"), "all outlive kill -9")
+    t.same((sorted(os.listdir(node.mount)), t.cat(node.path("bash"))), (names, "1\n"),
+           "files and locks in the root outlive kill -9")
 
 
 def removed_while_locked(node):
@@ -45,12 +46,12 @@ def removed_while_locked(node):
     t.same((os.path.exists(path), "removed" in os.listdir(node.mount), a.fstat(fa).st_nlink), (False, False, 0),
            "unlink of a locked file takes its name away")
     for what, call, *args in (("O_EXCL", c.acquire), ("mkdir", c.mkdir), ("symlink", c.symlink, "x")):
-        t.fails("EEXIST", what + " of that name while the file is locked", call, *args, path)
+        t.fails("EEXIST", what + " of the name of a removed file that is still locked", call, *args, path)
     fc = c.plain(path)
-    t.fails("EAGAIN", "flock by who has created the name anew", c.flock, fc, TRY)
+    t.fails("EAGAIN", "flock of a name that was created anew while the removed file is locked", c.flock, fc, TRY)
     a.close(fa)
     b.finish()
-    t.fails("EAGAIN", "flock by him when the old waiter holds", c.flock, fc, TRY)
+    t.fails("EAGAIN", "flock of the new file while the old file's waiter holds", c.flock, fc, TRY)
     b.unlink(path)
     b.flock(fb, t.UNLOCK)
     fa = a.flock_file(path, TRY)

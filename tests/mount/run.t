@@ -169,49 +169,50 @@ def plainly(node):
               'cat "$LOCKFS_LOCK/holders"')
     result = lockfs("run", lock, "--", "sh", "-c", script)
     lines = result.stdout.splitlines()
-    t.same(result.returncode, 0, "it returns 0")
-    t.same(lines[0].split()[1], os.path.realpath(lock), "LOCKFS_LOCK")
+    t.same(result.returncode, 0, "lockfs run exits with 0 when its command does")
+    t.same(lines[0].split()[1], os.path.realpath(lock), "LOCKFS_LOCK is the path of the lock")
     t.ok(lines[0].split()[0] == lines[1] == t.cat(lock + "/last").strip(),
-         "LOCKFS_TOKEN is the number, which `token` tells the command, too")
+         "LOCKFS_TOKEN is the token that `token` shows the command")
     name = socket.gethostname()
     t.ok(t.Row(lines[2]).file.startswith(name + "."), "the claim has the host's name and a pid")
-    t.ok(free(lock), "free when it has returned")
+    t.ok(free(lock), "the lock is free when lockfs run has returned")
     result = lockfs("run", "--name", "mine", lock, "cat", lock + "/holders")
-    t.same(t.Row(result.stdout.strip()).file, "mine", "--name; and -- may be missing")
+    t.same(t.Row(result.stdout.strip()).file, "mine", "--name names the claim, and -- may be missing")
 
     path = node.path("nightly.lock")
     result = lockfs("run", path, "--", "sh", "-c", 'echo "$LOCKFS_LOCK"; cat "$0/holders"',
                     node.mount)
     lines = result.stdout.splitlines()
     t.same((lines[0], t.Row(lines[1]).file), (os.path.realpath(path), "nightly.lock"),
-           "a file in the root")
+           "lockfs run locks a file in the root")
     result = lockfs("run", "nightly.lock", "--", "sh", "-c", 'echo "$LOCKFS_LOCK"; pwd',
                     cwd=node.mount)
     t.same(result.stdout.split(), [os.path.realpath(path), os.path.realpath(node.mount)],
-           "a relative path; the command starts where we are")
+           "lockfs run takes a relative path, and keeps the working directory")
     t.same(lockfs("run", lock + "/file", "--", "cat", lock + "/holders").stdout.split()[6], "file",
-           "a path of a claim in a lock")
+           "lockfs run takes the path of a claim in a lock")
     order = [lockfs("run", "--try", lock, "--", "true").returncode for _ in range(50)]
-    t.same(order, [0] * 50, "50 times one after the other, with --try")
+    t.same(order, [0] * 50, "50 runs with --try in a row all get the lock")
 
 
 def statuses(node):
     lock = node.path("status.lock")
     for code in (0, 1, 42, 255):
         t.same(lockfs("run", lock, "--", "sh", "-c", "exit %d" % code).returncode, code,
-               "the command's status %d" % code)
+               "lockfs run passes the command's status %d on" % code)
     for number in (signal.SIGTERM, signal.SIGKILL, signal.SIGINT):
         t.same(lockfs("run", lock, "--", "sh", "-c", "kill -%d $$" % number).returncode,
-               128 + number, "128 + %d for a signal" % number)
-    t.same(lockfs("run", lock, "--", "/nonexistent").returncode, 127, "127: no such command")
-    t.same(lockfs("run", lock, "--", "/dev").returncode, 126, "126: cannot be executed")
+               128 + number, "lockfs run exits with 128 + %d for that signal" % number)
+    t.same(lockfs("run", lock, "--", "/nonexistent").returncode, 127, "lockfs run exits with 127 for a missing command")
+    t.same(lockfs("run", lock, "--", "/dev").returncode, 126,
+           "lockfs run exits with 126 for a command that cannot be executed")
     for argv in ((), (lock,), (lock, "--"), ("--timeout", "x", lock, "true"), ("--bad", lock),
                  (lock, "--shared", "true"), ("--name", "a/b", lock, "true"), ("", "true"),
                  ("--name", "x", lock, "true")):
         result = lockfs("run", *argv)
         t.ok(result.returncode == 64 and result.stderr.startswith("lockfs"),
-             "64: run %s" % " ".join(argv))
-    t.same(t.rows(node.path("holders")), [], "nothing is held")
+             "wrong usage exits with 64: run %s" % " ".join(argv))
+    t.same(t.rows(node.path("holders")), [], "no lock is held after wrong usage")
 
 
 def refusals(node):
@@ -220,21 +221,22 @@ def refusals(node):
     os.mkdir(plain)
     for path in (plain, plain + "/x.lock", "/dev/shm/lockfs-test.lock", "/proc/self/status"):
         result = lockfs("run", path, "--", "echo", "ran")
-        t.same((result.returncode, result.stdout), (69, ""), "not on a lockfs: %s" % path)
-    t.same(os.listdir(plain), [], "and no file was made")
+        t.same((result.returncode, result.stdout), (69, ""), "lockfs run exits with 69 outside a lockfs: %s" % path)
+    t.same(os.listdir(plain), [], "lockfs run makes no file outside a lockfs")
     t.same(lockfs("run", node.mount, "--", "true").returncode, 66, "the root itself is no lock")
-    t.same(lockfs("run", node.path("none", "x"), "--", "true").returncode, 66, "no such lock: 66")
+    t.same(lockfs("run", node.path("none", "x"), "--", "true").returncode, 66,
+           "lockfs run exits with 66 for a missing lock")
     link = os.path.join(t.base(), "link")
     os.symlink(node.path("linked.lock"), link)
-    t.same(lockfs("run", link, "--", "true").returncode, 66, "a symbolic link to a file: 66")
+    t.same(lockfs("run", link, "--", "true").returncode, 66, "lockfs run exits with 66 for a symbolic link to a file")
     os.mkdir(node.path("private"), 0o700)
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' run '%s' -- true" % (t.for_all_users(LOCKFS), node.path("private")))
     t.same((result.returncode, "write permission" in result.stderr), (77, True),
-           "no permission: 77, and it says which")
+           "lockfs run exits with 77 without permission, and says which is missing")
     result = nobody.shell("'%s' run '%s' -- echo yes" %
                           (t.for_all_users(LOCKFS), node.path("public.lock")))
-    t.same((result.returncode, result.stdout), (0, "yes\n"), "another user, in the root")
+    t.same((result.returncode, result.stdout), (0, "yes\n"), "an ordinary user can run under a file in the root")
     nobody.kill()
 
 
@@ -246,56 +248,61 @@ def waiting(node):
     for options in (("--try",), ("--timeout", "0"), ("-n",), ("-w", "0"), ("-w", "0.1")):
         result = lockfs("run", *options, lock, "--", "echo", "ran")
         t.same((result.returncode, result.stdout, result.stderr), (75, "", ""),
-               "75, and no word: " + " ".join(options))
+               "a held lock gives 75 and no output: " + " ".join(options))
     for status in (0, 9, 255):
         result = lockfs("run", "-n", "-E", str(status), lock, "-c", "echo ran")
-        t.same((result.returncode, result.stdout, result.stderr), (status, "", ""), "-E %d" % status)
+        t.same((result.returncode, result.stdout, result.stderr), (status, "", ""),
+               "-E %d sets the status for a held lock" % status)
     started = time.monotonic()
     result = lockfs("run", "--timeout", "0.7", lock, "--", "echo", "ran")
     spent_s = time.monotonic() - started
-    t.same((result.returncode, result.stdout), (75, ""), "75: --timeout")
-    t.ok(0.7 <= spent_s < 0.7 + 3 * t.SLOW, "in time: %.2f s" % spent_s)
-    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "and it waits no longer")
+    t.same((result.returncode, result.stdout), (75, ""), "lockfs run exits with 75 after --timeout")
+    t.ok(0.7 <= spent_s < 0.7 + 3 * t.SLOW, "--timeout 0.7 ends the wait in time: %.2f s" % spent_s)
+    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "a run that has timed out leaves the queue")
 
     second, third = (subprocess.Popen([LOCKFS, "run", "--timeout", "60", lock, "--", "true"])
                      for _ in range(2))
-    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 2), "two wait")
+    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 2), "two runs wait for the held lock")
     second.terminate()
-    t.same(second.wait(), -signal.SIGTERM, "SIGTERM ends one that waits")
-    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 1), "which leaves the queue")
+    t.same(second.wait(), -signal.SIGTERM, "SIGTERM ends a run that waits")
+    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 1), "a run that SIGTERM has ended leaves the queue")
     os.kill(third.pid, signal.SIGKILL)
     third.wait()
-    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "SIGKILL, too")
+    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "a run that SIGKILL has ended leaves the queue")
 
     beats = Beats("waiting")
     process = subprocess.Popen([LOCKFS, "run", lock, "--", sys.executable, "-c", BEATER,
                                 beats.path, ""], stderr=subprocess.DEVNULL)
     t.wait_until(lambda: t.cat(lock + "/waiters"))
-    t.same(beats.read(), [], "one that waits has not started its command")
+    t.same(beats.read(), [], "a waiting run has not started its command")
     a.close(fd)
-    t.ok(beats.has("start"), "and starts it when it gets the lock")
+    t.ok(beats.has("start"), "a waiting run starts its command when it gets the lock")
     process.terminate()
-    t.same(process.wait(), 128 + signal.SIGTERM, "SIGTERM then goes to the command")
+    t.same(process.wait(), 128 + signal.SIGTERM, "SIGTERM goes to the command once it runs")
 
     first = beater(lock, Beats("shared-1"), options=("--shared",))
     other = beater(lock, Beats("shared-2"), options=("--shared",))
-    t.same(sorted(row.mode for row in t.rows(lock + "/holders")), ["shared"] * 2, "--shared")
+    t.same(sorted(row.mode for row in t.rows(lock + "/holders")), ["shared"] * 2,
+           "two runs with --shared hold the lock together")
     for process in (first, other):
         process.terminate()
-        t.same(code_of(process), 128 + signal.SIGTERM, "and ended")
+        t.same(code_of(process), 128 + signal.SIGTERM, "SIGTERM ends a run with --shared")
     fd = a.flock_file(lock + "/x", t.SHARED)
-    t.same(lockfs("run", "--try", "--shared", lock, "--", "true").returncode, 0, "--try --shared")
-    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 75, "--try beside a shared one")
+    t.same(lockfs("run", "--try", "--shared", lock, "--", "true").returncode, 0,
+           "--try --shared succeeds beside a shared holder")
+    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 75, "--try exits with 75 beside a shared holder")
     result = lockfs("run", "-n", "-s", lock, "-c", 'echo "$LOCKFS_TOKEN"; exit 4')
-    t.same((result.returncode, result.stdout.strip().isdigit()), (4, True), "-s, and -c as in flock(1)")
-    t.same(lockfs("run", "-s", lock, "--command", "exit 4").returncode, 4, "--command")
+    t.same((result.returncode, result.stdout.strip().isdigit()), (4, True), "-s and -c work as in flock(1)")
+    t.same(lockfs("run", "-s", lock, "--command", "exit 4").returncode, 4, "--command works as in flock(1)")
     for options in (("-xn",), ("-on", "-s", "-x"), ("-se", "--nb"), ("--wait", "0"),
                     ("--close", "--exclusive", "--nonblock", "--conflict-exit-code", "75")):
         result = lockfs("run", *options, lock, "true")
-        t.same((result.returncode, result.stderr), (75, ""), "as flock(1): " + " ".join(options))
+        t.same((result.returncode, result.stderr), (75, ""),
+               "the options of flock(1) are understood: " + " ".join(options))
     for usage in (("-E", "256", lock, "true"), ("-E", "x", lock, "true"), ("-c", "true"), (lock, "-c"),
                   (lock, "-c", "true", "more")):
-        t.same(lockfs("run", *usage).returncode, 64, "64: run " + " ".join(usage).replace(lock, "LOCK"))
+        t.same(lockfs("run", *usage).returncode, 64,
+               "wrong usage exits with 64: run " + " ".join(usage).replace(lock, "LOCK"))
     a.kill()
 
     # Nothing is lost between the end of waiting and the grant.
@@ -322,26 +329,26 @@ def signals(node):
     for name in names:
         process.send_signal(getattr(signal, "SIG" + name))
         t.ok(beats.has(name), "SIG%s is passed on" % name)
-    t.same(process.poll(), None, "and it goes on as long as the command does")
+    t.same(process.poll(), None, "lockfs run goes on while its command catches the signals")
     child = command_of(process)
     process.send_signal(signal.SIGTSTP)
     t.ok(t.wait_until(lambda: processes()[child][1] == "T"), "SIGTSTP stops the command")
     process.send_signal(signal.SIGCONT)
-    t.ok(t.wait_until(lambda: processes()[child][1] != "T"), "SIGCONT continues it")
+    t.ok(t.wait_until(lambda: processes()[child][1] != "T"), "SIGCONT continues the command")
     t.same(os.getpgid(child), child, "the command has a process group of its own")
     os.kill(child, signal.SIGKILL)
-    t.same(code_of(process), 128 + 9, "its end is ours")
+    t.same(code_of(process), 128 + 9, "lockfs run exits with 137 when its command is killed")
 
     result = t.shell("nohup '%s' run '%s' -- sh -c 'kill -HUP $PPID; kill -HUP $$; sleep 0.2;"
                      "echo on'" % (LOCKFS, lock))
-    t.same((result.returncode, result.stdout), (0, "on\n"), "what the caller ignores stays so")
+    t.same((result.returncode, result.stdout), (0, "on\n"), "a signal that the caller ignores stays ignored")
     script = "import signal; print([s.name for s in signal.pthread_sigmask(signal.SIG_BLOCK, [])])"
     t.same(lockfs("run", lock, "--", sys.executable, "-c", script).stdout, "[]\n",
            "no signal is blocked in the command")
 
 
 def by_number(node):
-    """Who finds a pid in `holders` or `waiters` sends it what ends a process."""
+    """A signal to a pid from `holders` or `waiters` ends the command or the wait."""
     lock = node.path("number")
     os.mkdir(lock)
     for name in ("TERM", "INT", "HUP"):
@@ -350,12 +357,12 @@ def by_number(node):
         process = beater(lock, beats)
         os.kill(t.pids(lock + "/holders")[0], number)
         t.same(code_of(process), 128 + number, "SIG%s for the holder's pid ends the command" % name)
-        t.ok(free(lock), "and the lock is free")
+        t.ok(free(lock), "the lock is free after a signal to the holder's pid")
     beats = Beats("number-caught")
     process = beater(lock, beats, "TERM")
     os.kill(t.pids(lock + "/holders")[0], signal.SIGTERM)
     t.ok(beats.has("TERM") and process.poll() is None and not free(lock),
-         "a command that catches it goes on, and keeps the lock")
+         "a command that catches SIGTERM for the holder's pid goes on, and keeps the lock")
     waits = subprocess.Popen([LOCKFS, "run", lock, "--", "true"])
     t.wait_until(lambda: t.cat(lock + "/waiters"))
     os.kill(t.pids(lock + "/waiters")[0], signal.SIGTERM)
@@ -367,16 +374,16 @@ def by_number(node):
 def streams(node):
     lock = node.path("streams.lock")
     t.same(t.shell("printf 'a\\nb\\n' | '%s' run '%s' -- cat" % (LOCKFS, lock)).stdout, "a\nb\n",
-           "the input is the command's")
+           "the command reads the standard input")
     result = t.shell("printf 'a\\nb\\n' | { '%s' run '%s' -- true; cat; }" % (LOCKFS, lock))
-    t.same(result.stdout, "a\nb\n", "and nothing of it is taken away")
+    t.same(result.stdout, "a\nb\n", "lockfs run consumes nothing of the standard input")
     listing = "import os; print([n for n in os.listdir('/proc/self/fd')])"
     t.same(lockfs("run", lock, "--", sys.executable, "-c", listing).stdout,
-           t.run([sys.executable, "-c", listing]).stdout, "no descriptor is inherited")
+           t.run([sys.executable, "-c", listing]).stdout, "the command inherits no descriptor of lockfs run")
     read, write = os.pipe()
     result = subprocess.run([LOCKFS, "run", lock, "--", sys.executable, "-c", "import os;"
                              "os.write(%d, b'through')" % write], pass_fds=[write], check=False)
-    t.same(os.read(read, 10), b"through", "but the caller's are")
+    t.same(os.read(read, 10), b"through", "the command inherits the caller's descriptors")
     os.close(read)
     os.close(write)
 
@@ -386,22 +393,22 @@ def no_zombies(node):
     process = beater(lock, Beats("zombies"))
     mine = set(children(process.pid)) | {process.pid}
     t.same([entry[1] for entry in children(process.pid).values() if entry[1] == "Z"], [],
-           "no zombie while it runs")
+           "lockfs run has no zombie while its command runs")
     process.terminate()
     code_of(process)
-    t.same([pid for pid in mine if pid in processes()], [], "no process is left")
+    t.same([pid for pid in mine if pid in processes()], [], "lockfs run leaves no process behind")
     # As the first process of a pid namespace.
     result = t.run(["unshare", "--pid", "--fork", "--mount-proc", LOCKFS, "run", lock, "--", "sh",
                     "-c", "echo $$; exit 5"])
-    t.same((result.returncode, result.stdout != ""), (5, True), "as process 1")
+    t.same((result.returncode, result.stdout != ""), (5, True), "lockfs run works as process 1")
 
 
 # ---- loss
 
 
 def check_end(process, beats, limit_s, name):
-    """It ends with 70, and its command has not beaten after `limit_s`."""
-    t.same(code_of(process), 70, name + ": 70")
+    """lockfs run ends with 70, and its command has not beaten after `limit_s`."""
+    t.same(code_of(process), 70, name + ": lockfs run exits with 70")
     for each in (beats, Beats(beats.path + ".2")):
         if each.read():
             t.ok(each.last() <= limit_s, "%s: the command ends in time (%.2f s to spare)" %
@@ -418,13 +425,13 @@ def killed_daemon(node):
     check_end(first, polite, killed_s + 1 * t.SLOW, "kill -9 of the daemon")
     check_end(second, stubborn, killed_s + 1 + 0.5 * t.SLOW,
               "kill -9 of the daemon, SIGTERM ignored")
-    t.ok("TERM" in stubborn.words(), "SIGTERM comes first")
+    t.ok("TERM" in stubborn.words(), "the command gets SIGTERM before SIGKILL")
     started = time.monotonic()
     result = lockfs("run", lock, "--", "echo", "ran")
-    t.same((result.returncode, result.stdout), (69, ""), "with a dead daemon: 69")
-    t.ok(time.monotonic() - started < 5 * t.SLOW, "at once")
+    t.same((result.returncode, result.stdout), (69, ""), "lockfs run exits with 69 when the daemon is dead")
+    t.ok(time.monotonic() - started < 5 * t.SLOW, "lockfs run fails at once when the daemon is dead")
     node.start()
-    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "with the next one it goes")
+    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "lockfs run works with the next daemon")
 
 
 def stopped_daemon(node):
@@ -446,7 +453,7 @@ def stopped_daemon(node):
         t.same((patient.poll(), "TERM" in Beats("stopped-shortly").words()), (None, False),
                "a %s that is stopped for less than half the TTL does not harm" % name)
     os.kill(command_of(patient), signal.SIGKILL)
-    t.same(code_of(patient), 137, "the status is the command's")
+    t.same(code_of(patient), 137, "lockfs run passes the command's status on after short stops")
 
     first = beater(lock, polite)
     second = beater(node.path("stopped-2.lock"), stubborn, "TERM", with_child=True)
@@ -456,29 +463,30 @@ def stopped_daemon(node):
     try:
         os.kill(command_of(dying), signal.SIGUSR1)
         started = time.monotonic()
-        t.same(code_of(dying), 128 + signal.SIGUSR1, "a command that ends meanwhile")
-        t.ok(time.monotonic() - started < TTL_S + 2 * t.SLOW, "its status comes, at the latest "
-             "with the lease's end")
+        t.same(code_of(dying), 128 + signal.SIGUSR1,
+               "the status of a command that ends while the daemon hangs is passed on")
+        t.ok(time.monotonic() - started < TTL_S + 2 * t.SLOW,
+             "the status comes by the end of the lease while the daemon hangs")
         started = time.monotonic()
         result = lockfs("run", "--timeout", "1", free_lock, "--", "true")
-        t.ok(result.returncode in (69, 75), "--timeout with a daemon that hangs: %r" %
+        t.ok(result.returncode in (69, 75), "--timeout gives 69 or 75 while the daemon hangs: %r" %
              result.returncode)
-        t.ok(time.monotonic() - started < 2 + 3 * t.SLOW, "in time")
+        t.ok(time.monotonic() - started < 2 + 3 * t.SLOW, "--timeout ends in time while the daemon hangs")
         waits = subprocess.Popen([LOCKFS, "run", free_lock, "--", "true"],
                                  stderr=subprocess.DEVNULL)
         time.sleep(0.2)
         waits.terminate()
-        t.same(waits.wait(10 * t.SLOW), -signal.SIGTERM, "SIGTERM ends one that waits")
+        t.same(waits.wait(10 * t.SLOW), -signal.SIGTERM, "SIGTERM ends a waiting run while the daemon hangs")
         check_end(first, polite, stopped_s + TTL_S, "a daemon that hangs")
         check_end(second, stubborn, stopped_s + TTL_S, "a daemon that hangs, SIGTERM ignored")
         t.ok(stubborn.when("TERM") - stopped_s > TTL_S / 2,
              "SIGTERM comes when more than half the TTL is over (after %.2f s)" %
              (stubborn.when("TERM") - stopped_s))
-        t.same(node.process.poll(), None, "and the daemon still hangs")
+        t.same(node.process.poll(), None, "the daemon still hangs when the commands have ended")
     finally:
         node.resume()
-    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "when it goes on, all is free")
-    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "and works")
+    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "all locks are free when the daemon resumes")
+    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "lockfs run works when the daemon has resumed")
     t.ok(t.wait_until(lambda: not keepers_on(node)), "no keeper is left")
 
 
@@ -509,6 +517,13 @@ def killed_runner(node):
     os.kill(keeper_of(process), signal.SIGKILL)
     killed_s = now()
     check_end(process, beats, killed_s + 1 * t.SLOW, "kill -9 of the keeper")
+    process = beater(lock, Beats("both"), "TERM")
+    both, child = (process.pid, keeper_of(process)), command_of(process)
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for pid in both:
+            os.kill(pid, number)
+    t.ok(t.wait_until(lambda: not lives(child)), "kill -9 of lockfs and its keeper at once ends the command")
+    process.communicate()
     process = beater(lock, Beats("terminated"))
     os.kill(keeper_of(process), signal.SIGTERM)
     process.terminate()
@@ -521,9 +536,9 @@ def left_behind(node):
     result = lockfs("run", lock, "--", "sh", "-c", "sleep 1000 >/dev/null 2>&1 & echo $!")
     pid = int(result.stdout)
     t.ok(result.returncode == 0 and free(lock), "what the command leaves running has no lock")
-    t.ok(lives(pid), "and lives")
+    t.ok(lives(pid), "a process that the command leaves running is not killed")
     t.ok("left 1 process running without the lock, such as sleep (%d)" % pid in result.stderr,
-         "which is told")
+         "lockfs run reports a process that is left running")
     os.kill(pid, signal.SIGKILL)
 
     held = t.base() + "/left-held"
@@ -531,18 +546,19 @@ def left_behind(node):
                     "setsid sh -c 'sleep 0.5; cat %s/holders >%s' >/dev/null 2>&1 & exit 3" % (lock, held))
     with open(held) as file:
         t.same((result.returncode, result.stderr, len(file.readlines())), (3, "", 1),
-               "--wait-all keeps the lock for one that has left the group")
+               "--wait-all keeps the lock for a process that has left the group")
     result = lockfs("run", "--wait-all", lock, "--", sys.executable, "-c", WITHOUT_FIRST_THREAD,
                     lock + "/holders")
     t.same((result.returncode, len(result.stdout.splitlines())), (0, 1),
-           "and for one whose first thread has ended")
+           "--wait-all keeps the lock for a process whose first thread has ended")
     process = subprocess.Popen([LOCKFS, "run", "--wait-all", lock, "--", "sh", "-c",
                                 "setsid sleep 1000 & echo $!"], stdout=subprocess.PIPE,
                                stderr=subprocess.DEVNULL, text=True)
     pid = int(process.stdout.readline())
     t.wait_until(lambda: command_of(process) and processes()[command_of(process)][1] == "Z")
     lockfs("break", lock)
-    t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False), "and ends it when the lock is lost")
+    t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
+           "--wait-all ends a remaining process when the lock is lost")
 
     script = "trap '' TERM; setsid sh -c 'echo $$; exec sleep 100' & exec sleep 100"
     process = subprocess.Popen([LOCKFS, "run", "--wait-all", lock, "--", "sh", "-c", script],
@@ -550,7 +566,16 @@ def left_behind(node):
     pid = int(process.stdout.readline())
     lockfs("break", lock)
     t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
-           "also if the command still runs, and both ignore SIGTERM")
+           "--wait-all ends command and child at a loss, although both ignore SIGTERM")
+
+    for name, prefix in (("in its group", ""), ("in another group", "setsid")):
+        script = prefix + " sh -c 'trap \"\" TERM; echo $$; exec sleep 100' & wait"
+        process = subprocess.Popen([LOCKFS, "run", lock, "-c", script], stdout=subprocess.PIPE,
+                                   stderr=subprocess.DEVNULL, text=True)
+        pid = int(process.stdout.readline())
+        lockfs("break", lock)
+        t.same((process.wait(20 * t.SLOW), lives(pid)), (70, False),
+               "a script that ends at the loss of its lock leaves no child that ignores SIGTERM " + name)
 
 
 def cut_short(node):
@@ -573,50 +598,73 @@ def cut_short(node):
            (128 + signal.SIGTERM, 0), "background work that SIGTERM has ended does not count as done")
 
 
-def once_per(node):
-    """A job that runs until it has succeeded, once in the cluster in each period."""
-    lock = node.path("once")
-    once = ("--once-per", "day", lock, "--")
-    t.same([lockfs("run", *once, *command).returncode for command in (("false",), ("true",), ("true",))],
-           [1, 0, 75], "one that fails runs again, one that succeeds does not")
-    result = lockfs("run", *once, "echo", "ran")
-    t.same((result.returncode, result.stdout, result.stderr), (75, "", ""), "without a word, for cron")
-    t.ok("done already" in lockfs("run", "--verbose", *once, "true").stderr, "--verbose says why")
-    records = [name for name in os.listdir(lock) if name.startswith("done@")]
-    t.same(len(records), 1, "a record: %s" % records)
-    t.ok("done@" not in lockfs("ls", node.mount).stdout, "which `lockfs ls` does not show as a lock")
-    for name in ("done@2000-01-01", "done@2000-01-02", "done@2999-01-01"):
-        os.mkdir(lock + "/" + name)
-    os.rmdir(lock + "/" + records[0])
-    t.same(lockfs("run", *once, "true").returncode, 0, "without its record it runs again")
-    t.same(sorted(name for name in os.listdir(lock) if name.startswith("done@")),
-           ["done@2000-01-02", *records, "done@2999-01-01"], "and old records are removed")
+def max_time(node):
+    lock = node.path("overtime")
+    t.same(lockfs("run", "--max-time", "1h", lock, "-c", "exit 3").returncode, 3,
+           "--max-time passes on the status of a command that ends in time")
+    result = lockfs("run", "--max-time", "100ms", lock, "sleep", "1000")
+    t.same((result.returncode, "--max-time" in result.stderr), (124, True), "--max-time: 124, and a message")
+    # The signal is ignored from the start, so no race decides who survives it.
+    deaf = dict(preexec_fn=lambda: signal.signal(signal.SIGTERM, signal.SIG_IGN))
+    for name, options, script in (("a command that ignores SIGTERM", (), "echo $$; exec sleep 1000"),
+                                  ("a process in another session", (), "setsid sleep 1000 & echo $!; wait"),
+                                  ("what --wait-all waits for", ("--wait-all",), "sleep 1000 & echo $!")):
+        began = now()
+        result = lockfs("run", *options, "--max-time", "500ms", "--grace", "300ms", lock, "-c", script, **deaf)
+        t.same((result.returncode, now() - began >= 0.8, [pid for pid in result.stdout.split() if lives(int(pid))]),
+               (124, True, []), "--max-time kills, after --grace, " + name)
+    for option, value in (("--max-time", "0"), ("--max-time", "soon"), ("--grace", "-1")):
+        result = lockfs("run", option, value, lock, "true")
+        t.same((result.returncode, option in result.stderr), (64, True),
+               "wrong usage exits with 64: %s %s" % (option, value))
 
-    marks = t.base() + "/once-marks"
-    script = "sleep 0.3; echo x >>%s" % marks
-    crowd = [subprocess.Popen([LOCKFS, "run", "--once-per", "1h", node.path("crowd"), "-c", script])
-             for _ in range(6)]
-    t.same(sorted(process.wait() for process in crowd), [0] + [75] * 5, "six wait: one runs")
-    with open(marks) as file:
-        t.same(file.read(), "x\n", "once")
-    process = subprocess.Popen([LOCKFS, "run", "--once-per", "1h", node.path("killed"), "--",
-                                "sleep", "1000"])
-    t.ok(t.wait_until(lambda: os.path.isdir(node.path("killed")) and t.rows(node.path("killed", "holders"))),
-         "one that runs")
-    process.kill()
-    process.wait()
-    t.same(lockfs("run", "--once-per", "1h", node.path("killed"), "true").returncode, 0,
-           "is killed, and the next one runs")
-    lost = subprocess.Popen([LOCKFS, "run", "--once-per", "1h", node.path("lost"), "--", "sh", "-c",
-                             "trap 'exit 0' TERM; touch %s.2; while :; do sleep 0.1; done" % marks],
-                            stderr=subprocess.DEVNULL)
-    t.wait_until(lambda: os.path.exists(marks + ".2"))
-    lockfs("break", node.path("lost"))
-    t.same(lost.wait(), 70, "one that loses the lock")
-    t.same(lockfs("run", "--once-per", "1h", node.path("lost"), "true").returncode, 0,
-           "has not succeeded, whatever its status")
-    for usage in (("--slots", "2"), ("--shared",)):
-        t.same(lockfs("run", *usage, *once, "true").returncode, 64, "64: --once-per with " + usage[0])
+
+def own_ttl(node):
+    """A claim shows its TTL as the answer to LOCKFS_IOC_REVOKE."""
+    def ttl_of(lock, *options):
+        script = ("import fcntl, os, signal, struct; signal.signal(signal.SIGTERM, signal.SIG_IGN);"
+                  "lock = os.environ['LOCKFS_LOCK'];"
+                  "fd = os.open(lock + '/holders' if os.path.isdir(lock) else lock, os.O_RDONLY);"
+                  "token = struct.pack('Q', int(os.environ['LOCKFS_TOKEN']));"
+                  "print(struct.unpack('Q', fcntl.ioctl(fd, 0xc0084c05, token))[0], flush=True)")
+        return lockfs("run", *options, lock, sys.executable, "-c", script).stdout.strip()
+
+    file, lock = node.path("own-ttl.lock"), node.path("own-ttl")
+    os.mkdir(lock)
+    for name, path in (("a file in the root", file), ("a lock", lock)):
+        t.same([ttl_of(path, "--ttl", "90s", "--grace", "30s"), ttl_of(path)], ["90000", str(TTL_S * 1000)],
+               "--ttl applies to one claim on " + name)
+    for value in ("0", "1ms", "2h", "long"):
+        result = lockfs("run", "--ttl", value, file, "true")
+        t.same((result.returncode, "--ttl" in result.stderr), (64, True), "wrong usage exits with 64: --ttl " + value)
+    lockfs("set", lock, "ttl=20")
+    result = lockfs("run", "--ttl", "90s", lock, "true")
+    t.same((result.returncode, "lockfs set" in result.stderr), (77, True), "--ttl yields to the lock's own TTL")
+
+
+def grace(node):
+    lock = node.path("grace")
+    result = lockfs("run", "--grace", "30s", lock, "echo", "ran")
+    t.same((result.returncode, result.stdout, "--ttl 90s" in result.stderr), (64, "", True),
+           "a --grace that the TTL cannot give is refused, with the --ttl that would do")
+    beats = Beats("grace")
+    process = beater(lock, beats, "TERM", ("--grace", "1600ms"))
+    job = subprocess.Popen([LOCKFS, "run", "--once-per", "3650d", node.path("doubt"), "-c", "echo; read line; true"],
+                           stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+    job.stdout.readline()
+    node.pause()
+    stopped = now()
+    said = job.communicate("")[1]
+    code = code_of(process)
+    node.resume()
+    t.ok("may run the command again" in said or job.returncode == 70,
+         "a job whose success cannot be recorded says so: " + said)
+    t.same(code, 70, "with --grace, a command whose daemon hangs is ended")
+    # Without --grace there are 0.45 seconds between the signals.
+    t.ok(beats.last() - beats.when("TERM") > 0.6, "--grace lets SIGTERM come earlier")
+    t.ok(beats.last() < stopped + TTL_S, "with --grace the command does not outlive the TTL")
+    t.ok(t.wait_until(lambda: lockfs("run", "-n", lock, "true").returncode == 0),
+         "the lock is free again after a run with --grace")
 
 
 def slots(node):
@@ -624,31 +672,31 @@ def slots(node):
     crowd = [subprocess.Popen([LOCKFS, "run", "--slots", "3", lock, "--", "sleep", "1000"])
              for _ in range(3)]
     t.ok(t.wait_until(lambda: os.path.isdir(lock) and len(t.rows(lock + "/holders")) == 3),
-         "three that begin at once have a slot each")
-    t.same(lockfs("run", "-n", "--slots", "3", lock, "true").returncode, 75, "a fourth has none")
+         "three runs with --slots 3 that begin at once have a slot each")
+    t.same(lockfs("run", "-n", "--slots", "3", lock, "true").returncode, 75,
+           "a fourth run with --slots 3 exits with 75")
     said = lockfs("run", "-n", "--verbose", "--slots", "3", lock, "true").stderr
-    t.ok("held by lockfs" in said and "and 2 more" in said, "--verbose tells who has them: " + said)
+    t.ok("held by sleep" in said and "and 2 more" in said, "--verbose tells who has the slots: " + said)
     for process in crowd:
         process.terminate()
         process.wait()
     result = lockfs("run", "--slots", "4", lock, "true")
-    t.ok(result.returncode == 64 and "lockfs set" in result.stderr, "another number: 64, and what to do")
-    t.same(lockfs("run", "--slots", "1", node.mount, "true").returncode, 66, "the root is no such lock")
+    t.ok(result.returncode == 64 and "lockfs set" in result.stderr,
+         "--slots with another number exits with 64, and says what to do")
+    t.same(lockfs("run", "--slots", "1", node.mount, "true").returncode, 66, "--slots on the root exits with 66")
 
 
 def left_files(node):
-    """--slots and --once-per need the name of a file that an earlier run has left."""
-    for options in (("--slots", "8"), ("--once-per", "month")):
-        lock = node.path("left" + options[0])
-        holder = t.flock_file(lock, t.EXCLUSIVE)
-        result = lockfs("run", *options, lock, "true")
-        t.same((result.returncode, "a file has this name" in result.stderr, os.fstat(holder).st_nlink),
-               (66, True, 1), options[0] + " leaves a file that is locked, and says so")
-        os.close(holder)
-        crowd = [subprocess.Popen([LOCKFS, "run", *options, lock, "true"]) for _ in range(4)]
-        t.same((sorted(process.wait() for process in crowd), os.path.isdir(lock)),
-               ([0] * 4 if options[0] == "--slots" else [0, 75, 75, 75], True),
-               options[0] + " replaces an idle file, also if four do so at once")
+    """--slots needs the name of a file that an earlier run has left."""
+    lock = node.path("left--slots")
+    holder = t.flock_file(lock, t.EXCLUSIVE)
+    result = lockfs("run", "--slots", "8", lock, "true")
+    t.same((result.returncode, "a file has this name" in result.stderr, os.fstat(holder).st_nlink),
+           (66, True, 1), "--slots leaves a file that is locked, and says so")
+    os.close(holder)
+    crowd = [subprocess.Popen([LOCKFS, "run", "--slots", "8", lock, "true"]) for _ in range(4)]
+    t.same(([process.wait() for process in crowd], os.path.isdir(lock)), ([0] * 4, True),
+           "--slots replaces an idle file, also if four do so at once")
 
 
 def directory_goes(node):
@@ -668,25 +716,27 @@ def directory_goes(node):
 
 
 def retries(node):
-    """--retry-every outlives a restart of the daemon, and what nobody can wait for."""
+    """--retry-every outlives a restart of the daemon, and waits for lockfiles, which have no queue."""
     claimed = node.path("files", "claimed.lock")
     os.mkdir(claimed)
     process = subprocess.Popen([LOCKFS, "run", "--retry-every", "200ms", claimed, "--", "echo", "ran"],
                                stdout=subprocess.PIPE, text=True)
     result = lockfs("run", "--retry-every", "100ms", "-w", "500ms", claimed, "true")
-    t.same(result.returncode, 75, "--timeout ends it")
-    t.same(process.poll(), None, "held by a lockfile: it is tried again")
+    t.same(result.returncode, 75, "--timeout ends --retry-every")
+    t.same(process.poll(), None, "--retry-every keeps trying while a lockfile holds the name")
     os.rmdir(claimed)
-    t.same((process.communicate()[0], process.returncode), ("ran\n", 0), "until it is free")
+    t.same((process.communicate()[0], process.returncode), ("ran\n", 0),
+           "--retry-every runs the command when the lockfile is gone")
     node.kill()
     process = subprocess.Popen([LOCKFS, "run", "--retry-every", "200ms", node.path("again"), "--",
                                 "echo", "ran"], stdout=subprocess.PIPE, text=True)
     time.sleep(0.5)
-    t.same(process.poll(), None, "no daemon: it is tried again")
+    t.same(process.poll(), None, "--retry-every keeps trying without a daemon")
     node.start()
-    t.same((process.communicate()[0], process.returncode), ("ran\n", 0), "until there is one")
+    t.same((process.communicate()[0], process.returncode), ("ran\n", 0),
+           "--retry-every runs the command when a daemon is back")
     t.same(lockfs("run", "-n", "--retry-every", "1s", node.path("again"), "true").returncode, 64,
-           "64: with --try")
+           "--retry-every with --try exits with 64")
 
 
 def stopped_service(node):
@@ -696,15 +746,15 @@ def stopped_service(node):
     process = beater(lock, beats, "TERM")
     node.begin_drain()
     t.same(lockfs("run", node.path("other.lock"), "--", "true").returncode, 69,
-           "while it is being stopped: 69")
+           "lockfs run exits with 69 while the daemon drains")
     time.sleep(0.2)
-    t.ok(process.poll() is None and "TERM" not in beats.words(), "who holds goes on")
+    t.ok(process.poll() is None and "TERM" not in beats.words(), "a running command goes on while the daemon drains")
     node.process.terminate()
     ended_s = now()
-    t.same(node.wait(), 0, "the daemon ends")
+    t.same(node.wait(), 0, "a second SIGTERM ends the daemon under a running command")
     check_end(process, beats, ended_s + 1 + 1 * t.SLOW, "a second SIGTERM to the daemon")
     result = lockfs("run", lock, "--", "echo", "ran")
-    t.same((result.returncode, result.stdout), (69, ""), "on the guard: 69")
+    t.same((result.returncode, result.stdout), (69, ""), "lockfs run exits with 69 on the guard")
     node.start()
 
 
@@ -750,42 +800,42 @@ def terminal(node):
     lock = node.path("terminal.lock")
     screen = Terminal()
     screen.type("'%s' run '%s' -- sh -c 'echo be''gun; exec cat'\n" % (LOCKFS, lock))
-    t.ok(screen.expect("begun"), "a command on a terminal")
+    t.ok(screen.expect("begun"), "a command starts on a terminal")
     screen.type("first\n")
-    t.ok(screen.expect("first") and screen.expect("first"), "reads from it")
+    t.ok(screen.expect("first") and screen.expect("first"), "the command reads from the terminal")
     screen.type("\x1a")
-    t.ok(screen.expect("Stopped"), "Ctrl-Z stops it, and the shell comes back")
-    t.ok(t.rows(node.path("holders")) != [], "it keeps the lock")
+    t.ok(screen.expect("Stopped"), "Ctrl-Z stops the command, and the shell comes back")
+    t.ok(t.rows(node.path("holders")) != [], "a stopped command keeps the lock")
     screen.type("echo $((40 + 2))\n")
-    t.ok(screen.expect("42"), "which has the terminal again")
+    t.ok(screen.expect("42"), "the shell has the terminal again after Ctrl-Z")
     screen.type("fg\n")
-    t.ok(screen.expect("run"), "fg")
+    t.ok(screen.expect("run"), "fg resumes the command")
     screen.type("second\n")
-    t.ok(screen.expect("second") and screen.expect("second"), "goes on reading")
+    t.ok(screen.expect("second") and screen.expect("second"), "the command reads from the terminal after fg")
     screen.type("\x03")
-    t.ok(screen.expect("ready> "), "Ctrl-C ends it")
+    t.ok(screen.expect("ready> "), "Ctrl-C ends the command")
     screen.type("echo status $?.\n")
-    t.ok(screen.expect("status 130."), "with status 130")
-    t.same(t.rows(node.path("holders")), [], "and releases")
+    t.ok(screen.expect("status 130."), "the status after Ctrl-C is 130")
+    t.same(t.rows(node.path("holders")), [], "the lock is free after Ctrl-C")
     screen.type("for i in 1 2 3; do '%s' run '%s' -- sh -c 'echo be''gun; exec sleep 1000'; "
                 "done\n" % (LOCKFS, lock))
     screen.expect("begun")
     screen.type("\x03")
-    t.ok(screen.expect("ready> "), "Ctrl-C ends a loop around it")
+    t.ok(screen.expect("ready> "), "Ctrl-C ends a shell loop around lockfs run")
     screen.type("'%s' run '%s' -- stty -a | grep -c speed\n" % (LOCKFS, lock))
-    t.ok(screen.expect("1\r\n"), "in a pipe it has the terminal, too")
+    t.ok(screen.expect("1\r\n"), "the command has the terminal in a pipe too")
     screen.type("'%s' run '%s' -- sh -c 'kill -9 $$'; echo status $?.\n" % (LOCKFS, lock))
     t.ok(screen.expect("status 137."), "a killed command gives the terminal back")
     screen.type("echo still here.\n")
-    t.ok(screen.expect("still here.\r\n"), "to the shell")
+    t.ok(screen.expect("still here.\r\n"), "the shell has the terminal after its command was killed")
     screen.close()
 
 
 def test():
     node = t.Node("--ttl", str(TTL_S)).start()
     for part in (plainly, statuses, refusals, waiting, signals, by_number, streams, no_zombies,
-                 terminal, left_behind, cut_short, once_per, slots, left_files, directory_goes, retries,
-                 killed_runner, killed_daemon, stopped_daemon, stopped_service):
+                 terminal, left_behind, cut_short, max_time, own_ttl, slots, left_files, directory_goes, retries,
+                 killed_runner, grace, killed_daemon, stopped_daemon, stopped_service):
         t.note(part.__name__)
         part(node)
 

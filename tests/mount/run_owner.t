@@ -3,7 +3,6 @@
 
 import os
 import subprocess
-import time
 
 import lockfs_test as t
 
@@ -87,22 +86,24 @@ def files_in_root(node, user):
     runs("a user runs under root's file", run_as(user, roots))
     os.chmod(roots, 0o600)
     result = run_as(user, roots)
-    t.same((result.returncode, "read permission" in result.stderr), (77, True), "77 for a file that he cannot read")
+    t.same((result.returncode, "read permission" in result.stderr), (77, True),
+           "run exits with 77 for a file that the user cannot read")
     runs("a user's idle file makes way for root's --slots", run("--slots", "2", his))
 
 
 def records(node, user):
-    record = "/done@" + time.strftime("%Y-%m")
-    for name, owner in (("his-job", NOBODY), ("open-job", 0)):
+    once = ("--once-per", "3650d")
+    for name, is_first in (("his-job", True), ("open-job", False)):
         lock = node.path(name)
         os.mkdir(lock)
         os.chmod(lock, 0o1777)
-        os.chown(lock, owner, owner)
-        user.mkdir(lock + record)
-        refused("a user's record of success in a lock of uid %d" % owner, run("--once-per", "month", lock),
-                lock if owner else lock + record)
-        t.same(run("--any-owner", "--once-per", "month", lock).returncode, 75,
-               "--any-owner believes a user's record in a lock of uid %d" % owner)
+        if not is_first:
+            t.run([LOCKFS, "run", "--any-owner", *once, lock, "false"])
+        runs("a user does the job " + name, run_as(user, "--any-owner", *once, lock))
+        result = run(*once, lock)
+        t.same((result.returncode, result.stdout, "--any-owner" in result.stderr), (77, "", True),
+               "root does not believe a user's success in " + name)
+        t.same(run("--any-owner", *once, lock).returncode, 75, "--any-owner believes a user's success in " + name)
 
 
 def while_waiting(node, path, change):
@@ -125,7 +126,7 @@ def races(node, user):
     for path in (file, node.path("replaced")):
         runs("run begins again if %s is removed while it waits" % os.path.relpath(path, node.mount),
              while_waiting(node, path, lambda: os.unlink(path)))
-        t.ok(os.path.exists(path), "and has locked a file that has the name")
+        t.ok(os.path.exists(path), "run has locked the file that now has the name")
 
     def replace():
         os.rename(path, path + "-old")

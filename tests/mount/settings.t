@@ -22,9 +22,9 @@ def refused(path, name, errno_name, values):
     """These values are refused, and the setting stays as it was."""
     before = settings(path)
     got = {value: put(path, name, value) for value in values}
-    t.same(got, dict.fromkeys(values, errno_name), "%s: %s for what it cannot be"
+    t.same(got, dict.fromkeys(values, errno_name), "%s refuses invalid values with %s"
            % (name, errno_name))
-    t.same(settings(path), before, "%s: and nothing has changed" % name)
+    t.same(settings(path), before, "%s is unchanged after refused values" % name)
 
 
 def values(node):
@@ -43,17 +43,17 @@ def values(node):
     t.same(t.shell('echo " 3 " > "$f/.limit" && printf 30 > "$f/.ttl" && echo 4 >> "$f/.delay"',
                    f=path).returncode, 0, "a shell sets them, by echo, printf and >>")
     t.same((t.cat(path + "/.limit"), t.cat(path + "/.ttl"), t.cat(path + "/.delay")),
-           ("3\n", "30\n", "4\n"), "and they are as it said")
+           ("3\n", "30\n", "4\n"), "the settings have the values that the shell wrote")
     t.same(t.shell(': > "$f/.limit"; true < "$f/.ttl"', f=path).returncode, 0,
-           "opening with O_TRUNC alone")
-    t.same(t.cat(path + "/.limit"), "3\n", "changes nothing")
+           "opening a setting with O_TRUNC succeeds")
+    t.same(t.cat(path + "/.limit"), "3\n", "O_TRUNC alone does not change a setting")
     fd = os.open(path + "/.limit", os.O_RDWR)
-    t.same(os.read(fd, 100), b"3\n", "a handle reads")
+    t.same(os.read(fd, 100), b"3\n", "a handle reads a setting")
     os.pwrite(fd, b"4\n", 0)
-    t.same(os.pread(fd, 100, 0), b"4\n", "what was written through it, too")
+    t.same(os.pread(fd, 100, 0), b"4\n", "a handle reads the setting that was written through it")
     os.close(fd)
     os.mkdir(path + "/child")
-    t.same(settings(path + "/child"), DEFAULTS, "mkdir does not inherit them")
+    t.same(settings(path + "/child"), DEFAULTS, "a new lock does not inherit the settings of its parent")
     os.rmdir(path + "/child")
     os.rmdir(path)
     os.mkdir(path)
@@ -72,14 +72,14 @@ def bad_values(node):
             ("-1", "86401", "86400.001", "", "2d", "1.", "1,5", "99999999999999999999"))
     refused(path, ".release", "EINVAL", ("", "x", "Close", "close never", "0", "unlimited",
                                          "exit", "unlink", "touch"))
-    t.same(put(path, ".limit", "9" * 5000), "EINVAL", "a value of 5000 digits")
-    t.same(put(path, ".delay", " " * 4090 + "1"), 4092, "one of many blanks is a value")
-    t.same(put(path, ".delay", "0"), 2, "and so is 0")
+    t.same(put(path, ".limit", "9" * 5000), "EINVAL", "a value of 5000 digits is refused with EINVAL")
+    t.same(put(path, ".delay", " " * 4090 + "1"), 4092, "a value behind 4090 blanks is accepted")
+    t.same(put(path, ".delay", "0"), 2, ".delay can be set back to 0")
     got = [t.outcome(t.put, path + "/" + name, "1\n")
            for name in ("holders", "waiters", "last")]
     t.ok(all(value in ("EPERM", "EACCES") for value in got),
-         "the other control files cannot be written, by root neither")
-    t.same(settings(path), DEFAULTS, "nothing of that has changed anything")
+         "not even root can write holders, waiters or last")
+    t.same(settings(path), DEFAULTS, "the settings are the defaults after all refused writes")
     os.rmdir(path)
 
 
@@ -89,29 +89,29 @@ def who(node):
     owner.mkdir(path)
     owner.chmod(path, 0o777)
     t.same([t.outcome(owner.put, path + "/.limit", "2"), t.cat(path + "/.limit")], [1, "2\n"],
-           "the owner of a lock sets")
+           "the owner of a lock can change its settings")
     t.same([t.outcome(root.put, path + "/.limit", "3"), t.cat(path + "/.limit")], [1, "3\n"],
-           "root does")
+           "root can change the settings of a user's lock")
     for name, value in ((".limit", "4"), (".ttl", "20"), (".release", "never"), (".delay", "1")):
-        t.fails(("EACCES", "EPERM"), "another user does not, in a lock of mode 0777: " + name,
+        t.fails(("EACCES", "EPERM"), "another user's write, in a lock of mode 0777, to: " + name,
                 other.put, path + "/" + name, value)
-        t.same(other.cat(path + "/" + name), t.cat(path + "/" + name), "but reads it: " + name)
+        t.same(other.cat(path + "/" + name), t.cat(path + "/" + name), "another user can read: " + name)
     owner.chmod(path, 0o700)
-    t.fails("EACCES", "of a lock of mode 0700 he reads nothing", other.cat, path + "/.limit")
+    t.fails("EACCES", "another user's read of a setting in a lock of mode 0700", other.cat, path + "/.limit")
     root.chown(path, DAEMON, DAEMON)
     root.chmod(path, 0o755)
-    t.fails(("EACCES", "EPERM"), "who was the owner is so no more", owner.put, path + "/.limit",
+    t.fails(("EACCES", "EPERM"), "the former owner's write to a setting", owner.put, path + "/.limit",
             "5")
-    t.same(t.outcome(other.put, path + "/.limit", "6"), 1, "and who is now sets")
-    t.same(t.cat(path + "/.limit"), "6\n", "with effect")
+    t.same(t.outcome(other.put, path + "/.limit", "6"), 1, "the new owner can change a setting")
+    t.same(t.cat(path + "/.limit"), "6\n", "the new owner's setting takes effect")
     group = t.Agent()
     root.chmod(path, 0o775)
     group.setgroups([1])
     group.setgid(NOBODY)
     group.setuid(NOBODY)
-    t.fails(("EACCES", "EPERM"), "a member of the group with g+w does not", group.put,
+    t.fails(("EACCES", "EPERM"), "a write to a setting by a member of the group with g+w", group.put,
             path + "/.limit", "7")
-    t.same(t.cat(path + "/.limit"), "6\n", "nothing has changed by that")
+    t.same(t.cat(path + "/.limit"), "6\n", "a group member's refused write changes nothing")
     os.rmdir(path)
     for agent in (root, owner, other, group):
         agent.kill()
@@ -124,11 +124,12 @@ def of_the_root(node):
     refused(node.mount, ".limit", "EPERM", ("1", "5", "unlimited", "x"))
     nobody = t.Agent(uid=NOBODY)
     for name in DEFAULTS:
-        t.fails(("EACCES", "EPERM"), "a user does not set the root's " + name, nobody.put,
+        t.fails(("EACCES", "EPERM"), "a user's write to the root's " + name, nobody.put,
                 node.path(name), "5")
-    t.same([put(node.mount, ".ttl", "30"), put(node.mount, ".delay", "2")], [3, 2], "root sets the others")
+    t.same([put(node.mount, ".ttl", "30"), put(node.mount, ".delay", "2")], [3, 2],
+           "root can set .ttl and .delay of the root")
     t.same(settings(node.mount), {".limit": "unlimited\n", ".ttl": "30\n", ".release": "never\n",
-                                  ".delay": "2\n"}, "and they are so")
+                                  ".delay": "2\n"}, "the root shows its new .ttl and .delay")
     for name in (".ttl", ".delay"):
         put(node.mount, name, DEFAULTS[name].strip())
     nobody.kill()
@@ -143,21 +144,21 @@ def while_held(node):
     fds = [agent.acquire("%s/x%d" % (path, i)) for i, agent in enumerate(agents)]
     refused(path, ".limit", "EINVAL", ("2", "1", "unlimited"))
     t.same([put(path, ".limit", value) for value in ("3", "9", "4")], [2] * 3,
-           "what is held fits into any of these")
+           "any limit that covers the holders can be set")
     agents[0].close(fds[0])
-    t.ok(t.wait_until(lambda: put(path, ".limit", "2") == 2), "after a release it can be less")
+    t.ok(t.wait_until(lambda: put(path, ".limit", "2") == 2), "the limit can be lowered after a release")
     refused(path, ".limit", "EINVAL", ("1", "unlimited"))
     agents[1].close(fds[1])
     agents[2].close(fds[2])
     t.ok(t.wait_until(lambda: put(path, ".limit", "unlimited") == 10),
-         "when all are gone, anything")
+         "a lock without holders can become unlimited")
     fd = agents[0].acquire(path + "/x")
     agents[1].acquire(path + "/y")
     refused(path, ".limit", "EINVAL", ("1", "2", "10"))
     t.same(put(path, ".limit", "unlimited"), 10, "`unlimited` to `unlimited` is no change")
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: put(path, ".limit", "1") == 2), "nothing held: a mutex again")
+    t.ok(t.wait_until(lambda: put(path, ".limit", "1") == 2), "an unlimited lock without holders can become a mutex")
 
     # A queue is not empty while nobody holds only for a moment: so it is made behind a holder.
     a, b, c = agents = [t.Agent() for _ in range(3)]
@@ -167,13 +168,13 @@ def while_held(node):
     c.begin("flock", fc, t.EXCLUSIVE)
     t.wait_until(lambda: t.pids(path + "/waiters") == [c.pid])
     refused(path, ".limit", "EINVAL", ("0", "unlimited"))
-    t.same(t.pids(path + "/waiters"), [c.pid], "the waiter waits on")
+    t.same(t.pids(path + "/waiters"), [c.pid], "a waiter waits on after refused limits")
     t.same([put(path, ".ttl", "60"), put(path, ".delay", "0"), put(path, ".release", "close")], [3, 2, 6],
-           "the others can change meanwhile")
+           ".ttl, .delay and .release can be set while the lock is held")
     a.flock(fa, t.UNLOCK)
     b.flock(fb, t.UNLOCK)
     c.finish()
-    t.same(t.pids(path + "/holders"), [c.pid], "and is granted after all")
+    t.same(t.pids(path + "/holders"), [c.pid], "a waiter is granted after changes of the settings")
     for agent in agents:
         agent.kill()
     os.rmdir(path)
@@ -190,19 +191,20 @@ def restarts(node):
     node.kill()
     node.start()
     t.same(settings(path), wanted, "settings survive kill -9 of the daemon")
-    t.same(t.cat(node.path("free", ".limit")), "unlimited\n", "`unlimited` does, too")
+    t.same(t.cat(node.path("free", ".limit")), "unlimited\n", "an unlimited lock stays so after kill -9 of the daemon")
     node.restart()
-    t.same(settings(path), wanted, "and a stop")
+    t.same(settings(path), wanted, "settings survive a stop of the daemon")
     put(path, ".limit", "6")
     node.restart()
-    t.same(t.cat(path + "/.limit"), "6\n", "a later one holds")
+    t.same(t.cat(path + "/.limit"), "6\n", "a changed setting survives the next restart")
     agents = [t.Agent() for _ in range(6)]
     got = [t.outcome(agent.acquire, path + "/x%d" % i) for i, agent in enumerate(agents)]
-    t.ok(all(isinstance(fd, int) for fd in got), "six claims")
-    t.fails("EEXIST", "and no seventh", t.acquire, path + "/y")
+    t.ok(all(isinstance(fd, int) for fd in got), "a limit of 6 admits six claims after a restart")
+    t.fails("EEXIST", "a seventh claim under a limit of 6", t.acquire, path + "/y")
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: t.outcome(os.rmdir, path) is None), "rmdir")
+    t.ok(t.wait_until(lambda: t.outcome(os.rmdir, path) is None),
+         "rmdir succeeds after the holders of the semaphore are killed")
     os.rmdir(node.path("free"))
 
 
@@ -226,23 +228,23 @@ def lease(node):
     first = t.acquire(path + "/x")
     lasts(first, 10, "the lease of a new lock is that of --ttl")
     put(path, ".ttl", "3600")
-    lasts(first, 10, "`.ttl` concerns later grants")
+    lasts(first, 10, "a new `.ttl` does not change the lease of a held claim")
     os.close(first)
     for ttl in (3600, 20, 5, 7.5):
         put(path, ".ttl", str(ttl))
         fd = t.acquire(path + "/x")
-        lasts(fd, ttl, "%s seconds, by creating" % ttl)
+        lasts(fd, ttl, "a claim by creating gets a lease of %s seconds" % ttl)
         put(path, ".ttl", "20")
         t.flock(fd, t.EXCLUSIVE | t.NONBLOCK)
-        lasts(fd, min(ttl, 20), "flock on that handle: the shorter of both")
+        lasts(fd, min(ttl, 20), "a handle with two claims has the shorter lease")
         os.close(fd)
     put(path, ".ttl", "60")
     fd = t.flock_file(path + "/x", t.EXCLUSIVE)
-    lasts(fd, 60, "by flock")
+    lasts(fd, 60, "a flock gets the lease of `.ttl`")
     os.close(fd)
     fd = t.plain(path + "/x")
     os.lockf(fd, os.F_TLOCK, 0)
-    lasts(fd, 60, "by fcntl")
+    lasts(fd, 60, "an fcntl lock gets the lease of `.ttl`")
     put(path, ".ttl", "3600")
     a = t.Agent()
     fa = a.plain(path + "/y")
@@ -251,7 +253,7 @@ def lease(node):
     put(path, ".ttl", "20")
     os.close(fd)
     a.finish()
-    lasts(fa, 20, "a waiter's is that of its grant, not of its wait", a)
+    lasts(fa, 20, "a waiter gets the `.ttl` of the time of its grant", a)
     a.kill()
     os.rmdir(path)
 
@@ -263,18 +265,18 @@ def names(node):
     put(path, ".limit", "unlimited")
     t.same(os.listdir(path), [], "where the limit is unlimited, control files are not listed")
     fd = t.acquire(path + "/.foo.swp")
-    t.same(os.listdir(path), [".foo.swp"], "and a name may begin with a dot")
-    t.fails("EEXIST", "but not be that of a control file", t.acquire, path + "/.limit")
-    t.fails("EEXIST", "each name is a lock of its own: this one is held", t.acquire,
+    t.same(os.listdir(path), [".foo.swp"], "a name may begin with a dot in an unlimited lock")
+    t.fails("EEXIST", "O_EXCL of a control file in an unlimited lock", t.acquire, path + "/.limit")
+    t.fails("EEXIST", "O_EXCL of a held dot file in an unlimited lock", t.acquire,
             path + "/.foo.swp")
     other = t.outcome(t.acquire, path + "/other")
-    t.ok(isinstance(other, int), "and another one is free")
+    t.ok(isinstance(other, int), "another name is free in an unlimited lock")
     os.close(other)
-    t.same(t.cat(path + "/.limit"), "unlimited\n", "control files open nevertheless")
+    t.same(t.cat(path + "/.limit"), "unlimited\n", "control files can be opened in an unlimited lock")
     os.close(fd)
     put(path, ".limit", "2")
-    t.fails("EPERM", "with a number again it may not", t.acquire, path + "/.foo.swp")
-    t.ok(".limit" in os.listdir(path), "and they are listed")
+    t.fails("EPERM", "O_EXCL of a dot file after the limit became a number", t.acquire, path + "/.foo.swp")
+    t.ok(".limit" in os.listdir(path), "control files are listed after the limit became a number")
     os.rmdir(path)
 
 

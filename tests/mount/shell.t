@@ -20,20 +20,20 @@ def noclobber(node, program):
         return t.shell(script, program, LOCK=lock, OTHER=node.path(program, "other"),
                        HOLDERS=node.path(program, "holders"))
 
-    t.same(run(NOCLOBBER + "exit 0").returncode, 0, program + ": acquires")
-    t.same(os.listdir(node.path(program)).count("web1"), 0, program + ": exit released it")
+    t.same(run(NOCLOBBER + "exit 0").returncode, 0, program + ": `set -C; exec 9>` acquires the lock")
+    t.same(os.listdir(node.path(program)).count("web1"), 0, program + ": the end of the script releases the lock")
 
     result = run(NOCLOBBER + program + " -c 'set -C; command exec 8> \"$LOCK\" || exit 75'")
-    t.same(result.returncode, 75, program + ": refused to a second one")
+    t.same(result.returncode, 75, program + ": a second script is refused the lock")
     t.ok("exist" in result.stderr or "overwrite" in result.stderr,
-         program + ": and it says that the file exists")
+         program + ": the refused script says that the file exists")
     result = run(NOCLOBBER + program + " -c 'set -C; command exec 8> \"$OTHER\" || exit 75'")
-    t.same(result.returncode, 75, program + ": refused under another name, the limit being 1")
+    t.same(result.returncode, 75, program + ": a second script is refused a mutex under another name")
 
     result = run(NOCLOBBER + 'exec 9>&-; [ -e "$LOCK" ] && exit 1; ' + NOCLOBBER)
-    t.same(result.returncode, 0, program + ": `exec 9>&-` releases, and it can be had again")
+    t.same(result.returncode, 0, program + ": `exec 9>&-` releases the lock, which can be taken again")
     result = run(NOCLOBBER + 'echo "pid $$" >&9; read -r line < "$LOCK"; [ "$line" = "pid $$" ]')
-    t.same(result.returncode, 0, program + ": what it writes can be read")
+    t.same(result.returncode, 0, program + ": what the holder writes can be read")
     result = run("""
         i=0
         while [ $i -lt 40 ]; do
@@ -61,7 +61,7 @@ def inheritance(node):
     t.same(t.shell(NOCLOBBER, LOCK=lock).returncode, 75, "a background child keeps the lock")
     os.kill(child, signal.SIGKILL)
     t.ok(t.wait_until(lambda: t.cat(node.path("inherit", "holders")) == ""),
-         "and its end releases it")
+         "the end of the background child releases the lock")
 
 
 def flock_program(node):
@@ -72,13 +72,13 @@ def flock_program(node):
 
     for program in ("bash", "dash"):
         t.same(shell('( flock -n 9 || exit 1 ) 9>"$F"', program).returncode, 0,
-               program + ": ( flock -n 9 ) 9>file")
+               program + ": `( flock -n 9 ) 9>file` gets the lock")
         result = shell('( flock -n 9 || exit 1; ( flock -n 8 || exit 5 ) 8>"$F" ) 9>"$F"', program)
-        t.same(result.returncode, 5, program + ": refused to a second one")
+        t.same(result.returncode, 5, program + ": a nested `flock -n` is refused")
     result = t.shell('( flock -n 9 || exit 1 ) 9>"$F"', F=node.make_unlimited().unlimited("job.lock"))
     t.same((result.returncode, os.listdir(node.unlimited())), (0, []),
            "in a lock the file is gone with the last flock")
-    t.same(shell('flock "$F" true').returncode, 0, "flock FILE true")
+    t.same(shell('flock "$F" true').returncode, 0, "`flock FILE true` succeeds")
     t.same(shell('flock "$F" sh -c "exit 9"').returncode, 9, "the exit code passes through")
 
     result = shell('flock "$F" flock -n "$F" true')
@@ -86,12 +86,12 @@ def flock_program(node):
     started = time.monotonic()
     result = shell('flock "$F" flock -w 1 "$F" true')
     t.same(result.returncode, 1, "flock -w 1 gives up")
-    t.ok(time.monotonic() - started >= 0.9, "not before its time")
-    t.same(shell('flock -s "$F" flock -s -n "$F" true').returncode, 0, "flock -s: two at once")
+    t.ok(time.monotonic() - started >= 0.9, "flock -w 1 waits for its second")
+    t.same(shell('flock -s "$F" flock -s -n "$F" true').returncode, 0, "two of flock -s hold at once")
     t.same(shell('flock -s "$F" flock -n "$F" true').returncode, 1, "flock -s keeps exclusive out")
-    t.same(shell('flock "$F" flock -s -n "$F" true').returncode, 1, "and is kept out")
+    t.same(shell('flock "$F" flock -s -n "$F" true').returncode, 1, "an exclusive flock keeps flock -s out")
     result = shell('exec 9>"$F"; flock 9; flock -u 9; flock -n "$F" true')
-    t.same(result.returncode, 0, "flock -u")
+    t.same(result.returncode, 0, "flock -u releases the lock")
     result = shell('exec 9>"$F"; flock -n 9 && flock -n 9')
     t.same(result.returncode, 0, "locking again what one holds is fine")
 
@@ -99,9 +99,10 @@ def flock_program(node):
     child = int(result.stdout)
     t.same(shell('flock -n "$F" true').returncode, 1, "flock: a child that goes on keeps the lock")
     os.kill(child, signal.SIGKILL)
-    t.ok(t.wait_until(lambda: shell('flock -n "$F" true').returncode == 0), "its end releases it")
+    t.ok(t.wait_until(lambda: shell('flock -n "$F" true').returncode == 0),
+         "the end of flock's child releases the lock")
     result = shell('flock -o "$F" sh -c "sleep 1000 >&- 2>&- & echo \\$!"')
-    t.same(shell('flock -n "$F" true').returncode, 0, "flock -o: the child does not keep it")
+    t.same(shell('flock -n "$F" true').returncode, 0, "a child of flock -o does not keep the lock")
     os.kill(int(result.stdout), signal.SIGKILL)
 
 
@@ -122,12 +123,12 @@ def waiting(node):
     t.ok(process.poll() is None, "flock waits, and `waiters` names it")
     os.killpg(process.pid, signal.SIGINT)
     t.same(process.wait(30), -signal.SIGINT, "ctrl-C ends a waiting flock")
-    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "which is out of the queue")
+    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "a flock that ctrl-C has ended leaves the queue")
 
     process = wait_for_it()
     process.kill()
     t.same(process.wait(30), -signal.SIGKILL, "kill -9 ends a waiting flock")
-    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "which is out of the queue")
+    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "a flock that kill -9 has ended leaves the queue")
 
     process = wait_for_it()
     holder.close(fd)
@@ -154,12 +155,13 @@ def refusals(node):
     for where in ("dir", "."):
         result = t.run(["flock", "-n", node.path(where), "true"])
         t.ok(result.returncode not in (0, None), "`flock DIRECTORY` is refused (%s)" % where)
-        t.ok("supported" in result.stderr, "with EOPNOTSUPP")
+        t.ok("supported" in result.stderr, "`flock DIRECTORY` reports EOPNOTSUPP")
     t.ok(t.wait_until(lambda: "'dir/' as if to flock it" in node.log()),
-         "the log names the directory")
-    t.ok("lock a file in it, such as 'dir/lock'" in node.log(), "and the file to lock instead")
+         "the log names the directory that flock has tried")
+    t.ok("lock a file in it, such as 'dir/lock'" in node.log(),
+         "the log names the file to lock instead of the directory")
     result = t.run(["flock", "-n", node.path("dir", "lock"), "true"])
-    t.same(result.returncode, 0, "which can be locked")
+    t.same(result.returncode, 0, "the file that the log suggests can be locked")
     t.note("it says: " + " / ".join(line for line in node.log().splitlines() if "dir" in line))
     t.same(t.outcome(os.open, node.path("dir"), os.O_RDONLY), "EOPNOTSUPP",
            "a directory opens with O_DIRECTORY only")
@@ -169,8 +171,8 @@ def refusals(node):
         t.ok(result.returncode not in (0, None), program + ": `echo >file` without a claim fails")
         # dash does not say which error it was.
         t.ok("permitted" in result.stderr or program == "dash" and "error" in result.stderr,
-             program + ": and says so")
-    t.ok("pidfile" not in os.listdir(node.path("dir")), "and leaves no file")
+             program + ": `echo >file` without a claim prints the error")
+    t.ok("pidfile" not in os.listdir(node.path("dir")), "`echo >file` without a claim leaves no file")
 
 
 def loops(node):
@@ -184,7 +186,7 @@ def loops(node):
             os.close(fd)
         else:
             refused += 1
-    t.same(refused, 0, "100 times acquire and close in one process")
+    t.same(refused, 0, "one process acquires and closes 100 times without a refusal")
 
     first, second = t.Agent(), t.Agent()
     refused = 0
@@ -195,7 +197,7 @@ def loops(node):
                 agent.close(fd)
             else:
                 refused += 1
-    t.same(refused, 0, "100 times in turn by two processes")
+    t.same(refused, 0, "two processes acquire in turn 100 times without a refusal")
     refused = 0
     for _ in range(50):
         for agent in (first, second):
@@ -209,7 +211,7 @@ def loops(node):
                 agent.close(fd)
             else:
                 refused += 1
-    t.same(refused, 0, "flock and create in turn by two processes")
+    t.same(refused, 0, "two processes flock and create in turn without a refusal")
     script = """
         set -C
         i=0
@@ -220,7 +222,7 @@ def loops(node):
         done"""
     for program in ("bash", "dash"):
         result = t.shell(script, program, F=path)
-        t.same(result.returncode, 0, "100 times in one " + program)
+        t.same(result.returncode, 0, "a lock is taken and released 100 times in one " + program)
 
 
 def test():

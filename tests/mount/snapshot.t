@@ -39,8 +39,7 @@ def last_number(node):
 
 
 def number_of_one_more(node):
-    """Of a claim by a process that has ended when this returns: what a restart of the daemon does to
-    its claim is nobody's business."""
+    """Returns the token of a claim by a process that has ended, so that no restart makes it a loser."""
     agent = t.Agent()
     number = agent.token_of(agent.acquire(node.path("kept", "x")))
     agent.kill()
@@ -73,7 +72,7 @@ def bounded():
     number = number_of_one_more(node)
     seen, most = set(), 0
     for _ in range(6):
-        if not t.ok(churn(node), "%d cycles by %d processes" % (CYCLES, PROCESSES)):
+        if not t.ok(churn(node), "%d cycles by %d processes succeed" % (CYCLES, PROCESSES)):
             break
         seen.update(snapshots(node))
         most = max(most, used(node))
@@ -81,41 +80,45 @@ def bounded():
         logs(node), most, last_number(node)))
     t.ok(len(seen) >= 5, "there were many snapshots")
     t.ok(logs(node)[0] != "log-0000000000000001", "the log was cut off at its front")
-    t.ok(most < 6 * SEGMENT, "it never takes much of the disk")
+    t.ok(most < 6 * SEGMENT, "the data directory stays below six segments")
     t.ok(t.wait_until(lambda: len(snapshots(node)) == 1), "one snapshot is kept")
     last = last_number(node)
     for how in ("stop", "kill"):
         getattr(node, how)()
         node.start()
-        t.same(last_number(node), last, how + ": the last number is known")
+        t.same(last_number(node), last, how + ": the last token is known after the restart")
         t.same(int(t.cat(node.path("kept", "last"))), number,
-               how + ": also that of a lock long unused")
+               how + ": the last token of a long unused lock is known after the restart")
         one, two = os.stat(node.path("kept")), os.stat(node.path("kept", "inner"))
         t.same((one.st_mode & 0o777, two.st_uid, two.st_gid), (0o750, 1, 2),
-               how + ": modes and owners are")
+               how + ": modes and owners are known after the restart")
         number = number_of_one_more(node)
-        t.ok(number > last, how + ": numbers go on")
+        t.ok(number > last, how + ": tokens grow after the restart")
         last = last_number(node)
     return node
 
 
 def losers(node):
-    """Who lost a claim by a restart is told so, whatever became of the log since."""
+    """A process that lost a claim by a restart gets ESTALE, even when the log no longer has the loss."""
     agent = t.Agent()
     agent.acquire(node.path("kept", "x"))
     node.kill()
     node.start()
-    t.fails("ESTALE", "a process that lost a claim reads", t.cat, node.path("kept", "token"))
-    t.ok(cut_off_one_more(node), "what says so is no longer in the log")
+    t.fails("ESTALE", "a bystander's read of `token` while a restart's loser lives", t.cat, node.path("kept", "token"))
+    t.ok(cut_off_one_more(node), "the log is cut off behind the restart")
     node.kill()
     node.start()
-    t.fails("ESTALE", "it is known after a restart", t.cat, node.path("kept", "token"))
-    t.fails("ESTALE", "to itself, too", agent.cat, node.path("kept", "token"))
+    t.fails("ESTALE", "a bystander's read of `token` after a restart from the snapshot",
+            t.cat, node.path("kept", "token"))
+    t.fails("ESTALE", "the loser's read of `token` after a restart from the snapshot",
+            agent.cat, node.path("kept", "token"))
     fd = t.acquire(node.path("kept", "x"))
-    t.fails("ESTALE", "it cannot unlink the next one", agent.unlink, node.path("kept", "x"))
+    t.fails("ESTALE", "the loser's unlink of the next claim after a restart from the snapshot",
+            agent.unlink, node.path("kept", "x"))
     os.close(fd)
     agent.kill()
-    t.same(t.outcome(t.cat, node.path("kept", "token")), "ENODATA", "until it has ended")
+    t.same(t.outcome(t.cat, node.path("kept", "token")), "ENODATA",
+           "`token` shows a free lock once the loser has ended")
 
 
 def refusals(node):
@@ -130,12 +133,12 @@ def refusals(node):
         file.seek(at)
         file.write(bytes([good[at] ^ 4]))
     result = t.attempt(node)
-    t.same(result.returncode, t.EXIT_REFUSED, "a damaged snapshot: refused")
-    t.ok(name in result.stderr and "byte " in result.stderr, "with file and place")
+    t.same(result.returncode, t.EXIT_REFUSED, "a start with a damaged snapshot is refused")
+    t.ok(name in result.stderr and "byte " in result.stderr, "the refusal names the damaged snapshot and the byte")
     os.rename(name, name + "-away")
     result = t.attempt(node)
-    t.same(result.returncode, t.EXIT_REFUSED, "a missing snapshot: refused")
-    t.ok(node.data + "/log-" in result.stderr, "with the part of the log that is not there")
+    t.same(result.returncode, t.EXIT_REFUSED, "a start without its snapshot is refused")
+    t.ok(node.data + "/log-" in result.stderr, "the refusal names the missing part of the log")
     with open(name, "wb") as file:
         file.write(good)
     os.unlink(name + "-away")
@@ -144,8 +147,8 @@ def refusals(node):
         file.write(good[:100])
     node.start()
     # The daemon may be writing one of its own.
-    t.ok(not os.path.exists(unfinished), "an unfinished one is removed")
-    t.ok(last_number(node) >= last, "and it starts with the right one")
+    t.ok(not os.path.exists(unfinished), "an unfinished snapshot is removed at the start")
+    t.ok(last_number(node) >= last, "the daemon starts from the finished snapshot")
     node.stop()
 
 
@@ -153,7 +156,7 @@ def killed():
     """kill -9 while one snapshot follows the other."""
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     node = t.Node("--snapshot-log-bytes", "1024").start()
     os.mkdir(node.path("lock"))
     journals = ["%s/snapshot-journal-%d" % (t.base(), i) for i in range(WORKERS)]
@@ -164,7 +167,7 @@ def killed():
         for _ in range(KILLS):
             first = int(t.cat(node.path("lock", "last")))
             t.wait_until(lambda: int(t.cat(node.path("lock", "last"))) >= first + 20)
-            time.sleep(dice.random() * 0.05)  # not to synchronise: any moment is a good one
+            time.sleep(rng.random() * 0.05)  # not to synchronise: any moment is a good one
             node.kill()
             unfinished += len(files(node, r"snapshot-\d+\.new"))
             starts.update(snapshots(node))
@@ -173,7 +176,7 @@ def killed():
         for worker in workers:
             worker.terminate()
         codes = [worker.wait(60 * t.SLOW) for worker in workers]
-    t.same(codes, [0] * WORKERS, "the workers come to their end")
+    t.same(codes, [0] * WORKERS, "all workers exit with 0")
     numbers = []
     for path in journals:
         with open(path) as file:
@@ -181,10 +184,10 @@ def killed():
     t.note("%d grants; %d kills, %d of them during a snapshot, %d snapshots to start from" % (
         len(numbers), KILLS, unfinished, len(starts)))
     t.ok(len(starts) > KILLS / 2, "the daemon starts from snapshots")
-    t.same(len(set(numbers)), len(numbers), "no number was given twice")
-    t.ok(max(numbers) <= int(t.cat(node.path("lock", "last"))), "and none is forgotten")
+    t.same(len(set(numbers)), len(numbers), "no token was given twice")
+    t.ok(max(numbers) <= int(t.cat(node.path("lock", "last"))), "no token is forgotten across kills during snapshots")
     t.same((t.cat(node.path("lock", "holders")), t.cat(node.path("lock", "waiters"))), ("", ""),
-           "nobody is left")
+           "no holder and no waiter is left after the kills")
     node.stop()
 
 
@@ -198,11 +201,11 @@ def small_disk():
     node = t.Node(data=path + "/data").start()
     os.mkdir(node.path("all"))
     rounds = 0
-    while rounds < 30 and not snapshots(node) and t.ok(churn(node), "work on a small disk"):
+    while rounds < 30 and not snapshots(node) and t.ok(churn(node), "the churn succeeds on a small disk"):
         rounds += 1
     t.ok(snapshots(node), "there is a snapshot before the disk is full")
-    t.ok(cut_off_one_more(node) and churn(node), "and the work goes on")
-    t.same([line for line in node.log().splitlines() if "error" in line], [], "without an error")
+    t.ok(cut_off_one_more(node) and churn(node), "the log is cut off on a small disk, and the work goes on")
+    t.same([line for line in node.log().splitlines() if "error" in line], [], "no error is logged on a small disk")
     node.stop()
 
 

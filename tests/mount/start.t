@@ -17,7 +17,7 @@ def end(node):
 
 
 def two_at_once():
-    """Whoever comes second goes, and only one mount is ever served."""
+    """The second daemon is refused, and only one mount is ever served."""
     one = t.Node()
     other = t.Node(mount=one.mount)
     for n in range(5):
@@ -25,17 +25,17 @@ def two_at_once():
                                  stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
                 for node in (one, other)]
         codes = sorted(process.wait(60 * t.SLOW) for process in both)
-        t.same(codes, [0, t.EXIT_REFUSED], "two start at once, round %d: one does" % n)
+        t.same(codes, [0, t.EXIT_REFUSED], "of two daemons that start at once exactly one succeeds, round %d" % n)
         t.same(t.mounts(one.mount), [t.GUARD, "fuse.lockfs"], "there is one mount above one guard")
         # Who sees the other's guard in time is refused before there is anything in its data.
         for node in (one, other):
             if os.listdir(node.data):
                 end(node)
-        t.same(t.mounts(one.mount), [t.GUARD], "and none when they have ended")
+        t.same(t.mounts(one.mount), [t.GUARD], "only the guard is left when both daemons have ended")
 
 
 def restarted_by_hand():
-    """Who sends SIGTERM and starts the next one at once does not have to wait in between."""
+    """A daemon can be started right after SIGTERM to the last one."""
     node = t.Node()
     argv = [a for a in node.argv() if a != "-f"]
     codes = []
@@ -53,8 +53,8 @@ def without_standard_files():
         result = subprocess.run(["sh", "-c", '"$@" ' + closed, "sh"] + argv, check=False,
                                 stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL,
                                 stderr=subprocess.DEVNULL, timeout=60 * t.SLOW)
-        t.same(result.returncode, 0, "starts with " + closed)
-        t.ok(node.is_up(), "and serves")
+        t.same(result.returncode, 0, "the daemon starts with " + closed)
+        t.ok(node.is_up(), "a daemon that started without standard files serves")
         node.make_unlimited()
         os.close(t.acquire(node.unlimited("x")))
         end(node)
@@ -75,7 +75,7 @@ def hang_up():
     front = t.Node().start()
     front.process.send_signal(signal.SIGHUP)
     t.same(front.wait(), 0, "in the foreground SIGHUP stops in order")
-    t.same(t.mounts(front.mount), [t.GUARD], "and leaves no dead mount")
+    t.same(t.mounts(front.mount), [t.GUARD], "SIGHUP in the foreground leaves no dead mount")
 
 
 def wrong_directory():
@@ -84,20 +84,20 @@ def wrong_directory():
         pass
     result = t.attempt(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a directory with somebody else's files is refused as data")
-    t.ok("important" in result.stderr, "the message names one of them")
-    t.same(os.listdir(node.data), ["important"], "and nothing is written there")
-    t.same(t.mounts(node.mount), [], "nor mounted")
+    t.ok("important" in result.stderr, "the refusal names a foreign file in the data directory")
+    t.same(os.listdir(node.data), ["important"], "nothing is written to a foreign directory")
+    t.same(t.mounts(node.mount), [], "nothing is mounted when the data directory is refused")
 
     absent = t.Node()
     os.rmdir(absent.mount)
-    t.same(t.attempt(absent).returncode, t.EXIT_REFUSED, "no mount point")
-    t.same(os.listdir(absent.data), [], "leaves nothing in the data directory")
+    t.same(t.attempt(absent).returncode, t.EXIT_REFUSED, "a start without a mount point is refused")
+    t.same(os.listdir(absent.data), [], "a start without a mount point leaves nothing in the data directory")
 
 
 def refused(node, what, *words, options=()):
     result = t.attempt(node, *options)
-    t.same(result.returncode, t.EXIT_REFUSED, what + ": refused")
-    t.ok(all(word in result.stderr for word in words), "and says why")
+    t.same(result.returncode, t.EXIT_REFUSED, what + ": the start is refused")
+    t.ok(all(word in result.stderr for word in words), "a refused start says why")
 
 
 def empty(directory, *kept):
@@ -113,12 +113,51 @@ def of_several():
         address = "127.0.0.1:%d" % taken.getsockname()[1]
         refused(node, "a port that is in use", "cannot listen", options=["--listen", address])
         code, said = node.start().member("add", "--address", address)
-        t.same((code, "cannot listen" in said), (t.EXIT_REFUSED, True), "nobody is invited to it")
+        t.same((code, "cannot listen" in said), (t.EXIT_REFUSED, True),
+               "lockfs member add refuses an address that is in use")
         node.stop()
         join = ["--join", node.start("--listen", t.own_address() + ":7101").invite()]
-        refused(other, "nobody joins with it", "cannot listen", options=[*join, "--listen", address])
-    t.same(other.start(*join, "--listen", t.own_address() + ":7102").stop(), 0, "but with another one")
+        refused(other, "a join with a port that is in use", "cannot listen", options=[*join, "--listen", address])
+    t.same(other.start(*join, "--listen", t.own_address() + ":7102").stop(), 0,
+           "the invitation still works with another port")
     node.stop()
+
+
+def killed_first_start():
+    """It is killed when it has made its log."""
+    flag = t.base() + "/disk hangs"
+    t.put(flag, "", t.PLAIN)
+    node = t.Node(environment=dict(t.preload("block_fdatasync"), LOCKFS_TEST_FLAG=flag))
+    node.is_new = False
+    node.spawn()
+    t.wait_until(lambda: any(name.startswith("log-") for name in os.listdir(node.data)), 60)
+    node.kill()
+    os.unlink(flag)
+    return node
+
+
+def failed_first_start():
+    """Nothing is left that would refuse other settings, other data, or an invitation."""
+    first = t.Node("--listen", t.own_address() + ":7105").start()
+    join = ["--join", first.invite("add", "--learner", "--uses", "2")]
+    with socket.create_server(("127.0.0.1", 0)) as taken:
+        address = "127.0.0.1:%d" % taken.getsockname()[1]
+        for option, then in (("--listen", join), ("--metrics-listen", ["--ttl", "20"])):
+            node = t.Node()
+            node.is_new = False  # the tests of old clusters would give it data
+            refused(node, "a first start with %s on a port in use" % option, "in use",
+                    options=[option, address])
+            t.same(os.listdir(node.data), [], "a failed first start leaves no data")
+            t.same(node.start(*then).stop(), 0, "the next start succeeds with " + then[0])
+        refused(node, "a later start on a port in use", "in use", options=["--metrics-listen", address])
+        t.ok("cluster" in os.listdir(node.data), "a failed later start leaves the data alone")
+    for then in (join, ["--ttl", "20"]):
+        node = killed_first_start()
+        node.spawn(*then)
+        t.wait_until(lambda: node.is_up() or node.process.poll() is not None, 60)
+        t.ok(node.is_up(), "after a killed first start the next one succeeds with " + then[0])
+        node.stop()
+    first.stop()
 
 
 def listens_on(port):
@@ -136,18 +175,19 @@ def failed_join():
     refused(other, "an expired invitation", "expired", options=["--join", expired, "--listen", host + ":7104"])
     shutil.copytree(other.data, clone.data, ignore=shutil.ignore_patterns("original"), dirs_exist_ok=True)
     refused(other, "a cluster of its own after a failed join", "was to join")
-    join = ["--join", node.invite("add", "--learner", "--uses", "2")]
+    join = ["--join", node.invite()]
     other.start(*join)
-    t.ok(host in listens_on(7101), "nor does a node that joins there")
-    clone.start(*join, "--listen", host + ":7104")
+    t.ok(host in listens_on(7101), "a node that joins by loopback opens no port to the network")
+    clone.start("--join", node.invite("add", "--learner"), "--listen", host + ":7104")
+    t.ok(host not in listens_on(7104), "a learner opens no port, even with --listen")
     t.same(len(t.cat(node.path(".lockfs", "members")).splitlines()), 3, "the clone is a member of its own")
-    t.same([one.stop() for one in (clone, other, node)], [0, 0, 0], "all end with 0")
+    t.same([one.stop() for one in (clone, other, node)], [0, 0, 0], "all three daemons stop with 0")
     empty(other.data, "identity", "invited", "reserve")
     refused(other, "a join with the rest of a member's data", "'cluster' is missing", options=join)
 
 
 def data_lost():
-    """Numbers must not begin anew because a disk is gone, or not mounted yet."""
+    """Tokens must not begin anew because a disk is gone, or not mounted yet."""
     node = t.Node().start()
     node.stop()
     for name in os.listdir(node.data):
@@ -155,11 +195,12 @@ def data_lost():
             os.remove(os.path.join(node.data, name))
     refused(node, "the log of an only node is gone before its first snapshot", "log is gone")
     empty(node.data, "identity")
-    refused(node, "so is all but its identity", "been started on this mount point before",
+    refused(node, "all data of an only node but its identity are gone", "been started on this mount point before",
             "--remove-guard")
     empty(node.data)
-    refused(node, "and that", "been started on this mount point before", "lockfs(7)", "--remove-guard")
-    t.same(os.listdir(node.data), [], "nothing begins there, and nothing is left")
+    refused(node, "all data of an only node are gone",
+            "been started on this mount point before", "lockfs(7)", "--remove-guard")
+    t.same(os.listdir(node.data), [], "a refused start after a loss of data leaves the directory empty")
     t.run([t.LOCKFSD, "--remove-guard", node.mount])
     node.start()
     node.make_unlimited()
@@ -167,15 +208,15 @@ def data_lost():
     t.ok(t.token_of(fd) > 0, "without the guard a new cluster begins")
     os.close(fd)
     node.stop()
-    t.same(node.start().stop(), 0, "and starts again")
+    t.same(node.start().stop(), 0, "the new cluster starts again")
 
 
 def served():
-    """The second one says who is there: it may be stopped, and must not be unmounted."""
+    """A second daemon names the first one, which may be stopped and must not be unmounted."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
     t.ok(t.wait_until(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
-         "that file has the process number of the server")
+         "the file 'lock' has the pid of the server")
     node.stop()
 
 
@@ -185,7 +226,7 @@ def among_locks():
     other = t.Node()
     other.data = node.path("data", "other")
     refused(other, "--data in another mount", "another lockfs is mounted")
-    t.same(os.path.exists(node.path("data")), False, "no lock is made there")
+    t.same(os.path.exists(node.path("data")), False, "a refused --data makes no lock in the other mount")
     node.stop()
 
 
@@ -205,7 +246,7 @@ def children_ignored():
 
     t.ok(t.wait_until(has_snapshot), "SIGCHLD ignored by the starter: a snapshot is written")
     os.close(t.acquire(node.unlimited("x")))
-    t.ok(node.is_up(), "and the daemon goes on")
+    t.ok(node.is_up(), "the daemon goes on after a snapshot with SIGCHLD ignored")
     end(node)
 
 
@@ -216,8 +257,8 @@ def foreign_proc():
     node.argv = lambda: ["unshare", "--pid", "--fork", "--kill-child", *argv]
     result = t.attempt(node)
     t.same(result.returncode, t.EXIT_REFUSED, "in a pid namespace without a /proc of its own: refused")
-    t.ok("--mount-proc" in result.stderr, "the message says what to do")
-    t.same(os.listdir(node.data), [], "and nothing is begun")
+    t.ok("--mount-proc" in result.stderr, "the refusal of a foreign /proc names --mount-proc")
+    t.same(os.listdir(node.data), [], "a start with a foreign /proc makes no data")
 
 
 def foreign_snapshot():
@@ -231,14 +272,39 @@ def foreign_snapshot():
             os.rename(os.path.join(other, name), os.path.join(node.data, name))
     result = t.attempt(node)
     t.same(result.returncode, t.EXIT_REFUSED, "a snapshot of another cluster: refused")
-    t.ok("what was recovered from disk is not a log" in result.stderr, "the message says so")
+    t.ok("what was recovered from disk is not a log" in result.stderr,
+         "the refusal says that snapshot and log do not fit")
+
+
+def private_unit():
+    """The outer shell is pid 1, and starts the daemon as systemd does. PrivateTmp= makes a mount
+    namespace whose mounts are slaves, and then shares them again."""
+    private = "unshare --mount --propagation slave sh -c 'mount --make-rshared /; %s' sh"
+    of_systemd = 'SYSTEMD_EXEC_PID=$$ exec "$@"'
+    for what, command, is_refused in (
+            ("a service with a private mount namespace", private % of_systemd, True),
+            ("a service without a mount namespace", "sh -c '%s' sh" % of_systemd, False),
+            ("a service whose mounts propagate", "unshare --mount --propagation unchanged sh -c '%s' sh" % of_systemd,
+             False),
+            ("a container that a service has started", private % 'SYSTEMD_EXEC_PID=1 exec "$@"', False)):
+        node = t.Node("--wait-for-cluster", "--unguarded")
+        script = """mount --make-rshared /; %s "$@" &
+            while kill -0 $! 2>/dev/null && [ ! -e $0/NO-CLUSTER-YET ] && [ ! -e /proc/$!/root$0/NO-CLUSTER-YET ]
+            do sleep 0.05; done; kill $! 2>/dev/null; wait $!""" % command
+        result = t.run(["unshare", "--pid", "--kill-child", "--mount-proc", "bash", "-c", script, node.mount,
+                        *node.argv()], 60)
+        t.note(result.stderr)
+        t.same((result.returncode, "PrivateTmp=" in result.stderr), (64 if is_refused else 0, is_refused),
+               what + (" is refused, with the reason" if is_refused else " starts"))
 
 
 def test():
+    private_unit()
     foreign_proc()
     foreign_snapshot()
     data_lost()
     of_several()
+    failed_first_start()
     failed_join()
     served()
     among_locks()

@@ -17,12 +17,12 @@ EXPECTED = {"EEXIST", "ENOENT", "EAGAIN", "EINTR", "ESTALE", "EPERM", "ENOTEMPTY
 
 def storm(directory, seed, seconds):
     """Random calls; how often each errno came."""
-    dice, handles, seen = random.Random(seed), [], collections.Counter()
+    rng, handles, seen = random.Random(seed), [], collections.Counter()
     end = time.monotonic() + seconds
     signal.signal(signal.SIGALRM, lambda *_: None)
 
     def path():
-        return os.path.join(directory, dice.choice(LOCKS), dice.choice(NAMES))
+        return os.path.join(directory, rng.choice(LOCKS), rng.choice(NAMES))
 
     def attempt(call, *args):
         got = t.outcome(call, *args)
@@ -31,31 +31,31 @@ def storm(directory, seed, seconds):
 
     def wait():
         """A wait that gives up soon, perhaps at the moment of its grant."""
-        signal.setitimer(signal.ITIMER_REAL, dice.random() * 0.02 + 0.0001, 0.05)
-        attempt(t.flock, dice.choice(handles), dice.choice((t.EXCLUSIVE, t.SHARED)))
+        signal.setitimer(signal.ITIMER_REAL, rng.random() * 0.02 + 0.0001, 0.05)
+        attempt(t.flock, rng.choice(handles), rng.choice((t.EXCLUSIVE, t.SHARED)))
         signal.setitimer(signal.ITIMER_REAL, 0)
 
     while time.monotonic() < end:
-        choice = dice.randrange(14)
+        choice = rng.randrange(14)
         if choice < 3 or not handles:
             fd = attempt(t.acquire if choice == 0 else t.plain, path())
             handles += [fd] if isinstance(fd, int) else []
         elif choice < 6:
             wait()
         elif choice < 8:
-            attempt(t.flock, dice.choice(handles), t.UNLOCK)
+            attempt(t.flock, rng.choice(handles), t.UNLOCK)
         elif choice < 9:
-            attempt(t.flock, dice.choice(handles), t.SHARED | t.NONBLOCK)
+            attempt(t.flock, rng.choice(handles), t.SHARED | t.NONBLOCK)
         elif choice < 12 or len(handles) > 5:
-            os.close(handles.pop(dice.randrange(len(handles))))
-        elif choice < 13 and dice.random() < 0.5:
-            attempt(os.write, dice.choice(handles), b"x" * dice.randrange(100))
+            os.close(handles.pop(rng.randrange(len(handles))))
+        elif choice < 13 and rng.random() < 0.5:
+            attempt(os.write, rng.choice(handles), b"x" * rng.randrange(100))
         elif choice < 13:
             attempt(os.unlink, path())
         else:
-            lock = os.path.join(directory, dice.choice(LOCKS))
-            attempt(t.cat, lock + "/" + dice.choice(("holders", "waiters", "token")))
-            attempt(os.rmdir if dice.random() < 0.3 else os.mkdir, lock)
+            lock = os.path.join(directory, rng.choice(LOCKS))
+            attempt(t.cat, lock + "/" + rng.choice(("holders", "waiters", "token")))
+            attempt(os.rmdir if rng.random() < 0.3 else os.mkdir, lock)
     for fd in handles:
         os.close(fd)
     return seen
@@ -65,7 +65,7 @@ def test():
     t.ACTS["storm"] = storm
     seed = int(os.environ.get("SEED", random.randrange(1 << 30)))
     t.note("SEED=%d" % seed)
-    dice = random.Random(seed)
+    rng = random.Random(seed)
     node = t.Node("--drain-timeout", "5").start()
     for lock in LOCKS:
         os.mkdir(node.path(lock))
@@ -73,27 +73,28 @@ def test():
 
     def begin():
         left = max(0.0, end - time.monotonic())
-        return t.Agent().begin("storm", node.mount, dice.randrange(1 << 30), left)
+        return t.Agent().begin("storm", node.mount, rng.randrange(1 << 30), left)
 
     agents = [begin() for _ in range(AGENTS)]
     for _ in range(KILLS):
         time.sleep(SECONDS / KILLS / 2)  # spreads the kills
-        agents.pop(dice.randrange(len(agents))).kill()
+        agents.pop(rng.randrange(len(agents))).kill()
         agents.append(begin())
     total = sum((agent.finish(120) for agent in agents), collections.Counter())
     t.note(dict(total))
-    t.same(set(total) - EXPECTED - {"fine"}, set(), "no error but those that were to be expected")
-    t.ok(total["fine"] > 1000 and total["EINTR"] > 20 and total["EAGAIN"] > 0, "much has happened")
+    t.same(set(total) - EXPECTED - {"fine"}, set(), "the storm causes only expected errors")
+    t.ok(total["fine"] > 1000 and total["EINTR"] > 20 and total["EAGAIN"] > 0,
+         "the storm has had enough successes, interruptions and refusals")
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()),
          "no claim and no waiter is left")
-    t.ok(t.wait_until(lambda: int(t.status(node)["open_handles"]) <= 1), "nor a handle")
+    t.ok(t.wait_until(lambda: int(t.status(node)["open_handles"]) <= 1), "no handle is left after the storm")
     t.note(t.status(node))
     for agent in agents:
         agent.kill()
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
     t.same((result.returncode, set(os.listdir(node.mount)) - {".lockfs"}), (0, set()),
-           "all can be removed")
+           "rm -rf removes all locks after the storm")
 
 
 t.main(test)

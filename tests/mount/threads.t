@@ -64,14 +64,15 @@ def test():
     t.ok(os.path.exists(refused), "the daemon has asked in vain for a pidfd of a thread")
     t.same(holders(), held_by(a=a.pid), "the locks of an ended thread are those of its process")
     lock_in_thread(b, node.unlimited("b"))
-    t.same(holders(), held_by(a=a.pid, b=b.pid), "a thread of another process gets the same number")
+    t.same(holders(), held_by(a=a.pid, b=b.pid), "a reused thread id is attributed to its new process")
     b.kill()
     t.wait_until(lambda: holders() == held_by(a=a.pid))
     lock_in_thread(c, node.unlimited("c"))
     t.same(holders(), held_by(a=a.pid, c=c.pid),
-           "that process ends, and a third one's thread gets it")
+           "a thread id is attributed to a third process after the second has ended")
     agent_with_number().lock_often(node.unlimited("d"))
-    t.same(holders(), held_by(a=a.pid, c=c.pid, d=NUMBER), "then a process gets it")
+    t.same(holders(), held_by(a=a.pid, c=c.pid, d=NUMBER),
+           "a thread id that becomes a pid is attributed to that process")
 
 
 # The test chooses the numbers of threads, so it needs a pid namespace of its own.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Fencing numbers, `token`, `last`, `holders`, `waiters`, and the ioctls of lockfs.h."""
+"""Fencing tokens, `token`, `last`, `holders`, `waiters`, and the ioctls of lockfs.h."""
 
 import os
 import select
@@ -32,24 +32,24 @@ def read_token(agent, lock):
 def who_reads(node):
     lock = Lock(node, "who")
     a, b, stranger = t.Agent(), t.Agent(), t.Agent()
-    t.same(read_token(stranger, lock), "ENODATA", "`token` of a free lock")
+    t.same(read_token(stranger, lock), "ENODATA", "`token` of a free lock gives ENODATA")
     result = t.run(["cat", lock.token])
-    t.ok(result.returncode != 0 and "No data" in result.stderr, "cat says so")
+    t.ok(result.returncode != 0 and "No data" in result.stderr, "cat of a free lock's `token` reports \"No data\"")
 
     for how in ("acquire", "flock_file"):
         fd = a.acquire(lock.file) if how == "acquire" else a.flock_file(lock.file, t.EXCLUSIVE)
         number = a.token_of(fd)
-        t.same(t.cat(lock.token), "%d\n" % number, "%s: a number and a newline" % how)
+        t.same(t.cat(lock.token), "%d\n" % number, "%s: `token` has the token and a newline" % how)
         child = a.child()
         child.close(fd)
         t.same([read_token(agent, lock) for agent in (a, child, stranger)], [number] * 3,
-               how + ": the holder, its child, a stranger")
-        t.same(int(a.in_thread("cat", [lock.token])), number, how + ": a thread of the holder")
-        t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` is the same")
+               how + ": the holder, its child and a stranger read the same token")
+        t.same(int(a.in_thread("cat", [lock.token])), number, how + ": a thread of the holder reads the token")
+        t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` has the holder's token")
         child.kill()
         a.close(fd)
         t.same([read_token(agent, lock) for agent in (a, stranger)], ["ENODATA"] * 2,
-               how + ": free again")
+               how + ": `token` gives ENODATA after the release")
         os.close(t.acquire(node.unlimited("elsewhere")))
         t.same(int(t.cat(lock.path + "/last")), number, how + ": `last` stays, whatever is "
                "granted elsewhere")
@@ -58,7 +58,7 @@ def who_reads(node):
     fb = b.flock_file(lock.file, t.SHARED)
     t.same([read_token(agent, lock) for agent in (a, b)], [a.token_of(fa), b.token_of(fb)],
            "of two shared holders each reads its own")
-    t.ok(a.token_of(fa) < b.token_of(fb), "and they differ")
+    t.ok(a.token_of(fa) < b.token_of(fb), "two shared holders have different tokens")
     a.close(fa)
     b.close(fb)
 
@@ -72,13 +72,13 @@ def who_reads(node):
         result = t.shell(script, program, L=lock.path)
         lines = result.stdout.split()
         t.ok(len(lines) == 2 and lines[0] == lines[1] and lines[0].isdigit(),
-             program + ": the shell and its child read one number")
+             program + ": the shell and its child read the same token")
     for agent in (a, b, stranger):
         agent.kill()
 
 
 def bystanders(node):
-    """Who is nobody's child any more, and has no handle, looks as any other."""
+    """A process without a holding ancestor and without a handle reads `token` as a bystander."""
     lock = Lock(node, "bystanders")
     t.put(lock.path + "/.limit", "2\n")
     a, b, stranger = t.Agent(), t.Agent(), t.Agent()
@@ -87,19 +87,19 @@ def bystanders(node):
     lines = "%d x\n%d y\n" % (a.token_of(fd), b.token_of(fb))
     child = a.child()
     orphan = child.child()
-    t.same(read_token(orphan, lock), a.token_of(fd), "a grandchild reads the holder's number")
+    t.same(read_token(orphan, lock), a.token_of(fd), "a grandchild reads the holder's token")
     orphan.close(fd)
-    t.same(read_token(orphan, lock), a.token_of(fd), "also without the handle")
+    t.same(read_token(orphan, lock), a.token_of(fd), "a grandchild without the handle reads the holder's token")
     a.kill()
-    t.same(lock.holders()[0].pid, a.pid, "the holder dies, its child has the handle")
+    t.same(lock.holders()[0].pid, a.pid, "a claim outlives its process while a child has the handle")
     child.kill()
-    t.ok(t.wait_until(lambda: len(lock.holders()) == 1), "and dies, too")
+    t.ok(t.wait_until(lambda: len(lock.holders()) == 1), "the claim ends when the last child with the handle dies")
     lines = lines.splitlines()[1] + "\n"
     t.same((t.outcome(orphan.cat, lock.token), stranger.cat(lock.token)), (lines, lines),
-           "who outlives them is a bystander")
+           "a descendant that outlives the holder is a bystander")
     fb2 = b.acquire(lock.file)
     lines = ["%d y" % b.token_of(fb), "%d x" % b.token_of(fb2)]
-    t.same(stranger.cat(lock.token).splitlines(), lines, "where there can be several, a line each")
+    t.same(stranger.cat(lock.token).splitlines(), lines, "a bystander reads a line for each claim of a semaphore")
     b.close(fb2)
     a = t.Agent()
     fd = a.plain(lock.file)
@@ -107,22 +107,22 @@ def bystanders(node):
     child.flock(fd, t.EXCLUSIVE)
     a.kill()
     t.same(read_token(child, lock), child.token_of(fd),
-           "who has locked what another one opened reads its number")
+           "a process that has locked an inherited descriptor reads its token")
     child.kill()
     fd = b.acquire(node.unlimited("name"))
     t.same(stranger.cat(node.unlimited("token")), "%d name\n" % b.token_of(fd),
-           "where the limit is unlimited, too")
+           "a bystander reads token and name in an unlimited lock")
     b.close(fd)
     fd = b.flock_file(node.path("in-the-root"), t.EXCLUSIVE)
     t.same(stranger.cat(node.path("token")), "%d in-the-root\n" % b.token_of(fd),
-           "in the root, too")
+           "a bystander reads token and name in the root")
     b.close(fd)
     for agent in (orphan, b, stranger):
         agent.kill()
 
 
 def largest(node):
-    """The largest number since one last held nothing here, so that it never goes back."""
+    """A process reads its largest token since it last held nothing here, so the token never goes back."""
     lock = Lock(node, "largest")
     t.put(lock.path + "/.limit", "2")
     a, b = t.Agent(), t.Agent()
@@ -132,16 +132,16 @@ def largest(node):
     first = read_token(a, lock)
     a.lockf(fy, os.F_TLOCK, 0)
     second = read_token(a, lock)
-    t.ok(second > first, "a process locks a second file of a lock: a larger number")
-    t.same((a.token_of(fx), a.token_of(fy)), (first, second), "each handle has its own")
+    t.ok(second > first, "a process reads a larger token after locking a second file of a lock")
+    t.same((a.token_of(fx), a.token_of(fy)), (first, second), "each handle has its own token")
     a.close(fy)
     t.same((read_token(a, lock), a.token_of(fx)), (second, first),
-           "it closes that one: the process's number stays, since it holds the first")
+           "a process keeps its largest token after closing the newer claim")
     a.close(fx)
-    t.same(read_token(a, lock), "ENODATA", "until it holds nothing")
+    t.same(read_token(a, lock), "ENODATA", "a process reads ENODATA when it holds nothing any more")
     fx = a.plain(lock.file)
     a.lockf(fx, os.F_TLOCK, 0)
-    t.same(read_token(a, lock), a.token_of(fx), "then it begins anew")
+    t.same(read_token(a, lock), a.token_of(fx), "a process reads the new token when it locks again")
     a.close(fx)
 
     t.put(lock.path + "/.limit", "2\n")
@@ -152,14 +152,14 @@ def largest(node):
     child.close(fy)
     a.close(fy)
     t.same([read_token(agent, lock) for agent in (a, child)], [numbers[1]] * 2,
-           "of a semaphore, too, and for its child")
+           "a process and its child keep the largest token in a semaphore")
     t.same(t.cat(lock.token), "%d x\n" % numbers[0], "a bystander reads what is held")
     t.same([isinstance(t.outcome(t.put, lock.token, str(number)), int) for number in numbers],
-           [True] * 2, "both can be written to `token`")
+           [True] * 2, "both tokens of the process can be written to `token`")
     fb = b.acquire(lock.path + "/y")
-    t.same(read_token(b, lock), b.token_of(fb), "who comes next reads its own")
+    t.same(read_token(b, lock), b.token_of(fb), "the next holder reads its own token")
     a.unlink(lock.file)
-    t.same(read_token(a, lock), "ESTALE", "it unlinks the rest: ESTALE")
+    t.same(read_token(a, lock), "ESTALE", "a process reads ESTALE after unlinking its last claim")
     a.close(fx)
     for agent in (child, a, b):
         agent.kill()
@@ -174,24 +174,25 @@ def after_loss(node, how):
     child.close(fd)
     os.unlink(lock.file)
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
-           "the loser, who inherited from it, its child: ESTALE")
-    t.same(read_token(stranger, lock), "ESTALE", "a bystander, too, while the lost handle is open")
-    t.fails("ESTALE", "the handle itself", a.token_of, fd)
+           "the loser and its children read ESTALE")
+    t.same(read_token(stranger, lock), "ESTALE", "a bystander reads ESTALE while the lost handle is open")
+    t.fails("ESTALE", "the ioctl for the token of a lost handle", a.token_of, fd)
 
     fb = b.acquire(lock.file) if how == "acquire" else b.flock_file(lock.file, t.EXCLUSIVE)
     second = b.token_of(fb)
-    t.ok(second > number, "the next one has a larger number")
-    t.same(read_token(b, lock), second, "and reads it")
+    t.ok(second > number, "the holder after a loss has a larger token")
+    t.same(read_token(b, lock), second, "the holder after a loss reads its own token")
     t.same([read_token(agent, lock) for agent in (a, transferee, child)], ["ESTALE"] * 3,
            "the losers go on reading ESTALE")
-    t.same(read_token(stranger, lock), "ESTALE", "so does the bystander")
+    t.same(read_token(stranger, lock), "ESTALE", "a bystander goes on reading ESTALE under the next holder")
     a.close(fd)
-    t.same(read_token(stranger, lock), "ESTALE", "while one descriptor of it is left")
-    t.same(read_token(transferee, lock), "ESTALE", "whose owner reads ESTALE")
+    t.same(read_token(stranger, lock), "ESTALE",
+           "a bystander reads ESTALE while one descriptor of the lost handle is left")
+    t.same(read_token(transferee, lock), "ESTALE", "the process with the last lost descriptor reads ESTALE")
     transferee.close(fd)
-    t.same(read_token(stranger, lock), second, "then a bystander reads the present holder's")
+    t.same(read_token(stranger, lock), second, "a bystander reads the present token after the lost handle is closed")
     b.close(fb)
-    t.same(read_token(stranger, lock), "ENODATA", "and nothing when it is free")
+    t.same(read_token(stranger, lock), "ENODATA", "a bystander reads ENODATA when the lock is free after a loss")
     for agent in (transferee, child, a, b, stranger):
         agent.kill()
 
@@ -207,22 +208,22 @@ def check_by_write(node):
     fb = b.flock_file(lock.file, t.SHARED)
     first, second = a.token_of(fd), b.token_of(fb)
     t.ok(isinstance(check(first), int) and isinstance(check(second), int),
-         "writing the number of any claim succeeds")
+         "writing the token of any claim to `token` succeeds")
     a.close(fd)
-    t.same(check(first), "ESTALE", "writing that of an ended one")
-    t.same([check(second + 1000), check(0)], ["ESTALE"] * 2, "writing one that never was")
+    t.same(check(first), "ESTALE", "writing the token of an ended claim gives ESTALE")
+    t.same([check(second + 1000), check(0)], ["ESTALE"] * 2, "writing a token that was never granted gives ESTALE")
     for nonsense in ("", "x", "-1", "12x", "1 2", "99999999999999999999999"):
-        t.same(check(nonsense), "EINVAL", "writing %r" % nonsense)
-    t.ok(isinstance(t.outcome(t.put, lock.token, str(second)), int), "a newline is not needed")
+        t.same(check(nonsense), "EINVAL", "writing %r to `token` gives EINVAL" % nonsense)
+    t.ok(isinstance(t.outcome(t.put, lock.token, str(second)), int), "a token can be written without a newline")
     for program in ("bash", "dash"):
         result = t.shell('set -C; echo %d >| "$F"' % second, program, F=lock.token)
-        t.same(result.returncode, 0, program + ": echo N >| token")
+        t.same(result.returncode, 0, program + ": `echo N >| token` succeeds for a held claim")
         result = t.shell('set -C; echo %d >| "$F"' % first, program, F=lock.token)
         t.ok(result.returncode not in (0, None) and result.stderr.strip() != "",
-             program + ": and a stale one fails")
+             program + ": `echo N >| token` fails for an ended claim")
     b.close(fb)
-    t.same(check(second), "ESTALE", "writing it after the release")
-    t.fails(("EACCES", "EPERM"), "`holders` cannot be written",
+    t.same(check(second), "ESTALE", "writing a token after its release gives ESTALE")
+    t.fails(("EACCES", "EPERM"), "a user's write to `holders`",
             t.Agent(uid=65534).put, lock.path + "/holders", "x\n")
     a.kill()
     b.kill()
@@ -243,13 +244,14 @@ def columns(node):
     t.note(t.cat(lock.path + "/holders") + t.cat(lock.path + "/waiters"))
     holder, waiter = lock.holders()[0], lock.waiters()[0]
     t.same((holder.token, holder.pid, holder.user in ("root", "0"), holder.file, holder.command),
-           (str(a.token_of(fd)), a.pid, True, "x", command), "a line of `holders`")
-    t.ok(float(holder.seconds.rstrip("s")) < 60, "with the seconds that it is held")
+           (str(a.token_of(fd)), a.pid, True, "x", command),
+           "a line of `holders` has token, pid, user, file and command")
+    t.ok(float(holder.seconds.rstrip("s")) < 60, "a line of `holders` has the seconds held")
     t.same((waiter.pid, waiter.user in ("nobody", "65534"), waiter.file, waiter.command),
-           (b.pid, True, "y", command), "a line of `waiters`")
-    t.ok(holder.mode != waiter.mode, "exclusive and shared differ")
-    t.same((holder.node, waiter.node), (t.status(node)["node"],) * 2, "the node, in both")
-    t.ok(t.wait_until(lambda: int(lock.holders()[0].seconds) >= 1), "the seconds grow")
+           (b.pid, True, "y", command), "a line of `waiters` has pid, user, file and command")
+    t.ok(holder.mode != waiter.mode, "the modes of an exclusive holder and a shared waiter differ")
+    t.same((holder.node, waiter.node), (t.status(node)["node"],) * 2, "`holders` and `waiters` name the node")
+    t.ok(t.wait_until(lambda: int(lock.holders()[0].seconds) >= 1), "the seconds in `holders` grow")
     named = t.Agent()
     named.put("/proc/self/comm", "its own name")
     fn = named.flock_file(node.path("named"), t.EXCLUSIVE)
@@ -266,14 +268,14 @@ def columns(node):
     holder = lock.holders()[0]
     t.same((holder.pid, holder.mode, holder.file), (b.pid, waiter.mode, "y"),
            "the waiter moves from `waiters` to `holders`")
-    t.same(t.cat(lock.path + "/waiters"), "", "nobody waits")
+    t.same(t.cat(lock.path + "/waiters"), "", "`waiters` is empty after the grant")
     a.kill()
     b.kill()
     for name, value in ((".limit", "1\n"), (".release", "close\n"), (".delay", "0\n")):
-        t.same(t.outcome(t.cat, lock.path + "/" + name), value, "`%s`" % name)
+        t.same(t.outcome(t.cat, lock.path + "/" + name), value, "`%s` has its default" % name)
     t.ok(t.outcome(t.cat, lock.path + "/.ttl").strip().isdigit(), "`.ttl` is a number")
-    t.same(t.outcome(t.cat, node.path(".limit")), "unlimited\n", "`.limit` of the root")
-    t.ok(t.outcome(t.cat, node.path(".lockfs", "status")).strip() != "", "`.lockfs/status`")
+    t.same(t.outcome(t.cat, node.path(".limit")), "unlimited\n", "`.limit` of the root is unlimited")
+    t.ok(t.outcome(t.cat, node.path(".lockfs", "status")).strip() != "", "`.lockfs/status` is not empty")
     t.note(t.outcome(t.cat, node.path(".lockfs", "status")))
 
 
@@ -289,7 +291,7 @@ def ioctls(node):
     t.fails("ENODATA", "TOKEN after the release", a.token_of, fd)
     a.close(fd)
     fd = a.acquire(lock.file)
-    t.ok(a.token_of(fd) > 0, "TOKEN of a claim by creating")
+    t.ok(a.token_of(fd) > 0, "TOKEN gives the token of a claim by creating")
     fb = b.open(lock.file, os.O_RDONLY)
     t.fails("ENODATA", "TOKEN on another's handle of the same file", b.token_of, fb)
     t.fails("ENOTTY", "an ioctl that does not exist", a.unknown_ioctl, fd)
@@ -306,20 +308,20 @@ def ioctls(node):
     a.on_loss(fd, signal.SIGUSR1)
     a.on_loss(fd, 0)
     b.unlink(lock.file)
-    t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "the next loss")
+    t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "poll reports the loss after ON_LOSS was cancelled")
     t.same(a.signals_seen(), [signal.SIGUSR1], "no signal where it was cancelled")
     a.close(fd)
     fd = a.acquire(lock.file)
     a.on_loss(fd, signal.SIGUSR1)
     a.close(fd)
-    t.same(t.cat(lock.path + "/holders"), "", "released")
+    t.same(t.cat(lock.path + "/holders"), "", "a close releases a claim with ON_LOSS")
     t.same(a.signals_seen(), [signal.SIGUSR1], "no signal for one's own release")
     a.kill()
     b.kill()
 
 
 def increase(node):
-    """Numbers go up, whatever is removed and restarted."""
+    """Tokens grow, whatever is removed and restarted."""
     numbers = []
 
     def take(path):
@@ -337,7 +339,7 @@ def increase(node):
         node.kill()
         node.start()
         take(node.unlimited("after-kill"))
-    t.same(numbers, sorted(set(numbers)), "numbers increase over rmdir, mkdir and restarts")
+    t.same(numbers, sorted(set(numbers)), "tokens increase over rmdir, mkdir and restarts")
 
 
 def outlive(node):
@@ -355,27 +357,27 @@ def outlive(node):
             node.process.terminate()
             node.wait()
         node.start()
-        t.fails("ENOTCONN", end + ": the handle is dead", a.write, fd, b"x")
+        t.fails("ENOTCONN", end + ": a write through a handle of the old daemon", a.write, fd, b"x")
         t.same(t.cat(lock.path + "/holders"), "", end + ": the claim has ended")
-        t.same(read_token(a, lock), "ESTALE", end + ": who held reads ESTALE")
-        t.same(read_token(child, lock), "ESTALE", end + ": its child, too")
-        t.same(read_token(stranger, lock), "ESTALE", end + ": a bystander, too, while it lives")
+        t.same(read_token(a, lock), "ESTALE", end + ": the former holder reads ESTALE")
+        t.same(read_token(child, lock), "ESTALE", end + ": the former holder's child reads ESTALE")
+        t.same(read_token(stranger, lock), "ESTALE", end + ": a bystander reads ESTALE while the former holder lives")
         fb = b.acquire(lock.file)
         second = b.token_of(fb)
-        t.ok(second > number, end + ": the next one gets a larger number")
+        t.ok(second > number, end + ": the next holder gets a larger token")
         t.same([read_token(agent, lock) for agent in (b, a, stranger)],
-               [second, "ESTALE", "ESTALE"], end + ": and reads it, the others go on with ESTALE")
+               [second, "ESTALE", "ESTALE"], end + ": the next holder reads its token, and the others ESTALE")
         child.kill()
         a.kill()
-        t.same(read_token(stranger, lock), second, end + ": until the loser has died")
+        t.same(read_token(stranger, lock), second, end + ": a bystander reads the token once the loser has died")
         b.close(fb)
-        t.same(read_token(stranger, lock), "ENODATA", end + ": and then it is free")
+        t.same(read_token(stranger, lock), "ENODATA", end + ": a bystander reads ENODATA after the release")
         b.kill()
         stranger.kill()
 
 
 def locked_by_child(node):
-    """`exec 9>>FILE; flock 9`: who has the file open is not who has locked it."""
+    """`exec 9>>FILE; flock 9`: one process has the file open, and another one locks it."""
     lock = Lock(node, "script")
     a, b, stranger = t.Agent(), t.Agent(), t.Agent()
     fd = a.plain(lock.file)
@@ -388,9 +390,10 @@ def locked_by_child(node):
     node.start()
     fb = b.acquire(lock.file)
     t.same([read_token(agent, lock) for agent in (b, a, stranger)],
-           [b.token_of(fb), "ESTALE", "ESTALE"], "after a restart it reads ESTALE, as others do")
+           [b.token_of(fb), "ESTALE", "ESTALE"],
+           "the parent of a locking child reads ESTALE after a restart, as others do")
     a.kill()
-    t.same(read_token(stranger, lock), b.token_of(fb), "until it has ended, too")
+    t.same(read_token(stranger, lock), b.token_of(fb), "a bystander reads the token once that parent has ended")
     b.kill()
     stranger.kill()
 

@@ -3,13 +3,13 @@
 
 import json
 import os
+import re
 import socket
 
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-COMMANDS = ("run", "wait", "ls", "status", "top", "token", "check", "break", "release", "create", "set",
-            "init", "join")
+COMMANDS = re.findall(r"^  ([a-z]+) ", t.run([LOCKFS, "--help"]).stdout, re.M)
 
 
 def lockfs(*args, **named):
@@ -17,7 +17,7 @@ def lockfs(*args, **named):
 
 
 def code(*args, **named):
-    """The exit status. What failed must say why, and what did not must not complain."""
+    """Returns the exit status, and checks that exactly the failures print to stderr."""
     result = lockfs(*args, **named)
     if (result.returncode in (0, 1)) != (result.stderr == ""):
         t.ok(False, "lockfs %s: %r and %r on stderr" %
@@ -26,20 +26,22 @@ def code(*args, **named):
 
 
 def helps(_):
+    t.ok({"run", "backup"} <= set(COMMANDS), "lockfs --help lists the commands")
     for args in ((), *((command,) for command in COMMANDS)):
         name = " ".join(("lockfs", *args))
         result = lockfs(*args, "--help")
         lines = result.stdout.splitlines()
-        t.same((result.returncode, result.stderr), (0, ""), name + " --help")
-        t.ok(6 <= len(lines) <= 24 and max(map(len, lines)) <= 80,
-             name + " --help fits on a screen (%d lines)" % len(lines))
-        t.ok(lines[0].startswith("Usage: " + name), "and begins with the usage")
-        t.same(lockfs(*args, "-h").stdout, result.stdout, name + " -h")
+        t.same((result.returncode, result.stderr), (0, ""), name + " --help succeeds")
+        most = {("run",): 30, ("member",): 31}.get(args, 24)
+        t.ok(6 <= len(lines) <= most and max(map(len, lines)) <= 80,
+             name + " --help has at most %d lines of 80 columns (%d lines)" % (most, len(lines)))
+        t.ok(lines[0].startswith("Usage: " + name), "--help begins with the usage")
+        t.same(lockfs(*args, "-h").stdout, result.stdout, name + " -h prints the same as --help")
     version = t.run([t.LOCKFSD, "--version"]).stdout
     t.same(lockfs("--version").stdout, version.replace("lockfsd", "lockfs"),
            "--version is that of lockfsd")
     with open("/dev/full", "w") as full:
-        t.same(lockfs("--help", stdout=full).returncode, 71, "output that does not get out: 71")
+        t.same(lockfs("--help", stdout=full).returncode, 71, "lockfs exits with 71 if its output cannot be written")
 
 
 def wrong_usage(node):
@@ -55,8 +57,8 @@ def wrong_usage(node):
                  ("break", "a", "b"), ("ls", "a", "b"), ("ls", "--unknown"), ("wait",),
                  ("init", "a"), ("init", "--timeout", "1"), ("join",), ("join", "a", "b"),
                  ("wait", "a", "b"), ("wait", "--timeout", "x", node.path("x"))):
-        t.same(code(*args), 64, "64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
-    t.same(os.listdir(node.mount), [".lockfs", "files"], "and nothing was made")
+        t.same(code(*args), 64, "wrong usage exits with 64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
+    t.same(os.listdir(node.mount), [".lockfs", "files"], "wrong usage makes no file")
     here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     with here, there:
         lockfs("status", "/", stderr=there)
@@ -78,12 +80,13 @@ def elsewhere(node):
         for args in (("status", path), ("ls", path), ("wait", path), ("break", path),
                      ("check", path, "1"), ("release", "--force", path),
                      ("create", path), ("set", path, "limit=1")):
-            t.same(code(*args), 69, "69: lockfs %s" % " ".join(args).replace(t.base(), ""))
-    t.same(os.listdir(plain), ["file"], "and nothing was made")
+            t.same(code(*args), 69,
+                   "a path outside a lockfs gives 69: lockfs %s" % " ".join(args).replace(t.base(), ""))
+    t.same(os.listdir(plain), ["file"], "no command makes a file outside a lockfs")
     gone = node.path("none", "x")
     for args in (("status", gone), ("check", gone, "1"), ("release", "--force", gone),
                  ("create", gone), ("set", gone, "limit=1"), ("create", node.path("n" * 256))):
-        t.same(code(*args), 66, "66: lockfs %s" % " ".join(args[:1]))
+        t.same(code(*args), 66, "a path that cannot exist gives 66: lockfs %s" % " ".join(args[:1]))
 
 
 def dead(node):
@@ -131,18 +134,19 @@ def pairs(text):
 def status(node):
     result = lockfs("status", node.mount)
     t.same((result.returncode, pairs(result.stdout)["mount"], pairs(result.stdout)["state"]),
-           (0, node.mount, "serving"), "status of a node")
+           (0, node.mount, "serving"), "lockfs status shows the mount and the state of a node")
     shown = json.loads(lockfs("status", "--json", node.mount).stdout)
     t.same((shown["mount"], shown["state"], type(shown["term"])), (node.mount, "serving", int),
-           "and as JSON")
-    t.same(sorted(shown), sorted(pairs(result.stdout)), "with the same keys")
+           "lockfs status --json shows the mount and the state of a node")
+    t.same(sorted(shown), sorted(pairs(result.stdout)), "lockfs status has the same keys as text and as JSON")
 
     lock = node.path("shown")
     os.mkdir(lock)
     shown = json.loads(lockfs("status", "--json", lock).stdout)
     t.same(shown, {"lock": lock, "exists": "directory", "limit": 1, "ttl": 10, "release": "close", "delay": 0,
-                   "last": 0, "token": None, "holders": [], "waiters": []}, "a free lock")
-    t.same(code("status", lock + "/holders"), 66, "66: a control file is no lock")
+                   "last": 0, "token": None, "holders": [], "waiters": []},
+           "status --json shows a free lock with its settings")
+    t.same(code("status", lock + "/holders"), 66, "status of a control file exits with 66")
     name = 'odd "na\\me\n\t\x01é' + "\udcff"
     a, b = t.Agent(), t.Agent()
     fd = a.acquire(os.path.join(lock, name))
@@ -152,16 +156,16 @@ def status(node):
     shown = json.loads(lockfs("status", "--json", lock).stdout)
     holder, waiter = shown["holders"][0], shown["waiters"][0]
     t.same((shown["token"], holder["token"], holder["mode"], holder["pid"], holder["uid"]),
-           (a.token_of(fd), a.token_of(fd), "exclusive", a.pid, 0), "a holder")
+           (a.token_of(fd), a.token_of(fd), "exclusive", a.pid, 0), "status --json shows a holder")
     t.same((waiter["token"], waiter["mode"], waiter["pid"], waiter["file"]),
-           (None, "shared", b.pid, "y"), "a waiter")
+           (None, "shared", b.pid, "y"), "status --json shows a waiter")
     decoded = holder["file"].encode().decode("unicode_escape").encode("latin-1")
-    t.same(os.fsdecode(bytes(decoded)), name, "a name of odd characters, which can be decoded")
+    t.same(os.fsdecode(bytes(decoded)), name, "status --json escapes an odd name so that it can be decoded")
     text = lockfs("status", lock).stdout
     t.note(text)
-    t.ok(str(a.pid) in text and str(b.pid) in text and "exclusive" in text, "as a table")
+    t.ok(str(a.pid) in text and str(b.pid) in text and "exclusive" in text, "status shows holder and waiter as a table")
     t.ok(text.isprintable() or set(c for c in text if not c.isprintable()) == {"\n"},
-         "without control characters")
+         "the table of status has no control characters")
     a.close(fd)
     b.finish()
     b.close(fb)
@@ -175,24 +179,24 @@ def status(node):
     fd, other = a.flock_file(node.path("one"), t.SHARED), a.flock_file(node.path("two"), t.SHARED)
     shown = json.loads(lockfs("status", "--json", node.path("one")).stdout)
     t.same(([row["file"] for row in shown["holders"]], shown["token"]), (["one"], a.token_of(fd)),
-           "of a file in the root: itself only")
+           "status of a file in the root shows only that file")
     t.same([key for key in shown if key in ("limit", "last")], [],
-           "without what belongs to all files there")
-    t.ok("last" not in lockfs("status", node.path("one")).stdout, "as a table, too")
+           "status --json of a file in the root has no limit and no last token")
+    t.ok("last" not in lockfs("status", node.path("one")).stdout, "the table for a file in the root has no last token")
     a.close(other)
     a.kill()
     b.kill()
     t.same(json.loads(lockfs("status", "--json", node.path("never")).stdout)["holders"], [],
-           "of a file that nobody holds")
+           "status of a free file shows no holder")
     mounted = [mount for mount in t.run(["findmnt", "-nlo", "TARGET", "-t", "fuse.lockfs"])
                .stdout.split()]
     result = lockfs("status")
     t.ok(result.returncode == 0 and pairs(result.stdout)["mount"] == node.mount
-         if len(mounted) == 1 else result.returncode in (0, 64, 69), "without a path")
+         if len(mounted) == 1 else result.returncode in (0, 64, 69), "status without a path finds the only mount")
 
 
 def reserved(node):
-    """Names that are no claim's."""
+    """Reserved names, which no claim may have."""
     lock = node.path("reserved")
     os.mkdir(lock)
     for args, wanted in ((("--name", "token", lock), 64), (("--name", ".x", lock), 64),
@@ -200,13 +204,14 @@ def reserved(node):
                          ((node.path("token"),), 66)):
         result = lockfs("run", "--try", *args, "--", "true")
         t.same((result.returncode, "reserved" in result.stderr), (wanted, True),
-               "run %s: %s" % (" ".join(args).replace(node.mount, ""), result.stderr.strip()))
+               "run refuses the reserved name in %s: %s" %
+               (" ".join(args).replace(node.mount, ""), result.stderr.strip()))
     for args in (("status", lock + "/token"), ("check", lock + "/last", "1"),
                  ("release", "--force", lock + "/.limit")):
         result = lockfs(*args)
         t.same((result.returncode, "reserved" in result.stderr), (66, True),
                "a control file: lockfs %s: 66" % args[0])
-    t.same(code("run", "--try", node.path(".x"), "--", "true"), 0, "a dot is no harm in the root")
+    t.same(code("run", "--try", node.path(".x"), "--", "true"), 0, "run accepts a name with a dot in the root")
     os.rmdir(lock)
 
 
@@ -216,37 +221,38 @@ def token_and_check(node):
     fd = t.acquire(lock + "/x")
     number = str(t.token_of(fd))
     result = lockfs("token", str(fd), pass_fds=[fd])
-    t.same((result.returncode, result.stdout), (0, number + "\n"), "token FD")
+    t.same((result.returncode, result.stdout), (0, number + "\n"), "lockfs token FD prints the token")
     script = 'set -C; command exec 9>"$F" && "$LOCKFS" token 9'
     t.ok(t.shell(script, F=node.unlimited("scripted"), LOCKFS=LOCKFS).stdout.strip().isdigit(),
-         "in a script")
-    t.same(lockfs("check", lock, number).returncode, 0, "check: held")
-    t.same(code("check", lock, "999999"), 1, "check: another number")
-    t.same(code("check", lock + "/x", number), 0, "check by the claim's path")
+         "lockfs token works in a script")
+    t.same(lockfs("check", lock, number).returncode, 0, "check exits with 0 for a held token")
+    t.same(code("check", lock, "999999"), 1, "check exits with 1 for another token")
+    t.same(code("check", lock + "/x", number), 0, "check accepts the path of the claim")
     other = t.plain(lock + "/x")
-    t.same(code("token", str(other), pass_fds=[other]), 66, "token of a descriptor without claim")
+    t.same(code("token", str(other), pass_fds=[other]), 66, "token exits with 66 for a descriptor without a claim")
     os.close(other)
     os.unlink(lock + "/x")
     t.same(code("token", str(fd), pass_fds=[fd]), 70, "token of a lost claim: 70")
-    t.same(code("check", lock, number), 1, "check: lost")
+    t.same(code("check", lock, number), 1, "check exits with 1 for a lost claim")
     os.close(fd)
-    t.same(code("check", lock, number), 1, "check: released")
+    t.same(code("check", lock, number), 1, "check exits with 1 for a released claim")
     fd = t.flock_file(node.path("file.lock"), t.EXCLUSIVE)
-    t.same(code("check", node.path("file.lock"), str(t.token_of(fd))), 0, "check of a file")
+    t.same(code("check", node.path("file.lock"), str(t.token_of(fd))), 0,
+           "check exits with 0 for a held file in the root")
     other = t.flock_file(node.path("other.lock"), t.EXCLUSIVE)
     t.same(code("check", node.path("file.lock"), str(t.token_of(other))), 1,
-           "check of a file with the number of another one: not held")
+           "check exits with 1 for the token of another file")
     os.close(other)
     os.close(fd)
 
 
 def create(node):
     lock = node.path("made")
-    t.same(code("create", lock), 0, "create")
-    t.same(t.cat(lock + "/.limit"), "1\n", "a mutex")
-    t.same(code("create", lock), 75, "75: it exists")
-    t.same(code("create", "--mode", "1777", node.path("mode") + "/"), 0, "--mode")
-    t.same(os.stat(node.path("mode")).st_mode & 0o7777, 0o1777, "whatever the umask")
+    t.same(code("create", lock), 0, "lockfs create succeeds")
+    t.same(t.cat(lock + "/.limit"), "1\n", "lockfs create makes a mutex by default")
+    t.same(code("create", lock), 75, "create of an existing lock exits with 75")
+    t.same(code("create", "--mode", "1777", node.path("mode") + "/"), 0, "create --mode succeeds")
+    t.same(os.stat(node.path("mode")).st_mode & 0o7777, 0o1777, "create --mode ignores the umask")
     left = node.path("left")
     fd = t.flock_file(left, t.SHARED)
     t.same((code("create", left), os.fstat(fd).st_nlink), (75, 1), "create leaves a file that is locked")
@@ -258,45 +264,46 @@ def create(node):
     os.truncate(left, 0)
     t.same((code("create", left), os.path.isdir(left)), (0, True), "create replaces an idle flock file")
     result = lockfs("create", "--release", "exit", node.path("refused"))
-    t.same((result.returncode, "NAME.lock" in result.stderr), (64, True), "a former release mode: what to do")
+    t.same((result.returncode, "NAME.lock" in result.stderr), (64, True),
+           "create refuses --release exit, and says what to do")
     result = lockfs("create", "--limit", "3", "--ttl", "7000ms", "--release", "close", "--delay", "2",
                     node.path("all"))
-    t.same((result.returncode, result.stderr), (0, ""), "all settings")
+    t.same((result.returncode, result.stderr), (0, ""), "create accepts all settings at once")
     shown = json.loads(lockfs("status", "--json", node.path("all")).stdout)
     t.same([shown[key] for key in ("limit", "ttl", "release", "delay")], [3, 7, "close", 2],
-           "are as told")
+           "create applies all its settings")
     for setting, says in (("--ttl=4", "5s to 1h"), ("--delay=86401", "0 to 1d"),
                           ("--limit=1048577", "1 to 1048576"), ("--release=later", "never")):
         result = lockfs("create", setting, node.path("refused"))
         t.ok(says in result.stderr and "waited" not in result.stderr,
-             "%s: told what can be: %s" % (setting, result.stderr.strip()))
+             "create %s names the valid values: %s" % (setting, result.stderr.strip()))
     for setting in (("--limit", "x"), ("--limit", "0"), ("--ttl", "0"), ("--release", "later"),
                     ("--delay", "-1"), ("--delay", "1" * 70)):
-        t.same(code("create", *setting, node.path("refused")), 64, "64: " + " ".join(setting))
-        t.ok(not os.path.exists(node.path("refused")), "and the lock is removed again")
+        t.same(code("create", *setting, node.path("refused")), 64, "create exits with 64 for: " + " ".join(setting))
+        t.ok(not os.path.exists(node.path("refused")), "create with a refused setting leaves no lock")
     nobody = t.Agent(uid=65534)
     os.mkdir(node.path("private"), 0o755)
     result = nobody.shell("'%s' create '%s'" % (t.for_all_users(LOCKFS), node.path("private", "x")))
-    t.same(result.returncode, 77, "77: no permission")
+    t.same(result.returncode, 77, "create without permission exits with 77")
     nobody.kill()
 
 
 def set_settings(node):
     lock = node.path("changed")
     os.mkdir(lock)
-    t.same(code("set", lock, "limit=2", "delay=1"), 0, "set")
-    t.same((t.cat(lock + "/.limit"), t.cat(lock + "/.delay")), ("2\n", "1\n"), "is done")
-    t.same(code("set", lock, "limit=-2"), 64, "64: a bad value")
-    t.same(code("set", node.path("file"), "limit=2"), 66, "66: of a file")
-    t.same(code("set", lock, "delay=0", "colour=blue"), 64, "64: a setting that is none")
-    t.same(t.cat(lock + "/.delay"), "1\n", "and the others are left alone")
+    t.same(code("set", lock, "limit=2", "delay=1"), 0, "lockfs set succeeds")
+    t.same((t.cat(lock + "/.limit"), t.cat(lock + "/.delay")), ("2\n", "1\n"), "lockfs set changes the settings")
+    t.same(code("set", lock, "limit=-2"), 64, "set exits with 64 for a bad value")
+    t.same(code("set", node.path("file"), "limit=2"), 66, "set exits with 66 for a file")
+    t.same(code("set", lock, "delay=0", "colour=blue"), 64, "set exits with 64 for an unknown setting")
+    t.same(t.cat(lock + "/.delay"), "1\n", "set with an unknown setting changes no other")
     result = lockfs("set", node.path(), "limit=3")
     t.same((result.returncode, "whose limit is fixed" in result.stderr), (77, True),
-           "77: the root's limit")
+           "set exits with 77 for the root's limit")
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' set '%s' limit=5" % (t.for_all_users(LOCKFS), lock))
     t.same((result.returncode, lock in result.stderr, "owner" in result.stderr), (77, True, True),
-           "77: not the owner, which it says")
+           "set by another user exits with 77, and names the owner")
     nobody.kill()
 
     # Two holders, each of whom reads its own number.
@@ -307,34 +314,34 @@ def set_settings(node):
     told = [(script.stdout.readline(), script.stdout.readline()) for script in scripts]
     t.ok(all(a == b for a, b in told) and told[0] != told[1],
          "run in a semaphore: `token` is the command's own")
-    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 75, "a third one does not get in")
+    t.same(lockfs("run", "--try", lock, "--", "true").returncode, 75, "a third run in a semaphore of two exits with 75")
     for script in scripts:
         script.communicate("\n")
-    t.same([script.returncode for script in scripts], [0, 0], "and they end")
+    t.same([script.returncode for script in scripts], [0, 0], "both runs in the semaphore end with 0")
 
 
 def release(node):
     lock = node.path("broken")
     os.mkdir(lock)
     a, b = t.Agent(), t.Agent()
-    t.same(code("release", "--force", lock), 66, "66: nothing is held")
-    t.same(code("release", "--force", lock + "/x"), 66, "66: no such claim")
-    t.same(code("release", "--force", node.mount), 66, "66: the root is many locks")
+    t.same(code("release", "--force", lock), 66, "release --force of a free lock exits with 66")
+    t.same(code("release", "--force", lock + "/x"), 66, "release --force of a missing claim exits with 66")
+    t.same(code("release", "--force", node.mount), 66, "release --force of the root exits with 66")
     for path in (lock, lock + "/na me"):
         fd = a.acquire(lock + "/na me")
-        t.same(code("release", "--force", path), 0, "release --force by " +
+        t.same(code("release", "--force", path), 0, "release --force succeeds with the path of the " +
                ("directory" if path == lock else "file"))
-        t.fails("ESTALE", "the holder has lost it", a.token_of, fd)
-        t.same(t.cat(lock + "/holders"), "", "it is free")
+        t.fails("ESTALE", "the ioctl for the token after release --force", a.token_of, fd)
+        t.same(t.cat(lock + "/holders"), "", "the lock is free after release --force")
         a.close(fd)
     fd, fb = a.flock_file(lock + "/x", t.SHARED), b.flock_file(lock + "/x", t.SHARED)
     for path in (lock, lock + "/x"):
         result = lockfs("release", "--force", "--token", "999999", path)
         t.same((result.returncode, "999999" in result.stderr, "nothing" in result.stderr),
-               (66, True, False), "66: another number, and it does not say that nothing is held")
-    t.same(code("release", "--force", "--token", str(a.token_of(fd)), lock), 0, "--token")
-    t.fails("ESTALE", "ends that one", a.token_of, fd)
-    t.ok(b.token_of(fb) > 0, "and no other")
+               (66, True, False), "release --token of another token exits with 66, and does not call the lock free")
+    t.same(code("release", "--force", "--token", str(a.token_of(fd)), lock), 0, "release --force --token succeeds")
+    t.fails("ESTALE", "the ioctl for the token after release --token", a.token_of, fd)
+    t.ok(b.token_of(fb) > 0, "release --token leaves the other shared claim")
     b.close(fb)
     a.close(fd)
     fd = a.flock_file(node.path("root-file"), t.EXCLUSIVE)
@@ -342,19 +349,19 @@ def release(node):
     result = nobody.shell("'%s' release --force '%s'" %
                           (t.for_all_users(LOCKFS), node.path("root-file")))
     t.same((result.returncode, "owner" in result.stderr), (77, True),
-           "77: not the owner, which it says")
-    t.same(code("release", "--force", node.path("root-file")), 0, "a file in the root")
-    t.fails("ESTALE", "is lost", a.token_of, fd)
+           "release by another user exits with 77, and names the owner")
+    t.same(code("release", "--force", node.path("root-file")), 0, "release --force of a file in the root succeeds")
+    t.fails("ESTALE", "the ioctl for the token after release --force in the root", a.token_of, fd)
 
     process = t.subprocess.Popen([LOCKFS, "run", lock, "--", "sh", "-c", "trap 'exit 0' TERM;"
                                   "echo begun; while :; do sleep 0.05; done"],
                                  stdout=t.subprocess.PIPE, stderr=t.subprocess.PIPE, text=True)
     process.stdout.readline()
-    t.same(code("release", "--force", lock), 0, "from `lockfs run`")
+    t.same(code("release", "--force", lock), 0, "release --force of the lock of a `lockfs run` succeeds")
     started = t.time.monotonic()
-    t.same(process.wait(30), 70, "which ends with 70, whatever its command returned")
-    t.ok(t.time.monotonic() - started < 2 * t.SLOW, "at once")
-    t.ok(lock + ": the claim was lost" in process.communicate()[1], "and says which lock was lost")
+    t.same(process.wait(30), 70, "a run whose lock is released by force exits with 70, whatever its command returned")
+    t.ok(t.time.monotonic() - started < 2 * t.SLOW, "a run whose lock is released by force ends at once")
+    t.ok(lock + ": the claim was lost" in process.communicate()[1], "a run says which lock it has lost")
     for agent in (a, b, nobody):
         agent.kill()
 
@@ -365,36 +372,37 @@ def break_lock(node):
     result = lockfs("release", node.unlimited("held"))
     t.same((result.returncode, "lockfs break" in result.stderr), (64, True),
            "release without --force names break")
-    t.ok(t.token_of(fd) > 0, "and takes nothing away")
-    t.same(code("break", "--token", "999999", node.unlimited("held")), 66, "break --token: another number")
-    t.same(code("break", node.unlimited("held")), 0, "break")
-    t.fails("ESTALE", "the holder has lost it", t.token_of, fd)
-    t.same(code("break", node.unlimited("held")), 66, "break: nothing is held")
+    t.ok(t.token_of(fd) > 0, "release without --force leaves the claim")
+    t.same(code("break", "--token", "999999", node.unlimited("held")), 66,
+           "break --token of another token exits with 66")
+    t.same(code("break", node.unlimited("held")), 0, "lockfs break succeeds")
+    t.fails("ESTALE", "the ioctl for the token after lockfs break", t.token_of, fd)
+    t.same(code("break", node.unlimited("held")), 66, "break of a free name exits with 66")
     os.close(fd)
 
 
 def wait(node):
     lock = node.path("awaited")
     os.mkdir(lock)
-    t.same(code("wait", lock), 0, "wait: a free lock")
-    t.same(code("wait", node.path("none", "x")), 66, "wait: 66: no such lock")
-    t.same(code("wait", node.mount), 66, "wait: 66: the root is many locks")
+    t.same(code("wait", lock), 0, "wait for a free lock exits with 0")
+    t.same(code("wait", node.path("none", "x")), 66, "wait for a missing lock exits with 66")
+    t.same(code("wait", node.mount), 66, "wait for the root exits with 66")
     a = t.Agent()
     master, terminal = os.openpty()
     screen = open(master)
     for path, held in ((lock, lock + "/x"), (node.path("file.lock"), node.path("file.lock"))):
         fd = a.flock_file(held, t.EXCLUSIVE)
         result = lockfs("wait", "--timeout", "0", path)
-        t.same((result.returncode, result.stderr), (75, ""), "wait --timeout 0: held")
-        t.same(lockfs("wait", "-w", "0.3", path).returncode, 75, "wait -w: held for longer")
+        t.same((result.returncode, result.stderr), (75, ""), "wait --timeout 0 for a held lock exits silently with 75")
+        t.same(lockfs("wait", "-w", "0.3", path).returncode, 75, "wait -w exits with 75 if the lock stays held")
         waiting = t.subprocess.Popen([LOCKFS, "wait", path], stderr=terminal)
-        t.ok("waiting for %s: held by" % path in screen.readline(), "wait: tells on a terminal for whom")
+        t.ok("waiting for %s: held by" % path in screen.readline(), "wait names the holder on a terminal")
         t.same((waiting.poll(), t.cat(os.path.dirname(held) + "/waiters")), (None, ""),
-               "wait: waits, and is not in the queue")
+               "wait does not join the queue")
         last = t.cat(os.path.dirname(held) + "/last")
         a.close(fd)
-        t.same(waiting.wait(30 * t.SLOW), 0, "wait: until it is free")
-        t.same(t.cat(os.path.dirname(held) + "/last"), last, "wait: acquires nothing")
+        t.same(waiting.wait(30 * t.SLOW), 0, "wait exits with 0 when the lock is free")
+        t.same(t.cat(os.path.dirname(held) + "/last"), last, "wait acquires nothing")
     screen.close()
     os.close(terminal)
     a.kill()
@@ -413,26 +421,27 @@ def ls(_):
     os.mkdir(node.path("files", "made.lock"))
     t.wait_until(lambda: t.cat(node.path("waiters")))
     result = lockfs("ls", node.mount)
-    t.same((result.returncode, result.stderr), (0, ""), "ls")
+    t.same((result.returncode, result.stderr), (0, ""), "lockfs ls succeeds")
     t.note(result.stdout)
     lines = [line[len(node.mount):].split(": ") for line in result.stdout.splitlines()]
     t.same([line[0] for line in lines],
            ["/a.lock", "/b.lock", "/db", "/db/shard-1", "/files/made.lock", "/odd\\012name",
-            "/private"], "ls: a line for each lock")
+            "/private"], "ls prints a line for each lock")
     t.same([line[0] for line in lines if line[1] == "free, but exists as a directory"],
            ["/db", "/odd\\012name", "/private"],
-           "ls: which are free")
+           "ls marks the free locks")
     t.ok("process %d " % a.pid in lines[0][1] and lines[0][1].endswith(", 1 waiting"),
-         "ls: who holds the others, and how many wait")
+         "ls names the holder, and counts the waiters")
     t.same(lockfs("ls", node.path("db")).stdout.splitlines(),
-           [line for line in result.stdout.splitlines() if "/db" in line], "ls of a part")
-    t.same(len(lockfs("ls", node.path("b.lock")).stdout.splitlines()), 1, "ls of a file")
+           [line for line in result.stdout.splitlines() if "/db" in line], "ls of a lock lists only what is below it")
+    t.same(len(lockfs("ls", node.path("b.lock")).stdout.splitlines()), 1, "ls of a file prints one line")
     shown = json.loads(lockfs("ls", "--json", node.mount).stdout)
     t.same([(lock["lock"][len(node.mount):], [row["pid"] for row in lock["holders"]],
              [row["pid"] for row in lock["waiters"]]) for lock in shown[:3]],
-           [("/a.lock", [a.pid], [b.pid]), ("/b.lock", [a.pid], []), ("/db", [], [])], "ls --json")
+           [("/a.lock", [a.pid], [b.pid]), ("/b.lock", [a.pid], []), ("/db", [], [])],
+           "ls --json lists holders and waiters")
     t.same(json.loads(lockfs("ls", "--json", node.path("files")).stdout)[0]["lock"],
-           node.path("files", "made.lock"), "ls --json of a directory for files")
+           node.path("files", "made.lock"), "ls --json lists the lockfiles of a directory for files")
     nobody = t.Agent(uid=65534)
     result = nobody.shell("'%s' ls '%s'" % (t.for_all_users(LOCKFS), node.mount))
     t.same((result.returncode, len(result.stdout.splitlines()), "private" in result.stderr),
@@ -451,37 +460,44 @@ def ended_holder(node):
     pid = int(result.stdout)
     t.wait_until(lambda: t.cat("/proc/%d/comm" % pid).startswith("odd"))
     said = lockfs("status", path).stdout
-    t.ok("has ended; the file is open in odd? (%d)" % pid in said, "status names who really holds it")
+    t.ok("has ended; the file is open in odd? (%d)" % pid in said,
+         "status names the process that keeps an ended holder's lock")
     holder = json.loads(lockfs("status", "--json", path).stdout)["holders"][0]
-    t.same((holder["ended"], holder["open_in"]), (True, ["odd? (%d)" % pid]), "as JSON, too")
-    t.ok(", which has ended)" in lockfs("ls", path).stdout, "ls marks the holder")
-    t.ok(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"), "as JSON, too")
-    t.ok("ended: flock" in lockfs("top", "--mount", node.mount).stdout, "so does top")
+    t.same((holder["ended"], holder["open_in"]), (True, ["odd? (%d)" % pid]),
+           "status --json names the process that keeps an ended holder's lock")
+    t.ok(", which has ended)" in lockfs("ls", path).stdout, "ls marks a holder that has ended")
+    t.ok(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"),
+         "ls --json marks a holder that has ended")
+    t.ok("ended: flock" in lockfs("top", "--mount", node.mount).stdout, "top marks a holder that has ended")
     said = lockfs("run", "-n", "--verbose", path, "true").stderr
-    t.ok(", which has ended)" in said and "lockfs status tells" in said, "and run: " + said.strip())
+    t.ok(", which has ended)" in said and "lockfs status tells" in said,
+         "run --verbose marks a holder that has ended: " + said.strip())
     nobody = t.Agent(uid=65534)
     said = nobody.shell("'%s' status '%s'" % (t.for_all_users(LOCKFS), path)).stdout
-    t.ok("has ended; root can see who has the file open" in said, "other users are told that root sees them")
+    t.ok("has ended; root can see who has the file open" in said,
+         "status tells an ordinary user that root can see who has the file open")
     nobody.kill()
     os.kill(pid, 9)
-    t.ok(t.wait_until(lambda: "has ended" not in lockfs("status", path).stdout), "with it the lock is free")
+    t.ok(t.wait_until(lambda: "has ended" not in lockfs("status", path).stdout),
+         "status shows no ended holder once the last process is killed")
     result = lockfs("ls", "/nope")
     t.same((result.returncode, result.stderr), (69, "lockfs: /nope: there is no such file or directory\n"),
-           "ls of a path that does not exist")
+           "ls of a missing path exits with 69, and says so")
 
 
 def living_holder(node):
-    """A process that the tool cannot see has not ended for that."""
+    """The tool does not report a process as ended just because it cannot see it."""
     path = node.path("living.lock")
     holder = t.Agent()
     holder.flock_file(path, t.EXCLUSIVE)
     for name, script in (
-            ("beside it", "%s"),
+            ("beside the holder", "%s"),
             ("in a container", "unshare --pid --fork --mount-proc %s"),
             ("with hidepid", "unshare --mount sh -c 'mount -t proc -o hidepid=2 proc /proc && "
                              "setpriv --reuid 65534 --regid 65534 --clear-groups %s'")):
         said = t.shell(script % ("%s status %s" % (t.for_all_users(LOCKFS), path))).stdout
-        t.ok(" %d " % holder.pid in said and "has ended" not in said, "a holder lives, seen " + name)
+        t.ok(" %d " % holder.pid in said and "has ended" not in said,
+             "status does not call a living holder ended, run " + name)
     holder.kill()
 
 
@@ -499,22 +515,22 @@ def lockfiles(node):
         makers[kind](path)
         shown = json.loads(lockfs("status", "--json", path).stdout)
         t.same((shown["lock"], shown["exists"], shown["token"], [row["mode"] for row in shown["holders"]]),
-               (path, kind, None, ["lockfile"]), name + "status")
+               (path, kind, None, ["lockfile"]), name + "status shows the lockfile")
         for asked in (path, directory):
             t.ok(path + ": held by a lockfile of " in lockfs("ls", asked).stdout,
-                 name + "ls of " + ("it" if asked == path else "its directory"))
+                 name + "the lockfile is shown by ls of " + ("it" if asked == path else "its directory"))
         t.ok(any("job.lock" in line and " lockfile: " in line
-                 for line in lockfs("top", "--mount", node.mount).stdout.splitlines()), name + "top")
-        t.same(lockfs("wait", "-w", "0", path).returncode, 75, name + "wait")
+                 for line in lockfs("top", "--mount", node.mount).stdout.splitlines()), name + "top shows the lockfile")
+        t.same(lockfs("wait", "-w", "0", path).returncode, 75, name + "wait exits with 75")
         result = lockfs("run", path, "--", "true")
         t.same((result.returncode, "lockfile" in result.stderr), (75, True), name + "run does not get in")
-        t.same(code("set", path, "ttl=20"), 66, name + "it has no settings")
-        t.same(code("create", path), 75, name + "create")
+        t.same(code("set", path, "ttl=20"), 66, name + "set exits with 66")
+        t.same(code("create", path), 75, name + "create exits with 75")
         t.same(code("break", "--token", "999999", path), 66, name + "break --token leaves it")
         result = nobody.shell("'%s' break '%s'" % (t.for_all_users(LOCKFS), path))
         t.same(result.returncode, 77, name + "another user cannot break it")
         t.same((code("break", path), os.path.lexists(path)), (0, False), name + "break removes it")
-        t.same(code("break", path), 66, name + "nothing is held then")
+        t.same(code("break", path), 66, name + "a second break exits with 66")
     t.same(os.listdir(deep), ["1234"], "break does not follow a link")
     fd = t.acquire(node.path("open.lock"))
     result = lockfs("token", str(fd), pass_fds=[fd])
@@ -534,12 +550,13 @@ def ordinary_names(node):
                        ("link", "symbolic link"), ("data", "file")):
         path = node.path(name)
         t.same(lockfs("ls", path).stdout, "%s: free, but exists as a %s made on node %s\n" % (path, kind, maker),
-               "ls of " + name)
+               "ls shows kind and maker of " + name)
         shown = pairs(lockfs("status", path).stdout.split("\n\n")[0])
-        t.same((shown["exists"], shown["maker"]), ("as a " + kind, maker), "status of " + name)
+        t.same((shown["exists"], shown["maker"]), ("as a " + kind, maker), "status shows kind and maker of " + name)
         t.same((code("break", path), os.path.lexists(path)), (66, True), "break leaves " + name)
-        t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66, "run -n of " + name)
-    t.same(lockfs("ls", node.path("absent")).stdout, node.path("absent") + ": free\n", "ls of a name that is free")
+        t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66,
+               "run -n locks only a file, and refuses other kinds " + name)
+    t.same(lockfs("ls", node.path("absent")).stdout, node.path("absent") + ": free\n", "ls calls an absent name free")
     result = lockfs("create", node.path("files", "new"))
     t.same((result.returncode, os.path.exists(node.path("files", "new"))), (66, False),
            "create makes no lock in a directory for files")
@@ -558,7 +575,7 @@ def installs(_):
     result = t.run(["make", "-s", "-C", t.REPOSITORY, "BUILD=" + t.BUILD, "-o",
                     t.BUILD + "/lockfsd", "-o", t.BUILD + "/lockfs", "install", "DESTDIR=" + root,
                     "PREFIX=/usr"], env=clean)
-    t.same((result.returncode, result.stderr), (0, ""), "make install")
+    t.same((result.returncode, result.stderr), (0, ""), "make install succeeds")
     installed = sorted(os.path.relpath(os.path.join(where, name), root + "/usr")
                        for where, _, names in os.walk(root) for name in names)
     t.same(installed, sorted(["../etc/lockfs/lockfsd.conf", "bin/lockfs", "sbin/lockfsd", "include/lockfs.h",
@@ -569,7 +586,8 @@ def installs(_):
                               "share/bash-completion/completions/lockfs",
                               "share/bash-completion/completions/lockfsd",
                               "share/fish/vendor_completions.d/lockfs.fish",
-                              "share/fish/vendor_completions.d/lockfsd.fish"]), "what is installed")
+                              "share/fish/vendor_completions.d/lockfsd.fish"]),
+           "make install installs exactly the expected files")
     for name in ("man1/lockfs.1", "man5/lockfs.5", "man7/lockfs.7", "man8/lockfsd.8"):
         path = root + "/usr/share/man/" + name
         result = t.run(["groff", "-mandoc", "-Tutf8", "-ww", path])
@@ -586,10 +604,10 @@ def installs(_):
                   root + "/usr/share/man/man8/lockfsd.8"]).stdout
     options = [word.strip(",)") for word in t.run([t.LOCKFSD, "--help"]).stdout.split()
                if word.startswith("--")]
-    t.same([word for word in options if word not in text], [], "lockfsd(8) that of lockfsd")
+    t.same([word for word in options if word not in text], [], "lockfsd(8) has every option of --help")
     synopsis = text[text.index("SYNOPSIS"):text.index("DESCRIPTION")]
     t.same({word for word in options if word not in synopsis} - {"--foreground", "--help", "--version"},
-           set(), "and so has its synopsis")
+           set(), "the synopsis of lockfsd(8) has every option of --help")
 
 
 def test():

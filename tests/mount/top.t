@@ -20,7 +20,7 @@ class Screen:
         t.list_process(int(self.tmux("display-message", "-p", "#{pid}")))
 
     def tmux(self, *args):
-        return subprocess.run(["tmux", "-S", self.socket, *args], stdout=subprocess.PIPE, text=True,
+        return subprocess.run(["tmux", "-S", self.socket, *args], stdout=subprocess.PIPE, encoding="utf-8",
                               env=dict(os.environ, LC_ALL="C.UTF-8"), check=False).stdout
 
     def lines(self):
@@ -44,16 +44,17 @@ class Screen:
 def look(node, width, height):
     screen = Screen(node, width, height)
     name = "%dx%d: " % (width, height)
-    t.ok(screen.shows("LOCK", "/a.lock", "q quit"), name + "shows the locks")
+    t.ok(screen.shows("LOCK", "/a.lock", "q quit"), name + "top shows the locks")
     lines = screen.lines()
     t.same((len(lines), ", serving; leader" in lines[0], lines[-1].startswith("q quit")),
            (height, True, True), name + "the first and the last line are where they belong")
-    t.ok("/a.lock" in lines[4] and " 1 " in lines[4], name + "whom somebody waits for comes first")
+    t.ok("/a.lock" in lines[4] and " 1 " in lines[4], name + "a lock with waiters comes first")
     odd = [line for line in lines if "odd" in line]
-    t.ok(len(odd) == 1 and "\\033" in odd[0], name + "an odd name harms nothing: %s" % odd)
+    t.ok(len(odd) == 1 and "\\033" in odd[0], name + "an odd name harms nothing: %s" % ascii(odd))
+    t.ok("job (root): f\u00fcr" in odd[0], name + "a reason in UTF-8 is readable")
     screen.type("/", "o", "d", "d", "Enter")
     t.ok(screen.shows("filter: odd") and not any("/a.lock" in line for line in screen.lines()),
-         name + "a filter")
+         name + "a filter hides the other locks")
     screen.type("/", "Escape")
     return screen
 
@@ -63,17 +64,17 @@ def stale_answer(node, screen):
     first, second = t.Agent(), t.Agent()
     fd = first.flock_file(node.path("b.lock"), t.EXCLUSIVE)
     screen.type("/", "b", ".", "Enter")
-    t.ok(screen.shows("/b.lock"), "another lock")
+    t.ok(screen.shows("/b.lock"), "top shows a second lock under its filter")
     screen.type("b")
-    t.ok(screen.shows("Take /b.lock away"), "is asked about")
+    t.ok(screen.shows("Take /b.lock away"), "b asks before it breaks the second lock")
     top = screen.tmux("display-message", "-p", "#{pane_pid}").strip()
     reader = int(t.cat("/proc/%s/task/%s/children" % (top, top)))
     os.kill(reader, signal.SIGSTOP)
     first.close(fd)
     fd = second.flock_file(node.path("b.lock"), t.EXCLUSIVE)
     screen.type("y")
-    t.ok(screen.shows("nothing was taken away"), "whoever was asked about has left")
-    t.ok(isinstance(t.outcome(second.token_of, fd), int), "and the next holder keeps the lock")
+    t.ok(screen.shows("nothing was taken away"), "top breaks nothing if the holder that it asked about has left")
+    t.ok(isinstance(t.outcome(second.token_of, fd), int), "the next holder keeps the lock after a stale confirmation")
     os.kill(reader, signal.SIGCONT)
 
 
@@ -81,33 +82,35 @@ def test():
     node = t.Node().start()
     agent, waiter = t.Agent(), t.Agent()
     agent.flock_file(node.path("a.lock"), t.EXCLUSIVE)
-    agent.flock_file(node.path("odd \033[2J\u4e2d\u6587\n"), t.EXCLUSIVE)
+    odd = agent.plain(node.path("odd \033[2J\u4e2d\u6587\n"))
+    agent.label(odd, b"job", "f\u00fcr".encode())
+    agent.flock(odd, t.EXCLUSIVE)
     waiter.begin("flock_file", node.path("a.lock"), t.EXCLUSIVE)
     t.wait_until(lambda: t.rows(node.path("waiters")))
     result = t.run([LOCKFS, "top", "--mount", node.mount])
     lines = result.stdout.splitlines()
     t.ok(result.returncode == 0 and len(lines) == 6 and "/a.lock" in lines[4],
-         "in a pipe it prints once: %d lines" % len(lines))
+         "top in a pipe prints once: %d lines" % len(lines))
     look(node, 200, 50).type("q")
     screen = look(node, 80, 24)
-    t.ok(screen.shows("/a.lock"), "all again")
+    t.ok(screen.shows("/a.lock"), "top shows all locks again without the filter")
     screen.type("k", "k", "Enter")
     t.ok(screen.shows("holds", "waits", "TOKEN"), "Enter shows a queue")
     screen.type("Enter", "b")
-    t.ok(screen.shows("Take /a.lock away from its holders?"), "b asks")
+    t.ok(screen.shows("Take /a.lock away from its holders?"), "b asks before it breaks a lock")
     screen.type("y")
     granted = waiter.finish()
-    t.ok(screen.shows("taken away"), "and breaks the lock")
-    t.same(waiter.poll_loss(granted, 1500), 0, "only once: the next holder keeps it")
+    t.ok(screen.shows("taken away"), "y breaks the lock")
+    t.same(waiter.poll_loss(granted, 1500), 0, "top breaks a lock only once: the next holder keeps it")
     stale_answer(node, screen)
     node.pause()
     try:
-        t.ok(screen.shows("No answer for", "lockfsd hangs"), "a daemon that hangs is told of")
+        t.ok(screen.shows("No answer for", "lockfsd hangs"), "top reports a daemon that hangs")
         screen.type("q")
-        t.ok(t.wait_until(lambda: screen.lines() == []), "and q still ends it")
+        t.ok(t.wait_until(lambda: screen.lines() == []), "q ends top while the daemon hangs")
     finally:
         node.resume()
-    t.same(t.run([LOCKFS, "top", "--mount", t.base()]).returncode, 69, "69: no lockfs")
+    t.same(t.run([LOCKFS, "top", "--mount", t.base()]).returncode, 69, "top exits with 69 outside a lockfs")
 
 
 t.main(test)

@@ -44,10 +44,10 @@ class Collector(http.server.BaseHTTPRequestHandler):
 def spans():
     found = {}
     for path, kind, body in Collector.requests:
-        t.same((path, kind), ("/v1/traces", "application/json"), "it is sent where OTLP wants it")
+        t.same((path, kind), ("/v1/traces", "application/json"), "spans are sent to /v1/traces as JSON")
         resource, = body["resourceSpans"]
         t.same(resource["resource"]["attributes"],
-               [{"key": "service.name", "value": {"stringValue": "lockfs"}}], "by lockfs")
+               [{"key": "service.name", "value": {"stringValue": "lockfs"}}], "spans have the service name lockfs")
         found.update((span["spanId"], span) for span in resource["scopeSpans"][0]["spans"])
     return list(found.values())
 
@@ -57,21 +57,21 @@ def work(node):
     a, b = t.Agent(), t.Agent()
     fd = a.flock_file(node.path("a.lock"), t.EXCLUSIVE)
     b.begin("flock_file", node.path("a.lock"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: t.rows(node.path("waiters"))), "one waits")
+    t.ok(t.wait_until(lambda: t.rows(node.path("waiters"))), "a waiter is queued for the trace")
     t.run(["flock", "-w", "0.1", node.path("a.lock"), "true"])
     a.close(fd)
     b.finish()
     b.kill()
     a.flock_file(node.path("odd \u4e2d\n"), t.EXCLUSIVE)
     t.force(node.path("odd \u4e2d\n"))
-    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "all is free")
+    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "all traced locks are free")
     a.kill()
 
 
 def check(found):
     names = sorted(span["name"] for span in found)
     t.same(names, ["hold /a.lock", "hold /a.lock", "hold /odd \u4e2d\n", "wait /a.lock", "wait /a.lock"],
-           "a span for each wait and each hold")
+           "the trace has a span for each wait and each hold")
     for span in found:
         t.ok(SPAN_FIELDS <= set(span) <= SPAN_FIELDS | {"status"}
              and re.fullmatch("[0-9a-f]{32}", span["traceId"]) and re.fullmatch("[0-9a-f]{16}", span["spanId"])
@@ -94,8 +94,8 @@ def shown(node):
     for pid in tmux("display-message", "-p", "#{pid} #{pane_pid}").split():
         t.list_process(int(pid))
     command = [TRACE, "--once", "--to", "http://127.0.0.1:14318", node.mount]
-    t.ok(t.wait_until(lambda: t.run(command).returncode == 0), "a real collector takes them")
-    t.ok(t.wait_until(lambda: "hold /a.lock" in tmux("capture-pane", "-p")), "and shows them")
+    t.ok(t.wait_until(lambda: t.run(command).returncode == 0), "a real collector accepts the spans")
+    t.ok(t.wait_until(lambda: "hold /a.lock" in tmux("capture-pane", "-p")), "a real collector shows the spans")
     for line in tmux("capture-pane", "-p").splitlines()[:12]:
         t.note(line)
 
@@ -108,14 +108,15 @@ def test():
     command = [TRACE, "--to", "http://127.0.0.1:%d" % server.server_port, node.mount]
     Collector.status = 503
     result = t.run([*command, "--once"])
-    t.ok(result.returncode == 1 and "503" in result.stderr, "a collector that refuses is told of")
-    t.same(t.run([TRACE, "--once", "--to", "collector", node.mount]).returncode, 2, "so is what is no URL")
+    t.ok(result.returncode == 1 and "503" in result.stderr, "lockfs-trace reports a collector that refuses")
+    t.same(t.run([TRACE, "--once", "--to", "collector", node.mount]).returncode, 2,
+           "lockfs-trace refuses an address that is no URL")
     Collector.status, Collector.refused = None, 0
     follower = subprocess.Popen(command, stderr=subprocess.DEVNULL)
     t.list_process(follower.pid)
     t.wait_until(lambda: Collector.refused)
     Collector.status = 200
-    t.ok(t.wait_until(lambda: Collector.requests), "one that answers nonsense is tried again")
+    t.ok(t.wait_until(lambda: Collector.requests), "lockfs-trace retries a collector that answers nonsense")
     follower.kill()
     follower.wait()
     t.same(t.run([*command, "--once"]).returncode, 0, "--once ends when all is sent")

@@ -15,7 +15,7 @@ RESERVED = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release",
 def directories(node):
     os.makedirs(node.path("db", "shard-1"))
     t.ok(stat.S_ISDIR(os.stat(node.path("db", "shard-1")).st_mode), "locks nest")
-    t.fails("EEXIST", "mkdir of what there is", os.mkdir, node.path("db"))
+    t.fails("EEXIST", "mkdir of an existing lock", os.mkdir, node.path("db"))
     t.fails("ENOTEMPTY", "rmdir with a lock in it", os.rmdir, node.path("db"))
     parent = t.acquire(node.path("db", "x"))
     child = t.acquire(node.path("db", "shard-1", "x"))
@@ -30,7 +30,7 @@ def directories(node):
     t.fails("EISDIR", "unlink of a lock", os.unlink, node.path("db", "shard-1"))
     os.close(child)
     os.rmdir(node.path("db", "shard-1"))
-    t.same(os.path.exists(node.path("db", "shard-1")), False, "rmdir")
+    t.same(os.path.exists(node.path("db", "shard-1")), False, "rmdir removes a lock")
     t.fails("ENOENT", "rmdir of what is gone", os.rmdir, node.path("db", "shard-1"))
     os.rmdir(node.path("db"))
 
@@ -40,13 +40,13 @@ def directories(node):
         got = t.outcome(os.mkdir, path)
         if got is not None:
             break
-    t.same((level, got), (16, None), "16 levels")
-    t.fails("ENAMETOOLONG", "the 17th", os.mkdir, path + "/level17")
+    t.same((level, got), (16, None), "locks nest 16 levels deep")
+    t.fails("ENAMETOOLONG", "mkdir at level 17", os.mkdir, path + "/level17")
     os.close(t.acquire(path + "/x"))
     for level in range(16):
         os.rmdir(path)
         path = os.path.dirname(path)
-    t.same(path, node.path().rstrip("/"), "and all of them can be removed")
+    t.same(path, node.path().rstrip("/"), "16 levels of locks can be removed")
     os.mkdir(node.path("n" * 255))
     t.fails("ENAMETOOLONG", "mkdir of a name of 256 bytes", os.mkdir, node.path("n" * 256))
     t.fails("ENAMETOOLONG", "create of a name of 256 bytes", t.acquire, node.path("n" * 256))
@@ -60,38 +60,38 @@ def directories(node):
 def reserved(node):
     os.mkdir(node.path("names"))
     t.same([t.outcome(os.mkdir, node.path("names", name)) for name in RESERVED],
-           ["EEXIST"] * len(RESERVED), "mkdir of control files")
+           ["EEXIST"] * len(RESERVED), "mkdir of a control file fails with EEXIST")
     t.same([t.outcome(t.acquire, node.path("names", name)) for name in RESERVED],
-           ["EEXIST"] * len(RESERVED), "O_EXCL create of control files")
+           ["EEXIST"] * len(RESERVED), "O_EXCL of a control file fails with EEXIST")
     names = RESERVED + (".lockfs",)
     t.same([t.outcome(os.mkdir, node.path(name)) for name in names], ["EEXIST"] * len(names),
-           "mkdir of reserved names in the root")
+           "mkdir of a reserved name in the root fails with EEXIST")
     t.same([t.outcome(t.acquire, node.path(name)) for name in names], ["EEXIST"] * len(names),
-           "O_EXCL create of reserved names in the root")
+           "O_EXCL of a reserved name in the root fails with EEXIST")
     t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED),
            "control files are listed where the limit is a number")
-    t.same(set(os.listdir(node.mount)) & set(RESERVED), set(), "they are not listed in the root")
+    t.same(set(os.listdir(node.mount)) & set(RESERVED), set(), "control files are not listed in the root")
     modes = {name: stat.S_IMODE(os.stat(node.path("names", name)).st_mode) for name in RESERVED}
     t.same({name: mode & 0o7777 for name, mode in modes.items() if name in (".limit", ".ttl",
             ".release", ".delay")}, dict.fromkeys((".limit", ".ttl", ".release", ".delay"), 0o644),
            "settings have mode 0644")
     t.same([oct(modes[name]) for name in ("last", "holders", "waiters")], ["0o444"] * 3,
-           "the others 0444")
+           "last, holders and waiters have mode 0444")
     t.same(oct(modes["token"] & 0o222), "0o222", "`token` may be written by whoever may read it")
     t.same([t.outcome(os.unlink, node.path("names", name)) for name in RESERVED],
            [None] * len(RESERVED), "unlink of a control file does nothing")
-    t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED), "they are still there")
-    t.fails("EPERM", "an editor's temporary", t.acquire, node.path("names", ".foo.swp"))
+    t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED), "control files are still there after unlink")
+    t.fails("EPERM", "O_EXCL of an editor's swap file in a lock", t.acquire, node.path("names", ".foo.swp"))
     fd = t.plain(node.path("names", ".foo.swp"))
-    t.fails("EPERM", "made without O_EXCL, it cannot be written", os.write, fd, b"x")
+    t.fails("EPERM", "a write to a dot file that was opened without O_EXCL", os.write, fd, b"x")
     os.close(fd)
     fd = t.flock_file(node.path("names", ".certbot.lock"), t.EXCLUSIVE)
-    t.fails("EEXIST", "but it may be locked, by flock or fcntl", t.acquire, node.path("names", "x"))
-    t.same(len(t.rows(node.path("names", "holders"))), 1, "like any name")
+    t.fails("EEXIST", "O_EXCL beside the flock of a dot file", t.acquire, node.path("names", "x"))
+    t.same(len(t.rows(node.path("names", "holders"))), 1, "`holders` lists the flock of a dot file")
     os.close(fd)
-    t.fails("EPERM", "a lock of such a name", os.mkdir, node.path("names", ".git"))
+    t.fails("EPERM", "mkdir of a name with a dot in a lock", os.mkdir, node.path("names", ".git"))
     fd = t.acquire(node.unlimited(".foo.swp"))
-    t.ok(".foo.swp" in os.listdir(node.unlimited()), "in an unlimited lock it is a name like others")
+    t.ok(".foo.swp" in os.listdir(node.unlimited()), "a dot file can be claimed in an unlimited lock")
     os.close(fd)
     os.rmdir(node.path("names"))
 
@@ -102,39 +102,39 @@ def handles_without_claim(node):
     path = node.path("plain", "x")
     t.fails("ENOENT", "open without O_CREAT of what nobody claims", os.open, path, os.O_RDONLY)
     fd = os.open(path, PLAIN_TRUNC, 0o600)
-    t.same(os.read(fd, 10), b"", "it is empty")
-    t.same(t.cat(node.path("plain", "holders")), "", "and acquires nothing")
+    t.same(os.read(fd, 10), b"", "a file without a claim is empty")
+    t.same(t.cat(node.path("plain", "holders")), "", "open without O_EXCL acquires nothing")
     t.fails("EPERM", "write without a claim", os.write, fd, b"x")
     t.fails("EPERM", "ftruncate without a claim", os.ftruncate, fd, 0)
     t.fails("EPERM", "futimens without a claim", os.utime, fd)
     t.ok("x" not in os.listdir(node.path("plain")), "a file without a claim is not listed")
-    t.fails("ENOENT", "stat of it", os.stat, path)
-    t.fails("ENOENT", "unlink of it", os.unlink, path)
-    t.fails("ENOENT", "truncate of it", os.truncate, path, 0)
-    t.fails("ENOENT", "rename of it", os.rename, path, path + "2")
+    t.fails("ENOENT", "stat of an open file without a claim", os.stat, path)
+    t.fails("ENOENT", "unlink of an open file without a claim", os.unlink, path)
+    t.fails("ENOENT", "truncate of an open file without a claim", os.truncate, path, 0)
+    t.fails("ENOENT", "rename of an open file without a claim", os.rename, path, path + "2")
     other = t.Agent()
     fo = other.plain(path)
     t.same(other.fstat(fo).st_ino, os.fstat(fd).st_ino, "O_CREAT joins the open inode")
-    t.same(oct(os.fstat(fd).st_mode), "0o100666", "its mode is 0666")
+    t.same(oct(os.fstat(fd).st_mode), "0o100666", "a file without a claim has mode 0666")
     other.flock(fo, t.EXCLUSIVE)
-    t.same(os.stat(path).st_ino, os.fstat(fd).st_ino, "locked, it is the same one")
-    t.same(oct(os.stat(path).st_mode), "0o100666", "and shows mode 0666")
+    t.same(os.stat(path).st_ino, os.fstat(fd).st_ino, "a file keeps its inode when it is flocked")
+    t.same(oct(os.stat(path).st_mode), "0o100666", "a flocked file has mode 0666")
     t.fails("EPERM", "write where another handle holds", os.write, fd, b"x")
-    t.same(other.write(fo, b"me"), 2, "the holder writes")
-    t.same(t.cat(path), "me", "and others read")
+    t.same(other.write(fo, b"me"), 2, "a flock holder can write")
+    t.same(t.cat(path), "me", "others read what a flock holder wrote")
     third = t.outcome(t.plain, path)
     t.ok(isinstance(third, int), "open with O_CREAT waits for nobody")
     t.same((t.pids(node.path("plain", "holders")), t.cat(node.path("plain", "waiters"))),
-           ([other.pid], ""), "nor does it become a holder or a waiter")
+           ([other.pid], ""), "open with O_CREAT makes no holder and no waiter")
     os.close(third)
     os.close(os.open(path, os.O_WRONLY | os.O_TRUNC))
-    t.same(t.cat(path), "me", "O_TRUNC is ignored")
+    t.same(t.cat(path), "me", "O_TRUNC of another handle's claim is ignored")
     os.close(os.open(path, PLAIN_TRUNC, 0o666))
-    t.same(t.cat(path), "me", "with O_CREAT, too")
+    t.same(t.cat(path), "me", "O_CREAT with O_TRUNC of another handle's claim is ignored")
     t.fails("EPERM", "truncate by path without a claim", t.Agent().truncate, path, 0)
     other.flock(fo, t.UNLOCK)
     t.same(os.read(fd, 10), b"", "the content goes with the claim")
-    t.fails("ENOENT", "and so does the name", os.stat, path)
+    t.fails("ENOENT", "stat of a file after its unlock", os.stat, path)
     os.close(fd)
     other.kill()
     os.rmdir(node.path("plain"))
@@ -147,43 +147,43 @@ def content(node):
     t.same(oct(os.stat(path).st_mode), "0o100640", "a claim shows its creator's mode")
     t.same(os.fstat(fd).st_ino, os.stat(path).st_ino, "fstat and stat agree")
     os.write(fd, b"hello\n")
-    t.same((t.cat(path), os.stat(path).st_size), ("hello\n", 6), "content and size")
+    t.same((t.cat(path), os.stat(path).st_size), ("hello\n", 6), "a claim shows its content and size")
     os.pwrite(fd, b"J", 0)
-    t.same(t.cat(path), "Jello\n", "overwriting")
+    t.same(t.cat(path), "Jello\n", "a claim can be overwritten")
     os.pwrite(fd, b"z", 9)
     t.same(t.cat(path), "Jello\n\0\0\0z", "a hole is zeros")
     os.ftruncate(fd, 3)
-    t.same((t.cat(path), os.fstat(fd).st_size), ("Jel", 3), "ftruncate")
+    t.same((t.cat(path), os.fstat(fd).st_size), ("Jel", 3), "ftruncate shortens a claim")
     os.ftruncate(fd, 5)
-    t.same(t.cat(path), "Jel\0\0", "and back")
+    t.same(t.cat(path), "Jel\0\0", "ftruncate extends a claim with zeros")
     os.ftruncate(fd, 0)
-    t.same(os.pwrite(fd, b"a" * 4096, 0), 4096, "4096 bytes")
-    t.same(len(t.cat(path)), 4096, "can be read")
+    t.same(os.pwrite(fd, b"a" * 4096, 0), 4096, "4096 bytes can be written to a claim")
+    t.same(len(t.cat(path)), 4096, "4096 bytes can be read from a claim")
     other = os.open(path, os.O_RDWR)
     t.fails("EPERM", "write to a claim through another handle", os.write, other, b"x")
-    t.fails("EPERM", "ftruncate of it", os.ftruncate, other, 0)
+    t.fails("EPERM", "ftruncate of a claim through another handle", os.ftruncate, other, 0)
     os.close(other)
-    t.fails("EFBIG", "the 4097th", os.pwrite, fd, b"a", 4096)
+    t.fails("EFBIG", "a write of the 4097th byte of a claim", os.pwrite, fd, b"a", 4096)
     t.fails("EFBIG", "ftruncate to 4097", os.ftruncate, fd, 4097)
     t.fails("EFBIG", "a write far away", os.pwrite, fd, b"a", 1 << 40)
-    t.same(len(t.cat(path)), 4096, "nothing has changed by that")
+    t.same(len(t.cat(path)), 4096, "refused writes leave a claim unchanged")
     os.ftruncate(fd, 0)
     os.close(fd)
-    t.fails("ENOENT", "gone after the release", t.cat, path)
+    t.fails("ENOENT", "a read of a claim after its release", t.cat, path)
 
     fd = os.open(path, t.CLAIM | os.O_APPEND, 0o644)
     os.write(fd, b"one\n")
     os.write(fd, b"two\n")
-    t.same(t.cat(path), "one\ntwo\n", "O_APPEND")
-    t.same(t.outcome(os.utime, fd), None, "futimens with a claim")
-    t.same(t.outcome(os.utime, path, (0, 0)), None, "utimes by path with a claim on this node")
+    t.same(t.cat(path), "one\ntwo\n", "O_APPEND appends to a claim")
+    t.same(t.outcome(os.utime, fd), None, "futimens succeeds with a claim")
+    t.same(t.outcome(os.utime, path, (0, 0)), None, "utimes by path succeeds with a claim on this node")
     first = os.stat(path).st_mtime
     t.ok(abs(time.time() - first) < 60, "the mtime of a claim is fresh")
     t.ok(t.wait_until(lambda: os.stat(path).st_mtime > first + 1),
-         "and stays so although nobody touches it")
-    t.same(t.outcome(os.fsync, fd), None, "fsync")
+         "the mtime of a claim stays fresh although nobody touches it")
+    t.same(t.outcome(os.fsync, fd), None, "fsync of a claim succeeds")
     os.chmod(path, 0o600)
-    t.same(oct(os.stat(path).st_mode), "0o100600", "chmod of a claim")
+    t.same(oct(os.stat(path).st_mode), "0o100600", "chmod changes the mode of a claim")
     os.close(fd)
     fd = t.acquire(path)
     t.same(t.cat(path), "", "a new claim begins empty")
@@ -192,24 +192,27 @@ def content(node):
 
 
 def times(node):
-    """When a claim was made is its ctime; a file that flock holds alone was changed when it was locked."""
+    """
+    The ctime of a claim is the time of its grant. A file that only flock holds has that time as its
+    mtime too.
+    """
     path = node.unlimited()
     fd = t.acquire(path + "/x")
     other = t.flock_file(path + "/y", t.EXCLUSIVE)
     first = os.stat(path + "/x"), os.stat(path + "/y"), os.fstat(other)
     t.ok(t.wait_until(lambda: os.stat(path + "/x").st_mtime > first[0].st_mtime + 1),
          "a claim looks fresh")
-    t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "its ctime stands still")
-    t.ok(abs(first[0].st_ctime - time.time()) < 3600, "at when it was made")
+    t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "the ctime of a claim stands still")
+    t.ok(abs(first[0].st_ctime - time.time()) < 3600, "the ctime of a claim is the time of its grant")
     again = os.stat(path + "/y"), os.fstat(other)
     t.same([(one.st_mtime_ns, one.st_ctime_ns) for one in again],
            [(first[1].st_mtime_ns, first[1].st_ctime_ns)] * 2,
            "what flock holds alone has one time, which stands still")
-    t.same([os.fstat(one).st_nlink for one in (fd, other)], [1, 1], "both have a name")
+    t.same([os.fstat(one).st_nlink for one in (fd, other)], [1, 1], "a created and a flocked file both have one link")
     os.unlink(path + "/x")
     os.unlink(path + "/y")
     t.same([os.fstat(one).st_nlink for one in (fd, other)], [0, 1],
-           "which unlink takes from the first alone, since the other is still locked")
+           "unlink takes the link of a created file, and leaves that of a flocked one")
     os.close(fd)
     os.close(other)
 
@@ -255,16 +258,17 @@ def removed(node):
             t.EXCLUSIVE | t.NONBLOCK)
     os.mkdir(node.path("old"))
     fa = a.flock_file(node.path("old", "x"), t.EXCLUSIVE | t.NONBLOCK)
-    t.fails("ESTALE", "also when it was made anew", t.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
+    t.fails("ESTALE", "flock on a handle of a removed lock that was made anew", t.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
     t.same([t.outcome(call) for call in
             (lambda: os.read(fd, 1), lambda: os.write(fd, b"x"), lambda: os.ftruncate(fd, 0),
              lambda: t.flock(fd, t.SHARED),
              lambda: t.lock_range(fd, fcntl.F_SETLK, fcntl.F_WRLCK),
              lambda: t.lock_range(fd, fcntl.F_GETLK, fcntl.F_WRLCK), lambda: t.token_of(fd))],
-           ["ESTALE"] * 7, "and so says whatever is done with it, but for unlocking")
-    t.same(os.fstat(fd).st_nlink, 0, "which has no name any more")
+           ["ESTALE"] * 7, "every call but an unlock gets ESTALE on a handle of a removed lock")
+    t.same(os.fstat(fd).st_nlink, 0, "a file of a removed lock has no link")
     os.close(fd)
-    t.same(t.pids(node.path("old", "holders")), [a.pid], "which is a lock of its own")
+    t.same(t.pids(node.path("old", "holders")), [a.pid],
+           "a lock that was made anew is independent of the old one's handles")
     a.close(fa)
     a.chdir(node.path("old"))
     os.rmdir(node.path("old"))
@@ -281,33 +285,36 @@ def programs(node):
     root = t.flock_file(node.path("root-claim"), t.EXCLUSIVE)
 
     result = t.run(["ls", "-la", node.path("top")])
-    t.same(result.returncode, 0, "ls -la")
+    t.same(result.returncode, 0, "ls -la of a lock succeeds")
     t.ok(all(name in result.stdout for name in ("claim", "inner", "token", ".limit")),
-         "shows what there is")
+         "ls -la shows claims, locks and control files")
     t.same(t.run(["ls", node.path()]).stdout.split(),
-           ["files", "other", "root-claim", "top", t.UNLIMITED], "ls of the root")
-    t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR")
+           ["files", "other", "root-claim", "top", t.UNLIMITED], "ls of the root lists its locks and files")
+    t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR of the mount succeeds")
     result = t.run(["find", node.path(), "-type", "d", "-not", "-name", ".lockfs"])
     t.same(sorted(result.stdout.split()),
            sorted([node.path(), node.path("top"), node.path("top", "inner"), node.path("other"),
                    node.path("files"), node.unlimited()]),
-           "find -type d")
+           "find -type d lists all locks")
     t.same(result.returncode, 0, "find ends well")
     result = t.run(["find", node.path(), "-name", "claim", "-printf", "%y %s %m\n"])
-    t.same(result.stdout, "f 18 644\n", "find of a claim")
+    t.same(result.stdout, "f 18 644\n", "find shows the type, size and mode of a claim")
     result = t.run(["du", "-a", node.path()])
-    t.same(result.returncode, 0, "du")
+    t.same(result.returncode, 0, "du of the mount succeeds")
     result = t.run(["find", node.path("top"), "-type", "f", "-exec", "grep", "-H", "needle", "{}",
                     "+"])
-    t.same(result.stdout, node.path("top", "claim") + ":needle in a claim\n", "find and grep find")
+    t.same(result.stdout, node.path("top", "claim") + ":needle in a claim\n",
+           "find and grep find the content of a claim")
     result = t.run(["df", node.path()])
-    t.ok(result.returncode == 0 and node.mount in result.stdout, "df")
-    t.ok("(df)" not in node.log(), "of which the log does not warn")
+    t.ok(result.returncode == 0 and node.mount in result.stdout, "df shows the mount")
+    t.ok("(df)" not in node.log(), "df causes no warning in the log")
     numbers = os.statvfs(node.mount)
-    t.ok(numbers.f_bavail > 0 and numbers.f_ffree > 0 and numbers.f_namemax == 255, "statvfs")
+    t.ok(numbers.f_bavail > 0 and numbers.f_ffree > 0 and numbers.f_namemax == 255,
+         "statvfs reports free room and the longest name")
     numbers = os.stat(node.path("top"))
-    t.ok(numbers.st_nlink >= 2 and abs(time.time() - numbers.st_mtime) < 3600, "stat of a lock")
-    t.same(t.run(["test", "-e", node.path("nothing")]).returncode, 1, "test -e of nothing")
+    t.ok(numbers.st_nlink >= 2 and abs(time.time() - numbers.st_mtime) < 3600,
+         "stat of a lock reports plausible links and times")
+    t.same(t.run(["test", "-e", node.path("nothing")]).returncode, 1, "test -e of a missing name fails")
     os.close(fd)
     os.close(root)
     os.unlink(node.path("root-claim"))
@@ -323,14 +330,14 @@ def many(node):
     for name in locks:
         os.mkdir(node.path("many", name))
     listed = os.listdir(node.path("many"))
-    t.same(sorted(listed), sorted(locks | set(RESERVED)), "300 locks in one lock")
+    t.same(sorted(listed), sorted(locks | set(RESERVED)), "a listing has each of 300 locks once")
     a = t.Agent()
     for name in sorted(locks)[:100]:
         os.mkdir(node.unlimited(name))
     for name in claims:
         a.acquire(node.unlimited(name))
     t.same(sorted(os.listdir(node.unlimited())), sorted(list(claims) + sorted(locks)[:100]),
-           "100 locks and 200 claims in an unlimited lock")
+           "a listing has each of 100 locks and 200 claims once")
     seen = []
     with os.scandir(node.path("many")) as entries:
         for entry in entries:
@@ -338,13 +345,13 @@ def many(node):
             if entry.name in locks:
                 os.rmdir(entry.path)
     t.same(sorted(seen), sorted(locks | set(RESERVED)), "listing and removing at once sees all")
-    t.same(sorted(os.listdir(node.path("many"))), sorted(RESERVED), "and removes all")
+    t.same(sorted(os.listdir(node.path("many"))), sorted(RESERVED), "removing while listing removes all locks")
     with os.scandir(node.unlimited()) as entries:
         first = next(entries).name
         a.kill()
         rest = [entry.name for entry in entries]
-    t.same(len(rest + [first]), len(set(rest + [first])), "claims end meanwhile: no repetition")
-    t.ok(set(sorted(locks)[:100]) <= set(rest + [first]), "and what stays is not lost")
+    t.same(len(rest + [first]), len(set(rest + [first])), "a listing repeats no entry while claims end")
+    t.ok(set(sorted(locks)[:100]) <= set(rest + [first]), "a listing loses no lock while claims end")
     t.same(set(os.listdir(node.unlimited())) & claims, set(), "the claims are gone")
     for name in sorted(locks)[:100]:
         os.rmdir(node.unlimited(name))
@@ -363,7 +370,7 @@ def durable(node):
     status = os.stat(node.path("keep", "sub"))
     t.same((oct(status.st_mode), status.st_uid, status.st_gid), ("0o41770", 65534, 65534),
            "owner and mode survive kill -9")
-    t.same(status.st_ino, inode, "so does the inode number")
+    t.same(status.st_ino, inode, "the inode number of a lock survives kill -9")
     t.ok("x" not in os.listdir(node.path("keep")), "claims have ended")
     t.ok("many" in os.listdir(node.mount), "every lock is there")
     a.kill()

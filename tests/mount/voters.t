@@ -2,7 +2,9 @@
 """Voters: what they have on their disks when they vote, where that is gone, and a full disk."""
 import os
 import re
+import socket
 import subprocess
+import sys
 
 import lockfs_test as t
 
@@ -19,7 +21,7 @@ def begin(nodes):
     for node in nodes[1:]:
         node.start("--join", invitation)
     t.ok(t.wait_until(lambda: all(t.cat(node.path(".lockfs", "members")).count(" voter ") == VOTERS
-                                  for node in nodes)), "all vote")
+                                  for node in nodes)), "all three nodes become voters")
     return invitation
 
 
@@ -43,10 +45,11 @@ def refused(node, what, words, *options):
 
 
 def emptied():
-    """As after a message that names a damaged file: whoever deletes it must not vote anew."""
+    """An operator deletes a file that a message calls damaged. The node must not vote anew."""
     nodes = voters()
-    invitation = begin(nodes)
     node = nodes[1]
+    node.environment = t.preload("fixed_random")
+    invitation = begin(nodes)
     path = os.path.join(node.data, "cluster")
     node.kill()
     os.rename(path, t.base() + "/cluster")
@@ -56,11 +59,14 @@ def emptied():
     refused(node, "without its log", "must not vote")
     os.remove(path)
     os.remove(os.path.join(node.data, "reserve"))
-    identity = t.cat(os.path.join(node.data, "identity")).split()[2]
-    node.environment = dict(t.preload("fixed_random"), LOCKFS_TEST_RANDOM=identity)
     refused(node, "that asks to join under the identity with which it has voted", "must not vote",
             "--join", invitation)
     stop_all(nodes)
+
+
+def is_connected_to(port):
+    peer = "%08X:%04X" % (int.from_bytes(socket.inet_aton(t.own_address()), sys.byteorder), port)
+    return any(line.split()[2:4] == [peer, "01"] for line in t.cat("/proc/net/tcp").splitlines())
 
 
 def not_on_the_disk():
@@ -69,17 +75,18 @@ def not_on_the_disk():
     invitation = one.start().invite()
     one.pause()
     two.spawn("--join", invitation)
-    t.wait_until(lambda: os.path.exists(os.path.join(two.data, "invited")))
+    t.wait_until(lambda: is_connected_to(7101))  # by then it has tried whether it can write the file
     os.mkdir(os.path.join(two.data, "cluster.new"))  # so that no file gets this name
     one.resume()
     t.same(two.wait(), t.EXIT_REFUSED, "a node whose disk does not take the key does not start")
     advice = re.search(r"cannot be written.*'lockfs member (remove \S+)'", two.log())
-    t.ok(advice, "it says why, and how to remove the member that it would have been")
+    t.ok(advice, "a node that cannot store its key says why, and how to remove its member")
     refused(three, "with the invitation of that one", "used up", "--join", invitation)
     os.rmdir(os.path.join(two.data, "cluster.new"))
-    t.same(one.member(*advice[1].split())[0], 0, "that command works")
+    t.same(one.member(*advice[1].split())[0], 0, "the advised lockfs member remove succeeds")
     two.start("--join", one.invite())
-    t.same(len(t.cat(one.path(".lockfs", "members")).splitlines()), 2, "it joins when it can, once")
+    t.same(len(t.cat(one.path(".lockfs", "members")).splitlines()), 2,
+           "the node joins once its disk works, as one member")
     stop_all([one, two])
 
 
@@ -100,7 +107,7 @@ def not_removed():
     nodes[2].kill()
     t.wait_until(lambda: "One more loss" in nodes[0].member()[1])
     t.ok(t.wait_until(lambda: "first remove or replace" in refusal(names()[0])),
-         "nor is one of the last two that are up")
+         "one of the last two living voters is not removed")
     nodes[1].kill()
     t.wait_until(lambda: "No majority" in nodes[0].member()[1])
     t.ok("lockfsd --recover" in refusal(names()[1]), "without a majority, the advice is to recover")
@@ -114,7 +121,7 @@ def fill(directory):
 
 
 def grow_log(path):
-    """By so much that it is cut off."""
+    """Grows the log by so much that it is cut off."""
     fd = t.acquire(path)
     for _ in range(3 * LOG_BYTES // 4096):
         os.pwrite(fd, b"x" * 4096, 0)
@@ -143,9 +150,10 @@ def tries_again():
         full.spawn()
         t.ok(t.wait_until(lambda: refusals(full) > 0), "the leader's snapshot finds no room")
         t.time.sleep(3)
-        t.ok(refusals(full) <= 3, "it is not sent again without a pause")
+        t.ok(refusals(full) <= 3, "a snapshot that found no room is not sent again without a pause")
         os.remove(os.path.join(full.data, "junk"))
-        t.ok(t.wait_until(lambda: "has come from the leader" in full.log()[before:]), "it is with room")
+        t.ok(t.wait_until(lambda: "has come from the leader" in full.log()[before:]),
+             "the leader's snapshot arrives once there is room")
         stop_all(nodes)
     finally:
         subprocess.run(["umount", "-l", full.data], check=True)

@@ -24,7 +24,7 @@ def listed(path, agent=os):
 
 
 def nothing(path, what):
-    t.same((described(path), listed(path)), (("ENODATA",) * 3, []), what + ": nothing")
+    t.same((described(path), listed(path)), (("ENODATA",) * 3, []), what + ": there are no attributes")
 
 
 def claims(node):
@@ -39,34 +39,35 @@ def claims(node):
     for how in ("acquire", "flock_file"):
         fd = a.acquire(path) if how == "acquire" else a.flock_file(path, t.EXCLUSIVE)
         row = t.rows(node.path("l", "holders"))[0]
-        t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"), how)
-        t.same(described(path), (row.token, row.node, row.mode), "as `holders` says")
-        t.same(described(plain), described(path), "the descriptor of another says the same")
-        t.same(sorted(listed(path)), sorted(NAMES), "they are listed")
-        nothing(node.path("l"), "its lock")
+        t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"),
+               how + ": the attributes show token, node and mode")
+        t.same(described(path), (row.token, row.node, row.mode), "the attributes of a claim agree with `holders`")
+        t.same(described(plain), described(path), "another descriptor of the file shows the same attributes")
+        t.same(sorted(listed(path)), sorted(NAMES), "listxattr lists the attributes of a claim")
+        nothing(node.path("l"), "the lock of a claim")
         a.close(fd)
-        nothing(plain, "released")
-    t.fails("ENOENT", "by its name", os.getxattr, path, NAMES[0])
+        nothing(plain, "a file after its release")
+    t.fails("ENOENT", "getxattr by the name of a released file", os.getxattr, path, NAMES[0])
 
     fa, fb = a.flock_file(path, t.SHARED), b.flock_file(path, t.SHARED)
-    t.same(described(path)[0], str(b.token_of(fb)), "of several the newest")
-    t.same(described(path)[2], "shared", "which is shared")
-    t.same(described(path, a), described(path), "its holders see no other")
+    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the newest of several shared claims")
+    t.same(described(path)[2], "shared", "the attribute of the mode says shared")
+    t.same(described(path, a), described(path), "a shared holder sees the same attributes as others")
     b.close(fb)
-    t.same(described(path)[0], str(a.token_of(fa)), "then the older one")
+    t.same(described(path)[0], str(a.token_of(fa)), "the attributes show the older claim after the newest has ended")
     a.close(fa)
 
     os.close(plain)
     fd = a.open(path, t.PLAIN, 0o666)
     a.lock_range(fd, 6, 1)  # F_SETLK, F_WRLCK
-    t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"), "by fcntl")
+    t.same(described(path), (str(a.token_of(fd)), row.node, "exclusive"), "the attributes show a claim by fcntl")
     a.close(fd)
 
     fd = a.acquire(path)
     os.unlink(path)
-    t.same(t.outcome(a.getxattr, fd, NAMES[0]), "ENODATA", "a claim that was lost tells nothing")
+    t.same(t.outcome(a.getxattr, fd, NAMES[0]), "ENODATA", "a lost claim has no attributes")
     fb = b.acquire(path)
-    t.same(described(path)[0], str(b.token_of(fb)), "the next one's does")
+    t.same(described(path)[0], str(b.token_of(fb)), "the attributes show the claim after a lost one")
     a.kill()
     b.kill()
     os.rmdir(node.path("l"))
@@ -88,30 +89,32 @@ def sizes(node):
         return call(LIBC.getxattr, path, NAMES[0].encode(), buffer, ctypes.c_size_t(size))
 
     buffer = ctypes.create_string_buffer(256)
-    t.same(get(0), len(token), "a size of 0 asks for the length")
-    t.same(get(len(token)), len(token), "which suffices")
-    t.same(buffer.raw[:len(token)], token, "for the value alone")
+    t.same(get(0), len(token), "getxattr with a size of 0 returns the length")
+    t.same(get(len(token)), len(token), "getxattr succeeds with exactly that length")
+    t.same(buffer.raw[:len(token)], token, "getxattr returns the token without a terminator")
     t.same(call(LIBC.getxattr, path, NAMES[2].encode(), buffer, ctypes.c_size_t(8)), "ERANGE",
-           "a byte less does not")
-    t.same(call(LIBC.listxattr, path, buffer, ctypes.c_size_t(0)), len(names), "the list's length")
-    t.same(call(LIBC.listxattr, path, buffer, ctypes.c_size_t(len(names))), len(names), "the list")
-    t.same(buffer.raw[:len(names)], names, "its bytes")
+           "getxattr with a byte too few fails with ERANGE")
+    t.same(call(LIBC.listxattr, path, buffer, ctypes.c_size_t(0)), len(names),
+           "listxattr with a size of 0 returns the length")
+    t.same(call(LIBC.listxattr, path, buffer, ctypes.c_size_t(len(names))), len(names),
+           "listxattr succeeds with exactly that length")
+    t.same(buffer.raw[:len(names)], names, "listxattr returns the names")
     t.same(call(LIBC.listxattr, path, buffer, ctypes.c_size_t(len(names) - 1)), "ERANGE",
-           "a byte less")
+           "listxattr with a byte too few fails with ERANGE")
     t.same(call(LIBC.listxattr, node.path().encode(), buffer, ctypes.c_size_t(0)), 0,
-           "an empty list's length")
+           "listxattr of the root returns the length 0")
     os.close(fd)
 
 
 def others(node):
-    """Attributes that are not ours: none, none to be set, and no entry in the log for asking."""
+    """Foreign attributes do not exist and cannot be set. Asking for them adds no entry to the log."""
     path = node.unlimited("others")
     fd = t.acquire(path)
     before = t.status(node)["last_index"]
     for name in ("security.capability", "security.selinux", "user.lockfs", "user.lockfs.x",
                  "user.other", "trusted.x"):
-        t.fails("ENODATA", name, os.getxattr, path, name)
-    t.fails(("ENODATA", "EOPNOTSUPP"), "an ACL", os.getxattr, path, "system.posix_acl_access")
+        t.fails("ENODATA", "reading " + name, os.getxattr, path, name)
+    t.fails(("ENODATA", "EOPNOTSUPP"), "reading an ACL", os.getxattr, path, "system.posix_acl_access")
     for _ in range(100):
         described(path)
         listed(path)
@@ -121,9 +124,9 @@ def others(node):
     for name in ("user.x", "trusted.x", "security.x"):
         t.fails("EOPNOTSUPP", "setting " + name, os.setxattr, path, name, b"1")
         t.fails("EOPNOTSUPP", "removing " + name, os.removexattr, path, name)
-    t.fails("EOPNOTSUPP", "setting it on a lock", os.setxattr, node.mount, "user.x", b"1")
-    t.same(t.status(node)["last_index"], before, "none of it went into the log")
-    t.same(described(path)[0], str(t.token_of(fd)), "and ours is still there")
+    t.fails("EOPNOTSUPP", "setting an attribute on the root", os.setxattr, node.mount, "user.x", b"1")
+    t.same(t.status(node)["last_index"], before, "calls for attributes add no entry to the log")
+    t.same(described(path)[0], str(t.token_of(fd)), "the token's attribute outlasts the refused changes")
     os.close(fd)
 
 
@@ -142,19 +145,19 @@ def users(node):
         os.chmod(path, mode)
         return [described(path + "/x", agent)[0] for agent in (nobody, member)]
 
-    t.same(sees(0o755), [number, number], "0755: everybody may look")
-    t.same(sees(0o711), ["EACCES", "EACCES"], "0711: others may not, as with `holders`")
-    t.fails("EACCES", "`holders`", nobody.cat, path + "/holders")
-    t.same(listed(path + "/x", nobody), [], "and nothing is listed for them")
+    t.same(sees(0o755), [number, number], "everybody may read the attributes in a lock of mode 0755")
+    t.same(sees(0o711), ["EACCES", "EACCES"], "others may not read the attributes in a lock of mode 0711")
+    t.fails("EACCES", "a user's read of `holders` in a lock of mode 0711", nobody.cat, path + "/holders")
+    t.same(listed(path + "/x", nobody), [], "listxattr lists nothing for a user who may not read the attributes")
     result = t.run(["runuser", "-u", "nobody", "--", "ls", "-l", path + "/x"])
-    t.same((result.returncode, result.stderr), (0, ""), "so that ls -l does not mind")
-    t.same(sees(0o751), ["EACCES", number], "0751: the group may")
-    t.same(sees(0o715), [number, "EACCES"], "0715: others may, and the group may not")
+    t.same((result.returncode, result.stderr), (0, ""), "ls -l succeeds for a user who may not read the attributes")
+    t.same(sees(0o751), ["EACCES", number], "only the group may read the attributes in a lock of mode 0751")
+    t.same(sees(0o715), [number, "EACCES"], "only others may read the attributes in a lock of mode 0715")
     os.chmod(path, 0o755)
     os.chmod(path + "/x", 0o600)
     t.same(described(path + "/x", nobody)[0], "EACCES", "a claim of mode 0600 tells its owner only")
     os.chmod(path + "/x", 0o666)
-    t.fails("EPERM", "another user cannot set them", nobody.setxattr, path + "/x", NAMES[0], b"1")
+    t.fails("EPERM", "another user's setxattr", nobody.setxattr, path + "/x", NAMES[0], b"1")
     os.close(fd)
     nobody.kill()
     member.kill()
@@ -169,10 +172,11 @@ def programs(node):
     number = t.token_of(fd)
     result = t.run(["getfattr", "-d", "--absolute-names", path])
     t.same(sorted(result.stdout.split("\n")[1:4]),
-           sorted('%s="%s"' % pair for pair in zip(NAMES, described(path))), "getfattr -d")
+           sorted('%s="%s"' % pair for pair in zip(NAMES, described(path))),
+           "getfattr -d shows the attributes of a claim")
     result = t.run(["getfattr", "--only-values", "-n", "user.lockfs.token", path])
-    t.same(result.stdout, str(number), "getfattr --only-values")
-    t.same(t.run(["getfattr", "-d", node.path("l")]).stdout, "", "getfattr -d of a lock")
+    t.same(result.stdout, str(number), "getfattr --only-values prints the token")
+    t.same(t.run(["getfattr", "-d", node.path("l")]).stdout, "", "getfattr -d of a lock prints nothing")
     result = t.run(["setfattr", "-n", "user.lockfs.token", "-v", "1", path])
     t.ok(result.returncode == 1 and "not permitted" in result.stderr, "setfattr is refused")
 
@@ -187,9 +191,9 @@ def programs(node):
                  ["cp", "-a", path, node.unlimited("copied")],
                  ["find", node.path("l"), "-ls"], ["stat", path]):
         result = t.run(argv)
-        t.same((result.returncode, result.stderr), (0, ""), " ".join(argv[:2]))
+        t.same((result.returncode, result.stderr), (0, ""), " ".join(argv[:2]) + " succeeds silently")
     t.same(t.cat(copy), "me\n", "the copy has the content")
-    t.ok(not os.path.exists(node.unlimited("copied")), "a copy into a lock is a claim, and over")
+    t.ok(not os.path.exists(node.unlimited("copied")), "a copy into a lock is a claim that ends with cp")
     os.close(fd)
     os.rmdir(node.path("l"))
 

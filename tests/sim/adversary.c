@@ -1,6 +1,7 @@
 /*
- * What random faults alone hardly ever build, done on purpose. An adversary may see everything,
- * the disks and who leads, but does nothing that a network, a disk or a scheduler could not do.
+ * Scripted faults, for situations that random ones hardly ever produce. An adversary may see
+ * everything, the disks and who leads, but does nothing that a network, a disk or a scheduler could
+ * not do.
  *
  *     wake      cut off the leader, stop it, let others elect and write, wake it
  *     hunt      for a while, cut off or crash each new leader, or the one before it
@@ -107,7 +108,7 @@ void adversary_strike(struct sim *sim, const struct event *event)
     }
 }
 
-/* Another server no longer hears the leader, whom all others hear, while nobody writes. */
+/* Cuts the link from the leader to one other server, while nobody writes. */
 void adversary_deafen(struct sim *sim)
 {
     struct server *leader = sim_leader(sim);
@@ -144,7 +145,7 @@ static void end_duel(struct sim *sim)
     adversary->duel = DUEL_NONE;
 }
 
-static void look_again(struct sim *sim, uint64_t us)
+static void continue_in(struct sim *sim, uint64_t us)
 {
     schedule_add(sim, sim->now_us + us, (struct event){.type = EVENT_DUEL});
 }
@@ -164,7 +165,7 @@ void adversary_begin_duel(struct sim *sim)
         callers_transfer(leader);
     else
         crash_soon_back(leader);
-    look_again(sim, 1000 * sim->plan.election_ms);
+    continue_in(sim, 1000 * sim->plan.election_ms);
 }
 
 static bool keep_vote(struct server *server, struct message *message)
@@ -201,9 +202,9 @@ static void win_duel(struct server *winner)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX && adversary->duel_crashes; slot++)
         if (slot != winner->slot && slot != adversary->duelist)
             plan_strike(&sim->servers[slot], STRIKE_CRASH, 0);
-    look_again(sim,
-               1000 * rng_between(&sim->rng, adversary->duel_crashes ? sim->plan.election_ms : 0,
-                                  2 * sim->plan.election_ms));
+    continue_in(sim,
+                1000 * rng_between(&sim->rng, adversary->duel_crashes ? sim->plan.election_ms : 0,
+                                   2 * sim->plan.election_ms));
 }
 
 void adversary_duel_event(struct sim *sim)
@@ -214,12 +215,12 @@ void adversary_duel_event(struct sim *sim)
         release_held(sim);
         adversary->duel = DUEL_RELEASED;
         adversary->duel_won = false;
-        look_again(sim, a_moment_us(sim));
+        continue_in(sim, a_moment_us(sim));
     } else if (adversary->duel == DUEL_RELEASED || sim->now_us > adversary->duel_until ||
                sim->recovering) {
         end_duel(sim);
     } else if (adversary->duel != DUEL_NONE && !adversary->duel_won) {
-        look_again(sim, 1000 * sim->plan.election_ms);
+        continue_in(sim, 1000 * sim->plan.election_ms);
     }
 }
 
@@ -232,7 +233,7 @@ bool adversary_sends(struct server *server, struct message *message)
 
     if (sim->recovering)
         return false;
-    coup_sees(server, message);
+    deposal_sees(server, message);
     switch (message->raft.type) {
     case RAFT_MESSAGE_VOTE:
         return keep_vote(server, message);
@@ -408,13 +409,13 @@ void adversary_wake_event(struct sim *sim)
 void adversary_end(struct sim *sim)
 {
     end_duel(sim);
-    coup_end(sim);
+    deposal_end(sim);
     sim->scenario.step = SCENARIO_NONE;
 }
 
 void adversary_destroy(struct sim *sim)
 {
-    coup_end(sim);
+    deposal_end(sim);
     for (unsigned i = 0; i < ADVERSARY_OLD_MESSAGES; i++)
         message_unref(sim->adversary.old[i]);
 }

@@ -49,39 +49,40 @@ static void set_cut(struct sim *sim, unsigned a, unsigned b, uint64_t until_us)
 }
 
 /*
- * The coup (L7). A leader learns of a later term while its loan runs, and is asked for its vote by
- * a candidate that has all of its entries. For that the candidate must have had a majority of
- * pre-votes, and the leader must have got its lease back afterwards. So nobody hears the leader for
+ * The deposal (L7). A leader learns of a later term while its loan runs, and is asked for its vote
+ * by a candidate that has all of its entries. For that the candidate must have had a majority of
+ * pre-votes, and the leader must have got its lease back afterwards. So the leader is muted for
  * a while, and repeated acknowledgements keep it from stepping down. The first candidate is cut
  * off until the leader has lent again.
  */
 
-static void coup_look_again(struct sim *sim)
+static void deposal_continue_in(struct sim *sim)
 {
-    schedule_add(sim, sim->now_us + election_us(sim) / 30, (struct event){.type = EVENT_COUP});
+    schedule_add(sim, sim->now_us + election_us(sim) / 30, (struct event){.type = EVENT_DEPOSAL});
 }
 
-static void coup_go_on(struct sim *sim, int step, uint64_t us)
+static void deposal_go_on(struct sim *sim, int step, uint64_t us)
 {
-    trace_say(sim, &sim->servers[sim->coup.leader], "step %llu of a coup", (uint64_t)step, 0, 0);
-    sim->coup.step = step;
-    sim->coup.until_us = sim->callers.quiet_until = sim->now_us + us;
+    trace_say(sim, &sim->servers[sim->deposal.leader], "step %llu of a deposal", (uint64_t)step, 0,
+              0);
+    sim->deposal.step = step;
+    sim->deposal.until_us = sim->callers.quiet_until = sim->now_us + us;
 }
 
-static void coup_begin(struct server *leader)
+static void deposal_begin(struct server *leader)
 {
     struct sim *sim = leader->sim;
 
-    sim->coup.leader = leader->slot;
-    coup_go_on(sim, COUP_QUIET, election_us(sim) / 2);
-    coup_look_again(sim);
+    sim->deposal.leader = leader->slot;
+    deposal_go_on(sim, DEPOSAL_QUIET, election_us(sim) / 2);
+    deposal_continue_in(sim);
 }
 
-void coup_end(struct sim *sim)
+void deposal_end(struct sim *sim)
 {
-    message_unref(sim->coup.acknowledgement);
-    message_unref(sim->coup.vote);
-    sim->coup = (struct coup){.step = COUP_NONE};
+    message_unref(sim->deposal.acknowledgement);
+    message_unref(sim->deposal.vote);
+    sim->deposal = (struct deposal){.step = DEPOSAL_NONE};
 }
 
 static void keep(struct message **kept, struct message *message)
@@ -99,57 +100,59 @@ static void repeat(struct sim *sim, struct message *message)
     network_deliver_soon(sim, message);
 }
 
-void coup_sees(struct server *server, struct message *message)
+void deposal_sees(struct server *server, struct message *message)
 {
     struct sim *sim = server->sim;
-    struct coup *coup = &sim->coup;
-    const bool is_to_leader = message->raft.to == sim->servers[coup->leader].id;
+    struct deposal *deposal = &sim->deposal;
+    const bool is_to_leader = message->raft.to == sim->servers[deposal->leader].id;
 
-    if (coup->step == COUP_QUIET && message->raft.type == RAFT_MESSAGE_APPEND_REPLY &&
+    if (deposal->step == DEPOSAL_QUIET && message->raft.type == RAFT_MESSAGE_APPEND_REPLY &&
         is_to_leader && is_voter(server))
-        keep(&coup->acknowledgement, message);
-    if (coup->step != COUP_UNHEARD || message->raft.type != RAFT_MESSAGE_VOTE)
+        keep(&deposal->acknowledgement, message);
+    if (deposal->step != DEPOSAL_UNHEARD || message->raft.type != RAFT_MESSAGE_VOTE)
         return;
-    adversary_cut_off(server, coup->until_us + 2 * election_us(sim));
+    adversary_cut_off(server, deposal->until_us + 2 * election_us(sim));
     if (!is_to_leader)
         return;
-    keep(&coup->vote, message);
-    coup->candidate = server->slot;
+    keep(&deposal->vote, message);
+    deposal->candidate = server->slot;
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         if (slot != server->slot)
-            set_cut(sim, coup->leader, slot, 0);
-    coup_go_on(sim, COUP_HIDDEN, 2 * election_us(sim));
+            set_cut(sim, deposal->leader, slot, 0);
+    deposal_go_on(sim, DEPOSAL_HIDDEN, 2 * election_us(sim));
 }
 
-void coup_event(struct sim *sim)
+void deposal_event(struct sim *sim)
 {
-    struct coup *coup = &sim->coup;
-    struct server *leader = &sim->servers[coup->leader];
-    struct server *borrower = coup->step == COUP_HIDDEN ? draw_borrower(sim) : NULL;
+    struct deposal *deposal = &sim->deposal;
+    struct server *leader = &sim->servers[deposal->leader];
+    struct server *borrower = deposal->step == DEPOSAL_HIDDEN ? draw_borrower(sim) : NULL;
 
-    if (coup->step == COUP_NONE)
+    if (deposal->step == DEPOSAL_NONE)
         return;
-    if (!server_leads(leader) || (coup->step != COUP_QUIET && sim->now_us >= coup->until_us)) {
-        if (coup->step == COUP_OPEN) {
+    if (!server_leads(leader) ||
+        (deposal->step != DEPOSAL_QUIET && sim->now_us >= deposal->until_us)) {
+        if (deposal->step == DEPOSAL_OPEN) {
             sim->stats->lenders_deposed += !server_leads(leader);
-            repeat(sim, coup->vote);
+            repeat(sim, deposal->vote);
         }
         sim->callers.quiet_until = 0;
-        coup_end(sim);
+        deposal_end(sim);
         return;
     }
-    if (coup->step == COUP_QUIET && sim->now_us + election_us(sim) / 10 >= coup->until_us) {
-        coup_go_on(sim, COUP_UNHEARD, 3 * election_us(sim));
+    if (deposal->step == DEPOSAL_QUIET &&
+        sim->now_us + election_us(sim) / 10 >= deposal->until_us) {
+        deposal_go_on(sim, DEPOSAL_UNHEARD, 3 * election_us(sim));
         for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
-            network_cut(sim, coup->leader, slot, coup->until_us);
-    } else if (coup->step == COUP_UNHEARD) {
-        repeat(sim, coup->acknowledgement);
+            network_cut(sim, deposal->leader, slot, deposal->until_us);
+    } else if (deposal->step == DEPOSAL_UNHEARD) {
+        repeat(sim, deposal->acknowledgement);
     } else if (borrower != NULL) {
-        set_cut(sim, coup->leader, coup->candidate, 0);
+        set_cut(sim, deposal->leader, deposal->candidate, 0);
         adversary_cut_off(borrower, a_while_later_us(sim));
-        coup_go_on(sim, COUP_OPEN, election_us(sim));
+        deposal_go_on(sim, DEPOSAL_OPEN, election_us(sim));
     }
-    coup_look_again(sim);
+    deposal_continue_in(sim);
 }
 
 /* Single strikes */
@@ -165,14 +168,14 @@ static void make_island(struct server *leader, struct server *borrower)
     set_cut(sim, leader->slot, borrower->slot, 0);
 }
 
-/* L1: answers take about as long as a loan, and then the borrower hears nothing at all. */
+/* L1: answers take about as long as a loan, and then the borrower receives nothing at all. */
 static void delay_answers(struct server *borrower)
 {
     struct sim *sim = borrower->sim;
 
-    sim->network.word_us[borrower->slot] = rng_below(&sim->rng, election_us(sim));
-    sim->network.word_until[borrower->slot] = a_while_later_us(sim);
-    schedule_add(sim, sim->network.word_until[borrower->slot],
+    sim->network.session_delay_us[borrower->slot] = rng_below(&sim->rng, election_us(sim));
+    sim->network.session_delay_until[borrower->slot] = a_while_later_us(sim);
+    schedule_add(sim, sim->network.session_delay_until[borrower->slot],
                  (struct event){.type = EVENT_STRIKE,
                                 .slot = borrower->slot,
                                 .boot = borrower->boot,
@@ -250,7 +253,7 @@ static void strike_borrower(struct server *leader, struct server *borrower)
     case 6:
         restart_lender(leader, borrower);
         break;
-    case 7: /* L6: the borrower does not hear of the next leader */
+    case 7: /* L6: the borrower does not learn of the next leader */
         adversary_cut_off(borrower, a_while_later_us(sim));
         callers_transfer(leader);
         break;
@@ -265,7 +268,7 @@ static void strike_borrower(struct server *leader, struct server *borrower)
         if (is_only_voter)
             server_post(leader, (struct item){.type = ITEM_CALL, .call = {.type = CALL_SNAPSHOT}});
         else
-            coup_begin(leader);
+            deposal_begin(leader);
         break;
     }
 }
@@ -275,7 +278,7 @@ void loans_strike(struct sim *sim)
     struct server *leader = sim_leader(sim);
     struct server *borrower = draw_borrower(sim);
 
-    if (leader == NULL || sim->coup.step != COUP_NONE)
+    if (leader == NULL || sim->deposal.step != DEPOSAL_NONE)
         return;
     if ((borrower == NULL || rng_below(&sim->rng, 4) == 0) && add_learner(leader))
         return;

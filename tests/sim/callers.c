@@ -1,7 +1,7 @@
 /*
- * Callers sit on servers. They propose commands, each with a number of its own, and read. A caller
- * is told "done" only where its server has applied what it logged as leader; otherwise it never
- * learns what became of it.
+ * Clients of the servers. They read, and propose commands that each have a unique number. A
+ * proposal succeeds only if its server logs it as the leader and then applies it. Otherwise the
+ * client never learns the outcome.
  */
 #include "sim.h"
 
@@ -78,7 +78,7 @@ void callers_event(struct sim *sim)
 
     if (sim->callers.stopped)
         return;
-    waits_look(sim);
+    waits_check(sim);
     for (uint64_t i = 0; i < count; i++) {
         struct server *server = pick_server(sim, sim->options.nodes); /* which serve all alike */
         if (server == NULL)

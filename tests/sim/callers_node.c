@@ -1,7 +1,7 @@
 /*
- * Callers that sit on a node, whichever it is. Each works on one descriptor with one request at a
- * time, and knows only what it was told. To rely on a claim is to have been told of it, and to have
- * asked for nothing since that ends it.
+ * The programs that call a node. Each has one descriptor and one request at a time, and knows
+ * only its replies. A caller relies on a claim from the reply that grants it until it sends a
+ * request that ends it.
  */
 #include <assert.h>
 #include <errno.h>
@@ -14,57 +14,59 @@
 
 enum { USERS = 4 };
 
-void desk_set_name(struct name *name, char letter, uint64_t number)
+void callers_set_name(struct name *name, char letter, uint64_t number)
 {
     int len = snprintf(name->text, sizeof(name->text), "%c%" PRIu64, letter, number);
 
     name->span = (struct span){name->text, (size_t)len};
 }
 
-void desk_file_name(struct name *name, const struct place *place)
+void callers_file_name(struct name *name, const struct place *place)
 {
-    desk_set_name(name, (place->name & PLACE_LOOKED) != 0 ? 'g' : 'f', place->name & ~PLACE_LOOKED);
+    callers_set_name(name, (place->name & PLACE_OBSERVED) != 0 ? 'g' : 'f',
+                     place->name & ~PLACE_OBSERVED);
 }
 
-uint64_t desk_draw(struct server *server, uint64_t count)
+uint64_t callers_draw(struct server *server, uint64_t count)
 {
     return rng_below(&server->sim->rng, count);
 }
 
-struct process desk_process(const struct server *server, uint32_t pid)
+struct process callers_process(const struct server *server, uint32_t pid)
 {
     return (struct process){
-        .pid = pid, .start = 1000 * desk_of(server)->lives[pid - 1] + pid, .comm = "caller"};
+        .pid = pid, .start = 1000 * callers_of(server)->lives[pid - 1] + pid, .comm = "caller"};
 }
 
-int desk_error(const struct node_reply *reply)
+int callers_error(const struct node_reply *reply)
 {
     if (reply->uncommitted)
         return -ETIMEDOUT; /* for the oracles, the release takes effect at an unknown time */
     return reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }
 
-void desk_forget_inode(struct server *server, uint64_t inode)
+void callers_forget_inode(struct server *server, uint64_t inode)
 {
     struct node_event event = {.type = NODE_EVENT_FORGET, .forget = {inode, 1}};
 
     node_kind_step(server, &event);
 }
 
-struct node_reply desk_ask_handle(struct server *server, enum node_op op, uint64_t inode,
-                                  uint64_t handle, uint32_t pid)
+struct node_reply callers_ask_handle(struct server *server, enum node_op op, uint64_t inode,
+                                     uint64_t handle, uint32_t pid)
 {
     struct node_request request = {
-        .op = op, .process = desk_process(server, pid), .inode = inode, .handle = handle};
+        .op = op, .process = callers_process(server, pid), .inode = inode, .handle = handle};
 
     return node_kind_ask(server, &request);
 }
 
 /* Whether a process may hold something else than what it asks for through a file. */
-static bool may_hold_more(const struct desk *desk, const struct process *process, int but)
+static bool may_hold_more(const struct node_callers *callers, const struct process *process,
+                          int but)
 {
-    for (int i = 0; i < DESK_FILES; i++) {
-        const struct desk_file *file = &desk->files[i];
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        const struct caller_file *file = &callers->files[i];
         if (file->used && i != but && file->pid == process->pid)
             return true;
     }
@@ -73,23 +75,23 @@ static bool may_hold_more(const struct desk *desk, const struct process *process
 
 /* Who is waited for by those before him does not wait for his turn. Nobody here knows who waits for
  * whom, but it takes a process that has more than one thing. */
-static void note_passers(struct desk *desk, uint32_t slot, const struct process *process)
+static void note_passers(struct node_callers *callers, uint32_t slot, const struct process *process)
 {
-    struct desk_ask *ask = &desk->asks[slot];
+    struct caller_request *ask = &callers->asks[slot];
 
-    if (may_hold_more(desk, process, ask->file))
+    if (may_hold_more(callers, process, ask->file))
         ask->passes = true;
-    for (uint32_t i = 1; i < DESK_SLOTS; i++)
-        if (i != slot && desk->asks[i].used && desk->asks[i].file >= 0 &&
-            desk->files[desk->asks[i].file].pid == process->pid)
-            desk->asks[i].passes = true;
+    for (uint32_t i = 1; i < CALLERS_SLOTS; i++)
+        if (i != slot && callers->asks[i].used && callers->asks[i].file >= 0 &&
+            callers->files[callers->asks[i].file].pid == process->pid)
+            callers->asks[i].passes = true;
 }
 
-uint32_t desk_send(struct server *server, const struct desk_ask *ask,
-                   const struct node_request *from)
+uint32_t callers_send(struct server *server, const struct caller_request *ask,
+                      const struct node_request *from)
 {
     struct sim *sim = server->sim;
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
     struct world *world = world_of(sim);
     struct node_event event = {.type = NODE_EVENT_REQUEST, .request = *from};
     uint32_t slot = 1;
@@ -97,22 +99,22 @@ uint32_t desk_send(struct server *server, const struct desk_ask *ask,
     event.request.account = from->process.pid % USERS; /* 0 is root */
     event.is_followed = server->in_turn && rng_below(&sim->rng, 2) == 0;
 
-    while (slot < DESK_SLOTS && desk->asks[slot].used)
+    while (slot < CALLERS_SLOTS && callers->asks[slot].used)
         slot++;
-    if (slot == DESK_SLOTS)
+    if (slot == CALLERS_SLOTS)
         return 0;
-    desk->asks[slot] = *ask;
-    desk->asks[slot].used = true;
-    desk->asks[slot].op = from->op;
-    desk->asks[slot].order = ++world->asked;
-    desk->asks[slot].token = world->token;
-    desk->asks[slot].began_us = sim->now_us;
-    desk->asks[slot].lapses = desk->lapses;
-    desk->asks[slot].recovering = sim->recovering;
+    callers->asks[slot] = *ask;
+    callers->asks[slot].used = true;
+    callers->asks[slot].op = from->op;
+    callers->asks[slot].order = ++world->asked;
+    callers->asks[slot].token = world->token;
+    callers->asks[slot].began_us = sim->now_us;
+    callers->asks[slot].lapses = callers->lapses;
+    callers->asks[slot].recovering = sim->recovering;
     if (ask->file >= 0)
-        desk->files[ask->file].slot = slot;
+        callers->files[ask->file].slot = slot;
     if (ask->acquires)
-        note_passers(desk, slot, &from->process);
+        note_passers(callers, slot, &from->process);
     event.request.slot = slot;
     if (event.request.mode == 0)
         event.request.mode = 0755;
@@ -126,21 +128,21 @@ uint32_t desk_send(struct server *server, const struct desk_ask *ask,
     return slot;
 }
 
-void desk_interrupt(struct server *server, uint32_t slot)
+void callers_interrupt(struct server *server, uint32_t slot)
 {
     struct node_event event = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}};
 
     server->sim->stats->interrupts++;
-    desk_of(server)->asks[slot].interrupted = true;
+    callers_of(server)->asks[slot].interrupted = true;
     node_kind_step(server, &event);
 }
 
 /* Processes */
 
-bool desk_is_alive(const struct server *server, const struct process *process)
+bool callers_is_alive(const struct server *server, const struct process *process)
 {
-    return process->pid >= 1 && process->pid <= DESK_PIDS &&
-           desk_process(server, process->pid).start == process->start;
+    return process->pid >= 1 && process->pid <= CALLERS_PIDS &&
+           callers_process(server, process->pid).start == process->start;
 }
 
 static void say_ended(struct server *server, const struct process *process)
@@ -151,32 +153,32 @@ static void say_ended(struct server *server, const struct process *process)
     node_kind_step(server, &event);
 }
 
-void desk_watch(struct server *server, const struct process *process)
+void callers_watch(struct server *server, const struct process *process)
 {
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
 
-    if (!desk_is_alive(server, process)) {
+    if (!callers_is_alive(server, process)) {
         say_ended(server, process);
         return;
     }
-    for (size_t i = 0; i < desk->watched_count; i++)
-        if (desk->watched[i].pid == process->pid && desk->watched[i].start == process->start)
+    for (size_t i = 0; i < callers->watched_count; i++)
+        if (callers->watched[i].pid == process->pid && callers->watched[i].start == process->start)
             return;
-    assert(desk->watched_count < DESK_WATCHED);
-    desk->watched[desk->watched_count++] = *process;
+    assert(callers->watched_count < CALLERS_WATCHED);
+    callers->watched[callers->watched_count++] = *process;
 }
 
 static void tell_of_dead(struct server *server)
 {
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
 
-    for (size_t i = 0; i < desk->watched_count;) {
-        const struct process process = desk->watched[i];
-        if (desk_is_alive(server, &process)) {
+    for (size_t i = 0; i < callers->watched_count;) {
+        const struct process process = callers->watched[i];
+        if (callers_is_alive(server, &process)) {
             i++;
             continue;
         }
-        desk->watched[i] = desk->watched[--desk->watched_count];
+        callers->watched[i] = callers->watched[--callers->watched_count];
         say_ended(server, &process);
     }
 }
@@ -184,47 +186,47 @@ static void tell_of_dead(struct server *server)
 /* A process ends: what it waits for is given up, and all that it has open is closed. */
 static void die(struct server *server, uint32_t pid)
 {
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
 
     server->sim->stats->deaths++;
-    for (int i = 0; i < DESK_FILES; i++) {
-        struct desk_file *file = &desk->files[i];
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        struct caller_file *file = &callers->files[i];
         if (!file->used || file->pid != pid)
             continue;
         if (file->slot != 0) {
-            struct desk_ask *asked = &desk->asks[file->slot];
+            struct caller_request *asked = &callers->asks[file->slot];
             if (!asked->acquires && asked->op != NODE_OP_CREATE)
                 continue; /* is answered soon */
-            desk_interrupt(server, file->slot);
+            callers_interrupt(server, file->slot);
             if (asked->op == NODE_OP_CREATE)
                 continue; /* there is nothing to close */
             asked->file = -1;
             file->slot = 0;
         }
-        desk_close(server, file);
+        callers_close(server, file);
     }
-    desk->lives[pid - 1]++;
+    callers->lives[pid - 1]++;
     tell_of_dead(server);
 }
 
 /* The daemon */
 
-void desk_ready(struct server *server)
+void callers_ready(struct server *server)
 {
     struct sim *sim = server->sim;
     struct world *world = world_of(sim);
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
     struct process process;
     uint32_t cursor = 0;
 
     trace_say(sim, server, "serves callers", 0, 0, 0);
-    sim->stats->desks_opened++;
-    desk->ready = true;
+    sim->stats->nodes_ready++;
+    callers->ready = true;
     oracle_claims(server);
     while (node_next_lost_process(node_of(server), &cursor, &process))
-        if (!desk_is_alive(server, &process))
+        if (!callers_is_alive(server, &process))
             say_ended(server, &process);
-    if (desk_keeps_locks(sim) && world->names_from != 0)
+    if (callers_keeps_locks(sim) && world->names_from != 0)
         return;
     /* What others left behind blocks the names that they used, and locks; for some time. */
     world->names_from++;
@@ -232,41 +234,41 @@ void desk_ready(struct server *server)
         world->dirs[1 + rng_below(&sim->rng, WORLD_DIRS - 1)].usable = false;
 }
 
-void desk_daemon_gone(struct server *server)
+void callers_daemon_gone(struct server *server)
 {
     struct sim *sim = server->sim;
-    struct desk *desk = desk_of(server);
-    struct desk next;
+    struct node_callers *callers = callers_of(server);
+    struct node_callers next;
 
-    for (int i = 0; i < DESK_FILES; i++) {
-        struct desk_file *file = &desk->files[i];
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        struct caller_file *file = &callers->files[i];
         struct linear *linear;
         if (!file->used)
             continue;
-        linear = desk_linear(server, file->looked, file->looked_number);
+        linear = callers_linear(server, file->observed, file->observed_number);
         if (linear != NULL && file->claim >= 0 && file->slot != 0 &&
-            desk->asks[file->slot].acquires)
+            callers->asks[file->slot].acquires)
             linear_unanswered(linear, file->claim);
         else if (linear != NULL && file->claim >= 0)
             linear_ends(linear, file->claim, false);
     }
-    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++)
-        if (desk->asks[slot].used && desk->asks[slot].look >= 0)
-            desk_did_not_see(server, &desk->asks[slot]);
-    for (unsigned i = 0; i < WORLD_LOOKS; i++)
-        linear_node_gone(&world_of(sim)->looked[i].linear, server->id);
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++)
+        if (callers->asks[slot].used && callers->asks[slot].read >= 0)
+            callers_cancel_read(server, &callers->asks[slot]);
+    for (unsigned i = 0; i < WORLD_OBSERVED; i++)
+        linear_node_gone(&world_of(sim)->observed[i].linear, server->id);
     memset(&next, 0, sizeof(next));
-    memcpy(next.lives, desk->lives, sizeof(next.lives));
+    memcpy(next.lives, callers->lives, sizeof(next.lives));
     if (server->reboots) {
-        for (unsigned i = 0; i < DESK_PIDS; i++)
+        for (unsigned i = 0; i < CALLERS_PIDS; i++)
             next.lives[i]++;
     } else {
-        next.lives[rng_below(&sim->rng, DESK_PIDS)]++; /* somebody goes meanwhile */
+        next.lives[rng_below(&sim->rng, CALLERS_PIDS)]++; /* somebody goes meanwhile */
     }
-    *desk = next;
+    *callers = next;
 }
 
-void desk_notice(struct server *server, const struct node_notice *notice)
+void callers_notice(struct server *server, const struct node_notice *notice)
 {
     struct sim *sim = server->sim;
     const uint64_t calm_us = 1000 * (3 * (uint64_t)sim->plan.ttl_ms + 20 * sim->plan.election_ms);
@@ -279,7 +281,7 @@ void desk_notice(struct server *server, const struct node_notice *notice)
     switch (notice->type) {
     case NODE_NOTICE_SESSION_LAPSED:
         sim->stats->sessions_lapsed++;
-        desk_of(server)->lapses++;
+        callers_of(server)->lapses++;
         trace_say(sim, server, "its session lapses", 0, 0, 0);
         if (calm)
             sim_fail(sim, SIM_LIVENESS,
@@ -307,88 +309,90 @@ void desk_notice(struct server *server, const struct node_notice *notice)
 
 static void knock(struct server *server)
 {
-    const struct desk_ask asked = {.file = -1, .job = -1, .claim = -1, .look = -1};
+    const struct caller_request asked = {.file = -1, .job = -1, .claim = -1, .read = -1};
     const struct node_request request = {
-        .op = NODE_OP_GETATTR, .process = desk_process(server, 1), .inode = NODE_ROOT_INODE};
+        .op = NODE_OP_GETATTR, .process = callers_process(server, 1), .inode = NODE_ROOT_INODE};
 
-    server->sim->stats->requests_not_ready += !desk_of(server)->ready;
-    desk_send(server, &asked, &request);
+    server->sim->stats->requests_not_ready += !callers_of(server)->ready;
+    callers_send(server, &asked, &request);
 }
 
-void desk_act(struct server *server)
+void callers_act(struct server *server)
 {
-    struct desk *desk = desk_of(server);
-    const uint64_t what = desk_draw(server, 100);
-    const int at = (int)desk_draw(server, DESK_FILES);
+    struct node_callers *callers = callers_of(server);
+    const uint64_t what = callers_draw(server, 100);
+    const int at = (int)callers_draw(server, CALLERS_FILES);
 
-    if (siege_silences(server))
+    if (attack_silences(server))
         return;
-    if (!desk->ready) {
-        if (!desk_keeps_locks(server->sim) || what < 10)
+    if (!callers->ready) {
+        if (!callers_keeps_locks(server->sim) || what < 10)
             knock(server);
         return;
     }
-    if (server->sim->plan.profile == PROFILE_LOANS && desk_draw(server, 4) == 0) {
-        desk_question(server);
+    if (server->sim->plan.profile == PROFILE_LOANS && callers_draw(server, 4) == 0) {
+        callers_question(server);
         return;
     }
     if (server->sim->plan.workload == PROFILE_FILES) {
-        desk_files_act(server);
+        callers_files_act(server);
         return;
     }
     if (server->sim->plan.workload == PROFILE_ROOT) {
-        desk_root_act(server);
+        callers_root_act(server);
         return;
     }
+    if (jobs_act(server))
+        return;
     if (what < 35)
-        desk_claim(server);
+        callers_claim(server);
     else if (what < 78) {
-        if (desk->files[at].used)
-            desk_use(server, at);
+        if (callers->files[at].used)
+            callers_use(server, at);
     } else if (what < 86)
-        desk_look(server);
+        callers_observe(server);
     else if (what == 86)
-        desk_remove_dir(server);
+        callers_remove_dir(server);
     else if (what < 90)
-        desk_make_dir(server);
+        callers_make_dir(server);
     else if (what < 92)
-        desk_change_setting(server);
+        callers_change_setting(server);
     else if (what < 94)
-        desk_read_control(server);
+        callers_read_control(server);
     else if (what < 97)
         oracle_present_old(server->sim);
     else if (what == 97)
         knock(server);
     else
-        die(server, 2 + (uint32_t)desk_draw(server, DESK_PIDS - 1));
+        die(server, 2 + (uint32_t)callers_draw(server, CALLERS_PIDS - 1));
 }
 
-void desk_wind_down(struct server *server)
+void callers_wind_down(struct server *server)
 {
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
 
-    if (!desk->ready)
+    if (!callers->ready)
         return;
-    for (int i = 0; i < DESK_FILES; i++) {
-        struct desk_file *file = &desk->files[i];
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        struct caller_file *file = &callers->files[i];
         if (file->used && file->slot == 0)
-            desk_close(server, file);
+            callers_close(server, file);
     }
-    for (uint32_t pid = 2; pid <= DESK_PIDS; pid++)
-        desk->lives[pid - 1]++;
+    for (uint32_t pid = 2; pid <= CALLERS_PIDS; pid++)
+        callers->lives[pid - 1]++;
     tell_of_dead(server);
     if (server->sim->plan.workload == PROFILE_ROOT)
-        desk_root_wind_down(server);
+        callers_root_wind_down(server);
     else
-        desk_files_wind_down(server);
+        callers_files_wind_down(server);
 }
 
-bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size)
+bool callers_is_busy(const struct server *server, char *ret_why, size_t why_size)
 {
-    const struct desk *desk = desk_of(server);
+    const struct node_callers *callers = callers_of(server);
 
-    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++) {
-        const struct desk_ask *ask = &desk->asks[slot];
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++) {
+        const struct caller_request *ask = &callers->asks[slot];
         if (!ask->used)
             continue;
         snprintf(ret_why, why_size,
@@ -403,7 +407,7 @@ bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size)
 
 /* Answers */
 
-static void count_answer(struct server *server, const struct desk_ask *asked, int error)
+static void count_answer(struct server *server, const struct caller_request *asked, int error)
 {
     struct sim_stats *stats = server->sim->stats;
 
@@ -420,58 +424,58 @@ static void count_answer(struct server *server, const struct desk_ask *asked, in
         sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 ": a wait times out", server->id);
 }
 
-void desk_reply(struct server *server, const struct node_reply *reply)
+void callers_reply(struct server *server, const struct node_reply *reply)
 {
     struct sim *sim = server->sim;
-    struct desk *desk = desk_of(server);
-    const struct desk_ask asked = desk->asks[reply->slot];
-    const int error = desk_error(reply);
+    struct node_callers *callers = callers_of(server);
+    const struct caller_request asked = callers->asks[reply->slot];
+    const int error = callers_error(reply);
 
     trace_say(sim, server, "  . answers slot %llu: type %llu, error %llu", reply->slot, reply->type,
               (uint64_t)-error);
     if (!asked.used)
         sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " answers slot %" PRIu32 ", where nobody asks",
                  server->id, reply->slot);
-    desk->asks[reply->slot].used = false;
+    callers->asks[reply->slot].used = false;
     count_answer(server, &asked, error);
     if (asked.question.inode != 0) {
-        desk_question_answered(server, &asked, reply);
+        callers_question_answered(server, &asked, reply);
         return;
     }
     if (asked.program != 0 && sim->plan.workload == PROFILE_ROOT) {
-        desk_root_told(server, asked.program, asked.op, reply);
+        callers_root_told(server, asked.program, asked.op, reply);
         return;
     }
     if (asked.program != 0) {
-        desk_files_told(server, asked.program, asked.op, reply);
+        callers_files_told(server, asked.program, asked.op, reply);
         return;
     }
     if (asked.op == NODE_OP_UNLINK)
-        desk->unlinking = false;
+        callers->unlinking = false;
     if (asked.job >= 0)
-        desk_job_told(server, &asked, reply);
-    else if (asked.look >= 0)
-        desk_looked(server, &asked, reply);
+        callers_job_told(server, &asked, reply);
+    else if (asked.read >= 0)
+        callers_observe_told(server, &asked, reply);
     else if (asked.file >= 0)
-        desk_file_told(server, &asked, reply);
+        callers_file_told(server, &asked, reply);
     else if (asked.op == NODE_OP_MKDIR || asked.op == NODE_OP_RMDIR || asked.op == NODE_OP_LOOKUP)
-        desk_dir_told(server, &asked, reply);
+        callers_dir_told(server, &asked, reply);
     else
-        desk_give_back(server, &asked, reply);
+        callers_give_back(server, &asked, reply);
 }
 
-void desk_lost(struct server *server, uint64_t handle)
+void callers_lost(struct server *server, uint64_t handle)
 {
-    struct desk *desk = desk_of(server);
+    struct node_callers *callers = callers_of(server);
 
-    for (uint32_t slot = 1; slot < DESK_SLOTS; slot++)
-        if (desk->asks[slot].closed_handle == handle)
-            desk->asks[slot].closes = 0; /* a close does not wait for the end of a lost claim */
-    for (int i = 0; i < DESK_FILES; i++) {
-        struct desk_file *file = &desk->files[i];
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++)
+        if (callers->asks[slot].closed_handle == handle)
+            callers->asks[slot].closes = 0; /* a close does not wait for the end of a lost claim */
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        struct caller_file *file = &callers->files[i];
         if (file->used && file->handle == handle) {
             file->woken = true;
-            desk_file_lost(server, file);
+            callers_file_lost(server, file);
         }
     }
 }

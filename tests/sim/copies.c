@@ -14,12 +14,13 @@ static void describe(const struct server *server, struct cluster *ret_cluster)
 {
     const struct plan *plan = &server->sim->plan;
 
-    *ret_cluster = (struct cluster){
-        .id = server->id,
-        .number = 1,
-        .members_count = plan->servers,
-        .settings = {plan->ttl_ms, plan->election_ms, plan->heartbeat_ms, plan->max_drift_permille},
-        .is_copy = server->is_old_copy};
+    cluster_clear(ret_cluster);
+    ret_cluster->id = server->id;
+    ret_cluster->number = 1;
+    ret_cluster->members_count = plan->servers;
+    ret_cluster->settings = (struct cluster_settings){plan->ttl_ms, plan->election_ms,
+                                                      plan->heartbeat_ms, plan->max_drift_permille};
+    ret_cluster->is_copy = server->is_old_copy;
     for (unsigned i = 0; i < plan->servers; i++)
         ret_cluster->members[i] = (struct cluster_member){
             .id = i + 1, .identity = i + 1, .starts = server->is_old_copy ? 1 : 2};
@@ -28,15 +29,15 @@ static void describe(const struct server *server, struct cluster *ret_cluster)
 static bool accepts(const struct server *to, const struct server *from)
 {
     static struct cluster cluster;
-    struct cluster_speaker speaker;
+    struct cluster_sender speaker;
     char hello[LIMIT_PEER_CARRIED_BYTES];
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
 
     describe(from, &cluster);
-    const struct span said = {hello, cluster_say(&cluster, cluster.view, to->id, hello)};
+    const struct span said = {hello, cluster_encode_hello(&cluster, cluster.view, to->id, hello)};
     describe(to, &cluster);
-    return cluster_hear(&cluster, from->id, false, said, &speaker, sentence, sizeof(sentence)) ==
-           CLUSTER_FINE;
+    return cluster_check_hello(&cluster, from->id, false, said, &speaker, sentence,
+                               sizeof(sentence)) == CLUSTER_FINE;
 }
 
 void copies_put_back(struct sim *sim, unsigned first)

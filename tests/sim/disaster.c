@@ -92,7 +92,7 @@ void disaster_each_record(const struct disaster *disaster, old_age_visitor *visi
         visitor(context, (struct span){record, len});
 }
 
-static bool check_is_lost(struct server *server, struct desk_file *file, void *context)
+static bool check_is_lost(struct server *server, struct caller_file *file, void *context)
 {
     bool known;
 

@@ -24,10 +24,10 @@ void disk_write(struct server *server, struct disk_write write)
                              sizeof(*disk->pending));
     disk->pending[disk->pending_count++] = write;
     server->sim->stats->writes++;
-    disk_go_on(server);
+    disk_start_sync(server);
 }
 
-void disk_go_on(struct server *server)
+void disk_start_sync(struct server *server)
 {
     struct sim *sim = server->sim;
     struct disk *disk = &server->disk;
@@ -165,7 +165,7 @@ void disk_synced(struct server *server, bool failed)
     else if (first < last)
         sim->stats->writes_joined++;
     server_post(server, (struct item){.type = ITEM_PERSISTED, .write = last});
-    disk_go_on(server);
+    disk_start_sync(server);
 }
 
 void disk_store_snapshot(struct server *server, struct blob *blob, bool own)

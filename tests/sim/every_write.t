@@ -13,7 +13,8 @@ RUN = ["--kind", "node", "--every-write", "--profile", "calm", "--seed", os.envi
 
 result = run(SIM, *RUN)
 branches = int(re.search(r"branches +(\d+)", result.stdout)[1])
-ok(result.returncode == 0 and branches > 100, "deaths at %d writes" % branches, result.stdout)
+ok(result.returncode == 0 and branches > 100, "no claim is lost when the server dies at each of %d writes" % branches,
+   result.stdout)
 result = run(SIM + "-mutants", *RUN, "--mutant", "WRITE_BEFORE_UNDO")
 ok(result.returncode == 4, "two writes in the wrong order are found", result.stdout)
 done()

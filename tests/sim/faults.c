@@ -4,6 +4,7 @@
 #include "members.h"
 #include "root.h"
 #include "sim.h"
+#include "votes.h"
 
 static struct server *random_server(struct sim *sim)
 {
@@ -13,6 +14,9 @@ static struct server *random_server(struct sim *sim)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         if (sim->servers[slot].state == SERVER_UP)
             up[count++] = &sim->servers[slot];
+    /* Else faults would hardly ever hit a voter. */
+    if (sim->plan.learners != 0 && count > SIM_VOTERS_MAX && rng_below(&sim->rng, 2) == 0)
+        count = SIM_VOTERS_MAX;
     return count == 0 ? NULL : up[rng_below(&sim->rng, count)];
 }
 
@@ -66,7 +70,7 @@ static void partition(struct sim *sim, bool longer)
     trace_say(sim, NULL, "the network is in two parts until %llu us", until, 0, 0);
     for (unsigned from = 0; from < SIM_SERVERS_MAX; from++)
         for (unsigned to = 0; to < SIM_SERVERS_MAX; to++)
-            if ((sides >> from & 1) != (sides >> to & 1))
+            if ((sides >> from % 64 & 1) != (sides >> to % 64 & 1))
                 network_cut(sim, from, to, until);
 }
 
@@ -149,7 +153,7 @@ static void change_members(struct sim *sim, struct server *leader)
         const unsigned slot = (unsigned)rng_below(&sim->rng, SIM_SERVERS_MAX);
         struct server *server = &sim->servers[slot];
         if (server->state == SERVER_UNUSED) {
-            if (sim->ids + 1 >= SIM_IDS_MAX || slot > sim->plan.servers + 3)
+            if (sim->ids + 1 >= SIM_IDS_MAX || slot > plan_members(&sim->plan) + 3)
                 return;
             server_create(sim, slot, false);
         }
@@ -251,11 +255,11 @@ static void strike_node(struct sim *sim, enum fault fault)
     case FAULT_REBOOT:
         restart_daemon(sim, server, fault == FAULT_REBOOT);
         break;
-    case FAULT_LATE_WORD:
-        sim->stats->late_words++;
-        sim->network.word_us[server->slot] =
+    case FAULT_LATE_SESSION:
+        sim->stats->session_delays++;
+        sim->network.session_delay_us[server->slot] =
             100 * rng_between(&sim->rng, 1, 30) * sim->plan.election_ms;
-        sim->network.word_until[server->slot] = sim->now_us + a_lease_us(sim);
+        sim->network.session_delay_until[server->slot] = sim->now_us + a_lease_us(sim);
         schedule_add(sim, sim->now_us + a_lease_us(sim) / 2,
                      (struct event){.type = EVENT_STRIKE,
                                     .slot = server->slot,
@@ -264,6 +268,9 @@ static void strike_node(struct sim *sim, enum fault fault)
         break;
     case FAULT_ABSENCE:
         be_absent(sim, server);
+        break;
+    case FAULT_VOTES:
+        votes_strike(sim);
         break;
     case FAULT_SILENCE:
         waits_silence(server);
@@ -381,8 +388,8 @@ static void strike(struct sim *sim, enum fault fault)
     case FAULT_STRIKE:
         sim->adversary.strike_until = sim->now_us + some_time_us(sim);
         break;
-    case FAULT_SIEGE:
-        siege_begin(sim);
+    case FAULT_ATTACK:
+        attack_begin(sim);
         break;
     case FAULT_DAMAGE:
         server = random_server(sim);
@@ -426,7 +433,9 @@ static struct server *choose_victim(struct sim *sim)
 {
     struct server *victim = &sim->servers[rng_below(&sim->rng, SIM_SERVERS_MAX)];
 
-    if (victim->state == SERVER_UNUSED || rng_below(&sim->rng, 2) == 0)
+    /* A vote that moves at this moment may count on the victim, so votes.c chooses its own. */
+    if (victim->state == SERVER_UNUSED || sim->plan.profile == PROFILE_VOTES ||
+        rng_below(&sim->rng, 2) == 0)
         return NULL;
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
         const struct server *server = &sim->servers[slot];
@@ -456,7 +465,7 @@ void faults_end(struct sim *sim)
     trace_say(sim, NULL, "all faults end", 0, 0, 0);
     network_heal(sim);
     adversary_end(sim);
-    siege_end(sim);
+    attack_end(sim);
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
         struct server *server = &sim->servers[slot];
         server->disk.slow_until_us = 0;

@@ -1,4 +1,4 @@
-/* The states that a file may be in, given what was told of it. */
+/* The linearizability checker; see linear.h. */
 #include "linear.h"
 
 #include <limits.h>
@@ -39,18 +39,18 @@ static void give_up(struct linear *linear)
     linear->over = linear->skipped = true;
 }
 
-/* What those who look just now may see. */
-static void look_all(const struct linear *linear, struct linear_state *state)
+/* Notes the results that the open reads may have now. */
+static void note_readable(const struct linear *linear, struct linear_state *state)
 {
     const uint64_t holder = state->holder == 0 ? 0 : UINT64_C(1) << (unsigned)(state->holder - 1);
 
-    for (unsigned i = 0; i < LINEAR_LOOKS; i++) {
-        const struct linear_look *look = &linear->looks[i];
-        if (!look->used)
+    for (unsigned i = 0; i < LINEAR_READS; i++) {
+        const struct linear_read *read = &linear->reads[i];
+        if (!read->used)
             continue;
-        if (holder != 0 && (look->gone & holder) == 0)
+        if (holder != 0 && (read->gone & holder) == 0)
             state->present |= 1u << i;
-        if (holder == 0 || ((look->gone | look->going) & holder) != 0)
+        if (holder == 0 || ((read->gone | read->going) & holder) != 0)
             state->absent |= 1u << i;
     }
 }
@@ -73,17 +73,17 @@ static int find_change(const struct linear *linear, int claim, bool ends)
     return -1;
 }
 
-/* Whether looks cannot tell one claim from another. */
+/* Whether reads cannot tell one claim from another. */
 static bool are_alike(const struct linear *linear, unsigned a, unsigned b)
 {
     if (linear->claim_node[a] != linear->claim_node[b] ||
         linear->claim_closed[a] != linear->claim_closed[b] ||
         linear->claim_lost[a] != linear->claim_lost[b])
         return false;
-    for (unsigned i = 0; i < LINEAR_LOOKS; i++) {
-        const struct linear_look *look = &linear->looks[i];
-        if (look->used && (((look->gone >> a ^ look->gone >> b) & 1) != 0 ||
-                           ((look->going >> a ^ look->going >> b) & 1) != 0))
+    for (unsigned i = 0; i < LINEAR_READS; i++) {
+        const struct linear_read *read = &linear->reads[i];
+        if (read->used && (((read->gone >> a ^ read->gone >> b) & 1) != 0 ||
+                           ((read->going >> a ^ read->going >> b) & 1) != 0))
             return false;
     }
     return true;
@@ -145,7 +145,7 @@ static void find_pairs(struct linear *linear)
 
 static void add_state(struct linear *linear, struct linear_state state)
 {
-    look_all(linear, &state);
+    note_readable(linear, &state);
     put_in_order(linear, &state);
     for (size_t i = 0; i < linear->count; i++)
         if (stands_for(linear, &linear->states[i], &state))
@@ -163,7 +163,7 @@ static void come_to_pass(struct linear *linear)
 
     find_pairs(linear);
     for (size_t i = 0; i < before; i++)
-        look_all(linear, &linear->states[i]);
+        note_readable(linear, &linear->states[i]);
     for (size_t i = 0; i < linear->count && !linear->over; i++) {
         for (unsigned at = 0; at < LINEAR_CHANGES && !linear->over; at++) {
             const struct linear_change *change = &linear->changes[at];
@@ -215,7 +215,7 @@ static bool may_be_absent(const struct linear_state *state, uint64_t bit)
 }
 
 /* States that are equal now are one. */
-static void forget_bits(struct linear *linear, uint64_t changes, uint32_t looks)
+static void forget_bits(struct linear *linear, uint64_t changes, uint32_t reads)
 {
     struct linear_state *states = linear->states;
     const size_t count = linear->count;
@@ -226,8 +226,8 @@ static void forget_bits(struct linear *linear, uint64_t changes, uint32_t looks)
     find_pairs(linear);
     for (size_t i = 0; i < count; i++) {
         states[i].done &= ~changes;
-        states[i].present &= ~looks;
-        states[i].absent &= ~looks;
+        states[i].present &= ~reads;
+        states[i].absent &= ~reads;
         add_state(linear, states[i]);
     }
 }
@@ -318,9 +318,9 @@ void linear_ends(struct linear *linear, int claim, bool closed)
     if (!closed || linear->over)
         return;
     linear->claim_closed[claim] = true;
-    for (unsigned i = 0; i < LINEAR_LOOKS; i++)
-        if (linear->looks[i].used && linear->looks[i].node == linear->claim_node[claim])
-            linear->looks[i].going |= UINT64_C(1) << (unsigned)claim;
+    for (unsigned i = 0; i < LINEAR_READS; i++)
+        if (linear->reads[i].used && linear->reads[i].node == linear->claim_node[claim])
+            linear->reads[i].going |= UINT64_C(1) << (unsigned)claim;
 }
 
 void linear_unanswered(struct linear *linear, int claim)
@@ -341,9 +341,9 @@ void linear_lost(struct linear *linear, int claim)
     if (linear->over)
         return;
     linear->claim_lost[claim] = true;
-    for (unsigned i = 0; i < LINEAR_LOOKS; i++)
-        if (linear->looks[i].used && linear->looks[i].node == linear->claim_node[claim])
-            linear->looks[i].going |= UINT64_C(1) << (unsigned)claim;
+    for (unsigned i = 0; i < LINEAR_READS; i++)
+        if (linear->reads[i].used && linear->reads[i].node == linear->claim_node[claim])
+            linear->reads[i].going |= UINT64_C(1) << (unsigned)claim;
 }
 
 void linear_node_gone(struct linear *linear, uint64_t node)
@@ -353,44 +353,44 @@ void linear_node_gone(struct linear *linear, uint64_t node)
             linear->claim_closed[claim] = false;
 }
 
-int linear_looks(struct linear *linear, uint64_t node)
+int linear_begin_read(struct linear *linear, uint64_t node)
 {
-    for (int i = 0; i < LINEAR_LOOKS && !linear->over; i++) {
-        struct linear_look *look = &linear->looks[i];
-        if (look->used)
+    for (int i = 0; i < LINEAR_READS && !linear->over; i++) {
+        struct linear_read *read = &linear->reads[i];
+        if (read->used)
             continue;
         /* What may have come to pass before it began. */
         come_to_pass(linear);
-        *look = (struct linear_look){.used = true, .node = node};
+        *read = (struct linear_read){.used = true, .node = node};
         for (unsigned claim = 0; claim < linear->claims; claim++) {
             if (linear->claim_closed[claim] && linear->claim_node[claim] == node)
-                look->gone |= UINT64_C(1) << claim;
+                read->gone |= UINT64_C(1) << claim;
             if (linear->claim_lost[claim] && linear->claim_node[claim] == node)
-                look->going |= UINT64_C(1) << claim;
+                read->going |= UINT64_C(1) << claim;
         }
         return linear->over ? -1 : i;
     }
     return -1;
 }
 
-bool linear_seen(struct linear *linear, int look, bool present)
+bool linear_seen(struct linear *linear, int read, bool present)
 {
     if (linear->over)
         return true;
     come_to_pass(linear);
     if (linear->over)
         return true;
-    if (!keep(linear, present ? may_be_present : may_be_absent, UINT64_C(1) << look))
+    if (!keep(linear, present ? may_be_present : may_be_absent, UINT64_C(1) << read))
         return false;
-    linear_not_seen(linear, look);
+    linear_not_seen(linear, read);
     forget_certain(linear);
     return true;
 }
 
-void linear_not_seen(struct linear *linear, int look)
+void linear_not_seen(struct linear *linear, int read)
 {
     if (linear->over)
         return;
-    linear->looks[look].used = false;
-    forget_bits(linear, 0, 1u << look);
+    linear->reads[read].used = false;
+    forget_bits(linear, 0, 1u << read);
 }

@@ -13,7 +13,7 @@
 struct saved {
     uint64_t checksum; /* of all behind it */
     uint64_t core_members_count;
-    struct raft_member core_members[RAFT_MEMBERS_MAX];
+    struct raft_member core_members[SIM_MEMBERS_MAX];
     struct machine machine;
 };
 
@@ -41,7 +41,7 @@ static void apply_change(struct machine *machine, const struct raft_change *chan
 
     switch (change->type) {
     case RAFT_CHANGE_ADD_LEARNER:
-        if (member == NULL && machine->members_count < RAFT_MEMBERS_MAX) {
+        if (member == NULL && machine->members_count < SIM_MEMBERS_MAX) {
             member = &machine->members[machine->members_count++];
             memset(member, 0, sizeof(*member));
             member->id = change->id;
@@ -101,7 +101,7 @@ struct blob *machine_save(const struct machine *machine, const struct raft_membe
     struct saved saved;
 
     memset(&saved, 0, sizeof(saved));
-    assert(members_count <= RAFT_MEMBERS_MAX);
+    assert(members_count <= SIM_MEMBERS_MAX);
     saved.core_members_count = members_count;
     for (size_t i = 0; i < members_count; i++) {
         saved.core_members[i].id = members[i].id;

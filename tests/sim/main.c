@@ -18,7 +18,7 @@
 
 enum {
     JOBS_MAX = 64,
-    RUN_SECONDS_MAX = 120, /* of one run, in real time */
+    RUN_SECONDS_MAX = SIM_LEARNERS_MAX ? 3600 : 120, /* of one run, in real time */
 };
 
 struct job {
@@ -53,9 +53,12 @@ static const char usage[] =
     "  --events N        events given to servers before the faults end (default: the seed's "
     "choice)\n"
     "  --servers N       voters at the beginning, 1 to 7 (default: the seed's choice)\n"
+    "  --members N       of sim-large: members when faults begin, up to 1024; all but\n"
+    "                    --servers are learners\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond damage\n"
-    "                    loans, of nodes also leases storm waits siege expiry names restore\n"
-    "                    files root operator busy (default: the seed's choice)\n"
+    "                    loans, of nodes also leases storm waits attack expiry names restore\n"
+    "                    files root operator busy votes manual jobs\n"
+    "                    (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
     "                    seed chooses\n"
     "  --kind KIND       of servers: raft, the consensus core (default), or node, with callers\n"
@@ -113,6 +116,8 @@ static void print_replay(const struct program *program, uint64_t seed)
         printf(" --events %" PRIu64, options->events);
     if (options->servers != 0)
         printf(" --servers %u", options->servers);
+    if (options->members != 0)
+        printf(" --members %u", options->members);
     if (options->profile >= 0)
         printf(" --profile %s", profile_name((enum profile)options->profile));
     if (options->mutant != NULL)
@@ -307,27 +312,17 @@ static const char *mutant_by_name(const char *name)
 static void read_options(struct program *program, int argc, char **argv)
 {
     static const struct option longs[] = {
-        {"seed", required_argument, NULL, 's'},
-        {"events", required_argument, NULL, 'e'},
-        {"servers", required_argument, NULL, 'n'},
-        {"profile", required_argument, NULL, 'p'},
-        {"all-profiles", no_argument, NULL, 'A'},
-        {"trace", no_argument, NULL, 't'},
-        {"total-events", required_argument, NULL, 'E'},
-        {"minutes", required_argument, NULL, 'm'},
-        {"runs", required_argument, NULL, 'r'},
-        {"jobs", required_argument, NULL, 'j'},
-        {"keep-going", no_argument, NULL, 'k'},
-        {"want-all", no_argument, NULL, 'w'},
-        {"mutant", required_argument, NULL, 'M'},
-        {"search", required_argument, NULL, 'S'},
-        {"list-mutants", no_argument, NULL, 'L'},
-        {"takeovers", no_argument, NULL, 'V'},
-        {"every-write", no_argument, NULL, 'W'},
-        {"kind", required_argument, NULL, 'K'},
-        {"old", required_argument, NULL, 'O'},
-        {"help", no_argument, NULL, 'h'},
-        {NULL, 0, NULL, 0},
+        {"seed", required_argument, NULL, 's'},    {"events", required_argument, NULL, 'e'},
+        {"servers", required_argument, NULL, 'n'}, {"members", required_argument, NULL, 'N'},
+        {"profile", required_argument, NULL, 'p'}, {"all-profiles", no_argument, NULL, 'A'},
+        {"trace", no_argument, NULL, 't'},         {"total-events", required_argument, NULL, 'E'},
+        {"minutes", required_argument, NULL, 'm'}, {"runs", required_argument, NULL, 'r'},
+        {"jobs", required_argument, NULL, 'j'},    {"keep-going", no_argument, NULL, 'k'},
+        {"want-all", no_argument, NULL, 'w'},      {"mutant", required_argument, NULL, 'M'},
+        {"search", required_argument, NULL, 'S'},  {"list-mutants", no_argument, NULL, 'L'},
+        {"takeovers", no_argument, NULL, 'V'},     {"every-write", no_argument, NULL, 'W'},
+        {"kind", required_argument, NULL, 'K'},    {"old", required_argument, NULL, 'O'},
+        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0},
     };
     int option;
 
@@ -341,6 +336,9 @@ static void read_options(struct program *program, int argc, char **argv)
             break;
         case 'n':
             program->options.servers = (unsigned)number(optarg, SIM_VOTERS_MAX);
+            break;
+        case 'N':
+            program->options.members = (unsigned)number(optarg, SIM_LEARNERS_MAX);
             break;
         case 'p':
             program->options.profile = profile_by_name(optarg);

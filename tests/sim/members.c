@@ -2,8 +2,9 @@
  * Members of a cluster of nodes (rule C15). A server's data directory has its id as identity, and a
  * new member gets the next id, so servers join in the order in which they are made.
  *
- * In the profile `operator` each server has an invitation of its own, as a voter, a learner or a
- * successor, and removals may wait for claims. In the others one invitation serves all.
+ * In the profile `operator` each server has an invitation of its own, as a voter, a learner, an
+ * ephemeral one or a successor, and removals may wait for claims. In the others one invitation
+ * serves all.
  */
 #include "members.h"
 
@@ -12,8 +13,10 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/wire/command_codec.h"
 #include "fs/wire/session_codec.h"
-#include "node_look.h"
+#include "tests/lib/node_inspect.h"
+#include "votes.h"
 
 enum { COMMON_INVITATION = 1 };
 
@@ -24,6 +27,7 @@ struct membership {
     /* By the slots of a leader and of another server: the latest term in which that one answered.
      */
     uint64_t answered[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
+    uint64_t answered_us[SIM_SERVERS_MAX][SIM_SERVERS_MAX]; /* likewise: when it did so last */
     /* By the id of a server and the slot of another one: the id whose address it has stored. */
     uint16_t addresses[SIM_IDS_MAX][SIM_SERVERS_MAX];
 };
@@ -42,7 +46,7 @@ static struct membership *membership_of(struct sim *sim)
 /* Returns the only voter that does not answer a leader, or 0. */
 static uint64_t only_silent_voter(const struct node *node)
 {
-    const struct raft *raft = node_look_raft(node);
+    const struct raft *raft = node_inspect_raft(node);
     struct raft_member members[RAFT_MEMBERS_MAX];
     const size_t count = raft_get_members_at(raft, raft_get_last_index(raft), members);
     uint64_t silent = 0;
@@ -61,8 +65,33 @@ static uint64_t only_silent_voter(const struct node *node)
 
 static struct command invite(uint64_t number, uint32_t uses)
 {
-    return (struct command){
-        .type = COMMAND_INVITE, .token = number, .limit = uses, .offset = INT64_MAX};
+    return (struct command){.type = COMMAND_INVITE,
+                            .invite.number = number,
+                            .invite.uses = uses,
+                            .invite.valid_ms = INT64_MAX};
+}
+
+static bool has_ephemerals(const struct sim *sim)
+{
+    return sim->options.seed % 3 == 0;
+}
+
+/* Nobody removes an ephemeral member. It is cut off instead, for about as long as its claims and
+ * `away` last. Returns false if the member is not ephemeral. */
+static bool cut_off_ephemeral(struct sim *sim, const struct lock_table *table, uint64_t id)
+{
+    const struct server *server = server_by_id(sim, id);
+    struct member_view record;
+
+    if (server == NULL || !lock_table_get_member(table, id, &record) || !record.ephemeral)
+        return false;
+    const uint64_t until_us =
+        sim->now_us + 1000 * rng_between(&sim->rng, 1, 3 * (uint64_t)sim->plan.ttl_ms);
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
+        network_cut(sim, server->slot, slot, until_us);
+        network_cut(sim, slot, server->slot, until_us);
+    }
+    return true;
 }
 
 /* Invites the server `id`, perhaps in place of `member`, or lets it join. Now and then it comes
@@ -72,11 +101,22 @@ static struct command take_in(struct sim *sim, const struct lock_table *table, u
 {
     const uint64_t draw = rng_below(&sim->rng, 6);
     struct command command = invite(id, 1);
+    struct settings_view settings;
 
     if (lock_table_check_join(table, id, id, 0) != -ENOKEY)
-        return (struct command){.type = COMMAND_JOIN, .token = id - (draw == 0), .owner = id};
-    command.attributes = draw == 0 ? ATTRIBUTE_LEARNER : 0;
-    command.target = draw >= 3 ? member : 0;
+        return (struct command){
+            .type = COMMAND_JOIN, .member.invitation = id - (draw == 0), .member.identity = id};
+    lock_table_get_settings(table, &settings);
+    if (has_ephemerals(sim) && !settings.away_ms)
+        return (struct command){.type = COMMAND_SET_AWAY,
+                                .cluster.away_ms = 3 * sim->plan.election_ms};
+    command.invite.learner = draw == 0;
+    command.invite.replaces = draw >= 3 ? member : 0;
+    if (has_ephemerals(sim) && draw < 5) {
+        command.invite.learner = false;
+        command.invite.ephemeral = true;
+        command.invite.replaces = 0;
+    }
     return command;
 }
 
@@ -86,19 +126,24 @@ bool members_operate(struct server *server, const struct raft_change *change,
     struct sim *sim = server->sim;
     const struct lock_table *table = node_table(node_kind_of(server)->node);
     const uint64_t next = lock_table_last_member(table) + 1;
-    const bool is_operator = sim->plan.profile == PROFILE_OPERATOR;
+    const bool is_operator = sim->plan.profile == PROFILE_OPERATOR && !sim->is_growing;
     const struct node *node = node_kind_of(server)->node;
     const uint64_t silent = is_operator && node_is_leader(node) ? only_silent_voter(node) : 0;
 
+    if (sim->plan.profile == PROFILE_VOTES)
+        return votes_operate(server, change, ret_command);
+    if (change->type == RAFT_CHANGE_REMOVE && cut_off_ephemeral(sim, table, change->id))
+        return false;
     /* The operator mostly removes what has failed, so that spare servers are there by then. */
     if (silent != 0 && rng_below(&sim->rng, 2) == 0) {
-        *ret_command = (struct command){.type = COMMAND_LEAVE, .target = silent};
+        *ret_command = (struct command){.type = COMMAND_LEAVE, .member.id = silent};
         return true;
     }
     if (change->type == RAFT_CHANGE_REMOVE && (!is_operator || rng_below(&sim->rng, 3) == 0)) {
-        *ret_command = (struct command){.type = COMMAND_LEAVE,
-                                        .target = change->id,
-                                        .wait = is_operator && rng_below(&sim->rng, 3) == 0};
+        *ret_command =
+            (struct command){.type = COMMAND_LEAVE,
+                             .member.id = change->id,
+                             .member.drains = is_operator && rng_below(&sim->rng, 3) == 0};
         return true;
     }
     if (is_operator) {
@@ -108,12 +153,13 @@ bool members_operate(struct server *server, const struct raft_change *change,
     if (lock_table_check_join(table, COMMON_INVITATION, 0, 0) == -ENOKEY) {
         *ret_command = invite(COMMON_INVITATION, UINT32_MAX);
         /* Mostly those who join stay learners, which borrow, too. */
-        if (sim->plan.profile == PROFILE_LOANS && sim->options.seed % 4 != 0)
-            ret_command->attributes = ATTRIBUTE_LEARNER;
+        if ((sim->plan.profile == PROFILE_LOANS && sim->options.seed % 4 != 0) || sim->is_growing)
+            ret_command->invite.learner = true;
         return true;
     }
-    *ret_command =
-        (struct command){.type = COMMAND_JOIN, .token = COMMON_INVITATION, .owner = change->id};
+    *ret_command = (struct command){.type = COMMAND_JOIN,
+                                    .member.invitation = COMMON_INVITATION,
+                                    .member.identity = change->id};
     return change->type == RAFT_CHANGE_ADD_LEARNER && change->id == next;
 }
 
@@ -170,6 +216,17 @@ static void welcome(struct sim *sim, uint64_t id)
 
 /* Records */
 
+static void check_expired(struct sim *sim, const struct lock_table *table, uint64_t id)
+{
+    struct member_view record;
+
+    sim->stats->members_expired++;
+    if (!lock_table_get_member(table, id, &record) || !record.ephemeral ||
+        lock_table_count_claims_of(table, id) > 0 || lock_table_count_lockfiles_of(table, id) > 0)
+        sim_fail(sim, SIM_SAFETY,
+                 "server %" PRIu64 " expires, and is not ephemeral or holds something", id);
+}
+
 void oracle_member_command(struct sim *sim, const struct lock_table *table, uint64_t index,
                            const struct command *command, int error)
 {
@@ -180,14 +237,21 @@ void oracle_member_command(struct sim *sim, const struct lock_table *table, uint
     sim->stats->members_replaced += command->type == COMMAND_REPLACE;
     if (error != 0)
         return;
+    if (command->type == COMMAND_EXPIRE_MEMBER)
+        check_expired(sim, table, command->member.id);
+    if (command->type == COMMAND_INCARNATION && !command->start.lapsed &&
+        lock_table_get_member(table, command->node, &record) && record.stops)
+        sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " has started, and counts as stopped",
+                 record.id);
     if (command->type == COMMAND_INVITE)
-        known->uses[command->token] = command->limit;
-    if (command->type == COMMAND_LEFT && known->left_at[command->target] == 0)
-        known->left_at[command->target] = index;
-    if (command->type == COMMAND_JOIN && known->uses[command->token]-- == 0)
-        sim_fail(sim, SIM_SAFETY, "invitation %" PRIu64 " is used once too often", command->token);
+        known->uses[command->invite.number] = command->invite.uses;
+    if (command->type == COMMAND_LEFT && known->left_at[command->member.id] == 0)
+        known->left_at[command->member.id] = index;
+    if (command->type == COMMAND_JOIN && known->uses[command->member.invitation]-- == 0)
+        sim_fail(sim, SIM_SAFETY, "invitation %" PRIu64 " is used once too often",
+                 command->member.invitation);
     if ((command->type != COMMAND_JOIN && command->type != COMMAND_MEMBER) ||
-        !lock_table_find_member(table, command->owner, &record))
+        !lock_table_find_member(table, command->member.identity, &record))
         return;
     if (known->identities[record.id] != 0 && known->identities[record.id] != record.identity)
         sim_fail(sim, SIM_SAFETY, "id %" PRIu64 " has a second data directory", record.id);
@@ -228,13 +292,40 @@ static uint64_t *answered_term(const struct server *server, uint64_t from)
     return &membership_of(server->sim)->answered[server->slot][server->sim->slot_of_id[from]];
 }
 
-void oracle_member_heard(const struct server *server, const struct raft_message *message)
+void oracle_member_received(const struct server *server, const struct raft_message *message)
 {
     uint64_t *term = answered_term(server, message->from);
 
+    oracle_votes_received(server, message);
     if (message->type == RAFT_MESSAGE_APPEND_REPLY && !message->append_reply.rejected &&
         message->term > *term)
         *term = message->term;
+    if (message->type == RAFT_MESSAGE_APPEND_REPLY &&
+        message->term == node_term(node_kind_of(server)->node) &&
+        server_by_id(server->sim, message->from) != NULL)
+        membership_of(server->sim)
+            ->answered_us[server->slot][server->sim->slot_of_id[message->from]] =
+            server->sim->now_us;
+}
+
+/* Half of `away` allows for any drift of the leader's clock. */
+void oracle_member_logged(const struct server *server, struct span bytes)
+{
+    static struct codec_storage storage;
+    struct sim *sim = server->sim;
+    const struct node *node = node_kind_of(server)->node;
+    struct settings_view settings;
+    struct command command;
+
+    if (sim->plan.profile != PROFILE_OPERATOR || !node_is_leader(node) ||
+        !codec_decode_command(bytes, &storage, &command) || command.type != COMMAND_EXPIRE_MEMBER)
+        return;
+    const struct server *silent = server_by_id(sim, command.member.id);
+    lock_table_get_settings(node_table(node), &settings);
+    if (silent != NULL && *answered_term(server, silent->id) == node_term(node) &&
+        sim->now_us < membership_of(sim)->answered_us[server->slot][silent->slot] +
+                          UINT64_C(500) * settings.away_ms)
+        sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " expires, and has just answered", silent->id);
 }
 
 /* Returns a voter that is to leave at once and is the only one that does not answer, or 0. */
@@ -256,11 +347,13 @@ void oracle_member_entry(const struct server *server, uint64_t index,
     const struct node_server *own = node_kind_of(server);
     const uint64_t id = entry->change.id;
 
-    if (entry->type != RAFT_ENTRY_CHANGE || !node_is_leader(own->node) ||
-        sim->plan.profile != PROFILE_OPERATOR)
+    if (entry->type != RAFT_ENTRY_CHANGE || !node_is_leader(own->node))
+        return;
+    oracle_votes_entry(server, entry);
+    if (sim->plan.profile != PROFILE_OPERATOR)
         return;
     /* An entry changes one member, so configurations that are in use differ by one voter. */
-    for (uint64_t at = raft_get_commit(node_look_raft(own->node)) + 1; at < index; at++)
+    for (uint64_t at = raft_get_commit(node_inspect_raft(own->node)) + 1; at < index; at++)
         if (entries_at(&own->log, at)->raft.type == RAFT_ENTRY_CHANGE)
             sim_fail(sim, SIM_SAFETY,
                      "the configuration changes before entry %" PRIu64 " is committed", at);
@@ -285,12 +378,14 @@ static const char *left_to_do(struct sim *sim, const struct node *leader)
     size_t spares = 0;
 
     for (; lock_table_next_member(table, record.id, &record); records++) {
-        const struct raft_member *member = raft_get_member(node_look_raft(leader), record.id);
+        const struct raft_member *member = raft_get_member(node_inspect_raft(leader), record.id);
         /* Callers leave some claims behind on purpose, and the removal waits for these. */
         if (record.drains && lock_table_count_claims_of(table, record.id) > 0)
             return NULL;
         if (member == NULL || record.leaves)
             return "a member is not added, or not removed";
+        if (lock_table_member_can_expire(table, record.id) && server_by_id(sim, record.id) == NULL)
+            return "an ephemeral member that is gone is not removed";
         if (lock_table_get_member(table, record.replaces, &replaced))
             return "a member is not replaced";
         if (member->voter && record.learner)
@@ -305,14 +400,17 @@ static const char *left_to_do(struct sim *sim, const struct node *leader)
 
 bool oracle_members_settled(struct sim *sim, char *ret_why, size_t why_size)
 {
-    if (sim->plan.profile != PROFILE_OPERATOR)
+    if (sim->plan.profile != PROFILE_OPERATOR && sim->plan.profile != PROFILE_VOTES)
         return true;
-    /* A change may rightly wait for a server that stays down. */
+    /* A change of the operator may rightly wait for a server that stays down. */
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
-        if (sim->servers[slot].held_down)
+        if (sim->servers[slot].held_down && sim->plan.profile == PROFILE_OPERATOR)
             return true;
     const struct server *leader = sim_leader(sim);
-    const char *why = leader == NULL ? "nobody leads" : left_to_do(sim, node_kind_of(leader)->node);
+    const char *why = leader == NULL ? "nobody leads"
+                      : sim->plan.profile == PROFILE_VOTES
+                          ? oracle_votes_unsettled(leader)
+                          : left_to_do(sim, node_kind_of(leader)->node);
     if (why != NULL)
         snprintf(ret_why, why_size, "%s", why);
     return why == NULL;

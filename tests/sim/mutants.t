@@ -19,7 +19,7 @@ def known_seeds():
 
 
 def is_found(result, options):
-    """A bug of nodes may also show in what never comes."""
+    """A bug of nodes may also show as a violation of liveness."""
     return ((result.returncode == 4 or (result.returncode == 5 and "node" in options)) and
             re.search("^(SAFETY|LIVENESS): ", result.stdout, re.M) is not None)
 
@@ -34,7 +34,7 @@ def test_mutant(name, seed, *options):
             result = run(MUTANTS, "--mutant", name, "--seed", seed, *options)
     ok(is_found(result, options), " ".join(["--seed", seed, *options, "finds", name]), result.stdout)
     without = run(SIM, "--seed", seed, *options)
-    ok(without.returncode == 0, "and passes without it", without.stdout)
+    ok(without.returncode == 0, "the seed that finds a mutant passes without it", without.stdout)
 
 
 def test():

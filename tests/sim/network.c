@@ -1,9 +1,9 @@
 /*
  * The network: delays, loses, repeats and reorders messages, and cuts links in one direction.
  *
- * What sessions of nodes say goes over a connection, in order: where something of it is lost, late
- * or repeated, or a link is cut under it, or an end of it crashes, the connection is broken. What
- * is said before both are connected anew is lost, but what is late may still arrive.
+ * Session messages travel in order over a connection. It breaks if one of them is lost, late or
+ * repeated, if its link is cut, or if either node crashes. Messages sent before both nodes have
+ * reconnected are lost, but late ones may still arrive.
  */
 #include <stdlib.h>
 #include <string.h>
@@ -85,10 +85,18 @@ void network_break(struct sim *sim, unsigned a, unsigned b)
                  (struct event){.type = EVENT_CONNECT, .slot = a, .peer = b});
 }
 
+/* Among many members, two are connected from their first message on. Most never send one. */
+static bool are_strangers(const struct sim *sim, unsigned a, unsigned b)
+{
+    return sim->plan.learners != 0 && sim->network.last_us[a][b] == 0 &&
+           sim->network.last_us[b][a] == 0;
+}
+
 void network_break_all(struct server *server)
 {
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
-        network_break(server->sim, server->slot, slot);
+        if (!are_strangers(server->sim, server->slot, slot))
+            network_break(server->sim, server->slot, slot);
 }
 
 static bool is_cut(const struct sim *sim, unsigned a, unsigned b)
@@ -149,10 +157,11 @@ void network_send(struct server *server, struct message *message)
         sim->stats->chunks_rejected++;
     if (!message->session && adversary_sends(server, message))
         return;
-    if (siege_sends(server, message))
+    if (attack_sends(server, message))
         return;
     lost = to == NULL || sim->now_us < network->cut_until[server->slot][to->slot] ||
            (message->session && is_broken(sim, server->slot, to->slot)) ||
+           (to->state != SERVER_UP && are_strangers(sim, server->slot, to->slot)) ||
            !members_connect(server, to);
     if (!sim->recovering) {
         lost = lost || rng_chance(&sim->rng, plan->loss) ||
@@ -164,8 +173,8 @@ void network_send(struct server *server, struct message *message)
     }
 
     us += rng_skewed(&sim->rng, plan->delay_min_us, plan->delay_max_us);
-    if (message->session && sim->now_us < network->word_until[to->slot])
-        us += network->word_us[to->slot];
+    if (message->session && sim->now_us < network->session_delay_until[to->slot])
+        us += network->session_delay_us[to->slot];
     if (!sim->recovering &&
         (rng_chance(&sim->rng, plan->late) ||
          (sim->now_us < network->slow_until && message->raft.type == network->slow_type))) {
@@ -219,7 +228,7 @@ void network_cut(struct sim *sim, unsigned from, unsigned to, uint64_t until_us)
 void network_heal(struct sim *sim)
 {
     memset(&sim->network.cut_until, 0, sizeof(sim->network.cut_until));
-    memset(&sim->network.word_until, 0, sizeof(sim->network.word_until));
+    memset(&sim->network.session_delay_until, 0, sizeof(sim->network.session_delay_until));
     sim->network.lossy_until = 0;
     sim->network.slow_until = 0;
 }

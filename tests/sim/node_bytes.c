@@ -173,7 +173,7 @@ struct blob *node_kind_snapshot(struct server *server)
 
     for (size_t len; (len = node_save(own->node, &cursor, record)) > 0;)
         add_record(&records, (struct span){record, len});
-    count = raft_get_members_at(node_look_raft(own->node), own->machine.applied, members);
+    count = raft_get_members_at(node_inspect_raft(own->node), own->machine.applied, members);
     assert(records.bytes != NULL); /* there is at least the record of the node itself */
     blob = machine_save_with(&own->machine, members, count, records.bytes, records.size);
     free(records.bytes);
@@ -237,6 +237,7 @@ void node_kind_members(const struct blob *blob, struct raft_member *ret_members,
     size_t at = 0;
     bool found = false;
 
+    *ret_count = 0;
     while (next_record(bytes, size, &at, &record))
         found = node_read_members(record, ret_members, ret_count) || found;
     assert(found);

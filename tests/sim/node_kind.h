@@ -1,22 +1,24 @@
 /*
- * A server that is the shipping node of fs/, and callers that sit on it.
+ * A simulated server that runs the real node of fs/, and the programs that call it.
  *
  *     server_node.c    the node on the simulated network and disk; also server_node_actions.c
- *     node_bytes.c     what it writes and sends, as bytes
- *     callers_node.c   callers at the desk of a node: what they do, and what they are told
- *     desk_claims.c    what they do with claims
- *     desk_looks.c     looks that are checked
- *     desk_questions.c reads of just what a node has not applied yet
- *     desk_jobs.c      locks, their settings, and reads of control files, step by step
+ *     node_bytes.c     encodes its entries, messages and snapshots
+ *     callers_node.c   sends the callers' requests and dispatches the replies
+ *     callers_claims.c    requests that acquire, use and release claims
+ *     callers_reads.c     reads that are checked for linearizability
+ *     callers_loans.c reads of changes that a node has not applied yet
+ *     callers_control.c      locks, their settings, and reads of control files, step by step
  *     oracles_claims.c what must hold of claims, in true time, whichever server told of them
  *     oracles_table.c  what must hold of the lock tables
- *     oracles_ledger.c no lease ends before its time, and grants that are told are durable
- *     oracles_waits.c  who waits for nothing is granted it, and no table has claims in conflict
+ *     oracles_ledger.c no lease ends before its time, and answered grants are durable
+ *     oracles_waits.c  waiters get a free lock, and no claims conflict
  *     oracles_shortcuts.c commands that are kept back, and refusals without a log entry
- *     oracles_left.c   nothing is left of what was given back
+ *     oracles_leaks.c   released claims leave nothing behind
+ *     manual.c         manual claims, and their oracles
+ *     jobs.c           runs of jobs, labels and chosen TTLs, and their oracles
  *     files.h          programs in a file directory, and their oracles
  *     root.h           programs with lockfiles and flock files, and their oracles
- *     linear.h         a checker for looks
+ *     linear.h         the linearizability checker
  */
 #ifndef TESTS_SIM_NODE_KIND_H
 #define TESTS_SIM_NODE_KIND_H
@@ -29,35 +31,35 @@
 #include "sim.h"
 
 enum {
-    DESK_FILES = 24,
-    DESK_SLOTS = 64, /* the first is for what is answered at once */
-    DESK_PIDS = 6,   /* processes at a time; the first never dies */
-    DESK_WATCHED = 64,
-    DESK_JOBS = 4,
-    WORLD_DIRS = 7,  /* that callers use at a time; the first is the root */
-    WORLD_LOOKS = 3, /* files whose looks are checked, at a time */
+    CALLERS_FILES = 24,
+    CALLERS_SLOTS = 64, /* the first is for requests that are answered at once */
+    CALLERS_PIDS = 6,   /* processes at a time; the first never dies */
+    CALLERS_WATCHED = 64,
+    CALLERS_JOBS = 4,
+    WORLD_DIRS = 7,     /* that callers use at a time; the first is the root */
+    WORLD_OBSERVED = 3, /* observed files at a time */
     WORLD_OLD_CLAIMS = 64,
     PLACE_PARTS = 8, /* of a file's bytes, the last one to its end */
     PLACE_PART_BYTES = 100,
 };
 
-/* Names of the files whose looks are checked. */
-#define PLACE_LOOKED (UINT64_C(1) << 40)
+/* Marks the names of observed files: those whose reads are checked for linearizability. */
+#define PLACE_OBSERVED (UINT64_C(1) << 40)
 
-/* A file, in the root or in a lock below it, or some of its bytes. Neither number is ever used for
- * another one. */
+/* A file in the root or in a lock, or a range of its bytes. The numbers of locks and names are
+ * never reused. */
 struct place {
     uint64_t dir; /* 0: the root */
     uint64_t name;
-    unsigned before, behind; /* parts that are left out */
+    unsigned before, behind; /* parts before and after the range */
 };
 
 /* A lock that callers use. */
 struct world_dir {
     uint64_t number; /* 0: none; the root's is 0, too */
     bool usable;     /* made, and its settings are known */
-    bool removed;    /* somebody has asked for that */
-    bool setting;    /* a change of them is under way, or nobody knows what came of it */
+    bool removed;    /* its removal was requested */
+    bool setting;    /* a change of its settings is under way, or has an unknown outcome */
 };
 
 struct known_table {
@@ -65,44 +67,44 @@ struct known_table {
     uint64_t digest;
 };
 
-/* A resource outside that compares numbers with the largest that it has seen. */
+/* An external resource that refuses fencing tokens below the largest one that it has seen. */
 struct store {
     struct place place;
     uint64_t token[PLACE_PARTS];   /* the largest that was presented */
     uint64_t granted[PLACE_PARTS]; /* the largest that a caller was told of */
 };
 
-/* What all desks share, and the oracles of tables. */
+/* State that the callers of all nodes and the oracles share. */
 struct world {
     struct world_dir dirs[WORLD_DIRS];
     uint64_t dirs_made;
-    uint32_t *limits; /* by number: that it may have at most; 0: unlimited */
+    uint32_t *limits; /* by lock number: an upper bound of its limit; 0: unlimited */
     size_t limits_capacity;
     uint64_t names_from;
     uint32_t longest_ttl_ms; /* of all claims so far */
-    uint64_t lag_until_us;   /* until then a server misses what others make snapshots of */
-    uint64_t asked;          /* requests of all desks, counted */
+    uint64_t lag_until_us;   /* until then one server lags, so that it needs a snapshot */
+    uint64_t asked;          /* counts the requests on all nodes */
     uint64_t token;          /* the largest that a caller was told */
-    uint64_t markers;        /* of what is written */
-    bool served;             /* what was asked for in recovery, mostly by who waited, was granted */
-    uint64_t *tokens;        /* by token, from the first one: whom it was told, 0: nobody */
+    uint64_t markers;        /* counts the unique values that callers write */
+    bool served;             /* a request was granted after the faults had ended */
+    uint64_t *tokens;        /* by token: the caller that received it; 0: nobody */
     size_t tokens_capacity;
     struct known_table *tables; /* by index */
     size_t tables_capacity;
     struct store *stores;
     size_t stores_count, stores_capacity;
-    /* Claims whose callers may still write to those, whatever became of them. */
+    /* Former claims, whose callers may still present their tokens to the stores. */
     struct old_claim {
         struct place place;
         uint64_t token;
     } old[WORLD_OLD_CLAIMS];
     uint64_t old_next;
     uint64_t spared_until_us; /* until then no server dies in a commit */
-    struct looked {
+    struct observed {
         uint64_t number;
         struct linear linear;
-    } looked[WORLD_LOOKS];
-    uint64_t looked_made;
+    } observed[WORLD_OBSERVED];
+    uint64_t observed_made;
     /* The bytes of entries, each once: an entry's command is its number here. */
     struct stored {
         char *data;
@@ -111,51 +113,76 @@ struct world {
     size_t stored_count, stored_capacity;
     uint32_t *stored_by_hash; /* open addressing; 0: free */
     size_t hash_size;
+    /* All claims that have become manual: manual.c. */
+    struct kept_claim {
+        uint64_t token;
+        uint64_t until_us; /* it does not expire before then */
+        char holder;
+    } * kept;
+    size_t kept_count, kept_capacity;
+    /* All runs that callers have asked for: jobs.c. Moments are values of `asked`; 0: never. */
+    struct asked_run {
+        uint64_t dir, name; /* of its job */
+        int64_t due_s;
+        uint32_t attempts; /* 0: it has no period */
+        uint64_t token;
+        unsigned slot; /* of its server */
+        uint64_t daemon;
+        uint64_t asked;
+        uint64_t told;               /* when the caller was told to begin */
+        const struct ending *ending; /* that its node has accepted; NULL: none */
+        uint64_t acknowledged;       /* the unlock after its success has returned */
+    } * runs;
+    size_t runs_count, runs_capacity;
     struct ledger *ledger;         /* oracles_ledger.c */
     struct membership *membership; /* members.c */
     struct files_oracle *files;
     struct root_oracle *root;
 };
 
-/* What a caller wants to do with a descriptor when it has it. */
-enum wish {
-    WISH_NOTHING,
-    WISH_LOCK,
-    WISH_FORCE,
+/* What a caller will do with a descriptor once it is open. */
+enum intent {
+    INTENT_NOTHING,
+    INTENT_LOCK,
+    INTENT_FORCE,
+    INTENT_MANUAL, /* to renew or to give back a manual claim */
 };
 
 /* A descriptor of a caller. */
-struct desk_file {
+struct caller_file {
     bool used;
     uint64_t handle;
     uint64_t inode;
     struct place place;
     enum claim_kind kind;
-    uint64_t owner; /* of fcntl; 0: it is not used for that */
+    uint64_t owner; /* the fcntl owner; 0: not used for fcntl */
     uint32_t pid;
     uint32_t slot;        /* of its request under way; 0: none */
     enum node_flock mode; /* that its caller relies on; 0: none */
     enum node_flock wanted;
     bool waits;
-    enum wish wish;
+    enum intent intent;
     uint64_t token;
-    uint64_t index;       /* the claim is in every table that has applied so much */
-    uint64_t answered_us; /* its node has said then that it is held */
+    uint64_t index;       /* every table that has applied this index has the claim */
+    uint64_t answered_us; /* when its node last confirmed the claim */
     bool ended;           /* unlinked or forced: it is of no more use */
-    bool forced;          /* somebody has asked for that */
-    bool given_up;        /* a request of it was */
+    bool forced;          /* its removal was requested */
+    bool given_up;        /* one of its requests was given up */
     bool unsure;   /* a conversion was given up: its number may be the old one, or a new one */
     bool doubtful; /* it may hold what its caller does not rely on */
-    bool lost;     /* its node has said so, or ESTALE, which it also says of a removed lock */
-    bool woken;    /* its node has told those who poll it of a loss */
-    int claim;     /* of the checker of looks; -1: none */
-    unsigned looked;
-    uint64_t looked_number;
+    bool lost;     /* its node has reported the loss, or ESTALE, which a removed lock also causes */
+    bool woken;    /* its node has woken pollers because of a loss */
+    int claim;     /* its number in linear.h; -1: none */
+    unsigned observed;
+    uint64_t observed_number;
     uint64_t marker; /* the last that was surely written; 0: none */
+    uint64_t label;  /* the number in its label; 0: none */
+    uint32_t ttl_ms; /* that its caller chose; 0: none */
+    size_t run;      /* the run that it requests or is in, counted from 1; 0: none */
 };
 
 /* A request under way. */
-struct desk_ask {
+struct caller_request {
     bool used;
     enum node_op op;
     int file; /* -1: none */
@@ -164,86 +191,89 @@ struct desk_ask {
     enum node_flock how;
     bool acquires;
     bool waits;
-    unsigned program;    /* of desk_files.c, counted from 1; 0: none */
+    unsigned program;    /* of callers_files.c, counted from 1; 0: none */
     enum node_flock was; /* fcntl: held meanwhile; 0: nothing */
     uint64_t downgrades; /* flock: the token of the claim that it keeps; 0: none */
     uint64_t closes;     /* FLUSH: the token of the claim that it ends; 0: none */
     uint64_t closed_handle;
-    bool passes;     /* it need not wait for its turn */
-    bool has_more;   /* its owner has something, or asks for it */
-    bool contended;  /* somebody held it */
-    bool recovering; /* asked when all faults were over */
-    uint64_t order;  /* of requests */
-    uint64_t token;  /* the largest one told before */
+    size_t acknowledges; /* an unlock: the run that has ended just before; 0: none */
+    bool passes;         /* it may bypass the queue */
+    bool has_more;       /* its owner holds or requests another claim */
+    bool contended;      /* the lock was held */
+    bool recovering;     /* asked when all faults were over */
+    uint64_t order;      /* of requests */
+    uint64_t token;      /* the largest token that any caller had before */
     uint64_t began_us;
-    uint64_t lapses; /* of the desk, before it */
+    uint64_t lapses; /* the node's count of lapses when the request began */
     bool interrupted;
     uint64_t marker;    /* of what it writes */
-    uint64_t passed;    /* the smallest number granted there to who came later; 0: none */
-    bool was_exclusive; /* somebody's claim there, since all is calm */
-    uint64_t free_us;   /* since then nobody has one; 0: not so */
+    uint64_t passed;    /* the smallest token granted there to a later request; 0: none */
+    bool was_exclusive; /* another claim there was exclusive during the calm period */
+    uint64_t free_us;   /* since when the lock has no claim; 0: it has one */
     struct {
-        uint64_t inode;  /* 0: it is none */
+        uint64_t inode;  /* 0: the request is no such question */
         uint64_t handle; /* that was opened for it; 0: none */
-    } question;          /* of desk_questions.c */
+    } question;          /* of callers_loans.c */
     unsigned dir;        /* of MKDIR, RMDIR and LOOKUP */
-    int claim;           /* of the checker of looks, and of a file: as of the file that it is for */
-    int look;
-    unsigned looked;
-    uint64_t looked_number;
+    int claim;           /* this and the next: numbers in linear.h; -1: none */
+    int read;
+    unsigned observed;
+    uint64_t observed_number;
 };
 
 /* Work on a control file, step by step: look up, open, read or write, close. */
-struct desk_job {
+struct control_job {
     bool used;
     bool writes;
     unsigned dir;
     uint64_t number; /* of the lock */
     const char *name;
     char text[24];
-    uint32_t limit; /* where it is that: from then on; UINT32_MAX: another one */
+    uint32_t limit; /* the new limit, if the job sets one; otherwise UINT32_MAX */
     uint64_t inode;
     uint64_t handle;
     bool last;       /* it makes the lock usable */
     bool of_cluster; /* a file of `.lockfs` */
     uint64_t lockfs; /* its inode; 0: not looked up yet */
-    /* A file whose looks are checked, as the text tells of it. */
-    bool looks;
-    unsigned looked;
-    uint64_t looked_number;
+    /* The observed file, if the text that is read shows whether it exists. */
+    bool reads;
+    unsigned observed;
+    uint64_t observed_number;
 };
 
-struct desk {
-    /* Of the machine's processes: they outlive the daemon. */
-    uint64_t lives[DESK_PIDS]; /* of each pid, counted */
-    /* Of the daemon, and its handles. */
+/* The callers of one node. */
+struct node_callers {
+    /* The machine's processes, which outlive the daemon. */
+    uint64_t lives[CALLERS_PIDS]; /* counts the processes that had each pid */
+    /* The rest ends with the daemon. */
     bool ready;
     bool unlinking;
-    bool probing;                 /* it will be asked, when its server goes on */
-    uint64_t token;               /* the last that was told here */
-    uint64_t lapses;              /* when whoever waits may have lost its place */
+    bool probing;                 /* its claims are checked when the server resumes */
+    uint64_t token;               /* the last token that a caller here received */
+    uint64_t lapses;              /* counts the times that waiters may have lost their places */
     uint64_t dirs[WORLD_DIRS];    /* inodes; 0: not looked up */
-    uint64_t numbers[WORLD_DIRS]; /* of these */
-    bool looking[WORLD_DIRS];     /* them up */
+    uint64_t numbers[WORLD_DIRS]; /* of the locks in `dirs` */
+    bool looking_up[WORLD_DIRS];  /* a lookup is under way */
     uint64_t owners;
-    struct desk_file files[DESK_FILES];
-    struct desk_ask asks[DESK_SLOTS];
-    struct desk_job jobs[DESK_JOBS];
-    struct desk_files ordinary;
-    struct process watched[DESK_WATCHED];
+    uint64_t daemon; /* identifies this daemon; set at its first request for a run */
+    struct caller_file files[CALLERS_FILES];
+    struct caller_request asks[CALLERS_SLOTS];
+    struct control_job jobs[CALLERS_JOBS];
+    struct programs ordinary;
+    struct process watched[CALLERS_WATCHED];
     size_t watched_count;
 };
 
 /* server_node.c */
 struct node *node_of(const struct server *server); /* NULL: it does not run */
-struct desk *desk_of(const struct server *server);
+struct node_callers *callers_of(const struct server *server);
 /* One step of the node; its actions wait to be carried out. */
 void node_kind_step(struct server *server, struct node_event *event);
-/* A request that is answered at once. */
+/* Sends a request that must be answered in the same step. */
 struct node_reply node_kind_ask(struct server *server, struct node_request *request);
-/* Whether it could be asked just now: it runs, and does not stand still. */
+/* Whether the node runs and is not paused. */
 bool node_kind_can_be_asked(const struct server *server);
-/* As a caller would whose request arrives just now: with the time, and what was due before it. */
+/* Like node_kind_ask(), but first reads the clock and runs the timer if it is due. */
 struct node_reply node_kind_ask_now(struct server *server, struct node_request *request);
 
 /* callers_node.c */
@@ -252,114 +282,143 @@ struct name {
     struct span span;
 };
 
-void desk_set_name(struct name *name, char letter, uint64_t number);
-void desk_file_name(struct name *name, const struct place *place);
-uint64_t desk_draw(struct server *server, uint64_t count);
-struct process desk_process(const struct server *server, uint32_t pid);
-int desk_error(const struct node_reply *reply);
-void desk_forget_inode(struct server *server, uint64_t inode);
-/* What is answered at once, of a handle. */
-struct node_reply desk_ask_handle(struct server *server, enum node_op op, uint64_t inode,
-                                  uint64_t handle, uint32_t pid);
-/* A request that may be answered later. 0: there is no slot for it. */
-uint32_t desk_send(struct server *server, const struct desk_ask *ask,
-                   const struct node_request *from);
-void desk_interrupt(struct server *server, uint32_t slot);
-void desk_ready(struct server *server);
-/* A caller does something. */
-void desk_act(struct server *server);
-void desk_reply(struct server *server, const struct node_reply *reply);
-void desk_lost(struct server *server, uint64_t handle);
-bool desk_is_alive(const struct server *server, const struct process *process);
-void desk_watch(struct server *server, const struct process *process);
-void desk_notice(struct server *server, const struct node_notice *notice);
-void desk_daemon_gone(struct server *server);
-/* All of it comes to an end: whoever holds something gives it back. */
-void desk_wind_down(struct server *server);
-/* Whether somebody waits for an answer. */
-bool desk_is_busy(const struct server *server, char *ret_why, size_t why_size);
+void callers_set_name(struct name *name, char letter, uint64_t number);
+void callers_file_name(struct name *name, const struct place *place);
+uint64_t callers_draw(struct server *server, uint64_t count);
+struct process callers_process(const struct server *server, uint32_t pid);
+int callers_error(const struct node_reply *reply);
+void callers_forget_inode(struct server *server, uint64_t inode);
+/* Sends a request on a handle that is answered in the same step. */
+struct node_reply callers_ask_handle(struct server *server, enum node_op op, uint64_t inode,
+                                     uint64_t handle, uint32_t pid);
+/* Sends a request that may be answered later. Returns its slot, or 0 if none is free. */
+uint32_t callers_send(struct server *server, const struct caller_request *ask,
+                      const struct node_request *from);
+void callers_interrupt(struct server *server, uint32_t slot);
+void callers_ready(struct server *server);
+/* Lets one caller take a random action. */
+void callers_act(struct server *server);
+void callers_reply(struct server *server, const struct node_reply *reply);
+void callers_lost(struct server *server, uint64_t handle);
+bool callers_is_alive(const struct server *server, const struct process *process);
+void callers_watch(struct server *server, const struct process *process);
+void callers_notice(struct server *server, const struct node_notice *notice);
+void callers_daemon_gone(struct server *server);
+/* Makes the callers release all that they hold, at the end of a run. */
+void callers_wind_down(struct server *server);
+/* Whether a caller waits for a reply. */
+bool callers_is_busy(const struct server *server, char *ret_why, size_t why_size);
 
-/* desk_claims.c */
-void desk_claim(struct server *server);
-/* Opens the file, and claims it where that is how. */
-void desk_create(struct server *server, struct desk_file file, uint64_t parent);
-/* By flock or fcntl, as the descriptor is used for. */
-void desk_lock(struct server *server, int at, enum node_flock how, bool wait);
-/* A caller wants what another one holds. */
-void desk_contend(struct server *server, const struct place *place);
-void desk_use(struct server *server, int at);
-void desk_close(struct server *server, struct desk_file *file);
-/* An answer to a request that concerns a descriptor. */
-void desk_file_told(struct server *server, const struct desk_ask *asked,
-                    const struct node_reply *reply);
-/* The answer came when the descriptor was gone. */
-void desk_give_back(struct server *server, const struct desk_ask *asked,
-                    const struct node_reply *reply);
-/* Its node says so. */
-void desk_file_lost(struct server *server, struct desk_file *file);
-struct linear *desk_linear(struct server *server, unsigned looked, uint64_t number);
+/* callers_claims.c */
+void callers_claim(struct server *server);
+/* Opens the file, which also acquires the claim if that is one by creating. */
+void callers_create(struct server *server, struct caller_file file, uint64_t parent);
+/* Locks by flock or fcntl, whichever the descriptor is used for. */
+void callers_lock(struct server *server, int at, enum node_flock how, bool wait);
+/* Lets a caller request a file that another one holds. */
+void callers_contend(struct server *server, const struct place *place);
+void callers_use(struct server *server, int at);
+void callers_close(struct server *server, struct caller_file *file);
+/* Handles the reply to a request on a descriptor. */
+void callers_file_told(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply);
+/* Handles a reply that came after its descriptor was gone. */
+void callers_give_back(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply);
+/* Notes that the node has reported the claim as lost. */
+void callers_file_lost(struct server *server, struct caller_file *file);
+struct linear *callers_linear(struct server *server, unsigned observed, uint64_t number);
 
-/* desk_looks.c */
-void desk_look(struct server *server);
-void desk_looked(struct server *server, const struct desk_ask *asked,
+/* manual.c */
+/* True now and then, in the profile `manual`. */
+bool manual_is_wanted(struct server *server, unsigned one_in);
+void manual_keep(struct server *server, int at);
+void manual_renew_or_give_back(struct server *server, int at);
+void manual_told(struct server *server, const struct caller_file *file,
                  const struct node_reply *reply);
-/* A file whose looks are checked; it may be a new one. */
-unsigned desk_draw_looked(struct server *server, struct place *ret_place);
-/* A look at one begins: it becomes part of what is asked. False: there is no room for it. */
-bool desk_begin_look(struct server *server, struct desk_ask *asked, unsigned looked,
-                     uint64_t number);
-/* It tells whether the file is there; or nothing at all. */
-void desk_saw(struct server *server, const struct desk_ask *asked, bool present);
-void desk_did_not_see(struct server *server, const struct desk_ask *asked);
-/* Claims of other requests under way may have ended unseen. */
-void desk_doubt_asks(struct sim *sim, const struct desk_ask *than);
-/* The checker's word for an answer. */
-void desk_check_linear(struct server *server, const struct desk_ask *asked, bool good);
+/* Checks an effect in the ledger's table. No server has read its clock before
+ * `oldest_reading_us`. */
+void manual_take_effect(struct sim *sim, const struct command *command, const struct effect *effect,
+                        uint64_t oldest_reading_us);
+/* How many manual claims are in the way of a claim there. */
+uint32_t manual_count_claims(struct sim *sim, const struct place *place);
 
-/* desk_questions.c */
-void desk_question(struct server *server);
+/* jobs.c; outside the profile `jobs`, none of these does anything. */
+/* Whether a lock stays, so that its jobs run many times. */
+bool jobs_keep_lock(const struct sim *sim, unsigned at);
+/* Returns false if no caller has acted. */
+bool jobs_act(struct server *server);
+void jobs_opened(struct server *server, struct caller_file *file);
+void jobs_told(struct server *server, const struct caller_request *asked, struct caller_file *file,
+               int error);
+void jobs_check_claim(struct server *server, const struct caller_file *file);
+void jobs_check_running(struct sim *sim, const struct lock_table *table);
+/* Whether the records of jobs agree with what the callers did. */
+bool jobs_are_true(struct sim *sim, char *ret_why, size_t why_size);
+
+/* callers_reads.c */
+void callers_observe(struct server *server);
+void callers_observe_told(struct server *server, const struct caller_request *asked,
+                          const struct node_reply *reply);
+/* Picks an observed file, possibly a new one. */
+unsigned callers_draw_observed(struct server *server, struct place *ret_place);
+/* Records in `asked` that a read of an observed file begins. Returns false if the checker has no
+ * room. */
+bool callers_begin_read(struct server *server, struct caller_request *asked, unsigned observed,
+                        uint64_t number);
+/* These end a read: with its result, or without one. */
+void callers_end_read(struct server *server, const struct caller_request *asked, bool present);
+void callers_cancel_read(struct server *server, const struct caller_request *asked);
+/* Notes that the claims of other requests under way may have ended unnoticed. */
+void callers_doubt_asks(struct sim *sim, const struct caller_request *than);
+/* Acts on the checker's verdict about a reply. */
+void callers_check_linear(struct server *server, const struct caller_request *asked, bool good);
+
+/* callers_loans.c */
+void callers_question(struct server *server);
 /* A server is the first to apply an entry. In profile `loans`, those with a loan are asked soon. */
-void desk_question_others(struct server *server);
-void desk_question_answered(struct server *server, const struct desk_ask *asked,
-                            const struct node_reply *reply);
+void callers_question_others(struct server *server);
+void callers_question_answered(struct server *server, const struct caller_request *asked,
+                               const struct node_reply *reply);
 
-/* desk_jobs.c */
-unsigned desk_dir_of(const struct world *world, const struct place *place); /* WORLD_DIRS: none */
+/* callers_control.c */
+unsigned callers_dir_of(const struct world *world,
+                        const struct place *place); /* WORLD_DIRS: none */
 /* Whether all locks are unlimited and stay, so that all is given back there in the end. */
-bool desk_keeps_locks(const struct sim *sim);
-/* The inode of a lock that callers use; 0: none, or not known yet. */
-uint64_t desk_dir(struct server *server, unsigned at);
-void desk_make_dir(struct server *server);
-void desk_remove_dir(struct server *server);
-void desk_change_setting(struct server *server);
-/* The TTL of the lock there is the shortest from now on. */
-void desk_shorten(struct server *server, const struct place *place);
-void desk_read_control(struct server *server);
-void desk_dir_told(struct server *server, const struct desk_ask *asked,
-                   const struct node_reply *reply);
-void desk_job_told(struct server *server, const struct desk_ask *asked,
-                   const struct node_reply *reply);
+bool callers_keeps_locks(const struct sim *sim);
+/* Returns the inode of a lock that callers use, or 0 if there is none or it is not known yet. */
+uint64_t callers_dir(struct server *server, unsigned at);
+void callers_make_dir(struct server *server);
+void callers_remove_dir(struct server *server);
+void callers_change_setting(struct server *server);
+/* Sets the TTL of the file's lock to the minimum. */
+void callers_shorten(struct server *server, const struct place *place);
+void callers_read_control(struct server *server);
+void callers_dir_told(struct server *server, const struct caller_request *asked,
+                      const struct node_reply *reply);
+void callers_job_told(struct server *server, const struct caller_request *asked,
+                      const struct node_reply *reply);
 
 /* oracles_table.c */
 struct world *world_of(struct sim *sim);
 void world_end(struct sim *sim);
 uint64_t world_store(struct sim *sim, struct span data); /* 0: no bytes */
 struct span world_stored(const struct sim *sim, uint64_t number);
-/* The digest of the table at its index. */
+/* Checks that all tables have the same digest at this index. */
 void oracle_table(struct server *server);
-/* Each claim that a caller relies on is in this table. */
+/* Checks that the table has each claim that a caller relies on. */
 void oracle_claims(struct server *server);
 
 /* oracles_ledger.c */
-/* An entry that is applied, by the first server or a later one. */
+/* Is called whenever any server applies an entry. */
 void oracle_entry(struct server *server, uint64_t index, const struct entry *entry);
-/* A caller is told of a grant. */
+/* Checks that a grant which a caller receives is durable on a majority. */
 void oracle_durable(struct server *server, uint64_t token);
 /* The lock table after the last entry that any server has applied. */
 const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* NULL is fine */
 
-/* oracles_left.c */
+/* oracles_leaks.c */
 /* Whether nothing is left where callers have given back all that they had. */
 bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size);
 
@@ -373,26 +432,27 @@ void oracle_no_conflict(struct server *server);
 
 /* oracles_claims.c */
 uint32_t world_limit(const struct sim *sim, uint64_t dir); /* 0: unlimited */
-/* Whether a claim on the one would be in the way of one on the other. */
+/* Whether claims on the two places would conflict. */
 bool place_is_same_resource(const struct sim *sim, const struct place *a, const struct place *b);
 bool place_has(const struct place *place, unsigned part);
 bool place_is_whole(const struct place *place);
-typedef bool claim_check(struct server *server, struct desk_file *file, void *context);
-/* All that callers rely on, until `check` says false. */
+typedef bool claim_check(struct server *server, struct caller_file *file, void *context);
+/* Visits all claims that callers rely on, until `check` returns false. */
 void oracle_each_claim(struct sim *sim, claim_check *check, void *context);
 /* Whether anybody relies on a claim that would be in the way of an exclusive one. */
 bool oracle_is_held(struct sim *sim, const struct place *place);
-/* Whether its node says so, just now; where it cannot be asked, true, and `ret_known` is false. */
-bool oracle_ask_held(struct server *server, struct desk_file *file, bool *ret_known);
-/* Asks everybody who relies on something there. */
+/* Asks the node whether the claim is held. If the node cannot be asked, returns true and clears
+ * `ret_known`. */
+bool oracle_ask_held(struct server *server, struct caller_file *file, bool *ret_known);
+/* Checks with their nodes all claims there that callers rely on. */
 void oracle_place(struct sim *sim, const struct place *place);
-/* The server goes on, and is asked what it holds. */
-void oracle_look_again(struct server *server);
-void oracle_told(struct server *server, struct desk_file *file, const struct desk_ask *ask,
+/* Checks the claims of a server that resumes after a pause. */
+void oracle_check_resumed(struct server *server);
+void oracle_told(struct server *server, struct caller_file *file, const struct caller_request *ask,
                  uint64_t token);
 void oracle_removed(struct server *server, uint64_t dir);
-/* Holders, and who once held something, present their numbers. */
-void oracle_present(struct server *server, struct desk_file *file);
+/* Current and former holders present their tokens to the stores. */
+void oracle_present(struct server *server, struct caller_file *file);
 void oracle_present_old(struct sim *sim);
 
 #endif

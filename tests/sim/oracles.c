@@ -1,8 +1,7 @@
 /*
- * What must hold, in true time. Some of it is what callers and states show, and ends any run:
- * states that differ at the same entry, a command applied twice, an answer without an entry, a look
- * that is too old. The rest are invariants of the core (raft/README.md), which a run with a mutant
- * only counts.
+ * The oracles of Raft. These failures end any run: states that differ at the same index, a
+ * command applied twice, an answer without an entry, a stale read. The other checks are
+ * invariants of the core (raft/README.md), whose failures a run with a mutant only counts.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -71,7 +70,8 @@ void oracle_applied(struct server *server, uint64_t index, const struct entry *e
         (struct applied_entry){.hash = machine->hash, .command = entry->command};
     if (entry->raft.type == RAFT_ENTRY_CHANGE)
         oracles->newest = *machine;
-    /* Nodes say the same again, and the second time is void: their tables tell. */
+    /* Nodes resend commands, and the lock table ignores the copies. The oracles of tables check
+     * that. */
     if (entry->command != 0 && !sim->options.nodes) {
         struct known_command *command = known_command(sim, entry->command);
         if (command->applied_index != 0)

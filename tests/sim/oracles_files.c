@@ -78,7 +78,7 @@ static void note_names(struct files_oracle *oracle, const struct lock_table *tab
     for (unsigned i = 0; i < FILES_NAMES; i++) {
         const struct version last = oracle->names[i].versions[oracle->names[i].count - 1];
         struct name name = {.text = ""};
-        desk_set_name(&name, 'g', i);
+        callers_set_name(&name, 'g', i);
         const uint64_t inode = lock_table_look_up(table, files_top(table), name.span);
         if (inode != last.inode)
             add_version(&oracle->names[i], (struct version){inode, last.epoch + by_program});
@@ -185,7 +185,7 @@ void oracle_program_enters(struct server *server, const struct program *program)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
         struct server *there = &server->sim->servers[slot];
         for (unsigned i = 0; there->state == SERVER_UP && i < FILES_PROGRAMS; i++) {
-            const struct program *other = &desk_of(there)->ordinary.programs[i];
+            const struct program *other = &callers_of(there)->ordinary.programs[i];
             const bool same = other->inode == program->inode ||
                               (other->name == program->name && other->epoch == program->epoch);
             if (other != program && other->step == PROGRAM_INSIDE && same &&
@@ -200,11 +200,11 @@ void oracle_program_enters(struct server *server, const struct program *program)
 void oracle_names_undone(struct server *server)
 {
     const struct lock_table *table = node_table(node_of(server));
-    struct desk_files *desk = &desk_of(server)->ordinary;
+    struct programs *callers = &callers_of(server)->ordinary;
 
-    while (desk->given_up_count > 0) {
+    while (callers->given_up_count > 0) {
         struct name name = {.text = ""};
-        desk_set_name(&name, 'g', desk->given_up[--desk->given_up_count]);
+        callers_set_name(&name, 'g', callers->given_up[--callers->given_up_count]);
         if (lock_table_look_up(table, files_top(table), name.span) != 0)
             sim_fail(server->sim, SIM_SAFETY,
                      "%s stays, although server %" PRIu64 " has said ETIMEDOUT", name.text,

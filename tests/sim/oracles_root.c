@@ -7,7 +7,7 @@
  * expired.
  *    For a directory the same holds of the file in it.
  *  - A lockfile stays for the TTL and 15 seconds, in true time, after its maker asked for it and
- *    after its machine was last heard, by whichever daemon of the same boot.
+ *    after its machine last reached the leader, by any daemon of the same boot.
  *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
  *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
  */
@@ -92,10 +92,10 @@ void oracle_root_note_lease(struct server *server)
     struct sim *sim = server->sim;
 
     if (sim->plan.workload != PROFILE_ROOT || !server->in_turn ||
-        node_look_was_paused(node_of(server)) || server->stopped_clock_us != 0)
+        node_inspect_was_paused(node_of(server)) || server->stopped_clock_us != 0)
         return;
     struct root_oracle *oracle = oracle_of(sim);
-    const uint64_t left_ms = node_look_lease_left_ms(node_of(server), sim->plan.ttl_ms);
+    const uint64_t left_ms = node_inspect_lease_left_ms(node_of(server), sim->plan.ttl_ms);
     const uint64_t until_us = server->turn_us + with_grace_us(sim, left_ms);
     const size_t at = find_boot(oracle, server->id, node_kind_of(server)->boot_id);
     if (left_ms != 0 && !node_is_only_voter(node_of(server)) &&
@@ -194,7 +194,7 @@ static void check_gone(struct sim *sim, const struct lock_table *table,
 static struct known_name name_made(struct sim *sim, const struct command *command, unsigned number,
                                    uint64_t inode)
 {
-    if (command->type == COMMAND_FILE_CREATE && !command->exclusive)
+    if (command->type == COMMAND_FILE_CREATE && !command->file.exclusive)
         return (struct known_name){.inode = inode, .type = NAME_FLOCK_FILE};
     if (number == 0 || command->type == COMMAND_FILE_RENAME)
         return (struct known_name){.inode = inode, .type = NAME_ORDINARY};
@@ -237,7 +237,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
         return;
     struct root_oracle *oracle = oracle_of(sim);
     if (command->type == COMMAND_INCARNATION && result->error == 0)
-        oracle->logged_boots[command->node] = find_boot(oracle, command->node, command->boot_id);
+        oracle->logged_boots[command->node] =
+            find_boot(oracle, command->node, command->start.boot_id);
     if (command->type == COMMAND_ACQUIRE)
         note_acquire(sim, inode_of_lock_name(command->name), result->error);
     for (unsigned i = 0; i < ROOT_NAMES; i++) {
@@ -268,7 +269,7 @@ void oracle_root_locked(struct server *server, const struct program *program)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX && program->is_flock_file; slot++) {
         struct server *there = &sim->servers[slot];
         for (unsigned i = 0; there->state == SERVER_UP && i < FILES_PROGRAMS; i++) {
-            const struct program *other = &desk_of(there)->ordinary.programs[i];
+            const struct program *other = &callers_of(there)->ordinary.programs[i];
             if (other != program && other->step == PROGRAM_INSIDE && other->is_flock_file &&
                 other->name == program->name && oracle_program_holds(there, other) &&
                 oracle_program_holds(server, program))

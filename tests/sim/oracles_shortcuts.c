@@ -23,7 +23,7 @@
 void oracle_kept_back(struct server *server)
 {
     struct node_server *own = node_kind_of(server);
-    const uint64_t seq = node_look_kept_back(own->node);
+    const uint64_t seq = node_inspect_kept_back(own->node);
 
     if (seq != own->kept_seq)
         own->kept_ms = own->now_ms;
@@ -31,7 +31,7 @@ void oracle_kept_back(struct server *server)
     if (own->failed || node_wants_turn_end(own->node) || seq == 0)
         return;
     server->sim->stats->turns_keeping_back++;
-    server->sim->stats->turns_behind_batch += node_look_has_batch(own->node);
+    server->sim->stats->turns_behind_batch += node_inspect_has_batch(own->node);
     if (own->timer_at_ms == 0 || own->timer_at_ms > own->kept_ms + LIMIT_DEFERRED_MS)
         sim_fail(server->sim, SIM_LIVENESS,
                  "server %" PRIu64 " keeps a command back since %" PRIu64
@@ -43,16 +43,16 @@ void oracle_kept_back(struct server *server)
 
 static bool is_closed_here(const struct server *server, const struct claim_view *claim)
 {
-    const struct desk *desk = desk_of(server);
+    const struct node_callers *callers = callers_of(server);
 
     if (claim->kind != CLAIM_FLOCK || claim->node != server->id ||
-        claim->incarnation != node_look_incarnation(node_of(server)))
+        claim->incarnation != node_inspect_incarnation(node_of(server)))
         return false;
-    for (int i = 0; i < DESK_FILES; i++)
-        if (desk->files[i].used && desk->files[i].handle == claim->handle)
+    for (int i = 0; i < CALLERS_FILES; i++)
+        if (callers->files[i].used && callers->files[i].handle == claim->handle)
             return false;
     for (int i = 0; i < FILES_PROGRAMS; i++)
-        if (desk->ordinary.programs[i].handle == claim->handle)
+        if (callers->ordinary.programs[i].handle == claim->handle)
             return false;
     return true;
 }
@@ -64,7 +64,7 @@ static bool may_be_taken(const struct server *server, const struct lock_table *t
 {
     char buffer[LIMIT_NAME_BYTES];
     struct span name;
-    const uint64_t id = node_look_file_of(node_of(server), request->handle, buffer, &name);
+    const uint64_t id = node_inspect_file_of(node_of(server), request->handle, buffer, &name);
     struct claim_view claim = {.token = 0};
     struct lock_view lock;
     struct lock_table_counts counts;
@@ -101,7 +101,7 @@ static void check_full(struct server *server, const struct node_request *request
     struct sim *sim = server->sim;
 
     sim->stats->refused_as_full++;
-    if (sim->now_us >= server->disk.full_until_us && !node_kind_of(server)->heard_of_full)
+    if (sim->now_us >= server->disk.full_until_us && !node_kind_of(server)->leader_was_full)
         sim_fail(sim, SIM_SAFETY,
                  "server %" PRIu64 " refuses the lock of slot %" PRIu32
                  " for lack of room, although it knows of no full disk",
@@ -114,7 +114,7 @@ static void note_renewed(struct server *server, struct span bytes)
 
     if (codec_is_session(bytes) && codec_decode_session(bytes, &message) &&
         message.type == SESSION_RENEWED)
-        node_kind_of(server)->heard_of_full = message.full;
+        node_kind_of(server)->leader_was_full = message.full;
 }
 
 void oracle_refusals(struct server *server, const struct node_event *event, size_t first_action)
@@ -132,9 +132,9 @@ void oracle_refusals(struct server *server, const struct node_event *event, size
         const struct node_action *action = &own->actions[i].action;
         if (action->type != NODE_ACTION_REPLY || action->reply.slot != request->slot)
             continue;
-        if (desk_error(&action->reply) == -EWOULDBLOCK && request->op == NODE_OP_FLOCK)
+        if (callers_error(&action->reply) == -EWOULDBLOCK && request->op == NODE_OP_FLOCK)
             check_taken(server, request);
-        if (desk_error(&action->reply) == -ENOSPC)
+        if (callers_error(&action->reply) == -ENOSPC)
             check_full(server, request);
     }
 }

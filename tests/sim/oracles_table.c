@@ -13,8 +13,8 @@ struct world *world_of(struct sim *sim)
         sim->world = sim_alloc(sizeof(*sim->world));
         memset(sim->world, 0, sizeof(*sim->world));
         sim->world->dirs[0] = (struct world_dir){.usable = true};
-        for (unsigned i = 0; i < WORLD_LOOKS; i++)
-            linear_begin(&sim->world->looked[i].linear);
+        for (unsigned i = 0; i < WORLD_OBSERVED; i++)
+            linear_begin(&sim->world->observed[i].linear);
     }
     return sim->world;
 }
@@ -32,8 +32,10 @@ void world_end(struct sim *sim)
     free(world->tokens);
     free(world->tables);
     free(world->stores);
-    for (unsigned i = 0; i < WORLD_LOOKS; i++)
-        linear_destroy(&world->looked[i].linear);
+    free(world->kept);
+    free(world->runs);
+    for (unsigned i = 0; i < WORLD_OBSERVED; i++)
+        linear_destroy(&world->observed[i].linear);
     free(world->limits);
     free(world->membership);
     ledger_destroy(world->ledger);
@@ -115,7 +117,7 @@ struct span world_stored(const struct sim *sim, uint64_t number)
 /* Who waits for a suspect may have been granted it before, too late for its node to tell, which
  * asks once more: behind others. A session that ends without claims is begun anew, and only what is
  * seen here tells whether that had a reason. */
-static void look_at_sessions(struct server *server)
+static void check_sessions(struct server *server)
 {
     const struct sim *sim = server->sim;
     const struct lock_table *table = node_table(node_of(server));
@@ -129,7 +131,7 @@ static void look_at_sessions(struct server *server)
             sim_fail(server->sim, SIM_LIVENESS,
                      "the session of server %" PRIu64 " is ended, and nothing is wrong", other->id);
         if (session.suspect)
-            desk_of(other)->lapses++;
+            callers_of(other)->lapses++;
     }
 }
 
@@ -140,6 +142,11 @@ void oracle_table(struct server *server)
     const uint64_t applied = sim->kind->get_machine(server)->applied;
     const uint64_t index = applied - sim->old.index;
     const size_t before = world->tables_capacity;
+
+    /* A digest takes the longer the more members there are, so each learner has its turns. */
+    if (server->slot >= SIM_VOTERS_MAX &&
+        rng_mix(index + server->id) % (1 + sim->plan.learners / 16) != 0)
+        return;
     const uint64_t digest = lock_table_digest_by(node_table(node_of(server)), checksum);
 
     world->tables =
@@ -152,14 +159,14 @@ void oracle_table(struct server *server)
                  server->id, applied);
     if (!world->tables[index].known)
         oracle_no_conflict(server);
-    look_at_sessions(server);
+    check_sessions(server);
     sim->stats->tables_compared += world->tables[index].known;
     world->tables[index] = (struct known_table){.known = true, .digest = digest};
 }
 
 /* Claims */
 
-static bool check_there(struct server *server, struct desk_file *file, void *context)
+static bool check_there(struct server *server, struct caller_file *file, void *context)
 {
     struct sim *sim = server->sim;
     struct server *where = context;

@@ -1,11 +1,10 @@
 /*
- * Whoever waits for what nobody holds any more is granted it soon, although one server is silent,
- * or the leader's disk full (rules C9, C10); and a table never has an exclusive claim beside
- * others.
+ * Checks that a waiter gets a free lock soon, although one server is silent or the leader's disk
+ * is full (rules C9, C10), and that no table has an exclusive claim beside another claim.
  *
- * Of profile `waits` only, where nothing else is wrong, are waits looked at, and in the root only,
- * where no lock's settings have a say. What a silent server may hold is told from what others do:
- * it holds nothing where somebody else was exclusive when it was suspected already.
+ * Waits are checked only in the profile `waits`, which has no other faults, and only in the
+ * root, where no settings apply. A silent server is known not to hold a file if another claim on
+ * it was exclusive while the server was already suspected.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -120,9 +119,9 @@ static enum held how_is_held(const struct sim *sim, const struct place *place)
         const struct server *server = &sim->servers[slot];
         if (server->state != SERVER_UP || is_silent(sim, slot))
             continue;
-        for (int i = 0; i < DESK_FILES; i++) {
-            const struct desk_file *file = &desk_of(server)->files[i];
-            const struct desk_ask *ask = &desk_of(server)->asks[file->slot];
+        for (int i = 0; i < CALLERS_FILES; i++) {
+            const struct caller_file *file = &callers_of(server)->files[i];
+            const struct caller_request *ask = &callers_of(server)->asks[file->slot];
             if (!file->used || file->place.dir != place->dir || file->place.name != place->name)
                 continue;
             if (file->mode == NODE_FLOCK_EXCLUSIVE && !file->unsure)
@@ -135,7 +134,7 @@ static enum held how_is_held(const struct sim *sim, const struct place *place)
     return held;
 }
 
-static void look_at(struct server *server, struct desk_ask *ask, bool calm)
+static void check_at(struct server *server, struct caller_request *ask, bool calm)
 {
     struct sim *sim = server->sim;
     const enum held held = calm ? how_is_held(sim, &ask->place) : HELD_PERHAPS;
@@ -159,7 +158,7 @@ static void look_at(struct server *server, struct desk_ask *ask, bool calm)
                  server->id, ask->place.name, (sim->now_us - ask->free_us) / 1000);
 }
 
-void waits_look(struct sim *sim)
+void waits_check(struct sim *sim)
 {
     struct waits *waits = &sim->waits;
     uint64_t state;
@@ -175,11 +174,11 @@ void waits_look(struct sim *sim)
         struct server *server = &sim->servers[slot];
         if (server->state != SERVER_UP || is_silent(sim, slot))
             continue;
-        for (unsigned i = 1; i < DESK_SLOTS; i++) {
-            struct desk_ask *ask = &desk_of(server)->asks[i];
+        for (unsigned i = 1; i < CALLERS_SLOTS; i++) {
+            struct caller_request *ask = &callers_of(server)->asks[i];
             if (ask->used && ask->waits && !ask->interrupted && ask->file >= 0 &&
                 ask->place.dir == 0)
-                look_at(server, ask, calm);
+                check_at(server, ask, calm);
         }
     }
 }

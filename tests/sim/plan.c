@@ -9,10 +9,11 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_DISKS] = "disks",     [PROFILE_CLOCKS] = "clocks", [PROFILE_MEMBERS] = "members",
     [PROFILE_HUNTED] = "hunted",   [PROFILE_ALL] = "all",       [PROFILE_BEYOND] = "beyond",
     [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",   [PROFILE_WAITS] = "waits",
-    [PROFILE_SIEGE] = "siege",     [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
+    [PROFILE_ATTACK] = "attack",   [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
     [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage", [PROFILE_LOANS] = "loans",
-    [PROFILE_ROOT] = "root",
+    [PROFILE_ROOT] = "root",       [PROFILE_VOTES] = "votes",   [PROFILE_MANUAL] = "manual",
+    [PROFILE_JOBS] = "jobs",
 };
 
 /* How often a seed has which profile. */
@@ -87,6 +88,15 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                           [FAULT_ISOLATE_LEADER] = 1,
                           [FAULT_TRANSFER] = 1,
                           [FAULT_SNAPSHOT] = 4},
+    [PROFILE_VOTES] = {[FAULT_VOTES] = 12,
+                       [FAULT_CHANGE] = 20,
+                       [FAULT_CRASH_LEADER] = 1,
+                       [FAULT_PARTITION] = 1,
+                       [FAULT_ONE_WAY_CUT] = 1,
+                       [FAULT_PAUSE_LEADER] = 1,
+                       [FAULT_SLOW_DISK] = 1,
+                       [FAULT_TRANSFER] = 1,
+                       [FAULT_SNAPSHOT] = 2},
     [PROFILE_HUNTED] = {[FAULT_HUNT] = 6,
                         [FAULT_PARTITION] = 3,
                         [FAULT_ISOLATE_LEADER] = 2,
@@ -123,7 +133,7 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                         [FAULT_RESTART_DAEMON] = 4,
                         [FAULT_REBOOT] = 2,
                         [FAULT_LAG] = 2,
-                        [FAULT_LATE_WORD] = 6,
+                        [FAULT_LATE_SESSION] = 6,
                         [FAULT_PAUSE] = 4,
                         [FAULT_STALL] = 4,
                         [FAULT_RATE] = 1,
@@ -137,7 +147,7 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                        [FAULT_RESTART_DAEMON] = 4,
                        [FAULT_REBOOT] = 1,
                        [FAULT_LAG] = 6,
-                       [FAULT_LATE_WORD] = 3,
+                       [FAULT_LATE_SESSION] = 3,
                        [FAULT_PAUSE] = 3,
                        [FAULT_STALL] = 3,
                        [FAULT_CRASH] = 1,
@@ -152,12 +162,41 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                       [FAULT_RESTART_DAEMON] = 4,
                       [FAULT_REBOOT] = 2,
                       [FAULT_LAG] = 3,
-                      [FAULT_LATE_WORD] = 1,
+                      [FAULT_LATE_SESSION] = 1,
                       [FAULT_STALL] = 2,
                       [FAULT_SLOW_DISK] = 1,
                       [FAULT_FULL_DISK] = 1,
                       [FAULT_RATE] = 1,
                       [FAULT_TRANSFER] = 1,
+                      [FAULT_SNAPSHOT] = 3},
+    [PROFILE_MANUAL] = {[FAULT_LONG_PAUSE] = 2,
+                        [FAULT_LONG_CUT] = 2,
+                        [FAULT_RESTART_DAEMON] = 2,
+                        [FAULT_REBOOT] = 2,
+                        [FAULT_LAG] = 3,
+                        [FAULT_PAUSE] = 2,
+                        [FAULT_STALL] = 2,
+                        [FAULT_ISOLATE_LEADER] = 2,
+                        [FAULT_FULL_DISK] = 1,
+                        [FAULT_RATE] = 1,
+                        [FAULT_TRANSFER] = 8,
+                        [FAULT_SNAPSHOT] = 3},
+    [PROFILE_JOBS] = {[FAULT_LONG_PAUSE] = 2,
+                      [FAULT_LONG_PARTITION] = 1,
+                      [FAULT_LONG_CUT] = 5,
+                      [FAULT_RESTART_DAEMON] = 1,
+                      [FAULT_REBOOT] = 1,
+                      [FAULT_LAG] = 4,
+                      [FAULT_LATE_SESSION] = 2,
+                      [FAULT_PAUSE] = 2,
+                      [FAULT_STALL] = 2,
+                      [FAULT_CRASH] = 1,
+                      [FAULT_ISOLATE_LEADER] = 2,
+                      [FAULT_ONE_WAY_CUT] = 2,
+                      [FAULT_SLOW_DISK] = 1,
+                      [FAULT_FULL_DISK] = 2,
+                      [FAULT_RATE] = 1,
+                      [FAULT_TRANSFER] = 2,
                       [FAULT_SNAPSHOT] = 3},
     [PROFILE_BUSY] = {[FAULT_LONG_PAUSE] = 1,
                       [FAULT_LONG_CUT] = 1,
@@ -176,15 +215,15 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                          [FAULT_LAG] = 1,
                          [FAULT_RATE] = 1},
     [PROFILE_WAITS] = {[FAULT_SILENCE] = 4, [FAULT_FULL_LEADER] = 2, [FAULT_SNAPSHOT] = 1},
-    [PROFILE_SIEGE] = {[FAULT_SIEGE] = 12, [FAULT_RESTART_DAEMON] = 1, [FAULT_TRANSFER] = 1},
-    [PROFILE_EXPIRY] = {[FAULT_SIEGE] = 24, [FAULT_TRANSFER] = 1},
+    [PROFILE_ATTACK] = {[FAULT_ATTACK] = 12, [FAULT_RESTART_DAEMON] = 1, [FAULT_TRANSFER] = 1},
+    [PROFILE_EXPIRY] = {[FAULT_ATTACK] = 24, [FAULT_TRANSFER] = 1},
 };
 
 /* Those of nodes that others have, too. */
 static const uint8_t node_weights[FAULTS_COUNT] = {
     [FAULT_LONG_PAUSE] = 3,     [FAULT_LONG_PARTITION] = 1, [FAULT_LONG_CUT] = 3,
     [FAULT_RESTART_DAEMON] = 3, [FAULT_REBOOT] = 1,         [FAULT_LAG] = 1,
-    [FAULT_LATE_WORD] = 2,
+    [FAULT_LATE_SESSION] = 2,
 };
 
 static const uint8_t *weights_of(enum profile profile)
@@ -302,6 +341,14 @@ static void make_root(struct plan *plan, struct rng *rng)
     plan->batch_max = 8;
 }
 
+/* Time passes quickly, and a move is mostly over before the next server stops. */
+static void make_votes(struct plan *plan, struct rng *rng)
+{
+    plan->heartbeat_ms = plan->election_ms / (uint32_t)rng_between(rng, 3, 5);
+    plan->fault_us = 250 * (uint64_t)plan->election_ms * rng_between(rng, 3, 10);
+    plan->call_us = 1000 * plan->election_ms / rng_between(rng, 1, 4);
+}
+
 /* Each server reads several times in a loan, and the cluster mostly recovers between two faults. */
 static void make_loans(struct plan *plan, struct rng *rng)
 {
@@ -330,11 +377,13 @@ static void choose_for_nodes(struct plan *plan, struct rng *rng)
     plan->fault_us *= rng_between(rng, 1, 4);
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 2, 20);
     if (plan->profile == PROFILE_CALM && rng_below(rng, 2) == 0)
-        plan->call_us *= 10; /* nodes are heard by their renewals alone, mostly */
+        plan->call_us *= 10; /* nodes send little but renewals */
     if (plan->profile == PROFILE_NAMES || plan->profile == PROFILE_FILES)
         make_names(plan, rng);
     if (plan->profile == PROFILE_ROOT)
         make_root(plan, rng);
+    if (plan->profile == PROFILE_VOTES)
+        make_votes(plan, rng);
     if (plan->profile == PROFILE_STORM)
         make_storm(plan, rng);
     if (plan->profile == PROFILE_BUSY)
@@ -401,6 +450,23 @@ static enum profile choose_profile(struct rng *rng, const unsigned profile_weigh
     while (at >= profile_weights[profile])
         at -= profile_weights[profile++];
     return (enum profile)profile;
+}
+
+/* A call or a heartbeat causes steps on all members, so calls are rare, and the run is longer.
+ * Snapshots are larger, and so are their chunks. */
+static void add_learners(struct plan *plan, const struct options *options)
+{
+    plan->learners = options->members - plan->servers;
+    plan->call_us *= 1 + plan->learners / 128;
+    plan->chunk_bytes *= 1 + plan->learners / 64;
+    plan->snapshot_entries += 2 * (uint64_t)plan->learners;
+    if (options->events == 0)
+        plan->events *= 1 + plan->learners / 16;
+}
+
+unsigned plan_members(const struct plan *plan)
+{
+    return plan->servers + plan->learners;
 }
 
 void plan_make(struct plan *plan, const struct options *options)
@@ -471,4 +537,6 @@ void plan_make(struct plan *plan, const struct options *options)
          plan->profile == PROFILE_EXPIRY) &&
         options->events == 0)
         plan->events *= 2;
+    if (options->members > plan->servers)
+        add_learners(plan, options);
 }

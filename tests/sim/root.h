@@ -19,14 +19,14 @@ enum {
 
 struct name;
 
-/* desk_root.c */
+/* callers_root.c */
 void root_set_name(struct name *name, uint64_t number);
 bool root_is_in_files(uint64_t number);
-void desk_root_act(struct server *server);
-void desk_root_told(struct server *server, unsigned at, enum node_op op,
-                    const struct node_reply *reply);
-/* All is closed and removed, but for the lockfiles of dead machines. */
-void desk_root_wind_down(struct server *server);
+void callers_root_act(struct server *server);
+void callers_root_told(struct server *server, unsigned at, enum node_op op,
+                       const struct node_reply *reply);
+/* Closes and removes all files, except for the lockfiles of dead machines. */
+void callers_root_wind_down(struct server *server);
 
 /* oracles_root.c */
 struct root_oracle;
@@ -34,14 +34,14 @@ void root_oracle_destroy(struct root_oracle *oracle); /* NULL is fine */
 /* The first server has applied a command. */
 void oracle_root_entry(struct sim *sim, const struct lock_table *table,
                        const struct command *command, const struct command_result *result);
-/* After each step of a node: as long as its lease is valid, it has been heard. */
+/* Is called after each step. A valid lease shows that the leader has had contact with the node. */
 void oracle_root_note_lease(struct server *server);
 bool oracle_has_expired(struct sim *sim, uint64_t inode);
 /* Whether an inode is a lockfile, or the file in one, whose machine has no lease. */
 bool oracle_may_expire(struct sim *sim, uint64_t inode);
-/* Whether an inode is that of a lockfile which has to go by itself. */
+/* Whether an inode is a lockfile that must expire without being removed. */
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode);
-/* A program is told that it has its lock. */
+/* Checks mutual exclusion when a program is granted its lock. */
 void oracle_root_locked(struct server *server, const struct program *program);
 
 #endif

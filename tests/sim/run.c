@@ -5,16 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "node_kind.h"
 #include "sim.h"
 
 enum {
     EVENTS_AT_A_TIME_MAX = 1000000, /* at one moment of virtual time */
     /* Election timeouts that recovery may take, and milliseconds on top. What a machine held that
-     * stays down is free after its TTL: up to 400 and 40,000 of them (desk_jobs.c). */
+     * stays down is free after its TTL: up to 400 and 40,000 of them (callers_control.c). */
     RECOVERY_ELECTIONS = 600,
     RECOVERY_MS = 70000,
     RECOVERY_STEPS = 1000000, /* in which much less is to be done */
-    LOOK_US = 2000,
+    CHECK_US = 2000,
 };
 
 void *sim_alloc(size_t size)
@@ -41,10 +42,11 @@ void *sim_grow(void *list, size_t *capacity, size_t wanted, size_t item_size)
 
 static void create_cluster(struct sim *sim)
 {
-    const unsigned servers = sim->plan.servers;
+    const unsigned servers = sim->options.nodes ? sim->plan.servers : plan_members(&sim->plan);
 
     for (unsigned slot = 0; slot < servers; slot++)
-        sim->first_members[slot] = (struct raft_member){.id = slot + 1, .voter = true};
+        sim->first_members[slot] =
+            (struct raft_member){.id = slot + 1, .voter = slot < sim->plan.servers};
     machine_init(&sim->oracles.newest, sim->first_members, servers);
     sim->oracles.newest.applied = sim->oracles.applied_count = sim->oracles.committed_count =
         sim->old.index;
@@ -82,11 +84,11 @@ static void handle(struct sim *sim, const struct event *event)
         break;
     case EVENT_CHECK:
         break;
-    case EVENT_SIEGE:
-        siege_event(sim);
+    case EVENT_ATTACK:
+        attack_event(sim);
         break;
-    case EVENT_COUP:
-        coup_event(sim);
+    case EVENT_DEPOSAL:
+        deposal_event(sim);
         break;
     case EVENT_CONNECT:
         network_connect(sim, event);
@@ -113,6 +115,15 @@ static void next(struct sim *sim, unsigned *at_a_time)
     handle(sim, &event);
 }
 
+static void run_for_a_moment(struct sim *sim, unsigned *at_a_time)
+{
+    const uint64_t check_us = sim->now_us + CHECK_US;
+
+    schedule_add(sim, check_us, (struct event){.type = EVENT_CHECK});
+    while (sim->now_us < check_us)
+        next(sim, at_a_time);
+}
+
 static bool is_any_done(const struct sim *sim, uint64_t after)
 {
     for (uint64_t command = after + 1; command < sim->oracles.commands_capacity; command++)
@@ -132,7 +143,8 @@ static bool is_served(struct sim *sim, uint64_t after)
 static void recover(struct sim *sim, unsigned *at_a_time)
 {
     const uint64_t before = sim->callers.commands;
-    const uint64_t steps_max = sim->stats->steps + RECOVERY_STEPS;
+    const uint64_t steps_max =
+        sim->stats->steps + (uint64_t)RECOVERY_STEPS * (1 + sim->plan.learners / 16);
     uint64_t deadline_us;
     char why[SIM_MESSAGE_CHARS / 2] = "no command is done";
     uint64_t mark = 0; /* entries applied when the first of those callers was told "done" */
@@ -145,10 +157,7 @@ static void recover(struct sim *sim, unsigned *at_a_time)
     deadline_us =
         sim->now_us + 1000 * (RECOVERY_MS + (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms);
     while (sim->now_us < deadline_us && sim->stats->steps < steps_max) {
-        const uint64_t look_us = sim->now_us + LOOK_US;
-        schedule_add(sim, look_us, (struct event){.type = EVENT_CHECK});
-        while (sim->now_us < look_us)
-            next(sim, at_a_time);
+        run_for_a_moment(sim, at_a_time);
         if (!sim->callers.stopped) {
             if (mark == 0 && is_served(sim, before))
                 mark = sim->oracles.applied_count;
@@ -176,9 +185,48 @@ static struct sim *make_sim(const struct options *options, struct sim_shared *sh
     return sim;
 }
 
+/* Asks for the join of the next learner, unless that was done a moment ago. */
+static void ask_to_join(struct sim *sim, uint64_t *again_us)
+{
+    struct server *leader = sim_leader(sim);
+    const uint64_t id = leader ? lock_table_last_member(node_table(node_of(leader))) + 1 : 0;
+
+    if (id <= sim->plan.servers || id > plan_members(&sim->plan) ||
+        (id <= sim->ids && sim->now_us < *again_us))
+        return;
+    if (id > sim->ids)
+        server_create(sim, (unsigned)id - 1, false);
+    faults_ask_change(leader, RAFT_CHANGE_ADD_LEARNER, id);
+    *again_us = sim->now_us + 1000 * sim->plan.election_ms;
+}
+
+/* The learners of a cluster of nodes join by an invitation, as real ones do. */
+static void grow(struct sim *sim)
+{
+    const uint64_t steps_before = sim->stats->steps;
+    uint64_t again_us = 0;
+    uint64_t grown_us = sim->now_us;
+    unsigned at_a_time = 0;
+
+    sim->is_growing = true;
+    while (sim->oracles.newest.members_count < plan_members(&sim->plan)) {
+        const uint32_t members = sim->oracles.newest.members_count;
+        if (sim->now_us > grown_us + 1000 * (uint64_t)RECOVERY_ELECTIONS * sim->plan.election_ms)
+            sim_fail(sim, SIM_LIVENESS, "the cluster does not grow beyond %u members", members);
+        ask_to_join(sim, &again_us);
+        run_for_a_moment(sim, &at_a_time);
+        if (sim->oracles.newest.members_count > members)
+            grown_us = sim->now_us;
+    }
+    sim->is_growing = false;
+    sim->plan.events += sim->stats->steps - steps_before;
+}
+
 static void begin(struct sim *sim)
 {
     create_cluster(sim);
+    if (sim->options.nodes && sim->plan.learners != 0)
+        grow(sim);
     schedule_add(sim, sim->now_us, (struct event){.type = EVENT_CALL});
     schedule_add(sim, sim->now_us + 1000 * sim->plan.election_ms,
                  (struct event){.type = EVENT_FAULT});
@@ -199,6 +247,7 @@ static struct sim *run_until_restored(struct sim *old, unsigned *at_a_time)
     struct sim *sim = make_sim(&old->options, old->shared);
     sim->predecessor = old;
     sim->plan.servers = 1;
+    sim->plan.learners = 0;
     sim->plan.weights[FAULT_CHANGE] = 4;
     disaster_strike(disaster, sim);
     begin(sim);
@@ -214,7 +263,7 @@ static void destroy(struct sim *sim)
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         server_destroy(&sim->servers[slot]);
     adversary_destroy(sim);
-    siege_destroy(sim);
+    attack_destroy(sim);
     schedule_destroy(sim);
     oracles_destroy(sim);
     if (sim->kind->end != NULL)

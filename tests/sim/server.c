@@ -306,7 +306,7 @@ void server_resume(struct server *server)
     if (server->stopped_clock_us != 0)
         restart_clock(server);
     server->paused_until = 0;
-    disk_go_on(server);
+    disk_start_sync(server);
     if (server->in_turn)
         turn(server);
     else

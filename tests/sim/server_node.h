@@ -1,9 +1,9 @@
-/* What the files of the server that is a node share. */
+/* Internals of the simulated server that runs a node. */
 #ifndef TESTS_SIM_SERVER_NODE_H
 #define TESTS_SIM_SERVER_NODE_H
 
 #include "node_kind.h"
-#include "node_look.h"
+#include "tests/lib/node_inspect.h"
 
 /* An action, kept until it is carried out. */
 struct kept_action {
@@ -11,7 +11,7 @@ struct kept_action {
     struct message *message; /* of SEND, SEND_SESSION */
     struct entry entry;      /* of PERSIST_ENTRY */
     uint64_t prev_term;
-    char *data; /* of SNAPSHOT_CHUNK, and of REPLY with some */
+    char *data; /* of SNAPSHOT_CHUNK, and of a REPLY with data */
 };
 
 /* See takeover.c. */
@@ -35,13 +35,16 @@ struct node_server {
     size_t actions_count, actions_capacity;
     size_t next;
     uint64_t now_ms;
-    uint64_t timer_at_ms;       /* 0: none */
-    uint64_t kept_seq, kept_ms; /* the first command that is kept back, and since when */
+    uint64_t timer_at_ms;                  /* 0: none */
+    uint64_t kept_seq, kept_ms;            /* the first command that is kept back, and since when */
+    uint64_t stop_us;                      /* when it was told to stop; 0: it was not */
+    uint64_t answered_ms[SIM_SERVERS_MAX]; /* when it last had an answer as a leader, by slot */
+    bool drained;
     bool failed;
-    bool heard_of_full; /* the last answer to a renewal said that the leader has no room */
-    bool restored;      /* in this step, from the newest snapshot */
+    bool leader_was_full; /* the last answer to a renewal said that the leader has no room */
+    bool restored;        /* in this step, from the newest snapshot */
     uint64_t replay_first, replay_last;
-    bool asking; /* somebody who is answered at once */
+    bool asking; /* node_kind_ask() is in progress */
     bool answered_at_once;
     struct node_reply answer;
 
@@ -60,13 +63,13 @@ struct node_server {
     size_t read_bytes;
     struct node_restoring restoring;
 
-    /* Of the machine: they outlive the node. */
+    /* These belong to the machine, and outlive the node. */
     uint8_t boot_id[BOOT_ID_BYTES];
     uint64_t file_inode;              /* of the data directory's locked file */
     struct promised_handles promised; /* the file `promises` */
-    uint32_t format;                  /* that its daemon knows; 0: it says nothing of any */
+    uint32_t format; /* the newest one that its daemon knows; 0: it announces none */
 
-    struct desk desk;
+    struct node_callers callers;
     struct takeover takeover;
 };
 
@@ -76,27 +79,28 @@ static inline struct node_server *node_kind_of(const struct server *server)
 }
 
 /* node_bytes.c */
-/* An entry's data; `buffer` is for those that the simulator does not keep as bytes. */
+/* Returns an entry's data. Entries that the simulator does not keep as bytes are encoded into
+ * `buffer`. */
 struct span node_kind_entry_bytes(const struct sim *sim, const struct entry *entry,
                                   char buffer[CODEC_CHANGE_BYTES]);
-/* False where they are no entry. */
+/* Decodes an entry. Returns false if the bytes are invalid. */
 bool node_kind_entry(struct sim *sim, uint64_t term, uint32_t type, struct span data,
                      struct entry *ret_entry);
 struct message *node_kind_message(struct server *server, const struct raft_message *raft);
 struct message *node_kind_session(struct server *server, uint64_t to, struct span bytes);
 struct blob *node_kind_snapshot(struct server *server);
-/* The records of the snapshot that an old cluster begins with; and that, see struct server_kind. */
+/* The first snapshot of an old cluster: as records, and as a blob (see struct server_kind). */
 void node_kind_each_old(const struct sim *sim, old_age_visitor *visitor, void *context);
 struct blob *node_kind_save_old(struct sim *sim, const struct machine *machine);
 /* Restores the next records of a snapshot, at most `count`. */
 void node_kind_read(struct server *server, const struct blob *blob, size_t count);
-/* The rest of them. */
+/* Restores all remaining records. */
 void node_kind_restore(struct server *server, const struct blob *blob);
-/* What was read so far is of no use. */
+/* Abandons a restore. */
 void node_kind_stop_reading(struct server *server);
-/* As the node finds them in the records. */
+/* Reads the members from a snapshot's records, as the node does. */
 void node_kind_members(const struct blob *blob, struct raft_member *ret_members, size_t *ret_count);
-/* What the simulator knows of the state that was restored. */
+/* Updates the simulator's own state machine after a restore. */
 void node_kind_restored(struct server *server, const struct blob *blob);
 
 /* server_node_actions.c */
@@ -106,9 +110,9 @@ void node_kind_forget_actions(struct server *server);
 void node_kind_drop_actions(struct server *server, size_t first);
 /* Makes all writes durable at once, also those whose actions are not carried out yet. */
 void node_kind_save_log(struct server *server);
-/* Gives the node the entries that it wants back from the disk. */
+/* Gives the node the entries that it has asked to replay from the disk. */
 void node_kind_replay(struct server *server);
-/* Writes what nobody waited for. */
+/* Hands the deferred writes to the disk. */
 void node_kind_flush(struct server *server);
 bool node_kind_carry_out(struct server *server);
 
@@ -120,16 +124,16 @@ void node_kind_maybe_begin_snapshot(struct server *server);
 
 /* The server has died. Its callers wait for the next one, or lose all that they have. */
 void takeover_server_gone(struct server *server, bool for_good);
-/* Before a start, and behind node_init(). */
+/* The first is called before a start, and the second after node_init(). */
 bool takeover_is_possible(struct server *server);
 void takeover_start(struct server *server);
-/* At NODE_ACTION_TOOK_OVER. */
+/* Handles NODE_ACTION_TOOK_OVER. */
 void takeover_done(struct server *server);
-/* Behind each step, whose first action has this number. Returns false if the server has died
- * instead. `is_awaited`: a caller is in the middle of something, so the next server has already
- * taken over then. */
+/* Commits the mirror after a step whose actions begin at `first_action`. Returns false if the
+ * server has died instead. With `is_awaited`, a caller is in the middle of an operation, so the
+ * next server takes over before this returns. */
 bool takeover_commit(struct server *server, size_t first_action, bool is_awaited);
-/* When the oracles have seen the committed step. The server may die here, too. */
+/* Is called when the oracles have seen the committed step. The server may die here, too. */
 void takeover_committed(struct server *server, bool is_awaited);
 
 #endif

@@ -1,6 +1,6 @@
 /*
- * What a node says is to be done: kept as it comes, and carried out behind the step, where the
- * server may be stopped on the way.
+ * The actions of a node. They are queued during its step and carried out afterwards, when the
+ * server may be paused between any two.
  */
 #include <assert.h>
 #include <stdlib.h>
@@ -8,6 +8,7 @@
 
 #include "members.h"
 #include "server_node.h"
+#include "votes.h"
 
 static void release_action(struct kept_action *kept)
 {
@@ -54,6 +55,8 @@ static void keep_entry(struct server *server, struct kept_action *kept)
     if (index <= own->log.last)
         sim->stats->entries_truncated += own->log.last - index + 1;
     oracle_member_entry(server, index, &kept->entry.raft);
+    if (kept->entry.raft.type == RAFT_ENTRY_COMMAND)
+        oracle_member_logged(server, action->persist_entry.data);
     kept->prev_term = entries_term_at(&own->log, index - 1);
     entries_write(&own->log, index, &kept->entry, 1);
 }
@@ -290,7 +293,7 @@ static void send_session(struct server *server, struct kept_action *kept)
     trace_say(server->sim, server, "  . says %llu bytes of a session to %llu", message->bytes_size,
               message->raft.to, 0);
     kept->message = NULL;
-    server->sim->stats->sessions_said++;
+    server->sim->stats->session_messages++;
     network_send(server, message);
 }
 
@@ -348,19 +351,22 @@ static void carry(struct server *server, struct kept_action *kept)
         take_chunk(server, kept);
         break;
     case NODE_ACTION_REPLY:
-        desk_reply(server, &action->reply);
+        callers_reply(server, &action->reply);
         break;
     case NODE_ACTION_READY:
-        desk_ready(server);
+        callers_ready(server);
         break;
     case NODE_ACTION_LOST:
-        desk_lost(server, action->lost.handle);
+        callers_lost(server, action->lost.handle);
         break;
     case NODE_ACTION_WATCH:
-        desk_watch(server, &action->watch);
+        callers_watch(server, &action->watch);
         break;
     case NODE_ACTION_NOTICE:
-        desk_notice(server, &action->notice);
+        callers_notice(server, &action->notice);
+        break;
+    case NODE_ACTION_DRAINED:
+        node_kind_of(server)->drained = true;
         break;
     case NODE_ACTION_FAILED:
         /* A static text without conversions. */
@@ -370,10 +376,9 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_SIGNAL: /* the rest is of no concern to the simulator */
     case NODE_ACTION_RESTORED:
     case NODE_ACTION_TIMER:
-    case NODE_ACTION_DRAINED:
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
-    case NODE_ACTION_PROMISE: /* see siege.c */
+    case NODE_ACTION_PROMISE: /* see adversary_leases.c */
     case NODE_ACTION_OUTDATED:
         break;
     }
@@ -396,7 +401,7 @@ void node_kind_save_log(struct server *server)
 static void drop_log(struct server *server)
 {
     struct node_server *own = node_kind_of(server);
-    const uint64_t base = raft_get_log_base(node_look_raft(own->node));
+    const uint64_t base = raft_get_log_base(node_inspect_raft(own->node));
 
     if (base > own->log.base) {
         entries_drop(&own->log, base);
@@ -459,5 +464,6 @@ bool node_kind_carry_out(struct server *server)
         drop_log(server);
         node_kind_maybe_begin_snapshot(server);
     }
+    votes_end_stop(server);
     return true;
 }

@@ -180,7 +180,7 @@ static void start(struct server *server, uint64_t now_ms)
 {
     struct sim *sim = server->sim;
     struct raft_server *own = kind_of(server);
-    const size_t members_count = server->starts_cluster ? sim->plan.servers : 0;
+    const size_t members_count = server->starts_cluster ? plan_members(&sim->plan) : 0;
     const struct raft_config config = {
         .id = server->id,
         .members = sim->first_members,
@@ -284,11 +284,12 @@ static void after_call(struct server *server, const struct call *call, enum raft
         stats->transfers_refused++;
         break;
     case CALL_SNAPSHOT:
+    case CALL_STOP:
         break;
     }
 }
 
-/* Loans. Requests and answers travel like the words of sessions, and may be lost, late or repeated.
+/* Loans. Requests and answers travel like session messages, and may be lost, late or repeated.
  */
 
 static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan)
@@ -337,7 +338,7 @@ static void lend(struct server *server, const struct message *request)
     const uint64_t to = request->raft.from;
     struct raft_loan loan = request->loan;
 
-    step_quietly(server, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {to}});
+    step_quietly(server, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {.to = to}});
     loan.term = raft_get_term(raft);
     loan.index = raft_get_read_index(raft);
     loan.ms = raft_get_lent_ms(raft, to);
@@ -399,6 +400,8 @@ static bool event_of_call(struct server *server, const struct call *call,
     case CALL_SNAPSHOT:
         begin_snapshot(server);
         return false;
+    case CALL_STOP:
+        return false;
     }
     return false;
 }
@@ -415,7 +418,7 @@ static void on_persisted(struct raft_server *own, uint64_t write)
     memmove(own->covers, own->covers + covered, own->covers_count * sizeof(*own->covers));
 }
 
-/* A snapshot of ours is durable: say so, and how much of the log may go with it. */
+/* Tells the core that its snapshot is durable, and how much of the log may be dropped. */
 static void on_snapshot_stored(struct server *server, struct blob *blob,
                                struct raft_event *ret_event)
 {

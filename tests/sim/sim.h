@@ -3,32 +3,32 @@
  * seed and options give the same run, step by step.
  *
  * Time is true time in microseconds, which no server sees: each reads a clock of its own, with its
- * own offset and rate. What happens is an event of the schedule. A server is driven like the
+ * own offset and rate. Everything happens as an event of the schedule. A server is driven like the
  * daemon's loop: what arrives goes to its inbox, a turn takes all of it, and the actions that come
  * out are carried out on the simulated network and disk.
  *
  *     main.c         options, one process for each run, what failed and how to replay it
  *     run.c          one run: a phase with faults, then one in which the cluster must recover
- *     plan.c         what a seed chooses: profiles, sizes, rates of faults
+ *     plan.c         what the seed chooses: profiles, sizes, rates of faults
  *     schedule.c     events in order of time
  *     network.c      messages: delayed, lost, repeated, cut off
- *     disk.c         what is durable, and what a crash leaves of the rest
+ *     disk.c         durable data, and which other writes survive a crash
  *     entries.c      a log of entries, as disks and servers hold them
  *     machine.c      the state machine below the log, and its snapshots
  *     server.c       the life of a server: start, turns, pauses, crashes, clock
  *     server_raft.c  a server that is the consensus core and the state machine
- *     callers.c      who proposes and reads
+ *     callers.c      clients that propose and read
  *     node_kind.h    a server that is the shipping node, and its callers and oracles
- *     faults.c       what goes wrong at random
- *     adversary.c    what goes wrong on purpose
- *     adversary_loans.c the same for loans of the leader's lease
- *     siege.c        the same for the leases of one node; with siege_expiry.c
+ *     faults.c       random faults
+ *     adversary.c    faults that aim at a rule of Raft
+ *     adversary_loans.c faults that aim at loans of the leader's lease
+ *     adversary_leases.c, adversary_expiry.c faults that aim at the lease of one node
  *     disaster.c     a new cluster from a backup, beside what is left of the old one
  *     damage.c       disks that lose the end of a log
  *     copies.c       servers that start on old copies of their data
- *     oracles.c      what must hold at every step, and what callers were told
- *     oracles_log.c  the same for entries and messages
- *     oracles_loans.c the same for reads that ask nobody, and for what loans cost
+ *     oracles.c      checks of every step, and of the answers to callers
+ *     oracles_log.c  checks of entries and messages
+ *     oracles_loans.c checks of reads without a round trip, and of the delay by loans
  *     mutants.c      the core with a deliberate bug
  *     trace.c        the last events as text
  */
@@ -40,28 +40,36 @@
 #include <stdint.h>
 
 #include "raft/raft.h"
-#include "random.h"
 #include "tests/lib/old_age.h"
+#include "tests/lib/rng.h"
+
+/* Servers that have no vote at the beginning. Room for them would slow down every run, so only the
+ * program sim-large has any. */
+#ifndef SIM_LEARNERS_MAX
+#define SIM_LEARNERS_MAX 0
+#endif
 
 enum {
-    SIM_SERVERS_MAX = 12,    /* that exist at a time */
-    SIM_VOTERS_MAX = 7,      /* at the beginning */
-    SIM_IDS_MAX = 4096,      /* that servers had in one run */
-    SIM_TRACE_LINES = 400,   /* that a failure shows */
-    SIM_MESSAGE_CHARS = 512, /* of the words for a failure */
+    SIM_SERVERS_MAX = 12 + SIM_LEARNERS_MAX,                     /* that exist at a time */
+    SIM_MEMBERS_MAX = SIM_LEARNERS_MAX ? RAFT_MEMBERS_MAX : 128, /* including removed ones */
+    SIM_VOTERS_MAX = 7,                                          /* at the beginning */
+    SIM_IDS_MAX = 4096,                                          /* that servers had in one run */
+    SIM_TRACE_LINES = 400,                                       /* that a failure shows */
+    SIM_MESSAGE_CHARS = 512,                                     /* of a failure's message */
 };
 
-/* How a program ends. */
+/* The simulator's exit statuses. */
 enum sim_exit {
     SIM_OK = 0,
     SIM_USAGE = 2,
     SIM_CRASH = 3,    /* an assertion, a signal */
     SIM_SAFETY = 4,   /* a promise was broken */
     SIM_LIVENESS = 5, /* no progress although nothing was wrong any more */
-    SIM_UNSEEN = 6,   /* all is well, but something was never tried */
+    SIM_UNSEEN = 6,   /* no failure, but a required counter is 0 */
 };
 
-/* What a run did. The second column: check-sim demands that it was seen (2: of nodes). */
+/* The counters of a run. The second column is 1 if check-sim requires the counter to be above 0,
+ * and 2 if it does so only for runs of nodes. */
 #define SIM_COUNTERS(X)                                                                            \
     X(elections, 1)                                                                                \
     X(entries_committed, 1)                                                                        \
@@ -111,8 +119,22 @@ enum sim_exit {
     X(slow_disks, 1)                                                                               \
     X(full_disks, 1)                                                                               \
     X(older_kept, 2)                                                                               \
-    X(late_words, 2)                                                                               \
+    X(session_delays, 2)                                                                           \
     X(silences, 0)                                                                                 \
+    X(manual_kept, 0)                                                                              \
+    X(manual_renewed, 0)                                                                           \
+    X(manual_expired, 0)                                                                           \
+    X(manual_given_back, 0)                                                                        \
+    X(manual_forced, 0)                                                                            \
+    X(runs_begun, 0)                                                                               \
+    X(runs_tried_again, 0)                                                                         \
+    X(runs_acknowledged, 0)                                                                        \
+    X(runs_found_done, 0)                                                                          \
+    X(runs_used_up, 0)                                                                             \
+    X(runs_too_old, 0)                                                                             \
+    X(runs_given_up, 0)                                                                            \
+    X(labels_checked, 0)                                                                           \
+    X(own_ttls_checked, 0)                                                                         \
     X(waits_watched, 0)                                                                            \
     X(long_pauses, 2)                                                                              \
     X(long_cuts, 2)                                                                                \
@@ -132,7 +154,13 @@ enum sim_exit {
     X(learners_promoted, 1)                                                                        \
     X(voters_demoted, 1)                                                                           \
     X(members_removed, 1)                                                                          \
+    X(stops_completed, 0)                                                                          \
+    X(votes_handed_over, 0)                                                                        \
+    X(votes_of_absent, 0)                                                                          \
+    X(votes_spread, 0)                                                                             \
+    X(dead_for_good, 0)                                                                            \
     X(members_replaced, 0)                                                                         \
+    X(members_expired, 0)                                                                          \
     X(invitations_refused, 0)                                                                      \
     X(changes_refused, 1)                                                                          \
     X(transfers_asked, 1)                                                                          \
@@ -141,7 +169,7 @@ enum sim_exit {
     X(assertions_failed, 0)                                                                        \
     X(invariants_broken, 0)                                                                        \
     X(connections, 2)                                                                              \
-    X(sessions_said, 2)                                                                            \
+    X(session_messages, 2)                                                                         \
     X(reboots, 2)                                                                                  \
     X(copies, 2)                                                                                   \
     X(probes, 2)                                                                                   \
@@ -162,11 +190,11 @@ enum sim_exit {
     X(expired_asked_for, 0)                                                                        \
     X(flock_files_locked, 0)                                                                       \
     X(flock_files_evicted, 0)                                                                      \
-    X(looks, 2)                                                                                    \
-    X(looks_checked, 2)                                                                            \
+    X(file_reads, 2)                                                                               \
+    X(file_reads_checked, 2)                                                                       \
     X(lists_checked, 2)                                                                            \
-    X(looked_files, 2)                                                                             \
-    X(looked_files_skipped, 0)                                                                     \
+    X(observed_files, 2)                                                                           \
+    X(observed_files_skipped, 0)                                                                   \
     X(controls_read, 2)                                                                            \
     X(settings_changed, 2)                                                                         \
     X(contents_read, 2)                                                                            \
@@ -178,7 +206,7 @@ enum sim_exit {
     X(sessions_lapsed, 2)                                                                          \
     X(leases_ran_out, 2)                                                                           \
     X(nodes_failed, 2)                                                                             \
-    X(desks_opened, 2)                                                                             \
+    X(nodes_ready, 2)                                                                              \
     X(requests, 2)                                                                                 \
     X(requests_done, 2)                                                                            \
     X(requests_refused, 2)                                                                         \
@@ -206,7 +234,7 @@ struct sim_stats {
 #undef X
 };
 
-/* A state, serialized; shared by disks and messages, which count their references. */
+/* A serialized state. Disks and messages share it by reference counting. */
 struct blob {
     unsigned refs;
     bool own; /* made by the server that keeps it, not by a leader */
@@ -216,7 +244,7 @@ struct blob {
     uint8_t bytes[];
 };
 
-/* An entry with the caller's data, which is a number of its own for each command. */
+/* A log entry. Its data is a number that identifies the command. */
 struct entry {
     struct raft_entry raft;
     uint64_t command; /* 0: none */
@@ -232,7 +260,7 @@ struct entries {
     size_t capacity;
 };
 
-/* What the entries led to. The register holds the command that was applied last. */
+/* The state machine. Its register holds the command that was applied last. */
 struct machine {
     uint64_t applied;
     uint64_t applied_term;
@@ -241,7 +269,7 @@ struct machine {
     uint64_t register_command;
     uint64_t register_index;
     uint32_t members_count;
-    struct raft_member members[RAFT_MEMBERS_MAX]; /* by the changes, without asking the core */
+    struct raft_member members[SIM_MEMBERS_MAX]; /* derived from the entries, not from the core */
 };
 
 struct message {
@@ -250,14 +278,15 @@ struct message {
     struct blob *snapshot;
     const struct raft_entry *entries; /* of an APPEND, and their commands */
     const uint64_t *commands;
-    char *bytes; /* of a node, where it sends them */
+    char *bytes; /* the encoded message, if a node sent it */
     size_t bytes_size;
-    uint64_t boot;         /* of who said a session's first words, or asked for a loan; else 0 */
-    bool session;          /* no message of the core; `raft` only says from and to whom */
-    struct raft_loan loan; /* between servers that are no nodes; without `ms` it is a request */
+    /* The sender's, in the first message of a session and in a request for a loan; otherwise 0. */
+    uint64_t boot;
+    bool session;          /* a session message; `raft` has only the sender and the receiver */
+    struct raft_loan loan; /* for plain Raft servers; a request if `ms` is 0 */
 };
 
-/* What a caller wants of the server that it sits on. */
+/* A request of a client to its local server. */
 struct call {
     enum call_type {
         CALL_PROPOSE,
@@ -265,16 +294,17 @@ struct call {
         CALL_CHANGE,
         CALL_TRANSFER,
         CALL_SNAPSHOT,
+        CALL_STOP, /* nodes only */
     } type;
     uint64_t began_us;
     uint64_t first; /* command of a proposal, id of a read */
     uint32_t count;
-    uint64_t floor; /* of a read: it must see this entry at least */
+    uint64_t floor; /* the least index that a read must see */
     struct raft_change change;
     uint64_t to;
 };
 
-/* What a server's turn takes from its inbox. */
+/* An element of a server's inbox. */
 struct item {
     enum item_type {
         ITEM_NONE,
@@ -285,16 +315,16 @@ struct item {
         ITEM_SNAPSHOT_STORED, /* its own */
         ITEM_SNAPSHOT_RECEIVED,
         ITEM_SNAPSHOT_REFUSED,
-        ITEM_APPLY, /* go on applying */
+        ITEM_APPLY, /* continue to apply entries */
         ITEM_TICK,
         ITEM_TURN_END,
-        ITEM_CONNECTED, /* this and the next: of nodes */
+        ITEM_CONNECTED, /* this and the following: nodes only */
         ITEM_PROBE,
         ITEM_QUESTION,
     } type;
     struct message *message;
     struct call call;
-    uint64_t write; /* CONNECTED: the other's id */
+    uint64_t write; /* for ITEM_CONNECTED, the peer's id */
     struct blob *blob;
 };
 
@@ -311,12 +341,12 @@ struct disk_write {
         DISK_RESET,
     } type;
     uint64_t number;
-    uint64_t index; /* the first entry, or what a reset begins behind */
+    uint64_t index; /* the first entry, or the base after a reset */
     uint64_t term;
     uint64_t vote;
     struct entry *entries;
     size_t count;
-    bool rotten; /* its bytes are not what was written: recovery ends before it */
+    bool rotten; /* the write is corrupt, and recovery ends before it */
 };
 
 struct disk_state {
@@ -333,7 +363,7 @@ struct disk {
         uint64_t term;
     } high_water;
     struct blob *snapshot;
-    uint64_t drop_wanted; /* entries up to here may go */
+    uint64_t drop_wanted; /* entries up to this index may be dropped */
     /* Each state that was ever durable here, for the oracles. */
     struct disk_state *states;
     size_t states_count;
@@ -368,10 +398,11 @@ struct server {
     enum server_state state;
     bool starts_cluster; /* it knows the first members */
     bool was_member;     /* of a committed configuration */
-    uint64_t boot;       /* counts starts and crashes; events of an earlier one are void */
+    uint64_t boot;       /* counts starts and crashes; events with an older value are ignored */
     struct disk disk;
 
-    /* Its clock: local_us at true time true_us, and how many local ones pass in 10^6 true ones. */
+    /* The clock shows local_us at the true time true_us. `rate` is the number of its
+     * microseconds in one true second. */
     uint64_t true_us;
     uint64_t local_us;
     uint64_t rate;
@@ -389,17 +420,17 @@ struct server {
     uint64_t now_ms;           /* the turn's reading of the clock */
     uint64_t timer_us;         /* of the earliest timer under way; UINT64_MAX: none */
     uint64_t paused_until;     /* true time; 0: it runs */
-    uint64_t stopped_clock_us; /* not 0: its clock goes on from there when the pause is over */
-    uint64_t missed_ms;        /* by its clock, of which its next step is told */
-    uint64_t stall_us;         /* not 0: it stops for so long in the middle of its next step */
+    uint64_t stopped_clock_us; /* if not 0, the clock's value when the pause ends */
+    uint64_t missed_ms;        /* time that the clock has missed, reported in the next step */
+    uint64_t stall_us;         /* if not 0, the length of a pause in the middle of the next step */
     bool stops;                /* a write failed: it is about to exit */
     bool is_old_copy;          /* see copies.c */
     bool held_down;            /* the scenario or the last phase keeps it from starting */
     bool is_killed;            /* only its process crashes, and the next one takes over */
-    bool reboots;              /* of nodes: the machine is down, and not the daemon alone */
+    bool reboots;              /* nodes only: the whole machine is down */
     uint64_t early_ms;         /* of a mutant: the clock when the turn was due; 0: not read */
 
-    void *kind; /* of its kind */
+    void *kind; /* the state that belongs to its server_kind */
 };
 
 /* A kind of server. */
@@ -411,26 +442,26 @@ struct server_kind {
     void (*start)(struct server *server, uint64_t now_ms);
     /* A crash: what is in memory is gone. */
     void (*forget)(struct server *server);
-    /* Gives it one item. Actions wait for carry_out(). */
+    /* Passes one item to the server. Its actions wait for carry_out(). */
     void (*step)(struct server *server, const struct item *item, uint64_t now_ms);
-    /* Carries out what the step said; false where it was stopped on the way. */
+    /* Carries out the step's actions. Returns false if the server was paused or crashed
+     * meanwhile. */
     bool (*carry_out)(struct server *server);
     bool (*wants_turn_end)(const struct server *server);
     uint64_t (*get_deadline_ms)(const struct server *server);
     struct raft *(*get_raft)(const struct server *server);
-    /* False while it does not use the core's lease or loan, since its clock has missed some time.
-     * NULL: it always does. */
+    /* Returns false while the server ignores its lease or loan because its clock has missed some
+     * time. NULL means always true. */
     bool (*trusts_clock)(const struct server *server);
     struct machine *(*get_machine)(const struct server *server);
-    /* The snapshot that all first servers of an old cluster have, whose machine this is. */
+    /* Makes the snapshot with which the first servers of an old cluster start. */
     struct blob *(*save_old)(struct sim *sim, const struct machine *machine);
-    /* Whether a caller who came after the faults got what it wanted. NULL: a command was done. */
+    /* Whether a request made after the faults has succeeded. If NULL, any completed command
+     * counts. */
     bool (*is_served)(struct sim *sim);
-    void (*end)(struct sim *sim); /* NULL: nothing is left to free */
-    size_t (*get_waiting)(
-        const struct server *server); /* callers without an answer; NULL: it does not tell */
-    /* Callers give back what they hold; whether none waits for anything any more. NULL: none ever
-     * does. */
+    void (*end)(struct sim *sim);                       /* NULL: nothing is left to free */
+    size_t (*get_waiting)(const struct server *server); /* counts unanswered callers; may be NULL */
+    /* Makes callers release what they hold. Returns true once no caller waits. May be NULL. */
     bool (*wind_down)(struct sim *sim, char *ret_why, size_t why_size);
 };
 
@@ -457,27 +488,28 @@ enum fault {
     FAULT_SNAPSHOT,
     FAULT_CHANGE,
     FAULT_TRANSFER,
-    FAULT_WAKE_LEADER, /* this and the next: adversary.c */
+    FAULT_WAKE_LEADER, /* this and the following: adversary.c */
     FAULT_HUNT,
     FAULT_DUEL,
     FAULT_STRIKE,
     FAULT_DEAFEN,
     FAULTS_OF_CORE,
-    FAULT_LONG_PAUSE = FAULTS_OF_CORE, /* these of nodes: longer than leases */
+    FAULT_LONG_PAUSE = FAULTS_OF_CORE, /* outlasts a lease; this and the following need nodes */
     FAULT_LONG_PARTITION,
-    FAULT_LONG_CUT,       /* of any one */
+    FAULT_LONG_CUT,       /* of any server */
     FAULT_RESTART_DAEMON, /* at once */
     FAULT_REBOOT,
-    FAULT_LATE_WORD, /* a node is told things late, and then nothing any more */
-    FAULT_LAG,       /* a follower gets nothing for a while, and then a snapshot */
-    FAULTS_DRAWN,    /* by profiles that mix them */
-    /* Nobody hears of a server for longer than a lease: oracles_waits.c */
+    FAULT_LATE_SESSION, /* session messages to a node are delayed, then lost */
+    FAULT_LAG,          /* a follower gets nothing for a while, and then a snapshot */
+    FAULTS_DRAWN,       /* mixed profiles draw the faults above */
+    /* No message of a server arrives for longer than a lease: oracles_waits.c */
     FAULT_SILENCE = FAULTS_DRAWN,
     FAULT_FULL_LEADER, /* the leader's disk is full for nearly as long */
-    FAULT_SIEGE,       /* siege.c */
-    FAULT_DAMAGE,      /* damage.c; also of the core */
+    FAULT_ATTACK,      /* adversary_leases.c */
+    FAULT_DAMAGE,      /* damage.c; also for plain Raft servers */
     FAULT_LOANS,       /* adversary_loans.c; likewise */
-    FAULT_ABSENCE,     /* for about as long as lockfiles outlast it */
+    FAULT_ABSENCE,     /* a node is away until its lockfiles are about to expire */
+    FAULT_VOTES,       /* votes.c */
     FAULTS_COUNT,
 };
 
@@ -488,33 +520,36 @@ enum profile {
     PROFILE_DISKS,
     PROFILE_CLOCKS,
     PROFILE_MEMBERS,
-    PROFILE_HUNTED, /* leaders fall as soon as they stand, with much in their logs */
+    PROFILE_HUNTED, /* new leaders are deposed at once, with many uncommitted entries */
     PROFILE_ALL,
-    PROFILE_BEYOND,  /* all, and clocks that differ by more than the bound */
-    PROFILE_DAMAGE,  /* disks lose the end of a log: damage.c */
-    PROFILE_LOANS,   /* all servers read, and faults aim at the rules of raft/loans.c */
-    PROFILE_LEASES,  /* this and the next, of nodes: what lasts longer than leases */
-    PROFILE_STORM,   /* nothing is wrong, and very many claims come and go */
-    PROFILE_WAITS,   /* of nodes: long waits, while one server at a time is silent, or its disk full
-                      */
-    PROFILE_SIEGE,   /* what rules of leases prevent is built on purpose */
-    PROFILE_EXPIRY,  /* the same of ends that are logged without knowing what is in the log */
-    PROFILE_NAMES,   /* as `leases`, in unlimited locks, where nothing may be left in the end */
-    PROFILE_RESTORE, /* of nodes: the majority is lost, and a new cluster begins: disaster.c */
-    PROFILE_FILES,   /* the faults of `names`, in a file directory: see files.h */
-    PROFILE_OPERATOR, /* of nodes: members are invited, replaced and drained: members.c */
-    PROFILE_BUSY,     /* of nodes: callers are so many that commands go in batches, under faults */
-    PROFILE_ROOT, /* of nodes: lockfiles and flock files, and absences that outlast them: root.h */
+    PROFILE_BEYOND,   /* all, and clocks that differ by more than the bound */
+    PROFILE_DAMAGE,   /* disks lose the end of a log: damage.c */
+    PROFILE_LOANS,    /* all servers read, and faults aim at the rules of raft/loans.c */
+    PROFILE_LEASES,   /* faults outlast leases; this and the following need nodes */
+    PROFILE_STORM,    /* no faults, and very many short claims */
+    PROFILE_WAITS,    /* long waits, while one server at a time is silent or has a full disk */
+    PROFILE_ATTACK,   /* faults aim at the rules of leases: adversary_leases.c */
+    PROFILE_EXPIRY,   /* faults aim at leaders that log an expiry: adversary_expiry.c */
+    PROFILE_NAMES,    /* like `leases`, in unlimited locks, with a check for leaks */
+    PROFILE_RESTORE,  /* the majority is lost, and a new cluster begins: disaster.c */
+    PROFILE_FILES,    /* the faults of `names`, in a file directory: see files.h */
+    PROFILE_OPERATOR, /* members are invited, replaced and drained: members.c */
+    PROFILE_BUSY,     /* so many callers that commands are sent in batches, under faults */
+    PROFILE_ROOT,     /* lockfiles and flock files, and long absences: root.h */
+    PROFILE_VOTES,    /* servers stop and are away, and their votes move: votes.c */
+    PROFILE_MANUAL,   /* callers also take manual claims: manual.c */
+    PROFILE_JOBS,     /* callers also run jobs, and choose labels and TTLs: jobs.c */
     PROFILES_COUNT,
 };
 
 const char *profile_name(enum profile profile);
 
-/* What the command line says. */
+/* The options of the command line. */
 struct options {
     uint64_t seed;
     uint64_t events;   /* 0: the seed chooses */
     unsigned servers;  /* 0: the seed chooses */
+    unsigned members;  /* 0: as many as `servers` */
     int profile;       /* -1: the seed chooses */
     bool all_profiles; /* even seeds take the profiles in turn */
     bool trace;
@@ -525,10 +560,11 @@ struct options {
     uint64_t old;       /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
 };
 
-/* What a run is like: chosen by the seed where the options leave it open. */
+/* The parameters of a run. The seed chooses those that the options leave open. */
 struct plan {
     uint64_t events;
-    unsigned servers;
+    unsigned servers;  /* that vote at the beginning */
+    unsigned learners; /* further members; nodes join, plain Raft servers exist from the start */
     enum profile profile;
     enum profile workload; /* callers of nodes act as in this profile */
 
@@ -536,28 +572,28 @@ struct plan {
     uint32_t heartbeat_ms;
     uint32_t ttl_ms; /* of nodes' sessions */
     uint32_t max_drift_permille;
-    bool clocks_beyond; /* the bound does not hold: looks are not promised */
+    bool clocks_beyond; /* drift exceeds the bound, so reads may be stale */
     uint64_t rate_min, rate_max;
 
     uint64_t delay_min_us, delay_max_us;
-    uint64_t loss, repeat, late; /* of a million */
+    uint64_t loss, repeat, late; /* per million messages */
     uint64_t late_max_us;
-    bool in_order; /* as a connection delivers, but for what is late */
+    bool in_order; /* messages arrive in order, except for late ones */
 
     uint64_t sync_min_us, sync_max_us;
     uint64_t turn_max_us;
-    uint64_t stall_chance; /* of a million steps */
+    uint64_t stall_chance; /* per million steps */
     bool read_clock_often;
     bool applies_late;
     bool join_reports;
-    uint64_t replays; /* of so many acknowledgements one is delivered again; 0: none */
+    uint64_t replays; /* one in so many acknowledgements is delivered again; 0: none */
 
     uint64_t call_us; /* between calls, on average */
     uint32_t batch_max;
     uint32_t entry_bytes_max;
     uint32_t reads_percent;
 
-    uint64_t snapshot_entries; /* a server makes one after so many */
+    uint64_t snapshot_entries; /* entries between two snapshots */
     uint32_t snapshot_bytes_min, snapshot_bytes_max;
     uint32_t chunk_bytes;
 
@@ -565,6 +601,7 @@ struct plan {
     uint64_t fault_us;
 };
 
+unsigned plan_members(const struct plan *plan);
 void plan_make(struct plan *plan, const struct options *options);
 
 enum event_type {
@@ -584,9 +621,9 @@ enum event_type {
     EVENT_STRIKE,
     EVENT_DUEL,
     EVENT_CHECK,
-    EVENT_CONNECT, /* of nodes: two try to reach each other again */
-    EVENT_SIEGE,
-    EVENT_COUP,
+    EVENT_CONNECT, /* two nodes try to reconnect */
+    EVENT_ATTACK,
+    EVENT_DEPOSAL,
 };
 
 enum strike {
@@ -598,7 +635,7 @@ enum strike {
 
 struct event {
     uint64_t us;
-    uint64_t order; /* of those at the same time */
+    uint64_t order; /* breaks ties between events at the same time */
     enum event_type type;
     unsigned slot;
     uint64_t boot;
@@ -621,19 +658,20 @@ struct schedule {
 struct network {
     uint64_t cut_until[SIM_SERVERS_MAX][SIM_SERVERS_MAX]; /* [from][to] */
     uint64_t last_us[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
-    /* Of nodes, [lower][higher]: their connection is down, and something of it is lost. */
+    /* Indexed [lower][higher]: the connection of two nodes is down, and has lost messages. */
     bool broken[SIM_SERVERS_MAX][SIM_SERVERS_MAX];
     uint64_t lossy_until;
-    uint64_t word_until[SIM_SERVERS_MAX]; /* by slot: so long sessions are told everything late */
-    uint64_t word_us[SIM_SERVERS_MAX];
+    uint64_t
+        session_delay_until[SIM_SERVERS_MAX]; /* by slot: session messages are delayed until then */
+    uint64_t session_delay_us[SIM_SERVERS_MAX];
     uint64_t slow_until;
     enum raft_message_type slow_type;
 };
 
 struct callers {
-    uint64_t commands; /* the last number given to one */
+    uint64_t commands; /* the number of the last command */
     uint64_t reads;
-    uint64_t quiet_until; /* they only read */
+    uint64_t quiet_until; /* until then, callers only read */
     bool stopped;
 };
 
@@ -661,14 +699,14 @@ struct adversary {
     uint64_t hand_over_until;
     uint64_t strike_until;
     uint64_t deaf_until;
-    uint64_t commit_term; /* in which something was committed last */
+    uint64_t commit_term; /* the term of the latest commit */
     struct message *old[ADVERSARY_OLD_MESSAGES];
     unsigned old_next;
     enum {
         DUEL_NONE,
         DUEL_ARMED,
         DUEL_HELD,     /* a candidate is stopped, and its requests are kept back */
-        DUEL_RELEASED, /* they are on their way */
+        DUEL_RELEASED, /* the requests are being delivered */
     } duel;
     bool duel_won; /* by another candidate */
     bool duel_crashes;
@@ -681,17 +719,17 @@ struct adversary {
 };
 
 /* A leader is deposed just after it has lent its lease: see adversary_loans.c. */
-struct coup {
+struct deposal {
     enum {
-        COUP_NONE,
-        COUP_QUIET,   /* nobody writes, so that all logs become equal */
-        COUP_UNHEARD, /* nobody hears the leader */
-        COUP_HIDDEN,  /* a candidate is cut off, and the others follow the leader again */
-        COUP_OPEN,    /* the leader reaches the candidate, and a borrower is cut off */
+        DEPOSAL_NONE,
+        DEPOSAL_QUIET,   /* nobody writes, so that all logs become equal */
+        DEPOSAL_UNHEARD, /* the leader's messages are lost */
+        DEPOSAL_HIDDEN,  /* a candidate is cut off, and the others follow the leader again */
+        DEPOSAL_OPEN,    /* the leader reaches the candidate, and a borrower is cut off */
     } step;
     unsigned leader, candidate;      /* slots */
-    uint64_t until_us;               /* of the step */
-    struct message *acknowledgement; /* the last one that the leader was sent */
+    uint64_t until_us;               /* when this step ends */
+    struct message *acknowledgement; /* the last one sent to the leader */
     struct message *vote;            /* the candidate's request to the leader */
 };
 
@@ -730,7 +768,7 @@ struct server_marks {
     uint64_t term;
     uint64_t commit;
     uint64_t now_ms;
-    struct disk_state vote; /* the last that it wanted persisted */
+    struct disk_state vote; /* the last one that the core asked to persist */
     size_t members_count;
     uint64_t removed_ms; /* when it has last removed a member */
 };
@@ -742,9 +780,9 @@ struct sent_entries {
     size_t capacity;
 };
 
-/* All that the run has shown, in true time. */
+/* What the oracles have recorded of the run. */
 struct oracles {
-    /* What is kept by index begins with that of the state that the cluster began with. */
+    /* The arrays by index begin at the index of the cluster's initial state. */
     struct known_entry **known;
     size_t known_capacity;
     struct committed_entry *committed;
@@ -757,7 +795,7 @@ struct oracles {
     size_t leaders_capacity;
     struct known_command *commands;
     size_t commands_capacity;
-    uint64_t floor; /* the last entry that a caller was told of */
+    uint64_t floor; /* the highest index in any answer to a caller */
     uint64_t done_count;
     uint64_t last_term_led;
     uint64_t last_term_given; /* campaigned for in a transfer */
@@ -767,16 +805,16 @@ struct oracles {
     struct sent_entries sent[SIM_SERVERS_MAX];
 };
 
-/* Lives in memory that the parent process shares, so that it can tell how a run ended. */
+/* These are in memory shared with the parent process, which reports how a run ended. */
 struct trace_record;
 struct sim_shared;
 
 /* Of PROFILE_WAITS. */
 struct waits {
-    unsigned slot; /* of who is silent, */
+    unsigned slot; /* of the silent server */
     uint64_t until_us;
-    uint64_t state;   /* of the cluster, when it was last looked at, */
-    uint64_t calm_us; /* and since then, as far as it is known */
+    uint64_t state;   /* the cluster's state at the last check */
+    uint64_t calm_us; /* since when that state is known to be unchanged */
 };
 
 struct sim {
@@ -793,19 +831,20 @@ struct sim {
     const struct server_kind *kind;
     struct server servers[SIM_SERVERS_MAX];
     unsigned servers_count;
+    bool is_growing; /* learners join, before calls and faults begin */
     uint64_t ids;
     unsigned slot_of_id[SIM_IDS_MAX]; /* SIM_SERVERS_MAX: gone */
-    struct raft_member first_members[SIM_VOTERS_MAX];
+    struct raft_member first_members[SIM_VOTERS_MAX + SIM_LEARNERS_MAX];
     struct network network;
     struct callers callers;
     struct scenario scenario;
     struct adversary adversary;
-    struct coup coup;
+    struct deposal deposal;
     struct waits waits;
     struct oracles oracles;
-    struct world *world; /* of nodes */
-    struct siege *siege; /* NULL: none is laid */
-    uint32_t format;     /* the latest one that there is: daemons are upgraded one after another */
+    struct world *world;       /* nodes only */
+    struct attack *attack;     /* NULL before the first attack */
+    uint32_t format;           /* the newest format; daemons are upgraded one after another */
     struct sim *predecessor;   /* the old cluster, of one that was restored; else NULL */
     struct disaster *disaster; /* likewise */
     struct sim_stats *stats;
@@ -814,7 +853,7 @@ struct sim {
 
 /* run.c */
 void sim_run(const struct options *options, struct sim_shared *shared);
-/* An int from which the largest of a growing list is allocated; ends the program without memory. */
+/* Grows an array to at least `wanted` items. Both functions end the program if memory runs out. */
 void *sim_grow(void *list, size_t *capacity, size_t wanted, size_t item_size);
 void *sim_alloc(size_t size);
 
@@ -831,13 +870,14 @@ void trace_print(const struct sim_shared *shared);
 void trace_step(struct server *server, const struct raft_event *event, enum raft_error error);
 void trace_action(struct server *server, const struct raft_action *action);
 void trace_drop(struct sim *sim, const struct raft_message *message);
-/* A static text, and up to three numbers for its %'s. */
+/* Adds a line to the trace. `format` must be static, and may use up to three numbers. */
 void trace_say(struct sim *sim, const struct server *server, const char *format, uint64_t a,
                uint64_t b, uint64_t c);
-/* Ends the run: what a caller was told is wrong, or no progress. */
+/* Ends the run, because a caller got a wrong answer or the cluster makes no progress. */
 __attribute__((format(printf, 3, 4), noreturn)) void sim_fail(struct sim *sim, enum sim_exit exit,
                                                               const char *format, ...);
-/* A step breaks a rule. Ends the run, but for mutants, where what callers see must show it. */
+/* Reports a broken invariant and ends the run. With a mutant it only counts, because the bug
+ * must show in the answers to callers. */
 __attribute__((format(printf, 3, 4))) void sim_broken(struct sim *sim, const struct server *server,
                                                       const char *format, ...);
 
@@ -861,7 +901,7 @@ void schedule_destroy(struct sim *sim);
 void entries_reset(struct entries *entries, uint64_t base, uint64_t base_term);
 struct entry *entries_at(const struct entries *entries, uint64_t index); /* NULL: not there */
 uint64_t entries_term_at(const struct entries *entries, uint64_t index); /* 0: not known */
-/* Replaces all from `first` on; there must be no gap. */
+/* Replaces the entries from `first` on. No gap may result. */
 void entries_write(struct entries *entries, uint64_t first, const struct entry *list, size_t count);
 void entries_drop(struct entries *entries, uint64_t base);
 void entries_destroy(struct entries *entries);
@@ -872,11 +912,12 @@ void machine_apply(struct machine *machine, uint64_t index, const struct entry *
 /* `members` are the core's at that index. `salt` makes the bytes differ between servers. */
 struct blob *machine_save(const struct machine *machine, const struct raft_member *members,
                           size_t members_count, uint32_t padding, uint64_t salt);
-/* With these bytes behind it, instead of the padding. */
+/* Like machine_save(), with `bytes` in place of the padding. */
 struct blob *machine_save_with(const struct machine *machine, const struct raft_member *members,
                                size_t members_count, const void *bytes, size_t size);
 const void *machine_saved_bytes(const struct blob *blob, size_t *ret_size);
-/* False where the bytes are damaged. `ret_members` are the core's. */
+/* Returns false if the bytes are damaged. `ret_members` receives the members as the core had
+ * them. */
 bool machine_load(struct machine *machine, const struct blob *blob, struct raft_member *ret_members,
                   size_t *ret_members_count);
 struct blob *blob_make(uint32_t size);
@@ -884,18 +925,18 @@ struct blob *blob_ref(struct blob *blob);
 void blob_unref(struct blob *blob); /* NULL is fine */
 
 /* disk.c */
-/* Of a server that has not started yet: it holds a snapshot, which it takes, and an empty log. */
+/* Gives a server a snapshot and an empty log before its first start. Takes the reference. */
 void disk_begin_old(struct server *server, struct blob *snapshot);
 void disk_write(struct server *server, struct disk_write write); /* takes the entries */
 void disk_synced(struct server *server, bool failed);
-/* Starts a sync where there is something to sync. */
-void disk_go_on(struct server *server);
+/* Starts a sync if writes are pending. */
+void disk_start_sync(struct server *server);
 void disk_store_snapshot(struct server *server, struct blob *blob, bool own);
 void disk_snapshot_stored(struct server *server, struct blob *blob, bool own);
 void disk_drop_log(struct server *server, uint64_t base);
-/* What was not durable is lost from some write on. */
+/* Loses the pending writes from a random one on. */
 void disk_crash(struct server *server);
-/* All that can be read is durable now. */
+/* Makes everything durable that is still readable. */
 void disk_recover(struct server *server);
 /* The log of a server that is down loses its entries from `first` on, and all pending writes. */
 void disk_lose_tail(struct disk *disk, uint64_t first);
@@ -912,14 +953,14 @@ struct message *message_make(const struct raft_message *raft, size_t entries_cou
 /* Fits a chunk to the end of the server's snapshot `blob`. False if there is nothing to send. */
 bool message_fit_chunk(struct server *server, const struct blob *blob, struct raft_message *chunk);
 void message_unref(struct message *message);
-/* Takes the reference. */
+/* Takes over the reference to the message. */
 void network_send(struct server *server, struct message *message);
-/* Whatever is cut; takes the reference. */
+/* Delivers even across a cut link. Takes over the reference. */
 void network_deliver_soon(struct sim *sim, struct message *message);
 void network_deliver(struct sim *sim, unsigned slot, struct message *message);
 void network_cut(struct sim *sim, unsigned from, unsigned to, uint64_t until_us);
 void network_heal(struct sim *sim);
-/* What sessions say is lost until both are connected anew, and know it. */
+/* Breaks a connection. Session messages are lost until both nodes have noticed a new one. */
 void network_break(struct sim *sim, unsigned a, unsigned b);
 void network_break_all(struct server *server);
 void network_connect(struct sim *sim, const struct event *event);
@@ -934,18 +975,18 @@ void server_crash(struct server *server, uint64_t restart_us);
 void server_start_at_once(struct server *server);
 void server_restart(struct server *server);
 void server_pause(struct server *server, uint64_t until_us);
-/* Pauses a virtual machine: its clock stands still, too, which it notices when it goes on. */
+/* Pauses a virtual machine. Its clock stops too, which the server notices when it resumes. */
 void server_stop_clock(struct server *server, uint64_t until_us);
-/* Whether it would answer a read without asking if it were asked just now, and for which entry. */
+/* Whether the server would answer a read without a round trip now, and at which index. */
 bool server_knows_read_index(const struct server *server, uint64_t *ret_index);
 void server_resume(struct server *server);
-/* In the middle of a step: the process stops here. */
+/* Called in the middle of a step. Returns true if the process is paused here. */
 bool server_stalls(struct server *server);
 void server_change_rate(struct server *server);
 uint64_t server_clock_ms(const struct server *server);
 bool server_leads(const struct server *server);
 struct server *server_by_id(struct sim *sim, uint64_t id); /* NULL: gone */
-/* The one with the highest term; NULL: none. */
+/* Returns the leader with the highest term, or NULL. */
 struct server *sim_leader(struct sim *sim);
 void item_release(struct item *item);
 
@@ -959,13 +1000,13 @@ uint32_t callers_command_bytes(const struct sim *sim, uint64_t command);
 /* faults.c */
 void faults_event(struct sim *sim);
 void faults_end(struct sim *sim);
-/* Begins a change of the members at the leader, whatever comes of it. */
+/* Asks the leader for a membership change, which may fail. */
 void faults_ask_change(struct server *leader, enum raft_change_type type, uint64_t id);
 void faults_tidy_members(struct sim *sim);
 
 /* adversary.c */
 void adversary_isolate(struct server *server, uint64_t until_us);
-/* In both directions. */
+/* Cuts all links of the server, in both directions. */
 void adversary_cut_off(struct server *server, uint64_t until_us);
 void adversary_begin_wake(struct sim *sim);
 void adversary_wake_event(struct sim *sim);
@@ -973,7 +1014,7 @@ void adversary_deafen(struct sim *sim);
 void adversary_begin_duel(struct sim *sim);
 void adversary_duel_event(struct sim *sim);
 void adversary_strike(struct sim *sim, const struct event *event);
-/* What it sees: true where it keeps the message. */
+/* Is shown each message before it is sent. Returns true if the adversary holds it back. */
 bool adversary_sends(struct server *server, struct message *message);
 void adversary_elected(struct server *server, uint64_t term);
 void adversary_committed(struct server *server);
@@ -982,10 +1023,10 @@ void adversary_destroy(struct sim *sim);
 
 /* adversary_loans.c */
 void loans_strike(struct sim *sim);
-void coup_event(struct sim *sim);
+void deposal_event(struct sim *sim);
 /* Is shown each message of the core before it is sent. */
-void coup_sees(struct server *server, struct message *message);
-void coup_end(struct sim *sim);
+void deposal_sees(struct server *server, struct message *message);
+void deposal_end(struct sim *sim);
 
 /* copies.c */
 /* The first servers of the cluster from the slot `first` on restart on old copies. */
@@ -997,21 +1038,21 @@ void copies_check_grant(const struct server *server, uint64_t token);
 struct disaster *disaster_prepare(struct sim *sim);
 /* Ends the majority, and prepares a cluster that has no servers yet to take its place. */
 void disaster_strike(struct disaster *disaster, struct sim *successor);
-/* The records of the snapshot with which the new cluster begins. */
+/* Visits the records of the snapshot with which the new cluster begins. */
 void disaster_each_record(const struct disaster *disaster, old_age_visitor *visitor, void *context);
-/* A caller of the new cluster is told of a grant. */
+/* Checks a grant that a caller of the new cluster has received. */
 void disaster_check_grant(const struct sim *sim, uint64_t token);
 void disaster_destroy(struct disaster *disaster);
 
-/* siege.c */
-void siege_begin(struct sim *sim);
-void siege_event(struct sim *sim);
-/* What it sees: true where it keeps the message. */
-bool siege_sends(struct server *server, struct message *message);
-/* Its callers do nothing. */
-bool siege_silences(const struct server *server);
-void siege_end(struct sim *sim);
-void siege_destroy(struct sim *sim);
+/* adversary_leases.c */
+void attack_begin(struct sim *sim);
+void attack_event(struct sim *sim);
+/* Is shown each message before it is sent. Returns true if the adversary holds it back. */
+bool attack_sends(struct server *server, struct message *message);
+/* Whether the attack keeps the callers of this server idle. */
+bool attack_silences(const struct server *server);
+void attack_end(struct sim *sim);
+void attack_destroy(struct sim *sim);
 
 /* oracles.c */
 void oracles_destroy(struct sim *sim);
@@ -1027,7 +1068,7 @@ void oracle_read(struct server *server, const struct call *call);
 /* Whether all members that run have applied the entries up to `index`. */
 bool oracle_caught_up(struct sim *sim, uint64_t index, char *ret_why, size_t why_size);
 bool oracle_converged(struct sim *sim, char *ret_why, size_t why_size);
-/* The leader of a term, or one that is all 0. */
+/* Returns the leader of a term; all zeros if it has none. */
 struct known_leader *oracle_leader(struct sim *sim, uint64_t term);
 
 /* oracles_log.c */
@@ -1041,10 +1082,10 @@ void oracle_send(struct server *server, const struct message *message, const str
 void oracle_loans_after_step(struct server *server);
 void oracle_loans_append(struct server *server, const struct raft_message *append);
 
-/* oracles_waits.c, of nodes: nothing outside of PROFILE_WAITS */
+/* oracles_waits.c; these do nothing outside PROFILE_WAITS */
 void waits_silence(struct server *server);
 void waits_fill(struct sim *sim);
-/* At whoever waits, just now. */
-void waits_look(struct sim *sim);
+/* Checks all current waiters. */
+void waits_check(struct sim *sim);
 
 #endif

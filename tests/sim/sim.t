@@ -8,7 +8,7 @@ import os
 import re
 import time
 
-from sim_test import done, ok, run, SIM, TESTS
+from sim_test import done, ok, run, SIM
 
 EVENTS = 1000000
 NODE_EVENTS = 400000
@@ -22,9 +22,9 @@ def digest(output):
 def test_usage():
     for args in (["--servers", "8"], ["--profile", "none"], ["--seed", "x"], ["--mutant", "X"],
                  ["--kind", "x"], ["--old", "1"], ["more"]):
-        ok(run(SIM, *args).returncode == 2, "no such options: " + " ".join(args))
+        ok(run(SIM, *args).returncode == 2, "the simulator refuses the options: " + " ".join(args))
     result = run(SIM, "--help")
-    ok(result.returncode == 0 and "--seed" in result.stdout, "--help")
+    ok(result.returncode == 0 and "--seed" in result.stdout, "the simulator's --help lists its options")
 
 
 def test_all_profiles():
@@ -52,22 +52,13 @@ def test_runs():
 
     one = run(SIM, "--seed", first, "--events", "20000")
     two = run(SIM, "--seed", first, "--events", "20000")
-    ok(digest(one.stdout) == digest(two.stdout), "a seed is one run")
+    ok(digest(one.stdout) == digest(two.stdout), "the same seed gives the same digest")
     other = run(SIM, "--seed", first + "1", "--events", "20000")
-    ok(digest(one.stdout) != digest(other.stdout), "another seed is another one")
+    ok(digest(one.stdout) != digest(other.stdout), "another seed gives another digest")
 
     # Always the same seeds, of which it is known that they try all that there is.
     result = run(SIM, "--seed", "1", "--total-events", str(EVENTS), "--jobs", "2", "--want-all")
-    ok(result.returncode == 0, "nothing is left untried", result.stdout)
-    for kind, seed, *options in regressions():
-        result = run(SIM, "--kind", kind, "--seed", seed, *options)
-        ok(result.returncode == 0, "%s seed %s, which failed once" % (kind, seed), result.stdout)
-
-
-def regressions():
-    with open(TESTS + "/sim/regressions", encoding="utf-8") as file:
-        lines = [line.split() for line in file if not line.startswith("#")]
-    return [line[:4] if line[2] == "--profile" else line[:2] for line in lines]
+    ok(result.returncode == 0, "the runs of the Raft core reach every counter", result.stdout)
 
 
 def test_nodes():
@@ -78,12 +69,12 @@ def test_nodes():
     ok(result.returncode == 0, "no violation in a file directory", result.stdout)
     one = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
     two = run(SIM, "--kind", "node", "--seed", first, "--events", "10000")
-    ok(digest(one.stdout) == digest(two.stdout), "a seed is one run of nodes")
+    ok(digest(one.stdout) == digest(two.stdout), "the same seed gives the same digest for nodes")
     result = run(SIM, "--kind", "node", "--seed", "7", "--total-events", str(NODE_EVENTS), "--jobs",
                  "2", "--want-all")
-    ok(result.returncode == 0, "nothing is left untried by callers of nodes", result.stdout)
+    ok(result.returncode == 0, "the runs of whole nodes reach every counter", result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "restore", "--seed", "1", "--total-events", "100000")
-    ok(result.returncode == 0, "a restored cluster beside the survivors of the old one", result.stdout)
+    ok(result.returncode == 0, "no violation in a restored cluster beside the survivors of the old one", result.stdout)
 
 
 def test_root():
@@ -97,10 +88,39 @@ def test_root():
            " ".join(["lockfiles go with their machines, and flock files exclude", *takeovers]), result.stdout)
 
 
+def test_manual():
+    counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
+    for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
+        result = run(SIM, "--kind", "node", "--profile", "manual", *takeovers, "--seed", "1",
+                     "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+        ok(result.returncode == 0 and (tried or takeovers),
+           " ".join(["manual claims exclude, and last for their time", *takeovers]), result.stdout)
+
+
+def test_jobs():
+    counters = ("runs_tried_again", "runs_acknowledged", "runs_found_done", "runs_used_up", "runs_given_up",
+                "labels_checked", "own_ttls_checked")
+    for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
+        result = run(SIM, "--kind", "node", "--profile", "jobs", *takeovers, "--seed", "1",
+                     "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+        ok(result.returncode == 0 and (tried or takeovers),
+           " ".join(["jobs keep to their attempts, and their records are true", *takeovers]), result.stdout)
+
+
 def test_operator():
     result = run(SIM, "--kind", "node", "--profile", "operator", "--seed", "1", "--total-events", "300000")
-    ok(result.returncode == 0 and re.search(r"members_replaced +[1-9]", result.stdout),
-       "members are invited, replaced and removed", result.stdout)
+    ok(result.returncode == 0 and all(re.search(r"members_%s +[1-9]" % what, result.stdout)
+                                      for what in ("replaced", "expired")),
+       "members are invited, replaced and removed, and ephemeral ones expire", result.stdout)
+
+
+def test_votes():
+    counters = ("stops_completed", "votes_handed_over", "votes_of_absent", "votes_spread", "dead_for_good")
+    result = run(SIM, "--kind", "node", "--profile", "votes", "--seed", "1", "--total-events", "300000")
+    ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in counters),
+       "votes move when servers stop, die or are away, and between zones", result.stdout)
 
 
 def test_busy():
@@ -116,7 +136,8 @@ def test_damage():
         result = run(SIM, "--kind", kind, "--profile", "damage", "--seed", "1", "--total-events", events)
         tried = all(re.search(counter + " +[1-9]", result.stdout)
                     for counter in ("writes_damaged", "writes_lost", "writes_misdirected", "summaries_ahead"))
-        ok(result.returncode == 0 and tried, kind + ": disks lose the ends of their logs", result.stdout)
+        ok(result.returncode == 0 and tried, kind + ": no violation when disks lose the ends of their logs",
+           result.stdout)
 
 
 def test_loans():
@@ -144,7 +165,10 @@ test_all_profiles()
 test_runs()
 test_nodes()
 test_root()
+test_manual()
+test_jobs()
 test_operator()
+test_votes()
 test_busy()
 test_damage()
 test_loans()

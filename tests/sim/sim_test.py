@@ -2,6 +2,7 @@
 
 import os
 import subprocess
+import traceback
 
 TESTS = os.environ["TESTS_DIR"]
 SIM = os.environ["BUILD"] + "/sim"
@@ -18,6 +19,9 @@ def ok(good, name, output=""):
         for line in output.splitlines()[-80:]:
             print("# " + line)
     print("%sok %d - %s" % ("" if good else "not ", count, name), flush=True)
+    if not good:
+        caller = traceback.extract_stack()[-2]
+        print("# failed at %s:%d, in %s()" % (caller.filename, caller.lineno, caller.name), flush=True)
 
 
 def run(*args):

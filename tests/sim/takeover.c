@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-#include "node_look.h"
 #include "server_node.h"
+#include "tests/lib/node_inspect.h"
 
 /* A server that is to die does so within so many writes, if its commit has them. */
 enum { WRITES_MAX = 600 };
@@ -38,7 +38,7 @@ static void let_go(struct server *server)
         free(takeover->held[i].data);
     free(takeover->held);
     *takeover = (struct takeover){.mirror = NULL};
-    desk_daemon_gone(server);
+    callers_daemon_gone(server);
 }
 
 /* What callers were yet to be told is in the shared file. */
@@ -76,8 +76,8 @@ void takeover_server_gone(struct server *server, bool for_good)
     }
     hold_replies(own);
     takeover->catches_up = true;
-    own->desk.watched_count = 0;
-    own->desk.probing = false;
+    own->callers.watched_count = 0;
+    own->callers.probing = false;
 }
 
 bool takeover_is_possible(struct server *server)

@@ -23,7 +23,8 @@ def test():
         result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$0" && ' + ENTER, root,
                         "cd /src; exec 2>&1; " + script], 1500,
                        env=dict(s.ENVIRONMENT, LOCKFSD="/src/build/deb/lockfs/build/gcc/lockfsd", OLD="0"))
-        if not t.same(result.returncode, 0, "takeover" if script == TAKEOVER else script):
+        if not t.same(result.returncode, 0,
+                      "a lock survives a takeover in Debian 13" if script == TAKEOVER else script):
             t.note(result.stdout[-6000:])
 
 

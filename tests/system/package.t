@@ -19,13 +19,13 @@ def refuses(box, when, mount="/locks"):
 
 
 def three_nodes(boxes):
-    _, install, init, first_lock, invite, join = readme()
+    _, install, init, invite, join, doctor = readme()
     first, second, third = boxes
     for box in boxes:
         t.ok("lockfs init" in box.check(install), "the installation says what to do next")
         refuses(box, "after the installation")
     first.check(init)
-    first.check(first_lock)
+    first.check("flock -n /locks/first.lock true")
     first.run("mkdir /locks/job; systemd-run -u holder lockfs run /locks/job -- sleep infinity")
     printed = first.check(invite)
     t.note(printed)
@@ -39,29 +39,58 @@ def three_nodes(boxes):
         refuses(box, "after a failed join")
         box.shut_down()
         box.boot()
-        refuses(box, "and after a boot")
+        refuses(box, "after a failed join and a boot")
     second.check(init + "; test -d /locks/mine", "lockfs init goes on with the old data")
-    third.check("dpkg -i build/*.deb; systemctl restart lockfsd", "an upgrade and a restart without a cluster")
-    refuses(third, "after those")
+    third.check("dpkg -i build/*.deb; systemctl restart lockfsd", "an upgrade and a restart succeed without a cluster")
+    refuses(third, "after an upgrade and a restart")
     for box in (second, third):
-        t.note(box.check(join, "lockfs join"))
+        t.note(box.check(join, "lockfs join succeeds"))
         box.check("systemctl is-active lockfsd; lockfs run -n /locks/job -- false || [ $? = 75 ]",
-                  "the lock of the first machine is held here, too")
+                  "the lock of the first machine is held on a machine that has joined")
     first.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three nodes vote")
-    t.note(second.check(join + " 2>&1 | grep already", "a member of a cluster does not join another one"))
+    first.check("(%s || true) | grep votes" % doctor, "lockfs doctor examines the cluster")
+    t.note(second.check("set -o pipefail; " + join + " | grep already", "a second join changes nothing"))
     for box in boxes:
         box.check("systemctl restart lockfsd; flock /locks/x true")
     first.check("lockfs member remove " + third.output("awk '/^node / { print $2 }' /locks/.lockfs/status"))
     third.soon("systemctl is-failed lockfsd", "the service of a removed machine ends")
-    third.check("lockfs join " + first.output("lockfs member add --print-only"), "and it joins again")
-    first.check("systemctl is-active holder; systemctl stop holder", "the job has run through all this")
+    third.check("lockfs join " + first.output("lockfs member add --print-only"), "a removed machine joins again")
+    first.check("systemctl is-active holder; systemctl stop holder",
+                "the job has run through all joins, restarts and removals")
+
+
+def first_boot(first, box):
+    """The package is installed anew, and configured by files only, as in a machine image."""
+    invitation = first.output("lockfs member add --ephemeral --print-only")
+    box.check("""apt install ./build/*.deb; systemctl stop lockfsd; lockfsd --remove-guard /locks; rmdir /locks
+        printf 'join %%s\\nname fresh\\nmount /srv/locks\\n' '%s' >/etc/lockfs/conf.d/image.conf""" % invitation,
+              "conf.d takes an invitation, a name and a mount point")
+    box.shut_down()
+    box.boot()
+    box.soon("flock /srv/locks/x test ! -e /locks && lockfs member | grep fresh", "the machine joins as it boots")
+    box.check("lockfs join | grep already", "lockfs join finds the invitation and the mount point in conf.d")
+    box.check("apt remove lockfs; ! grep /srv/locks /proc/self/mounts",
+              "a removal of the package takes the guard of a configured mount point away")
+
+
+def timer(boxes):
+    """The first machine's job fails with 75, the second does the work, and the third finds it done."""
+    for box, status, result in zip(boxes, (75, 0, 1), ("exit-code", "success", "success")):
+        box.check("""cp /usr/share/doc/lockfs/examples/nightly.* /etc/systemd/system
+            printf '#!/bin/sh\\nexit %d\\n' >/usr/local/bin/nightly.sh; chmod +x /usr/local/bin/nightly.sh
+            systemctl set-environment TZ=%s; systemctl start nightly.timer; systemctl start nightly.service || true
+            systemctl show --value -p Result nightly.service | grep -x %s
+            systemctl stop nightly.timer; rm /etc/systemd/system/nightly.*; systemctl reset-failed"""
+                  % (status, t.zone_at_noon(), result),
+                  "nightly.service, whose job would exit with %d, has the result %s" % (status, result))
 
 
 def boot(box):
     box.check("cd /usr/share/doc/lockfs/examples; test -x lockfs-trace -a -e monitoring/alerts.yml")
     box.check("systemd-analyze verify --man=no lockfsd.service 2>&1 | { ! grep .; }", "the unit is clean")
     box.check("""mkdir /mnt/locks; echo '/srv/lockfs /mnt/locks fuse.lockfs _netdev 0 0' >>/etc/fstab
-        echo '@reboot root flock /locks/boot touch /root/locked' >/etc/cron.d/boot""", "fstab and crontab")
+        echo '@reboot root flock /locks/boot touch /root/locked' >/etc/cron.d/boot""",
+              "lines for fstab and crontab are added")
     for is_first in (True, False):
         box.shut_down()
         box.boot()
@@ -77,17 +106,18 @@ def boot(box):
 
 def removal(box):
     box.check("apt remove lockfs")
-    box.check("! pgrep lockfsd && test ! -e /locks -a -e /var/lib/lockfs", "the guard is gone, the data stay")
+    box.check("! pgrep lockfsd && test ! -e /locks -a -e /var/lib/lockfs",
+              "apt remove takes the guard away, and keeps the data")
     box.check("""cp /etc/lockfs/lockfsd.conf good.conf; echo no-such-option >>/etc/lockfs/lockfsd.conf
         apt install ./build/*.deb; ! flock /locks/x true""", "a daemon that cannot start leaves no place for local locks")
     box.check("mv good.conf /etc/lockfs/lockfsd.conf; systemctl start lockfsd; test -d /locks/job",
-              "installed again, it is the same node")
+              "a package that is installed again is the same node")
     box.check("apt purge lockfs; test -e /var/lib/lockfs -a ! -e /etc/lockfs",
               "a purge that cannot ask keeps the data")
     box.check("apt install ./build/*.deb; apt remove lockfs")
     said = box.check("echo yes | DEBIAN_FRONTEND=teletype dpkg --purge lockfs; ! ls -d /var/lib/lockfs*",
-                     "one that is answered with yes deletes them")
-    t.ok("Delete the data" in said, "after a question")
+                     "a purge that is answered with yes deletes the data")
+    t.ok("Delete the data" in said, "a purge asks before it deletes the data")
     box.check("apt install ./build/*.deb; apt purge lockfs; ! pgrep lockfsd && test ! -e /locks",
               "a package that never had a cluster leaves nothing")
 
@@ -97,8 +127,10 @@ def test():
     t.same((result.returncode, result.stdout), (0, ""), "lintian finds nothing")
     boxes = s.containers(3)
     three_nodes(boxes)
+    timer(boxes)
     boot(boxes[1])
     removal(boxes[2])
+    first_boot(boxes[0], boxes[2])
 
 
 t.main(test, limit_s=1500)

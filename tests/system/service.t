@@ -20,7 +20,7 @@ def hold(box):
     box.run("systemd-run --collect -u holder lockfs run /locks/job -- sleep infinity")
     box.soon("grep . /locks/job/holders", "a job holds the lock")
     box.run("systemd-run --collect -u waiter flock /locks/job/waiter touch /root/granted")
-    box.soon("grep . /locks/job/waiters", "another one waits")
+    box.soon("grep . /locks/job/waiters", "a second job waits for the lock")
     return state(box)
 
 
@@ -50,19 +50,20 @@ def restarts(box):
 
     box.check("echo nonsense >>%s; ! systemctl reload lockfsd" % CONF, "a reload with a wrong option fails")
     box.soon("journalctl -p err -u lockfsd | grep nonsense", "the journal has the reason, as an error")
-    box.check("! systemctl restart lockfsd", "so does a restart")
-    t.same(state(box), before, "but the old server goes on")
+    box.check("! systemctl restart lockfsd", "a restart with a wrong option fails")
+    t.same(state(box), before, "the old server goes on after a failed restart")
     survives(box, before, "sed -i 's/nonsense/drain-timeout 1s/' " + CONF, "the option is corrected")
 
     said = box.check(REPACK + """cp /usr/sbin/lockfsd good
         printf '#!/bin/sh\\n[ $1 = --reload ] && exec /root/good "$@"' >bad; repack bad 8; dpkg -i new.deb""",
-                     "an upgrade to a daemon that cannot take over")
-    t.same(("has not taken over" in said, state(box)), (True, before), "says so, and ends no lock")
-    survives(box, before, REPACK + "repack good 9; dpkg -i new.deb", "an upgrade of the package")
+                     "dpkg installs a daemon that cannot take over")
+    t.same(("has not taken over" in said, state(box)), (True, before),
+           "an upgrade that cannot take over says so, and ends no lock")
+    survives(box, before, REPACK + "repack good 9; dpkg -i new.deb", "an upgrade of the package succeeds")
     box.check("for pid in %s %s; do [ /proc/$pid/exe -ef /usr/sbin/lockfsd ]; done" % (SUPERVISOR, SERVER),
               "both processes run the new program")
     box.run("systemctl stop holder")
-    box.soon("test -e granted", "after all this the waiter gets the lock")
+    box.soon("test -e granted", "the waiter gets the lock after all restarts and upgrades")
 
 
 def stops(box):
@@ -77,11 +78,20 @@ def stops(box):
 def without_store(box):
     box.check("""systemctl stop lockfsd; mkdir /etc/systemd/system/lockfsd.service.d
         printf '[Service]\\nFileDescriptorStoreMax=0\\n' >/etc/systemd/system/lockfsd.service.d/no.conf
-        systemctl daemon-reload; systemctl start lockfsd""", "a unit without a store")
-    box.soon("journalctl -p warning -u lockfsd | grep 'lacks FileDescriptorStoreMax'", "is warned of")
+        systemctl daemon-reload; systemctl start lockfsd""", "a unit without a store starts")
+    box.soon("journalctl -p warning -u lockfsd | grep 'lacks FileDescriptorStoreMax'",
+             "the journal warns of a unit without a store")
     survives(box, hold(box), "systemctl reload lockfsd")
     box.check("systemctl restart lockfsd")
-    box.soon("! systemctl is-active holder && flock -n /locks/job/x true", "ends the job, and frees its lock")
+    box.soon("! systemctl is-active holder && flock -n /locks/job/x true",
+             "a restart without a store ends the job, and frees its lock")
+
+
+def private_mounts(box):
+    box.check("""systemctl stop lockfsd
+        printf '[Service]\\nPrivateTmp=yes\\n' >/etc/systemd/system/lockfsd.service.d/no.conf
+        systemctl daemon-reload; ! systemctl start lockfsd""", "a unit with PrivateTmp= does not start")
+    box.soon("journalctl -u lockfsd | grep PrivateTmp=", "the journal says that the mount would be invisible")
 
 
 def test():
@@ -90,6 +100,7 @@ def test():
     restarts(box)
     stops(box)
     without_store(box)
+    private_mounts(box)
 
 
 t.main(test, limit_s=1500)

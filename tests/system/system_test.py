@@ -5,6 +5,7 @@ Debian is downloaded once, into build/system. What a container changes goes with
 
 import glob
 import os
+import re
 import shutil
 import subprocess
 import sys
@@ -30,13 +31,20 @@ def must(*argv, **named):
     return result.stdout
 
 
+def recipe(title):
+    """What lockfs(7) displays under that title."""
+    manual = t.cat(t.REPOSITORY + "/client-tools/lockfs.7")
+    block = re.search(r"^\.Ss %s\n.*?^\.Bd .*?\n(.*?)^\.Ed" % title, manual, re.M | re.S)[1]
+    return block.replace("\\e", "\\")
+
+
 def package():
     return glob.glob(t.REPOSITORY + "/build/lockfs_*.deb")[0]
 
 
-def debian(suite, packages):
+def debian(suite, packages, name=None):
     """The root directory of that release, with the least that it can have and these packages."""
-    root = "%s/build/system/%s" % (t.REPOSITORY, suite)
+    root = "%s/build/system/%s" % (t.REPOSITORY, name or suite)
     if not os.path.exists(root):
         os.makedirs(root + ".new", exist_ok=True)
         must("unshare", "--mount", "debootstrap", "--variant=minbase", "--include=" + packages, suite,
@@ -54,7 +62,7 @@ class Container:
             os.mkdir(self.root + suffix)
         node.init.run("mount", "-t", "overlay", "overlay", self.root, "-o",
                       "lowerdir=%s,upperdir=%s.upper,workdir=%s.work" % (image, self.root, self.root))
-        node.init.run("rm", self.root + "/etc/hostname")
+        node.init.run("rm", "-f", self.root + "/etc/hostname")
         own = t.cat("/proc/self/cgroup").partition("0::")[2].strip()
         self.group = "%s/%s.%s" % (own, os.path.basename(t.base()), node.name)
         self.group_path = must("findmnt", "-fno", "TARGET", "-t", "cgroup2").strip() + self.group
@@ -76,6 +84,8 @@ class Container:
         return os.path.exists(self.group_path + "/payload/init.scope")
 
     def shut_down(self):
+        if self.process.poll() is not None:
+            return
         self.process.terminate()
         self.process.wait(120)
         for directory, _, _ in os.walk(self.group_path, topdown=False):
@@ -102,13 +112,18 @@ class Container:
         self.check(script, name)
 
 
-def containers(count):
-    """They have the package in /root/build. They reach only each other, so what it depends on is in
-    the cache of apt."""
+def image_with_package(*more):
+    """The package is in /root/build. Containers reach only each other, so the cache of apt has what
+    the package depends on, and these packages."""
     image = debian("bookworm", "systemd,systemd-sysv,dbus,iproute2,procps,cron,plocate,python3-minimal")
     shutil.rmtree(image + "/root/build", ignore_errors=True)
     os.mkdir(image + "/root/build")
     shutil.copy(package(), image + "/root/build")
     t.put(image + "/etc/apt/apt.conf.d/yes", 'APT::Get::Assume-Yes "true";\n', t.PLAIN)
-    must("chroot", image, "sh", "-c", "apt-get install --download-only /root/build/*.deb")
+    must("chroot", image, "sh", "-c", "apt-get install --download-only /root/build/*.deb " + " ".join(more))
+    return image
+
+
+def containers(count):
+    image = image_with_package()
     return [Container(node, image) for node in c.Cluster(count=count)]

@@ -137,7 +137,7 @@ class Client:
 
     def __init__(self, number, paths, plan):
         self.number, self.paths, self.plan = number, paths, plan
-        self.dice = random.Random("%s.%s.%d" % (plan["seed"], plan["name"], number))
+        self.rng = random.Random("%s.%s.%d" % (plan["seed"], plan["name"], number))
         self.journal = open("%s/client%d.jsonl" % (plan["directory"], number), "w", buffering=1)
         self.now = clock()
         self.is_resident = len(paths) == 1
@@ -167,7 +167,7 @@ class Client:
         usable = [node for node in self.paths if self.avoided_until.get(node, 0) < self.now()]
         if not usable:
             return False
-        self.node = self.dice.choice(usable)
+        self.node = self.rng.choice(usable)
         if self.node not in self.mounts:
             self.count += 1
             mount = self.prepare(Mount, self.paths[self.node], self.count)
@@ -211,13 +211,13 @@ class Client:
     # ---- ordinary files
 
     def read_and_write(self, key, change, flags):
-        for i in range(self.dice.randint(1, 3)):
+        for i in range(self.rng.randint(1, 3)):
             if not self.choose_node():
                 return
             fd, value = self.prepare(self.mount.kept_open, key, t.PLAIN | flags), self.unique()
             if fd is None:
                 return
-            if i == 0 and key not in self.spoiled and self.dice.random() < 0.7:
+            if i == 0 and key not in self.spoiled and self.rng.random() < 0.7:
                 self.call("contents", key, change, lambda: os.pwrite(fd, value.encode(), 0), value=value)
             else:
                 self.call("contents", key, "read", lambda: _read(fd))
@@ -230,12 +230,12 @@ class Client:
 
     def names(self):
         key = self.key("files/%s/names", FILE_PERIOD_S)
-        # These dice are the same for all clients, which therefore often make one call at once.
+        # This generator is the same for all clients, which therefore often make one call at once.
         common = random.Random(self.now() // TICK_NS)
-        for dice in (common if self.dice.random() < 0.7 else self.dice, self.dice):
+        for rng in (common if self.rng.random() < 0.7 else self.rng, self.rng):
             changes = [] if key in self.spoiled else ["symlink", "symlink", "unlink", "rename", "rename"]
             if self.choose_node():
-                self.use_name(key, dice.choice(["readlink", "list", *changes]), *dice.sample(NAMES, 2))
+                self.use_name(key, rng.choice(["readlink", "list", *changes]), *rng.sample(NAMES, 2))
             # Any other call would bring the next node up to date before the listing.
             if not self.is_resident and self.choose_node():
                 self.use_name(key, "list")
@@ -268,9 +268,9 @@ class Client:
     def hold(self, keys, name, kinds, seconds, *, limit=1, shared=False, waits=None, span=(), work=None):
         if not self.choose_node():
             return
-        kind = self.dice.choice([kind for kind in kinds if kind != "excl" or self.is_resident])
+        kind = self.rng.choice([kind for kind in kinds if kind != "excl" or self.is_resident])
         if waits is None:
-            waits = kind != "excl" and self.is_resident and self.dice.random() < 0.3
+            waits = kind != "excl" and self.is_resident and self.rng.random() < 0.3
         mode = "sh" if shared and kind != "excl" else "ex"
         r = dict(model="lock", keys=keys, op="hold", kind=kind, mode=mode, waits=waits, limit=limit,
                  mount=self.mount.number)
@@ -324,7 +324,7 @@ class Client:
     def release(self, r, fd, name):
         def unlink():
             os.unlink(name, dir_fd=self.mount.fd)
-        r["release"] = self.dice.choice(["unlock", "unlock", "close"])
+        r["release"] = self.rng.choice(["unlock", "unlock", "close"])
         # A failed call of the work has closed the mount.
         can_unlink = r["kind"] == "excl" and self.node in self.mounts
         if r["release"] == "close":
@@ -334,14 +334,14 @@ class Client:
         r["t2"] = self.now()
         if r["release"] == "unlock":
             t.outcome(os.close, fd)
-        elif can_unlink and self.dice.random() < 0.5:
+        elif can_unlink and self.rng.random() < 0.5:
             # Many programs remove their lockfile after the close. That must end no other claim.
             t.outcome(unlink)
 
     def hold_shortly(self, pattern, kinds):
         key = self.key(pattern, LOCK_PERIOD_S)
         for _ in range(1 if self.is_resident else 2):
-            self.hold([key], key, kinds, self.dice.random() * 0.01, shared=self.dice.random() < 0.3)
+            self.hold([key], key, kinds, self.rng.random() * 0.01, shared=self.rng.random() < 0.3)
 
     def short_lock(self):
         self.hold_shortly("%s.unlimited/short", ["flock", "ofd", "posix", "excl"])
@@ -349,42 +349,42 @@ class Client:
     def root_lock(self):
         """Many scripts remove the file that they lock. In the root that must let no second holder in."""
         self.hold_shortly("%s.short", ["flock", "ofd", "posix"])
-        if self.dice.random() < 0.3 and self.choose_node():
+        if self.rng.random() < 0.3 and self.choose_node():
             t.outcome(os.unlink, self.key("%s.short", LOCK_PERIOD_S), dir_fd=self.mount.fd)
 
     def long_lock(self):
-        key = self.key("%%s.long%d" % self.dice.randrange(2), 4 * LOCK_PERIOD_S)
-        self.hold([key], key, ["flock", "ofd", "posix"], self.dice.random() * self.plan["long_s"], waits=True)
+        key = self.key("%%s.long%d" % self.rng.randrange(2), 4 * LOCK_PERIOD_S)
+        self.hold([key], key, ["flock", "ofd", "posix"], self.rng.random() * self.plan["long_s"], waits=True)
 
     def claim(self):
         key = self.key("%s.unlimited/claim", FILE_PERIOD_S)
-        if self.dice.random() < 0.5:
-            self.hold([key], key, ["excl"], self.dice.random() * 0.02)
+        if self.rng.random() < 0.5:
+            self.hold([key], key, ["excl"], self.rng.random() * 0.02)
         for _ in range(2):
             if self.choose_node():
                 self.call("lock", key, "stat", lambda: os.stat(key, dir_fd=self.mount.fd))
 
     def directory_lock(self):
-        lock = self.dice.choice(list(LIMITS))
+        lock = self.rng.choice(list(LIMITS))
         key = self.key("%s." + lock, LOCK_PERIOD_S)
-        if self.dice.random() < 0.6:
+        if self.rng.random() < 0.6:
             self.hold([key], "%s/%s" % (key, self.unique()), ["flock", "posix", "excl"],
-                      self.dice.random() * 0.03, limit=LIMITS[lock])
+                      self.rng.random() * 0.03, limit=LIMITS[lock])
         if self.choose_node():
             self.call("lock", key, "holders", lambda: self.mount.holders(key))
 
     def byte_range(self):
         """Each byte is a key."""
         name = self.key("files/%s/bytes", LOCK_PERIOD_S)
-        start, length = self.dice.randrange(2), self.dice.randint(1, 2)
+        start, length = self.rng.randrange(2), self.rng.randint(1, 2)
         self.hold(["%s@%d" % (name, byte) for byte in range(start, start + length)], name, ["ofd", "posix"],
-                  self.dice.random() * 0.02, shared=self.dice.random() < 0.3, span=(start, length))
+                  self.rng.random() * 0.02, shared=self.rng.random() < 0.3, span=(start, length))
 
     def counter(self):
         """Reads and writes under a lock, and does not ask in between whether it still has it."""
-        kind = self.dice.choice(["flock", "ofd"])
+        kind = self.rng.choice(["flock", "ofd"])
         key = self.key("files/%s/counter." + kind, LOCK_PERIOD_S)
-        pause_s = self.dice.random() * (1.6 * self.plan["long_s"] if self.dice.random() < 0.02 else 0.02)
+        pause_s = self.rng.random() * (1.6 * self.plan["long_s"] if self.rng.random() < 0.02 else 0.02)
 
         def update(fd):
             old, value = self.call("contents", key, "read", lambda: _read(fd)).get("seen"), self.unique()
@@ -399,7 +399,7 @@ def run_client(number, paths, plan, work):
     client = Client(number, paths, plan)
     while not client.is_over():
         getattr(client, work)()
-        ticks = client.dice.choice((1, 1, 2, 3))
+        ticks = client.rng.choice((1, 1, 2, 3))
         time.sleep((ticks * TICK_NS - client.now() % TICK_NS) / SECOND)
     client.close()
 

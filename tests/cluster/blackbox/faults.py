@@ -39,7 +39,7 @@ class Faults:
         self.fleet, self.cluster, self.ttl_s = fleet, fleet.cluster, ttl_s
         self.locks = {group: threading.Lock() for group in GROUPS}
         self.decks = {group: [] for group in GROUPS}
-        self.all_dice = {group: random.Random("%d.%s" % (seed, group)) for group in GROUPS}
+        self.all_rngs = {group: random.Random("%d.%s" % (seed, group)) for group in GROUPS}
         self.counts, self.errors = collections.Counter(), []
         self.ended, self.now, self.log = threading.Event(), clock(), None
 
@@ -61,9 +61,9 @@ class Faults:
 
     def _inject(self, group):
         deck = self.decks[group]
-        while not self.ended.wait(self.dice.uniform(0.2, 1.4) * self.ttl_s):
+        while not self.ended.wait(self.rng.uniform(0.2, 1.4) * self.ttl_s):
             if not deck:
-                deck += self.dice.sample(self.groups[group], len(self.groups[group]))
+                deck += self.rng.sample(self.groups[group], len(self.groups[group]))
             with self.locks[group]:
                 if self.ended.is_set():
                     return
@@ -82,15 +82,15 @@ class Faults:
                 self.say("end", fault)
 
     @property
-    def dice(self):
-        return self.all_dice[threading.current_thread().name]
+    def rng(self):
+        return self.all_rngs[threading.current_thread().name]
 
     def say(self, *words):
         self.log.write(" ".join(map(str, (self.now(), time.strftime("%T"), *words))) + "\n")
 
     def duration_s(self):
         """Shorter than an election, longer than one, about a lease, or longer."""
-        return self.dice.choice([0.3, 1.5, 0.85 * self.ttl_s, 1.5 * self.ttl_s]) * self.dice.uniform(0.7, 1.3)
+        return self.rng.choice([0.3, 1.5, 0.85 * self.ttl_s, 1.5 * self.ttl_s]) * self.rng.uniform(0.7, 1.3)
 
     def last(self):
         self.ended.wait(self.duration_s())
@@ -99,14 +99,14 @@ class Faults:
         return [machine for machine in self.fleet.members if not machine.may_refuse]
 
     def anyone(self):
-        return self.dice.choice(self.established())
+        return self.rng.choice(self.established())
 
     def leader(self):
         leader = self.fleet.view()[0]
         return leader if leader in self.established() else self.anyone()
 
     def victim(self):
-        machine = self.leader() if self.dice.random() < 0.5 else self.anyone()
+        machine = self.leader() if self.rng.random() < 0.5 else self.anyone()
         self.say("  victim", machine)
         return machine
 
@@ -130,14 +130,14 @@ class Faults:
 
     def halves(self):
         members = self.fleet.members
-        half = self.dice.sample(members, len(members) // 2)
+        half = self.rng.sample(members, len(members) // 2)
         self.cut(half, self.others(*half))
         self.last()
 
     def bridge(self):
         """One node reaches both halves."""
         members = self.fleet.members
-        _, *rest = self.dice.sample(members, len(members))
+        _, *rest = self.rng.sample(members, len(members))
         self.cut(rest[::2], rest[1::2])
         self.last()
 
@@ -153,7 +153,7 @@ class Faults:
 
     def lossy(self):
         machine = self.victim()
-        self.cut([machine], self.others(machine), percent=self.dice.choice([3, 10, 25]))
+        self.cut([machine], self.others(machine), percent=self.rng.choice([3, 10, 25]))
         self.ended.wait(2 * self.ttl_s)
 
     def flap(self):
@@ -161,7 +161,7 @@ class Faults:
             machine = self.leader()
             self.cluster.heal()
             self.cut([machine], self.others(machine))
-            self.ended.wait(self.dice.uniform(0.4, 1.3))
+            self.ended.wait(self.rng.uniform(0.4, 1.3))
 
     # ---- processes and disks
 
@@ -185,7 +185,7 @@ class Faults:
         machine = self.victim()
         for _ in range(8):
             machine.signal(signal.SIGKILL, machine.server())
-            time.sleep(self.dice.uniform(0.05, 0.6))
+            time.sleep(self.rng.uniform(0.05, 0.6))
 
     def kill_all_servers(self):
         for machine, pids in [(machine, machine.server()) for machine in self.established()]:
@@ -217,7 +217,7 @@ class Faults:
     def take_over(self):
         machine = self.victim()
         before = supervised_test.starts(machine.node)
-        if self.dice.random() < 0.25:
+        if self.rng.random() < 0.25:
             self.reload(machine)
         else:
             machine.signal(signal.SIGKILL, machine.server())
@@ -229,7 +229,7 @@ class Faults:
 
     def fill_disks(self):
         members = self.established()
-        full = self.dice.sample(members, self.dice.randint(1, len(members)))
+        full = self.rng.sample(members, self.rng.randint(1, len(members)))
         self.say("  full", full)
         for machine in full:
             machine.fill_disk()
@@ -283,24 +283,24 @@ class Faults:
         return self.join(lambda rows: ["add", "--learner"])
 
     def replace(self):
-        return self.join(lambda rows: ["replace", self.dice.choice([r[0] for r in rows if r[1] == "voter"])])
+        return self.join(lambda rows: ["replace", self.rng.choice([r[0] for r in rows if r[1] == "voter"])])
 
     def remove(self):
         def change(leader, rows):
             has_enough = len(self.fleet.may_vote()) > self.fleet.voters
             names = [row[0] for row in rows if has_enough or self.fleet.machine_of(row).is_learner]
-            force = ["--force"] * self.dice.randrange(2)
-            return bool(names) and leader.member("remove", self.dice.choice(names), *force)[0] == 0
+            force = ["--force"] * self.rng.randrange(2)
+            return bool(names) and leader.member("remove", self.rng.choice(names), *force)[0] == 0
         return self.change_members(change)
 
     def lead(self):
         leader, rows = self.fleet.view()
         names = [row[0] for row in rows if row[1:3] == ["voter", "follower"]]
-        return bool(names) and leader.member("lead", self.dice.choice(names))[0] == 0
+        return bool(names) and leader.member("lead", self.rng.choice(names))[0] == 0
 
     def change_ttl(self):
-        machine, ttl_s = self.anyone(), self.ttl_s + self.dice.choice([0, 2])
-        return machine.shell(8, "echo ttl %d >|.lockfs/settings" % ttl_s)[0] == 0
+        machine, ttl_s = self.anyone(), self.ttl_s + self.rng.choice([0, 2])
+        return not machine.is_learner and machine.shell(8, "echo ttl %d >|.lockfs/settings" % ttl_s)[0] == 0
 
     def alone(self, fault):
         """A fault that lockfs withstands only while all other nodes are well."""
@@ -323,11 +323,11 @@ class Faults:
                 used[path] = len(file.read().rstrip(b"\0"))
         if not any(used.values()):
             return False
-        path, = self.dice.choices(list(used), used.values())
-        at = self.dice.choice([self.dice.randrange(used[path]), max(0, used[path] - self.dice.randrange(1, 50))])
+        path, = self.rng.choices(list(used), used.values())
+        at = self.rng.choice([self.rng.randrange(used[path]), max(0, used[path] - self.rng.randrange(1, 50))])
         self.say("  byte", at, "of", used[path], "in", os.path.basename(path))
         with open(path, "r+b", buffering=0) as file:
-            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1 << self.dice.randrange(8)]), at)
+            os.pwrite(file.fileno(), bytes([os.pread(file.fileno(), 1, at)[0] ^ 1 << self.rng.randrange(8)]), at)
             os.fsync(file.fileno())
         machine.excuse(True)
         machine.start()

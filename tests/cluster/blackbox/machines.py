@@ -226,7 +226,7 @@ class Fleet:
         self.settle()
 
     def machine_of(self, row):
-        return next((m for m in self.machines if row[4].startswith(m.node.address() + ":")), None)
+        return next((m for m in self.machines if row[4].split(":")[0] == m.node.address()), None)
 
     def view(self):
         """The leader and its list of members, or (None, [])."""

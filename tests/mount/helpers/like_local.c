@@ -43,14 +43,14 @@ struct answers {
     struct answer here;
 };
 
-static uint64_t dice;
+static uint64_t rng_state;
 
 static uint32_t below(uint32_t bound)
 {
-    dice ^= dice << 13;
-    dice ^= dice >> 7;
-    dice ^= dice << 17;
-    return (uint32_t)((dice * UINT64_C(0x2545f4914f6cdd1d) >> 32) % bound);
+    rng_state ^= rng_state << 13;
+    rng_state ^= rng_state >> 7;
+    rng_state ^= rng_state << 17;
+    return (uint32_t)((rng_state * UINT64_C(0x2545f4914f6cdd1d) >> 32) % bound);
 }
 
 static void die(const char *what, const char *why)
@@ -193,7 +193,7 @@ int main(int argc, char **argv)
         fprintf(stderr, "Usage: like_local SEED STEPS LOCAL-DIRECTORY FILE...\n");
         return 2;
     }
-    dice = (strtoull(argv[1], NULL, 10) + 1) * UINT64_C(0x9e3779b97f4a7c15);
+    rng_state = (strtoull(argv[1], NULL, 10) + 1) * UINT64_C(0x9e3779b97f4a7c15);
     unsigned long steps = strtoul(argv[2], NULL, 10);
     snprintf(local, sizeof local, "%s/like_local-%d", argv[3], getpid());
     for (int i = 0; i < PROCESSES; i++)

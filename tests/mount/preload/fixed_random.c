@@ -1,7 +1,5 @@
-/* LD_PRELOAD: each random number of 64 bits from getrandom(2) is $LOCKFS_TEST_RANDOM, which is
- * hexadecimal. A virtual machine that is cloned with its memory repeats numbers like this. */
-#include <stdint.h>
-#include <stdlib.h>
+/* LD_PRELOAD: each secret of 256 bits from getrandom(2) is the same. A virtual machine that is
+ * cloned with its memory repeats numbers like this. */
 #include <string.h>
 #include <sys/random.h>
 #include <sys/syscall.h>
@@ -9,10 +7,8 @@
 
 ssize_t getrandom(void *buffer, size_t length, unsigned flags)
 {
-    const char *fixed = getenv("LOCKFS_TEST_RANDOM");
-    if (!fixed || length != sizeof(uint64_t))
+    if (length != 32)
         return syscall(SYS_getrandom, buffer, length, flags);
-    const uint64_t number = strtoull(fixed, NULL, 16);
-    memcpy(buffer, &number, sizeof number);
-    return sizeof number;
+    memset(buffer, 'x', length);
+    return (ssize_t)length;
 }

@@ -35,15 +35,16 @@ static uint64_t now_ns(void)
     return (uint64_t)now.tv_sec * NS_PER_S + (uint64_t)now.tv_nsec;
 }
 
-/* The dice are the low bits of the clock. Short delays are as likely as long ones, and cheaper. */
+/* The low bits of the clock serve as a random number. Short delays are as likely as long ones, and
+ * cheaper. */
 static void maybe_late(void)
 {
     static _Thread_local uint64_t rests_until_ns;
     const uint64_t woke_ns = now_ns();
-    const uint64_t dice = (woke_ns * UINT64_C(0x9e3779b97f4a7c15)) >> 32;
-    if (woke_ns < rests_until_ns || dice % LATE_ONE_IN)
+    const uint64_t choice = (woke_ns * UINT64_C(0x9e3779b97f4a7c15)) >> 32;
+    if (woke_ns < rests_until_ns || choice % LATE_ONE_IN)
         return;
-    const uint64_t ns = late_max_ns >> (dice >> 16) % HALVINGS;
+    const uint64_t ns = late_max_ns >> (choice >> 16) % HALVINGS;
     rests_until_ns = woke_ns + ns + ns * REST_PER_DELAY;
     const int error = errno;
     nanosleep(&(struct timespec){(time_t)(ns / NS_PER_S), (long)(ns % NS_PER_S)}, NULL);

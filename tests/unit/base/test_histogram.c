@@ -22,11 +22,12 @@ int main(void)
                    "lockfs_test_seconds_bucket{le=\"0.0001\"} 2\n"
                    "lockfs_test_seconds_bucket{le=\"0.0002\"} 3\n",
                    150) == 0,
-           "a bucket has its bound, and all that is shorter");
-    tap_ok(strstr(buffer, "{le=\"600\"} 3\n") && strstr(buffer, "{le=\"3600\"} 4\n"), "the last");
+           "a bucket counts the values up to its bound");
+    tap_ok(strstr(buffer, "{le=\"600\"} 3\n") && strstr(buffer, "{le=\"3600\"} 4\n"),
+           "the last buckets have the right counts");
     tap_ok(strstr(buffer, "{le=\"+Inf\"} 5\n"
                           "lockfs_test_seconds_sum 7200.000202\n"
                           "lockfs_test_seconds_count 5\n"),
-           "all of them, and their sum");
+           "+Inf counts all values, and the sum is right");
     return tap_done();
 }

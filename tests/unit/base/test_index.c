@@ -1,9 +1,10 @@
-/* Hash tables through items of a slab: what was put in is found, whatever else came and went. */
+/* Hash indexes over the items of a slab: each inserted item is found, after any other insertions
+ * and removals. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "fs/base/memory.h"
-#include "tests/lib/dice.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/tap.h"
 
 enum { ITEMS = 5000, STEPS = 200000 };
@@ -87,13 +88,14 @@ static void test(bool shared)
     lay_out(&world, &arena, shared);
     const char *kind = shared ? "shared chains" : "chains";
     random_state = 1;
-    tap_ok(run(&world, ITEMS, ITEMS), "%s: many keys, each of few items", kind);
+    tap_ok(run(&world, ITEMS, ITEMS), "%s: items are found among many keys with few items each",
+           kind);
     empty(&world);
-    tap_ok(run(&world, ITEMS, 20), "%s: it has shrunk", kind);
+    tap_ok(run(&world, ITEMS, 20), "%s: items are found after the index has shrunk", kind);
     empty(&world);
-    tap_ok(run(&world, 3, ITEMS), "%s: few keys, each of many items", kind);
+    tap_ok(run(&world, 3, ITEMS), "%s: items are found among few keys with many items each", kind);
     empty(&world);
-    tap_equal(world.index.count, 0, "%s: empty", kind);
+    tap_equal(world.index.count, 0, "%s: the index is empty in the end", kind);
     free(memory);
 }
 

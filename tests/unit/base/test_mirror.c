@@ -1,5 +1,5 @@
-/* A mirror is whole after a death behind any single write, notices damage, and can be loaded by a
- * build that has more members, but not by one that has fewer. */
+/* A mirror stays consistent if its process dies after any single write, and damage is detected. A
+ * build with more members can load a mirror, and a build with fewer cannot. */
 #include <setjmp.h>
 #include <string.h>
 
@@ -169,7 +169,7 @@ static void test_builds(void)
         ((char *)program.image)[at] ^= 4;
     }
     tap_equal(unnoticed, 0, "a changed bit is noticed");
-    tap_ok(!mirror_recover(program.image, 20000), "so is an image that is cut off");
+    tap_ok(!mirror_recover(program.image, 20000), "a truncated image is noticed");
     mirror_add_constant(program.mirror, 7);
     tap_ok(!mirror_can_load(program.mirror, program.image, program.size),
            "a build with other constants refuses the image");

@@ -1,11 +1,11 @@
-/* Shares: what one, two and many greedy users get, what is left for others, and that all counts add
- * up whatever comes and goes. */
+/* Quotas: the shares of one, two and many greedy users, what is left for others, and the
+ * consistency of the counts under random use. */
 #include <stdlib.h>
 #include <string.h>
 
 #include "fs/base/limits.h"
 #include "fs/base/quota.h"
-#include "tests/lib/dice.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/tap.h"
 
 enum { CAPACITY = 1600, OPEN = CAPACITY - CAPACITY / QUOTA_RESERVED_PART };
@@ -35,9 +35,9 @@ static void test_greedy(void)
 {
     void *memory = begin(CAPACITY);
     tap_equal(take_all(7), OPEN / 2, "one greedy user gets half");
-    tap_equal(take_all(8), OPEN / 4, "who comes behind him gets half of the rest");
-    tap_ok(quota_allows(&quota, 9, OPEN / 8), "and the next one has some, too");
-    tap_equal(quota_used_by(&quota, 7), OPEN / 2, "each has his count");
+    tap_equal(take_all(8), OPEN / 4, "a second greedy user gets half of the rest");
+    tap_ok(quota_allows(&quota, 9, OPEN / 8), "a third user still gets a share");
+    tap_equal(quota_used_by(&quota, 7), OPEN / 2, "each user has a separate count");
     quota_give(&quota, 7, OPEN / 2);
     quota_give(&quota, 8, OPEN / 4);
     bool more = true;
@@ -49,12 +49,13 @@ static void test_greedy(void)
                 more = true;
             }
     }
-    tap_equal(quota_used_by(&quota, 7), OPEN / 3, "two at once get a third each");
-    tap_equal(quota_used_by(&quota, 8), OPEN / 3, "both of them");
+    tap_equal(quota_used_by(&quota, 7), OPEN / 3, "the first of two competing users gets a third");
+    tap_equal(quota_used_by(&quota, 8), OPEN / 3, "the second of two competing users gets a third");
     tap_equal(take_all(0), CAPACITY - 2 * (OPEN / 3), "root gets all that is left");
-    tap_ok(!quota_allows(&quota, 9, 1), "then nobody else gets any");
+    tap_ok(!quota_allows(&quota, 9, 1), "no user gets more when root has taken the rest");
     quota_take(&quota, 9, 3);
-    tap_ok(quota.used > CAPACITY && quota_is_sound(&quota), "what must be counted is, beyond it");
+    tap_ok(quota.used > CAPACITY && quota_is_sound(&quota),
+           "forced use is counted beyond the capacity");
     free(memory);
 }
 
@@ -65,7 +66,8 @@ static void test_reserve(void)
     for (uint32_t uid = 1; uid <= 3 * CAPACITY; uid++)
         take_all(uid);
     tap_equal(quota.used, OPEN, "very many users get all but root's part");
-    tap_ok(quota_allows(&quota, 0, CAPACITY / QUOTA_RESERVED_PART), "which root has");
+    tap_ok(quota_allows(&quota, 0, CAPACITY / QUOTA_RESERVED_PART),
+           "root can use the reserved part");
     free(memory);
 }
 
@@ -75,14 +77,17 @@ static void test_crowd(void)
     void *memory = begin(100 * LIMIT_USERS);
     for (uint32_t uid = 1; uid <= LIMIT_USERS + 2; uid++)
         quota_take(&quota, uid, 1);
-    tap_equal(quota.used_by_crowd, 2, "for two there is no room: they count as one");
-    tap_equal(quota_used_by(&quota, LIMIT_USERS + 2), 2, "who is asked for by either");
+    tap_equal(quota.used_by_crowd, 2, "users beyond LIMIT_USERS share one count");
+    tap_equal(quota_used_by(&quota, LIMIT_USERS + 2), 2,
+              "a user in the crowd is charged with the shared count");
     quota_give(&quota, 1, 1);
     quota_take(&quota, LIMIT_USERS + 1, 5);
-    tap_equal(quota_used_by(&quota, LIMIT_USERS + 1), 5, "when there is room, he gets a count");
+    tap_equal(quota_used_by(&quota, LIMIT_USERS + 1), 5,
+              "a user in the crowd gets a separate count when there is room");
     quota_give(&quota, LIMIT_USERS + 1, 6);
-    tap_equal(quota.used_by_crowd, 1, "what he gives back is taken from both");
-    tap_ok(quota_is_sound(&quota), "and it adds up");
+    tap_equal(quota.used_by_crowd, 1,
+              "a return is taken from the user's count and from the crowd's");
+    tap_ok(quota_is_sound(&quota), "the counts add up after the crowd");
     free(memory);
 }
 
@@ -105,10 +110,11 @@ static void test_random(void)
         }
         sound = sound && (step % 1000 || quota_is_sound(&quota));
     }
-    tap_ok(sound, "it adds up all the time");
+    tap_ok(sound, "the counts add up after random steps");
     for (uint32_t uid = 0; uid < USERS; uid++)
         quota_give(&quota, uid, held[uid]);
-    tap_equal(quota.used + quota.users.used + quota.used_by_crowd, 0, "and in the end all is free");
+    tap_equal(quota.used + quota.users.used + quota.used_by_crowd, 0,
+              "all counts are zero in the end");
     free(memory);
 }
 

@@ -1,5 +1,5 @@
-/* Byte ranges in the lock table: row by row what a range does, many of them beside a model of
- * single bytes, and what they cost. */
+/* Byte ranges in the lock table: single cases, random commands compared with a model of single
+ * bytes, and the cost of many ranges. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -64,19 +64,20 @@ static void world_init(struct world *world, const struct lock_table_limits *of)
 static void use_lock(struct world *world, uint32_t limit)
 {
     world->lock = apply(world, (struct command){.type = COMMAND_MKDIR, .name = {"lock", 4}}).lock;
-    apply(world, (struct command){
-                     .type = COMMAND_SET_LOCK, .attributes = ATTRIBUTE_LIMIT, .limit = limit});
+    apply(world, (struct command){.type = COMMAND_SET_LOCK,
+                                  .set.attributes = ATTRIBUTE_LIMIT,
+                                  .set.limit = limit});
 }
 
 static struct command request(uint64_t owner, enum claim_mode mode, uint64_t start, uint64_t end)
 {
     return (struct command){.type = COMMAND_ACQUIRE,
                             .handle = owner,
-                            .owner = owner,
-                            .kind = CLAIM_FCNTL,
-                            .claim_mode = mode,
-                            .range_start = start,
-                            .range_end = end};
+                            .claim.owner = owner,
+                            .claim.kind = CLAIM_FCNTL,
+                            .claim.mode = mode,
+                            .claim.range_start = start,
+                            .claim.range_end = end};
 }
 
 static struct command_result lock(struct world *world, uint64_t owner, enum claim_mode mode,
@@ -89,7 +90,7 @@ static struct command_result wait_for(struct world *world, uint64_t owner, enum 
                                       uint64_t start, uint64_t end)
 {
     struct command command = request(owner, mode, start, end);
-    command.wait = true;
+    command.claim.wait = true;
     return apply(world, command);
 }
 
@@ -102,7 +103,7 @@ static int unlock(struct world *world, uint64_t owner, uint64_t start, uint64_t 
 
 static void cancel(struct world *world, uint64_t handle, uint64_t seq)
 {
-    apply(world, (struct command){.type = COMMAND_CANCEL, .handle = handle, .target = seq});
+    apply(world, (struct command){.type = COMMAND_CANCEL, .handle = handle, .cancel.seq = seq});
 }
 
 static bool read_lock(struct world *world, uint64_t start, uint64_t end, enum claim_mode mode,
@@ -158,33 +159,35 @@ static void test_own_ranges(void)
     struct lock_table_counts counts;
     world_init(&world, &limits);
     uint64_t first = lock(&world, 1, CLAIM_SHARED, 0, 9).token;
-    tap_ok(lock(&world, 1, CLAIM_EXCLUSIVE, 3, 5).token == first + 1, "a range has its own number");
+    tap_ok(lock(&world, 1, CLAIM_EXCLUSIVE, 3, 5).token == first + 1, "a range has its own token");
     tap_bytes(&world, "RRRWWWRRRR", "a request replaces what its owner had of the range");
-    tap_equal(count_effects(&world, EFFECT_ENDED), 0, "the rest of that lives on");
+    tap_equal(count_effects(&world, EFFECT_ENDED), 0, "the rest of the replaced range stays held");
     struct range_view range;
     tap_ok(lock_table_next_range(world.table, first, 0, &range) && range.end == 2 &&
                lock_table_next_range(world.table, first, 3, &range) && range.start == 6 &&
                range.end == 9,
-           "in two pieces, under its number");
+           "the rest is two pieces under the old token");
     unlock(&world, 1, 4, 7);
     tap_bytes(&world, "RRRW----RR", "an unlock cuts a hole");
     struct claim_view view;
     tap_ok(read_lock(&world, 0, END, CLAIM_SHARED, &view) && view.range_start == 3 &&
                view.range_end == 3 && view.claim_mode == CLAIM_EXCLUSIVE,
-           "a reader meets the writer");
+           "a reader conflicts with the write range");
     tap_ok(read_lock(&world, 0, END, CLAIM_EXCLUSIVE, &view) && view.range_start == 0 &&
                view.range_end == 2 && view.token == first,
-           "a writer meets the first range");
-    tap_ok(lock(&world, 1, CLAIM_SHARED, 8, 8).already_held, "what is held is held already");
+           "a writer conflicts with the first range");
+    tap_ok(lock(&world, 1, CLAIM_SHARED, 8, 8).already_held,
+           "a request for held bytes is already held");
     struct command_result result = lock(&world, 1, CLAIM_SHARED, 3, 20);
-    tap_ok(!result.already_held && result.converted, "what is held in part is not");
+    tap_ok(!result.already_held && result.converted,
+           "a request for partly held bytes is a conversion");
     tap_ok(read_lock(&world, 1, 1, CLAIM_EXCLUSIVE, &view) && view.range_start == 0 &&
                view.range_end == 20 && view.token == first,
-           "ranges that touch are as one");
+           "adjacent ranges are reported as one");
     unlock(&world, 1, 0, END);
     lock_table_get_counts(world.table, &counts);
     tap_ok(!counts.claims && !counts.pieces, "unlocking all leaves nothing");
-    tap_equal(count_effects(&world, EFFECT_ENDED), 2, "and ends each claim once");
+    tap_equal(count_effects(&world, EFFECT_ENDED), 2, "unlocking all ends each claim once");
     free(world.memory);
 }
 
@@ -193,17 +196,23 @@ static void test_others_ranges(void)
     struct world world;
     world_init(&world, &limits);
     lock(&world, 1, CLAIM_EXCLUSIVE, 0, 4);
-    tap_ok(lock(&world, 2, CLAIM_EXCLUSIVE, 5, END).token != 0, "ranges that do not meet");
-    tap_equal(lock(&world, 3, CLAIM_SHARED, 4, 4).error, -EWOULDBLOCK, "those that do");
-    tap_equal(lock(&world, 3, CLAIM_SHARED, END, END).error, -EWOULDBLOCK, "the last byte");
-    struct command flock = {
-        .type = COMMAND_ACQUIRE, .handle = 7, .kind = CLAIM_FLOCK, .claim_mode = CLAIM_SHARED};
+    tap_ok(lock(&world, 2, CLAIM_EXCLUSIVE, 5, END).token != 0, "disjoint ranges do not conflict");
+    tap_equal(lock(&world, 3, CLAIM_SHARED, 4, 4).error, -EWOULDBLOCK,
+              "overlapping ranges conflict");
+    tap_equal(lock(&world, 3, CLAIM_SHARED, END, END).error, -EWOULDBLOCK,
+              "ranges conflict on the last byte");
+    struct command flock = {.type = COMMAND_ACQUIRE,
+                            .handle = 7,
+                            .claim.kind = CLAIM_FLOCK,
+                            .claim.mode = CLAIM_SHARED};
     unlock(&world, 2, 0, END);
-    tap_equal(apply(&world, flock).error, -EWOULDBLOCK, "flock is of the whole file");
+    tap_equal(apply(&world, flock).error, -EWOULDBLOCK, "flock conflicts with any range");
     unlock(&world, 1, 0, END);
-    tap_ok(apply(&world, flock).token != 0, "which is free now");
-    tap_equal(lock(&world, 1, CLAIM_EXCLUSIVE, 9, 9).error, -EWOULDBLOCK, "and taken");
-    tap_ok(lock(&world, 1, CLAIM_SHARED, 9, 9).token != 0, "shared beside shared");
+    tap_ok(apply(&world, flock).token != 0, "flock is granted when all ranges are unlocked");
+    tap_equal(lock(&world, 1, CLAIM_EXCLUSIVE, 9, 9).error, -EWOULDBLOCK,
+              "a write range conflicts with a shared flock");
+    tap_ok(lock(&world, 1, CLAIM_SHARED, 9, 9).token != 0,
+           "a read range is granted beside a shared flock");
     free(world.memory);
 }
 
@@ -216,22 +225,28 @@ static void test_resources(void)
     struct command other = request(2, CLAIM_EXCLUSIVE, 4, 9);
     other.name = (struct span){"g", 1};
     tap_equal(apply(&world, other).error, -EWOULDBLOCK, "limit 1: files compete by their bytes");
-    other.range_start = 5;
-    tap_ok(apply(&world, other).token != 0, "and do not where these are others");
-    struct command set = {.type = COMMAND_SET_LOCK, .attributes = ATTRIBUTE_LIMIT, .limit = 2};
-    tap_equal(apply(&world, set).error, -EINVAL, "no places under ranges");
-    set.limit = 1;
-    tap_equal(apply(&world, set).error, 0, "the limit that is");
+    other.claim.range_start = 5;
+    tap_ok(apply(&world, other).token != 0,
+           "limit 1: disjoint ranges of two files do not conflict");
+    struct command set = {
+        .type = COMMAND_SET_LOCK, .set.attributes = ATTRIBUTE_LIMIT, .set.limit = 2};
+    tap_equal(apply(&world, set).error, -EINVAL, "a limit of 2 is refused while ranges are held");
+    set.set.limit = 1;
+    tap_equal(apply(&world, set).error, 0,
+              "the current limit may be set again while ranges are held");
     unlock(&world, 1, 0, END);
     other.type = COMMAND_UNLOCK;
     apply(&world, other);
-    set.limit = 2;
-    tap_equal(apply(&world, set).error, 0, "places when they are gone");
-    tap_equal(lock(&world, 1, CLAIM_SHARED, 0, 4).error, -EINVAL, "limit 2: whole files only");
-    tap_equal(unlock(&world, 1, 0, 4), -EINVAL, "also unlocked");
-    tap_ok(lock(&world, 1, CLAIM_EXCLUSIVE, 0, END).token != 0, "which are granted");
-    tap_ok(lock(&world, 2, CLAIM_EXCLUSIVE, 0, END).token != 0, "twice");
-    tap_equal(lock(&world, 3, CLAIM_SHARED, 0, END).error, -EWOULDBLOCK, "and no more");
+    set.set.limit = 2;
+    tap_equal(apply(&world, set).error, 0, "a limit of 2 is accepted when the ranges are gone");
+    tap_equal(lock(&world, 1, CLAIM_SHARED, 0, 4).error, -EINVAL,
+              "limit 2: a lock of a range is refused");
+    tap_equal(unlock(&world, 1, 0, 4), -EINVAL, "limit 2: an unlock of a range is refused");
+    tap_ok(lock(&world, 1, CLAIM_EXCLUSIVE, 0, END).token != 0, "limit 2: a whole file is granted");
+    tap_ok(lock(&world, 2, CLAIM_EXCLUSIVE, 0, END).token != 0,
+           "limit 2: a second whole-file lock is granted");
+    tap_equal(lock(&world, 3, CLAIM_SHARED, 0, END).error, -EWOULDBLOCK,
+              "limit 2: a third lock is refused");
     free(world.memory);
 }
 
@@ -242,29 +257,32 @@ static void test_waiters(void)
     struct world world;
     world_init(&world, &limits);
     lock(&world, 1, CLAIM_EXCLUSIVE, 0, 4);
-    tap_ok(wait_for(&world, 2, CLAIM_EXCLUSIVE, 3, 6).queued, "a range waits");
-    tap_ok(lock(&world, 3, CLAIM_EXCLUSIVE, 7, 9).token != 0, "who does not meet it passes");
+    tap_ok(wait_for(&world, 2, CLAIM_EXCLUSIVE, 3, 6).queued, "a conflicting range waits");
+    tap_ok(lock(&world, 3, CLAIM_EXCLUSIVE, 7, 9).token != 0, "a disjoint range passes the waiter");
     tap_ok(lock(&world, 4, CLAIM_EXCLUSIVE, 6, 6).token != 0,
-           "so does who does not wait, where nobody holds the byte");
-    tap_equal(lock(&world, 8, CLAIM_SHARED, 6, 6).error, -EWOULDBLOCK, "that is refused if held");
+           "a non-blocking request for a free byte passes the waiter");
+    tap_equal(lock(&world, 8, CLAIM_SHARED, 6, 6).error, -EWOULDBLOCK,
+              "a non-blocking request for a held byte is refused");
     lock(&world, 4, CLAIM_SHARED, 6, 6);
     tap_ok(lock(&world, 8, CLAIM_SHARED, 6, 6).token != 0,
-           "but not to a reader beside a reader, although a writer waits");
+           "a non-blocking reader joins a reader although a writer waits");
     unlock(&world, 8, 6, 6);
     unlock(&world, 4, 6, 6);
     tap_ok(wait_for(&world, 4, CLAIM_SHARED, 6, 6).queued &&
                wait_for(&world, 5, CLAIM_SHARED, 0, 0).queued,
-           "who waits does so behind those before him, though the byte is free");
+           "a blocking request queues behind earlier waiters although the byte is free");
     tap_ok(lock(&world, 5, CLAIM_SHARED, 20, 20).token != 0 &&
                wait_for(&world, 6, CLAIM_SHARED, 6, 6).queued,
-           "a second reader, too");
+           "a second reader also queues behind the waiting writer");
     unlock(&world, 1, 0, 0);
     tap_ok(has_granted(&world, 5) && count_effects(&world, EFFECT_GRANTED) == 1,
-           "only whom the bytes belong to is let in");
+           "an unlock grants only the waiter whose bytes are free");
     unlock(&world, 1, 0, END);
-    tap_ok(has_granted(&world, 2) && count_effects(&world, EFFECT_GRANTED) == 1, "then the writer");
+    tap_ok(has_granted(&world, 2) && count_effects(&world, EFFECT_GRANTED) == 1,
+           "the next unlock grants the writer");
     unlock(&world, 2, 5, END);
-    tap_ok(has_granted(&world, 4) && has_granted(&world, 6), "then both readers");
+    tap_ok(has_granted(&world, 4) && has_granted(&world, 6),
+           "the writer's unlock grants both readers");
     free(world.memory);
 }
 
@@ -276,17 +294,19 @@ static void test_row_18(void)
     tap_ok(wait_for(&world, 2, CLAIM_EXCLUSIVE, 0, 9).queued,
            "row 18: a writer waits for a reader");
     struct command_result result = wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 9);
-    tap_ok(result.token && result.converted, "who asks to upgrade, and is granted it");
+    tap_ok(result.token && result.converted,
+           "the reader's upgrade is granted before the waiting writer");
     unlock(&world, 1, 0, 9);
-    tap_ok(has_granted(&world, 2), "then comes the writer");
+    tap_ok(has_granted(&world, 2), "the writer is granted after the reader's unlock");
     unlock(&world, 2, 0, 9);
     lock(&world, 1, CLAIM_SHARED, 0, 9);
     lock(&world, 3, CLAIM_SHARED, 0, 9);
-    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 2, 5).queued, "beside another reader it waits");
-    tap_bytes(&world, "RRRRRRRRRR", "and keeps what it holds");
+    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 2, 5).queued,
+           "an upgrade waits beside another reader");
+    tap_bytes(&world, "RRRRRRRRRR", "a waiting upgrade keeps the read range");
     unlock(&world, 3, 0, 9);
-    tap_ok(has_granted(&world, 1), "until that has gone");
-    tap_bytes(&world, "RRWWWWRRRR", "which grants the upgrade");
+    tap_ok(has_granted(&world, 1), "the upgrade is granted when the other reader unlocks");
+    tap_bytes(&world, "RRWWWWRRRR", "the granted upgrade converts only its bytes");
     free(world.memory);
 }
 
@@ -300,18 +320,18 @@ static void test_row_4(void)
     uint64_t token = lock(&world, 1, CLAIM_EXCLUSIVE, 0, 9).token;
     cancel(&world, 1, world.seq);
     tap_bytes(&world, "--RRRR----", "row 4: an upgrade that is cancelled leaves the read range");
-    tap_equal(count_effects(&world, EFFECT_ENDED), 0, "under the number of the upgrade");
+    tap_equal(count_effects(&world, EFFECT_ENDED), 0, "the cancelled upgrade ends no claim");
     struct claim_view view;
     tap_ok(!lock_table_find_token(world.table, first, &view) &&
                lock_table_find_token(world.table, token, &view) && view.claim_mode == CLAIM_SHARED,
-           "whose claim is a reader's");
+           "the read range keeps the token of the cancelled upgrade");
     cancel(&world, 1, world.seq - 1);
-    tap_bytes(&world, "--RRRR----", "cancelled once more, it stays so");
+    tap_bytes(&world, "--RRRR----", "a second cancel changes nothing");
     lock(&world, 2, CLAIM_SHARED, 9, 9);
     wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 9);
     cancel(&world, 1, world.seq);
-    tap_equal(count_effects(&world, EFFECT_DROPPED), 1, "of a request that waits the wait ends");
-    tap_bytes(&world, "--RRRR---R", "and nothing else");
+    tap_equal(count_effects(&world, EFFECT_DROPPED), 1, "a cancel drops a waiting request");
+    tap_bytes(&world, "--RRRR---R", "the cancel of a waiter changes no held byte");
     free(world.memory);
 }
 
@@ -335,7 +355,7 @@ static void test_row_26(void)
     tap_ok(lock(&world, 1, CLAIM_EXCLUSIVE, 3, 5).already_held,
            "a second thread finds a part held");
     cancel(&world, 1, first);
-    tap_bytes(&world, "---WWW----", "which stays when the first one gives up");
+    tap_bytes(&world, "---WWW----", "the second thread's part stays when the first thread cancels");
     unlock(&world, 1, 0, END);
 
     lock(&world, 1, CLAIM_EXCLUSIVE, 0, 9);
@@ -344,9 +364,9 @@ static void test_row_26(void)
     unlock(&world, 1, 8, 8);
     cancel(&world, 1, first);
     tap_bytes(&world, "---RRR----",
-              "so does what it has locked anew, and what it unlocked is free");
+              "a cancel keeps bytes locked since, and unlocked bytes stay free");
     cancel(&world, 1, first + 1);
-    tap_bytes(&world, "---RRR----", "its own request gives back the weaker of both modes");
+    tap_bytes(&world, "---RRR----", "a cancelled conversion leaves the weaker mode");
     free(world.memory);
 }
 
@@ -362,27 +382,30 @@ static void test_full(void)
     while (at < 1000 && !unlock(&world, 1, at * 2 + 1, at * 2 + 1))
         at++;
     lock_table_get_counts(world.table, &counts);
-    tap_equal(at, (3 * (limits.claims + limits.waiters) - 2) / 2, "holes until there is no room");
-    tap_equal(unlock(&world, 1, at * 2 + 1, at * 2 + 1), -ENOLCK, "one more: ENOLCK");
-    tap_equal(counts.pieces, at + 1, "nothing is changed");
-    tap_equal(lock(&world, 2, CLAIM_EXCLUSIVE, 1, 1).error, -ENOLCK, "a grant is refused before");
-    tap_equal(wait_for(&world, 2, CLAIM_EXCLUSIVE, 0, 0).error, -ENOLCK, "and a wait");
-    tap_equal(unlock(&world, 1, 0, 1), 0, "an unlock that needs no room");
-    tap_equal(unlock(&world, 1, 0, END), 0, "and one of all");
+    tap_equal(at, (3 * (limits.claims + limits.waiters) - 2) / 2,
+              "unlocks cut holes until the pieces are used up");
+    tap_equal(unlock(&world, 1, at * 2 + 1, at * 2 + 1), -ENOLCK, "one hole too many: ENOLCK");
+    tap_equal(counts.pieces, at + 1, "the refused unlock changes nothing");
+    tap_equal(lock(&world, 2, CLAIM_EXCLUSIVE, 1, 1).error, -ENOLCK,
+              "a grant is refused without room for pieces");
+    tap_equal(wait_for(&world, 2, CLAIM_EXCLUSIVE, 0, 0).error, -ENOLCK,
+              "a wait is refused without room for pieces");
+    tap_equal(unlock(&world, 1, 0, 1), 0, "an unlock that needs no room succeeds");
+    tap_equal(unlock(&world, 1, 0, END), 0, "an unlock of the whole file succeeds");
     lock_table_get_counts(world.table, &counts);
-    tap_ok(counts.pieces == 0 && counts.claims == 0, "leave nothing");
+    tap_ok(counts.pieces == 0 && counts.claims == 0, "the unlocks leave no piece and no claim");
 
     /* A waiter that gets between many ranges of its own fills the gaps. */
     for (uint64_t i = 0; i < 8; i++)
         lock(&world, 1, CLAIM_SHARED, i * 4, i * 4);
     lock(&world, 2, CLAIM_SHARED, 40, 40);
-    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 100).queued, "a request for all waits");
+    tap_ok(wait_for(&world, 1, CLAIM_EXCLUSIVE, 0, 100).queued, "a request over many pieces waits");
     at = 0;
     while (!lock(&world, 100 + at, CLAIM_SHARED, 200 + at * 2, 200 + at * 2).error)
         at++;
-    tap_ok(at > 10, "until there is no room, %" PRIu64 " more are granted", at);
+    tap_ok(at > 10, "%" PRIu64 " more ranges are granted until there is no room", at);
     unlock(&world, 2, 0, END);
-    tap_ok(has_granted(&world, 1), "it is granted all the same");
+    tap_ok(has_granted(&world, 1), "the waiter is granted although the pieces are used up");
     free(world.memory);
 }
 
@@ -422,7 +445,7 @@ static void test_snapshot(void)
     tap_ok(copies(world.table), "ranges and waiters come back from a snapshot");
     lock(&world, 1, CLAIM_EXCLUSIVE, 6, 6);
     tap_ok(copies(world.table) && lock_table_digest(world.table) != digest,
-           "what was found held is another state");
+           "a request for held bytes changes the digest and survives a snapshot");
     free(world.memory);
 }
 
@@ -435,19 +458,19 @@ static void test_codec(void)
     command.name = (struct span){"f", 1};
     size_t whole = codec_encode_command(&command, buffer);
     tap_ok(codec_decode_command((struct span){buffer, whole}, &storage, &back) &&
-               back.range_start == 0 && back.range_end == END,
-           "a whole file comes back");
-    command.range_end = 0;
+               back.claim.range_start == 0 && back.claim.range_end == END,
+           "a whole-file range survives the codec");
+    command.claim.range_end = 0;
     size_t len = codec_encode_command(&command, buffer);
     tap_ok(len > whole && codec_decode_command((struct span){buffer, len}, &storage, &back) &&
-               back.range_start == 0 && back.range_end == 0,
-           "and so does its first byte, which takes more room");
-    command.range_start = command.range_end = END;
+               back.claim.range_start == 0 && back.claim.range_end == 0,
+           "the first byte survives the codec, in a longer encoding");
+    command.claim.range_start = command.claim.range_end = END;
     len = codec_encode_command(&command, buffer);
     tap_ok(codec_decode_command((struct span){buffer, len}, &storage, &back) &&
-               back.range_start == END && back.range_end == END,
-           "and its last one");
-    command.range_end = END - 1;
+               back.claim.range_start == END && back.claim.range_end == END,
+           "the last byte survives the codec");
+    command.claim.range_end = END - 1;
     len = codec_encode_command(&command, buffer);
     tap_ok(!codec_decode_command((struct span){buffer, len}, &storage, &back),
            "a range that ends before it begins is no command");
@@ -568,13 +591,13 @@ static void test_cost(uint64_t ranges, bool one_owner)
     for (uint64_t i = 0; i < waiters; i++) {
         struct command command = request(1000000 + i, CLAIM_SHARED, i * 4, i * 4 + 3);
         command.handle = 1000 + i;
-        command.wait = true;
+        command.claim.wait = true;
         errors += !timed(&world, command).queued;
     }
     struct command command = request(1, CLAIM_SHARED, 0, END);
     command.type = COMMAND_UNLOCK;
     for (uint64_t i = 0; i < (one_owner ? 1 : ranges); i++) {
-        command.owner = 1 + i;
+        command.claim.owner = 1 + i;
         errors += timed(&world, command).error != 0;
     }
     struct lock_table_counts counts;

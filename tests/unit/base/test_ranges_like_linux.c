@@ -1,11 +1,10 @@
 /*
- * Byte ranges beside Linux's own: processes lock ranges of a file at random, and the lock table
+ * Byte ranges compared with Linux: processes lock ranges of a file at random, and the lock table
  * must give the same answers to the same requests.
  *
- * Where they wait, both answer alike, too, but for the order of those who wait, which is first
- * come, first served in the table and nobody's promise in Linux: where that has a say, a round
- * ends, and all begins anew. And Linux looks for deadlocks along one of those in a request's way
- * only.
+ * Blocking requests are compared too, with two exceptions. The table grants waiters in the order of
+ * arrival and Linux promises no order, so a round ends when the order would matter. Also, Linux
+ * searches for a deadlock along only one of the locks that block a request.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -35,7 +34,7 @@ static const struct lock_table_limits limits = {
 
 struct question {
     int how; /* F_RDLCK, F_WRLCK, F_UNLCK */
-    bool look;
+    bool is_getlk;
     bool wait;
     uint64_t start;
     uint64_t end; /* UINT64_MAX: to the end of the file */
@@ -64,10 +63,10 @@ static struct answer ask_kernel(int fd, const struct question *question)
     if (question->end != UINT64_MAX)
         lock.l_len = (off_t)(question->end - question->start + 1);
     struct answer answer = {0};
-    int command = question->look ? F_GETLK : question->wait ? F_SETLKW : F_SETLK;
+    int command = question->is_getlk ? F_GETLK : question->wait ? F_SETLKW : F_SETLK;
     if (fcntl(fd, command, &lock) != 0) {
         answer.error = errno == EACCES ? EAGAIN : errno;
-    } else if (question->look) {
+    } else if (question->is_getlk) {
         answer.how = lock.l_type;
         if (lock.l_type != F_UNLCK) {
             answer.start = (uint64_t)lock.l_start;
@@ -114,7 +113,7 @@ static struct answer ask_table(struct lock_table *table, uint64_t *seq, uint64_t
 {
     enum claim_mode mode = question->how == F_RDLCK ? CLAIM_SHARED : CLAIM_EXCLUSIVE;
     struct answer answer = {0};
-    if (question->look) {
+    if (question->is_getlk) {
         struct fcntl_request by = {.node = 1,
                                    .handle = process,
                                    .owner = process,
@@ -139,12 +138,12 @@ static struct answer ask_table(struct lock_table *table, uint64_t *seq, uint64_t
         .lock = LOCK_TABLE_ROOT,
         .name = {"f", 1},
         .handle = process,
-        .owner = process,
-        .kind = CLAIM_FCNTL,
-        .claim_mode = mode,
-        .range_start = question->start,
-        .range_end = question->end,
-        .wait = question->wait,
+        .claim.owner = process,
+        .claim.kind = CLAIM_FCNTL,
+        .claim.mode = mode,
+        .claim.range_start = question->start,
+        .claim.range_end = question->end,
+        .claim.wait = question->wait,
     };
     struct command_result result = lock_table_apply(table, &command, keep_granted, ret_granted);
     answer.error = result.queued ? EINPROGRESS : -result.error;
@@ -154,12 +153,12 @@ static struct answer ask_table(struct lock_table *table, uint64_t *seq, uint64_t
 static struct question random_question(void)
 {
     static const int hows[] = {F_RDLCK, F_WRLCK, F_UNLCK};
-    struct question question = {.how = hows[below(3)], .look = below(4) == 0};
+    struct question question = {.how = hows[below(3)], .is_getlk = below(4) == 0};
     question.start = below(BYTES);
     question.end = question.start + below(below(3) ? 6 : BYTES);
     if (below(8) == 0)
         question.end = UINT64_MAX;
-    if (question.look && question.how == F_UNLCK)
+    if (question.is_getlk && question.how == F_UNLCK)
         question.how = F_WRLCK;
     return question;
 }
@@ -191,12 +190,12 @@ static uint64_t compare(int out[PROCESSES], int in[PROCESSES], uint64_t steps, u
             ours.end != theirs.end) {
             tap_note("process %" PRIu64 " %s %d %" PRIu64 "-%" PRIu64 ": error %d %d, type %d %d, "
                      "start %" PRIu64 " %" PRIu64 ", end %" PRIu64 " %" PRIu64,
-                     process, question.look ? "looks" : "locks", question.how, question.start,
+                     process, question.is_getlk ? "looks" : "locks", question.how, question.start,
                      question.end, ours.error, theirs.error, ours.how, theirs.how, ours.start,
                      theirs.start, ours.end, theirs.end);
             break;
         }
-        *granted += !question.look && !ours.error;
+        *granted += !question.is_getlk && !ours.error;
     }
     free(memory);
     return step;
@@ -221,7 +220,7 @@ static const char *const met_names[MET] = {"waits",
                                            "deadlocks",
                                            "refusals",
                                            "bytes that others wait for, and nobody holds",
-                                           "times that the order had a say"};
+                                           "rounds that the order of waiters ended"};
 
 struct contest {
     int out[PROCESSES];
@@ -292,7 +291,7 @@ static int count_obstacles(const struct contest *contest, int process,
     return count;
 }
 
-/* Whether any of those who wait, or ask, has several in his way. */
+/* Whether any waiter or new request is blocked by several locks. */
 static bool is_way_forked(const struct contest *contest, int process,
                           const struct question *question)
 {
@@ -343,7 +342,7 @@ enum verdict {
     UNLIKE,
 };
 
-/* Who was let in by the last request. */
+/* Compares which waiters the last request has granted. */
 static enum verdict compare_granted(struct contest *contest, uint32_t granted, bool order)
 {
     enum verdict verdict = ALIKE;
@@ -369,7 +368,7 @@ static enum verdict contest_step(struct contest *contest)
     question.start %= WAIT_BYTES;
     if (question.end != UINT64_MAX)
         question.end = question.start + question.end % (WAIT_BYTES - question.start);
-    question.look = false;
+    question.is_getlk = false;
     question.wait = question.how != F_UNLCK && below(2);
     if (is_waiting(contest, process))
         return ALIKE;
@@ -413,7 +412,7 @@ static void compare_waits(struct contest *contest, uint64_t rounds)
             verdict = contest_step(contest);
         contest->met[MET_ORDER] += verdict == BY_ORDER;
     }
-    tap_ok(verdict != UNLIKE, "also where they wait");
+    tap_ok(verdict != UNLIKE, "Linux and the table agree on blocking requests");
     end_round(contest);
     for (int i = 0; i < MET; i++)
         tap_ok(contest->met[i] > 0, "%" PRIu64 " %s", contest->met[i], met_names[i]);

@@ -1,13 +1,9 @@
-/* Durations and other numbers as people write them: what is accepted, and what never is. */
+/* The parsing of durations and other values that people write: valid and invalid texts. */
 #include <string.h>
 
 #include "fs/base/text.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
-
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
 
 static void test_durations(void)
 {
@@ -64,12 +60,42 @@ static void test_no_durations(void)
     };
     for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
         uint64_t ms = 7;
-        tap_ok(!text_parse_duration(span_of(texts[i]), &ms) && ms == 7, "'%s' is none", texts[i]);
+        tap_ok(!text_parse_duration(span_of(texts[i]), &ms) && ms == 7, "'%s' is no duration",
+               texts[i]);
     }
+}
+
+static void test_plain_texts(void)
+{
+    static const struct {
+        const char *what;
+        char array[8];
+        bool plain;
+    } rows[] = {
+        {"an empty text", "", true},
+        {"blanks and a backslash", "a \\ b", true},
+        {"characters of two and four bytes", "\303\244\360\237\224\222", true},
+        {"a text without a NUL", {'1', '2', '3', '4', '5', '6', '7', '8'}, false},
+        {"a newline", "a\n", false},
+        {"an escape", "\033[2J", false},
+        {"DEL", "\177", false},
+        {"CSI as UTF-8", "\302\233", false},
+        {"CSI as one byte", "\233", false},
+        {"an overlong escape", "\300\233", false},
+        {"half a character", "a\342\202", false},
+        {"a line separator", "\342\200\250", false},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct span text;
+        tap_ok(text_from_array(rows[i].array, sizeof rows[i].array, &text) == rows[i].plain,
+               "%s: %s", rows[i].what, rows[i].plain ? "plain" : "refused");
+    }
+    tap_ok(!text_is_plain((struct span){"\303\244", 1}), "nothing behind a span is read");
 }
 
 int main(void)
 {
+    test_plain_texts();
     test_durations();
     test_no_durations();
     return tap_done();

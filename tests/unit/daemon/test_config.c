@@ -43,11 +43,12 @@ static enum config_action parse(const char *line)
 static void refused(const char *line, const char *part)
 {
     tap_equal(parse(line), CONFIG_USAGE_ERROR, "refused: %s", line);
-    if (!tap_ok(strstr(message, part) != NULL && strchr(message, '\n') == NULL, "  says: %s", part))
+    if (!tap_ok(strstr(message, part) != NULL && strchr(message, '\n') == NULL,
+                "the message is one line and contains: %s", part))
         tap_note("message: %s", message);
     tap_ok(config.cluster.settings.ttl_ms == UINT32_MAX && config.mount_point[0] == '\xff' &&
                config.data[0] == '\xff',
-           "  and writes no result");
+           "a refused command line leaves the result untouched");
 }
 
 static void accepted(const char *line)
@@ -59,46 +60,63 @@ static void accepted(const char *line)
 static void test_defaults(void)
 {
     accepted("--data /nowhere/data /nowhere/locks");
-    tap_equal(config.cluster.settings.ttl_ms, 10000, "ttl");
-    tap_equal(config.op_timeout_ms, 5000, "op-timeout");
-    tap_equal(config.drain_timeout_ms, 30000, "drain-timeout");
-    tap_equal(config.snapshot_log_bytes, 64 << 20, "snapshot-log-bytes");
-    tap_ok(!config.foreground && !config.unguarded, "background, guarded");
-    tap_ok(strcmp(config.data, "/nowhere/data") == 0, "data");
-    tap_ok(strcmp(config.mount_point, "/nowhere/locks") == 0, "mount point");
+    tap_equal(config.cluster.settings.ttl_ms, 10000, "--ttl defaults to 10 s");
+    tap_equal(config.op_timeout_ms, 5000, "--op-timeout defaults to 5 s");
+    tap_equal(config.drain_timeout_ms, 30000, "--drain-timeout defaults to 30 s");
+    tap_equal(config.snapshot_log_bytes, 64 << 20, "--snapshot-log-bytes defaults to 64 MiB");
+    tap_ok(!config.foreground && !config.unguarded, "the default is in the background and guarded");
+    tap_ok(strcmp(config.data, "/nowhere/data") == 0, "--data is stored");
+    tap_ok(strcmp(config.mount_point, "/nowhere/locks") == 0, "the mount point is stored");
+}
+
+static void test_votes(void)
+{
+    accepted("--zone eu-west-1a /m");
+    tap_ok(strcmp(config.zone, "eu-west-1a") == 0, "--zone is stored");
+    refused("--zone a/b /m", "--zone");
+    refused("--zone 0123456789012345678901234567890123456789012345678901234567890123 /m",
+            "up to 63");
+    accepted("--no-mount --data /nowhere/d");
+    tap_ok(config.no_mount && !config.mount_point[0] && !config.makes_mount_point,
+           "--no-mount leaves no mount point");
+    refused("--no-mount /m", "do not go together");
+    refused("--no-mount --mount /m", "do not go together");
 }
 
 static void test_options(void)
 {
     accepted("-f --ttl 7.25 --op-timeout=0.1 --drain-timeout 0 --unguarded --data=/nowhere/d /m");
-    tap_equal(config.cluster.settings.ttl_ms, 7250, "ttl");
-    tap_equal(config.op_timeout_ms, 100, "op-timeout");
-    tap_equal(config.drain_timeout_ms, 0, "drain-timeout");
-    tap_ok(config.foreground && config.unguarded, "flags");
+    tap_equal(config.cluster.settings.ttl_ms, 7250, "--ttl takes a fraction");
+    tap_equal(config.op_timeout_ms, 100, "--op-timeout takes its value after =");
+    tap_equal(config.drain_timeout_ms, 0, "--drain-timeout takes 0");
+    tap_ok(config.foreground && config.unguarded, "-f and --unguarded are stored");
     accepted("/m --foreground --data /nowhere/d");
-    tap_ok(config.foreground && strcmp(config.mount_point, "/m") == 0, "options behind MOUNT");
+    tap_ok(config.foreground && strcmp(config.mount_point, "/m") == 0, "options may follow MOUNT");
     accepted("--data /nowhere/d --data /nowhere/e --ttl 5 --ttl 6 /m");
     tap_ok(config.cluster.settings.ttl_ms == 6000 && strcmp(config.data, "/nowhere/e") == 0,
-           "the last one counts");
+           "the last of repeated options counts");
     accepted("--data /nowhere/d -- -m");
-    tap_ok(strcmp(strrchr(config.mount_point, '/'), "/-m") == 0, "a MOUNT with a dash");
+    tap_ok(strcmp(strrchr(config.mount_point, '/'), "/-m") == 0,
+           "MOUNT may begin with a dash after --");
 
     tap_ok(config.metrics_listen[0] == '\0', "no port is opened for metrics");
     accepted("--metrics-listen 7102 /m");
-    tap_ok(strcmp(config.metrics_listen, "127.0.0.1:7102") == 0, "a port alone is of loopback");
+    tap_ok(strcmp(config.metrics_listen, "127.0.0.1:7102") == 0,
+           "--metrics-listen with only a port means loopback");
     accepted("--metrics-listen [::]:7102 /m");
-    tap_ok(strcmp(config.metrics_listen, "[::]:7102") == 0, "an address with a port");
+    tap_ok(strcmp(config.metrics_listen, "[::]:7102") == 0,
+           "--metrics-listen takes an address with a port");
     refused("--metrics-listen '' /m", "--metrics-listen: ");
     refused("--metrics-listen 70000 /m", "--metrics-listen: ");
     refused("--metrics-listen 10.0.0.1 /m", "--metrics-listen: '10.0.0.1' is no address: a port");
 
-    tap_equal(parse("--help"), CONFIG_HELP, "--help");
-    tap_equal(parse("-h"), CONFIG_HELP, "-h");
-    tap_equal(parse("-fh"), CONFIG_HELP, "-fh");
+    tap_equal(parse("--help"), CONFIG_HELP, "--help asks for help");
+    tap_equal(parse("-h"), CONFIG_HELP, "-h asks for help");
+    tap_equal(parse("-fh"), CONFIG_HELP, "-fh asks for help");
     tap_equal(parse("--help --unknown"), CONFIG_HELP, "--help wins over what comes later");
-    tap_equal(parse("--version"), CONFIG_VERSION, "--version");
-    tap_equal(parse("--remove-guard /m"), CONFIG_REMOVE_GUARD, "--remove-guard");
-    tap_ok(strcmp(config.mount_point, "/m") == 0, "its mount point");
+    tap_equal(parse("--version"), CONFIG_VERSION, "--version asks for the version");
+    tap_equal(parse("--remove-guard /m"), CONFIG_REMOVE_GUARD, "--remove-guard is recognized");
+    tap_ok(strcmp(config.mount_point, "/m") == 0, "--remove-guard stores its mount point");
 
     refused("", "missing");
     refused("-f", "missing");
@@ -150,7 +168,8 @@ static void test_durations(void)
     for (size_t i = 0; i < sizeof good / sizeof good[0]; i++) {
         snprintf(line, sizeof line, "--data /nowhere/d --ttl %s /m", good[i].text);
         accepted(line);
-        tap_equal(config.cluster.settings.ttl_ms, good[i].ms, "  is so many milliseconds");
+        tap_equal(config.cluster.settings.ttl_ms, good[i].ms,
+                  "the duration has the expected milliseconds");
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         snprintf(line, sizeof line, "--ttl=%s /m", strcmp(bad[i], "''") == 0 ? "" : bad[i]);
@@ -170,9 +189,10 @@ static void test_durations(void)
     refused("--snapshot-log-bytes 64M /m", "not a number of bytes");
     refused("--snapshot-log-bytes -1 /m", "not a number of bytes");
     accepted("--data /nowhere/d --snapshot-log-bytes 1024 /m");
-    tap_equal(config.snapshot_log_bytes, 1024, "snapshot-log-bytes");
+    tap_equal(config.snapshot_log_bytes, 1024, "--snapshot-log-bytes takes its minimum");
     accepted("--data /nowhere/d --op-timeout 3600 --drain-timeout 86400 /m");
-    tap_ok(config.op_timeout_ms == 3600000 && config.drain_timeout_ms == 86400000, "the largest");
+    tap_ok(config.op_timeout_ms == 3600000 && config.drain_timeout_ms == 86400000,
+           "both timeouts take their maximum");
 }
 
 #define CODE "q7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7Fvq7F"
@@ -181,12 +201,13 @@ static void test_durations(void)
 static void test_join(void)
 {
     accepted(JOIN " --listen 0.0.0.0:1 --address a.example:2 /m");
-    tap_ok(config.joins && config.invitation.address.port == 7101 &&
+    tap_ok(config.joins && config.invitation.addresses[0].port == 7101 &&
                strcmp(config.cluster.listen, "0.0.0.0:1") == 0 &&
                strcmp(config.cluster.address, "a.example:2") == 0,
-           "an invitation, and addresses");
+           "--join, --listen and --address are stored");
     accepted("--data /nowhere/d --join - /m");
-    tap_ok(config.joins && !config.invitation.number, "one from standard input");
+    tap_ok(config.joins && !config.invitation.number,
+           "--join - leaves the invitation to standard input");
     refused("--join 192.0.2.1:7101 /m", "lockfs member add");
     refused("--join 192.0.2.1:7101/" CODE " /m", "not a whole invitation");
     refused("--listen 127.0.0.1 /m", "a port is missing");
@@ -199,15 +220,15 @@ static void test_timing(void)
     accepted("--data /nowhere/d /m");
     tap_ok(settings->election_ms == 500 && settings->heartbeat_ms == 100 &&
                settings->max_drift_permille == 50 && config.named == 0,
-           "what a cluster begins with where nothing is said");
+           "the timing settings have their defaults");
     accepted("--data /nowhere/d --election-ms 200 --heartbeat-ms 40 --max-drift 0.5 --ttl 2 /m");
     tap_ok(settings->election_ms == 200 && settings->heartbeat_ms == 40 &&
                settings->max_drift_permille == 5 && settings->ttl_ms == 2000,
-           "what is said");
+           "the timing options are stored");
     tap_equal(config.named,
               CONFIG_NAMED_TTL | CONFIG_NAMED_ELECTION | CONFIG_NAMED_HEARTBEAT |
                   CONFIG_NAMED_MAX_DRIFT,
-              "and that it was");
+              "the timing options are marked as given");
     refused("--ttl 10 --election-ms 500 --heartbeat-ms 100 --election-ms 200 /m",
             "not less than half of --election-ms, 200");
     refused("--ttl 10 --election-ms 500 --heartbeat-ms 100 --heartbeat-ms 250 /m",
@@ -216,10 +237,12 @@ static void test_timing(void)
             "less than ten times --election-ms, 20 seconds");
     refused("--ttl 4 --election-ms 500 --heartbeat-ms 100 /m", "less than ten times");
     accepted("--data /nowhere/d --ttl 4 /m");
-    tap_ok(!config_agrees(settings, message, sizeof message) && strstr(message, "ten times"),
-           "what does not go together by default may be of a cluster that there is");
+    tap_ok(!config_check_settings(settings, message, sizeof message) &&
+               strstr(message, "ten times"),
+           "options that clash only with a default are refused later, for a new cluster");
     accepted("--data /nowhere/d --election-ms 1s --heartbeat-ms 50ms /m");
-    tap_ok(settings->election_ms == 1000 && settings->heartbeat_ms == 50, "both take units");
+    tap_ok(settings->election_ms == 1000 && settings->heartbeat_ms == 50,
+           "--election-ms and --heartbeat-ms take units");
     refused("--election-ms 19ms /m", "out of range");
     refused("--election-ms 19 /m", "out of range: 20 to 360000 milliseconds");
     refused("--heartbeat-ms 4 /m", "out of range: 5 to 360000 milliseconds");
@@ -233,11 +256,11 @@ static void fits(const char *line, const char *complaint)
 {
     static struct cluster known;
     accepted(JOIN " /m");
-    known = config.cluster;
+    config_get_cluster(&config, &known);
     known.number = config.invitation.cluster;
     known.ttl_began_ms = 8000; /* it was changed to 10 seconds */
     accepted(line);
-    bool fine = config_fits(&config, &known, message, sizeof message);
+    bool fine = config_merge(&config, &known, message, sizeof message);
     tap_ok(complaint ? !fine && strstr(message, complaint) != NULL : fine, "%s: %s", line,
            fine ? "fits" : message);
 }
@@ -271,7 +294,7 @@ static void accepted_data(const char *data, const char *mount_point, const char 
     snprintf(line, sizeof line, "--data %s/%s %s/%s", base, data, base, mount_point);
     snprintf(expected, sizeof expected, "%s%s%s", base, real[0] == '\0' ? "" : "/", real);
     accepted(line);
-    if (!tap_ok(strcmp(config.data, expected) == 0, "  data is %s", expected))
+    if (!tap_ok(strcmp(config.data, expected) == 0, "the data directory is %s", expected))
         tap_note("got: %s", config.data);
 }
 
@@ -332,28 +355,30 @@ static void test_data(void)
     refused(line, "No such file or directory");
 
     if (chdir(base) != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     accepted("--data data/x locks");
     snprintf(expected, sizeof expected, "%s/data/x", base);
     tap_ok(strcmp(config.data, expected) == 0, "a relative --data becomes absolute");
     snprintf(expected, sizeof expected, "%s/locks", base);
-    tap_ok(strcmp(config.mount_point, expected) == 0, "a relative MOUNT, too");
+    tap_ok(strcmp(config.mount_point, expected) == 0, "a relative MOUNT becomes absolute");
     accepted("--data new ./locks/.");
     snprintf(expected, sizeof expected, "%s/new", base);
-    tap_ok(strcmp(config.data, expected) == 0, "also where it does not exist yet");
+    tap_ok(strcmp(config.data, expected) == 0,
+           "a relative --data that does not exist becomes absolute");
     refused("--data locks/x locks", "below the mount point");
     refused("--data ./x .", "below the mount point");
     if (chdir("locks/in") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     refused("--data . ..", "below the mount point");
     refused("--data y ..", "below the mount point");
     if (chdir("/") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
 
     snprintf(line, sizeof line, "--data /%0*d /m", PATH_MAX, 0);
     refused(line, "File name too long");
     accepted("--data /a/new/one /m");
-    tap_ok(strcmp(config.data, "/a/new/one") == 0, "nothing of it exists: %s", config.data);
+    tap_ok(strcmp(config.data, "/a/new/one") == 0, "a --data of which no part exists is kept: %s",
+           config.data);
 }
 
 /* The default data directory, as a user who is not root has it. */
@@ -379,18 +404,16 @@ static void default_of_user(const char *state, const char *home, const char *exp
         _exit(action == CONFIG_RUN && strcmp(config.data, expected) == 0 ? 0 : 4);
     }
     waitpid(child, &status, 0);
-    tap_equal(status, 0, "XDG_STATE_HOME=%s HOME=%s", state != NULL ? state : "(unset)",
-              home != NULL ? home : "(unset)");
+    tap_equal(status, 0, "the default data directory is right for XDG_STATE_HOME=%s HOME=%s",
+              state != NULL ? state : "(unset)", home != NULL ? home : "(unset)");
 }
 
 static void test_default_data(void)
 {
-    if (geteuid() == 0) {
+    if (!tap_skips_without_root("the default data directory of root")) {
         accepted("/m");
         tap_ok(strcmp(config.data, "/var/lib/lockfs") == 0, "root's default: %s", config.data);
         refused("/var/lib", "below the mount point");
-    } else {
-        tap_ok(false, "this test must run as root");
     }
     default_of_user("/nowhere/state", "/nowhere/home", "/nowhere/state/lockfs");
     default_of_user(NULL, "/nowhere/home", "/nowhere/home/.local/state/lockfs");
@@ -422,7 +445,7 @@ static void refused_file(const char *contents, unsigned line, const char *part)
               "refused: a file with '%.20s'", contents);
     snprintf(where, sizeof where, "%s/conf:%u: ", base, line);
     if (!tap_ok(strncmp(message, where, strlen(where)) == 0 && strstr(message, part),
-                "  says where, and: %s", part))
+                "the message names the line and contains: %s", part))
         tap_note("message: %s", message);
 }
 
@@ -434,21 +457,23 @@ static void test_file(void)
     const struct cluster_settings *settings = &config.cluster.settings;
     char line[2 * PATH_MAX];
 
-    tap_equal(parse_file(good, strlen(good), "--config"), CONFIG_USAGE_ERROR, "MOUNT is missing");
-    tap_ok(strstr(message, "mount point is missing") && !strstr(message, "conf"), "said: %s",
-           message);
-    tap_equal(parse_file(good, strlen(good), "/m --config"), CONFIG_RUN, "a file: %s", message);
+    tap_equal(parse_file(good, strlen(good), "--config"), CONFIG_RUN, "MOUNT may be missing");
+    tap_ok(strcmp(config.mount_point, "/locks") == 0 && config.makes_mount_point,
+           "MOUNT defaults to /locks");
+    tap_equal(parse_file(good, strlen(good), "/m --config"), CONFIG_RUN,
+              "a configuration file is accepted: %s", message);
     tap_ok(settings->ttl_ms == 20000 && config.op_timeout_ms == 7000 &&
                config.drain_timeout_ms == 3000 && config.unguarded &&
                config.snapshot_log_bytes == 4096,
-           "each way to write an option");
-    tap_ok(strcmp(config.data, "/nowhere/a dir#1") == 0, "blanks in a value: %s", config.data);
+           "each way to write an option is understood");
+    tap_ok(strcmp(config.data, "/nowhere/a dir#1") == 0, "a value may contain blanks: %s",
+           config.data);
     tap_equal(parse_file(good, strlen(good), "/m --ttl 30 --data /nowhere/d --config"), CONFIG_RUN,
-              "and options");
+              "a file and options are accepted together");
     tap_ok(settings->ttl_ms == 30000 && config.op_timeout_ms == 7000 &&
                strcmp(config.data, "/nowhere/d") == 0,
-           "the command line wins, also where it comes first");
-    tap_equal(parse_file("", 0, "/m --config"), CONFIG_RUN, "an empty file");
+           "the command line wins, also where it comes before --config");
+    tap_equal(parse_file("", 0, "/m --config"), CONFIG_RUN, "an empty file is accepted");
 
     refused_file("\n# nothing\nttl x\n", 3, "--ttl: 'x' is not a duration");
     refused_file("ttl 20\ntt 20", 2, "there is no option 'tt'");
@@ -473,11 +498,93 @@ static void test_file(void)
     refused("--unknown --config /nowhere/conf", "unknown option '--unknown'");
 }
 
+static void put_in_base(const char *name, const char *contents)
+{
+    char path[PATH_MAX];
+
+    in_base(name, path);
+    FILE *file = fopen(path, "w");
+    if (!file || fputs(contents, file) < 0 || fclose(file) != 0)
+        tap_ok(false, "cannot write %s", path);
+}
+
+static void test_drop_ins(void)
+{
+    static const char *const names[] = {"conf.d/2.conf", "conf.d/1.conf", "conf.d/3.conf~",
+                                        "conf.d"};
+    static const char first[] = "name first\nmount /first\nop-timeout 7\n";
+    char path[PATH_MAX];
+
+    in_base("conf.d", path);
+    mkdir(path, 0700);
+    put_in_base(names[0], "name last");
+    put_in_base(names[1], "name second\nmount /second\n");
+    put_in_base(names[2], "nonsense\n");
+    tap_equal(parse_file(first, strlen(first), "--config"), CONFIG_RUN, "conf.d is read");
+    tap_ok(strcmp(config.name, "last") == 0 && strcmp(config.mount_point, "/second") == 0 &&
+               config.op_timeout_ms == 7000,
+           "conf.d is read after the file, in the order of the names");
+    parse_file(first, strlen(first), "/m --config");
+    tap_ok(strcmp(config.mount_point, "/m") == 0 && !config.makes_mount_point,
+           "MOUNT counts before the option");
+    put_in_base(names[0], "\nname a/b\n");
+    tap_ok(parse_file("", 0, "--config") == CONFIG_USAGE_ERROR &&
+               strstr(message, "conf.d/2.conf:2: --name"),
+           "a mistake in conf.d is located");
+    if (chown(path, 65534, 65534) == 0 && geteuid() == 0)
+        tap_ok(parse_file("", 0, "--config") == CONFIG_USAGE_ERROR && strstr(message, "another"),
+               "the conf.d of another user is refused");
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        in_base(names[i], path);
+        remove(path);
+    }
+}
+
+static bool is_invited_to(uint16_t port)
+{
+    return config.joins && config.invitation.number && config.invitation.addresses[0].port == port;
+}
+
+static void test_sources_of_invitations(void)
+{
+    static const char in_file[] = "join a:1/q" CODE;
+    char line[2 * PATH_MAX];
+
+    parse_file(in_file, strlen(in_file), "--config");
+    tap_ok(is_invited_to(1) && !config_handover(&config),
+           "an invitation is read from the configuration");
+    setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
+    parse_file(in_file, strlen(in_file), "--config");
+    tap_ok(is_invited_to(2) && !getenv("LOCKFS_INVITATION"),
+           "an invitation in the environment wins, and is removed from the environment");
+    const struct invitation whole = config.invitation;
+    putenv(config_handover(&config));
+    accepted("--data /nowhere/d --join a:2/r" CODE " /m");
+    tap_ok(memcmp(config.invitation.secret, whole.secret, sizeof whole.secret) == 0 &&
+               config.invitation.cluster == whole.cluster,
+           "a handed-over invitation replaces the wiped command line");
+    tap_ok(config_handover(&config) && strstr(config_handover(&config), "=a:2/q" CODE),
+           "a handed-over invitation is handed over again");
+    snprintf(line, sizeof line, "--data /nowhere/d --join-file %s/invitation /m", base);
+    accepted(line);
+    tap_ok(config.joins && !config.invitation.number, "a missing --join-file begins no cluster");
+    put_in_base("invitation", "a:3/q" CODE "\n");
+    setenv("LOCKFS_INVITATION", "a:2/q" CODE, 1);
+    accepted(line);
+    tap_ok(is_invited_to(3), "--join-file counts before the environment");
+    put_in_base("invitation", "a:3/q");
+    refused(line, "invitation: this is not a whole invitation");
+    in_base("invitation", line);
+    remove(line);
+}
+
 static void test_help(void)
 {
     static const char *const parts[] = {
         "--config FILE",
         "--data DIR",
+        "--zone NAME",
+        "--no-mount",
         "--ttl TIME",
         "--op-timeout TIME",
         "--drain-timeout TIME",
@@ -505,11 +612,11 @@ static void test_help(void)
         lines++;
     }
     tap_ok(lines <= 48, "--help fits a screen with a prompt: %zu lines", lines);
-    tap_ok(widest < 80, "and %zu columns", widest);
+    tap_ok(widest < 80, "--help fits the width of a screen: %zu columns", widest);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
-        tap_ok(strstr(text, parts[i]) != NULL, "it has: %s", parts[i]);
+        tap_ok(strstr(text, parts[i]) != NULL, "--help contains: %s", parts[i]);
     tap_ok(strncmp(config_version(), "lockfsd ", 8) == 0 && strchr(config_version(), '\n') != NULL,
-           "--version");
+           "--version is one line that names lockfsd");
 }
 
 static void escapes(const char *text, const char *expected)
@@ -565,7 +672,7 @@ static void test_escape_cut(void)
         }
         free(buffer);
     }
-    tap_equal(wrong, 0, "cut at whole characters");
+    tap_equal(wrong, 0, "escaped text is cut at whole characters");
 }
 
 static void test_limit(void)
@@ -580,23 +687,24 @@ static void test_limit(void)
     tap_equal(passed, REPORT_LIMIT_BURST, "a burst passes");
     tap_equal(left_out, 0, "nothing was left out before");
     now_ms += REPORT_LIMIT_REFILL_MS - 1;
-    tap_ok(!report_limit_take(&limit, now_ms, &left_out), "not yet");
+    tap_ok(!report_limit_take(&limit, now_ms, &left_out), "no message passes before the refill");
     now_ms += 1;
-    tap_ok(report_limit_take(&limit, now_ms, &left_out), "then one more passes");
-    tap_equal(left_out, 100 - REPORT_LIMIT_BURST + 1, "and says how many did not");
-    tap_ok(!report_limit_take(&limit, now_ms, &left_out), "one only");
+    tap_ok(report_limit_take(&limit, now_ms, &left_out), "one message passes after the refill");
+    tap_equal(left_out, 100 - REPORT_LIMIT_BURST + 1,
+              "the next message counts those that were left out");
+    tap_ok(!report_limit_take(&limit, now_ms, &left_out), "a refill lets only one message pass");
     now_ms += 3 * REPORT_LIMIT_REFILL_MS + 5;
     passed = 0;
     for (int i = 0; i < 100; i++)
         passed += report_limit_take(&limit, now_ms, &left_out);
-    tap_equal(passed, 3, "three later");
+    tap_equal(passed, 3, "three refills let three messages pass");
     now_ms += REPORT_LIMIT_REFILL_MS - 5;
     tap_ok(report_limit_take(&limit, now_ms, &left_out), "no part of the time is lost");
     now_ms += 1000ull * REPORT_LIMIT_REFILL_MS;
     passed = 0;
     for (int i = 0; i < 100; i++)
         passed += report_limit_take(&limit, now_ms, &left_out);
-    tap_equal(passed, REPORT_LIMIT_BURST, "never more than a burst");
+    tap_equal(passed, REPORT_LIMIT_BURST, "no more than a burst passes after a long pause");
 }
 
 /* What `body` writes to stderr, in `ret_text`. */
@@ -676,23 +784,26 @@ static void test_messages(void)
     capture(body_messages, text, sizeof text);
     unsetenv("TZ");
     tzset();
-    tap_equal(lines_in(text), 4, "a line each");
+    tap_equal(lines_in(text), 4, "each message is one line");
     const char *first = strsep(&rest, "\n");
     const char *second = strsep(&rest, "\n");
     const char *third = strsep(&rest, "\n");
     const char *fourth = strsep(&rest, "\n");
-    tap_ok(strcmp(behind_time(first), "info: started on /locks") == 0, "%s", first);
-    tap_ok(strstr(first, "+05:30 ") != NULL, "with the local offset");
+    tap_ok(strcmp(behind_time(first), "info: started on /locks") == 0,
+           "an info line has the expected text: %s", first);
+    tap_ok(strstr(first, "+05:30 ") != NULL, "the time has the local offset");
     tap_ok(strcmp(behind_time(second),
                   "warning: name 'x\\x0a2026-01-01T00:00:00.000Z error: forged'") == 0,
            "nobody forges a line");
-    tap_ok(strcmp(behind_time(third), "error: 7") == 0, "%s", third);
-    tap_ok(strcmp(fourth, "lockfsd: wrong\\x0a") == 0, "%s", fourth);
+    tap_ok(strcmp(behind_time(third), "error: 7") == 0, "an error line has the expected text: %s",
+           third);
+    tap_ok(strcmp(fourth, "lockfsd: wrong\\x0a") == 0,
+           "a message with the program's name is escaped: %s", fourth);
 
     capture(body_limited, text, sizeof text);
-    tap_equal(lines_in(text), REPORT_LIMIT_BURST, "the limit holds");
+    tap_equal(lines_in(text), REPORT_LIMIT_BURST, "the rate limit on messages holds");
     tap_ok(strstr(text, "again 0 (3 more like this were left out)\n") != NULL,
-           "and what it left out is counted");
+           "messages that were left out are counted");
     capture(body_long, text, sizeof text);
     tap_ok(lines_in(text) == 1 && strlen(text) <= 16384 && strstr(text, "...\n") != NULL,
            "a very long message is cut");
@@ -735,6 +846,7 @@ int main(void)
     }
     test_defaults();
     test_options();
+    test_votes();
     test_durations();
     test_join();
     test_timing();
@@ -742,6 +854,8 @@ int main(void)
     test_data();
     test_default_data();
     test_file();
+    test_drop_ins();
+    test_sources_of_invitations();
     test_help();
     test_escape();
     test_escape_cut();

@@ -104,28 +104,31 @@ int main(void)
     uv_prepare_init(&loop, &other);
     uv_prepare_start(&other, do_nothing);
     tap_equal(metrics_server_open(&loop, address, report, NULL, message, sizeof message, &server),
-              0, "it listens");
+              0, "the metrics server listens");
 
     const char *text = answer(ask(port, "/metrics"), true);
-    tap_ok(has_status(text, "200") && strstr(text, "\r\n\r\nlockfs_test 1\n"), "/metrics");
+    tap_ok(has_status(text, "200") && strstr(text, "\r\n\r\nlockfs_test 1\n"),
+           "/metrics returns the report");
     for (int i = 0; i < 20; i++)
         answer(ask(port, "/metrics"), true);
     tap_ok(reports < 20, "many requests do not make as many reports: %d", reports);
 
     text = answer(ask(port, "/healthz"), false);
-    tap_ok(has_status(text, "200") || has_status(text, "503"), "a loop that has just answered");
+    tap_ok(has_status(text, "200") || has_status(text, "503"),
+           "/healthz answers right after the event loop has");
     usleep(2 * METRICS_SERVER_FRESH_MS * 1000);
     text = answer(ask(port, "/healthz"), false);
-    tap_ok(has_status(text, "503") && strstr(text, "event loop"), "a loop that does not answer");
+    tap_ok(has_status(text, "503") && strstr(text, "event loop"),
+           "/healthz is 503 while the event loop is stuck");
     text = answer(ask(port, "/metrics"), false);
-    tap_ok(has_status(text, "503"), "nor are old numbers served");
+    tap_ok(has_status(text, "503"), "/metrics is 503 while the event loop is stuck");
 
     uv_run(&loop, UV_RUN_NOWAIT); /* answers what nobody waits for any more */
     usleep(2 * METRICS_SERVER_FRESH_MS * 1000);
     problem = "It is broken.";
     text = answer(ask(port, "/healthz"), true);
     tap_ok(has_status(text, "503") && strstr(text, "\r\n\r\nIt is broken.\n"),
-           "once it answers again, clients get a new report and not the late one");
+           "clients get a new report when the event loop resumes");
 
     /* The thread sees all requests that come while it serves the first one together. */
     usleep(2 * METRICS_SERVER_FRESH_MS * 1000);
@@ -144,6 +147,6 @@ int main(void)
         close(waiting[i]);
     uv_close((uv_handle_t *)&other, NULL);
     uv_run(&loop, UV_RUN_DEFAULT);
-    tap_equal(uv_loop_close(&loop), 0, "it ends while clients wait");
+    tap_equal(uv_loop_close(&loop), 0, "the server closes while clients wait");
     return tap_done();
 }

@@ -1,6 +1,6 @@
 /*
- * The FUSE edge, on a real mount with a handler that answers only what it likes: what callers are
- * told when no slot for their request is left, and what gets through nevertheless.
+ * The FUSE edge on a real mount, with a handler that leaves some requests unanswered. The tests
+ * check which requests fail when no slot is left, and which ones still get through.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -27,7 +27,7 @@ enum {
     FILE_INODE = 2,
     PATIENCE_S = 60,
     USER = 1000,
-    OF_USER = WAITS / 2, /* what one greedy user gets: as many as he leaves */
+    OF_USER = WAITS / 2, /* one greedy user gets as many as are left over */
     LOST_ENDED = 5,      /* processes that lost a claim and have ended */
     LOST_ALIVE = 3000,
 };
@@ -39,7 +39,7 @@ struct shared {
     int releases;
     int error_of_wait;
     int error_of_unlock;
-    int error_of_look;
+    int error_of_stat;
     int error_of_close;
     int flushed_by_close;
     int error_afterwards;
@@ -55,9 +55,9 @@ struct world {
     uint64_t forgotten; /* inode of the last FORGET */
     int refused;        /* requests for the sake of a share */
     bool gone_wanted;
-    int lost_ended;  /* processes that are to be reported as ended */
-    int lost_alive;  /* and others, which live */
-    int lost_looked; /* how often the edge asked for one of them */
+    int lost_ended;   /* processes that are to be reported as ended */
+    int lost_alive;   /* and others, which live */
+    int lost_queries; /* how often the edge asked for one of them */
     struct shared *shared;
     char mount[64];
     char file[80];
@@ -112,7 +112,7 @@ static void on_request(struct world *world, const struct node_request *request)
         world->shared->releases++;
         break;
     case NODE_OP_MKDIR:
-        /* Ends the connection: the caller hears of that, and nobody of the answer. */
+        /* Ends the connection, so that the caller gets an error and the reply is lost. */
         world->gone_wanted = true;
         umount2(world->mount, MNT_FORCE);
         reply.type = NODE_REPLY_ENTRY;
@@ -145,54 +145,20 @@ static void on_turn_end(void *context)
     (void)context;
 }
 
-static bool on_flush_unlocks(void *context, const struct node_request *request)
-{
-    (void)context;
-    (void)request;
-    return true;
-}
-
-static bool on_wants_groups(void *context, const struct node_request *request)
-{
-    (void)context;
-    (void)request;
-    return false;
-}
-
-static bool on_wants_ancestors(void *context, const struct node_request *request)
-{
-    return request->op == NODE_OP_READ && ((struct world *)context)->lost_alive;
-}
-
-static bool on_wants_namespace(void *context, const struct node_request *request,
-                               struct pid_namespace *ret_makers)
-{
-    (void)context;
-    (void)request;
-    (void)ret_makers;
-    return false;
-}
-
-static bool on_removes_of(void *context, const struct node_request *request,
-                          struct process *ret_holder)
-{
-    (void)context;
-    (void)request;
-    (void)ret_holder;
-    return false;
-}
-
-static bool on_lost_process(void *context, uint64_t inode, struct process *ret_process)
+static struct node_needs on_needs(void *context, const struct node_request *request)
 {
     struct world *world = context;
-    (void)inode;
-    world->lost_looked++;
+    if (request->op != NODE_OP_READ || !world->lost_alive)
+        return (struct node_needs){.slot_for_flush = request->op == NODE_OP_FLUSH};
     /* No process has such a start. */
-    *ret_process =
-        (struct process){.pid = (uint32_t)getpid(), .start = (uint64_t)world->lost_ended};
+    struct node_needs needs = {
+        .ancestors = true,
+        .has_loser = true,
+        .loser = {.pid = (uint32_t)getpid(), .start = (uint64_t)world->lost_ended}};
+    world->lost_queries++;
     if (!world->lost_ended)
-        process_identify((uint32_t)getpid(), ret_process);
-    return world->lost_ended || world->lost_alive;
+        process_identify((uint32_t)getpid(), &needs.loser);
+    return needs;
 }
 
 static void on_gone(void *context, int error)
@@ -229,7 +195,7 @@ static int error_of(int result)
     return result < 0 ? errno : 0;
 }
 
-static long looked_size(int fd)
+static long stat_size(int fd)
 {
     struct stat stat;
     return fstat(fd, &stat) ? -errno : stat.st_size;
@@ -244,16 +210,16 @@ static void fill_slots(const struct world *world)
     alarm(PATIENCE_S);
     for (int i = 0; i < WAITS; i++)
         pthread_create(&thread, NULL, wait_for_lock, &fd);
-    while (looked_size(fd) != WAITS)
+    while (stat_size(fd) != WAITS)
         sched_yield();
     shared->error_of_wait = error_of(flock(fd, LOCK_EX));
     shared->error_of_unlock = error_of(flock(fd, LOCK_UN));
     for (int i = 0; i < SLOTS - WAITS; i++)
         pthread_create(&thread, NULL, wait_for_data, &fd);
     long looked;
-    while ((looked = looked_size(fd)) == WAITS)
+    while ((looked = stat_size(fd)) == WAITS)
         sched_yield();
-    shared->error_of_look = (int)-looked;
+    shared->error_of_stat = (int)-looked;
     shared->error_of_close = error_of(close(other));
     shared->flushed_by_close = shared->flushes;
     while (*(volatile int *)&shared->releases == 0)
@@ -261,7 +227,7 @@ static void fill_slots(const struct world *world)
     _exit(0); /* which interrupts the threads */
 }
 
-static void look_again(const struct world *world)
+static void unlock_afterwards(const struct world *world)
 {
     int fd = open(world->file, O_RDWR);
     alarm(PATIENCE_S);
@@ -284,16 +250,16 @@ static bool in_child(struct world *world, void (*act)(const struct world *world)
 static void test_slots(struct world *world)
 {
     struct shared *shared = world->shared;
-    tap_ok(in_child(world, fill_slots), "a process with %d requests at once", SLOTS);
+    tap_ok(in_child(world, fill_slots), "a process makes %d requests at once", SLOTS);
     tap_equal(shared->waiting, WAITS, "%d of %d slots are for waiting", WAITS, SLOTS);
-    tap_equal(shared->error_of_wait, ENOLCK, "one more that waits: ENOLCK");
+    tap_equal(shared->error_of_wait, ENOLCK, "one waiting request too many: ENOLCK");
     tap_equal(shared->error_of_unlock, 0, "an unlock finds room");
-    tap_equal(shared->error_of_look, ENOLCK, "when all slots are taken, a look: ENOLCK");
-    tap_equal(shared->error_of_close, 0, "but close() succeeds");
-    tap_equal(shared->flushed_by_close, 1, "its FLUSH has arrived, which ends POSIX locks");
-    tap_ok(shared->releases >= 1, "so does its RELEASE");
-    tap_ok(in_child(world, look_again), "a process afterwards");
-    tap_equal(shared->error_afterwards, 0, "has room again");
+    tap_equal(shared->error_of_stat, ENOLCK, "a read request gets ENOLCK when all slots are taken");
+    tap_equal(shared->error_of_close, 0, "close() succeeds when all slots are taken");
+    tap_equal(shared->flushed_by_close, 1, "FLUSH arrives when all slots are taken");
+    tap_ok(shared->releases >= 1, "RELEASE arrives when all slots are taken");
+    tap_ok(in_child(world, unlock_afterwards), "a later process makes a request");
+    tap_equal(shared->error_afterwards, 0, "the later request finds a slot");
 }
 
 static void fill_share(const struct world *world)
@@ -312,11 +278,11 @@ static void fill_share(const struct world *world)
     while (*(volatile int *)&shared->waiting < OF_USER)
         sched_yield();
     shared->error_of_wait = error_of(flock(fd, LOCK_EX));
-    shared->error_of_look = (int)-looked_size(fd);
+    shared->error_of_stat = (int)-stat_size(fd);
     shared->error_of_unlock = error_of(flock(fd, LOCK_UN));
     if (syscall(SYS_setresuid, 0, 0, 0) != 0)
         _exit(1);
-    shared->error_afterwards = (int)-looked_size(of_root);
+    shared->error_afterwards = (int)-stat_size(of_root);
     _exit(0);
 }
 
@@ -324,13 +290,13 @@ static void fill_share(const struct world *world)
 static void test_share(struct world *world)
 {
     struct shared *shared = world->shared;
-    tap_ok(in_child(world, fill_share), "a user with as many requests as he gets");
-    tap_equal(shared->waiting, OF_USER, "%d of %d slots are his", OF_USER, SLOTS);
-    tap_equal(shared->error_of_wait, ENOLCK, "one more: ENOLCK");
-    tap_equal(shared->error_of_look, ENOLCK, "whatever it is");
-    tap_equal(world->refused, 2, "the node hears of both");
-    tap_equal(shared->error_of_unlock, 0, "but he can unlock");
-    tap_ok(shared->error_afterwards <= 0, "and root has room");
+    tap_ok(in_child(world, fill_share), "a user fills the share of slots");
+    tap_equal(shared->waiting, OF_USER, "one user gets %d of %d slots", OF_USER, SLOTS);
+    tap_equal(shared->error_of_wait, ENOLCK, "a wait beyond the user's share: ENOLCK");
+    tap_equal(shared->error_of_stat, ENOLCK, "a read request beyond the user's share: ENOLCK");
+    tap_equal(world->refused, 2, "the node is notified of both refusals");
+    tap_equal(shared->error_of_unlock, 0, "a user at the share can unlock");
+    tap_ok(shared->error_afterwards <= 0, "root has room beside a user at the share");
 }
 
 static void read_token(const struct world *world)
@@ -348,11 +314,12 @@ static void test_lost_processes(struct world *world)
     world->lost_ended = LOST_ENDED;
     world->lost_alive = LOST_ALIVE;
     tap_ok(in_child(world, read_token), "`token` is read after claims were lost");
-    tap_equal(world->shared->error_of_read, ESTALE, "by ESTALE");
-    tap_equal(world->lost_ended, 0, "who has ended was reported");
-    tap_equal(world->lost_looked, LOST_ENDED + 1, "each by one look, and of the living one");
-    tap_ok(in_child(world, read_token), "it is read again");
-    tap_equal(world->lost_looked, LOST_ENDED + 2, "by one more look");
+    tap_equal(world->shared->error_of_read, ESTALE, "the read of `token` gets ESTALE");
+    tap_equal(world->lost_ended, 0, "all ended processes are reported");
+    tap_equal(world->lost_queries, LOST_ENDED + 1,
+              "each ended process and one live process are checked once");
+    tap_ok(in_child(world, read_token), "`token` is read a second time");
+    tap_equal(world->lost_queries, LOST_ENDED + 2, "the second read checks only one process");
     world->lost_alive = 0;
 }
 
@@ -366,14 +333,15 @@ static void make_directory(const struct world *world)
 /* The inode of a mkdir whose caller will never know is given back. The mount is gone then. */
 static void test_answer_to_nobody(struct world *world)
 {
-    tap_ok(in_child(world, make_directory), "a process whose answer does not arrive");
-    tap_ok(world->shared->error_of_mkdir != 0, "errno %d", world->shared->error_of_mkdir);
+    tap_ok(in_child(world, make_directory), "a process calls mkdir, whose reply is lost");
+    tap_ok(world->shared->error_of_mkdir != 0, "the mkdir fails: errno %d",
+           world->shared->error_of_mkdir);
     for (int i = 0; i < 100 && world->forgotten != FILE_INODE + 1; i++)
         uv_run(&world->loop, UV_RUN_NOWAIT);
     tap_equal((long long)world->forgotten, FILE_INODE + 1, "the inode is forgotten");
 }
 
-/* What a server is told that wants to take over now. */
+/* The error that a server would get if it tried to take over now. */
 static int error_of_successor(const struct shared_file *file)
 {
     int status = 0;
@@ -411,13 +379,14 @@ static void test_held_replies(struct fuse_edge *edge, const struct shared_file *
         fuse_edge__write(edge, &(struct iovec){reply, len}, 1);
         fuse_edge_signal(edge, &self, SIGUSR1, 0);
         tap_equal(signals, beyond, "%s",
-                  beyond ? "one byte more: what was held leaves early"
+                  beyond ? "held replies are sent early if they exceed the limit"
                          : "replies up to the limit wait for the commit");
         tap_equal(error_of_successor(file) == EBADMSG, beyond, "the shared file is %s",
                   beyond ? "invalid meanwhile" : "valid");
         fuse_edge_commit(edge);
-        tap_equal(signals, 2, "after the commit all has left, once");
-        tap_equal(error_of_successor(file), EBUSY, "and only the lock keeps a second server out");
+        tap_equal(signals, 2, "each held signal is sent once after the commit");
+        tap_equal(error_of_successor(file), EBUSY,
+                  "only the lock keeps a second server out after the commit");
     }
 }
 
@@ -426,12 +395,7 @@ int main(void)
     static const struct fuse_edge_handler handler = {
         .event = on_event,
         .turn_end = on_turn_end,
-        .flush_unlocks = on_flush_unlocks,
-        .wants_groups = on_wants_groups,
-        .wants_ancestors = on_wants_ancestors,
-        .removes_of = on_removes_of,
-        .wants_namespace = on_wants_namespace,
-        .lost_process = on_lost_process,
+        .needs = on_needs,
         .gone = on_gone,
     };
     struct world world = {.mount = "/tmp/lockfs-edge.XXXXXX"};
@@ -456,7 +420,7 @@ int main(void)
                                         .init_timeout_ms = 10000};
     int error = fuse_edge_mount(&world.edge, &world.loop, &options, &handler, &world, message,
                                 sizeof message);
-    if (tap_ok(!error, "mounted%s%s", error ? ": " : "", error ? message : "")) {
+    if (tap_ok(!error, "the filesystem is mounted%s%s", error ? ": " : "", error ? message : "")) {
         test_slots(&world);
         test_share(&world);
         test_lost_processes(&world);
@@ -467,7 +431,7 @@ int main(void)
     if (tap_ok(fuse_edge_mount(&world.edge, &world.loop, &options, &handler, &world, message,
                                sizeof message) == 0 &&
                    shared_file_create(&file) == 0 && fuse_edge_share(world.edge, &file) == 0,
-               "mounted with a shared file")) {
+               "the filesystem is mounted with a shared file")) {
         test_held_replies(world.edge, &file);
         fuse_edge_unmount(world.edge);
     }
@@ -475,7 +439,7 @@ int main(void)
     uv_close((uv_handle_t *)&world.child_ended, NULL);
     uv_run(&world.loop, UV_RUN_DEFAULT);
     tap_equal(uv_loop_close(&world.loop), 0, "nothing is left in the loop");
-    tap_equal(rmdir(world.mount), 0, "nor on the mount point");
+    tap_equal(rmdir(world.mount), 0, "nothing is left on the mount point");
     munmap(world.shared, sizeof *world.shared);
     return tap_done();
 }

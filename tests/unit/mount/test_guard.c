@@ -1,6 +1,7 @@
 /*
- * fs/mount/guard.c: with it, nothing can be created under the mount point while no lockfsd serves
- * it. Runs as root, in a mount namespace of its own, on the filesystem of TMPDIR and on a tmpfs.
+ * fs/mount/guard.c: the guard prevents the creation of files under the mount point while no lockfsd
+ * serves it. Runs as root, in a mount namespace of its own, on the filesystem of TMPDIR and on a
+ * tmpfs.
  */
 #include <errno.h>
 #include <fcntl.h>
@@ -104,7 +105,7 @@ static size_t mounts_count(void)
     struct mount_stack stack = {0};
 
     if (mounts_on(point, &stack) != 0)
-        tap_ok(false, "look at the mounts");
+        tap_ok(false, "the mounts can be listed");
     return stack.count;
 }
 
@@ -131,11 +132,13 @@ static bool says(const char *part)
 static void prepare(const char *path, int expected)
 {
     strcpy(message, "untouched");
-    tap_equal(mount_point_prepare(path, message, sizeof message), expected, "prepare");
-    tap_ok(strcmp(message, "untouched") != 0 && strchr(message, '\n') == NULL, "  a message");
+    tap_equal(mount_point_prepare(path, message, sizeof message), expected,
+              "mount_point_prepare() has the expected result");
+    tap_ok(strcmp(message, "untouched") != 0 && strchr(message, '\n') == NULL,
+           "mount_point_prepare() writes a message of one line");
     if (expected != 0)
         tap_ok(strncmp(message, path, strlen(path)) == 0 || path[0] != '/',
-               "  which names the mount point");
+               "the message names the mount point");
 }
 
 static void lay(const char *path, int expected)
@@ -143,19 +146,23 @@ static void lay(const char *path, int expected)
     bool immutable = !can_immutable;
 
     strcpy(message, "untouched");
-    tap_equal(guard_lay(path, &immutable, message, sizeof message), expected, "lay");
+    tap_equal(guard_lay(path, &immutable, message, sizeof message), expected,
+              "guard_lay() has the expected result");
     if (expected == 0)
-        tap_ok(immutable == can_immutable && message[0] == '\0', "  nothing to say; immutable: %s",
-               immutable ? "yes" : "no");
+        tap_ok(immutable == can_immutable && message[0] == '\0',
+               "guard_lay() succeeds without a message; immutable: %s", immutable ? "yes" : "no");
     else
-        tap_ok(strlen(message) > 10 && immutable != can_immutable, "  a message");
+        tap_ok(strlen(message) > 10 && immutable != can_immutable,
+               "guard_lay() fails with a message");
 }
 
 static void take_away(const char *path, int expected)
 {
     strcpy(message, "untouched");
-    tap_equal(guard_remove(path, message, sizeof message), expected, "remove");
-    tap_ok(strlen(message) > 10 && strchr(message, '\n') == NULL, "  a message");
+    tap_equal(guard_remove(path, message, sizeof message), expected,
+              "guard_remove() has the expected result");
+    tap_ok(strlen(message) > 10 && strchr(message, '\n') == NULL,
+           "guard_remove() writes a message of one line");
 }
 
 static void test_lay_and_remove(void)
@@ -164,21 +171,22 @@ static void test_lay_and_remove(void)
 
     point_make("lay-and-remove");
     prepare(point, 0);
-    tap_ok(message[0] == '\0', "nothing to say about a good mount point");
-    tap_equal(create_error(), 0, "files can be made before");
+    tap_ok(message[0] == '\0', "a good mount point causes no message");
+    tap_equal(create_error(), 0, "files can be made without a guard");
     lay(point, 0);
-    tap_ok(mounts_count() == 1 && guard_on_top(), "the guard lies there, read-only");
-    tap_equal(create_error(), ENOTCONN, "nothing can be made");
-    tap_ok(stat(point, &status) == 0 && S_ISDIR(status.st_mode), "it is still a directory");
+    tap_ok(mounts_count() == 1 && guard_on_top(), "the guard is mounted read-only");
+    tap_equal(create_error(), ENOTCONN, "no file can be made on the guard");
+    tap_ok(stat(point, &status) == 0 && S_ISDIR(status.st_mode),
+           "the guarded mount point is still a directory");
 
     lay(point, 0);
-    tap_equal(mounts_count(), 1, "a second one is not laid");
+    tap_equal(mounts_count(), 1, "a second guard is not laid");
     prepare(point, 0);
-    tap_ok(mounts_count() == 1 && guard_on_top(), "the guard is no obstacle");
+    tap_ok(mounts_count() == 1 && guard_on_top(), "prepare leaves the guard in place");
 
     take_away(point, 0);
-    tap_ok(says("removed"), "it says so");
-    tap_equal(mounts_count(), 0, "the guard is away");
+    tap_ok(says("removed"), "the message reports the removal");
+    tap_equal(mounts_count(), 0, "the guard is unmounted");
     tap_equal(create_error(), 0, "files can be made again");
     tap_ok(flag_get(point) <= 0, "no flag is left");
     take_away(point, 0);
@@ -189,22 +197,26 @@ static void test_reboot(void)
 {
     point_make("reboot");
     lay(point, 0);
-    tap_equal(umount2(point, MNT_DETACH), 0, "the mount goes, as by a reboot");
-    tap_equal(create_error(), can_immutable ? EPERM : 0, "nothing can be made where it can be so");
+    tap_equal(umount2(point, MNT_DETACH), 0, "the guard is unmounted, as by a reboot");
+    tap_equal(create_error(), can_immutable ? EPERM : 0,
+              "the immutable flag keeps files out after a reboot");
     prepare(point, 0);
     lay(point, 0);
     tap_ok(mounts_count() == 1 && guard_on_top(), "the next start lays the guard again");
-    tap_equal(umount2(point, MNT_DETACH), 0, "another reboot");
+    tap_equal(umount2(point, MNT_DETACH), 0, "the guard is unmounted a second time");
     take_away(point, 0);
-    tap_ok(says(can_immutable ? "removed" : "there was no guard"), "half a guard is one");
+    tap_ok(says(can_immutable ? "removed" : "there was no guard"),
+           "the immutable flag alone counts as a guard");
     tap_equal(create_error(), 0, "files can be made again");
 
     /* A tmpfs is a guard, too; what the start adds is found below it. */
-    tap_equal(mount(GUARD_SOURCE, point, "tmpfs", MS_RDONLY, "size=4k"), 0, "a guard by mount(8)");
+    tap_equal(mount(GUARD_SOURCE, point, "tmpfs", MS_RDONLY, "size=4k"), 0,
+              "a guard is mounted as mount(8) would");
     lay(point, 0);
-    tap_equal(mounts_count(), 1, "is kept");
+    tap_equal(mounts_count(), 1, "a guard from mount(8) is kept");
     umount2(point, MNT_DETACH);
-    tap_equal(flag_get(point) == 1, can_immutable, "and the directory below was made immutable");
+    tap_equal(flag_get(point) == 1, can_immutable,
+              "the directory below that guard is made immutable");
     take_away(point, 0);
 }
 
@@ -217,27 +229,27 @@ static void test_spellings(void)
     last = strrchr(point, '/') + 1;
     snprintf(name, sizeof name, "%s///", point);
     lay(name, 0);
-    tap_equal(mounts_count(), 1, "slashes at the end");
+    tap_equal(mounts_count(), 1, "a path with trailing slashes gets one guard");
     if (chdir(base) != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     lay(last, 0);
     prepare(last, 0);
-    tap_equal(mounts_count(), 1, "relative");
+    tap_equal(mounts_count(), 1, "a relative path gets no second guard");
     if (chdir(point) != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     lay(".", 0);
     prepare(".", 0);
-    tap_equal(mounts_count(), 1, "the working directory");
+    tap_equal(mounts_count(), 1, "the path . gets no second guard");
     snprintf(name, sizeof name, "%s/link", base);
     if (symlink(last, name) != 0)
-        tap_ok(false, "symlink");
+        tap_ok(false, "a symbolic link is made");
     lay(name, 0);
-    tap_equal(mounts_count(), 1, "a link");
+    tap_equal(mounts_count(), 1, "a symbolic link gets no second guard");
     take_away(name, 0);
-    tap_equal(mounts_count(), 0, "removed by the link");
+    tap_equal(mounts_count(), 0, "the guard is removed through a symbolic link");
     unlink(name);
     if (chdir("/") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     lay("/", -EBUSY);
     prepare("/", -EBUSY);
     take_away("/", -EBUSY);
@@ -276,9 +288,9 @@ static void test_at_once(void)
         others += mounts_count() != 1;
         guard_remove(point, message, sizeof message);
     }
-    tap_equal(failed, 0, "several processes lay it at once");
-    tap_equal(others, 0, "and it always lies there once");
-    tap_equal(mounts_count(), 0, "and can be taken away");
+    tap_equal(failed, 0, "several processes lay the guard at once");
+    tap_equal(others, 0, "concurrent processes leave exactly one guard");
+    tap_equal(mounts_count(), 0, "the guard of concurrent processes can be removed");
 }
 
 /* Somebody who locks the directory for ever does not keep the daemon from starting. */
@@ -297,25 +309,27 @@ static void test_stacked(void)
     point_make("stacked");
     for (int i = 0; i < 3; i++)
         mount(GUARD_SOURCE, point, "tmpfs", MS_RDONLY, "size=4k");
-    tap_equal(mounts_count(), 3, "three guards, laid by somebody else");
+    tap_equal(mounts_count(), 3, "three guards are mounted by hand");
     lay(point, 0);
-    tap_equal(mounts_count(), 3, "get no fourth");
+    tap_equal(mounts_count(), 3, "no fourth guard is laid");
     take_away(point, 0);
-    tap_equal(mounts_count(), 0, "and go together");
+    tap_equal(mounts_count(), 0, "stacked guards are removed together");
 }
 
 static void test_others(void)
 {
     point_make("others");
     lay(point, 0);
-    tap_equal(mount("somebody", point, "tmpfs", 0, "size=64k"), 0, "another mount on the guard");
+    tap_equal(mount("somebody", point, "tmpfs", 0, "size=64k"), 0,
+              "another filesystem is mounted on the guard");
     prepare(point, -EBUSY);
-    tap_ok(says("somebody") && says("tmpfs"), "it says what is mounted");
+    tap_ok(says("somebody") && says("tmpfs"), "the message names the other mount");
     lay(point, -EBUSY);
     take_away(point, -EBUSY);
-    tap_equal(mounts_count(), 2, "nothing was touched");
+    tap_equal(mounts_count(), 2, "the other mount is untouched");
     umount2(point, MNT_DETACH);
-    tap_equal(mount(GUARD_SOURCE, point, "ramfs", 0, NULL), 0, "our name, another type");
+    tap_equal(mount(GUARD_SOURCE, point, "ramfs", 0, NULL), 0,
+              "a ramfs is mounted under the guard's name");
     prepare(point, -EBUSY);
     umount2(point, MNT_DETACH);
     take_away(point, 0);
@@ -336,13 +350,13 @@ static void test_contents(void)
     prepare(path, -ENOTDIR);
     lay(path, -ENOTDIR);
     prepare(point, -ENOTEMPTY);
-    tap_ok(says(".hidden") && says("local"), "it names a file, and what it may be");
+    tap_ok(says(".hidden") && says("local"), "the message names a local file");
     tap_equal(mounts_count(), 0, "nothing was mounted");
     lay(point, 0);
     prepare(point, -ENOTEMPTY);
-    tap_ok(says("--remove-guard"), "also below the guard");
+    tap_ok(says("--remove-guard"), "files below the guard are reported too");
     take_away(point, 0);
-    tap_equal(unlink(path), 0, "the file can be removed then");
+    tap_equal(unlink(path), 0, "the file can be removed once the guard is gone");
     prepare(point, 0);
 }
 
@@ -419,7 +433,7 @@ static pid_t lockfs_start(void)
     }
     close(device);
     /* From now on the kernel remembers the attributes of the root. */
-    tap_ok(stat(point, &status) == 0 && access(point, F_OK) == 0, "a lockfs lives");
+    tap_ok(stat(point, &status) == 0 && access(point, F_OK) == 0, "the lockfs mount answers");
     return daemon;
 }
 
@@ -440,21 +454,21 @@ static void test_alive(void)
     lay(point, 0);
     pid_t daemon = lockfs_start();
     prepare(point, -EBUSY);
-    tap_ok(says("another lockfsd"), "no second one may start");
+    tap_ok(says("another lockfsd"), "a live lockfs keeps a second daemon from starting");
     lay(point, -EBUSY);
     take_away(point, -EBUSY);
-    tap_ok(says("umount "), "it names the command that is needed first");
-    tap_ok(mounts_count() == 2 && access(point, F_OK) == 0, "nothing was touched");
+    tap_ok(says("umount "), "the message advises umount for a live mount");
+    tap_ok(mounts_count() == 2 && access(point, F_OK) == 0, "the live mount is untouched");
 
     kill(daemon, SIGSTOP);
     waitpid(daemon, NULL, WUNTRACED);
     prepare(point, -EBUSY);
-    tap_ok(mounts_count() == 2, "one that is stopped lives");
+    tap_ok(mounts_count() == 2, "the mount of a stopped daemon counts as live");
     kill(daemon, SIGCONT);
     umount2(point, MNT_DETACH);
     waitpid(daemon, NULL, 0);
-    tap_ok(guard_on_top(), "the guard remains when it goes");
-    tap_equal(create_error(), ENOTCONN, "and guards");
+    tap_ok(guard_on_top(), "the guard remains after the unmount");
+    tap_equal(create_error(), ENOTCONN, "the guard keeps files out after the unmount");
     take_away(point, 0);
 }
 
@@ -463,23 +477,23 @@ static void test_dead(void)
     point_make("dead");
     lay(point, 0);
     lockfs_kill(lockfs_start());
-    tap_equal(create_error(), ENOTCONN, "nothing can be made");
+    tap_equal(create_error(), ENOTCONN, "no file can be made on a dead mount");
     take_away(point, -EBUSY);
-    tap_ok(says("umount ") && says("dead"), "it names the command that is needed first");
+    tap_ok(says("umount ") && says("dead"), "the message advises umount for a dead mount");
     lay(point, -EBUSY);
     prepare(point, 0);
-    tap_ok(says("dead"), "it says what it did");
+    tap_ok(says("dead"), "the message reports the removal of the dead mount");
     tap_ok(mounts_count() == 1 && guard_on_top(), "the dead mount is away, the guard is not");
 
     lockfs_kill(lockfs_start());
     lockfs_kill(lockfs_start());
-    tap_equal(mounts_count(), 3, "two dead ones");
+    tap_equal(mounts_count(), 3, "two dead mounts lie on the guard");
     prepare(point, 0);
-    tap_ok(mounts_count() == 1 && guard_on_top(), "go together");
+    tap_ok(mounts_count() == 1 && guard_on_top(), "two dead mounts are removed together");
     lockfs_kill(lockfs_start());
     pid_t daemon = lockfs_start();
     prepare(point, -EBUSY);
-    tap_equal(mounts_count(), 3, "a living one on a dead one is left");
+    tap_equal(mounts_count(), 3, "a live mount on a dead one is left alone");
     umount2(point, MNT_DETACH);
     waitpid(daemon, NULL, 0);
     prepare(point, 0);
@@ -487,16 +501,16 @@ static void test_dead(void)
 
     lockfs_kill(lockfs_start());
     prepare(point, 0);
-    tap_equal(mounts_count(), 0, "a dead one without a guard goes, too");
+    tap_equal(mounts_count(), 0, "a dead mount without a guard is removed");
 
     daemon = lockfs_start();
     if (chdir(point) != 0)
         tap_ok(false, "chdir: %s", strerror(errno));
     lockfs_kill(daemon);
     prepare(".", 0);
-    tap_equal(mounts_count(), 0, "also when one stands in it");
+    tap_equal(mounts_count(), 0, "a dead mount is removed also as the working directory");
     if (chdir("/") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
 }
 
 static bool in_child(void (*body)(void))
@@ -551,12 +565,12 @@ static void test_unprivileged(void)
 {
     point_make("unprivileged");
     tap_ok(in_child(body_nobody), "without root the answer is EPERM, and names --unguarded");
-    tap_ok(in_child(body_cannot_mount), "without the right to mount, too");
-    tap_ok(flag_get(point) <= 0, "and the directory is as it was");
-    tap_equal(create_error(), 0, "files can be made");
+    tap_ok(in_child(body_cannot_mount), "the guard fails without the right to mount");
+    tap_ok(flag_get(point) <= 0, "the failed guard leaves no immutable flag");
+    tap_equal(create_error(), 0, "files can be made after the failed guard");
     lay(point, 0);
-    tap_ok(in_child(body_remove), "nor can the guard be removed without root");
-    tap_ok(guard_on_top(), "it is still there");
+    tap_ok(in_child(body_remove), "the guard cannot be removed without root");
+    tap_ok(guard_on_top(), "the guard remains after the failed removal");
     take_away(point, 0);
 }
 
@@ -591,9 +605,10 @@ static int run(void)
     char directory[PATH_MAX];
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (tap_skips_without_root("the guard"))
+        return tap_done();
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        tap_ok(false, "a mount namespace of its own: %s: this test must run as root",
-               strerror(errno));
+        tap_ok(false, "the test gets a mount namespace of its own: %s", strerror(errno));
         return tap_done();
     }
     test_all("TMPDIR");

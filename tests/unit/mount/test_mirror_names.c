@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <string.h>
 
+#include "fs/base/reserved_names.h"
 #include "fs/mount/fuse_edge.h"
 #include "fs/mount/shared_file.h"
 #include "tests/lib/node_bench.h"
@@ -106,11 +107,17 @@ int main(void)
     if (!kept)
         tap_note("This build cannot take over from a version that has those names, so a reload\n"
                  "# cannot upgrade from it. Keep the old names, unless that is intended.");
-    const bool known = tap_ok(are_among(&built, &listed, "new"), "the list has each of its names");
+    const bool known =
+        tap_ok(are_among(&built, &listed, "new"), "the list has each name of the mirror");
     if (!known)
         tap_note("After a reload from the previous version, a new member is zero and a new value\n"
                  "# is as at the start. That must be right. A reload back to it is not possible.");
     if (!kept || !known)
         tap_note("To renew the list, run this test with REWRITE=1, and commit %s.", path);
+
+    if (!tap_ok(CONTROL_LOCKFS == 9 && CONTROL_BACKUP == 16 && CONTROL_HISTORY == 19,
+                "the rows of CONTROL_FILES have the positions of the first release"))
+        tap_note("A reload cannot upgrade from a version with other positions. Add a file only at\n"
+                 "# the end, in .lockfs: see CONTRIBUTING.md.");
     return tap_done();
 }

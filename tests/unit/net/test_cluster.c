@@ -1,4 +1,4 @@
-/* The file `cluster`, what members make of each other's hellos, keys and invitations. */
+/* The file `cluster`, the checks of a member's hello, keys and invitations. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -20,7 +20,7 @@ static struct cluster make(uint64_t id)
                               .settings = {10000, 500, 100, 50},
                               .ttl_began_ms = 5000,
                               .number = 9,
-                              .keys = {{{"secret", 1}}, 1},
+                              .keys = {{{"secret", 1}}, 1, 0},
                               .members_count = 3,
                               .listen = "127.0.0.1:7101"};
     for (size_t i = 0; i < 3; i++) {
@@ -39,25 +39,27 @@ static void test_file(void)
     char name[64];
     struct cluster before = make(2);
     struct cluster after;
-    tap_ok(mkdtemp(path) != NULL, "a directory");
+    tap_ok(mkdtemp(path) != NULL, "a temporary directory is made");
     int directory = open(path, O_RDONLY | O_DIRECTORY);
     snprintf(name, sizeof name, "%s/cluster", path);
 
-    tap_equal(cluster_load(directory, &after), -ENOENT, "none at first");
-    tap_equal(cluster_store(directory, &before), 0, "stored");
-    tap_equal(cluster_load(directory, &after), 0, "loaded");
-    tap_ok(cluster_equal(&before, &after), "the same");
+    tap_equal(cluster_load(directory, &after), -ENOENT, "loading a missing file fails with ENOENT");
+    tap_equal(cluster_store(directory, &before), 0, "the cluster file is stored");
+    tap_equal(cluster_load(directory, &after), 0, "the cluster file is loaded");
+    tap_ok(cluster_equal(&before, &after), "the loaded cluster equals the stored one");
     before.members[0].identity = before.members[2].identity = 5;
     before.removed = before.members[0].learner = true;
     memset(before.listen, 'x', sizeof before.listen - 1);
     for (size_t i = 0; i < 3; i++)
         memset(before.members[i].address, 'y', sizeof before.members[i].address - 1);
-    tap_equal(cluster_store(directory, &before), 0, "stored anew, as long as can be");
-    tap_ok(cluster_load(directory, &after) == 0 && cluster_equal(&before, &after), "the same");
+    tap_equal(cluster_store(directory, &before), 0,
+              "a cluster file with the longest values is stored");
+    tap_ok(cluster_load(directory, &after) == 0 && cluster_equal(&before, &after),
+           "the longest values are loaded unchanged");
 
     struct stat status;
     tap_ok(stat(name, &status) == 0 && (status.st_mode & 0777) == 0600,
-           "only its owner can read it");
+           "only its owner can read the cluster file");
     int damaged = 0;
     for (off_t at = 0; at < status.st_size; at++) {
         char byte;
@@ -75,11 +77,36 @@ static void test_file(void)
         close(file);
     }
     tap_equal(damaged, status.st_size, "each damaged byte is noticed");
-    tap_equal(truncate(name, status.st_size - 1), 0, "cut");
-    tap_equal(cluster_load(directory, &after), -EBADMSG, "noticed");
+    tap_equal(truncate(name, status.st_size - 1), 0, "the cluster file is truncated");
+    tap_equal(cluster_load(directory, &after), -EBADMSG, "a truncated cluster file is noticed");
     unlink(name);
     rmdir(path);
     close(directory);
+}
+
+static void test_most_members(void)
+{
+    static char bytes[CLUSTER_BYTES + CLUSTER_MEMBER_BYTES];
+    struct cluster before = make(2);
+    struct cluster after;
+
+    before.members_count = LIMIT_MEMBERS;
+    for (size_t i = 0; i < LIMIT_MEMBERS; i++) {
+        struct cluster_member *member = &before.members[i];
+        member->id = i + 1;
+        member->identity = member->starts = member->last_start = member->generation = UINT64_MAX;
+        memset(member->address, 'y', sizeof member->address - 1);
+    }
+    const size_t len = cluster_encode(&before, bytes, CLUSTER_BYTES);
+    tap_ok(cluster_decode((struct span){bytes, len}, &after) && cluster_equal(&before, &after) &&
+               after.members_count == LIMIT_MEMBERS,
+           "%d members with the longest addresses fit", LIMIT_MEMBERS);
+    before.members_count = 1;
+    before.members[0].id = LIMIT_MEMBERS + 1;
+    before.keys.count = 0;
+    const size_t more = cluster_encode(&before, bytes + len, sizeof bytes - len);
+    tap_ok(more && !cluster_decode((struct span){bytes, len + more}, &after),
+           "one member too many is refused");
 }
 
 /* Of two fields with one number the later one counts. */
@@ -96,23 +123,25 @@ static void test_longest_address(void)
         *end++ = (char)(len >> 7);
         memset(end, 'x', len);
         tap_equal(cluster_decode((struct span){bytes, (size_t)(end - bytes) + len}, &after),
-                  len == LIMIT_ADDRESS_BYTES, "an address of %zu bytes", len);
+                  len == LIMIT_ADDRESS_BYTES,
+                  "an address of %zu bytes is accepted only within the limit", len);
     }
 }
 
 /* Hellos */
 
-static struct cluster_speaker heard;
+static struct cluster_sender heard;
 
 static enum cluster_verdict hear_beside(const struct cluster *hearer, const struct cluster *speaker,
                                         bool original_runs)
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
-    const struct span bytes = {said,
-                               cluster_say(speaker, (struct cluster_view){7, 3}, hearer->id, said)};
+    const struct span bytes = {
+        said, cluster_encode_hello(speaker, (struct cluster_view){7, 3}, hearer->id, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
-    return cluster_hear(hearer, speaker->id, original_runs, bytes, &heard, message, sizeof message);
+    return cluster_check_hello(hearer, speaker->id, original_runs, bytes, &heard, message,
+                               sizeof message);
 }
 
 static enum cluster_verdict hear(const struct cluster *hearer, const struct cluster *speaker)
@@ -124,24 +153,29 @@ static void test_hellos(void)
 {
     struct cluster one = make(1);
     struct cluster two = make(2);
-    tap_equal(hear(&one, &two), CLUSTER_FINE, "a member");
-    tap_equal(hear(&one, &one), CLUSTER_REFUSED, "a node with this one's id");
+    tap_equal(hear(&one, &two), CLUSTER_FINE, "the hello of a member is accepted");
+    tap_equal(hear(&one, &one), CLUSTER_REFUSED, "a hello with the receiver's own id is refused");
     two.members[1].starts = 3;
-    tap_equal(hear(&one, &two), CLUSTER_FINE, "a later start");
+    tap_equal(hear(&one, &two), CLUSTER_FINE, "a hello from a later start is accepted");
     two.members[1].last_start = 1;
     for (uint64_t starts = 0; starts <= 2; starts++) {
         two.members[1].starts = starts;
-        tap_equal(hear(&one, &two), CLUSTER_REFUSED_OUTDATED, "an earlier or another start");
-        tap_equal(hear(&two, &one), CLUSTER_OUTDATED, "which finds that out itself");
+        tap_equal(hear(&one, &two), CLUSTER_REFUSED_OUTDATED,
+                  "a hello from an earlier or another start is refused");
+        tap_equal(hear(&two, &one), CLUSTER_OUTDATED,
+                  "an outdated node learns so from a member's hello");
     }
     two.number++;
-    tap_equal(hear(&two, &one), CLUSTER_REFUSED, "but not from another cluster");
+    tap_equal(hear(&two, &one), CLUSTER_REFUSED,
+              "a hello from another cluster does not make a node outdated");
     two = make(2);
     two.members[1].identity++;
-    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "another data directory");
-    tap_equal(hear(&two, &one), CLUSTER_REFUSED, "in both directions");
+    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a hello from another data directory is refused");
+    tap_equal(hear(&two, &one), CLUSTER_REFUSED,
+              "a node with another data directory refuses the member too");
     one.members_count = 1;
-    tap_equal(hear(&one, &two), CLUSTER_FINE, "a member that is not known yet");
+    tap_equal(hear(&one, &two), CLUSTER_FINE,
+              "the hello of a member that is not known yet is accepted");
 }
 
 static void test_copies(void)
@@ -150,15 +184,18 @@ static void test_copies(void)
     struct cluster two = make(2);
     one.is_copy = two.is_copy = false;
     tap_ok(hear_beside(&one, &two, true) == CLUSTER_FINE && !heard.is_copy,
-           "an original that connects a second time");
+           "an original may connect a second time");
     two.is_copy = true;
-    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy, "a node that was moved");
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_COPY, "a copy beside its original");
+    tap_ok(hear(&one, &two) == CLUSTER_FINE && heard.is_copy,
+           "a node that was moved is accepted as a copy");
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_COPY,
+              "a copy beside its original is refused");
     two.members[1].starts--;
-    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED, "an older one, for good");
+    tap_equal(hear_beside(&one, &two, true), CLUSTER_REFUSED_OUTDATED,
+              "an older copy is refused as outdated");
     two.members[1].starts++;
     one.is_copy = true;
-    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "two copies");
+    tap_equal(hear(&one, &two), CLUSTER_REFUSED, "a copy refuses another copy");
 }
 
 static void test_generations(void)
@@ -180,43 +217,55 @@ static void test_generations(void)
 
 static void test_keys(void)
 {
-    struct peer_keys keys = {{{"", 1}}, 1};
+    struct peer_keys keys = {{{"", 1}}, 1, 0};
     for (uint64_t number = 2; number <= PEER_KEYS_MAX + 1; number++)
         peer_keys_offer(&keys, &(struct peer_key){"", number});
     tap_ok(keys.items[0].number == 1 && !peer_keys_find(&keys, 2) &&
                peer_keys_newest(&keys) == PEER_KEYS_MAX + 1,
            "one offer too many replaces the oldest one, and not the key in use");
     tap_ok(!peer_keys_offer(&keys, &(struct peer_key){"", 2}) && !peer_keys_adopt(&keys, 2),
-           "which does not come back");
+           "a replaced offer cannot be offered or adopted again");
     tap_ok(peer_keys_adopt(&keys, PEER_KEYS_MAX) && keys.count == 2,
            "a new key ends the older ones only");
 }
 
 static void test_invitation(void)
 {
-    struct invitation made = {{"2001:db8::1", 7101}, UINT64_MAX, UINT64_MAX, ""};
+    struct invitation made = {
+        {{"a.example", 1}, {"2001:db8::1", 7101}}, 2, UINT64_MAX, UINT64_MAX, ""};
     struct invitation read;
-    char text[INVITATION_BYTES];
+    char text[2 * INVITATION_BYTES];
     invitation_sign(&made, &(struct peer_key){"secret", 1});
     invitation_format(&made, text);
-    tap_ok(invitation_parse(text, &read) && strcmp(read.address.host, made.address.host) == 0 &&
+    tap_ok(invitation_parse(text, &read) && read.addresses_count == 2 &&
+               strcmp(read.addresses[1].host, made.addresses[1].host) == 0 &&
                memcmp(read.secret, made.secret, PEER_KEY_BYTES) == 0,
            "%s is read back", text);
     invitation_wipe(text);
     tap_ok(invitation_parse(text, &read) && read.cluster == made.cluster &&
                read.number == made.number && memcmp(read.secret, made.secret, 4) != 0,
-           "wiped, it lacks the secret only");
+           "a wiped invitation lacks only the secret");
     size_t taken = 0;
     for (size_t len = strlen(text); len-- > 0;) {
         text[len] = '\0';
         taken += invitation_parse(text, &read);
     }
-    tap_equal(taken, 0, "no part of it is an invitation");
+    tap_equal(taken, 0, "no prefix of an invitation is accepted");
+    while (invitation_add_address(&made, "b:2"))
+        ;
+    invitation_format(&made, text + strlen("c:3,"));
+    tap_ok(invitation_parse(text + strlen("c:3,"), &read) &&
+               read.addresses_count == LIMIT_INVITATION_ADDRESSES,
+           "an invitation has up to LIMIT_INVITATION_ADDRESSES addresses");
+    strcpy(text, "c:3");
+    text[strlen("c:3")] = ',';
+    tap_ok(!invitation_parse(text, &read), "an invitation with one address too many is refused");
 }
 
 int main(void)
 {
     test_file();
+    test_most_members();
     test_longest_address();
     test_hellos();
     test_copies();

@@ -1,4 +1,4 @@
-/* Connections between nodes that mean well. See test_peer_hostile.c for the others. */
+/* Connections between correct nodes. test_peer_hostile.c tests peers that break the protocol. */
 #include <errno.h>
 #include <malloc.h>
 #include <signal.h>
@@ -58,7 +58,7 @@ static void end(const char *what)
     tap_ok(rig_end(), "%s: nothing is left on the loop", what);
     for (size_t id = 1; id <= count; id++)
         wrong += nodes[id].wrong + nodes[id].calls_after_close;
-    tap_equal(wrong, 0, "%s: nothing wrong came, and nothing after the close", what);
+    tap_equal(wrong, 0, "%s: no wrong message arrived, and none after the close", what);
 }
 
 static void test_connect(void)
@@ -69,18 +69,19 @@ static void test_connect(void)
            "three nodes are all connected");
     tap_ok(status.id == 3 && status.counts.connects == 1 && status.counts.accepts == 1 &&
                status.heard_ms > 0 && strstr(status.address, rig_host()),
-           "and tell so: node %u at %s", (unsigned)status.id, status.address);
-    tap_ok(!peers_get_status(nodes[1].peers, 2, &status), "of two others");
-    tap_ok(peers_reach(nodes[1].peers, 2) && !peers_reach(nodes[1].peers, 1) &&
-               !peers_reach(nodes[1].peers, 9),
-           "which are reached, and nobody else is");
-    tap_equal(peers_port(nodes[2].peers), ports[1], "on its port");
+           "the status shows the connections to node %u at %s", (unsigned)status.id,
+           status.address);
+    tap_ok(!peers_get_status(nodes[1].peers, 2, &status), "the status lists only two peers");
+    tap_ok(peers_is_connected(nodes[1].peers, 2) && !peers_is_connected(nodes[1].peers, 1) &&
+               !peers_is_connected(nodes[1].peers, 9),
+           "only the peers count as connected");
+    tap_equal(peers_port(nodes[2].peers), ports[1], "a node listens on its port");
     const struct peer_hello *hello = &nodes[2].hello;
     tap_ok((hello->from == 1 || hello->from == 3) && hello->to == 2 &&
                hello->identity == hello->from && strncmp(nodes[2].heard_carried, "of ", 3) == 0,
            "the hello is whole");
     tap_ok(strncmp(nodes[2].welcome_carried, "of ", 3) == 0, "the welcome carries something");
-    tap_ok(nodes[1].turn_ends >= 2, "each new connection ends a turn");
+    tap_ok(nodes[1].turn_ends >= 2, "each new connection ends a turn of the loop");
     end("connect");
 }
 
@@ -96,7 +97,7 @@ static void test_one_turn(void)
            "nothing leaves before the flush");
     peers_flush(nodes[1].peers);
     tap_ok(rig_until(nodes[2].messages == 100), "a hundred messages of one turn arrive");
-    tap_equal(nodes[2].turn_ends, turn_ends + 1, "in one turn");
+    tap_equal(nodes[2].turn_ends, turn_ends + 1, "the hundred messages arrive in one turn");
 
     tap_ok(peers_begin(nodes[1].peers, 2), "a message is begun");
     peers_add(nodes[1].peers, (struct span){"not to be sent", 14});
@@ -104,8 +105,8 @@ static void test_one_turn(void)
     rig_send(&nodes[1], 2, 5);
     peers_flush(nodes[1].peers);
     tap_ok(rig_until(nodes[2].messages == 101) && !nodes[2].wrong && !nodes[2].gaps,
-           "and cancelled: nothing of it arrives");
-    tap_ok(!peers_begin(nodes[1].peers, 9), "to a node that nobody knows");
+           "nothing of a cancelled message arrives");
+    tap_ok(!peers_begin(nodes[1].peers, 9), "no message can be begun to an unknown node");
 
     struct peer_status sent = rig_status(&nodes[1], 0);
     struct peer_status received = rig_status(&nodes[2], 0);
@@ -113,7 +114,7 @@ static void test_one_turn(void)
                received.counts.messages_received == 101 &&
                received.counts.bytes_received == sent.counts.bytes_sent &&
                sent.counts.bytes_sent > 10000,
-           "all of it is counted");
+           "sent and received messages are counted");
     end("one turn");
 }
 
@@ -158,8 +159,9 @@ static void test_many_messages(void)
     tap_ok(!nodes[1].gaps && !nodes[2].gaps && !nodes[1].wrong && !nodes[2].wrong,
            "2 x %u messages, %u MB, arrive whole and in order", nodes[1].messages,
            (unsigned)((nodes[1].message_bytes + nodes[2].message_bytes) >> 20));
-    tap_ok(nodes[1].connects == 1 && nodes[2].connects == 1, "on one connection each");
-    tap_equal(rig_status(&nodes[1], 0).queued_bytes, 0, "nothing waits");
+    tap_ok(nodes[1].connects == 1 && nodes[2].connects == 1,
+           "all messages use one connection in each direction");
+    tap_equal(rig_status(&nodes[1], 0).queued_bytes, 0, "the send queue is empty in the end");
 
     const size_t before = mallinfo2().uordblks;
     for (int i = 0; i < 40; i++)
@@ -168,7 +170,7 @@ static void test_many_messages(void)
     tap_ok(rig_until(nodes[2].messages == 10040) && !nodes[2].gaps, "a burst of 12 MB arrives");
     rig_turn();
     tap_ok(mallinfo2().uordblks <= before + 2 * LIMIT_PEER_READ_BYTES,
-           "and its memory is given back");
+           "the memory of the burst is freed");
     end("many messages");
 }
 
@@ -190,7 +192,7 @@ static void test_restart(void)
         memset(nodes[2].next, 0, sizeof nodes[2].next);
         open_node(2);
         tap_ok(rig_until(nodes[1].connects == connects + 1 && nodes[1].messages == messages + 1),
-               "a node that starts anew is connected both ways, and what it says at once arrives");
+               "a restarted node is connected both ways, and its first message arrives");
     }
     end("restart");
 }
@@ -206,7 +208,7 @@ static void test_pauses(void)
     const uint64_t open_ms = rig_now_ms();
     tap_ok(rig_until(all_connected()), "a node that comes later is found");
     /* Ten times, for slow machines. */
-    tap_ok(rig_now_ms() - open_ms < 10 * RIG_ELECTION_MS, "in %u ms",
+    tap_ok(rig_now_ms() - open_ms < 10 * RIG_ELECTION_MS, "the late node is connected in %u ms",
            (unsigned)(rig_now_ms() - open_ms));
     end("pauses");
 }
@@ -220,18 +222,18 @@ static void test_refusal(void)
     tap_ok(rig_until(nodes[1].refusals == 2), "a refused node tries again");
     tap_ok(nodes[1].refusal == PEER_REFUSED_CLUSTER &&
                strcmp(nodes[1].sentence, "not with node 2") == 0,
-           "it is told why: %s", nodes[1].sentence);
+           "a refused node gets the reason: %s", nodes[1].sentence);
     tap_ok(nodes[2].hello_pause_ms >= LIMIT_PEER_REFUSED_MS - 50 &&
                nodes[2].hello_pause_ms < 3 * LIMIT_PEER_REFUSED_MS,
-           "slowly: after %u ms", (unsigned)nodes[2].hello_pause_ms);
+           "a refused node pauses before it tries again: %u ms", (unsigned)nodes[2].hello_pause_ms);
     tap_ok(nodes[1].connects == 0 && !rig_status(&nodes[1], 0).sends &&
                rig_status(&nodes[1], 0).receives && nodes[2].connects == 1,
-           "the other direction is another matter");
+           "a refusal does not affect the other direction");
     tap_ok(rig_status(&nodes[1], 0).counts.refusals == 2 &&
                rig_status(&nodes[2], 0).counts.accept_refusals == 2,
-           "both count it");
+           "both nodes count the refusals");
     nodes[2].refuses = PEER_WELCOME;
-    tap_ok(rig_until(nodes[1].connects == 1), "once it is not refused any more, it connects");
+    tap_ok(rig_until(nodes[1].connects == 1), "a node connects once it is no longer refused");
     end("refusal");
 
     begin(2);
@@ -241,12 +243,12 @@ static void test_refusal(void)
     tap_ok(rig_until(nodes[1].welcomes == 2), "a node that refuses the welcome tries again");
     tap_ok(nodes[1].connects == 0 && rig_status(&nodes[1], 0).counts.refusals == 2 &&
                nodes[2].hello_pause_ms >= LIMIT_PEER_REFUSED_MS - 50,
-           "slowly, and is not connected");
+           "a node that refuses the welcome pauses, and is not connected");
     nodes[1].refuses_welcome = false;
-    peers_hello_again(nodes[1].peers);
+    peers_reconnect(nodes[1].peers);
     const uint64_t start_ms = rig_now_ms();
     tap_ok(rig_until(nodes[1].connects == 1) && rig_now_ms() - start_ms < LIMIT_PEER_REFUSED_MS,
-           "hello again does not wait");
+           "peers_reconnect() skips the pause after a refusal");
     end("refused welcome");
 }
 
@@ -255,14 +257,14 @@ static void test_hello_again(void)
     begin_connected(3);
     strcpy(nodes[1].carried, "something else");
     uint32_t hellos = nodes[2].hellos + nodes[3].hellos;
-    peers_hello_again(nodes[1].peers);
+    peers_reconnect(nodes[1].peers);
     tap_ok(!rig_status(&nodes[1], 0).sends, "the old connections have ended");
-    tap_ok(rig_until(nodes[1].connects == 4 && all_connected()), "all are dialled anew");
+    tap_ok(rig_until(nodes[1].connects == 4 && all_connected()), "all peers are dialled anew");
     tap_ok(strcmp(nodes[2].heard_carried, "something else") == 0 &&
                strcmp(nodes[3].heard_carried, "something else") == 0 &&
                nodes[2].hellos + nodes[3].hellos == hellos + 2,
-           "and are told what is new, once");
-    tap_equal(nodes[2].connects, 2, "what the others have dialled stays");
+           "each peer gets the new hello once");
+    tap_equal(nodes[2].connects, 2, "connections that others have dialled stay");
     end("hello again");
 
     for (uint32_t call = RIG_MAKE_HELLO; call <= RIG_TURN_END; call *= 2) {
@@ -276,7 +278,7 @@ static void test_hello_again(void)
         rig_until(nodes[1].hello_again_in == 0);
         nodes[2].refuses = PEER_WELCOME;
         tap_ok(rig_until(all_connected() && strcmp(nodes[2].heard_carried, "of 1'") == 0),
-               "hello again from within callback %u", call);
+               "peers_reconnect() works from within callback %u", call);
         end("hello again");
     }
 }
@@ -291,7 +293,7 @@ static void test_close_within(void)
         nodes[2].sends_when_connected = true;
         open_node(1);
         open_node(2);
-        tap_ok(rig_until(nodes[1].closed), "closed from within callback %u", call);
+        tap_ok(rig_until(nodes[1].closed), "the node closes from within callback %u", call);
         end("close within");
     }
 }
@@ -311,10 +313,10 @@ static void test_close_anywhere(void)
         for (uint64_t id = 1; id <= 3; id++)
             peer_rig_close(&nodes[id]);
         if (!rig_end() || nodes[1].calls_after_close || nodes[2].wrong)
-            tap_ok(false, "closed after %d turns", turns);
+            tap_ok(false, "the nodes close cleanly after %d turns", turns);
     }
-    tap_ok(connected > 0 && connected < 60, "closed after any number of turns (%u: connected)",
-           connected);
+    tap_ok(connected > 0 && connected < 60,
+           "the closes covered states before and after connecting (%u connected)", connected);
 }
 
 /* An older and a newer daemon that both call themselves node 2 push each other out: not in a tight
@@ -322,7 +324,7 @@ static void test_close_anywhere(void)
 static void test_two_of_a_name(void)
 {
     struct rig_node twin = {.carried = "the other"};
-    struct peer_option peer = {.id = 1};
+    struct peer_endpoint peer = {.id = 1};
     struct peers_options options = {.id = 2,
                                     .peers = &peer,
                                     .peers_count = 1,
@@ -336,16 +338,17 @@ static void test_two_of_a_name(void)
     peer.address.port = ports[0];
     if (rig_open_with(&twin, &options, message, sizeof message))
         abort();
-    tap_ok(peers_port(twin.peers) != 0, "a port that the kernel picks");
+    tap_ok(peers_port(twin.peers) != 0, "port 0 lets the kernel pick a port");
     const uint64_t start_ms = rig_now_ms();
     const uint32_t before = nodes[1].hellos;
     while (rig_now_ms() < start_ms + 2000)
         rig_turn();
     const uint32_t hellos = nodes[1].hellos - before;
-    tap_ok(hellos >= 3 && hellos < 60, "two of a name push each other out, %u times in 2 s",
-           hellos);
+    tap_ok(hellos >= 3 && hellos < 60,
+           "two nodes with one id replace each other slowly: %u times in 2 s", hellos);
     peer_rig_close(&twin);
-    tap_ok(rig_until(all_connected()) && !twin.wrong, "until one of them ends");
+    tap_ok(rig_until(all_connected()) && !twin.wrong,
+           "all are connected when the duplicate node ends");
     end("two of a name");
 }
 
@@ -358,7 +361,7 @@ static void set(struct peer_address *address, const char *host, uint16_t port)
 /* Node 1, which listens at `listens`, is dialled as `dialled`. */
 static bool reaches(const char *listens, const char *dialled)
 {
-    struct peer_option peer = {.id = 2};
+    struct peer_endpoint peer = {.id = 2};
     struct peers_options options = {.id = 1,
                                     .peers = &peer,
                                     .peers_count = 1,
@@ -385,16 +388,17 @@ static bool reaches(const char *listens, const char *dialled)
 
 static void test_addresses(void)
 {
-    tap_ok(reaches("127.0.0.1", "localhost"), "by a name, one of whose addresses may refuse");
+    tap_ok(reaches("127.0.0.1", "localhost"),
+           "a peer is reached by a name, although one of its addresses may refuse");
     end("a name");
-    tap_ok(reaches("localhost", "localhost"), "by names only");
+    tap_ok(reaches("localhost", "localhost"), "a peer is reached when both sides use names");
     end("names");
     const bool has_ipv6 = access("/proc/net/if_inet6", F_OK) == 0;
     if (has_ipv6) {
-        tap_ok(reaches("::1", "::1"), "over IPv6");
+        tap_ok(reaches("::1", "::1"), "a peer is reached over IPv6");
         end("IPv6");
-        tap_ok(reaches("::", "127.0.0.1"), "over IPv4 where it listens on all of IPv6");
-        end("both");
+        tap_ok(reaches("::", "127.0.0.1"), "a peer that listens on :: is reached over IPv4");
+        end("IPv4 to IPv6");
     } else {
         tap_note("no IPv6 here");
     }
@@ -403,7 +407,7 @@ static void test_addresses(void)
 static void test_cannot_open(void)
 {
     struct rig_node other = {.closed = true};
-    struct peer_option peer = {.id = 2};
+    struct peer_endpoint peer = {.id = 2};
     struct peers_options options = {
         .id = 1, .election_ms = RIG_ELECTION_MS, .heartbeat_ms = RIG_HEARTBEAT_MS};
     char message[512] = "";
@@ -411,26 +415,28 @@ static void test_cannot_open(void)
     open_node(1);
     set(&options.listen, rig_host(), ports[0]);
     int error = rig_open_with(&other, &options, message, sizeof message);
-    tap_ok(error == -EADDRINUSE && strstr(message, "in use"), "%s", message);
+    tap_ok(error == -EADDRINUSE && strstr(message, "in use"), "a port in use is reported: %s",
+           message);
     set(&options.listen, "198.51.100.1", 7);
     error = rig_open_with(&other, &options, message, sizeof message);
-    tap_ok(error < 0 && message[0], "%s", message);
+    tap_ok(error < 0 && message[0], "a foreign listen address is reported: %s", message);
     set(&options.listen, "no-host.invalid", 7);
     error = rig_open_with(&other, &options, message, sizeof message);
-    tap_ok(error < 0 && strstr(message, "no-host.invalid:7"), "%s", message);
+    tap_ok(error < 0 && strstr(message, "no-host.invalid:7"),
+           "an unknown listen host is reported: %s", message);
     set(&options.listen, rig_host(), 0);
     set(&peer.address, rig_host(), 0);
     options.peers = &peer;
     options.peers_count = 1;
     error = rig_open_with(&other, &options, message, sizeof message);
-    tap_ok(error == -EINVAL && message[0], "%s", message);
+    tap_ok(error == -EINVAL && message[0], "an invalid peer is reported: %s", message);
     end("cannot open");
 }
 
 /* Nothing else suffers from a name that nobody knows, and closing waits for no more than it. */
 static void test_unknown_name(void)
 {
-    struct peer_option peer = {.id = 2};
+    struct peer_endpoint peer = {.id = 2};
     struct peers_options options = {.id = 1,
                                     .peers = &peer,
                                     .peers_count = 1,
@@ -445,8 +451,8 @@ static void test_unknown_name(void)
     const uint64_t start_ms = rig_now_ms();
     while (rig_now_ms() < start_ms + 200)
         rig_turn();
-    tap_ok(!rig_status(&nodes[1], 0).sends, "a name that nobody knows is no connection");
-    peers_hello_again(nodes[1].peers);
+    tap_ok(!rig_status(&nodes[1], 0).sends, "an unresolvable name gives no connection");
+    peers_reconnect(nodes[1].peers);
     end("unknown name");
 
     begin(1);

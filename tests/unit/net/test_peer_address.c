@@ -54,24 +54,26 @@ int main(void)
         peer_address_format(&address, text);
         tap_ok(!peer_address_parse(text, &again, message, sizeof message) &&
                    strcmp(again.host, address.host) == 0 && again.port == address.port,
-               "shown as %s", text);
+               "the formatted address %s is parsed back", text);
     }
     for (size_t i = 0; i < sizeof bad / sizeof bad[0]; i++) {
         address = (struct peer_address){.host = "as before", .port = 9};
         message[0] = '\0';
         int error = peer_address_parse(bad[i], &address, message, sizeof message);
-        tap_ok(error == -EINVAL && message[0] && address.port == 9, "refused, the bad one %zu", i);
+        tap_ok(error == -EINVAL && message[0] && address.port == 9, "bad address %zu is refused",
+               i);
     }
 
     char large[PEER_HOST_BYTES + 4];
     memset(large, 'a', sizeof large);
     strcpy(large + PEER_HOST_BYTES, ":7");
-    tap_ok(!peer_address_parse(large, &address, message, sizeof message), "the longest name");
+    tap_ok(!peer_address_parse(large, &address, message, sizeof message),
+           "the longest host name is accepted");
     peer_address_format(&address, text);
-    tap_ok(strcmp(text, large) == 0, "is shown in full");
+    tap_ok(strcmp(text, large) == 0, "the longest host name is formatted in full");
     large[PEER_HOST_BYTES] = 'a';
     strcpy(large + PEER_HOST_BYTES + 1, ":7");
     tap_ok(peer_address_parse(large, &address, message, sizeof message) == -EINVAL,
-           "one byte more is too long");
+           "a host name with one byte more is refused");
     return tap_done();
 }

@@ -1,4 +1,4 @@
-/* Frames between nodes: what is sealed is read again, and nothing else is. */
+/* Frames between nodes: a sealed frame is read back, and a damaged or partial one is not. */
 #include <string.h>
 
 #include "fs/net/peer_frame.h"
@@ -30,7 +30,7 @@ static void test_whole(void)
     make(LIMIT_PEER_FRAME_BYTES);
     wrong +=
         peer_frame_read(frame, sizeof frame, LIMIT_PEER_FRAME_BYTES, &read) != PEER_FRAME_WHOLE;
-    tap_equal(wrong, 0, "frames of many lengths, up to the longest");
+    tap_equal(wrong, 0, "frames of many lengths are read back, up to the longest");
 }
 
 /* The bytes do not hang on the machine. */
@@ -38,10 +38,11 @@ static void test_layout(void)
 {
     frame[PEER_FRAME_HEADER_BYTES] = 'x';
     peer_frame_seal(frame, 1);
-    tap_ok(memcmp(frame, "\1\0\0\0", 4) == 0 && frame[8] == 'x', "length, checksum, payload");
+    tap_ok(memcmp(frame, "\1\0\0\0", 4) == 0 && frame[8] == 'x',
+           "a frame is length, checksum and payload");
     char bytes[5] = {1, 0, 0, 0, 'x'};
-    tap_ok(get32(frame + 4) == crc32c(0, bytes, 5), "the checksum is of the length too");
-    tap_ok(crc32c(0, (char[]){"123456789"}, 9) == 0xe3069283, "and is CRC32C");
+    tap_ok(get32(frame + 4) == crc32c(0, bytes, 5), "the checksum covers the length too");
+    tap_ok(crc32c(0, (char[]){"123456789"}, 9) == 0xe3069283, "the checksum is CRC32C");
 }
 
 static void test_parts(void)
@@ -50,7 +51,7 @@ static void test_parts(void)
     size_t wrong = 0;
     make(PAYLOAD_BYTES_MAX);
     for (size_t len = 0; len < PEER_FRAME_HEADER_BYTES + PAYLOAD_BYTES_MAX; len++) {
-        /* Exactly as long, so that a look behind the end shows under a sanitizer. */
+        /* Exactly as long, so that a read past the end shows under a sanitizer. */
         char *part = malloc(len + !len);
         memcpy(part, frame, len);
         const size_t awaited = len < PEER_FRAME_HEADER_BYTES
@@ -60,7 +61,7 @@ static void test_parts(void)
                  read.bytes != awaited;
         free(part);
     }
-    tap_equal(wrong, 0, "each part of a frame says how much more there must be");
+    tap_equal(wrong, 0, "a partial frame reports how many bytes are needed");
 }
 
 static void test_damage(void)
@@ -82,20 +83,21 @@ static void test_lengths(void)
     struct peer_frame read;
     char header[PEER_FRAME_HEADER_BYTES] = {0};
     enum peer_frame_state state = peer_frame_read(header, sizeof header, 10, &read);
-    tap_ok(state == PEER_FRAME_EMPTY, "an empty frame: %s", peer_frame_fault(state));
+    tap_ok(state == PEER_FRAME_EMPTY, "an empty frame is refused: %s", peer_frame_fault(state));
     make(11);
     state = peer_frame_read(frame, PEER_FRAME_HEADER_BYTES, 10, &read);
-    tap_ok(state == PEER_FRAME_TOO_LONG, "known from the header: %s", peer_frame_fault(state));
+    tap_ok(state == PEER_FRAME_TOO_LONG, "an oversized frame is refused by its header: %s",
+           peer_frame_fault(state));
     tap_ok(peer_frame_read(frame, PEER_FRAME_HEADER_BYTES, 11, &read) == PEER_FRAME_PART,
-           "one that is just not too long");
+           "a frame of the maximum length is awaited");
     put32(header, UINT32_MAX);
     tap_ok(peer_frame_read(header, sizeof header, LIMIT_PEER_FRAME_BYTES, &read) ==
                PEER_FRAME_TOO_LONG,
-           "the largest length there is");
+           "a length of UINT32_MAX is refused");
     make(11);
     frame[12]++;
     state = peer_frame_read(frame, sizeof frame, 11, &read);
-    tap_ok(state == PEER_FRAME_DAMAGED, "%s", peer_frame_fault(state));
+    tap_ok(state == PEER_FRAME_DAMAGED, "a damaged frame is refused: %s", peer_frame_fault(state));
 }
 
 int main(void)

@@ -1,5 +1,5 @@
-/* How a connection between nodes begins, as bytes: each comes back as it went, whatever else
- * arrives is no hello, and versions know each other. */
+/* The encoding of the hello and its answer: round trips, invalid bytes, and hellos of other
+ * versions. */
 #include <string.h>
 
 #include <pb_encode.h>
@@ -39,7 +39,7 @@ static void test_hello(void)
         tap_ok(decoded == PEER_DECODED && version == FORMAT && back.from == hello.from &&
                    back.to == hello.to && back.identity == hello.identity &&
                    equal(back.carried, spans[i]),
-               "a hello that carries %zu bytes", spans[i].len);
+               "a hello that carries %zu bytes is decoded unchanged", spans[i].len);
     }
 }
 
@@ -54,7 +54,7 @@ static void test_answers(void)
                back.refusal == PEER_WELCOME && back.welcome.from == 5 &&
                back.welcome.identity == UINT64_C(0xfedcba9876543210) &&
                equal(back.welcome.carried, welcome.welcome.carried),
-           "a welcome");
+           "a welcome is decoded unchanged");
     for (size_t sentence = 0; sentence <= LIMIT_PEER_SENTENCE_BYTES;
          sentence += LIMIT_PEER_SENTENCE_BYTES) {
         memset(refusal.sentence, 'a', sentence);
@@ -62,12 +62,13 @@ static void test_answers(void)
         tap_ok(peer_decode_answer((struct span){bytes, len}, &carried, &back) &&
                    back.refusal == PEER_REFUSED_CLUSTER &&
                    strcmp(back.sentence, refusal.sentence) == 0,
-               "a refusal with a sentence of %zu bytes", sentence);
+               "a refusal with a sentence of %zu bytes is decoded unchanged", sentence);
     }
-    tap_ok(!peer_decode_answer((struct span){NULL, 0}, &carried, &back), "neither is no answer");
+    tap_ok(!peer_decode_answer((struct span){NULL, 0}, &carried, &back),
+           "an empty message is no answer");
     struct peer_hello hello = make_hello((struct span){NULL, 0});
     len = peer_encode_hello(&hello, bytes);
-    tap_ok(!peer_decode_answer((struct span){bytes, len}, &carried, &back), "nor is a hello");
+    tap_ok(!peer_decode_answer((struct span){bytes, len}, &carried, &back), "a hello is no answer");
 }
 
 static size_t encode_raw(const lockfs_PeerHello *hello)
@@ -89,31 +90,35 @@ static void test_no_hello(void)
     lockfs_PeerHello hello = {.magic = UINT32_C(0x506b636c), .version = FORMAT, .from = 1, .to = 2};
     lockfs_PeerHello other = hello;
     uint32_t version = 0;
-    tap_ok(decode(encode_raw(&other), &version) == PEER_DECODED, "the least that there must be");
+    tap_ok(decode(encode_raw(&other), &version) == PEER_DECODED, "a minimal hello is decoded");
     other.magic++;
-    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO, "another magic number");
+    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO,
+           "a hello with another magic number is refused");
     other = hello;
     other.from = 0;
-    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO, "from nobody");
+    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO,
+           "a hello without a sender is refused");
     other = hello;
     other.to = 0;
-    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO, "to nobody");
+    tap_ok(decode(encode_raw(&other), &version) == PEER_NO_HELLO,
+           "a hello without a receiver is refused");
     other = hello;
     other = hello;
     other.version = FORMAT + 1;
     tap_ok(decode(encode_raw(&other), &version) == PEER_OTHER_FORMAT && version == FORMAT + 1,
-           "another version says which");
+           "a hello of another format reports its version");
     other.oldest = FORMAT;
-    tap_ok(decode(encode_raw(&other), &version) == PEER_DECODED, "one that also knows this format");
+    tap_ok(decode(encode_raw(&other), &version) == PEER_DECODED,
+           "a newer hello that also knows this format is decoded");
     other.oldest = 0;
     /* What that version has in its other fields is its own business. */
     static const char others[] = {0x1a, 2, 'h', 'i', '\xfa', 0x7f, 1, 'x'};
     memcpy(bytes + 7, others, sizeof others);
     tap_ok(decode(7 + sizeof others, &version) == PEER_OTHER_FORMAT,
-           "also one whose fields are others");
+           "a hello of another format may have other fields");
     other.version = 0;
     tap_ok(decode(encode_raw(&other), &version) == PEER_OTHER_FORMAT && version == 0,
-           "none is another version");
+           "a hello without a version counts as another format");
 }
 
 /* Whatever comes: under a sanitizer, nothing breaks. */

@@ -1,8 +1,7 @@
 /*
- * What a node does with connections of somebody who has the key, and says what no node would, or
- * nothing: on those that it accepts, and on those that it has dialled. In each, node 1 is ours,
- * node 2 is a socket. All of it is done once more in plaintext. See test_peer_tls.c for those
- * without the key.
+ * Accepted and dialled connections to a peer that has the key but breaks the protocol or stays
+ * silent. Node 1 is the node under test, and node 2 is a plain socket. All tests run a second time
+ * in plaintext. test_peer_tls.c tests peers without the key.
  */
 #include <arpa/inet.h>
 #include <errno.h>
@@ -44,7 +43,7 @@ static void end(const char *what)
            what);
 }
 
-/* What a connection has said, until it ended. */
+/* The bytes received on a connection until it ended. */
 struct heard {
     char bytes[LIMIT_PEER_HELLO_BYTES + PEER_FRAME_HEADER_BYTES];
     size_t len;
@@ -133,9 +132,10 @@ static void test_no_hello(void)
     file = connect_anew();
     put32(frame, UINT32_MAX);
     rig_write(file, frame, PEER_FRAME_HEADER_BYTES);
-    expect_end(file, "a huge one");
-    tap_equal(rig_counts(&node).faults, 7, "all of that is counted");
-    tap_ok(heard.len == 0 && node.hellos == 0 && node.messages == 0, "and nobody was asked");
+    expect_end(file, "a hello of a huge length");
+    tap_equal(rig_counts(&node).faults, 7, "each bad opening is counted as a fault");
+    tap_ok(heard.len == 0 && node.hellos == 0 && node.messages == 0,
+           "no bad opening reaches the callbacks or gets an answer");
 
     rig_frame_hello(frame, 2, 1);
     for (size_t cut = 0; cut < len; cut += 3) {
@@ -173,19 +173,22 @@ static void test_refused(void)
     expect_refusal(frame_other_version(), PEER_REFUSED_VERSION, "another version");
     expect_refusal(rig_frame_hello(frame, 2, 3), PEER_REFUSED_NOT_ME, "another node is meant");
     expect_refusal(rig_frame_hello(frame, 7, 1), PEER_REFUSED_UNKNOWN, "an unknown node");
-    expect_refusal(rig_frame_hello(frame, 1, 1), PEER_REFUSED_UNKNOWN, "this node itself");
-    tap_equal(node.strangers, 1, "which cannot become a member again");
-    tap_ok(node.hellos == 0 && rig_counts(&node).refusals == 4, "nobody else was asked");
+    expect_refusal(rig_frame_hello(frame, 1, 1), PEER_REFUSED_UNKNOWN,
+                   "a hello with the node's own id");
+    tap_equal(node.strangers, 1, "a hello with the node's own id is reported as a stranger's");
+    tap_ok(node.hellos == 0 && rig_counts(&node).refusals == 4,
+           "no refused hello reaches the hello callback");
     node.refuses = PEER_REFUSED_CLUSTER;
     expect_refusal(rig_frame_hello(frame, 2, 1), PEER_REFUSED_CLUSTER, "the owner refuses");
-    tap_ok(node.hellos == 1 && !rig_status(&node, 0).receives, "and no connection is there");
+    tap_ok(node.hellos == 1 && !rig_status(&node, 0).receives,
+           "a hello that the owner refuses leaves no connection");
     /* What comes behind a refused hello. */
     int file = connect_anew();
     size_t len = rig_frame_hello(frame, 2, 1);
     len += rig_frame_message(frame + len, 2, 1, 0, 10);
     rig_write(file, frame, len);
     expect_end(file, "a message behind a refused hello");
-    tap_equal(node.messages, 0, "is not taken");
+    tap_equal(node.messages, 0, "a message behind a refused hello is not taken");
     end("refused");
 }
 
@@ -234,11 +237,11 @@ static void test_told(void)
     dup2(before, STDERR_FILENO);
     close(before);
     fclose(log);
-    tap_equal(garbled, 1, "who sends garbage is told once, with the address");
-    tap_equal(refused, 1, "so is another one, who is refused");
-    tap_equal(all, 2, "and nothing else");
+    tap_equal(garbled, 1, "a sender of garbage is logged once, with its address");
+    tap_equal(refused, 1, "a refused caller is logged once");
+    tap_equal(all, 2, "no other connection is logged");
     tap_equal(after, LIMIT_PEER_TOLD, "however many addresses there are, the log is not filled");
-    end("told");
+    end("logging");
 }
 
 static void test_silent(void)
@@ -248,10 +251,11 @@ static void test_silent(void)
     int silent = rig_connect(ports[0]);
     int half = connect_anew();
     rig_write(half, frame, rig_frame_hello(frame, 2, 1) - 1);
-    tap_ok(rig_until(rig_counts(&node).silent == 2), "who never says hello is closed");
+    tap_ok(rig_until(rig_counts(&node).silent == 2), "a connection without a hello is closed");
     tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_PATIENCE_MS - 50 &&
                rig_now_ms() - start_ms < 5 * LIMIT_PEER_PATIENCE_MS,
-           "after %u ms", (unsigned)(rig_now_ms() - start_ms));
+           "a silent connection is closed after the patience: %u ms",
+           (unsigned)(rig_now_ms() - start_ms));
     close(half);
     expect_end(silent, "silent");
 
@@ -261,12 +265,13 @@ static void test_silent(void)
         rig_turn();
     }
     tap_ok(rig_until(rig_counts(&node).accepted == 2 + LIMIT_PEER_STRANGERS + 20),
-           "many who never say hello");
+           "many silent connections are accepted");
     int welcome = connect_welcome();
     tap_ok(rig_counts(&node).crowded > 0 && rig_status(&node, 0).receives,
-           "keep nobody out: %u of the oldest were closed", (unsigned)rig_counts(&node).crowded);
+           "silent connections keep no node out: %u of the oldest were closed",
+           (unsigned)rig_counts(&node).crowded);
     size_t len = 0;
-    tap_ok(rig_read(files[0], heard.bytes, 1, &len), "the first of them");
+    tap_ok(rig_read(files[0], heard.bytes, 1, &len), "the oldest silent connection is closed");
     for (size_t i = 0; i < LIMIT_PEER_STRANGERS + 20; i++)
         close(files[i]);
     close(welcome);
@@ -285,7 +290,8 @@ static void test_many_at_once(void)
     const uint64_t accepted = rig_counts(&node).accepted;
     tap_ok(accepted > 0 && accepted <= ACCEPTED_MAX, "of %d connections, %u are accepted at once",
            CALLERS, (unsigned)accepted);
-    tap_ok(rig_until(rig_counts(&node).accepted == CALLERS), "and the others soon");
+    tap_ok(rig_until(rig_counts(&node).accepted == CALLERS),
+           "the other connections are accepted soon");
     for (size_t i = 0; i < CALLERS; i++)
         close(files[i]);
     end("many at once");
@@ -316,13 +322,13 @@ static void test_bad_frames(void)
         rig_write(file, frame, len);
         rig_write(file, frame, rig_frame_message(frame, 2, 1, 99, 100));
         expect_end(file, cases[i].what);
-        tap_equal(node.messages, i + 1, "what came before it was taken, nothing behind it");
-        tap_equal(rig_status(&node, 0).counts.faults, i + 1, "it is counted");
+        tap_equal(node.messages, i + 1, "only messages before the bad frame are taken");
+        tap_equal(rig_status(&node, 0).counts.faults, i + 1, "the bad frame is counted as a fault");
     }
     int file = connect_welcome();
     rig_write(file, frame, rig_frame_hello(frame, 2, 1));
     expect_end(file, "a second hello");
-    tap_equal(node.hellos, 5, "nobody is asked about it");
+    tap_equal(node.hellos, 5, "a second hello does not reach the callback");
     end("bad frames");
 }
 
@@ -358,11 +364,13 @@ static void test_pieces(void)
             uv_run(rig_loop(), UV_RUN_NOWAIT);
         }
     }
-    tap_ok(rig_until(node.messages == messages) && !node.gaps, "%u messages in pieces", messages);
+    tap_ok(rig_until(node.messages == messages) && !node.gaps,
+           "%u messages arrive in random pieces", messages);
     rig_write(file, frame, rig_frame_message(frame, 2, 1, messages, 5000) - 1);
     close(file);
-    tap_ok(rig_until(!rig_status(&node, 0).receives), "a frame that breaks off");
-    tap_equal(node.messages, messages, "is none");
+    tap_ok(rig_until(!rig_status(&node, 0).receives),
+           "the connection ends in the middle of a frame");
+    tap_equal(node.messages, messages, "a frame that breaks off gives no message");
     end("pieces");
 }
 
@@ -371,22 +379,24 @@ static void test_replaced(void)
     begin();
     int older = connect_welcome();
     rig_write(older, frame, rig_frame_message(frame, 2, 1, 0, 100));
-    tap_ok(rig_until(node.messages == 1), "a message on the older connection");
+    tap_ok(rig_until(node.messages == 1), "a message arrives on the older connection");
     const size_t len = rig_frame_message(frame, 2, 1, 77, 1000);
     rig_write(older, frame, len - 10);
     int newer = connect_welcome();
     rig_write(older, frame + len - 10, 10);
     heard.len = 0;
-    expect_end(older, "the older one");
+    expect_end(older, "a replaced connection");
     rig_write(newer, frame, rig_frame_message(frame, 2, 1, 1, 100));
-    tap_ok(rig_until(node.messages == 2) && !node.gaps, "only the newer one counts");
+    tap_ok(rig_until(node.messages == 2) && !node.gaps,
+           "only the newer connection delivers messages");
     tap_ok(rig_status(&node, 0).receives && rig_status(&node, 0).counts.accepts == 2,
-           "both were welcome");
+           "both connections were accepted");
 
     node.refuses = PEER_REFUSED_CLUSTER;
-    expect_refusal(rig_frame_hello(frame, 2, 1), PEER_REFUSED_CLUSTER, "a refused one");
+    expect_refusal(rig_frame_hello(frame, 2, 1), PEER_REFUSED_CLUSTER,
+                   "a refused second connection");
     rig_write(newer, frame, rig_frame_message(frame, 2, 1, 2, 100));
-    tap_ok(rig_until(node.messages == 3), "replaces nothing");
+    tap_ok(rig_until(node.messages == 3), "a refused connection does not replace the current one");
     close(newer);
     end("replaced");
 }
@@ -409,7 +419,7 @@ static void test_noise(void)
         rig_write(file, frame, hash_number(++random) % 4 ? len : random % len);
         shutdown(file, SHUT_WR);
         if (!rig_until(listen_to(file)))
-            tap_ok(false, "round %d ends", round);
+            tap_ok(false, "the connection of round %d ends", round);
         close(file);
     }
     tap_ok(node.messages > 300 && node.hellos > 100, "noise: %u messages of 1500 were taken",
@@ -450,7 +460,7 @@ static void test_bad_answers(void)
     struct peer_hello hello;
     begin();
     int file = accept_hello(&hello);
-    tap_ok(hello.from == 1 && hello.to == 2, "node 1 says hello");
+    tap_ok(hello.from == 1 && hello.to == 2, "node 1 sends its hello");
     rig_write(file, "SSH-2.0-OpenSSH_9.2p1\r\n", 23);
     expect_end(file, "another protocol");
     file = accept_hello(&hello);
@@ -464,17 +474,18 @@ static void test_bad_answers(void)
     frame[len - 1]++;
     rig_write(file, frame, len);
     expect_end(file, "a damaged welcome");
-    tap_equal(rig_status(&node, 0).counts.faults, 4, "all counted");
+    tap_equal(rig_status(&node, 0).counts.faults, 4, "each bad answer is counted as a fault");
     file = accept_hello(&hello);
     close(file);
-    tap_ok(node.connects == 0 && node.messages == 0, "none of them is a connection");
+    tap_ok(node.connects == 0 && node.messages == 0, "no bad answer makes a connection");
 
     file = accept_hello(&hello);
     const uint64_t start_ms = rig_now_ms();
     expect_end(file, "no answer");
     tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_PATIENCE_MS - 50 &&
                rig_now_ms() - start_ms < 5 * LIMIT_PEER_PATIENCE_MS,
-           "after %u ms", (unsigned)(rig_now_ms() - start_ms));
+           "a hello without an answer is given up after %u ms",
+           (unsigned)(rig_now_ms() - start_ms));
 
     struct peer_answer refusal = {.refusal = PEER_REFUSED_VERSION, .sentence = "too \033[1mold"};
     file = accept_hello(&hello);
@@ -486,20 +497,21 @@ static void test_bad_answers(void)
 
     file = accept_hello(&hello);
     rig_write(file, frame, frame_welcome(2));
-    tap_ok(rig_until(node.connects == 1), "a welcome after all of that");
+    tap_ok(rig_until(node.connects == 1), "a welcome after the bad answers makes a connection");
     rig_write(file, frame, rig_frame_message(frame, 2, 1, 0, 10));
     expect_end(file, "a message on the connection that it dialled");
-    tap_equal(node.messages, 0, "is not taken");
+    tap_equal(node.messages, 0, "a message on a dialled connection is not taken");
     file = accept_hello(&hello);
     len = frame_welcome(2);
     memcpy(frame + len, frame, len);
     rig_write(file, frame, 2 * len);
-    tap_ok(rig_until(node.connects == 2), "two welcomes");
+    tap_ok(rig_until(node.connects == 2), "the first of two welcomes makes a connection");
     expect_end(file, "two welcomes");
     end("bad answers");
 }
 
-/* Who does not read costs a bounded queue, and then the connection; nothing in it is left out. */
+/* A peer that does not read fills a bounded queue and then loses its connection. No message is
+ * skipped on a connection. */
 static void test_slow_reader(void)
 {
     struct peer_hello hello;
@@ -507,7 +519,7 @@ static void test_slow_reader(void)
     begin();
     int file = accept_hello(&hello);
     rig_write(file, frame, frame_welcome(2));
-    tap_ok(rig_until(node.connects == 1), "a node that does not read");
+    tap_ok(rig_until(node.connects == 1), "a peer that does not read is connected");
     uint64_t queued_max = 0;
     uint32_t sent = 0;
     while (rig_status(&node, 0).counts.overflows == 0 && sent < 1000) {
@@ -518,16 +530,17 @@ static void test_slow_reader(void)
         queued_max = queued > queued_max ? queued : queued_max;
     }
     tap_ok(queued_max > LIMIT_PEER_QUEUE_BYTES - 2 * bytes && queued_max <= LIMIT_PEER_QUEUE_BYTES,
-           "is waited for with up to %u bytes", (unsigned)queued_max);
+           "the queue for a slow reader is bounded: %u bytes", (unsigned)queued_max);
     tap_ok(!rig_status(&node, 0).sends && rig_status(&node, 0).queued_bytes == 0,
-           "then the connection ends, and what waited with it");
+           "a full queue ends the connection and is freed");
     rig_send(&node, 2, bytes);
-    tap_equal(rig_status(&node, 0).counts.messages_dropped, 2, "what comes then is dropped");
+    tap_equal(rig_status(&node, 0).counts.messages_dropped, 2,
+              "messages after the overflow are dropped");
     heard.len = 0;
     expect_end(file, "slow reader");
     file = accept_hello(&hello);
     rig_write(file, frame, frame_welcome(2));
-    tap_ok(rig_until(node.connects == 2), "it is dialled anew");
+    tap_ok(rig_until(node.connects == 2), "the slow reader is dialled anew");
 
     node.numbers[2] = 0;
     for (int i = 0; i < 20; i++)
@@ -548,7 +561,7 @@ static void test_slow_reader(void)
         used += read.bytes;
         whole++;
     }
-    tap_ok(whole == 20 && used == len, "who reads late gets all of it: %u frames", whole);
+    tap_ok(whole == 20 && used == len, "a late reader gets all messages: %u frames", whole);
     close(file);
     end("slow reader");
 }
@@ -573,11 +586,11 @@ static void test_no_descriptors(void)
     heard = (struct heard){.len = 0};
     rig_write(known, frame, len);
     tap_ok(rig_until(is_answered(known, &answer)) && answer.refusal == PEER_WELCOME,
-           "who was connected before is heard");
+           "a connection from before the shortage of descriptors is welcome");
     const int file = connect_anew();
     rig_write(file, frame, len);
     tap_ok(rig_until(is_answered(file, &answer)) && answer.refusal == PEER_WELCOME,
-           "who comes later, too");
+           "a connection after the shortage of descriptors is welcome");
     close(known);
     close(file);
     end("no descriptors");
@@ -608,7 +621,7 @@ static void test_user_of_member(void)
     rig_encrypt(file, 2, 1);
     rig_write(file, frame, rig_frame_hello(frame, 2, 1));
     tap_ok(rig_until(is_answered(file, &answer)) && answer.refusal == PEER_WELCOME,
-           "from there it is welcome, although its address has connected too often");
+           "a privileged port is welcome although its address has connected too often");
     close(file);
     end("a user of a member");
 }

@@ -1,5 +1,5 @@
-/* A node without memory for a connection: it hangs up, and takes the next one when there is some.
- */
+/* A node without memory for a connection closes it, and accepts connections again when it has
+ * memory. */
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -34,13 +34,15 @@ static void test_accept(struct rig_node *node, uint16_t port)
     for (int i = 0; i < CALLERS; i++)
         callers[i] = rig_connect(port);
     for (int i = 0; i < CALLERS; i++) {
-        tap_ok(rig_until(has_ended(callers[i])), "%d of those who come at once is hung up on", i);
+        tap_ok(rig_until(has_ended(callers[i])), "connection %d is closed while memory is short",
+               i);
         close(callers[i]);
     }
     is_out_of_memory = false;
-    tap_equal(rig_counts(node).accepted, 0, "none of them is taken");
+    tap_equal(rig_counts(node).accepted, 0, "no connection is accepted while memory is short");
     const int late = rig_connect(port);
-    tap_ok(rig_until(rig_counts(node).accepted == 1), "who comes later is");
+    tap_ok(rig_until(rig_counts(node).accepted == 1),
+           "a connection is accepted when there is memory again");
     close(late);
 }
 
@@ -52,7 +54,7 @@ static void test_close(struct rig_node *node, uint16_t port)
     uv_run(rig_loop(), UV_RUN_NOWAIT);
     peer_rig_close(node);
     is_out_of_memory = false;
-    tap_ok(rig_end(), "it can be closed meanwhile");
+    tap_ok(rig_end(), "the node can be closed while memory is short");
     close(first);
     close(second);
 }

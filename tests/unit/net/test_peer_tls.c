@@ -1,12 +1,13 @@
 /*
- * Who has no key, another one, or somebody else's handshake, gets nowhere, costs little, and is
- * reported in words. Node 1 is ours; node 2 is a socket, or another one.
+ * A peer with no key, a wrong key or a replayed handshake is refused at little cost, and the reason
+ * is logged. Node 1 is the node under test; node 2 is a plain socket or a second node.
  */
 #include <fcntl.h>
 #include <malloc.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
@@ -17,7 +18,7 @@
 #include "tests/lib/peer_rig.h"
 #include "tests/lib/tap.h"
 
-static const struct peer_keys other_key = {{{"the key of some other cluster ..", 1}}, 1};
+static const struct peer_keys other_key = {{{"the key of some other cluster ..", 1}}, 1, 0};
 
 static struct rig_node node;
 static struct rig_node other; /* node 2, where it is one */
@@ -71,7 +72,7 @@ static void expect_report(const char *words)
     tap_ok(found, "reported: \"%s\"", words);
 }
 
-/* What a connection has said. */
+/* The bytes received on a connection. */
 static char heard[4096];
 static size_t heard_len;
 
@@ -120,7 +121,8 @@ static void test_no_tls(void)
     memcpy(frame + sizeof record, client_hello, sizeof client_hello);
     expect_refusal(frame, 3 * 4005, "a handshake that does not end");
     expect_report("refused: it sends a handshake that is too long");
-    tap_ok(!node.hellos && !rig_counts(&node).faults, "nobody was asked");
+    tap_ok(!node.hellos && !rig_counts(&node).faults,
+           "no connection without TLS reaches the callback or counts as a fault");
     end("no TLS");
 }
 
@@ -144,12 +146,13 @@ static void test_recorded(void)
 {
     begin();
     struct peer__buffer hello = make_client_hello(1, 2);
-    tap_ok(hello.len < LIMIT_PEER_HANDSHAKE_BYTES / 4, "a node begins with %zu bytes", hello.len);
-    expect_refusal(hello.data, hello.len, "what this node has sent, sent back to it");
+    tap_ok(hello.len < LIMIT_PEER_HANDSHAKE_BYTES / 4, "a node's ClientHello is small: %zu bytes",
+           hello.len);
+    expect_refusal(hello.data, hello.len, "the node's own ClientHello");
     expect_report("refused: it looks for node 2 here, and this is node 1");
     free(hello.data);
     hello = make_client_hello(2, 3);
-    expect_refusal(hello.data, hello.len, "what was sent to another node");
+    expect_refusal(hello.data, hello.len, "a ClientHello for another node");
     free(hello.data);
 
     hello = make_client_hello(2, 1);
@@ -159,13 +162,14 @@ static void test_recorded(void)
         rig_write(file, hello.data, hello.len);
         rig_until(is_closed(file));
         tap_ok(heard_len > 0 && rig_counts(&node).silent == silent + 1,
-               "a recorded beginning is answered, and gets no further");
+               "a replayed ClientHello is answered, and gets no further");
         close(file);
     }
     hello.data[hello.len - 1] ^= 1;
-    expect_refusal(hello.data, hello.len, "one that was changed");
+    expect_refusal(hello.data, hello.len, "a changed ClientHello");
     free(hello.data);
-    tap_ok(!node.hellos && !rig_status(&node, 0).receives, "no connection comes of any");
+    tap_ok(!node.hellos && !rig_status(&node, 0).receives,
+           "no replayed handshake makes a connection");
     end("recorded");
 }
 
@@ -204,7 +208,7 @@ static void test_foreign_clients(void)
         SSL_CTX_free(context);
         close(file);
     }
-    tap_equal(rig_counts(&node).refusals, 2, "both are counted");
+    tap_equal(rig_counts(&node).refusals, 2, "both foreign clients are counted as refusals");
     end("foreign clients");
 }
 
@@ -251,15 +255,17 @@ static void test_keys(void)
     close(listener);
     listener = -1;
     open_other(&other_key);
-    tap_ok(rig_until(node.refusals && other.refusals), "two nodes with different keys");
+    tap_ok(rig_until(node.refusals && other.refusals),
+           "two nodes with different keys refuse each other");
     tap_ok(node.refusal == PEER_REFUSED_KEY && strcmp(node.sentence, "has another key") == 0,
-           "each says of the other that it %s", node.sentence);
+           "each node reports that the other %s", node.sentence);
     expect_report("refused: it has another key, and says that it is node 2");
     peer_rig_close(&other);
 
     memset(&other, 0, sizeof other);
     open_other(&rig_common_key);
-    tap_ok(rig_until(node.connects == 1 && other.connects == 1), "with one key they are connected");
+    tap_ok(rig_until(node.connects == 1 && other.connects == 1),
+           "two nodes with the same key connect");
     end("keys");
 }
 
@@ -283,9 +289,12 @@ static void test_invitations(void)
     invitation_sign(&invitation, &rig_common_key.items[0]);
     greet(&invitation, PEER_JOINING);
     tap_ok(node.strangers == 1 && node.hello.credential == 7, "the handshake proves an invitation");
+    tap_ok(node.hello.identity == invitation_identity(node.hello.secret),
+           "a joining node's identity follows from its secret, whichever it names");
     greet(&invitation, 2);
     greet(&invitation, 9);
-    tap_ok(!node.hellos && node.strangers == 1, "with which nobody speaks as a member");
+    tap_ok(!node.hellos && node.strangers == 1,
+           "an invitation does not let a node speak as a member");
     greet(NULL, PEER_JOINING);
     tap_equal(node.strangers, 1, "the key is no invitation");
     invitation.number = 8;
@@ -309,11 +318,238 @@ static void test_next_key(void)
     rig_until(other.connects == 1);
     peer_keys_adopt(&keys[0], next.number);
     peers_key_changed(node.peers);
-    tap_ok(!rig_status(&node, 0).receives, "who uses it closes connections with the old one");
-    tap_ok(rig_until(other.refusals) && other.refusal == PEER_REFUSED_KEY, "and refuses new ones");
+    tap_ok(!rig_status(&node, 0).receives, "adopting a key closes connections with the old key");
+    tap_ok(rig_until(other.refusals) && other.refusal == PEER_REFUSED_KEY,
+           "a node with the new key refuses the old key");
     tap_ok(rig_until(other.hellos && other.hello.credential == next.number),
-           "and is accepted by a node that only has the offer");
+           "the new key is accepted by a node that only has the offer");
     end("next key");
+}
+
+/* Learners */
+
+/* Returns whether node 1 considers a hello of the node `from`, after a handshake as the node `as`.
+ */
+static bool is_heard_with(const struct peer_keys *keys, uint64_t as, uint64_t from)
+{
+    const uint32_t before = node.hellos + node.strangers;
+    const int file = connect_anew();
+    rig_key = keys;
+    rig_encrypt(file, as, 1);
+    rig_key = &rig_common_key;
+    rig_write(file, frame, rig_frame_hello(frame, from, 1));
+    rig_until(is_closed(file) || node.hellos + node.strangers > before);
+    close(file);
+    return node.hellos + node.strangers > before;
+}
+
+static void test_learner_poses(void)
+{
+    enum { VOTER = 2, LEARNER = 3, OTHER_LEARNER = 4 };
+    static struct peer_keys own, as_cluster, as_other, of_voter;
+    peer_keys_of_learner(&rig_common_key, LEARNER, &own);
+    peer_keys_of_learner(&rig_common_key, VOTER, &of_voter);
+    as_cluster = as_other = own;
+    as_cluster.learner = 0;
+    as_other.learner = OTHER_LEARNER;
+    begin();
+    tap_ok(is_heard_with(&own, LEARNER, LEARNER) && node.hello.learner,
+           "the handshake proves the role of a learner");
+    tap_ok(is_heard_with(&rig_common_key, VOTER, VOTER) && !node.hello.learner,
+           "the handshake proves the role of a voter");
+    tap_ok(!is_heard_with(&own, LEARNER, VOTER), "a learner cannot send a voter's hello");
+    tap_ok(!is_heard_with(&own, LEARNER, OTHER_LEARNER),
+           "a learner cannot send another learner's hello");
+    tap_ok(!is_heard_with(&own, LEARNER, PEER_JOINING),
+           "a learner cannot send the hello of a joining node");
+    tap_ok(!is_heard_with(&own, VOTER, VOTER), "a learner's key fails in a voter's handshake");
+    tap_ok(!is_heard_with(&as_other, OTHER_LEARNER, OTHER_LEARNER),
+           "a learner's key fails in another learner's handshake");
+    tap_ok(!is_heard_with(&as_cluster, LEARNER, LEARNER) &&
+               !is_heard_with(&as_cluster, VOTER, VOTER),
+           "a learner's key fails in place of the cluster's key");
+    tap_ok(!is_heard_with(&of_voter, VOTER, VOTER), "a known voter is never taken for a learner");
+    end("a learner poses");
+}
+
+/* Node 2 is a learner. */
+static void begin_with_learner(const struct peer_keys *of_cluster, const struct peer_keys *own)
+{
+    rig_key = of_cluster;
+    rig_learner = 2;
+    begin();
+    close(listener);
+    listener = -1;
+    open_other(own);
+    rig_learner = 0;
+}
+
+static void test_learner_connects(void)
+{
+    static struct peer_keys cluster, own;
+    struct peer_key next;
+    struct peer_keys offered = rig_common_key;
+    peer_key_draw(1, &next);
+    peer_keys_offer(&offered, &next);
+    peer_keys_of_learner(&offered, 2, &own);
+
+    begin_with_learner(&rig_common_key, &own);
+    tap_ok(rig_until(other.connects) && !other.refusals,
+           "a learner connects at once though it has an offer that the voter lacks");
+    end("a learner with an offer");
+
+    cluster = offered;
+    peer_keys_adopt(&cluster, next.number);
+    begin_with_learner(&cluster, &own);
+    tap_ok(rig_until(other.connects) && !other.refusals,
+           "a learner connects at once though the cluster has gone over to the offered key");
+    end("a learner that is behind");
+
+    peer_keys_of_learner(&rig_common_key, 2, &own);
+    own.learner = 0;
+    begin_with_learner(&own, &own);
+    tap_ok(rig_until(other.refusals + rig_counts(&node).faults) && !node.hellos,
+           "a known learner is never taken for a voter");
+    end("a learner without its role");
+}
+
+static void test_both_directions(void)
+{
+    static struct peer_keys own;
+    peer_keys_of_learner(&rig_common_key, 2, &own);
+    begin_with_learner(&rig_common_key, &own);
+    tap_ok(rig_until(other.connects && node.connects),
+           "a learner's connection is reported at both ends");
+    tap_equal(peers_listener(other.peers), -1, "the learner has no port");
+    rig_send(&node, 2, 200000);
+    rig_send(&other, 1, LIMIT_LEARNER_FRAME_BYTES - CODEC_PEER_HEADER_BYTES);
+    peers_flush(node.peers);
+    peers_flush(other.peers);
+    tap_ok(rig_until(node.messages && other.messages) && !other.wrong,
+           "large messages pass in both directions");
+    node.messages = 0;
+
+    const uint32_t connects = node.connects;
+    peers_reconnect(node.peers);
+    tap_ok(rig_until(node.connects > connects && peers_is_connected(other.peers, 1)),
+           "the learner comes back when the voter has a new hello");
+    peers_set_wanted(other.peers, 1, false);
+    tap_ok(rig_until(!peers_is_connected(node.peers, 2)),
+           "a learner disconnects from a member that it does not want");
+    peers_set_wanted(other.peers, 1, true);
+    tap_ok(rig_until(peers_is_connected(node.peers, 2)),
+           "a learner dials a member that it wants again");
+    end("both directions");
+}
+
+static void test_learners_of_one_address(void)
+{
+    enum { LEARNERS = 120, FIRST = 10, NAT = 0x7f0d0001 };
+    static struct peer_keys own;
+    begin();
+    for (uint64_t id = FIRST; id < FIRST + LEARNERS; id++) {
+        const uint64_t accepted = rig_counts(&node).accepted;
+        peers_connect(node.peers, &(struct peer_endpoint){.id = id, .learner = true});
+        peer_keys_of_learner(&rig_common_key, id, &own);
+        const int file = rig_connect_from(NAT, ports[0]);
+        rig_until(rig_counts(&node).accepted > accepted);
+        if (rig_counts(&node).crowded) {
+            close(file);
+            break;
+        }
+        rig_key = &own;
+        rig_encrypt(file, id, 1);
+        rig_key = &rig_common_key;
+        rig_write(file, frame, rig_frame_hello(frame, id, 1));
+        heard_len = 0;
+        rig_until(peers_is_connected(node.peers, id) || is_closed(file));
+        close(file);
+    }
+    tap_equal(rig_counts(&node).crowded, 0, "learners behind one NAT do not connect too often");
+    end("learners of one address");
+}
+
+/* Learner 3 listens where learner 2 expects a voter. */
+static void test_learner_as_voter(void)
+{
+    static struct peer_keys own, of_impostor;
+    peer_keys_of_learner(&rig_common_key, 2, &own);
+    peer_keys_of_learner(&rig_common_key, 3, &of_impostor);
+    of_impostor.learner = 0;
+    begin_with_learner(&of_impostor, &own);
+    tap_ok(rig_until(other.refusals) && other.refusal == PEER_REFUSED_KEY && !other.hellos,
+           "a learner cannot pose as a voter towards another learner");
+    end("a learner as a voter");
+}
+
+static void check_turns(int file)
+{
+    enum { MESSAGES = 32, BYTES = 1000 };
+    size_t len = 0;
+    uint64_t most = 0;
+    for (uint64_t number = 0; number < MESSAGES; number++)
+        len += rig_frame_message(frame + len, 2, 1, number, BYTES);
+    rig_write(file, frame, len);
+    for (uint64_t end_ms = rig_now_ms() + RIG_WAIT_MS;
+         node.messages < MESSAGES && rig_now_ms() < end_ms;) {
+        const uint64_t before = node.message_bytes;
+        rig_turn();
+        most = MAX(most, node.message_bytes - before);
+    }
+    tap_ok(node.messages == MESSAGES && !node.wrong && !node.gaps,
+           "all that a learner sends arrives");
+    /* TLS gives out whole records. */
+    tap_ok(most <= SSL3_RT_MAX_PLAIN_LENGTH + 2 * BYTES,
+           "one turn of the loop reads little from a learner: %u bytes", (unsigned)most);
+}
+
+/* Neither learner reads. */
+static void check_backlog(void)
+{
+    enum { ROOM = 8 << 20, BYTES = 100 << 10 };
+    tap_equal(node.peers->learners_room, LIMIT_LEARNERS_QUEUE_BYTES,
+              "learners share one limit for their queues");
+    node.peers->learners_room = ROOM;
+    while (rig_status(&node, 0).sends && rig_status(&node, 0).queued_bytes < ROOM * 3 / 4) {
+        rig_send(&node, 2, BYTES);
+        peers_flush(node.peers);
+    }
+    while (rig_status(&node, 1).sends && rig_status(&node, 1).queued_bytes < ROOM / 2) {
+        rig_send(&node, 3, BYTES);
+        peers_flush(node.peers);
+    }
+    tap_ok(rig_status(&node, 0).counts.overflows == 1 && rig_status(&node, 1).sends,
+           "only the learner with the longest queue is cut off at the shared limit");
+    peers_disconnect(node.peers, 3);
+    tap_equal(node.peers->learners_room, ROOM, "closed connections give their room back");
+}
+
+static void test_learners_share(void)
+{
+    static struct peer_keys keys[4];
+    uint16_t three[3];
+    int files[4];
+    memset(&node, 0, sizeof node);
+    rig_ports(three, 3);
+    rig_learner = 2;
+    peer_rig_open(&node, 1, three, 3);
+    node.peers->election_ms = RIG_WAIT_MS; /* or the kernel gives up on those who do not read */
+    rig_learner = 0;
+    for (uint64_t id = 2; id <= 3; id++) {
+        peer_keys_of_learner(&rig_common_key, id, &keys[id]);
+        rig_key = &keys[id];
+        files[id] = rig_connect(three[0]);
+        rig_encrypt(files[id], id, 1);
+        rig_write(files[id], frame, rig_frame_hello(frame, id, 1));
+    }
+    rig_key = &rig_common_key;
+    rig_until(node.connects == 2);
+    check_turns(files[2]);
+    check_backlog();
+    close(files[2]);
+    close(files[3]);
+    peer_rig_close(&node);
+    tap_ok(rig_end(), "learners that do not read: nothing is left on the loop");
 }
 
 /* Changed on the way, after all that was right. */
@@ -331,7 +567,8 @@ static void test_damaged_record(void)
         rig_write_raw(file, frame, sealed.len);
         tap_ok(rig_until(is_closed(file) && !rig_status(&node, 0).receives),
                "a changed record ends the connection");
-        tap_equal(rig_status(&node, 0).counts.faults, turn + 1, "it is counted");
+        tap_equal(rig_status(&node, 0).counts.faults, turn + 1,
+                  "a changed record is counted as a fault");
         close(file);
     }
     end("damaged record");
@@ -351,7 +588,7 @@ static void test_dribble(void)
             rig_turn();
     }
     tap_ok(rig_now_ms() - start_ms < 3 * LIMIT_PEER_PATIENCE_MS && rig_counts(&node).silent == 1,
-           "who sends a byte now and then is closed after %u ms",
+           "a connection that sends single bytes is closed after %u ms",
            (unsigned)(rig_now_ms() - start_ms));
     free(hello.data);
     close(file);
@@ -380,9 +617,9 @@ static void test_flood(void)
     tap_ok(rig_until(node.connects == 1 && other.connects == 1),
            "a node connects while %d handshakes are begun elsewhere", CALLERS);
     tap_ok(rig_counts(&node).crowded + rig_counts(&node).silent >= CALLERS - LIMIT_PEER_STRANGERS,
-           "most of which were closed");
-    tap_ok(most < LIMIT_PEER_STRANGERS * 64 * 1024, "with all of them it takes %zu KiB",
-           most >> 10);
+           "most handshakes of the flood were closed");
+    tap_ok(most < LIMIT_PEER_STRANGERS * 64 * 1024,
+           "the flood of handshakes takes bounded memory: %zu KiB", most >> 10);
     for (size_t i = 0; i < CALLERS; i++)
         close(files[i]);
     free(hello.data);
@@ -404,12 +641,12 @@ static void test_frequent(void)
     }
     const uint64_t seconds = (rig_now_ms() - start_ms) / 1000 + 1;
     tap_ok(rig_counts(&node).crowded >= CALLS - 50 * seconds,
-           "of %d connections from one address in %u s, %u are closed unheard", CALLS,
+           "of %d connections from one address in %u s, %u are closed unread", CALLS,
            (unsigned)seconds, (unsigned)rig_counts(&node).crowded);
     close(listener);
     listener = -1;
     open_other(&rig_common_key);
-    tap_ok(rig_until(other.connects == 1), "a node that comes from elsewhere is heard");
+    tap_ok(rig_until(other.connects == 1), "a node from another address connects during the flood");
     free(hello.data);
     end("frequent");
 }
@@ -438,6 +675,12 @@ int main(void)
     test_keys();
     test_invitations();
     test_next_key();
+    test_learner_poses();
+    test_learner_connects();
+    test_both_directions();
+    test_learners_of_one_address();
+    test_learner_as_voter();
+    test_learners_share();
     test_damaged_record();
     test_dribble();
     test_flood();

@@ -6,12 +6,8 @@
 #include <string.h>
 
 #include "tests/lib/node_bench.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
-
-static inline struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
 
 static inline int error_of(const struct node_reply *reply)
 {
@@ -24,7 +20,7 @@ static inline void set(struct bench *bench, uint64_t lock, const char *setting, 
     bench_lookup(bench, lock, setting, &inode);
     struct node_request open = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = true}};
     uint64_t handle = bench_request(bench, open, 0, 1)->handle;
-    tap_equal(bench_write(bench, inode, handle, value), 0, "%s %s", setting, value);
+    tap_equal(bench_write(bench, inode, handle, value), 0, "%s is set to %s", setting, value);
     bench_release(bench, inode, handle);
 }
 

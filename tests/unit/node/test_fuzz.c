@@ -1,4 +1,4 @@
-/* The inputs in tests/fuzz/, once. */
+/* Runs each input in tests/fuzz/ once. */
 #include <dirent.h>
 #include <stdio.h>
 #include <stdlib.h>

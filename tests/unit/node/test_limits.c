@@ -1,7 +1,7 @@
 /*
- * Every limit of fs/base/limits.h that the lock table and the node keep: what callers are told
- * there, that what is held can still be given back (rule C10), and that it goes on when there is
- * room again. Where that takes seconds, at the values that the daemon has.
+ * Every limit of fs/base/limits.h that the lock table and the node enforce. The tests check the
+ * error at the limit, that claims can still be released (rule C10), and that requests succeed when
+ * there is room again. They use the daemon's real limits where that takes only seconds.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "tests/lib/node_bench.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
 /* The table alone */
@@ -51,8 +52,8 @@ static int start(struct world *world, uint64_t node, bool unproved)
     int error = apply(world, (struct command){.type = COMMAND_INCARNATION,
                                               .node = node,
                                               .incarnation = replaces + 1,
-                                              .replaces = replaces,
-                                              .file_inode = unproved ? 0 : 1})
+                                              .start.replaces = replaces,
+                                              .start.file_inode = unproved ? 0 : 1})
                     .error;
     if (!error) {
         world->incarnations[node] = replaces + 1;
@@ -89,11 +90,6 @@ static struct lock_table_counts counts(const struct world *world)
     return counts;
 }
 
-static struct span span_of(const char *name)
-{
-    return (struct span){name, strlen(name)};
-}
-
 /* A name for a number, `len` bytes long, or as long as it must be. */
 static struct span numbered(char *buffer, uint32_t number, size_t len)
 {
@@ -123,10 +119,10 @@ static struct command_result claim(struct world *world, uint64_t lock, struct sp
                                          .lock = lock,
                                          .name = name,
                                          .handle = handle,
-                                         .kind = kind,
-                                         .claim_mode = CLAIM_EXCLUSIVE,
+                                         .claim.kind = kind,
+                                         .claim.mode = CLAIM_EXCLUSIVE,
                                          .process = process,
-                                         .wait = wait});
+                                         .claim.wait = wait});
 }
 
 static int release(struct world *world, uint64_t handle)
@@ -145,13 +141,16 @@ static void test_locks(void)
         made += error == 0;
     }
     tap_equal(error, -ENOSPC, "one lock too many: ENOSPC");
-    tap_equal(made, LIMIT_LOCKS, "there are %d", LIMIT_LOCKS);
+    tap_equal(made, LIMIT_LOCKS, "the table takes %d locks", LIMIT_LOCKS);
     uint64_t first = lock_table_find(world->table, LOCK_TABLE_ROOT, span_of("1."));
-    tap_equal(claim(world, first, span_of("f"), 7, CLAIM_CREATE, false).error, 0, "they work");
-    tap_equal(release(world, 7), 0, "both ways");
-    tap_equal(unmake(world, LOCK_TABLE_ROOT, span_of("2.")), 0, "one is removed");
-    tap_equal(make(world, first, span_of("child")).error, 0, "so there is room for another");
-    tap_equal(make(world, first, span_of("second")).error, -ENOSPC, "for one");
+    tap_equal(claim(world, first, span_of("f"), 7, CLAIM_CREATE, false).error, 0,
+              "a claim succeeds in a table full of locks");
+    tap_equal(release(world, 7), 0, "a release succeeds in a table full of locks");
+    tap_equal(unmake(world, LOCK_TABLE_ROOT, span_of("2.")), 0,
+              "rmdir succeeds in a table full of locks");
+    tap_equal(make(world, first, span_of("child")).error, 0, "rmdir makes room for another lock");
+    tap_equal(make(world, first, span_of("second")).error, -ENOSPC,
+              "rmdir makes room for only one lock");
     world_close(world);
 }
 
@@ -163,29 +162,30 @@ static void test_names_bytes(void)
     while (!make(world, LOCK_TABLE_ROOT, numbered(name, made, LIMIT_NAME_BYTES)).error)
         made++;
     tap_equal(make(world, LOCK_TABLE_ROOT, numbered(name, made, LIMIT_NAME_BYTES)).error, -ENOSPC,
-              "a name too many, of a lock: ENOSPC");
-    tap_equal(made, LIMIT_NAMES_BYTES / LIMIT_NAME_BYTES, "%u names of %d bytes", made,
-              LIMIT_NAME_BYTES);
+              "no room for the name of a lock: ENOSPC");
+    tap_equal(made, LIMIT_NAMES_BYTES / LIMIT_NAME_BYTES, "the table takes %u names of %d bytes",
+              made, LIMIT_NAME_BYTES);
     tap_equal(claim(world, LOCK_TABLE_ROOT, numbered(name, made, LIMIT_NAME_BYTES), 1, CLAIM_CREATE,
                     false)
                   .error,
-              -ENOLCK, "of a claim: ENOLCK");
+              -ENOLCK, "no room for the name of a claim: ENOLCK");
     size_t rest = (size_t)LIMIT_NAMES_BYTES - (size_t)made * LIMIT_NAME_BYTES;
     struct span last = numbered(name, made, rest);
     tap_equal(claim(world, LOCK_TABLE_ROOT, last, 1, CLAIM_FLOCK, false).error, 0,
-              "a name of %zu bytes fills it up", rest);
+              "a name of %zu bytes fills the room for names", rest);
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("w"), 2, CLAIM_FLOCK, true).error, -ENOLCK,
-              "then one of one byte is too long");
+              "a name of one byte finds no room: ENOLCK");
     tap_ok(claim(world, LOCK_TABLE_ROOT, last, 2, CLAIM_FLOCK, true).queued,
-           "who waits under a name that is there needs no room");
-    tap_equal(release(world, 1), 0, "a release");
-    tap_equal(world->granted, 1, "lets it in");
-    tap_equal(release(world, 2), 0, "its release");
+           "a waiter on an existing name needs no room");
+    tap_equal(release(world, 1), 0, "the holder releases while names are full");
+    tap_equal(world->granted, 1, "the release grants the waiter while names are full");
+    tap_equal(release(world, 2), 0, "the former waiter releases");
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("w"), 3, CLAIM_FLOCK, false).error, 0,
-              "makes room for a name");
-    tap_equal(unmake(world, LOCK_TABLE_ROOT, numbered(name, 0, LIMIT_NAME_BYTES)), 0, "rmdir");
+              "the last release makes room for a name");
+    tap_equal(unmake(world, LOCK_TABLE_ROOT, numbered(name, 0, LIMIT_NAME_BYTES)), 0,
+              "rmdir succeeds while names are full");
     tap_equal(make(world, LOCK_TABLE_ROOT, numbered(name, made, LIMIT_NAME_BYTES)).error, 0,
-              "also");
+              "rmdir makes room for a name");
     world_close(world);
 }
 
@@ -203,9 +203,9 @@ static void test_claims_and_waiters(void)
         claims += error == 0;
     }
     tap_equal(error, -ENOLCK, "one claim too many: ENOLCK");
-    tap_equal(claims, LIMIT_CLAIMS, "there are %d", LIMIT_CLAIMS);
+    tap_equal(claims, LIMIT_CLAIMS, "the table takes %d claims", LIMIT_CLAIMS);
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("1."), 2, CLAIM_FLOCK, false).error, 0,
-              "to ask for what one has needs no room");
+              "a request for a claim already held needs no room");
 
     uint32_t waiters = 0;
     struct command_result result;
@@ -215,26 +215,26 @@ static void test_claims_and_waiters(void)
         waiters += result.queued;
     } while (result.queued && waiters <= LIMIT_WAITERS);
     tap_equal(result.error, -ENOLCK, "one waiter too many: ENOLCK");
-    tap_equal(waiters, LIMIT_WAITERS, "there are %d", LIMIT_WAITERS);
-    tap_equal(release(world, 2), 0, "a release");
-    tap_equal(world->granted, 1, "lets in who waited for it");
-    tap_equal(counts(world).claims, LIMIT_CLAIMS, "which is a claim more again");
+    tap_equal(waiters, LIMIT_WAITERS, "the table takes %d waiters", LIMIT_WAITERS);
+    tap_equal(release(world, 2), 0, "a release succeeds in a full table");
+    tap_equal(world->granted, 1, "the release grants a waiter in a full table");
+    tap_equal(counts(world).claims, LIMIT_CLAIMS, "the granted waiter fills the claims again");
     result = claim(world, LOCK_TABLE_ROOT, span_of("0."), 9999999, CLAIM_FLOCK, true);
-    tap_equal(result.error, 0, "and a waiter less: another one may wait");
-    tap_ok(result.queued, "it waits");
+    tap_equal(result.error, 0, "the granted waiter makes room for another waiter");
+    tap_ok(result.queued, "the new waiter is queued");
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("new"), 8888888, CLAIM_CREATE, false).error,
-              -ENOLCK, "but no new claim");
+              -ENOLCK, "a new claim still finds no room");
 
     for (uint32_t i = 0; i < LIMIT_CLAIMS; i++)
         error |= i != 1 && release(world, i + 1);
-    tap_equal(world->granted, LIMIT_WAITERS, "all releases let in all who waited");
+    tap_equal(world->granted, LIMIT_WAITERS, "releasing all claims grants all waiters");
     for (uint32_t i = 0; i < LIMIT_WAITERS; i++)
         error |= release(world, UINT64_C(1) << 32 | i);
-    tap_equal(counts(world).claims, 1, "who release, too, but for the last who came");
+    tap_equal(counts(world).claims, 1, "only the last waiter's claim is left");
     release(world, 9999999);
-    tap_equal(counts(world).claims + counts(world).waiters, 0, "nothing is left");
+    tap_equal(counts(world).claims + counts(world).waiters, 0, "no claim or waiter is left");
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("new"), 1, CLAIM_CREATE, false).error, 0,
-              "and all is free");
+              "a claim succeeds in the emptied table");
     world_close(world);
 }
 
@@ -247,8 +247,8 @@ static int claim_of_node(struct world *world, uint64_t node)
                                          .name = numbered(name, (uint32_t)world->incarnations[node],
                                                           (size_t)(node % 200) + 10),
                                          .handle = 1,
-                                         .kind = CLAIM_FLOCK,
-                                         .claim_mode = CLAIM_SHARED})
+                                         .claim.kind = CLAIM_FLOCK,
+                                         .claim.mode = CLAIM_SHARED})
         .error;
 }
 
@@ -258,51 +258,54 @@ static void test_sessions(void)
     uint64_t node = 1;
     while (node < LIMIT_NODES && !join(world, node + 1))
         node++;
-    tap_equal(node, LIMIT_NODES, "%d nodes", LIMIT_NODES);
-    tap_equal(join(world, node + 1), -ENOSPC, "one more: ENOSPC");
-    tap_equal(claim_of_node(world, LIMIT_NODES), 0, "those that are in work");
-    tap_equal(join(world, LIMIT_NODES), 0, "and start anew");
-    tap_equal(world->ended, 1, "which ends their claims");
+    tap_equal(node, LIMIT_NODES, "the table takes %d nodes", LIMIT_NODES);
+    tap_equal(join(world, node + 1), -ENOSPC, "one node too many: ENOSPC");
+    tap_equal(claim_of_node(world, LIMIT_NODES), 0,
+              "a node can claim while the table is full of nodes");
+    tap_equal(join(world, LIMIT_NODES), 0, "a node can restart while the table is full of nodes");
+    tap_equal(world->ended, 1, "the restart ends the node's claim");
 
     /* Nothing is known of the older ones. */
     bool same = true;
     for (node = 1; node <= LIMIT_NODES; node++)
         same = !claim_of_node(world, node) && !start(world, node, true) && same;
-    tap_ok(same, "of each node there may be an older session");
-    tap_equal(claim_of_node(world, 1), 0, "with all of them there, who works");
+    tap_ok(same, "each node may have an older session");
+    tap_equal(claim_of_node(world, 1), 0, "a node can claim while sessions are full");
     uint64_t digest = lock_table_digest(world->table);
-    tap_equal(start(world, 1, true), -EAGAIN, "and starts anew must wait: EAGAIN");
-    tap_ok(lock_table_digest(world->table) == digest, "which changes nothing");
-    tap_equal(claim_of_node(world, 2), 0, "and who works goes on");
+    tap_equal(start(world, 1, true), -EAGAIN,
+              "a new session must wait while sessions are full: EAGAIN");
+    tap_ok(lock_table_digest(world->table) == digest, "the refused session changes nothing");
+    tap_equal(claim_of_node(world, 2), 0, "other nodes can claim after the refused session");
     struct claim_view oldest;
     tap_ok(lock_table_next_claim(world->table, LOCK_TABLE_ROOT, 0, &oldest) && !oldest.current,
-           "when the claim of an older one");
+           "the oldest claim belongs to an older session");
     tap_equal(apply(world, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                                             .token = oldest.token,
-                                            .of_node = oldest.node,
-                                            .of_incarnation = oldest.incarnation})
+                                            .session.node = oldest.node,
+                                            .session.incarnation = oldest.incarnation})
                   .error,
-              0, "has expired");
-    tap_equal(start(world, 1, true), 0, "there is room for one");
-    tap_equal(start(world, 2, true), -EAGAIN, "and no more");
+              0, "the claim of the older session expires");
+    tap_equal(start(world, 1, true), 0, "the expiry makes room for a session");
+    tap_equal(start(world, 2, true), -EAGAIN, "the expiry makes room for only one session");
     world_close(world);
 }
 
-/* A node that has not heard of any result: the latest ones are kept. */
+/* A node has acknowledged no result, so the table keeps the latest ones. */
 static void test_results(void)
 {
     struct world *world = world_open(&lock_table_limits_default);
     uint64_t bytes = lock_table_snapshot_bytes(world->table);
     for (int i = 0; i < LIMIT_WINDOW + 10; i++)
-        apply(world, (struct command){.type = COMMAND_REFUSED, .error = -1 - i % 100});
+        apply(world, (struct command){.type = COMMAND_REFUSED, .refused.error = -1 - i % 100});
     struct command_result result;
     bool kept = true;
     for (uint64_t seq = 11; seq <= LIMIT_WINDOW + 10; seq++)
         kept = lock_table_get_result(world->table, 1, seq, &result) &&
                result.error == -1 - (int)((seq - 1) % 100) && kept;
     tap_ok(kept, "the results of the last %d commands are kept", LIMIT_WINDOW);
-    tap_ok(!lock_table_get_result(world->table, 1, 10, &result), "and no others");
-    tap_ok(lock_table_snapshot_bytes(world->table) == bytes, "a snapshot has room for them");
+    tap_ok(!lock_table_get_result(world->table, 1, 10, &result), "older results are not kept");
+    tap_ok(lock_table_snapshot_bytes(world->table) == bytes,
+           "the snapshot size already counts the results");
     world_close(world);
 }
 
@@ -318,11 +321,13 @@ static void test_depth(void)
         lock = result.lock;
     }
     tap_equal(result.error, -ENAMETOOLONG, "one level too many: ENAMETOOLONG");
-    tap_equal(levels, LIMIT_DEPTH, "there are %d", LIMIT_DEPTH);
-    tap_equal(claim(world, lock, span_of("f"), 1, CLAIM_CREATE, false).error, 0, "a claim there");
-    tap_equal(release(world, 1), 0, "is no level");
-    tap_equal(unmake(world, parent, span_of("d")), 0, "the lowest goes");
-    tap_equal(make(world, parent, span_of("e")).error, 0, "and another comes");
+    tap_equal(levels, LIMIT_DEPTH, "locks nest %d levels deep", LIMIT_DEPTH);
+    tap_equal(claim(world, lock, span_of("f"), 1, CLAIM_CREATE, false).error, 0,
+              "a claim succeeds at the deepest level");
+    tap_equal(release(world, 1), 0, "a release succeeds at the deepest level");
+    tap_equal(unmake(world, parent, span_of("d")), 0, "the deepest lock is removed");
+    tap_equal(make(world, parent, span_of("e")).error, 0,
+              "another lock is made at the deepest level");
     world_close(world);
 }
 
@@ -333,23 +338,25 @@ static void test_ordinary_files(void)
     const uint64_t top = make(world, LOCK_TABLE_ROOT, span_of("d")).lock;
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = top,
-                                  .attributes = ATTRIBUTE_RELEASE,
-                                  .release = RELEASE_NEVER});
+                                  .set.attributes = ATTRIBUTE_RELEASE,
+                                  .set.release = RELEASE_NEVER});
     char name[16];
     struct command file = {.type = COMMAND_FILE_CREATE, .inode = top};
-    struct command grow = {
-        .type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE, .offset = LIMIT_FILE_BYTES};
+    struct command grow = {.type = COMMAND_FILE_SETATTR,
+                           .file.set.attributes = ATTRIBUTE_SIZE,
+                           .file.set.size = LIMIT_FILE_BYTES};
     uint32_t made = 0;
     for (; file.name = numbered(name, made, 0), (grow.inode = apply(world, file).lock); made++)
         apply(world, grow);
     tap_equal(made + 1, LIMIT_FILES, "there can be %u ordinary files beside their directory", made);
-    tap_equal(apply(world, file).error, -ENOSPC, "one too many: ENOSPC");
-    tap_equal(counts(world).file_bytes, LIMIT_ALL_FILES_BYTES, "with as many bytes as may be");
+    tap_equal(apply(world, file).error, -ENOSPC, "one file too many: ENOSPC");
+    tap_equal(counts(world).file_bytes, LIMIT_ALL_FILES_BYTES,
+              "the files hold as many bytes as the limit allows");
     file.name = numbered(name, 0, 0);
     file.type = COMMAND_FILE_UNLINK;
-    tap_equal(apply(world, file).error, 0, "one goes");
+    tap_equal(apply(world, file).error, 0, "unlink succeeds in a table full of files");
     file.type = COMMAND_FILE_CREATE;
-    tap_equal(apply(world, file).error, 0, "another comes");
+    tap_equal(apply(world, file).error, 0, "unlink makes room for another file");
     world_close(world);
 }
 
@@ -368,8 +375,8 @@ static void test_delayed_files(void)
     uint32_t delayed = 0;
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = LOCK_TABLE_ROOT,
-                                  .attributes = ATTRIBUTE_DELAY,
-                                  .delay_ms = 1000});
+                                  .set.attributes = ATTRIBUTE_DELAY,
+                                  .set.delay_ms = 1000});
     int error = 0;
     while (delayed <= FILES) {
         error =
@@ -380,15 +387,15 @@ static void test_delayed_files(void)
         join(world, 1);
     }
     tap_equal(error, -ENOLCK, "all places are delayed names: ENOLCK");
-    tap_equal(delayed, FILES, "there are as many as claims and twice the waiters");
+    tap_equal(delayed, FILES, "the delayed names number the claims plus twice the waiters");
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("0."), 1, CLAIM_CREATE, false).error, -EEXIST,
-              "one of them: delayed");
+              "a claim on a delayed name is refused for its delay");
     struct delay_view delay = {0};
-    tap_ok(lock_table_next_delay(world->table, 0, &delay), "a delay");
-    tap_equal(apply(world, (struct command){.type = COMMAND_END_DELAY, .target = delay.id}).error,
-              0, "ends");
+    tap_ok(lock_table_next_delay(world->table, 0, &delay), "the table lists a delay");
+    tap_equal(apply(world, (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id}).error,
+              0, "END_DELAY succeeds in a full table");
     tap_equal(claim(world, LOCK_TABLE_ROOT, span_of("other"), 1, CLAIM_CREATE, false).error, 0,
-              "which makes room");
+              "the end of a delay makes room for a name");
     world_close(world);
 }
 
@@ -407,8 +414,8 @@ static void test_many_delays(void)
     char name[LIMIT_NAME_BYTES + 1];
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = LOCK_TABLE_ROOT,
-                                  .attributes = ATTRIBUTE_DELAY,
-                                  .delay_ms = 1000});
+                                  .set.attributes = ATTRIBUTE_DELAY,
+                                  .set.delay_ms = 1000});
     for (uint32_t i = 0; i < FILES; i++)
         claim(world, LOCK_TABLE_ROOT, numbered(name, i, 0), i + 1, CLAIM_CREATE, false);
     join(world, 1);
@@ -423,11 +430,11 @@ static void test_many_delays(void)
     for (uint32_t left = count; left; left--) {
         bool found = lock_table_next_delay(world->table, ids[left - 1] - 1, &delay);
         count -= found && delay.id == ids[left - 1];
-        apply(world, (struct command){.type = COMMAND_END_DELAY, .target = ids[left - 1]});
+        apply(world, (struct command){.type = COMMAND_END_DELAY, .delay.id = ids[left - 1]});
     }
-    tap_equal(count, 0, "each is found by its id, the last ones first");
-    tap_ok(!lock_table_next_delay(world->table, 0, &delay), "and ends");
-    tap_ok(clock() - start < SECONDS * CLOCKS_PER_SEC, "in no more than a moment");
+    tap_equal(count, 0, "each delay is found by its id, the last ones first");
+    tap_ok(!lock_table_next_delay(world->table, 0, &delay), "all delays have ended");
+    tap_ok(clock() - start < SECONDS * CLOCKS_PER_SEC, "finding and ending all delays is fast");
     free(ids);
     world_close(world);
 }
@@ -455,7 +462,7 @@ static void forget(struct bench *bench, uint64_t inode)
 
 static void no_harm(struct bench *bench)
 {
-    tap_ok(!bench->failed, "the node goes on: %s", bench->failed ? bench->failed : "");
+    tap_ok(!bench->failed, "the node has not failed: %s", bench->failed ? bench->failed : "");
 }
 
 /* All handles hold claims, so there is room for that many claims and their ends. */
@@ -474,28 +481,31 @@ static void test_handles(void)
             bench_create(bench, NODE_ROOT_INODE, name, true, 7, &inodes[count], &handles[count]);
         count += error == 0;
     }
-    tap_equal(count, LIMIT_HANDLES, "%d handles, each with a claim", LIMIT_HANDLES);
+    tap_equal(count, LIMIT_HANDLES, "the node takes %d handles, each with a claim", LIMIT_HANDLES);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", true, 7, NULL, NULL), -ENOLCK,
               "one more claim: ENOLCK");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", false, 7, NULL, NULL), -ENOLCK,
-              "an open, too");
+              "a plain open without a free handle: ENOLCK");
     bench_lookup(bench, NODE_ROOT_INODE, "holders", &inode);
-    tap_equal(open_file(bench, inode, &handle), -ENOLCK, "of a control file, too");
+    tap_equal(open_file(bench, inode, &handle), -ENOLCK,
+              "opening a control file without a free handle: ENOLCK");
     struct node_request opendir = {.op = NODE_OP_OPENDIR, .inode = NODE_ROOT_INODE};
-    tap_equal(error_of(bench_request(bench, opendir, 0, 7)), -ENOLCK, "of a directory, too");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "f1", NULL), 0, "a look goes on");
+    tap_equal(error_of(bench_request(bench, opendir, 0, 7)), -ENOLCK,
+              "opendir without a free handle: ENOLCK");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "f1", NULL), 0, "a lookup needs no handle");
     bench_release(bench, inodes[0], handles[0]);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", true, 7, &inodes[0], &handles[0]), 0,
-              "when one is closed, another may come");
+              "a close makes room for another handle");
     bench->auto_persist = false;
     for (uint32_t i = 0; i < LIMIT_HANDLES; i++)
         bench_release(bench, inodes[i], handles[i]);
     no_harm(bench);
     bench_persist(bench);
     no_harm(bench);
-    tap_equal(node_claims_held(bench->node), 0, "all are closed at once, and nothing is held");
+    tap_equal(node_claims_held(bench->node), 0, "closing all handles at once releases all claims");
     bench->auto_persist = true;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f1", true, 7, NULL, NULL), 0, "all is free");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f1", true, 7, NULL, NULL), 0,
+              "a released name can be claimed again");
     bench_close(bench);
 }
 
@@ -511,14 +521,16 @@ static void test_control_readers(void)
         error = open_file(bench, inode, &handles[count]);
         count += error == 0;
     }
-    tap_equal(count, LIMIT_CONTROL_READERS, "%d open control files", LIMIT_CONTROL_READERS);
-    tap_equal(open_file(bench, inode, &handle), -ENOLCK, "one more: ENOLCK");
+    tap_equal(count, LIMIT_CONTROL_READERS, "the node takes %d open control files",
+              LIMIT_CONTROL_READERS);
+    tap_equal(open_file(bench, inode, &handle), -ENOLCK, "one open control file too many: ENOLCK");
     uint64_t claimed;
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &claimed, &handle), 0,
-              "claims go on");
+              "a claim succeeds at the limit of open control files");
     bench_release(bench, claimed, handle);
     bench_release(bench, inode, handles[0]);
-    tap_equal(open_file(bench, inode, &handle), 0, "when one is closed, another may be opened");
+    tap_equal(open_file(bench, inode, &handle), 0,
+              "a close makes room for another open control file");
     bench_close(bench);
 }
 
@@ -538,34 +550,38 @@ static void test_contents(void)
         snprintf(name, sizeof name, "f%u", i);
         error |= bench_create(bench, NODE_ROOT_INODE, name, true, 7, &inodes[i], &handles[i]);
     }
-    tap_equal(error, 0, "%d claims", FILES + 1);
+    tap_equal(error, 0, "%d claims are granted", FILES + 1);
     while (written < FILES && !bench_write(bench, inodes[written], handles[written], text))
         written++;
-    tap_equal(written, FILES, "%d contents of %d bytes", FILES, LIMIT_CONTENT_BYTES);
+    tap_equal(written, FILES, "the table takes %d contents of %d bytes", FILES,
+              LIMIT_CONTENT_BYTES);
     tap_equal(bench_write(bench, inodes[FILES], handles[FILES], "x"), -ENOSPC,
-              "a byte more: ENOSPC");
+              "one byte of content too many: ENOSPC");
     struct node_request truncate = {.op = NODE_OP_SETATTR,
                                     .inode = inodes[FILES],
                                     .handle = handles[FILES],
                                     .setattr = {.valid = NODE_SET_SIZE, .size = 1}};
-    tap_equal(error_of(bench_request(bench, truncate, 0, 7)), -ENOSPC, "ftruncate: ENOSPC");
+    tap_equal(error_of(bench_request(bench, truncate, 0, 7)), -ENOSPC,
+              "ftruncate without room for contents: ENOSPC");
     struct node_request statfs = {.op = NODE_OP_STATFS, .inode = NODE_ROOT_INODE};
     const struct node_reply *reply = bench_request(bench, statfs, 0, 7);
-    tap_equal(reply->statfs.blocks_free, 0, "df shows it");
-    tap_equal(bench_write(bench, inodes[0], handles[0], "y"), 0, "what is there can be changed");
+    tap_equal(reply->statfs.blocks_free, 0, "statfs shows no free blocks");
+    tap_equal(bench_write(bench, inodes[0], handles[0], "y"), 0,
+              "existing content can be overwritten at the limit");
     text[LIMIT_CONTENT_BYTES] = 'x';
     text[LIMIT_CONTENT_BYTES + 1] = 0;
-    tap_equal(bench_write(bench, inodes[0], handles[0], text), -EFBIG, "4097 bytes: EFBIG");
+    tap_equal(bench_write(bench, inodes[0], handles[0], text), -EFBIG,
+              "a content of 4097 bytes: EFBIG");
     bench_release(bench, inodes[1], handles[1]);
     tap_equal(bench_write(bench, inodes[FILES], handles[FILES], "x"), 0,
               "a release makes room for contents");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "new", true, 7, NULL, NULL), 0,
-              "claims without content need none");
+              "a claim without content needs no room for contents");
     for (uint32_t i = 0; i <= FILES; i++)
         bench_release(bench, inodes[i], handles[i]);
     struct lock_table_counts counts;
     lock_table_get_counts(node_table(bench->node), &counts);
-    tap_equal(counts.contents_bytes, 0, "all is given back");
+    tap_equal(counts.contents_bytes, 0, "the releases free all contents");
     no_harm(bench);
     bench_close(bench);
 }
@@ -589,8 +605,10 @@ static void test_names_and_depth(void)
     while (!(error = bench_mkdir(bench, lock, name, &lock)))
         levels++;
     tap_equal(error, -ENAMETOOLONG, "one level too many: ENAMETOOLONG");
-    tap_equal(levels, LIMIT_DEPTH, "%d levels of names of %d bytes", levels, LIMIT_NAME_BYTES);
-    tap_equal(bench_create(bench, lock, name, true, 7, NULL, NULL), 0, "and a claim below");
+    tap_equal(levels, LIMIT_DEPTH, "locks nest %d levels deep with names of %d bytes", levels,
+              LIMIT_NAME_BYTES);
+    tap_equal(bench_create(bench, lock, name, true, 7, NULL, NULL), 0,
+              "a claim succeeds below the longest path");
     bench_close(bench);
 }
 
@@ -609,33 +627,37 @@ static void test_small_node(void)
     bench_flock(bench, 1, inode, handles[0], NODE_FLOCK_EXCLUSIVE, true, 1);
     for (uint32_t i = 1; i < 3; i++)
         tap_equal(bench_flock(bench, 1 + i, inode, handles[i], NODE_FLOCK_EXCLUSIVE, true, i + 1),
-                  -EINPROGRESS, "a waiter");
+                  -EINPROGRESS, "a waiter within the limit is queued");
     tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -ENOLCK,
-              "one too many: ENOLCK");
+              "one waiter too many: ENOLCK");
     tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, false, 4),
-              -EWOULDBLOCK, "who does not wait is told that it is held");
+              -EWOULDBLOCK, "a non-blocking flock gets EWOULDBLOCK at the limit of waiters");
     bench_release(bench, inode, handles[0]);
-    tap_equal(error_of(bench_reply(bench, 2)), 0, "a release lets the first one in");
+    tap_equal(error_of(bench_reply(bench, 2)), 0, "a release grants the first waiter");
     tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -EINPROGRESS,
-              "and one more may wait");
+              "the grant makes room for another waiter");
     bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 4}});
     tap_equal(bench_flock(bench, 5, inode, handles[4], NODE_FLOCK_EXCLUSIVE, true, 5), -EINPROGRESS,
-              "who gives up makes room as well");
+              "an interrupt makes room for another waiter");
 
     numbered(name, 1, 50);
     name[50] = 0;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0, "a long name");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
+              "a long name is claimed");
     tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOSPC,
               "no room for the name of a lock: ENOSPC");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "too-long-a-name", true, 7, NULL, NULL), -ENOLCK,
-              "of a claim: ENOLCK");
+              "no room for the name of a claim: ENOLCK");
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOENT,
-              "nothing is there");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0, "a third claim");
+              "the refused name does not exist");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0,
+              "a third claim succeeds");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), -ENOLCK,
-              "a fourth: ENOLCK");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, NODE_ROOT_INODE, "g", 7), 0, "unlink");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), 0, "makes room");
+              "a fourth claim fails: ENOLCK");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, NODE_ROOT_INODE, "g", 7), 0,
+              "unlink succeeds at the limit of claims");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), 0,
+              "unlink makes room for a claim");
     no_harm(bench);
     bench_close(bench);
 }
@@ -654,23 +676,24 @@ static void test_inodes(void)
         if (error)
             tap_equal(error, -ENOLCK, "mkdir without an inode: ENOLCK");
     }
-    tap_equal(made + 1, limits.inodes, "to what the node has");
+    tap_equal(made + 1, limits.inodes, "mkdir succeeds until the node's inodes are used up");
     tap_equal(lock_table_find(node_table(bench->node), LOCK_TABLE_ROOT, span_of(name)), 0,
               "the lock that was made is undone");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
-              "create: ENOLCK");
-    tap_equal(node_claims_held(bench->node), 0, "nothing is held");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "d0", NULL), 0, "a look at what is known");
+              "create without an inode: ENOLCK");
+    tap_equal(node_claims_held(bench->node), 0, "the failed create holds nothing");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "d0", NULL), 0,
+              "a lookup of a known name needs no new inode");
     forget(bench, locks[0]);
     forget(bench, locks[0]);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
-              "the kernel forgets one: there is none for the file beside its name");
-    tap_equal(node_claims_held(bench->node), 0, "and what was granted is given back");
+              "create fails with only one of its two inodes free: ENOLCK");
+    tap_equal(node_claims_held(bench->node), 0, "the grant of the failed create is released");
     forget(bench, locks[1]);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
-              "it forgets another one: there is room");
+              "create succeeds with two inodes free");
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "d0", NULL), -ENOLCK,
-              "a look that needs an inode: ENOLCK");
+              "a lookup without a free inode: ENOLCK");
     no_harm(bench);
     bench_close(bench);
 
@@ -681,16 +704,17 @@ static void test_inodes(void)
         numbered(name, i, LIMIT_NAME_BYTES);
         name[LIMIT_NAME_BYTES] = 0;
         tap_equal(bench_create(bench, NODE_ROOT_INODE, name, false, 7, &inodes[i], &handles[i]), 0,
-                  "a long name");
+                  "a long name is opened");
     }
     numbered(name, 2, LIMIT_NAME_BYTES);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), -ENOLCK,
-              "one too many: ENOLCK");
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, name, NULL), -ENOLCK, "mkdir: ENOLCK");
+              "create without room for its name: ENOLCK");
+    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, name, NULL), -ENOLCK,
+              "mkdir without room for its name: ENOLCK");
     bench_release(bench, inodes[0], handles[0]);
     forget(bench, inodes[0]);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
-              "closed and forgotten, it makes room");
+              "a closed and forgotten file makes room for a name");
     no_harm(bench);
     bench_close(bench);
 }
@@ -725,7 +749,7 @@ static void test_pending(bool bytes)
     tap_equal(error, -ENOLCK, "too many %s under way: ENOLCK", bytes ? "bytes" : "entries");
     if (!bytes)
         tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
-                  "no new claim");
+                  "a new claim is refused while pending entries are full");
     for (uint32_t i = 0; i < HELD; i += 2) {
         struct node_request unlink = {
             .op = NODE_OP_UNLINK, .inode = NODE_ROOT_INODE, .name = numbered(name, i, 0)};
@@ -737,14 +761,16 @@ static void test_pending(bool bytes)
     no_harm(bench);
     bench_persist(bench);
     no_harm(bench);
-    tap_equal(node_claims_held(bench->node), 0, "all was given back");
+    tap_equal(node_claims_held(bench->node), 0,
+              "all claims are released despite full pending entries");
     bench->auto_persist = true;
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
-              "when it is in the log, there is room again");
+              "there is room again when the pending entries are durable");
     bench_close(bench);
 }
 
-/* Beyond the limit no bystander is told a number any more, until all of them have ended. */
+/* Beyond the limit of lost processes no bystander can read a token, until all of them have
+ * ended. */
 static void test_lost_processes(void)
 {
     struct bench *bench = bench_open(&node_limits_default);
@@ -763,17 +789,17 @@ static void test_lost_processes(void)
         bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
         tap_equal(bench_control(bench, lock, "token", 9999999, 0, text, sizeof text),
                   lost <= LIMIT_LOST_PROCESSES ? -ENODATA : -ESTALE,
-                  "%u processes have lost claims elsewhere", lost);
+                  "a bystander gets ESTALE only past the limit of lost processes: %u", lost);
     }
-    tap_equal(error, 0, "one process too many");
+    tap_equal(error, 0, "the claims of one process too many are granted");
     struct process process;
     uint32_t listed = 0;
     for (uint32_t cursor = 0; node_next_lost_process(bench->node, &cursor, &process); listed++)
         bench_step(bench, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
                                                .process_ended = process});
-    tap_equal(listed, LIMIT_LOST_PROCESSES, "as many are known");
+    tap_equal(listed, LIMIT_LOST_PROCESSES, "the node lists LIMIT_LOST_PROCESSES lost processes");
     tap_equal(bench_control(bench, lock, "token", 9999999, 0, text, sizeof text), -ENODATA,
-              "when all of them have ended, bystanders may look");
+              "bystanders may read `token` when all lost processes have ended");
     no_harm(bench);
     bench_close(bench);
 }

@@ -1,4 +1,4 @@
-/* The node, on a workbench: requests in, answers out, and what a daemon's death leaves. */
+/* A single node without I/O: its replies to requests, and its state after a restart. */
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -13,33 +13,38 @@ static void test_create(void)
     char text[256];
 
     tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "backup", &lock), 0, "mkdir makes a lock");
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "backup", NULL), -EEXIST, "once");
+    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "backup", NULL), -EEXIST,
+              "a second mkdir fails with EEXIST");
     tap_equal(bench_lookup(bench, lock, "web1", NULL), -ENOENT, "nobody has claimed web1");
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), -ENODATA,
               "a free lock has no token");
-    tap_equal(bench_create(bench, lock, "web1", true, 7, &inode, &handle), 0, "acquired");
+    tap_equal(bench_create(bench, lock, "web1", true, 7, &inode, &handle), 0,
+              "O_EXCL acquires a free lock");
     tap_equal(bench_lookup(bench, lock, "web1", NULL), 0, "web1 is there now");
     tap_equal(bench_create(bench, lock, "web2", true, 8, NULL, NULL), -EEXIST,
               "the lock is held, under whatever name");
     tap_equal(bench_token(bench, inode, handle, &token), 0, "the handle has a token");
-    tap_equal(token, 1, "which is the first");
+    tap_equal(token, 1, "the first token is 1");
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), 0, "token is readable");
-    tap_ok(strcmp(text, "1\n") == 0, "and says 1");
-    tap_equal(bench_control(bench, lock, "holders", 9, 0, text, sizeof text), 0, "holders");
-    tap_ok(strcmp(text, "1 exclusive 1 7 0 0 web1 test\n") == 0, "one line: %s", text);
+    tap_ok(strcmp(text, "1\n") == 0, "`token` reads 1");
+    tap_equal(bench_control(bench, lock, "holders", 9, 0, text, sizeof text), 0,
+              "`holders` is readable");
+    tap_ok(strcmp(text, "1 exclusive 1 7 0 0 web1 test\n") == 0,
+           "`holders` has one line for the claim: %s", text);
     tap_equal(node_claims_held(bench->node), 1, "one claim is held");
 
     bench->auto_persist = false;
     bench_release(bench, inode, handle);
     tap_equal(bench_lookup(bench, lock, "web1", NULL), -ENOENT,
               "after close, web1 is gone for this node at once");
-    tap_equal(bench_control(bench, lock, "holders", 9, 0, text, sizeof text), 0, "holders");
-    tap_ok(text[0] == 0, "nobody, before the release is durable");
+    tap_equal(bench_control(bench, lock, "holders", 9, 0, text, sizeof text), 0,
+              "`holders` is readable after the close");
+    tap_ok(text[0] == 0, "`holders` is empty before the release is durable");
     tap_equal(bench_create(bench, lock, "web1", true, 8, NULL, NULL), -EINPROGRESS,
               "the next acquire waits behind the release");
     bench_persist(bench);
     tap_ok(bench_reply(bench, 0) && bench_reply(bench, 0)->type == NODE_REPLY_CREATED,
-           "and is granted");
+           "the acquire behind the release is granted");
     tap_equal(node_claims_held(bench->node), 1, "one claim is held");
     bench_close(bench);
 }
@@ -64,28 +69,33 @@ static void test_plain_open(void)
     struct bench *bench = bench_open(&bench_limits);
     uint64_t lock, first, second, one, two;
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    tap_equal(bench_create(bench, lock, "f", false, 7, &first, &one), 0, "a plain open");
-    tap_equal(bench_lookup(bench, lock, "f", NULL), -ENOENT, "claims nothing");
-    tap_equal(bench_create(bench, lock, "f", false, 8, &second, &two), 0, "another");
-    tap_ok(first == second && one != two, "joins the open inode");
-    tap_equal(bench_write(bench, first, one, "x"), -EPERM, "writes nothing");
-    tap_equal(bench_flock(bench, 1, first, one, NODE_FLOCK_EXCLUSIVE, false, 7), 0, "flock");
-    tap_equal(bench_write(bench, first, one, "x"), 0, "makes it a claim, which may be written");
-    tap_equal(bench_lookup(bench, lock, "f", NULL), 0, "and be seen");
+    tap_equal(bench_create(bench, lock, "f", false, 7, &first, &one), 0, "a plain open succeeds");
+    tap_equal(bench_lookup(bench, lock, "f", NULL), -ENOENT, "a plain open claims nothing");
+    tap_equal(bench_create(bench, lock, "f", false, 8, &second, &two), 0,
+              "a second plain open succeeds");
+    tap_ok(first == second && one != two, "the second open shares the inode of the first");
+    tap_equal(bench_write(bench, first, one, "x"), -EPERM, "a plain open cannot write");
+    tap_equal(bench_flock(bench, 1, first, one, NODE_FLOCK_EXCLUSIVE, false, 7), 0,
+              "flock of a free file succeeds");
+    tap_equal(bench_write(bench, first, one, "x"), 0, "a file under flock may be written");
+    tap_equal(bench_lookup(bench, lock, "f", NULL), 0, "a file under flock is visible");
     tap_equal(bench_flock(bench, 2, second, two, NODE_FLOCK_EXCLUSIVE, false, 8), -EWOULDBLOCK,
-              "held");
+              "LOCK_NB on a held file fails with EWOULDBLOCK");
     tap_equal(bench_flock(bench, 2, second, two, NODE_FLOCK_EXCLUSIVE, true, 8), -EINPROGRESS,
-              "waits");
+              "a blocking flock on a held file waits");
     bench_release(bench, first, one);
     tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->type == NODE_REPLY_DONE,
            "the waiter is granted");
     uint64_t token = 0;
     bench_token(bench, second, two, &token);
-    tap_equal(token, 2, "with the next number");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 7), 0, "unlink of a flock claim");
-    tap_equal(bench_token(bench, second, two, &token), 0, "changes nothing");
-    tap_equal(bench_flock(bench, 1, second, two, NODE_FLOCK_UNLOCK, false, 8), 0, "unlock");
-    tap_equal(bench_token(bench, second, two, &token), -ENODATA, "holds nothing any more");
+    tap_equal(token, 2, "the waiter gets the next token");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 7), 0,
+              "unlink of a flock claim succeeds");
+    tap_equal(bench_token(bench, second, two, &token), 0, "unlink leaves a flock claim valid");
+    tap_equal(bench_flock(bench, 1, second, two, NODE_FLOCK_UNLOCK, false, 8), 0,
+              "LOCK_UN succeeds");
+    tap_equal(bench_token(bench, second, two, &token), -ENODATA,
+              "the handle holds nothing after LOCK_UN");
     bench_close(bench);
 }
 
@@ -101,9 +111,10 @@ static void test_interrupt(void)
     bench->auto_persist = false;
     struct node_event interrupt = {.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}};
     bench_step(bench, &interrupt);
-    tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->error == -EINTR, "EINTR at once");
+    tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->error == -EINTR,
+           "an interrupted waiter gets EINTR at once");
     bench_control(bench, NODE_ROOT_INODE, "waiters", 9, 0, text, sizeof text);
-    tap_ok(!text[0], "and is no waiter for those who look");
+    tap_ok(!text[0], "`waiters` omits the interrupted waiter at once");
     bench_step(bench, &interrupt);
     tap_ok(true, "a second interrupt finds nothing");
     bench_persist(bench);
@@ -118,9 +129,11 @@ static void test_interrupt(void)
               "flock is under way");
     interrupt.interrupt.slot = 3;
     bench_step(bench, &interrupt);
-    tap_ok(bench_reply(bench, 3) && bench_reply(bench, 3)->error == -EINTR, "EINTR");
+    tap_ok(bench_reply(bench, 3) && bench_reply(bench, 3)->error == -EINTR,
+           "a flock under way gets EINTR");
     bench_persist(bench);
-    tap_equal(node_claims_held(bench->node), 0, "its late grant is given back");
+    tap_equal(node_claims_held(bench->node), 0,
+              "the late grant of an interrupted flock is released");
     uint64_t token;
     tap_equal(bench_token(bench, inode, three, &token), -ENODATA, "the handle holds nothing");
     bench_close(bench);
@@ -163,16 +176,16 @@ static void test_given_up_by_one_thread(void)
     bench->auto_persist = true;
     bench_persist(bench);
     tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->type == NODE_REPLY_DONE,
-           "the thread that did not give up is told that it has the lock");
-    tap_equal(bench_token(bench, inode, handle, &token), 0, "it has");
+           "the flock of the uninterrupted thread succeeds");
+    tap_equal(bench_token(bench, inode, handle, &token), 0, "the shared handle has a token");
     tap_equal(bench_flock(bench, 3, inode, other, NODE_FLOCK_EXCLUSIVE, false, 8), -EWOULDBLOCK,
-              "and nobody else");
-    tap_equal(node_claims_held(bench->node), 1, "there is one claim");
+              "the shared handle excludes other handles");
+    tap_equal(node_claims_held(bench->node), 1, "two threads on one handle have one claim");
 
-    /* The same at a hand-over: the other one waits, too, and gives up as it is granted. */
+    /* Now the second thread waits too, and gives up just as the lock is handed over. */
     bench_flock(bench, 1, inode, handle, NODE_FLOCK_UNLOCK, false, 7);
     tap_equal(bench_flock(bench, 3, inode, other, NODE_FLOCK_EXCLUSIVE, false, 8), 0,
-              "now somebody else has it");
+              "another handle gets the lock after the unlock");
     bench_flock(bench, 1, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7);
     bench_flock(bench, 2, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7);
     bench->auto_persist = false;
@@ -183,11 +196,11 @@ static void test_given_up_by_one_thread(void)
     bench_persist(bench);
     tap_ok(bench_reply(bench, 1) && bench_reply(bench, 1)->type == NODE_REPLY_DONE,
            "one thread is granted");
-    tap_equal(bench_token(bench, inode, handle, &token), 0, "and keeps it");
+    tap_equal(bench_token(bench, inode, handle, &token), 0, "the granted thread keeps the claim");
     tap_equal(bench_flock(bench, 3, inode, other, NODE_FLOCK_EXCLUSIVE, false, 8), -EWOULDBLOCK,
-              "although the other one gave up");
+              "the claim excludes others although one thread gave up");
     bench_release(bench, inode, handle);
-    tap_equal(node_claims_held(bench->node), 0, "close gives all back");
+    tap_equal(node_claims_held(bench->node), 0, "close releases all claims of the handle");
     bench_close(bench);
 }
 
@@ -214,9 +227,9 @@ static void test_unlock_flood(void)
             bench->log_room = room;
         }
     }
-    tap_ok(refused > 0, "some of these find no room");
+    tap_ok(refused > 0, "some unlocks of the flood find no room");
     tap_ok(room >= node_log_reserve(bench->node), "what is held can still be given back");
-    tap_ok(!bench->failed, "nothing failed");
+    tap_ok(!bench->failed, "the node survives the flood of unlocks");
     bench_close(bench);
 }
 
@@ -246,22 +259,26 @@ static void test_timeout(void)
     struct node_event timer = {.type = NODE_EVENT_TIMER};
     bench_step(bench, &timer);
     tap_ok(bench_reply(bench, 0) && bench_reply(bench, 0)->error == -ETIMEDOUT,
-           "create: ETIMEDOUT");
-    tap_ok(bench_reply(bench, 1) && bench_reply(bench, 1)->error == -ETIMEDOUT, "mkdir: ETIMEDOUT");
-    tap_ok(!bench_reply(bench, 2), "a blocking flock waits through it");
-    tap_equal(bench->notices[0], NODE_NOTICE_STALLED, "the operator is told");
+           "create times out while the log stalls");
+    tap_ok(bench_reply(bench, 1) && bench_reply(bench, 1)->error == -ETIMEDOUT,
+           "mkdir times out while the log stalls");
+    tap_ok(!bench_reply(bench, 2), "a blocking flock waits while the log stalls");
+    tap_equal(bench->notices[0], NODE_NOTICE_STALLED, "a notice reports the stall");
     tap_equal(bench_create(bench, lock, "f", true, 7, NULL, NULL), -ETIMEDOUT,
-              "from then on at once");
-    tap_equal(notices_of(bench, NODE_NOTICE_ANSWERED), 0, "it is not over");
+              "later requests time out at once during the stall");
+    tap_equal(notices_of(bench, NODE_NOTICE_ANSWERED), 0, "no notice ends the stall early");
     bench_persist(bench);
-    tap_equal(notices_of(bench, NODE_NOTICE_ANSWERED), 1, "and told when it is");
+    tap_equal(notices_of(bench, NODE_NOTICE_ANSWERED), 1, "a notice reports the end of the stall");
     tap_equal(bench_lookup(bench, lock, "f", NULL), -ENOENT, "the late grant was given back");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "ghost", NULL), -ENOENT, "so was the lock");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "ghost", NULL), -ENOENT,
+              "the lock of the timed-out mkdir is removed");
     tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->type == NODE_REPLY_DONE,
            "the flock is granted when the log is back");
     bench->auto_persist = true;
-    tap_equal(bench_token(bench, inode, plain, &token), 0, "for good");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0, "all is well");
+    tap_equal(bench_token(bench, inode, plain, &token), 0,
+              "the flock granted after the stall has a token");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
+              "create succeeds after the stall");
     bench_close(bench);
 }
 
@@ -276,33 +293,37 @@ static void test_loss(void)
         .op = NODE_OP_IOC_ON_LOSS, .inode = inode, .handle = handle, .signal = {.number = 10}};
     bench_request(bench, wish, 0, 7);
     tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 8), 0, "somebody unlinks the claim");
-    tap_equal(bench->lost_handle, handle, "its pollers are woken");
-    tap_equal(bench->signal_sent, 10, "its process gets the signal");
-    tap_equal(bench->notices[0], NODE_NOTICE_UNLINKED, "the log names who did it");
+    tap_equal(bench->lost_handle, handle, "pollers of the lost handle are woken");
+    tap_equal(bench->signal_sent, 10, "the holder gets its signal for the loss");
+    tap_equal(bench->notices[0], NODE_NOTICE_UNLINKED, "a notice reports the unlink");
     tap_equal(bench_token(bench, inode, handle, &token), -ESTALE, "the handle is stale");
-    tap_equal(bench_write(bench, inode, handle, "x"), -ESTALE, "write: ESTALE");
+    tap_equal(bench_write(bench, inode, handle, "x"), -ESTALE, "write on a lost handle: ESTALE");
     tap_equal(bench_flock(bench, 1, inode, handle, NODE_FLOCK_EXCLUSIVE, true, 7), -ESTALE,
-              "flock: ESTALE");
+              "flock on a lost handle: ESTALE");
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), -ESTALE,
-              "the loser reads ESTALE");
+              "the former holder reads ESTALE");
     tap_equal(bench_control(bench, lock, "token", 70, 7, text, sizeof text), -ESTALE,
-              "so does its child");
+              "a child of the former holder reads ESTALE");
     tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), -ESTALE,
-              "and a stranger, while the handle is open");
+              "a stranger reads ESTALE while the lost handle is open");
     uint64_t other, held;
-    tap_equal(bench_create(bench, lock, "f", true, 9, &other, &held), 0, "the next one holds");
-    tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), 0, "and reads");
-    tap_ok(strcmp(text, "2\n") == 0, "its own number");
+    tap_equal(bench_create(bench, lock, "f", true, 9, &other, &held), 0,
+              "another process claims the lost name");
+    tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), 0,
+              "the next holder can read `token`");
+    tap_ok(strcmp(text, "2\n") == 0, "the next holder reads its own token");
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), -ESTALE,
-              "the loser still reads ESTALE");
+              "the former holder still reads ESTALE");
     bench_release(bench, inode, handle);
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), 0,
-              "when it has closed the handle, it is a bystander");
-    tap_ok(strcmp(text, "2\n") == 0, "who reads the holder's number");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 9), 0, "a holder unlinks its own");
-    tap_equal(bench_token(bench, other, held, &token), -ESTALE, "its handle is stale too");
+              "the former holder can read `token` after it closes the handle");
+    tap_ok(strcmp(text, "2\n") == 0, "the former holder then reads the current token");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", 9), 0,
+              "a holder unlinks its own claim");
+    tap_equal(bench_token(bench, other, held, &token), -ESTALE,
+              "a handle is stale after its holder's own unlink");
     tap_equal(bench_control(bench, lock, "token", 10, 0, text, sizeof text), -ENODATA,
-              "but nobody lost anything");
+              "a holder's own unlink is no loss");
     bench_close(bench);
 }
 
@@ -317,31 +338,30 @@ static void test_restart(void)
     bench_restart(bench, &bench_limits);
     tap_ok(lock_table_digest(node_table(bench->node)) != digest,
            "the incarnation changed the table");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "l", &lock), 0, "the lock is there");
-    tap_equal(bench_lookup(bench, lock, "f", NULL), -ENOENT, "its claim ended with the daemon");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "l", &lock), 0, "the lock survives the restart");
+    tap_equal(bench_lookup(bench, lock, "f", NULL), -ENOENT, "the claim ends with the restart");
     tap_equal(bench_control(bench, lock, "token", 7, 0, text, sizeof text), -ESTALE,
-              "the process that had it reads ESTALE");
+              "the former holder reads ESTALE after the restart");
     tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), -ESTALE,
-              "and so do others while it lives");
-    struct process lost;
+              "other processes read ESTALE while the former holder lives");
     uint64_t file;
     bench_lookup(bench, lock, "token", &file);
     const struct node_request read = {.op = NODE_OP_READ, .inode = file};
-    tap_ok(node_wants_ancestors(bench->node, &read),
-           "the node wants to know the reader's ancestors");
-    tap_ok(node_lost_process(bench->node, file, &lost) && lost.pid == 7 && lost.start == 70,
-           "and whether process 7 lives");
+    const struct node_needs needs = node_needs_of(bench->node, &read);
+    tap_ok(needs.ancestors, "the node wants to know the reader's ancestors");
+    tap_ok(needs.has_loser && needs.loser.pid == 7 && needs.loser.start == 70,
+           "the node asks whether process 7 lives");
     bench_restart(bench, &bench_limits);
     bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
     tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), -ESTALE,
-              "also after one more restart");
-    struct node_event ended = {.type = NODE_EVENT_PROCESS_ENDED, .process_ended = lost};
+              "the loss is remembered over a second restart");
+    struct node_event ended = {.type = NODE_EVENT_PROCESS_ENDED, .process_ended = needs.loser};
     bench_step(bench, &ended);
     tap_equal(bench_control(bench, lock, "token", 9, 0, text, sizeof text), -ENODATA,
-              "it has ended: the lock is free");
+              "`token` shows a free lock when the former holder has ended");
     bench_create(bench, lock, "f", true, 7, &inode, &handle);
     bench_token(bench, inode, handle, &token);
-    tap_equal(token, 2, "numbers survive restarts");
+    tap_equal(token, 2, "tokens keep growing over restarts");
     bench_close(bench);
 }
 
@@ -354,12 +374,13 @@ static void test_drain(void)
     bench_flock(bench, 2, other, two, NODE_FLOCK_EXCLUSIVE, true, 8);
     struct node_event drain = {.type = NODE_EVENT_DRAIN};
     bench_step(bench, &drain);
-    tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->error == -ENOLCK, "a waiter: ENOLCK");
+    tap_ok(bench_reply(bench, 2) && bench_reply(bench, 2)->error == -ENOLCK,
+           "a drain ends a wait with ENOLCK");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 9, NULL, NULL), -ENOLCK,
-              "a new claim: ENOLCK");
-    tap_ok(!bench->drained, "a claim is left");
+              "a drain refuses a new claim with ENOLCK");
+    tap_ok(!bench->drained, "a drain waits for the last claim");
     bench_release(bench, inode, one);
-    tap_ok(bench->drained, "drained");
+    tap_ok(bench->drained, "the drain ends with the last release");
     bench_close(bench);
 }
 
@@ -367,19 +388,22 @@ static void test_full_log(void)
 {
     struct bench *bench = bench_open(&bench_limits);
     uint64_t inode, handle;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &inode, &handle), 0, "a claim");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &inode, &handle), 0,
+              "a claim succeeds while the log has room");
     bench->log_room = node_log_reserve(bench->node);
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), -ENOSPC,
-              "no room for another");
-    tap_equal(bench->notices[0], NODE_NOTICE_LOG_FULL, "the operator is told");
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "l", NULL), -ENOSPC, "nor for a lock");
+              "a full log refuses a claim: ENOSPC");
+    tap_equal(bench->notices[0], NODE_NOTICE_LOG_FULL, "a notice reports the full log");
+    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "l", NULL), -ENOSPC,
+              "a full log refuses mkdir: ENOSPC");
     bench_release(bench, inode, handle);
     tap_equal(node_claims_held(bench->node), 0, "a release finds room");
-    tap_ok(!bench->failed, "and nothing failed");
+    tap_ok(!bench->failed, "the node survives the full log");
     bench->log_room = UINT64_MAX / 2;
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0,
-              "with room again, all goes on");
-    tap_equal(notices_of(bench, NODE_NOTICE_LOG_ROOM), 1, "which the operator is told, too");
+              "a claim succeeds when the log has room again");
+    tap_equal(notices_of(bench, NODE_NOTICE_LOG_ROOM), 1,
+              "a notice reports that the log has room again");
     bench_close(bench);
 }
 
@@ -387,27 +411,30 @@ static void test_full_snapshot(void)
 {
     struct bench *bench = bench_open(&bench_limits);
     uint64_t inode, handle;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &inode, &handle), 0, "a claim");
+    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &inode, &handle), 0,
+              "a claim succeeds while a snapshot has room");
     bench->snapshot_room = node_snapshot_bytes(bench->node) + LIMIT_SNAPSHOT_GROWTH_BYTES;
     bench->auto_persist = false;
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "l", NULL), -EINPROGRESS, "the last new work");
+    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "l", NULL), -EINPROGRESS,
+              "the last mkdir that fits a snapshot is accepted");
     tap_ok(node_snapshot_bytes(bench->node) > bench->snapshot_room - LIMIT_SNAPSHOT_GROWTH_BYTES,
-           "counts from the moment that it is under way");
+           "a pending mkdir counts toward the snapshot's size");
     tap_equal(bench_flock(bench, 1, inode, handle, NODE_FLOCK_SHARED, false, 8), -ENOSPC,
-              "no room for more");
-    tap_equal(bench->notices[0], NODE_NOTICE_LOG_FULL, "the operator is told");
+              "a claim is refused when a snapshot has no room: ENOSPC");
+    tap_equal(bench->notices[0], NODE_NOTICE_LOG_FULL,
+              "a notice reports the lack of room for a snapshot");
     bench_persist(bench);
     bench->auto_persist = true;
     tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 8), 0,
-              "what makes nothing larger is done");
+              "rmdir needs no room in the snapshot");
     bench->snapshot_room = node_snapshot_bytes(bench->node);
     uint64_t bytes = node_snapshot_bytes(bench->node);
     bench_release(bench, inode, handle);
-    tap_equal(node_claims_held(bench->node), 0, "a release needs none");
-    tap_ok(node_snapshot_bytes(bench->node) < bytes, "and makes some");
+    tap_equal(node_claims_held(bench->node), 0, "a release needs no room in the snapshot");
+    tap_ok(node_snapshot_bytes(bench->node) < bytes, "a release shrinks the snapshot");
     bench->snapshot_room = UINT64_MAX / 2;
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0,
-              "with room again, all goes on");
+              "a claim succeeds when a snapshot has room again");
     bench_close(bench);
 }
 
@@ -424,21 +451,21 @@ static void test_limits(void)
         claims += error == 0;
     }
     tap_equal(error, -ENOLCK, "claims are limited");
-    tap_equal(claims, limits.table.claims, "to what the table has");
+    tap_equal(claims, limits.table.claims, "claims stop at the table's limit");
     uint32_t plain = 0;
     for (error = 0; !error && plain < 1000; plain += error == 0) {
         snprintf(name, sizeof name, "g%u", plain);
         error = bench_create(bench, NODE_ROOT_INODE, name, false, 7, NULL, NULL);
     }
     tap_equal(error, -ENOLCK, "handles are limited");
-    tap_equal(claims + plain, limits.handles, "to what the node has");
+    tap_equal(claims + plain, limits.handles, "handles stop at the node's limit");
     uint32_t locks = 0;
     for (error = 0; !error && locks < 1000; locks += error == 0) {
         snprintf(name, sizeof name, "d%u", locks);
         error = bench_mkdir(bench, NODE_ROOT_INODE, name, NULL);
     }
     tap_equal(error, -ENOSPC, "locks are limited");
-    tap_equal(locks + 1, limits.table.locks, "to what the table has");
+    tap_equal(locks + 1, limits.table.locks, "locks stop at the table's limit");
 
     bench_close(bench);
     limits.inodes = 8;
@@ -449,7 +476,7 @@ static void test_limits(void)
         error = bench_create(bench, NODE_ROOT_INODE, name, false, 7, NULL, NULL);
     }
     tap_equal(error, -ENOLCK, "inodes are limited");
-    tap_equal(2 * inodes, limits.inodes, "to what the node has, two for each file");
+    tap_equal(2 * inodes, limits.inodes, "inodes stop at the node's limit, two for each file");
     bench_close(bench);
 }
 
@@ -462,46 +489,60 @@ static void test_names(void)
                                            ".limit", ".ttl", ".release", ".delay"};
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
     for (size_t i = 0; i < sizeof reserved / sizeof *reserved; i++) {
-        tap_equal(bench_mkdir(bench, lock, reserved[i], NULL), -EEXIST, "mkdir %s", reserved[i]);
-        tap_equal(bench_create(bench, lock, reserved[i], true, 7, NULL, NULL), -EEXIST, "create");
+        tap_equal(bench_mkdir(bench, lock, reserved[i], NULL), -EEXIST,
+                  "mkdir of the reserved name %s: EEXIST", reserved[i]);
+        tap_equal(bench_create(bench, lock, reserved[i], true, 7, NULL, NULL), -EEXIST,
+                  "O_EXCL on a reserved name: EEXIST");
         tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, reserved[i], 7), 0,
-                  "unlink does nothing");
+                  "unlink of a reserved name does nothing");
         tap_equal(bench_control(bench, NODE_ROOT_INODE, reserved[i], 7, 0, text, sizeof text),
-                  i == 0 ? -ENODATA : 0, "it opens at the root too");
+                  i == 0 ? -ENODATA : 0, "a control file also opens in the root");
     }
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, ".lockfs", NULL), -EEXIST, ".lockfs");
-    tap_equal(bench_create(bench, lock, ".x.swp", true, 7, NULL, NULL), -EPERM, "hidden names");
-    tap_equal(bench_create(bench, lock, ".x.swp", false, 7, NULL, NULL), 0, "plain, they open");
+    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, ".lockfs", NULL), -EEXIST,
+              "mkdir of .lockfs: EEXIST");
+    tap_equal(bench_create(bench, lock, ".x.swp", true, 7, NULL, NULL), -EPERM,
+              "O_EXCL on a hidden name in a lock: EPERM");
+    tap_equal(bench_create(bench, lock, ".x.swp", false, 7, NULL, NULL), 0,
+              "a plain open of a hidden name succeeds");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, ".x.swp", true, 7, NULL, NULL), 0,
-              "but not where there is no limit");
+              "O_EXCL on a hidden name succeeds where there is no limit");
     char name[LIMIT_NAME_BYTES + 2];
     memset(name, 'n', sizeof name - 1);
     name[sizeof name - 1] = 0;
-    tap_equal(bench_mkdir(bench, lock, name, NULL), -ENAMETOOLONG, "256 bytes");
+    tap_equal(bench_mkdir(bench, lock, name, NULL), -ENAMETOOLONG,
+              "a name of 256 bytes is too long");
     name[LIMIT_NAME_BYTES] = 0;
-    tap_equal(bench_mkdir(bench, lock, name, NULL), 0, "255 bytes");
+    tap_equal(bench_mkdir(bench, lock, name, NULL), 0, "a name of 255 bytes is accepted");
 
     struct node_request readdir = {.op = NODE_OP_READDIR, .inode = lock};
     bench_request(bench, readdir, 0, 7);
     char expected[512];
     snprintf(expected, sizeof expected,
              ".\n..\ntoken\nlast\nholders\nwaiters\n.limit\n.ttl\n.release\n.delay\n%s\n", name);
-    tap_ok(strcmp(bench->data[0], expected) == 0, "readdir of a lock");
+    tap_ok(strcmp(bench->data[0], expected) == 0,
+           "readdir of a lock lists its control files and children");
     readdir.inode = NODE_ROOT_INODE;
     bench_request(bench, readdir, 0, 7);
-    tap_ok(strcmp(bench->data[0], ".\n..\n.lockfs\nl\n.x.swp\n") == 0, "readdir of the root");
+    tap_ok(strcmp(bench->data[0], ".\n..\n.lockfs\nl\n.x.swp\n") == 0,
+           "readdir of the root lists .lockfs, locks and claims");
     readdir.readdir.offset = bench->replies[0].number;
     bench_request(bench, readdir, 0, 7);
-    tap_equal(bench->replies[0].dirents_count, 0, "ends");
+    tap_equal(bench->replies[0].dirents_count, 0, "readdir past the last entry returns nothing");
 
     uint64_t lockfs;
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, ".lockfs", &lockfs), 0, ".lockfs");
-    tap_equal(bench_control(bench, lockfs, "status", 7, 0, text, sizeof text), 0, "status");
-    tap_ok(strstr(text, "role leader\nstate serving\n") != NULL, "says who leads");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, ".lockfs", 7), -EPERM, "stays");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), -ENOTEMPTY, "not empty");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, lock, name, 7), 0, "rmdir");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), 0, "empty");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, ".lockfs", &lockfs), 0,
+              ".lockfs is found in the root");
+    tap_equal(bench_control(bench, lockfs, "status", 7, 0, text, sizeof text), 0,
+              ".lockfs/status is readable");
+    tap_ok(strstr(text, "role leader\nstate serving\n") != NULL,
+           ".lockfs/status shows a serving leader");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, ".lockfs", 7), -EPERM,
+              "rmdir of .lockfs: EPERM");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), -ENOTEMPTY,
+              "rmdir of a lock with a child: ENOTEMPTY");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, lock, name, 7), 0, "rmdir of the child succeeds");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), 0,
+              "rmdir of an empty lock succeeds");
     tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT, "what is in a removed lock is gone");
     bench_close(bench);
 }

@@ -1,5 +1,5 @@
 /* A busy node has one batch of commands under way at a time: fs/session/outbox.c. */
-#include "rows.h"
+#include "interleavings.h"
 
 enum { FILES = LIMIT_BATCH_COMMANDS + 2 };
 
@@ -52,7 +52,7 @@ static void test_few_commands(uint32_t at)
 {
     struct callers callers = begin(at, LIMIT_BATCH_COMMANDS - 1);
     ask(&callers, 1);
-    tap_equal(logged(&callers), LIMIT_BATCH_COMMANDS, "behind a few commands, none waits");
+    tap_equal(logged(&callers), LIMIT_BATCH_COMMANDS, "no command waits behind less than a batch");
     nodes_close(callers.nodes);
 }
 
@@ -63,7 +63,8 @@ static void test_next_batch(uint32_t at)
     tap_equal(logged(&callers), LIMIT_BATCH_COMMANDS, "behind a batch, new commands wait");
     rows_let_disks_go(callers.nodes);
     nodes_settle(callers.nodes);
-    tap_equal(granted(&callers, 0), FILES, "and go when it is applied, without a timer");
+    tap_equal(granted(&callers, 0), FILES,
+              "the waiting commands are sent when the batch is applied, without a timer");
     nodes_close(callers.nodes);
 }
 
@@ -72,7 +73,8 @@ static void test_slow_batch(uint32_t at)
     struct callers callers = begin(at, LIMIT_BATCH_COMMANDS);
     ask(&callers, 2);
     nodes_run(callers.nodes, LIMIT_DEFERRED_MS);
-    tap_equal(logged(&callers), FILES, "a slow batch delays them by LIMIT_DEFERRED_MS only");
+    tap_equal(logged(&callers), FILES,
+              "a slow batch delays the next commands by LIMIT_DEFERRED_MS only");
     nodes_close(callers.nodes);
 }
 
@@ -98,7 +100,7 @@ static void test_full_leader(void)
     rows_let_disks_go(callers.nodes);
     nodes_settle(callers.nodes);
     tap_equal(nodes_logged(callers.nodes, A, COMMAND_REFUSED, 0), 1,
-              "and logs a refusal only for what was waiting when it became full");
+              "a full leader logs a refusal only for what was already waiting");
     nodes_close(callers.nodes);
 }
 

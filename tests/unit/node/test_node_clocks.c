@@ -1,6 +1,6 @@
-/* The leader notices that a clock runs faster or slower than its own, and not that messages take
- * long. */
-#include "rows.h"
+/* The leader detects a clock that runs faster or slower than its own, and does not mistake slow
+ * messages for drift. */
+#include "interleavings.h"
 
 enum { MINUTES_MS = 4 * 60 * 1000 };
 
@@ -20,8 +20,10 @@ static void test(int32_t drift_permille, const char *state)
            "a clock that is %d permille too fast is %snoticed", (int)drift_permille,
            state ? "" : "not ");
     nodes_read(nodes, A, ".lockfs", "members", 7, 0, text, sizeof text);
-    tap_ok(strstr(text, state ? state : "clock") ? state != NULL : !state, "members say so");
-    tap_ok(nodes_leader(nodes) == A && nodes_mkdir(nodes, C, "l") == 0, "and its node goes on");
+    tap_ok(strstr(text, state ? state : "clock") ? state != NULL : !state,
+           "`members` shows a clock state only for a drifting clock");
+    tap_ok(nodes_leader(nodes) == A && nodes_mkdir(nodes, C, "l") == 0,
+           "the node with the drifting clock keeps serving");
     nodes_close(nodes);
 }
 

@@ -1,6 +1,6 @@
-/* What a node says that is cut off from its leader: of what it lost, that it is lost, also to who
- * asks for `token` by its path (rule A4); of what others hold, nothing. */
-#include "rows.h"
+/* A node that is cut off from its leader still reports its own losses, also to a process that opens
+ * `token` by its path (rule A4). Reads of the claims of other nodes time out. */
+#include "interleavings.h"
 
 static int read_control(struct nodes *nodes, const char *lock, const char *control, uint32_t pid)
 {
@@ -22,19 +22,24 @@ int main(void)
 
     const uint32_t slot = nodes_ask_lookup(nodes, B, NODE_ROOT_INODE, "l");
     tap_equal(nodes_wait(nodes, B, slot, NODES_OP_TIMEOUT_MS + 10), 0,
-              "the way to `token` is shown when nobody answers");
-    tap_equal(read_control(nodes, "l", "token", 7), -ESTALE, "who lost reads so there");
-    tap_equal(read_control(nodes, "l", "token", 9), -ESTALE, "so do others while that one lives");
-    tap_equal(read_control(nodes, "l", "holders", 7), -ETIMEDOUT, "nobody knows who holds");
+              "a lookup on the path to `token` succeeds without a leader");
+    tap_equal(read_control(nodes, "l", "token", 7), -ESTALE,
+              "the former holder reads ESTALE without a leader");
+    tap_equal(read_control(nodes, "l", "token", 9), -ESTALE,
+              "other processes read ESTALE while the former holder lives");
+    tap_equal(read_control(nodes, "l", "holders", 7), -ETIMEDOUT,
+              "`holders` times out without a leader");
     const uint64_t lock = nodes_lock(nodes, B, "l");
-    tap_equal(nodes_lookup(nodes, B, lock, "web"), -ETIMEDOUT, "nor whether a name is free");
+    tap_equal(nodes_lookup(nodes, B, lock, "web"), -ETIMEDOUT,
+              "a lookup of a claim times out without a leader");
     tap_equal(nodes_lookup(nodes, B, NODE_ROOT_INODE, "other"), -ETIMEDOUT,
-              "what leads to no loss is not shown: mkdir would say EEXIST");
-    tap_equal(nodes_lookup(nodes, B, NODE_ROOT_INODE, "new"), -ETIMEDOUT, "nor what is not there");
+              "a lookup of a lock without a loss times out");
+    tap_equal(nodes_lookup(nodes, B, NODE_ROOT_INODE, "new"), -ETIMEDOUT,
+              "a lookup of a missing name times out");
 
     nodes_release(nodes, &file);
     tap_equal(nodes_lookup(nodes, B, NODE_ROOT_INODE, "l"), -ETIMEDOUT,
-              "the way is closed when the loser has gone");
+              "the lookup of the lock times out when the lost handle is closed");
     nodes_close(nodes);
     return tap_done();
 }

@@ -1,8 +1,8 @@
-/* A node that is stopped gets no new claim and waits for those that it has. A leader then hands
- * leadership over before it says that it has drained (rule C13). */
+/* A node that is stopped refuses new claims and waits for the end of its current ones. A leader
+ * then hands leadership over before it reports that it has drained (rule C13). */
 #include <string.h>
 
-#include "rows.h"
+#include "interleavings.h"
 
 enum { OFFERS_MS = 2 * NODES_ELECTION_MS };
 
@@ -35,12 +35,13 @@ static void test_leader(void)
     drain(nodes, A);
     tap_ok(!nodes_at(nodes, A)->drained, "a leader is not drained at once");
     uint64_t took_ms = drained_after(nodes, A);
-    tap_ok(nodes_at(nodes, A)->drained && took_ms < 100, "but after %llu ms",
-           (unsigned long long)took_ms);
-    tap_ok(!leads(nodes, A), "it leads no more");
+    tap_ok(nodes_at(nodes, A)->drained && took_ms < 100,
+           "an idle leader is drained soon: after %llu ms", (unsigned long long)took_ms);
+    tap_ok(!leads(nodes, A), "a drained leader has stepped down");
     nodes_run(nodes, 50);
-    tap_equal(nodes_leader(nodes), B, "another voter does, without an election timeout");
-    tap_equal(nodes_lookup(nodes, C, nodes_lock(nodes, C, "l"), "web"), -ENOENT, "and serves");
+    tap_equal(nodes_leader(nodes), B, "another voter leads without an election timeout");
+    tap_equal(nodes_lookup(nodes, C, nodes_lock(nodes, C, "l"), "web"), -ENOENT,
+              "the new leader serves reads");
     nodes_close(nodes);
 }
 
@@ -50,14 +51,15 @@ static void test_others(void)
     drain(nodes, B);
     tap_ok(nodes_at(nodes, B)->drained, "a follower is drained at once");
     drain(nodes, N);
-    tap_ok(nodes_at(nodes, N)->drained, "so is a learner");
-    tap_ok(leads(nodes, A), "nobody else leads");
+    tap_ok(nodes_at(nodes, N)->drained, "a learner is drained at once");
+    tap_ok(leads(nodes, A), "draining other nodes leaves the leader in place");
     nodes_close(nodes);
 
     nodes = nodes_open(1, 1, NODES_TTL_MS);
     nodes_lead(nodes, A);
     drain(nodes, A);
-    tap_ok(nodes_at(nodes, A)->drained && leads(nodes, A), "so is the only voter");
+    tap_ok(nodes_at(nodes, A)->drained && leads(nodes, A),
+           "the only voter is drained at once and still leads");
     nodes_close(nodes);
 }
 
@@ -69,10 +71,12 @@ static void test_holder(void)
     rows_claim(nodes, A, "web", 7, &file);
     drain(nodes, A);
     nodes_run(nodes, 5000);
-    tap_ok(leads(nodes, A) && !nodes_at(nodes, A)->drained, "a leader that holds leads on");
+    tap_ok(leads(nodes, A) && !nodes_at(nodes, A)->drained,
+           "a draining leader with a claim keeps leading");
     nodes->watched_count = 0;
     nodes_release(nodes, &file);
-    tap_ok(drained_after(nodes, A) < 100 && !leads(nodes, A), "until that is given back");
+    tap_ok(drained_after(nodes, A) < 100 && !leads(nodes, A),
+           "the leader hands over when its claim is released");
     nodes_close(nodes);
 }
 
@@ -86,22 +90,24 @@ static void test_not_waited_for(void)
     rows_claim(nodes, A, "web", 7, &file);
     drain(nodes, A);
     nodes_run(nodes, 1000);
-    tap_ok(!nodes_at(nodes, A)->drained, "a leader that holds waits");
+    tap_ok(!nodes_at(nodes, A)->drained, "a drain waits for the leader's claim");
     drain(nodes, A);
-    tap_equal(nodes_token(nodes, &file, &token), -ESTALE, "told again, it has lost its claim");
-    tap_ok(drained_after(nodes, A) < 100 && !leads(nodes, A), "which is all that it waited for");
+    tap_equal(nodes_token(nodes, &file, &token), -ESTALE,
+              "a second drain event makes the claim lost");
+    tap_ok(drained_after(nodes, A) < 100 && !leads(nodes, A),
+           "the leader hands over when its claim is lost");
     nodes_run(nodes, 50);
     rows_claim(nodes, B, "web", 8, &next);
     nodes_close(nodes);
 }
 
-/* Who is not connected is asked last. */
+/* A voter that is not connected gets the offer of leadership last. */
 static void test_down(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     nodes_at(nodes, A)->peers[B - 1].up = false;
     drain(nodes, A);
-    tap_ok(drained_after(nodes, A) < 100, "drained");
+    tap_ok(drained_after(nodes, A) < 100, "a leader with one link down is drained soon");
     nodes_run(nodes, 50);
     tap_equal(nodes_leader(nodes), C, "the voter whose link is up leads");
     nodes_close(nodes);
@@ -121,7 +127,7 @@ static void test_next(void)
     nodes_close(nodes);
 }
 
-/* Nor the others. */
+/* No voter accepts the leadership. */
 static void test_nobody(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
@@ -129,8 +135,8 @@ static void test_nobody(void)
     drain(nodes, A);
     uint64_t took_ms = drained_after(nodes, A);
     tap_ok(took_ms >= OFFERS_MS && took_ms < OFFERS_MS + 50,
-           "nobody takes it: drained all the same, after %llu ms", (unsigned long long)took_ms);
-    tap_ok(leads(nodes, A), "as the leader");
+           "a leader without a successor is drained after %llu ms", (unsigned long long)took_ms);
+    tap_ok(leads(nodes, A), "a leader without a successor still leads");
     nodes_close(nodes);
 
     nodes = nodes_open(2, 0, NODES_TTL_MS);
@@ -150,7 +156,8 @@ static void test_cut_off(void)
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     nodes_cut(nodes, A);
     drain(nodes, A);
-    tap_ok(drained_after(nodes, A) <= OFFERS_MS + 50, "drained, though it is cut off");
+    tap_ok(drained_after(nodes, A) <= OFFERS_MS + 50,
+           "a leader that is cut off is drained in time");
     nodes_close(nodes);
 }
 
@@ -163,13 +170,12 @@ static void test_given_back_in_vain(void)
     nodes_cut(nodes, B);
     drain(nodes, B);
     nodes_run(nodes, 4 * NODES_ELECTION_MS);
-    tap_ok(!nodes_at(nodes, B)->drained, "cut off, it waits for who holds");
+    tap_ok(!nodes_at(nodes, B)->drained, "a node that is cut off waits for its holder");
     nodes->watched_count = 0;
     nodes_release(nodes, &file);
     uint64_t took_ms = drained_after(nodes, B);
     tap_ok(took_ms <= 4 * NODES_ELECTION_MS,
-           "and not for a leader to hear that it was given back: "
-           "%llu ms",
+           "a drain does not wait long for a release to commit: %llu ms",
            (unsigned long long)took_ms);
     nodes_close(nodes);
 
@@ -181,7 +187,8 @@ static void test_given_back_in_vain(void)
     nodes->watched_count = 0;
     nodes_release(nodes, &file);
     drain(nodes, B);
-    tap_ok(drained_after(nodes, B) < 10, "at once where there are no connections");
+    tap_ok(drained_after(nodes, B) < 10,
+           "a node without connections is drained at once after a release");
     nodes_close(nodes);
 }
 
@@ -197,7 +204,7 @@ static void test_election(void)
     drain(nodes, B);
     drained_after(nodes, B);
     nodes_run(nodes, 100);
-    tap_equal(nodes_claims(nodes, C, "l", B), 0, "what was given back in an election is free");
+    tap_equal(nodes_claims(nodes, C, "l", B), 0, "a claim released during an election is free");
     nodes_close(nodes);
 }
 
@@ -223,7 +230,7 @@ static struct nodes *begin_with_records(void)
 
 static void leave(struct nodes *nodes, uint32_t at)
 {
-    const struct command command = {.type = COMMAND_LEAVE, .target = at, .wait = true};
+    const struct command command = {.type = COMMAND_LEAVE, .member.id = at, .member.drains = true};
     nodes_event(
         nodes, A,
         &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &command});
@@ -237,11 +244,14 @@ static void test_removed(void)
     struct nodes_file file;
     rows_claim(nodes, B, "web", 7, &file);
     leave(nodes, B);
-    tap_ok(has_problem(nodes, B, "being removed"), "a member that is to leave says so");
+    tap_ok(has_problem(nodes, B, "being removed"),
+           "a leaving member reports that it is being removed");
     drain(nodes, B);
-    tap_ok(has_problem(nodes, B, "being removed"), "and still does when its daemon drains");
+    tap_ok(has_problem(nodes, B, "being removed"),
+           "a leaving member reports its removal also during its drain");
     drain(nodes, C);
-    tap_ok(has_problem(nodes, C, "being stopped"), "one that stays a member is being stopped");
+    tap_ok(has_problem(nodes, C, "being stopped"),
+           "a draining member that stays reports that it is being stopped");
     nodes_close(nodes);
 }
 
@@ -278,7 +288,7 @@ static void test_no_new_claims(const struct way *way, const char *who,
     nodes_close(nodes);
 }
 
-/* The holder must be told before the daemon ends, also if the log is out of reach. */
+/* The holder must learn of its loss before the daemon ends, also if the log is out of reach. */
 static void test_waited_for(const struct way *way)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);

@@ -1,6 +1,6 @@
 /* A follower answers its caller before the leader has committed (raft/early_commit.c), and reads
  * on other nodes still show the claim (rule B6). */
-#include "rows.h"
+#include "interleavings.h"
 
 static void test_read_after_grant(uint32_t reader)
 {
@@ -14,7 +14,7 @@ static void test_read_after_grant(uint32_t reader)
     const uint32_t asked = nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 7);
     nodes_settle(nodes);
     tap_equal(nodes_answer(nodes, B, asked), 0, "a grant does not wait for the acknowledgement");
-    tap_equal(nodes_claims(nodes, A, "l", B), 0, "the leader does not know of it yet");
+    tap_equal(nodes_claims(nodes, A, "l", B), 0, "the leader has not applied the early grant yet");
 
     const uint32_t read = nodes_ask_lookup(nodes, reader, lock, "f");
     nodes_settle(nodes);
@@ -22,7 +22,7 @@ static void test_read_after_grant(uint32_t reader)
               (unsigned)reader);
     nodes_let_go_all(nodes);
     nodes_settle(nodes);
-    tap_equal(nodes_answer(nodes, reader, read), 0, "and finds the claim, without a timer");
+    tap_equal(nodes_answer(nodes, reader, read), 0, "the read finds the claim, without a timer");
     nodes_close(nodes);
 }
 
@@ -39,11 +39,11 @@ static void test_leader_dies(void)
     nodes_let_go_all(nodes);
     nodes_start(nodes, A);
     nodes_run(nodes, 6 * NODES_ELECTION_MS);
-    tap_equal(nodes_claims(nodes, C, "l", B), 1, "which the others have after a loss of power");
+    tap_equal(nodes_claims(nodes, C, "l", B), 1, "an early grant survives a loss of power");
     nodes_close(nodes);
 }
 
-/* Reads are told to wait for entries that the next leader does not have. */
+/* Reads wait for the index of entries that the next leader does not have. */
 static void test_index_never_commits(void)
 {
     enum { COMMANDS = 30, READS = 8 };
@@ -66,9 +66,10 @@ static void test_index_never_commits(void)
     nodes_start(nodes, B);
     const uint32_t leader = nodes_elect(nodes, A);
     nodes_run(nodes, NODES_ELECTION_MS);
-    tap_equal(nodes_answer(nodes, N, read), -ENOENT, "the next leader answers them");
-    tap_equal(nodes_mkdir(nodes, leader, "new"), 0, "it makes a lock");
-    tap_equal(nodes_lookup(nodes, N, NODE_ROOT_INODE, "new"), 0, "which a later read finds");
+    tap_equal(nodes_answer(nodes, N, read), -ENOENT,
+              "the next leader answers a read whose index never commits");
+    tap_equal(nodes_mkdir(nodes, leader, "new"), 0, "the next leader makes a lock");
+    tap_equal(nodes_lookup(nodes, N, NODE_ROOT_INODE, "new"), 0, "a later read finds the new lock");
     nodes_close(nodes);
 }
 
@@ -95,9 +96,9 @@ static void test_round_trips(uint32_t at, uint64_t wanted)
     nodes_open_file(nodes, at, "l", "f", 7, &file);
     nodes->latency_ms = LATENCY_MS;
     const uint64_t begin_ms = nodes->true_ms;
-    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 7), 0, "%u locks",
-              (unsigned)at);
-    tap_equal(nodes->true_ms - begin_ms, wanted * 2 * LATENCY_MS, "in %u round trips",
+    tap_equal(nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 7), 0,
+              "server %u gets the flock", (unsigned)at);
+    tap_equal(nodes->true_ms - begin_ms, wanted * 2 * LATENCY_MS, "the flock takes %u round trips",
               (unsigned)wanted);
     nodes_close(nodes);
 }

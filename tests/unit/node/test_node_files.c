@@ -1,10 +1,10 @@
-/* Which file it is that somebody has open, or was told of, when its claim has ended and its name
- * is another one's. And what becomes of changes to ordinary files that are given up. */
+/* An open file keeps its identity when its claim has ended and another claim has its name. Changes
+ * of ordinary files are undone when their requests time out. */
 #include "bench_calls.h"
 #include "fs/requests/requests_internal.h"
 
-/* The claim on a file has ended, and another one has its name: who had the first open, or looks at
- * it by that, reaches nothing of the second. */
+/* The claim on a file has ended, and another claim has its name. No descriptor of the first file
+ * reaches the second. */
 static void test_replaced(void)
 {
     uint64_t lock, inode, handle, other, second, token;
@@ -15,19 +15,21 @@ static void test_replaced(void)
     const uint64_t reader = bench_request(bench, open, 0, 9)->handle;
     tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, name, 5), 0, "a claim is unlinked");
     tap_equal(bench_create(bench, lock, name, true, 2, &other, &second), 0,
-              "its name is another's");
+              "another process claims the name");
     bench_write(bench, other, second, "secret");
     const struct node_attr before = attr_of(bench, other);
     const struct node_attr attr = attr_of(bench, inode);
-    tap_ok(!attr.size && !attr.nlink && attr.ino != before.ino, "which fstat does not show");
+    tap_ok(!attr.size && !attr.nlink && attr.ino != before.ino,
+           "fstat of the old file does not show the new claim");
     struct node_request request = {.op = NODE_OP_READ, .inode = inode, .read = {.size = 100}};
     for (int i = 0; i < 2; i++) {
         request.handle = i ? reader : handle;
         const struct node_reply *answer = bench_request(bench, request, 0, 1);
-        tap_equal(error_of(answer), i ? 0 : -ESTALE, "nor read");
-        tap_ok(!i || !answer->data.len, "by others neither");
+        tap_equal(error_of(answer), i ? 0 : -ESTALE,
+                  "read of the old file fails only for its former holder");
+        tap_ok(!i || !answer->data.len, "a reader of the old file gets none of the new content");
         tap_equal(bench_write(bench, inode, request.handle, "x"), i ? -EPERM : -ESTALE,
-                  "nor write");
+                  "write to the old file fails");
     }
     bench->now_ms += 1000;
     const struct {
@@ -45,65 +47,75 @@ static void test_replaced(void)
     };
     for (size_t i = 0; i < sizeof changes / sizeof *changes; i++)
         tap_equal(error_of(bench_request(bench, changes[i].request, 0, 1)), changes[i].error,
-                  "change %zu", i);
+                  "change %zu of the old file has the expected result", i);
     const struct node_attr after = attr_of(bench, other);
     tap_ok(after.mode == before.mode && after.size == 6 && !after.set_mtime_ns,
-           "nothing is changed");
-    tap_equal(bench_token(bench, inode, handle, &token), -ESTALE, "its number is lost");
+           "changes of the old file leave the new one untouched");
+    tap_equal(bench_token(bench, inode, handle, &token), -ESTALE,
+              "the token of the old file is stale");
     request = (struct node_request){.op = NODE_OP_IOC_FORCE, .inode = inode, .handle = reader};
-    tap_equal(error_of(bench_request(bench, request, 0, 9)), -ENODATA, "there is none to revoke");
-    tap_ok(token_of(bench, name) != 0, "and that of the other one stays");
-    /* Who has it open may lock the name, when that is free. */
+    tap_equal(error_of(bench_request(bench, request, 0, 9)), -ENODATA,
+              "force on the old file finds no claim");
+    tap_ok(token_of(bench, name) != 0, "the new claim keeps its token");
+    /* A process that has the old file open may lock the name when it is free. */
     tap_equal(bench_flock(bench, 4, inode, reader, NODE_FLOCK_EXCLUSIVE, true, 9), -EINPROGRESS,
               "a reader waits for the name");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, name, 2), 0, "it is free");
-    tap_equal(error_of(bench_reply(bench, 4)), 0, "and the reader's");
-    tap_equal(attr_of(bench, inode).nlink, 1, "whose file has it now");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, name, 2), 0,
+              "the new holder unlinks its claim");
+    tap_equal(error_of(bench_reply(bench, 4)), 0, "the waiting reader gets the name");
+    tap_equal(attr_of(bench, inode).nlink, 1, "the reader's file is linked again");
     bench_close(bench);
 }
 
-/* Who has opened a name that nobody had claimed writes nothing into the claim that comes. */
+/* A process that opened a free name cannot write into a later claim on it. */
 static void test_opened_before(void)
 {
     uint64_t lock, inode, handle, other, second;
     struct bench *bench = open_world("close", &lock);
     bench_create(bench, lock, "f", false, 9, &inode, &handle);
-    tap_equal(bench_create(bench, lock, "f", true, 2, &other, &second), 0, "claimed while open");
+    tap_equal(bench_create(bench, lock, "f", true, 2, &other, &second), 0,
+              "a name is claimed while another process has it open");
     bench_write(bench, other, second, "secret");
-    tap_equal(bench_write(bench, inode, handle, "x"), -EPERM, "who had it open cannot write");
+    tap_equal(bench_write(bench, inode, handle, "x"), -EPERM, "the earlier opener cannot write");
     const struct node_request cut = {.op = NODE_OP_SETATTR,
                                      .inode = inode,
                                      .handle = handle,
                                      .setattr = {.valid = NODE_SET_SIZE}};
-    tap_equal(error_of(bench_request(bench, cut, 2, 9)), -EPERM, "nor cut it");
-    tap_equal((long long)attr_of(bench, other).size, 6, "it is untouched");
+    tap_equal(error_of(bench_request(bench, cut, 2, 9)), -EPERM,
+              "the earlier opener cannot truncate");
+    tap_equal((long long)attr_of(bench, other).size, 6, "the content of the claim is untouched");
     bench_close(bench);
 }
 
-/* The kernel may trust the name of a lock for a while, and then must look again when that is
- * another one's: so ESTALE, but only of what has been there for as long. */
+/* The kernel may cache the name of a lock, and ESTALE makes it look the name up again after a
+ * removal. Only a lock that is old enough to be cached gives ESTALE. */
 static void test_removed_lock(bool is_old)
 {
     uint64_t lock;
     struct bench *bench = bench_open(&bench_limits);
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    tap_equal(bench_reply(bench, 0)->entry_valid_ms, 0, "the name of a new lock is not trusted");
+    tap_equal(bench_reply(bench, 0)->entry_valid_ms, 0,
+              "the kernel may not cache the name of a new lock");
     bench->now_ms += is_old ? NODE_LOCK_ENTRY_VALID_MS : NODE_LOCK_ENTRY_VALID_MS - 1;
     bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
     tap_equal(bench_reply(bench, 0)->entry_valid_ms, is_old ? NODE_LOCK_ENTRY_VALID_MS : 0,
-              "that of an older one is");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 1), 0, "removed");
+              "the kernel may cache the name of a lock only when it is old enough");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 1), 0, "the lock is removed");
     const int error = is_old ? -ESTALE : -ENOENT;
     const struct node_request open = {.op = NODE_OP_OPENDIR, .inode = lock};
-    tap_equal(error_of(bench_request(bench, open, 0, 1)), error, "open it");
-    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT, "look for something in it");
-    tap_equal(bench_create(bench, lock, "x", true, 1, NULL, NULL), error, "claim something in it");
+    tap_equal(error_of(bench_request(bench, open, 0, 1)), error, "opendir of a removed lock fails");
+    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT,
+              "a lookup in a removed lock gets ENOENT");
+    tap_equal(bench_create(bench, lock, "x", true, 1, NULL, NULL), error,
+              "a create in a removed lock fails");
 
     uint64_t again, below;
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &again);
     bench_mkdir(bench, again, "y", &below);
-    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT, "look for what its successor lacks");
-    tap_equal(bench_lookup(bench, lock, "y", NULL), error, "look for what its successor has");
+    tap_equal(bench_lookup(bench, lock, "x", NULL), -ENOENT,
+              "a lookup of a name that the successor lacks gets ENOENT");
+    tap_equal(bench_lookup(bench, lock, "y", NULL), error,
+              "a lookup of a name that the successor has fails");
     bench_close(bench);
 }
 
@@ -118,19 +130,21 @@ static void test_ordinary_create_given_up(void)
                                         .name = span_of("f"),
                                         .open = {.exclusive = true}};
     bench->auto_persist = false;
-    tap_ok(!bench_request(bench, create, 1, 1), "on its way");
+    tap_ok(!bench_request(bench, create, 1, 1), "the create waits for the disk");
     bench->now_ms += 6000;
     bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
-    tap_equal(error_of(bench_reply(bench, 1)), -ETIMEDOUT, "out of time");
+    tap_equal(error_of(bench_reply(bench, 1)), -ETIMEDOUT, "the create times out");
     bench->auto_persist = true;
     bench_persist(bench);
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, directory, "f", 1), -ENOENT, "it is undone");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, lock, "d", 1), 0, "and can be removed");
-    tap_ok(!bench->failed && !claims_of(bench), "nothing is left");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, directory, "f", 1), -ENOENT,
+              "the timed-out create is undone");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, lock, "d", 1), 0,
+              "the directory can be removed after the undo");
+    tap_ok(!bench->failed && !claims_of(bench), "the timed-out create leaves no claim");
     bench_close(bench);
 }
 
-/* Rule C19: link(2) times out in a file directory, and its caller looks at the link count. */
+/* Rule C19: link(2) times out in a file directory, and its caller checks the link count. */
 static void test_ordinary_link_given_up(void)
 {
     uint64_t lock, inode, other;
@@ -149,13 +163,14 @@ static void test_ordinary_link_given_up(void)
     bench->now_ms += 3000;
     bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
     tap_equal(error_of(bench_reply(bench, 1)), -ETIMEDOUT, "a link times out");
-    tap_equal(error_of(bench_request(bench, stat, 2, 1)), -ETIMEDOUT, "its links are not told");
+    tap_equal(error_of(bench_request(bench, stat, 2, 1)), -ETIMEDOUT,
+              "stat times out while the link is in doubt");
     bench->auto_persist = true;
     bench_persist(bench);
     tap_equal(error_of(bench_reply(bench, 3)), 0, "a link to another file is not concerned");
-    tap_equal(bench_lookup(bench, lock, "a", NULL), -ENOENT, "the first one is undone");
+    tap_equal(bench_lookup(bench, lock, "a", NULL), -ENOENT, "the timed-out link is undone");
     bench_lookup(bench, lock, "mine", &inode);
-    tap_equal(attr_of(bench, inode).nlink, 1, "and not counted");
+    tap_equal(attr_of(bench, inode).nlink, 1, "the undone link is not counted");
     bench_close(bench);
 }
 
@@ -182,8 +197,9 @@ static void test_ordinary_write_meets_loss(void)
     bench->auto_persist = true;
     bench_persist(bench);
     tap_equal(error_of(bench_reply(bench, 2)), -ESTALE, "the holder's write fails");
-    tap_equal(error_of(bench_reply(bench, 3)), 0, "the other one succeeds");
-    tap_ok(!read_text(bench, inode, other) && !strcmp(bench->data[2], "other"), "alone, and once");
+    tap_equal(error_of(bench_reply(bench, 3)), 0, "the other process's write succeeds");
+    tap_ok(!read_text(bench, inode, other) && !strcmp(bench->data[2], "other"),
+           "the file holds only the other process's write");
     bench_close(bench);
 }
 

@@ -1,5 +1,5 @@
-/* Changes of ordinary files that are committed while their node hears nothing (rule C19). */
-#include "rows.h"
+/* Changes of ordinary files that are committed while their node receives no entries (rule C19). */
+#include "interleavings.h"
 
 enum { CALLER = 7 };
 

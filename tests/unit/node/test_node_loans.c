@@ -1,10 +1,10 @@
 /* Reads on a node that has a loan of the leader's lease (rule C12): which ones need no round trip,
  * and that none misses a change that is complete elsewhere (rule B6). */
-#include "rows.h"
+#include "interleavings.h"
 
 enum { HOLDER = 7, READER = 8, RTT_MS = 40 };
 
-static int look_at_once(struct nodes *nodes, uint32_t at, uint64_t lock, const char *name)
+static int lookup_at_once(struct nodes *nodes, uint32_t at, uint64_t lock, const char *name)
 {
     return nodes_answer(nodes, at, nodes_ask_lookup(nodes, at, lock, name));
 }
@@ -19,12 +19,12 @@ static void test_round_trips(uint32_t at)
               (unsigned)at);
     bool at_once = true;
     for (int i = 0; i < 300; i++) {
-        at_once = at_once && look_at_once(nodes, at, lock, "f") == -ENOENT;
+        at_once = at_once && lookup_at_once(nodes, at, lock, "f") == -ENOENT;
         nodes_run(nodes, 10);
     }
-    tap_ok(at_once, "%u: no later one waits, as long as they go on", (unsigned)at);
+    tap_ok(at_once, "%u: no read waits while reads keep the loan alive", (unsigned)at);
     nodes_end_loans(nodes);
-    tap_equal(look_at_once(nodes, at, lock, "f"), -EINPROGRESS, "%u: but one after a pause",
+    tap_equal(lookup_at_once(nodes, at, lock, "f"), -EINPROGRESS, "%u: a read after a pause waits",
               (unsigned)at);
     nodes_close(nodes);
 }
@@ -37,7 +37,7 @@ static void test_late_comers(void)
     nodes_run(nodes, 10);
     const uint32_t later = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "g");
     tap_equal(nodes_wait(nodes, N, later, RTT_MS - 10), -ENOENT,
-              "a loan also serves the reads that came after the question");
+              "a loan also serves reads that began after it was requested");
     nodes_close(nodes);
 }
 
@@ -60,8 +60,9 @@ static void test_cut_off(uint32_t at)
     const uint32_t claim = nodes_ask_create(nodes, A, nodes_lock(nodes, A, "l"), "f", true, HOLDER);
     tap_equal(nodes_wait(nodes, A, claim, NODES_PATIENCE_MS), 0, "%u is cut off, and A claims",
               (unsigned)at);
-    tap_equal(nodes->true_ms - begin_ms, 300, "after the loan");
-    tap_equal(look_at_once(nodes, at, lock, "f"), -EINPROGRESS, "and the borrower must ask");
+    tap_equal(nodes->true_ms - begin_ms, 300, "the claim waits for the end of the loan");
+    tap_equal(lookup_at_once(nodes, at, lock, "f"), -EINPROGRESS,
+              "a borrower whose loan has ended must ask the leader");
     nodes_close(nodes);
 }
 
@@ -71,7 +72,7 @@ static void test_paused(void)
     const uint64_t lock = nodes_lock(nodes, N, "l");
     nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_TIMER, .paused_ms = 3000});
     nodes_run(nodes, 10); /* its lease is renewed */
-    tap_equal(look_at_once(nodes, N, lock, "f"), -EINPROGRESS,
+    tap_equal(lookup_at_once(nodes, N, lock, "f"), -EINPROGRESS,
               "a pause of its machine ends a loan");
     nodes_close(nodes);
 }
@@ -82,14 +83,14 @@ static void test_takeover(void)
     rows_mirror(nodes, N);
     const uint64_t lock = nodes_lock(nodes, N, "l");
     nodes_end_loans(nodes);
-    nodes_hold(nodes, A, N, NODES_LOOKED);
+    nodes_hold(nodes, A, N, NODES_READ_INDEX);
     nodes_ask_lookup(nodes, N, lock, "f");
     nodes_end_loans(nodes);
-    struct nodes_message *answer = nodes_take(nodes, A, N, NODES_LOOKED);
+    struct nodes_message *answer = nodes_take(nodes, A, N, NODES_READ_INDEX);
     nodes_take_over(nodes, N, 0);
     nodes_run(nodes, 10);
     nodes_give(nodes, answer);
-    tap_ok(answer && look_at_once(nodes, N, lock, "f") == -EINPROGRESS,
+    tap_ok(answer && lookup_at_once(nodes, N, lock, "f") == -EINPROGRESS,
            "the next server takes no loan that the last one has asked for");
     nodes_free(answer);
     nodes_close(nodes);
@@ -108,7 +109,7 @@ static void test_copy(void)
     struct nodes_file file;
     tap_equal(nodes_claim(nodes, A, "l", "f", HOLDER, &file), 0,
               "a copy takes the place of a borrower, and A claims");
-    tap_equal(look_at_once(nodes, N, lock, "f"), -EINPROGRESS,
+    tap_equal(lookup_at_once(nodes, N, lock, "f"), -EINPROGRESS,
               "the original does not call the name free");
     nodes_close(nodes);
 }
@@ -123,7 +124,7 @@ static void leave_uncommitted(struct nodes *nodes)
     tap_equal(nodes_applied(nodes, A), applied, "a claim cannot be committed");
 }
 
-static int look_for_uncommitted(struct nodes *nodes, uint32_t at, uint64_t max_ms)
+static int lookup_uncommitted(struct nodes *nodes, uint32_t at, uint64_t max_ms)
 {
     return nodes_wait(nodes, at, nodes_ask_lookup(nodes, at, NODE_ROOT_INODE, "f"), max_ms);
 }
@@ -134,13 +135,14 @@ static void test_voters_stall(void)
     nodes_lock(nodes, N, "l");
     rows_hold_disks(nodes);
     leave_uncommitted(nodes);
-    tap_equal(look_for_uncommitted(nodes, N, NODES_ELECTION_MS), -ENOENT,
+    tap_equal(lookup_uncommitted(nodes, N, NODES_ELECTION_MS), -ENOENT,
               "a borrower that has the entry asks the leader in the end");
-    tap_equal(look_for_uncommitted(nodes, N, 1), -ENOENT, "and the next time at once");
+    tap_equal(lookup_uncommitted(nodes, N, 1), -ENOENT,
+              "the borrower asks the leader at once the next time");
     rows_let_disks_go(nodes);
     nodes_run(nodes, 10);
-    tap_equal(look_at_once(nodes, N, NODE_ROOT_INODE, "f"), 0,
-              "after the commit it uses its loan again");
+    tap_equal(lookup_at_once(nodes, N, NODE_ROOT_INODE, "f"), 0,
+              "the borrower uses its loan again after the commit");
     nodes_close(nodes);
 }
 
@@ -151,7 +153,7 @@ static void test_full_reader(void)
     rows_renew(nodes, B, A);
     nodes_lock(nodes, B, "l");
     leave_uncommitted(nodes);
-    tap_equal(look_for_uncommitted(nodes, A, 1), -ENOENT,
+    tap_equal(lookup_uncommitted(nodes, A, 1), -ENOENT,
               "a read on a full follower does not make the leader's reads wait for its disk");
     nodes_close(nodes);
 }
@@ -186,11 +188,12 @@ static struct scene begin_scene(const char *limit)
     return scene;
 }
 
-/* From now on N acknowledges entries, so that they are committed, but does not hear of that. */
+/* From now on N acknowledges entries, so that they are committed, but does not receive the commit
+ * index. */
 static void keep_commits_from_borrower(struct scene *scene)
 {
     nodes_run(scene->nodes, 5);
-    nodes_hold(scene->nodes, A, N, NODES_HEARTBEAT | NODES_LOOKED);
+    nodes_hold(scene->nodes, A, N, NODES_HEARTBEAT | NODES_READ_INDEX);
 }
 
 static void is_complete_elsewhere(struct scene *scene, const char *what)
@@ -206,15 +209,17 @@ static uint32_t ask_stat(const struct scene *scene, uint64_t inode)
                      READER);
 }
 
-/* A lookup of `name` waits, and ends with `wanted` as soon as the borrower hears of the commit. */
+/* A lookup of `name` waits, and ends with `wanted` as soon as the borrower receives the commit
+ * index. */
 static void end_scene(struct scene *scene, const char *name, int wanted)
 {
     struct nodes *nodes = scene->nodes;
     const uint32_t slot = nodes_ask_lookup(nodes, N, scene->lock, name);
     tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS, "a lookup of %s waits", name);
     nodes_let_go_all(nodes);
-    nodes_hold(nodes, A, N, NODES_LOOKED);
-    tap_equal(nodes_wait(nodes, N, slot, 0), wanted, "for the commit, and not for the leader");
+    nodes_hold(nodes, A, N, NODES_READ_INDEX);
+    tap_equal(nodes_wait(nodes, N, slot, 0), wanted,
+              "the lookup waits for the commit, not for the leader's answer");
     nodes_close(nodes);
 }
 
@@ -228,14 +233,16 @@ static void test_acquire_under_way(void)
     nodes_run(nodes, 50); /* the kernel has forgotten the attributes */
     nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
     is_complete_elsewhere(&scene, "a grant");
-    tap_equal(look_at_once(nodes, N, scene.lock, "held"), 0, "another claim is found at once");
-    tap_equal(look_at_once(nodes, N, scene.lock, "none"), -ENOENT, "so is a free name");
-    tap_equal(look_at_once(nodes, N, NODE_ROOT_INODE, "l"), 0, "and the lock");
+    tap_equal(lookup_at_once(nodes, N, scene.lock, "held"), 0, "another claim is found at once");
+    tap_equal(lookup_at_once(nodes, N, scene.lock, "none"), -ENOENT,
+              "a free name is looked up at once");
+    tap_equal(lookup_at_once(nodes, N, NODE_ROOT_INODE, "l"), 0, "the lock is looked up at once");
     const struct node_reply *reply = nodes_reply(nodes, N, ask_stat(&scene, scene.lock));
-    tap_ok(reply && reply->attr.mtime_ms > lock_ms, "whose mtime shows the change");
+    tap_ok(reply && reply->attr.mtime_ms > lock_ms, "the lock's mtime shows the unapplied change");
     reply = nodes_reply(nodes, N, ask_stat(&scene, scene.other));
-    tap_ok(reply && reply->attr.mtime_ms == other_ms, "unlike that of another lock");
-    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, scene.token)), -EINPROGRESS, "`token` waits");
+    tap_ok(reply && reply->attr.mtime_ms == other_ms, "the mtime of another lock is unchanged");
+    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, scene.token)), -EINPROGRESS,
+              "stat of `token` waits for the unapplied grant");
     end_scene(&scene, "free", 0);
 }
 
@@ -246,7 +253,7 @@ static void test_set_mtime_under_way(void)
                                        .inode = scene.lock,
                                        .setattr = {.valid = NODE_SET_MTIME, .mtime_ns = 7}};
     const uint32_t slot = nodes_ask(scene.nodes, N, touch, HOLDER);
-    tap_equal(nodes_wait(scene.nodes, N, slot, 1000), 0, "utimens on a lock");
+    tap_equal(nodes_wait(scene.nodes, N, slot, 1000), 0, "utimens on a lock succeeds");
     keep_commits_from_borrower(&scene);
     nodes_flock(scene.nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
     is_complete_elsewhere(&scene, "a grant");
@@ -261,7 +268,7 @@ static void test_release_under_way(void)
     keep_commits_from_borrower(&scene);
     nodes_release(scene.nodes, &scene.held);
     is_complete_elsewhere(&scene, "a release");
-    tap_equal(look_at_once(scene.nodes, N, scene.lock, "free"), -ENOENT,
+    tap_equal(lookup_at_once(scene.nodes, N, scene.lock, "free"), -ENOENT,
               "another name is looked up at once");
     end_scene(&scene, "held", -ENOENT);
 }
@@ -289,10 +296,10 @@ static void test_both_under_way(void)
     struct nodes_message *first = nodes_take(nodes, C, A, NODES_APPEND_REPLY);
     nodes_release(nodes, &scene.free);
     nodes_run(nodes, 5);
-    look_at_once(nodes, N, scene.lock, "none"); /* the borrower looks at both entries */
+    lookup_at_once(nodes, N, scene.lock, "none"); /* the borrower examines both entries */
     nodes_give(nodes, first);
     nodes_free(first);
-    nodes_let_go(nodes, A, N, NODES_HEARTBEAT | NODES_LOOKED);
+    nodes_let_go(nodes, A, N, NODES_HEARTBEAT | NODES_READ_INDEX);
     nodes_settle(nodes);
     tap_equal(nodes_claims(nodes, N, "l", A), 2,
               "the borrower applies a grant, and not its release");
@@ -324,7 +331,8 @@ static void test_settings_under_way(void)
               "a setting of that lock is shown at once");
     nodes_set(nodes, A, "l", ".delay", "100\n");
     is_complete_elsewhere(&scene, "a change of the setting");
-    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, delay)), -EINPROGRESS, "the setting waits");
+    tap_equal(nodes_answer(nodes, N, ask_stat(&scene, delay)), -EINPROGRESS,
+              "stat of a setting waits for its unapplied change");
     nodes_close(nodes);
 }
 
@@ -337,11 +345,11 @@ static void test_file_under_way(void)
     keep_commits_from_borrower(&scene);
     nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
     is_complete_elsewhere(&scene, "a grant");
-    tap_equal(look_at_once(nodes, N, scene.other, "new"), -ENOENT,
+    tap_equal(lookup_at_once(nodes, N, scene.other, "new"), -ENOENT,
               "an ordinary file is looked up at once");
     nodes_ask_create(nodes, A, files, "new", true, HOLDER);
     is_complete_elsewhere(&scene, "a new ordinary file");
-    tap_equal(look_at_once(nodes, N, scene.lock, "held"), 0, "a claim is looked up at once");
+    tap_equal(lookup_at_once(nodes, N, scene.lock, "held"), 0, "a claim is looked up at once");
     scene.lock = scene.other;
     end_scene(&scene, "new", 0);
 }

@@ -1,6 +1,7 @@
-/* Lockfiles in a cluster (rule C19): when they go with their machine, and who may remove them. */
+/* Lockfiles in a cluster (rule C19): when the lockfiles of a silent machine expire, and who may
+ * remove a lockfile. */
 #include "bench_calls.h"
-#include "rows.h"
+#include "interleavings.h"
 
 enum {
     MAKER = 7,
@@ -43,7 +44,7 @@ static uint64_t make(struct nodes *nodes, uint32_t at, const char *name, uint32_
                                        .inode = file.inode,
                                        .handle = file.handle,
                                        .write.data = span_of("7\n")};
-    tap_equal(ask(nodes, at, write, pid, NULL), 0, "and writes a process number into it");
+    tap_equal(ask(nodes, at, write, pid, NULL), 0, "a process number is written into the new file");
     nodes_release(nodes, &file);
     return file.inode;
 }
@@ -53,7 +54,7 @@ static int remove_name(struct nodes *nodes, uint32_t at, const char *name, uint3
     return ask(nodes, at, named(nodes, at, NODE_OP_UNLINK, name), pid, NULL);
 }
 
-static int look(struct nodes *nodes, const char *name)
+static int lookup(struct nodes *nodes, const char *name)
 {
     return nodes_lookup(nodes, C, nodes_lock(nodes, C, "l"), name);
 }
@@ -80,10 +81,11 @@ static struct nodes *begin(void)
 static void check_goes(struct nodes *nodes, uint64_t after_ms, const char *when)
 {
     nodes_run(nodes, after_ms - SLACK_MS);
-    tap_equal(look(nodes, "j.lock"), 0, "%s, a lockfile is there a second before its time", when);
+    tap_equal(lookup(nodes, "j.lock"), 0, "%s, a lockfile is there a second before its time", when);
     nodes_run(nodes, 2 * (uint64_t)SLACK_MS);
-    tap_equal(look(nodes, "j.lock"), -ENOENT, "%s, it is gone a second after its time", when);
-    tap_equal(look(nodes, "data"), 0, "%s, an ordinary file stays", when);
+    tap_equal(lookup(nodes, "j.lock"), -ENOENT, "%s, the lockfile is gone a second after its time",
+              when);
+    tap_equal(lookup(nodes, "data"), 0, "%s, an ordinary file stays", when);
     nodes_close(nodes);
 }
 
@@ -91,13 +93,14 @@ static void test_silence(void)
 {
     struct nodes *nodes = begin();
     nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
-    tap_equal(look(nodes, "j.lock"), 0, "a node that is heard keeps its lockfile");
+    tap_equal(lookup(nodes, "j.lock"), 0, "a connected node keeps its lockfile");
     rows_renew(nodes, N, A);
     nodes_cut(nodes, N);
     nodes_run(nodes, SILENCE_MS - 3000);
     nodes_heal(nodes, N);
     nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
-    tap_equal(look(nodes, "j.lock"), 0, "so does one that is back in time, without its lease");
+    tap_equal(lookup(nodes, "j.lock"), 0,
+              "a node that returns in time keeps its lockfile without its lease");
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
     check_goes(nodes, SILENCE_MS, "after a machine's death");
@@ -143,8 +146,9 @@ static void test_restart(void)
     nodes_run(nodes, NODES_TTL_MS + 5000);
     nodes_start(nodes, N);
     nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
-    tap_equal(look(nodes, "j.lock"), 0, "a restart on the same boot keeps a lockfile");
-    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY, "and its protection");
+    tap_equal(lookup(nodes, "j.lock"), 0, "a restart on the same boot keeps a lockfile");
+    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY,
+              "a restart on the same boot keeps a lockfile protected");
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
     nodes_start(nodes, N);
@@ -161,32 +165,34 @@ static void test_removed_member(void)
     nodes_run(nodes, NODES_TTL_MS);
     rows_renew(nodes, N, A);
     nodes_crash(nodes, N, true);
-    const struct command leave = {.type = COMMAND_LEAVE, .target = N};
+    const struct command leave = {.type = COMMAND_LEAVE, .member.id = N};
     nodes_event(nodes, A,
                 &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &leave});
     nodes_run(nodes, SILENCE_MS + SLACK_MS);
-    tap_equal(look(nodes, "j.lock"), -ENOENT, "the lockfile of a removed member goes");
-    tap_ok(node_member_has_left(nodes_at(nodes, A)->node, N), "and the member has left");
+    tap_equal(lookup(nodes, "j.lock"), -ENOENT, "the lockfile of a removed member goes");
+    tap_ok(node_member_has_left(nodes_at(nodes, A)->node, N),
+           "the removed member has left when its lockfile is gone");
     nodes_close(nodes);
 }
 
 static void test_protection(void)
 {
     struct nodes *nodes = begin();
-    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY, "another node cannot remove it");
+    tap_equal(remove_name(nodes, C, "j.lock", OTHER), -EBUSY,
+              "another node cannot remove a lockfile");
     struct node_request removal = named(nodes, N, NODE_OP_UNLINK, "j.lock");
-    struct pid_namespace makers;
-    tap_ok(node_wants_namespace(nodes_at(nodes, N)->node, &removal, &makers) &&
-               makers.pid == MACHINE,
-           "its node asks whether the maker's pid namespace lives");
+    const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &removal);
+    tap_ok(needs.pid_namespace && needs.makers.pid == MACHINE,
+           "the maker's node asks whether the maker's pid namespace lives");
     removal.pid_namespace = (struct pid_namespace){CONTAINER, 300};
     tap_equal(ask(nodes, N, removal, OTHER, NULL), -EBUSY,
-              "another pid namespace cannot remove it");
-    removal.ended_namespace = makers;
-    tap_equal(ask(nodes, N, removal, OTHER, NULL), 0, "unless the maker's has ended");
+              "another pid namespace cannot remove a lockfile");
+    removal.ended_namespace = needs.makers;
+    tap_equal(ask(nodes, N, removal, OTHER, NULL), 0,
+              "another pid namespace can remove a lockfile when the maker's has ended");
     make(nodes, N, "j.lock", MAKER);
     tap_equal(remove_name(nodes, N, "j.lock", OTHER), 0,
-              "any process of the maker's namespace can");
+              "any process of the maker's namespace can remove a lockfile");
     nodes_close(nodes);
 }
 
@@ -200,17 +206,18 @@ static void test_liblockfile(uint32_t at)
     tap_equal(remove_name(nodes, at, "j.lock", OTHER), -ENOENT,
               "server %u: liblockfile does not find a lockfile that it has never opened",
               (unsigned)at);
-    tap_equal(look(nodes, "j.lock"), 0, "which stays");
+    tap_equal(lookup(nodes, "j.lock"), 0, "the lockfile survives the unlink by liblockfile");
     ask(nodes, at, named(nodes, at, NODE_OP_LOOKUP, "j.lock"), OTHER, &reply);
     const struct node_request open = {.op = NODE_OP_OPEN, .inode = reply->inode};
-    tap_equal(ask(nodes, at, open, OTHER, &reply), 0, "it opens the lockfile");
+    tap_equal(ask(nodes, at, open, OTHER, &reply), 0, "liblockfile opens the lockfile");
     nodes_release(nodes, &(struct nodes_file){at, open.inode, reply->handle});
     tap_equal(remove_name(nodes, at, "j.lock", OTHER), at == N ? 0 : -EBUSY,
-              "then it can remove it, but only on the maker's node");
+              "liblockfile can remove an opened lockfile only on the maker's node");
     if (at != N) {
         nodes_process_ended(nodes, at, OTHER);
         nodes_run(nodes, SLACK_MS);
-        tap_equal(look(nodes, ".lk000080vm"), -ENOENT, "after EBUSY, its temporary file goes");
+        tap_equal(lookup(nodes, ".lk000080vm"), -ENOENT,
+                  "the temporary file of liblockfile is removed after EBUSY");
     }
     nodes_close(nodes);
 }
@@ -231,15 +238,16 @@ static void test_default_directory(void)
     bench->creates_default_directory = true;
     bench_restart(bench, &bench_limits);
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", &lock), 0, "a cluster gets `files`");
-    tap_equal(attr_of(bench, lock).mode, 01777, "for everybody");
+    tap_equal(attr_of(bench, lock).mode, 01777, "`files` is writable for everybody");
     tap_equal(error_of(bench_request(bench, symlink_of(NODE_ROOT_INODE, "t", "s"), 1, 1)), 0,
-              "and its root takes a symbolic link");
+              "the root takes a symbolic link");
     tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), 0,
               "`files` is removed");
     bench_restart(bench, &bench_limits);
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", NULL), -ENOENT,
-              "a restart does not make it again");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "s", NULL), 0, "and keeps the link");
+              "a restart does not make `files` again");
+    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "s", NULL), 0,
+              "a restart keeps the symbolic link");
     bench_close(bench);
 }
 

@@ -55,7 +55,8 @@ static void test_unlocked_meanwhile(void)
     nodes_ask_flock(nodes, &file, NODE_FLOCK_UNLOCK, false, PID);
     tap_equal(nodes_wait(nodes, HOLDER, ask_unlink(nodes, directory), NODES_PATIENCE_MS), 0,
               "an unlink succeeds behind the unlock of another thread");
-    tap_equal(nodes_lookup(nodes, HOLDER, directory, "f"), -ENOENT, "that unlink removes the file");
+    tap_equal(nodes_lookup(nodes, HOLDER, directory, "f"), -ENOENT,
+              "the unlink behind the unlock removes the file");
     nodes_close(nodes);
 }
 

@@ -25,8 +25,8 @@ static uint64_t inode_of(struct bench *bench, uint64_t lock, const char *name)
 
 static bool wants(struct bench *bench, const struct node_request *request, uint32_t makers)
 {
-    struct pid_namespace found;
-    return node_wants_namespace(bench->node, request, &found) && found.pid == makers;
+    const struct node_needs needs = node_needs_of(bench->node, request);
+    return needs.pid_namespace && needs.makers.pid == makers;
 }
 
 /* Each way to end or change what a container has claimed. */
@@ -36,8 +36,8 @@ static void test_out_of_reach(void)
     struct bench *bench = open_world("close", &lock);
     struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
-    tap_ok(wants(bench, &create, 0), "whose a claim will be counts");
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "made in a container");
+    tap_ok(wants(bench, &create, 0), "the node asks for the creator's pid namespace");
+    tap_equal(by(bench, create, CONTAINER, 0), 0, "a container makes a claim");
     const uint64_t file = inode_of(bench, lock, "f");
     const struct {
         struct node_request request;
@@ -48,23 +48,29 @@ static void test_out_of_reach(void)
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct node_request *request = &cases[i].request;
-        tap_ok(wants(bench, request, CONTAINER), "%zu: whose the claim is counts", i);
-        tap_equal(by(bench, *request, HERE, 0), cases[i].error, "refused from another one");
-        tap_equal(by(bench, *request, HERE, 30), cases[i].error, "also when a third one has ended");
-        tap_equal(by(bench, *request, 0, 0), cases[i].error, "and where nobody knows whose he is");
+        tap_ok(wants(bench, request, CONTAINER),
+               "request %zu: the node asks about the holder's pid namespace", i);
+        tap_equal(by(bench, *request, HERE, 0), cases[i].error,
+                  "a request from another pid namespace is refused");
+        tap_equal(by(bench, *request, HERE, 30), cases[i].error,
+                  "the request is refused also when a third namespace has ended");
+        tap_equal(by(bench, *request, 0, 0), cases[i].error,
+                  "a request from an unknown pid namespace is refused");
     }
     const struct node_request open = {.op = NODE_OP_OPEN, .inode = file, .open = {.write = true}};
     struct node_request writes = open;
     writes.pid_namespace = space(HERE);
     const uint64_t handle = bench_request(bench, writes, 4, 7)->handle;
-    tap_equal(bench_write(bench, file, handle, "1"), -EPERM, "nor can the file be written");
+    tap_equal(bench_write(bench, file, handle, "1"), -EPERM,
+              "another pid namespace cannot write the file");
     tap_equal(bench_flock(bench, 5, file, handle, NODE_FLOCK_EXCLUSIVE, false, 7), -EWOULDBLOCK,
-              "though its name may be locked, when it is free");
+              "a flock from another pid namespace only finds the name held");
     bench_release(bench, file, handle);
 
-    tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "the container may remove it");
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "it claims the name again");
-    tap_equal(by(bench, cases[0].request, HERE, CONTAINER), 0, "when it has ended, anybody may");
+    tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "the container may remove its claim");
+    tap_equal(by(bench, create, CONTAINER, 0), 0, "the container claims the name again");
+    tap_equal(by(bench, cases[0].request, HERE, CONTAINER), 0,
+              "anybody may remove the claim when the container has ended");
     bench_close(bench);
 }
 
@@ -76,9 +82,10 @@ static void test_unknown(void)
     const struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
     const struct node_request removal = {.op = NODE_OP_UNLINK, .inode = lock, .name = create.name};
-    tap_equal(by(bench, create, 0, 0), 0, "made by somebody outside");
-    tap_equal(by(bench, removal, HERE, 0), -EBUSY, "who may live");
-    tap_equal(by(bench, removal, 0, 0), 0, "others outside may remove it");
+    tap_equal(by(bench, create, 0, 0), 0, "a caller of an unknown pid namespace makes a claim");
+    tap_equal(by(bench, removal, HERE, 0), -EBUSY,
+              "a caller of the daemon's namespace cannot remove an outsider's claim");
+    tap_equal(by(bench, removal, 0, 0), 0, "another outsider may remove an outsider's claim");
     bench_close(bench);
 }
 

@@ -1,6 +1,6 @@
 /* A node answers questions about its own claim by itself, but only while its lease covers the claim
  * and it has sent nothing that may have ended it (rules B6 and C12). */
-#include "rows.h"
+#include "interleavings.h"
 
 enum { HOLDER = 7, NEXT_HOLDER = 8 };
 
@@ -86,7 +86,7 @@ static void end_claim(struct nodes *nodes, const struct way *way, const struct n
     }
 }
 
-/* N's commands are committed, but N does not hear of that, nor of the next holder. */
+/* N's commands are committed, but N receives neither their results nor the next grant. */
 static void test_ended(const struct way *way, bool with_takeover)
 {
     const char *const where = with_takeover ? "the next server" : "the node";

@@ -1,5 +1,5 @@
 /* What a node does when it learns that its clock has missed some time (rule C2). */
-#include "rows.h"
+#include "interleavings.h"
 
 static void tell_pause(struct nodes *nodes, uint32_t at, uint64_t paused_ms)
 {
@@ -50,7 +50,8 @@ static void leader_reads(uint64_t paused_ms)
     const uint32_t slot = nodes_ask_lookup(nodes, A, lock, "web");
     nodes_run(nodes, 5);
     tap_equal(nodes_answer(nodes, A, slot), -EINPROGRESS,
-              "after a pause of %llu ms it waits for a majority", (unsigned long long)paused_ms);
+              "a leader waits for a majority after a pause of %llu ms",
+              (unsigned long long)paused_ms);
     nodes_close(nodes);
 }
 

@@ -1,5 +1,5 @@
 /* What a quiet learner costs, and that its callers lose nothing by it: fs/session/quiet.c. */
-#include "rows.h"
+#include "interleavings.h"
 
 enum { SECONDS = 10, SETTLE_MS = 3000, LATENCY_MS = 10 };
 
@@ -36,14 +36,16 @@ static void test_idle(void)
     nodes_run(nodes, SECONDS * 1000);
     const uint64_t of_voter = nodes_at(nodes, B)->messages;
     at_most(nodes_at(nodes, N)->messages, 34, "messages of an idle learner in ten seconds");
-    at_most(nodes_at(nodes, N)->message_bytes, 800, "their bytes");
+    at_most(nodes_at(nodes, N)->message_bytes, 800,
+            "bytes of an idle learner's messages in ten seconds");
     tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_SESSION_LAPSED) &&
                !node_problem(nodes_at(nodes, N)->node),
-           "it keeps its session, and reports no problem");
+           "an idle learner keeps its session and reports no problem");
     nodes_crash(nodes, N, false);
     forget_counts(nodes);
     nodes_run(nodes, SECONDS * 1000 / 2);
-    at_most(of_voter, 2 * nodes_at(nodes, B)->messages, "a voter has no more than without it");
+    at_most(of_voter, 2 * nodes_at(nodes, B)->messages,
+            "messages of a voter beside an idle learner");
     nodes_close(nodes);
 }
 
@@ -75,11 +77,13 @@ static void test_grants(bool holds)
         nodes_flock(nodes, &files[1], NODE_FLOCK_UNLOCK, true, 8);
         nodes_run(nodes, 150);
     }
-    tap_equal(nodes_logged(nodes, A, COMMAND_UNLOCK, 0), 8 * SECONDS, "others take turns");
+    tap_equal(nodes_logged(nodes, A, COMMAND_UNLOCK, 0), 8 * SECONDS,
+              "two voters take turns at a lock");
     at_most(nodes_at(nodes, N)->flushes, SECONDS + 2,
             holds ? "flushes of a learner that holds another lock" : "flushes of an idle learner");
     nodes_run(nodes, RAFT_QUIET_BEATS * NODES_HEARTBEAT_MS);
-    tap_equal(nodes_applied(nodes, N), nodes_applied(nodes, A), "a second later it has all");
+    tap_equal(nodes_applied(nodes, N), nodes_applied(nodes, A),
+              "a quiet learner catches up within a second");
     nodes_close(nodes);
 }
 
@@ -103,7 +107,7 @@ static void test_first_read(void)
     fall_behind(nodes);
     tap_equal(nodes_wait(nodes, N, nodes_ask_lookup(nodes, N, lock, "a"), 2 * LATENCY_MS), -ENOENT,
               "the first read takes one round trip");
-    tap_ok(!is_quiet(nodes), "and ends the quiet");
+    tap_ok(!is_quiet(nodes), "a read ends the learner's quiet state");
     nodes_close(nodes);
 }
 
@@ -152,7 +156,7 @@ static void test_waiter(void)
     rows_hold(nodes, A, "f", CLAIM_FLOCK, 7, &held);
     rows_ask_claim(nodes, N, "f", CLAIM_FLOCK, true, 8, &waiting);
     nodes_run(nodes, SETTLE_MS);
-    tap_ok(!is_quiet(nodes), "a learner where somebody waits is not quiet");
+    tap_ok(!is_quiet(nodes), "a learner with a waiter is not quiet");
     nodes_close(nodes);
 }
 
@@ -162,7 +166,8 @@ static void test_setting(void)
     become_quiet(nodes);
     nodes_set(nodes, A, "l", ".ttl", "5\n");
     nodes_settle(nodes);
-    tap_equal(nodes_applied(nodes, N), nodes_applied(nodes, A), "it learns of a setting at once");
+    tap_equal(nodes_applied(nodes, N), nodes_applied(nodes, A),
+              "a quiet learner applies a setting at once");
     nodes_close(nodes);
 }
 
@@ -175,9 +180,11 @@ static void test_failover(void)
     nodes_crash(nodes, A, true);
     const uint32_t leader = nodes_elect(nodes, A);
     nodes_settle(nodes);
-    tap_equal(raft_get_leader(nodes_raft(nodes, N)), leader, "it knows a new leader at once");
+    tap_equal(raft_get_leader(nodes_raft(nodes, N)), leader,
+              "a quiet learner knows a new leader at once");
     nodes_run(nodes, 2 * NODES_TTL_MS);
-    tap_ok(rows_token(nodes, &held) == 0 && is_quiet(nodes), "keeps its claim, and is quiet again");
+    tap_ok(rows_token(nodes, &held) == 0 && is_quiet(nodes),
+           "the learner keeps its claim over the failover and is quiet again");
     nodes_close(nodes);
 }
 
@@ -190,7 +197,7 @@ static bool learner_votes(struct nodes *nodes, const void *context)
 static void test_promotion(void)
 {
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
-    const struct command leave = {.type = COMMAND_LEAVE, .target = C};
+    const struct command leave = {.type = COMMAND_LEAVE, .member.id = C};
     for (uint32_t at = A; at <= N; at++)
         for (uint32_t other = 0; other < N; other++) {
             nodes_at(nodes, at)->peers[other].identity = other + 1;

@@ -1,16 +1,16 @@
 /*
- * The node under random requests, checked from outside: by what its callers were told.
+ * The node under random requests, checked from outside by the replies that its callers get.
  *
  * Callers open, claim, unlock, write, unlink and close, several threads through one
  * descriptor included. Interrupts come at any moment, the disk stands still for longer than the
  * operation timeout, the log runs out of room, the daemon drains, and power goes. After each step:
  *
- *  - no two descriptors rely on claims that exclude each other, where to rely means: success was
- *    told, and neither an unlock nor the other mode was asked for since;
- *  - who relies on a claim has a number, unless somebody unlinked it, and is named by looks;
- *  - numbers grow in the order of grants, restarts included, and none is given twice;
- *  - who lost a claim reads no number from `token`;
- *  - where nobody can hold a lock, nobody is told that it is held;
+ *  - no two descriptors rely on claims that exclude each other, where to rely means: the request
+ *    succeeded, and neither an unlock nor the other mode was asked for since;
+ *  - such a descriptor has a token, unless somebody unlinked its claim, and reads show the claim;
+ *  - tokens grow in the order of grants, restarts included, and none is given twice;
+ *  - a process that lost a claim reads no token from `token`;
+ *  - a lock that nobody can hold is never reported as held;
  *  - unlock and unlink find room;
  *  - the node has not given up.
  *
@@ -89,12 +89,12 @@ struct file {
     bool asked;      /* it may hold something, whatever the answers were */
     bool endangered; /* somebody unlinked its name, */
     bool by_itself;  /* its own process perhaps: that is no loss */
-    bool lost;       /* it said ESTALE */
+    bool lost;       /* a request got ESTALE */
 };
 
 struct asked {
     uint64_t sent;
-    uint64_t token; /* the highest one told when it was sent */
+    uint64_t token; /* the highest token seen when the request was sent */
     enum node_op op;
     int file; /* -1: none */
     int dir;
@@ -251,7 +251,7 @@ static void check_exclusion(void)
     }
 }
 
-/* A grant was told. `floor`: its number is above this one. */
+/* Records a successful grant, whose token must be above `floor`. */
 static void told(struct file *file, uint64_t floor)
 {
     uint64_t token = number_of(file);
@@ -637,7 +637,7 @@ static bool has_line(const char *text, uint64_t token)
 }
 
 /* What `holders` and `token` say of those who hold, and of those who have lost. */
-static void look_at_control(int dir)
+static void read_control(int dir)
 {
     uint64_t inode = dirs[dir].inode;
     char text[4096];
@@ -654,7 +654,7 @@ static void look_at_control(int dir)
             continue;
         error = bench_control(run.bench, inode, "token", file->pid, 0, own, sizeof own);
         if (file->lost && !file->by_itself && error != -ESTALE)
-            fail("who lost a claim reads a number: %d %s", error, own);
+            fail("a former holder reads a token: %d %s", error, own);
         if (file->lost)
             continue;
         if (error || strtoull(own, NULL, 10) != token)
@@ -689,12 +689,12 @@ static void look_up(int dir, int name)
         step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {inode, 1}});
 }
 
-static void do_look(void)
+static void do_read(void)
 {
     int dir = some_dir();
     if (dirs[dir].removing)
         return;
-    look_at_control(dir);
+    read_control(dir);
     for (int name = 0; name < NAMES; name++)
         look_up(dir, name);
 }
@@ -741,7 +741,7 @@ static void find_dirs(void)
         if (dir->removed && error != -ENOENT)
             fail("a lock is back");
         if (!dir->removing && error)
-            fail("a lock is gone that was told to be made: %d", error);
+            fail("a lock is gone although its mkdir succeeded: %d", error);
         dir->used = !error;
         dir->removing = dir->removed = dir->unlinking = false;
     }
@@ -772,7 +772,8 @@ static void close_all(void)
         for (int i = 0; i < FILES; i++)
             if (files[i].used && !files[i].requests)
                 close_file(&files[i]);
-        /* Who holds and waits behind others, through one descriptor, is interrupted. */
+        /* Interrupts a request that waits behind others through a descriptor that already holds the
+         * lock. */
         for (uint32_t slot = 1; slot < SLOTS; slot++)
             if (slots[slot].used && slots[slot].file >= 0 && number_of(&files[slots[slot].file]))
                 step(
@@ -825,7 +826,7 @@ static void go_quiet(void)
 {
     run.bench->log_room = run.bench->snapshot_room = plenty;
     tight = false;
-    random_node_let_time_pass(&run, 10); /* what waited for room is said again */
+    random_node_let_time_pass(&run, 10); /* commands that waited for room are sent again */
     bool drain = one_in(4);
     if (drain) {
         draining = true;
@@ -849,44 +850,44 @@ static uint32_t eagerness;
 static void random_step(void)
 {
     uint32_t slot = free_slot();
-    uint32_t dice = below(100);
+    uint32_t choice = below(100);
     if (one_in(200))
         eagerness = below(4);
     if (below(4) < eagerness) {
         run.what = "persist";
         persist(false);
     }
-    if (dice < 16 && slot) {
+    if (choice < 16 && slot) {
         run.what = "create";
         do_create(slot);
-    } else if (dice < 44 && slot) {
+    } else if (choice < 44 && slot) {
         run.what = "flock";
         do_flock(slot);
-    } else if (dice < 58) {
+    } else if (choice < 58) {
         run.what = "close";
         do_close();
-    } else if (dice < 62 && slot) {
+    } else if (choice < 62 && slot) {
         run.what = "write";
         do_write(slot);
-    } else if (dice < 66 && slot) {
+    } else if (choice < 66 && slot) {
         run.what = "unlink";
         do_unlink(slot);
-    } else if (dice < 68 && slot) {
+    } else if (choice < 68 && slot) {
         run.what = "mkdir";
         do_mkdir(slot);
-    } else if (dice < 69 && slot) {
+    } else if (choice < 69 && slot) {
         run.what = "rmdir";
         do_rmdir(slot);
-    } else if (dice < 78) {
+    } else if (choice < 78) {
         run.what = "interrupt";
         random_node_interrupt(&run, is_used);
-    } else if (dice < 84) {
+    } else if (choice < 84) {
         run.what = "time";
         random_node_let_time_pass(&run, one_in(3) ? 2500 : below(100));
-    } else if (dice < 90) {
+    } else if (choice < 90) {
         run.what = "look";
-        do_look();
-    } else if (dice < 98) {
+        do_read();
+    } else if (choice < 98) {
         run.what = "persist";
         persist(one_in(8));
     } else if (one_in(4)) {

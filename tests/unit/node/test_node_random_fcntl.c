@@ -1,13 +1,13 @@
 /*
- * The node under random requests for fcntl claims, force,
- * settings and delays: by what its callers were told, and by what it counts.
+ * The node under random requests for fcntl claims, force, settings and delays, checked by its
+ * replies and its counters.
  *
  * A process is an owner. It uses its own descriptors and inherited ones, with several threads;
  * closing any descriptor of a file gives up what the process has on it. After each step:
  *
  *  - a byte of a resource is relied on, by a process on a file, no more often than its limit ever
  * was;
- *  - where nobody can hold a lock, nobody is told that it is held;
+ *  - a lock that nobody can hold is never reported as held;
  *  - what the node counts is what the table has.
  *
  * Every now and then all ends. Then nothing is counted any more.
@@ -135,10 +135,10 @@ static uint32_t unseen_claims(uint64_t lock, const char *name)
 static void check_inode(uint32_t slot)
 {
     const struct node *node = run.bench->node;
-    const struct inode *inode = tree_at(&node->requests->tree, slot);
+    const struct kernel_inode *inode = tree_at(&node->requests->tree, slot);
     char buffer[LIMIT_NAME_BYTES + 1] = "";
-    if (inode->parent)
-        buffer[tree_name(&node->requests->tree, inode, buffer).len] = 0;
+    const struct copied_name copy = tree_name(&node->requests->tree, inode);
+    memcpy(buffer, copy.bytes, copy.len);
     uint32_t unseen = unseen_claims(inode->lock, inode->parent ? buffer : NULL);
     if (unseen &&
         !requests__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
@@ -153,7 +153,7 @@ static void check_counts(void)
         const struct handle *handle = requests__handle_at(node->requests, i);
         if (!handle->type)
             continue;
-        open += !handle->closed;
+        open += handle_is_open(handle);
         claims += (handle->create_token != 0) + (handle->flock_token != 0);
     }
     claims += node->requests->fcntl_records.used;
@@ -238,7 +238,7 @@ static bool loss_is_under_way(struct session *session)
 static bool may_be_delayed(int dir)
 {
     const struct node *node = run.bench->node;
-    const struct inode *inode = tree_at(&node->requests->tree, tree_slot(dirs[dir]));
+    const struct kernel_inode *inode = tree_at(&node->requests->tree, tree_slot(dirs[dir]));
     struct delay_view delay;
     struct lock_view lock;
     return lock_table_next_delay(node->table, 0, &delay) ||
@@ -643,49 +643,49 @@ static uint32_t eagerness;
 static void random_step(void)
 {
     int slot = 1;
-    uint32_t dice = below(100);
+    uint32_t choice = below(100);
     if (one_in(100))
         eagerness = below(4);
     while (slot < SLOTS && slots[slot].used)
         slot++;
     if (slot == SLOTS)
-        dice = 75 + below(25);
-    if (dice < 14) {
+        choice = 75 + below(25);
+    if (choice < 14) {
         run.what = "create";
         do_create(slot);
-    } else if (dice < 50) {
+    } else if (choice < 50) {
         run.what = "setlk";
         do_setlk(slot);
-    } else if (dice < 60) {
+    } else if (choice < 60) {
         run.what = "close";
         struct file *file = some_file();
         if (file && !file->requests)
             close_file(file);
-    } else if (dice < 64) {
+    } else if (choice < 64) {
         run.what = "flush";
         struct file *file = some_file();
         if (file)
             flush(file, one_in(2) ? file->pid : (int)below(PIDS));
         collect();
-    } else if (dice < 66) {
+    } else if (choice < 66) {
         run.what = "force";
         do_force(slot);
-    } else if (dice < 68) {
+    } else if (choice < 68) {
         run.what = "unlink";
         do_unlink(slot);
-    } else if (dice < 71) {
+    } else if (choice < 71) {
         run.what = "end";
         end_process((int)below(PIDS));
-    } else if (dice < 72) {
+    } else if (choice < 72) {
         run.what = "set";
         do_set();
-    } else if (dice < 80) {
+    } else if (choice < 80) {
         run.what = "interrupt";
         random_node_interrupt(&run, is_used);
-    } else if (dice < 84) {
+    } else if (choice < 84) {
         run.what = "time";
         random_node_let_time_pass(&run, one_in(4) ? 2500 : below(100));
-    } else if (dice < 98) {
+    } else if (choice < 98) {
         run.what = "persist";
         if (below(4) <= eagerness)
             persist(one_in(4));

@@ -2,7 +2,8 @@
  * follower, a learner or a deposed leader, and not at any offset. */
 #include <assert.h>
 
-#include "rows.h"
+#include "interleavings.h"
+#include "tests/lib/span_of.h"
 
 enum { QUESTIONS_MAX = 96, READER = 7, HOLDER = 8 };
 
@@ -18,11 +19,6 @@ struct questions {
         uint32_t slot;
     } items[QUESTIONS_MAX];
 };
-
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
 
 /* Makes a request that must succeed. */
 static struct node_reply ask(struct nodes *nodes, uint32_t at, struct node_request request)

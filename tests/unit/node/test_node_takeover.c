@@ -1,8 +1,8 @@
-/* What the next server continues with (rule C18). It counts the lease anew only on a node that was
- * the only voter all the time. */
+/* The state that the next server takes over (rule C18). The lease begins anew only on a node that
+ * was the only voter all the time. */
 #include <signal.h>
 
-#include "rows.h"
+#include "interleavings.h"
 
 /* A leads alone, with a mirror, and holds a claim. B and C do not vote yet. */
 static struct nodes *begin_alone(struct nodes_file *ret_held)
@@ -78,7 +78,8 @@ static struct nodes *begin_mirrored(void)
     return nodes;
 }
 
-/* Whatever has shortened a lease still does so, and the holder is told without asking. */
+/* A shortened lease stays short after a takeover, and the next server reports its end without a
+ * request. */
 static void test_lease_runs_on(const char *what, const char *ttl, uint64_t paused_ms)
 {
     struct nodes *nodes = begin_mirrored();
@@ -131,11 +132,13 @@ static void test_processes(void)
     server->watched_pid = server->on_loss_pid = 0;
     nodes_take_over(nodes, N, 0);
     tap_equal(server->watched_pid, 5, "the next server watches the holder of an fcntl lock");
-    tap_equal(server->on_loss_pid, 6, "the next server tells its supervisor who wants a signal");
+    tap_equal(server->on_loss_pid, 6,
+              "the next server tells its supervisor which process wants a signal");
     const uint32_t slot = lock_after_flush(nodes, "b", 7, &wanted);
     server->watched_pid = 0;
     nodes_take_over(nodes, N, 0);
-    tap_equal(server->watched_pid, 7, "the next server watches who waits for an fcntl lock");
+    tap_equal(server->watched_pid, 7,
+              "the next server watches a process that waits for an fcntl lock");
     nodes_process_ended(nodes, N, 5);
     tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
               "a waiter of the last server gets the lock of a process that has ended");
@@ -145,10 +148,10 @@ static void test_processes(void)
 static void test_old_read_index(void)
 {
     struct nodes *nodes = begin_mirrored();
-    nodes_hold(nodes, A, N, NODES_LOOKED | NODES_ENTRIES);
+    nodes_hold(nodes, A, N, NODES_READ_INDEX | NODES_ENTRIES);
     nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "new");
     nodes_run(nodes, 20);
-    struct nodes_message *old = nodes_take(nodes, A, N, NODES_LOOKED);
+    struct nodes_message *old = nodes_take(nodes, A, N, NODES_READ_INDEX);
     nodes_mkdir(nodes, A, "new");
     nodes_take_over(nodes, N, 0);
     const uint32_t slot = nodes_ask_lookup(nodes, N, NODE_ROOT_INODE, "new");

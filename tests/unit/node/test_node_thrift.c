@@ -1,6 +1,6 @@
-/* What whole nodes do so that a node which the leader spares (raft/thrift.c) suffers nothing but
- * the delay. The leader never needs N, which has no vote. */
-#include "rows.h"
+/* A node that the leader spares (raft/thrift.c) gets its entries later, and suffers nothing else.
+ * The leader never needs N, which has no vote. */
+#include "interleavings.h"
 
 enum { THRIFT_MS = NODES_HEARTBEAT_MS / 10 };
 
@@ -36,11 +36,12 @@ static void test_sent_from_memory(void)
     spare(nodes, 3);
     const uint64_t next = last_of(nodes, N) + 1;
     tap_ok(node_copy_entry(leader, next, buffer, &len, &term, &type),
-           "the leader need not read them from its disk");
+           "the leader keeps withheld entries in memory");
     nodes_run(nodes, THRIFT_MS);
-    tap_equal(last_of(nodes, N), last_of(nodes, A), "and its timer sends them");
+    tap_equal(last_of(nodes, N), last_of(nodes, A), "the leader's timer sends withheld entries");
     nodes_lead(nodes, B);
-    tap_ok(!node_copy_entry(leader, next, buffer, &len, &term, &type), "a follower keeps none");
+    tap_ok(!node_copy_entry(leader, next, buffer, &len, &term, &type),
+           "a follower keeps no withheld entries in memory");
     nodes_close(nodes);
 }
 
@@ -51,8 +52,9 @@ static void test_compaction(uint32_t writes)
     nodes_make_snapshot(nodes, A);
     nodes_run(nodes, NODES_HEARTBEAT_MS);
     tap_equal(nodes_applied(nodes, N), nodes_applied(nodes, A),
-              "it gets all %u although the leader cuts its log off", (unsigned)writes);
-    tap_equal(nodes_at(nodes, N)->snapshot.index, 0, "and needs no snapshot");
+              "a spared node gets all %u entries although the leader compacts its log",
+              (unsigned)writes);
+    tap_equal(nodes_at(nodes, N)->snapshot.index, 0, "a spared node needs no snapshot");
     nodes_close(nodes);
 }
 
@@ -66,7 +68,7 @@ static void test_own_command(void)
     nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, 8);
     nodes_settle(nodes);
     tap_equal(last_of(nodes, N), nodes_applied(nodes, A) + 1,
-              "it writes a command of its own while the majority does, and not afterwards");
+              "a spared node writes its own command together with the majority");
     nodes_close(nodes);
 }
 
@@ -76,7 +78,7 @@ static void test_read(void)
     const uint64_t lock = nodes_lock(nodes, N, "l");
     spare(nodes, 1);
     tap_equal(nodes_wait(nodes, N, nodes_ask_lookup(nodes, N, lock, "a"), 0), 0,
-              "a lookup there waits for no timer");
+              "a lookup on a spared node waits for no timer");
     nodes_close(nodes);
 }
 
@@ -85,10 +87,10 @@ static void test_handover(void)
     struct nodes *nodes = rows_begin(NODES_TTL_MS);
     spare(nodes, 3);
     const uint32_t spared = last_of(nodes, B) < last_of(nodes, C) ? B : C;
-    tap_ok(last_of(nodes, spared) < last_of(nodes, A), "so does one voter");
+    tap_ok(last_of(nodes, spared) < last_of(nodes, A), "the leader spares one voter too");
     nodes_transfer(nodes, spared);
     nodes_settle(nodes);
-    tap_equal(nodes_leader(nodes), spared, "to which leadership is handed without delay");
+    tap_equal(nodes_leader(nodes), spared, "leadership is handed to a spared voter without delay");
     nodes_close(nodes);
 }
 

@@ -1,4 +1,4 @@
-/* The node: what extended attributes tell about a claim, and whom. */
+/* The extended attributes of a claim: their values, and who may read them. */
 #include <errno.h>
 #include <string.h>
 
@@ -58,32 +58,33 @@ static void test_one_claim(void)
     is(bench, inode, TOKEN, "1");
     is(bench, inode, NODE, "1");
     is(bench, inode, MODE, "exclusive");
-    tap_equal(list(bench, inode), sizeof all_names, "all three are listed");
-    tap_ok(memcmp(bench->data[0], all_names, sizeof all_names) == 0, "by their names");
-    tap_equal(get(bench, inode, TOKEN "s"), -ENODATA, "a longer name");
-    tap_equal(get(bench, inode, "user.lockfs."), -ENODATA, "a shorter one");
-    has_none(bench, lock, "its lock");
+    tap_equal(list(bench, inode), sizeof all_names, "all three attributes are listed");
+    tap_ok(memcmp(bench->data[0], all_names, sizeof all_names) == 0,
+           "the list has the names of the attributes");
+    tap_equal(get(bench, inode, TOKEN "s"), -ENODATA, "a longer attribute name gets ENODATA");
+    tap_equal(get(bench, inode, "user.lockfs."), -ENODATA, "a shorter attribute name gets ENODATA");
+    has_none(bench, lock, "the lock of a claim");
 
     size_t entries = bench->entries_count;
     for (int i = 0; i < 100; i++)
         get(bench, inode, TOKEN);
-    tap_equal(bench->entries_count, entries, "looks leave nothing in the log");
+    tap_equal(bench->entries_count, entries, "getxattr writes nothing to the log");
 
     bench_flock(bench, 1, inode, plain, NODE_FLOCK_SHARED, true, 7);
     bench->auto_persist = false;
     bench_release(bench, inode, handle);
-    has_none(bench, inode, "closed, and the release is not durable");
+    has_none(bench, inode, "a closed file whose release is not durable");
     bench->auto_persist = true;
     bench_persist(bench);
     is(bench, inode, TOKEN, "2");
     is(bench, inode, MODE, "shared");
     bench_release(bench, inode, plain);
-    has_none(bench, inode, "free again, and the kernel still knows the inode");
+    has_none(bench, inode, "a free file whose inode the kernel still knows");
 
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), 0, "rmdir");
-    tap_equal(get(bench, inode, TOKEN), -ESTALE, "a file of a lock that is gone");
-    tap_equal(list(bench, inode), -ESTALE, "a list of it");
-    tap_equal(get(bench, 12345, TOKEN), -ESTALE, "an inode that never was");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "l", 7), 0, "the lock is removed");
+    tap_equal(get(bench, inode, TOKEN), -ESTALE, "getxattr in a removed lock gets ESTALE");
+    tap_equal(list(bench, inode), -ESTALE, "listxattr in a removed lock gets ESTALE");
+    tap_equal(get(bench, 12345, TOKEN), -ESTALE, "getxattr of an unknown inode gets ESTALE");
     bench_close(bench);
 }
 
@@ -113,8 +114,8 @@ static void test_several_claims(void)
     is(bench, inode, TOKEN, "6");
     is(bench, inode, MODE, "exclusive");
     bench_release(bench, inode, b);
-    tap_equal(get(bench, inode, TOKEN), -ESTALE, "a free name that the kernel caches: look again");
-    has_none(bench, inode, "all closed");
+    tap_equal(get(bench, inode, TOKEN), -ESTALE, "getxattr of a cached free name gets ESTALE");
+    has_none(bench, inode, "a file that all have closed");
 
     /* By creating and by flock through one handle: it goes by the larger number. */
     bench_create(bench, NODE_ROOT_INODE, "f", true, 1, &inode, &a);
@@ -135,7 +136,7 @@ static int get_as(struct bench *bench, uint64_t inode, uint32_t uid, uint32_t gi
                                    .name = {TOKEN, strlen(TOKEN)},
                                    .uid = uid,
                                    .gid = gid};
-    if (group && node_wants_groups(bench->node, &request)) {
+    if (group && node_needs_of(bench->node, &request).groups) {
         request.groups = &group;
         request.groups_count = 1;
     }
@@ -143,7 +144,7 @@ static int get_as(struct bench *bench, uint64_t inode, uint32_t uid, uint32_t gi
     return reply->type == NODE_REPLY_ERROR ? reply->error : (int)reply->data.len;
 }
 
-static void test_who_may_look(void)
+static void test_who_may_read(void)
 {
     struct bench *bench = bench_open(&bench_limits);
     uint64_t lock, inode;
@@ -167,10 +168,11 @@ static void test_who_may_look(void)
             int listed =
                 get_as(bench, inode, callers[i].uid, callers[i].gid, callers[i].group, true);
             if (got != (may ? 1 : -EACCES) || listed != (may ? (int)sizeof all_names : 0))
-                tap_ok(false, "mode %03o, caller %zu: %d, %d", mode, i, got, listed);
+                tap_ok(false, "attributes follow the mode %03o for caller %zu: %d, %d", mode, i,
+                       got, listed);
         }
     }
-    tap_ok(true, "who may read a lock's directory, and nobody else, sees what it tells");
+    tap_ok(true, "only callers who may read the lock's directory see the attributes");
     bench_close(bench);
 }
 
@@ -178,6 +180,6 @@ int main(void)
 {
     test_one_claim();
     test_several_claims();
-    test_who_may_look();
+    test_who_may_read();
     return tap_done();
 }

@@ -1,12 +1,12 @@
 /*
- * The daemon's clock, on a machine that is made up here: its system clock is slewed, it sleeps, and
- * the process is stopped anywhere, between two readings of the kernel's clocks, too.
+ * The daemon's clock on a simulated machine. The system clock is slewed, the machine sleeps, and
+ * the process is stopped at any point, even between two readings of the kernel's clocks.
  */
 #include <stdlib.h>
 #include <time.h>
 
 #include "fs/os/clock.h"
-#include "tests/lib/dice.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/tap.h"
 
 enum { US = 1000, MS = 1000 * US, S = 1000 * MS };
@@ -52,8 +52,8 @@ static void test_slewed(int64_t ppm)
     for (int i = 0; i < 3600; i++)
         pass(S);
     const int64_t off_ns = true_ns() - (int64_t)clock_ns() - before_ns;
-    tap_ok(llabs(off_ns) < US, "an hour, slewed by %lld ppm: %lld ns off", (long long)ppm,
-           (long long)off_ns);
+    tap_ok(llabs(off_ns) < US, "the clock ignores an hour of slewing by %lld ppm: %lld ns off",
+           (long long)ppm, (long long)off_ns);
 }
 
 static void test_sleep(void)
@@ -61,7 +61,7 @@ static void test_sleep(void)
     const uint64_t before_ns = clock_ns();
     slept_ns += 3600LL * S;
     const int64_t off_ns = (int64_t)(clock_ns() - before_ns) - 3600LL * S;
-    tap_ok(llabs(off_ns) < US, "an hour of sleep: %lld ns off", (long long)off_ns);
+    tap_ok(llabs(off_ns) < US, "the clock counts an hour of sleep: %lld ns off", (long long)off_ns);
 }
 
 static void test_trouble(void)
@@ -81,9 +81,9 @@ static void test_trouble(void)
         last_ns = now_ns;
     }
     trouble = 0;
-    tap_equal(early, 0, "no reading is of a time before it began");
-    tap_equal(late, 0, "or after it ended");
-    tap_equal(back, 0, "and the clock never goes back");
+    tap_equal(early, 0, "no reading is earlier than its call");
+    tap_equal(late, 0, "no reading is later than its return");
+    tap_equal(back, 0, "the clock never goes back");
 }
 
 int main(void)

@@ -1,5 +1,5 @@
-/* Memory that is charged as it is used: zeros, one's own after fork(), refused in one place; other
- * faults end the process as they always do. */
+/* Memory that is charged as it is used. It begins as zeros, is private after fork(), and calls one
+ * handler when a page is refused. Other faults end the process as usual. */
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
@@ -95,11 +95,11 @@ int main(void)
     if (!memory)
         return 1;
     tap_equal(WEXITSTATUS(status_of(fill_with_little, memory)), EXIT_REFUSED,
-              "who gets no more is told so");
-    tap_ok(holds(memory, 0), "it begins with zeros");
+              "a refused page calls the handler");
+    tap_ok(holds(memory, 0), "lazy memory begins with zeros");
     fill(memory, 'a');
-    tap_equal(status_of(change, memory), 0, "a child has a copy");
-    tap_ok(holds(memory, 'a'), "which changes nothing here");
+    tap_equal(status_of(change, memory), 0, "a child gets a copy of the memory");
+    tap_ok(holds(memory, 'a'), "the child's writes do not reach the parent");
     test_forget(memory);
     int status = status_of(fault, memory);
     tap_ok(WIFSIGNALED(status) && WTERMSIG(status) == SIGSEGV, "another fault ends the process");

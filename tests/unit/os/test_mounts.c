@@ -50,8 +50,9 @@ static struct mount_stack parse(const char *path, int parent_id, size_t expected
 {
     struct mount_stack stack = {0};
 
-    tap_equal(parse_text(text, strlen(text), parent_id, path, &stack), 0, "parse for %.4s", path);
-    tap_equal(stack.count, expected, "so many on it");
+    tap_equal(parse_text(text, strlen(text), parent_id, path, &stack), 0,
+              "mountinfo is parsed for %.4s", path);
+    tap_equal(stack.count, expected, "the path has the expected number of mounts");
     return stack;
 }
 
@@ -64,9 +65,9 @@ static void test_parse(void)
            "the guard lies below");
     const struct mount_entry *top = mounts_top(&stack);
     tap_ok(top != NULL && strcmp(top->type, "fuse.lockfs") == 0 && !top->read_only && top->id == 31,
-           "the lockfs on top");
+           "the lockfs mount is on top");
     stack = parse("/nothing", 21, 0);
-    tap_ok(mounts_top(&stack) == NULL, "nothing has no top");
+    tap_ok(mounts_top(&stack) == NULL, "an empty stack has no top");
     stack = parse("/a b\tc\nd\\e#f", 21, 1);
     tap_ok(strcmp(stack.entries[0].source, "with blank") == 0, "names are unescaped");
     parse("/a\\040b\\011c\\012d\\134e\\043f", 21, 0);
@@ -74,7 +75,8 @@ static void test_parse(void)
     tap_ok(stack.entries[0].source[0] == '\0' && stack.entries[0].read_only,
            "an empty source shifts nothing; read-only by the filesystem");
     stack = parse("/order", 21, 2);
-    tap_ok(strcmp(stack.entries[1].source, "second") == 0, "the order of the lines is nothing");
+    tap_ok(strcmp(stack.entries[1].source, "second") == 0,
+           "the order of the lines does not matter");
     parse("/hidden", 21, 0);
     stack = parse("/locks-2", 21, 1);
     tap_ok(!stack.entries[0].read_only, "errors=ro is not ro");
@@ -100,7 +102,7 @@ static void test_cut(void)
         }
         free(cut);
     }
-    tap_equal(failed, 0, "a cut text is no harm");
+    tap_equal(failed, 0, "truncated mountinfo is parsed safely");
 }
 
 static void test_long_names(void)
@@ -112,10 +114,11 @@ static void test_long_names(void)
     memset(name, 'n', sizeof name - 1);
     name[sizeof name - 1] = '\0';
     snprintf(line, sizeof line, "5 4 0:1 / /x ro - %s %s rw\n", name, name);
-    tap_equal(parse_text(line, strlen(line), 4, "/x", &stack), 0, "long names");
+    tap_equal(parse_text(line, strlen(line), 4, "/x", &stack), 0,
+              "a line with long names is parsed");
     tap_ok(strlen(stack.entries[0].source) == sizeof stack.entries[0].source - 1 &&
                strlen(stack.entries[0].type) == sizeof stack.entries[0].type - 1,
-           "are cut");
+           "long names are truncated");
 }
 
 static char base[PATH_MAX];
@@ -135,7 +138,8 @@ static void resolves(const char *path, const char *expected)
     char real[PATH_MAX] = "";
 
     int error = mounts_resolve(path, real);
-    if (!tap_ok(error == 0 && strcmp(real, expected) == 0, "resolve %s", path))
+    if (!tap_ok(error == 0 && strcmp(real, expected) == 0, "%s resolves to the expected path",
+                path))
         tap_note("error %d, got %s, expected %s", error, real, expected);
 }
 
@@ -143,8 +147,9 @@ static void resolves_not(const char *path, int expected)
 {
     char real[PATH_MAX] = "untouched";
 
-    tap_equal(mounts_resolve(path, real), expected, "resolve %.60s", path);
-    tap_ok(strcmp(real, "untouched") == 0, "and nothing is written");
+    tap_equal(mounts_resolve(path, real), expected, "resolving %.60s fails with the expected error",
+              path);
+    tap_ok(strcmp(real, "untouched") == 0, "a failed resolve leaves the result untouched");
 }
 
 static void test_resolve(void)
@@ -182,7 +187,7 @@ static void test_resolve(void)
     resolves("./", base);
     resolves("././", base);
     if (chdir("dir/sub") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     resolves("..", in_base("dir"));
     resolves("../..", base);
     resolves(".", expected);
@@ -218,8 +223,8 @@ static struct mount_stack look(const char *path, size_t expected)
     if (mounts_resolve(path, real) != 0)
         tap_ok(false, "resolve %s", path);
     else
-        tap_equal(mounts_on(real, &stack), 0, "look");
-    tap_equal(stack.count, expected, "so many mounts are there");
+        tap_equal(mounts_on(real, &stack), 0, "mounts_on() succeeds");
+    tap_equal(stack.count, expected, "the path has the expected number of mounts");
     return stack;
 }
 
@@ -232,10 +237,10 @@ static void test_names(void)
         const char *path = in_base(names[i]);
         mkdir(path, 0755);
         look(path, 0);
-        tap_ok(mount_tmpfs("a \\ source", path, MS_RDONLY), "mount on name %zu", i);
+        tap_ok(mount_tmpfs("a \\ source", path, MS_RDONLY), "a tmpfs is mounted on name %zu", i);
         struct mount_stack stack = look(path, 1);
         tap_ok(strcmp(stack.entries[0].source, "a \\ source") == 0 && stack.entries[0].read_only,
-               "it is this one");
+               "the mount on the odd name is found");
         umount2(path, MNT_DETACH);
         look(path, 0);
         rmdir(path);
@@ -248,14 +253,14 @@ static void test_stack(void)
 
     mkdir(in_base("stack"), 0755);
     mkdir(in_base("moved"), 0755);
-    tap_ok(mount_tmpfs("older", in_base("moved"), 0), "an older mount elsewhere");
-    tap_ok(mount_tmpfs("newer", in_base("stack"), 0), "a newer one");
+    tap_ok(mount_tmpfs("older", in_base("moved"), 0), "an older tmpfs is mounted elsewhere");
+    tap_ok(mount_tmpfs("newer", in_base("stack"), 0), "a newer tmpfs is mounted");
     tap_ok(mount(in_base("moved"), in_base("stack"), NULL, MS_MOVE, NULL) == 0,
-           "the older moves onto it");
+           "the older mount is moved onto the newer one");
     struct mount_stack stack = look(in_base("stack"), 2);
     tap_ok(strcmp(stack.entries[0].source, "newer") == 0 &&
                strcmp(mounts_top(&stack)->source, "older") == 0,
-           "and is the top");
+           "the moved mount is the top");
     umount2(in_base("stack"), MNT_DETACH);
 
     for (size_t i = 1; i < MOUNTS_STACK_MAX; i++) {
@@ -264,9 +269,10 @@ static void test_stack(void)
             tap_ok(false, "mount %zu", i);
     }
     stack = look(in_base("stack"), MOUNTS_STACK_MAX);
-    tap_ok(strcmp(mounts_top(&stack)->source, source) == 0, "the last is the top");
-    tap_ok(mount_tmpfs("too-many", in_base("stack"), 0), "one more");
-    tap_equal(mounts_on(in_base("stack"), &stack), -E2BIG, "is one too many");
+    tap_ok(strcmp(mounts_top(&stack)->source, source) == 0, "the last mount is the top");
+    tap_ok(mount_tmpfs("too-many", in_base("stack"), 0), "one mount too many is made");
+    tap_equal(mounts_on(in_base("stack"), &stack), -E2BIG,
+              "a stack of too many mounts gives E2BIG");
     while (umount2(in_base("stack"), MNT_DETACH) == 0)
         continue;
     look(in_base("stack"), 0);
@@ -276,27 +282,31 @@ static void test_hidden(void)
 {
     mkdir(in_base("outer"), 0755);
     mkdir(in_base("outer/inner"), 0755);
-    tap_ok(mount_tmpfs("hidden", in_base("outer/inner"), 0), "a mount");
-    tap_ok(mount_tmpfs("cover", in_base("outer"), 0), "is hidden by another");
+    tap_ok(mount_tmpfs("hidden", in_base("outer/inner"), 0), "an inner tmpfs is mounted");
+    tap_ok(mount_tmpfs("cover", in_base("outer"), 0), "an outer tmpfs hides the inner one");
     mkdir(in_base("outer/inner"), 0755);
     look(in_base("outer/inner"), 0);
-    tap_ok(mount_tmpfs("seen", in_base("outer/inner"), 0), "on which there is a third");
+    tap_ok(mount_tmpfs("seen", in_base("outer/inner"), 0),
+           "a third tmpfs is mounted inside the outer one");
     struct mount_stack stack = look(in_base("outer/inner"), 1);
-    tap_ok(strcmp(stack.entries[0].source, "seen") == 0, "and that one is seen");
+    tap_ok(strcmp(stack.entries[0].source, "seen") == 0, "only the visible mount is listed");
     umount2(in_base("outer"), MNT_DETACH);
     stack = look(in_base("outer/inner"), 1);
-    tap_ok(strcmp(stack.entries[0].source, "hidden") == 0, "the first shows up again");
+    tap_ok(strcmp(stack.entries[0].source, "hidden") == 0,
+           "the hidden mount is listed again when it is uncovered");
     umount2(in_base("outer/inner"), MNT_DETACH);
 
-    tap_ok(mount(in_base("dir"), in_base("outer"), NULL, MS_BIND, NULL) == 0, "a bind mount");
-    tap_ok(mount_tmpfs("in bind", in_base("outer/sub"), 0), "a mount in it");
+    tap_ok(mount(in_base("dir"), in_base("outer"), NULL, MS_BIND, NULL) == 0,
+           "a bind mount is made");
+    tap_ok(mount_tmpfs("in bind", in_base("outer/sub"), 0),
+           "a tmpfs is mounted inside the bind mount");
     look(in_base("outer"), 1);
     look(in_base("outer/sub"), 1);
     look(in_base("dir/sub"), 0);
     umount2(in_base("outer"), MNT_DETACH);
 }
 
-/* A FUSE mount whose daemon is gone: every look at it fails, and it is seen all the same. */
+/* A FUSE mount whose daemon is gone is listed, although every access to it fails. */
 static void test_dead(void)
 {
     char options[100];
@@ -308,18 +318,19 @@ static void test_dead(void)
         return;
     snprintf(options, sizeof options, "fd=%d,rootmode=40000,user_id=0,group_id=0", device);
     tap_ok(mount("lockfs", in_base("dead"), "fuse.lockfs", MS_NODEV | MS_NOSUID, options) == 0,
-           "a FUSE mount");
+           "a FUSE filesystem is mounted");
     close(device);
-    tap_ok(stat(in_base("dead"), &status) != 0 && errno == ENOTCONN, "which is dead");
+    tap_ok(stat(in_base("dead"), &status) != 0 && errno == ENOTCONN, "the FUSE mount is dead");
     resolves(in_base("dead"), in_base("dead"));
     resolves(in_base("dead/"), in_base("dead"));
     resolves(in_base("dead/."), in_base("dead"));
     if (symlink("dead", in_base("to-dead")) != 0)
-        tap_ok(false, "symlink");
+        tap_ok(false, "a symbolic link is made");
     resolves(in_base("to-dead"), in_base("dead"));
     resolves_not(in_base("dead/below"), -ENOTCONN);
     struct mount_stack stack = look(in_base("dead"), 1);
-    tap_ok(strcmp(stack.entries[0].type, "fuse.lockfs") == 0, "and is seen to be a lockfs");
+    tap_ok(strcmp(stack.entries[0].type, "fuse.lockfs") == 0,
+           "a dead mount is listed with its type");
     umount2(in_base("dead"), MNT_DETACH);
     look(in_base("dead"), 0);
 }
@@ -329,9 +340,10 @@ static int run(void)
     test_parse();
     test_cut();
     test_long_names();
+    if (tap_skips_without_root("real mounts"))
+        return tap_done();
     if (unshare(CLONE_NEWNS) != 0 || mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL) != 0) {
-        tap_ok(false, "a mount namespace of its own: %s: this test must run as root",
-               strerror(errno));
+        tap_ok(false, "the test gets a mount namespace of its own: %s", strerror(errno));
         return tap_done();
     }
     test_resolve();
@@ -339,7 +351,7 @@ static int run(void)
     test_stack();
     test_hidden();
     if (chdir("/") != 0)
-        tap_ok(false, "chdir");
+        tap_ok(false, "chdir succeeds");
     test_dead();
     return tap_done();
 }

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 
 #include "tests/lib/raft_lone.h"
-#include "tests/lib/raft_rig.h"
 
 enum { CHUNK = RAFT_CHUNK_BYTES_MAX, QUEUE_MAX = 4096, RECEIVER = 3, SENDER = 2 };
 
@@ -196,7 +195,7 @@ static void test_distance(void)
 
     at_most(run_until(link, 640) / 40, 24, "round trips for 80 MiB at 40 ms");
     tap_equal(link->chunks, 640, "no chunk is sent twice");
-    tap_equal(link->most_under_way, RAFT_CHUNKS_MAX, "the most chunks under way");
+    tap_equal(link->most_under_way, RAFT_CHUNKS_MAX, "the window grows to RAFT_CHUNKS_MAX chunks");
     for (int i = 0; i < 1000; i++)
         pass_ms(link);
     tap_equal(link->chunks, 640, "nothing is sent again while the receiver checks the whole");
@@ -241,7 +240,7 @@ static void test_losses(void)
 
     link->lost_chunk = 100;
     at_most(run_until(link, 320) / 40, 18, "round trips with a lost chunk");
-    at_most(link->chunks, 320 + RAFT_CHUNKS_MAX, "chunks with a lost one");
+    at_most(link->chunks, 320 + RAFT_CHUNKS_MAX, "chunks sent when one is lost");
     link_free(link);
 
     link = link_new(320, 40, FAST);
@@ -292,7 +291,7 @@ static void test_troubled_receiver(void)
         link->most_under_way = link->written = 0;
         run_until(link, 100);
         tap_equal(link->most_under_way, refusals < RAFT_SETBACKS_MAX ? RAFT_CHUNKS_MAX : 1,
-                  "the window after %d refusals of the snapshot", refusals);
+                  "the window has the expected size after %d refusals of the snapshot", refusals);
         for (int i = 0; i < 40; i++)
             pass_ms(link);
         link->whole = false;

@@ -45,15 +45,17 @@ static void test_three_voters(void)
     struct lone *lone = new_leader(3, 3);
     propose_for(lone, WAITING);
     tap_equal(commit_sent(lone, WAITING), 1,
-              "nothing is early before the leader's write is durable");
-    tap_equal(read_index(lone, 1), 1, "and reads do not wait");
+              "no commit index is sent early before the leader's write is durable");
+    tap_equal(read_index(lone, 1), 1, "reads do not wait for an entry that is not durable");
     lone_persisted(lone);
-    tap_equal(commit_sent(lone, WAITING), 2, "then the follower's disk makes the majority");
-    tap_ok(!lone_sent(lone, RAFT_MESSAGE_APPEND, OTHER), "nobody else is told");
+    tap_equal(commit_sent(lone, WAITING), 2,
+              "the commit index is sent early when the follower's disk makes the majority");
+    tap_ok(!lone_sent(lone, RAFT_MESSAGE_APPEND, OTHER),
+           "no other follower gets the early commit index");
     tap_equal(raft_get_commit(lone->raft), 1, "the leader has not committed");
-    tap_equal(read_index(lone, 2), 2, "but reads wait for the entry");
+    tap_equal(read_index(lone, 2), 2, "reads wait for the entry that was committed early");
     lone_reply(lone, WAITING, 2, 1);
-    tap_equal(commit_sent(lone, WAITING), 0, "its commit needs no further message");
+    tap_equal(commit_sent(lone, WAITING), 0, "an early commit needs no further message");
     lone_free(lone);
 }
 
@@ -64,12 +66,12 @@ static void test_five_voters(void)
     lone_persisted(lone);
     tap_equal(commit_sent(lone, WAITING), 1, "two of five disks are not enough");
     lone_reply(lone, WAITING, 2, 1);
-    tap_equal(commit_sent(lone, WAITING), 0, "the follower's own does not count twice");
+    tap_equal(commit_sent(lone, WAITING), 0, "the follower's own disk does not count twice");
     propose_for(lone, WAITING);
     lone_persisted(lone);
     lone_turn_end(lone);
     lone_reply(lone, OTHER, 3, 1);
-    tap_equal(commit_sent(lone, WAITING), 3, "three are");
+    tap_equal(commit_sent(lone, WAITING), 3, "three of five disks allow an early commit");
     lone_free(lone);
 }
 
@@ -102,7 +104,7 @@ static void test_change(void)
     tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, 1), RAFT_OK, "the leader removes itself");
     propose_for(lone, WAITING);
     lone_persisted(lone);
-    tap_equal(commit_sent(lone, WAITING), 1, "which nobody commits before it");
+    tap_equal(commit_sent(lone, WAITING), 1, "no follower commits the leader's removal early");
     lone_free(lone);
 }
 

@@ -1,7 +1,7 @@
 /*
- * A core among messages that no sound server would send: fields at random, or just beside what is
- * right, in any order, of any term. Whatever comes from outside must never trip an assertion, nor
- * make the core break its own word: see check_promises().
+ * A core receives messages that no correct server would send: with random or slightly wrong fields,
+ * in any order, of any term. No such message may trip an assertion or make the core break a
+ * guarantee: see check_promises().
  *
  * Each run is a process of its own. SEED=number is the seed of the first run, RUNS=number says how
  * many there are.
@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "tests/lib/raft_lone.h"
+#include "tests/lib/rng.h"
 #include "tests/lib/tap.h"
 
 enum {
@@ -39,18 +40,9 @@ struct run {
     long broken;
 };
 
-static uint64_t next(struct run *run)
-{
-    uint64_t z = (run->random += UINT64_C(0x9e3779b97f4a7c15));
-
-    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return z ^ (z >> 31);
-}
-
 static uint64_t below(struct run *run, uint64_t limit)
 {
-    return next(run) % limit;
+    return rng_advance(&run->random) % limit;
 }
 
 /* A number like `near`, mostly. */
@@ -58,7 +50,7 @@ static uint64_t like(struct run *run, uint64_t near)
 {
     switch (below(run, 20)) {
     case 0:
-        return next(run);
+        return rng_advance(&run->random);
     case 1:
         return UINT64_MAX - below(run, 3);
     case 2:
@@ -118,7 +110,8 @@ static uint32_t fill_entries(struct run *run, uint64_t prev_term, uint64_t term,
         entries[i] = (struct raft_entry){
             .term = below(run, 30) == 0 ? like(run, prev_term) : prev_term,
             .type = (enum raft_entry_type)(below(run, 10) == 0 ? below(run, 6) : 2),
-            .bytes = (uint32_t)(below(run, 50) == 0 ? next(run) : below(run, 20000)),
+            .bytes =
+                (uint32_t)(below(run, 50) == 0 ? rng_advance(&run->random) : below(run, 20000)),
             .change = {.type = (enum raft_change_type)below(run, 6), .id = below(run, 9)}};
     }
     /* More than a message may have. */
@@ -265,34 +258,34 @@ static void some_event(struct run *run)
         }
 }
 
-#define check(condition)                                                                           \
+#define require(condition)                                                                         \
     do {                                                                                           \
         if (!(condition) && run->broken++ < 5)                                                     \
             fprintf(stderr, "%s:%d: violated: %s\n", __FILE__, __LINE__, #condition);              \
     } while (0)
 
-/* One vote a term, nothing said before the term is durable, and no acknowledgement beyond what is
- * durable: against whatever comes. */
+/* Under any input, the core casts one vote in a term, sends nothing before its term is durable, and
+ * acknowledges only durable entries. */
 static void check_promises(struct run *run)
 {
     for (size_t i = 0; i < run->lone->actions.count; i++) {
         const struct raft_action *action = &run->lone->actions.items[i];
         if (action->type == RAFT_ACTION_PERSIST_STATE) {
-            check(action->persist_state.term >= run->durable_term);
+            require(action->persist_state.term >= run->durable_term);
             if (action->persist_state.vote != 0) {
-                check(action->persist_state.term > run->voted_term ||
-                      action->persist_state.vote == run->voted_for);
+                require(action->persist_state.term > run->voted_term ||
+                        action->persist_state.vote == run->voted_for);
                 run->voted_term = action->persist_state.term;
                 run->voted_for = action->persist_state.vote;
             }
             run->states[run->states_count++] = *action;
         } else if (action->type == RAFT_ACTION_SEND) {
             const struct raft_message *send = &action->send;
-            check(send->term == run->durable_term);
+            require(send->term == run->durable_term);
             if (send->type == RAFT_MESSAGE_VOTE_REPLY && send->vote_reply.granted)
-                check(send->term == run->voted_term && send->to == run->voted_for);
+                require(send->term == run->voted_term && send->to == run->voted_for);
             if (send->type == RAFT_MESSAGE_APPEND_REPLY)
-                check(send->append_reply.match <= raft_get_durable(run->lone->raft));
+                require(send->append_reply.match <= raft_get_durable(run->lone->raft));
         } else if (action->type == RAFT_ACTION_SNAPSHOT_CHUNK && action->snapshot_chunk.done) {
             run->chunk = *action;
             run->whole = true;
@@ -345,6 +338,6 @@ int main(void)
             bad++;
         }
     }
-    tap_equal(bad, 0, "%d runs of %d events", runs, EVENTS);
+    tap_equal(bad, 0, "%d runs of %d hostile events pass", runs, EVENTS);
     return tap_done();
 }

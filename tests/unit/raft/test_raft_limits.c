@@ -1,58 +1,58 @@
 /*
- * Each limit of raft/limits.h at its true value: what is still taken, what is refused at it, and
- * what gives room again.
+ * Each limit of raft/limits.h at its real value: the last accepted case, the first refused one, and
+ * what makes room again.
  */
 #include <string.h>
 
 #include "tests/lib/raft_lone.h"
-#include "tests/lib/raft_rig.h"
 
-/* Without the disk of step(), where more than recovery is done. */
+/* Without the disk of lone_step(), where more than recovery is done. */
 static void test_runs_full(void)
 {
     const struct raft_event persisted = persisted_event(1);
     const struct raft_event propose = propose_event(1);
-    struct server *server = server_new();
+    struct lone *server = lone_new_only_voter();
     bool ok = true;
 
-    step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
+    lone_step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
     for (uint64_t i = 1; i < RAFT_TERM_RUNS_MAX; i++)
-        ok = step(server, entry_event(i, i)) == RAFT_OK && ok;
+        ok = lone_step(server, entry_event(i, i)) == RAFT_OK && ok;
     tap_ok(ok, "all runs but one are recovered");
     ok = true;
     for (uint64_t i = 1; i < RAFT_TERM_RUNS_MAX; i++)
         ok = raft_get_term_at(server->raft, i) == i && ok;
-    tap_ok(ok, "every one is found");
+    tap_ok(ok, "each recovered run has its term");
     check(raft_step(server->raft, &start_event, &server->actions) == RAFT_OK);
     check(raft_step(server->raft, &persisted, &server->actions) == RAFT_OK);
     tap_equal(raft_get_term_at(server->raft, RAFT_TERM_RUNS_MAX), RAFT_TERM_RUNS_MAX + 1,
               "the last run is the no-op's");
     check(raft_step(server->raft, &propose, &server->actions) == RAFT_OK);
-    tap_equal(raft_get_last_index(server->raft), RAFT_TERM_RUNS_MAX + 1, "which may grow");
-    server_free(server);
+    tap_equal(raft_get_last_index(server->raft), RAFT_TERM_RUNS_MAX + 1,
+              "the no-op's run may grow");
+    lone_free(server);
 
-    server = server_new();
-    step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
+    server = lone_new_only_voter();
+    lone_step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
     for (uint64_t i = 1; i <= RAFT_TERM_RUNS_MAX; i++)
-        step(server, entry_event(i, i));
+        lone_step(server, entry_event(i, i));
     refuses(server, entry_event(RAFT_TERM_RUNS_MAX + 1, RAFT_TERM_RUNS_MAX + 1), RAFT_ERR_FULL,
             "one run too many");
-    tap_equal(step(server, entry_event(RAFT_TERM_RUNS_MAX + 1, RAFT_TERM_RUNS_MAX)), RAFT_OK,
+    tap_equal(lone_step(server, entry_event(RAFT_TERM_RUNS_MAX + 1, RAFT_TERM_RUNS_MAX)), RAFT_OK,
               "the last run may grow");
     refuses(server, start_event, RAFT_ERR_FULL, "a start without room for the no-op's run");
-    server_free(server);
+    lone_free(server);
 
-    server = server_new();
-    step(server, state_event(UINT64_MAX, 1));
+    server = lone_new_only_voter();
+    lone_step(server, state_event(UINT64_MAX, 1));
     refuses(server, start_event, RAFT_ERR_FULL, "a start after the last term");
     no_violations("terms full");
-    server_free(server);
+    lone_free(server);
 }
 
-/* Without the disk of step(), too, which is far smaller. */
+/* Without the disk of lone_step(), too, which is far smaller. */
 static void test_writes_full(void)
 {
-    struct server *server = new_leader();
+    struct lone *server = lone_new_only_leader();
     const struct raft_event propose = propose_event(1);
     struct raft_event persisted;
     uint64_t write = 2;
@@ -61,15 +61,16 @@ static void test_writes_full(void)
     for (int i = 0; i < RAFT_WRITES_MAX; i++, write++)
         ok = raft_step(server->raft, &propose, &server->actions) == RAFT_OK && ok;
     tap_ok(ok, "as many writes as the limit are outstanding");
-    refuses(server, propose, RAFT_ERR_FULL, "one more");
+    refuses(server, propose, RAFT_ERR_FULL, "one write too many");
 
     persisted = persisted_event(3);
     raft_step(server->raft, &persisted, &server->actions);
-    tap_equal(raft_get_commit(server->raft), 2, "one is durable");
+    tap_equal(raft_get_commit(server->raft), 2, "a durable write commits its entry");
     server->commit = 2;
-    tap_equal(raft_step(server->raft, &propose, &server->actions), RAFT_OK, "one more is taken");
+    tap_equal(raft_step(server->raft, &propose, &server->actions), RAFT_OK,
+              "a durable write makes room for another");
     write++;
-    refuses(server, propose, RAFT_ERR_FULL, "and no other");
+    refuses(server, propose, RAFT_ERR_FULL, "a second write after one became durable");
 
     /* Write n carries entry n - 1; the ring goes round twice. */
     ok = true;
@@ -86,7 +87,7 @@ static void test_writes_full(void)
     tap_equal(raft_get_commit(server->raft), raft_get_last_index(server->raft),
               "one joined report commits the whole ring");
     no_violations("writes full");
-    server_free(server);
+    lone_free(server);
 }
 
 /* Whether the log gives the terms of a plain list from `base` on, and none before. */
@@ -156,16 +157,16 @@ static void test_compaction(void)
 /* Runs of terms are given back, so that their number is bounded between two snapshots only. */
 static void test_compaction_gives_room(void)
 {
-    struct server *server = server_new();
+    struct lone *server = lone_new_only_voter();
     struct raft_actions actions;
     const struct raft_event start = start_event;
     const struct raft_event vote = persisted_event(1);
     const struct raft_event noop = persisted_event(2);
     const struct raft_event compacted = compacted_event(RAFT_TERM_RUNS_MAX);
 
-    step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
+    lone_step(server, state_event(RAFT_TERM_RUNS_MAX, 1));
     for (uint64_t i = 1; i < RAFT_TERM_RUNS_MAX; i++)
-        step(server, entry_event(i, i));
+        lone_step(server, entry_event(i, i));
     check(raft_step(server->raft, &start, &actions) == RAFT_OK);
     check(raft_step(server->raft, &vote, &actions) == RAFT_OK);
     check(raft_step(server->raft, &noop, &actions) == RAFT_OK);
@@ -173,15 +174,10 @@ static void test_compaction_gives_room(void)
            "with all runs in use there is no room for a term more");
     check(raft_step(server->raft, &compacted, &actions) == RAFT_OK);
     tap_ok(raft__log_has_room(&server->raft->log, RAFT_TERM_RUNS_MAX + 2),
-           "until a snapshot covers them");
+           "a snapshot makes room for another term");
     tap_equal(raft_get_term_at(server->raft, RAFT_TERM_RUNS_MAX), RAFT_TERM_RUNS_MAX + 1,
               "the term of the last entry stays known");
-    server_free(server);
-}
-
-static struct raft_event compacted_to(uint64_t index)
-{
-    return (struct raft_event){.type = RAFT_EVENT_COMPACTED, .compacted = {index, index}};
+    lone_free(server);
 }
 
 /* A leader of `voters` voters and some learners, whose log is committed and covered by a snapshot.
@@ -197,7 +193,7 @@ static struct lone *new_lone_leader(size_t voters, size_t count)
     if (voters == 1) /* it waits for learners that may have a loan from before its start */
         lone_tick(lone, lone->now_ms + LONE_ELECTION_MS * RAFT_LOAN_PERCENT / 100);
     check(raft_get_commit(lone->raft) == 1);
-    check(lone_step(lone, compacted_to(1)) == RAFT_OK);
+    check(lone_step(lone, compacted_event(1)) == RAFT_OK);
     return lone;
 }
 
@@ -207,13 +203,13 @@ static void test_voters_full(void)
 
     lone_reply(lone, RAFT_VOTERS_MAX + 1, raft_get_last_index(lone->raft), 1);
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, RAFT_VOTERS_MAX + 1), RAFT_ERR_FULL,
-              "a voter too many");
-    tap_equal(lone_change(lone, RAFT_CHANGE_DEMOTE, 2), RAFT_OK, "one votes no more");
+              "one voter too many is refused");
+    tap_equal(lone_change(lone, RAFT_CHANGE_DEMOTE, 2), RAFT_OK, "a voter is demoted at the limit");
     lone_all_match(lone, 1);
     lone_turn_end(lone);
     lone_reply(lone, RAFT_VOTERS_MAX + 1, raft_get_last_index(lone->raft), 1);
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, RAFT_VOTERS_MAX + 1), RAFT_OK,
-              "and another may");
+              "the demotion makes room for another voter");
     no_violations("voters full");
     lone_free(lone);
 }
@@ -224,17 +220,20 @@ static void test_members_full(void)
     size_t sent = 0;
 
     tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, RAFT_MEMBERS_MAX + 1), RAFT_ERR_FULL,
-              "a member too many");
+              "one member too many is refused");
     lone_propose(lone, 1, 1);
     lone_tick(lone, lone->now_ms + LONE_HEARTBEAT_MS);
-    lone_turn_end(lone);
-    for (size_t i = 0; i < lone->actions.count; i++)
-        sent += lone->actions.items[i].type == RAFT_ACTION_SEND;
+    while (raft_wants_turn_end(lone->raft)) {
+        lone_turn_end(lone);
+        for (size_t i = 0; i < lone->actions.count; i++)
+            sent += lone->actions.items[i].type == RAFT_ACTION_SEND;
+    }
     tap_equal(sent, RAFT_MEMBERS_MAX - 1, "one turn sends to every other member");
-    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, RAFT_MEMBERS_MAX), RAFT_OK, "one goes");
+    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, RAFT_MEMBERS_MAX), RAFT_OK,
+              "a member is removed at the limit");
     lone_all_match(lone, 1);
     tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, RAFT_MEMBERS_MAX + 1), RAFT_OK,
-              "and another may come");
+              "the removal makes room for another member");
     no_violations("members full");
     lone_free(lone);
 }
@@ -244,19 +243,26 @@ static void test_changes_full(void)
     struct lone *lone = new_lone_leader(1, 1);
     struct raft_entry entries[4];
     bool ok = true;
+    int early = 0;
 
     for (int i = 0; i < RAFT_CHANGES_MAX; i++) {
         ok =
             lone_change(lone, i % 2 ? RAFT_CHANGE_REMOVE : RAFT_CHANGE_ADD_LEARNER, 2) == RAFT_OK &&
             ok;
         lone_persisted(lone);
+        early += raft_wants_snapshot(lone->raft);
     }
-    tap_ok(ok, "as many changes as the log may hold");
-    tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, 2), RAFT_ERR_FULL, "one more is refused");
-    tap_equal(lone_propose(lone, 1, 1), RAFT_OK, "commands are not");
-    lone_step(lone, compacted_to(2));
+    tap_ok(ok, "the log takes RAFT_CHANGES_MAX changes");
+    tap_equal(early, RAFT_CHANGES_MAX / 2 + 1, "a snapshot is wanted from half of the changes on");
+    tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, 2), RAFT_ERR_FULL,
+              "one change too many is refused");
+    tap_equal(lone_propose(lone, 1, 1), RAFT_OK, "commands are taken at the limit of changes");
+    lone_step(lone, compacted_event(2));
     tap_equal(lone_change(lone, RAFT_CHANGE_ADD_LEARNER, 2), RAFT_OK,
-              "a snapshot that covers one gives room");
+              "a snapshot that covers a change makes room for another");
+    lone_persisted(lone);
+    lone_step(lone, compacted_event(raft_get_last_index(lone->raft)));
+    tap_ok(!raft_wants_snapshot(lone->raft), "no snapshot is wanted when all changes are covered");
     lone_free(lone);
 
     /* A follower. */
@@ -280,7 +286,9 @@ static void test_changes_full(void)
                     entries);
         lone_persisted(lone);
     }
-    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX, "a follower takes as many");
+    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX,
+              "a follower takes RAFT_CHANGES_MAX changes");
+    tap_ok(raft_wants_snapshot(lone->raft), "a follower with many changes wants a snapshot");
     const struct raft_message more = {.type = RAFT_MESSAGE_APPEND,
                                       .from = 2,
                                       .term = 1,
@@ -290,12 +298,15 @@ static void test_changes_full(void)
                                                  .commit = RAFT_CHANGES_MAX,
                                                  .round = 1}};
     lone_append(lone, more, entries);
-    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX, "and no more");
+    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX,
+              "a follower takes no change beyond the limit");
     entries[0].type = RAFT_ENTRY_COMMAND;
     lone_append(lone, more, entries);
-    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX + 1, "but other entries");
+    tap_equal(raft_get_last_index(lone->raft), RAFT_CHANGES_MAX + 1,
+              "a follower takes commands at the limit of changes");
     lone_persisted(lone);
-    tap_equal(raft_get_commit(lone->raft), RAFT_CHANGES_MAX, "which let it commit");
+    tap_equal(raft_get_commit(lone->raft), RAFT_CHANGES_MAX,
+              "a follower commits at the limit of changes");
     no_violations("changes full");
     lone_free(lone);
 }
@@ -324,12 +335,14 @@ static void test_follower_runs_full(void)
     append.append.commit = RAFT_TERM_RUNS_MAX - 1;
     lone_append(lone, append, &entry);
     tap_equal(raft_get_commit(lone->raft), RAFT_TERM_RUNS_MAX - 1,
-              "but hears by it what is committed");
+              "the follower takes the commit index of a message without room");
     entry.term = RAFT_TERM_RUNS_MAX;
     lone_append(lone, append, &entry);
-    tap_equal(raft_get_last_index(lone->raft), RAFT_TERM_RUNS_MAX + 1, "and takes one of the last");
+    tap_equal(raft_get_last_index(lone->raft), RAFT_TERM_RUNS_MAX + 1,
+              "the follower takes an entry of its last term");
     lone_tick(lone, raft_get_deadline_ms(lone->raft));
-    tap_equal(raft_get_role(lone->raft), RAFT_PRE_CANDIDATE, "it asks for votes");
+    tap_equal(raft_get_role(lone->raft), RAFT_PRE_CANDIDATE,
+              "the follower without room becomes a pre-candidate");
     lone_persisted(lone);
     for (uint64_t from = 2; from <= 3; from++)
         lone_message(lone,
@@ -337,7 +350,7 @@ static void test_follower_runs_full(void)
                                            .from = from,
                                            .vote_reply = {raft_get_term(lone->raft) + 1, true, 0}});
     tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER,
-              "and begins no term that it has no room for");
+              "the follower begins no term that it has no room for");
     no_violations("a follower's terms full");
     lone_free(lone);
 }
@@ -371,15 +384,18 @@ static void test_windows(void)
     lone_turn_end(lone);
     lone_propose(lone, 3 * RAFT_APPEND_ENTRIES_MAX, 1);
     fill_window(lone, &messages, &entries, &largest);
-    tap_equal(largest, RAFT_APPEND_ENTRIES_MAX, "the entries of a message");
-    tap_equal(entries, 3 * RAFT_APPEND_ENTRIES_MAX, "all of them leave");
+    tap_equal(largest, RAFT_APPEND_ENTRIES_MAX,
+              "a message has at most RAFT_APPEND_ENTRIES_MAX entries");
+    tap_equal(entries, 3 * RAFT_APPEND_ENTRIES_MAX, "all entries are sent in several messages");
     lone_all_match(lone, 1);
     lone_turn_end(lone);
 
     lone_propose(lone, 1000, RAFT_ENTRY_BYTES_MAX);
     fill_window(lone, &messages, &entries, &largest);
-    tap_equal(largest, RAFT_APPEND_BYTES_MAX / RAFT_ENTRY_BYTES_MAX, "the bytes of a message");
-    tap_equal(entries, RAFT_INFLIGHT_BYTES_MAX / RAFT_ENTRY_BYTES_MAX, "the bytes in flight");
+    tap_equal(largest, RAFT_APPEND_BYTES_MAX / RAFT_ENTRY_BYTES_MAX,
+              "a message has at most RAFT_APPEND_BYTES_MAX bytes");
+    tap_equal(entries, RAFT_INFLIGHT_BYTES_MAX / RAFT_ENTRY_BYTES_MAX,
+              "the bytes in flight reach their limit");
     lone_all_match(lone, 1);
     lone_turn_end(lone);
 
@@ -387,7 +403,7 @@ static void test_windows(void)
     lone_propose(lone, 1000, RAFT_ENTRY_BYTES_MAX - 1);
     fill_window(lone, &messages, &entries, &largest);
     tap_ok(entries * (RAFT_ENTRY_BYTES_MAX - 1) <= RAFT_INFLIGHT_BYTES_MAX,
-           "the bytes in flight are never more");
+           "the bytes in flight never exceed their limit");
     lone_all_match(lone, 1);
     lone_turn_end(lone);
 
@@ -397,11 +413,11 @@ static void test_windows(void)
         lone_turn_end(lone);
         messages += lone_sent(lone, RAFT_MESSAGE_APPEND, 2) != NULL;
     }
-    tap_equal(messages, RAFT_INFLIGHT_MAX, "the messages in flight");
+    tap_equal(messages, RAFT_INFLIGHT_MAX, "the messages in flight stop at their limit");
     lone_reply(lone, 2, raft_get_last_index(lone->raft) - 2 * RAFT_INFLIGHT_MAX + 1, 1);
     fill_window(lone, &messages, &entries, &largest);
     tap_ok(messages == 1 && largest == RAFT_INFLIGHT_MAX,
-           "the first one's answer lets one more leave, with all that waits");
+           "an answer lets one more message leave, with all waiting entries");
     no_violations("windows");
     lone_free(lone);
 }
@@ -441,7 +457,7 @@ static void test_sizes(void)
     lone_propose(lone, LARGE, RAFT_ENTRY_BYTES_MAX);
     lone_propose(lone, RAFT_SIZES_MAX - LARGE, 1);
     lone_all_match(lone, 1);
-    check(lone_step(lone, compacted_to(1 + LARGE)) == RAFT_OK);
+    check(lone_step(lone, compacted_event(1 + LARGE)) == RAFT_OK);
     lone_propose(lone, RAFT_APPEND_ENTRIES_MAX, 1);
     fill_window(lone, &messages, &entries, &largest);
     tap_equal(largest, RAFT_APPEND_ENTRIES_MAX, "the sizes of deleted entries do not count");
@@ -458,15 +474,16 @@ static void test_entry_bytes(void)
         .type = RAFT_MESSAGE_APPEND, .from = 2, .term = 1, .append = {.count = 1, .round = 1}};
     struct raft_event recovered = {.type = RAFT_EVENT_RECOVERED_ENTRY,
                                    .recovered_entry = {.index = 1, .entry = entry}};
-    struct server *server = new_leader();
+    struct lone *server = lone_new_only_leader();
 
-    tap_equal(lone_step(lone, recovered), RAFT_ERR_LOG, "an entry on disk that is too large");
+    tap_equal(lone_step(lone, recovered), RAFT_ERR_LOG, "an oversized entry on disk is refused");
     lone_start(lone);
     lone_append(lone, append, &entry);
-    tap_equal(raft_get_last_index(lone->raft), 0, "a leader's that is too large is not taken");
+    tap_equal(raft_get_last_index(lone->raft), 0, "an oversized entry from a leader is not taken");
     entry.bytes--;
     lone_append(lone, append, &entry);
-    tap_equal(raft_get_last_index(lone->raft), 1, "one of the largest size is");
+    tap_equal(raft_get_last_index(lone->raft), 1,
+              "an entry of the largest size from a leader is taken");
     lone_free(lone);
 
     recovered.type = RAFT_EVENT_PROPOSE;
@@ -474,9 +491,9 @@ static void test_entry_bytes(void)
     recovered.propose.bytes = RAFT_ENTRY_BYTES_MAX + 1;
     aborts(server, recovered, "a proposal that is too large");
     recovered.propose.bytes--;
-    tap_equal(step(server, recovered), RAFT_OK, "one of the largest size is taken");
+    tap_equal(lone_step(server, recovered), RAFT_OK, "a proposal of the largest size is taken");
     no_violations("bytes of an entry");
-    server_free(server);
+    lone_free(server);
 }
 
 static void test_promote_lag(void)
@@ -487,13 +504,14 @@ static void test_promote_lag(void)
     lone_persisted(lone);
     lone_reply(lone, 2, 1, 1);
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_ERR_BEHIND,
-              "a learner with one entry too few");
+              "a learner that lags by one entry too many is not promoted");
     lone_reply(lone, 2, 2, 1);
     lone->now_ms += LONE_ELECTION_MS + 1;
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_ERR_BEHIND,
-              "one that was not heard for an election timeout");
+              "a learner that was silent for an election timeout is not promoted");
     lone_reply(lone, 2, 2, 1);
-    tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_OK, "it has caught up");
+    tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_OK,
+              "a learner that has caught up is promoted");
     no_violations("lag of a learner");
     lone_free(lone);
 }
@@ -514,16 +532,17 @@ static void test_read_rounds(void)
     }
     tap_equal(lone_read(lone, ++id), RAFT_OK, "a read beyond all rounds is taken");
     check(lone_read(lone, ++id) == RAFT_OK);
-    tap_ok(!raft_wants_turn_end(lone->raft), "and waits");
+    tap_ok(!raft_wants_turn_end(lone->raft), "a read beyond all rounds waits for a free round");
     lone_reply(lone, 2, 1, round - 1);
     ready = lone_action(lone, RAFT_ACTION_READ_READY);
     tap_ok(ready != NULL && ready->read_ready.id == RAFT_READ_ROUNDS_MAX - 1,
            "an answer is good for its round and those before");
-    tap_ok(raft_wants_turn_end(lone->raft), "then it gets one, shared with the next");
+    tap_ok(raft_wants_turn_end(lone->raft), "waiting reads get a round when one is free");
     lone_turn_end(lone);
     lone_reply(lone, 2, 1, round + 1);
     ready = lone_action(lone, RAFT_ACTION_READ_READY);
-    tap_ok(ready != NULL && ready->read_ready.id == id, "and is answered");
+    tap_ok(ready != NULL && ready->read_ready.id == id,
+           "the waiting reads are answered by their shared round");
     lone_free(lone);
 
     /* The only voter asks nobody, but its own disk first. */
@@ -564,9 +583,10 @@ static void test_rounds(void)
               "a lease counts from its round's beginning");
     while (lone->raft->round < first + RAFT_ROUNDS_MAX - 1)
         raft__begin_round(lone->raft, false);
-    tap_ok(raft_get_lease_ms(lone->raft) > 0, "for the last %d rounds", RAFT_ROUNDS_MAX);
+    tap_ok(raft_get_lease_ms(lone->raft) > 0, "the last %d rounds can give a lease",
+           RAFT_ROUNDS_MAX);
     raft__begin_round(lone->raft, false);
-    tap_equal(raft_get_lease_ms(lone->raft), 0, "and not for older ones");
+    tap_equal(raft_get_lease_ms(lone->raft), 0, "an older round gives no lease");
     no_violations("rounds of heartbeats");
     lone_free(lone);
 }
@@ -588,7 +608,7 @@ static void test_drift_max(void)
         check(raft_init(memory, &config, &raft) == RAFT_OK);
         check(raft->lease_ms == 0);
     }
-    no_violations("clocks that drift as far as can be said");
+    no_violations("the largest clock drift");
     free(memory);
 }
 
@@ -603,7 +623,7 @@ static void test_sending_snapshot(void)
     lone_turn_end(lone);
     lone_persisted(lone);
     lone_reply(lone, 2, last, 1);
-    check(lone_step(lone, compacted_to(last)) == RAFT_OK);
+    check(lone_step(lone, compacted_event(last)) == RAFT_OK);
     tap_ok(!raft_is_sending_snapshot(lone->raft), "no snapshot is being sent");
     reply.append_reply.round = 1;
     reply.append_reply.rejected = true;
@@ -614,14 +634,17 @@ static void test_sending_snapshot(void)
     lone_turn_end(lone);
     tap_ok(lone_sent(lone, RAFT_MESSAGE_SNAPSHOT, 3) != NULL &&
                raft_is_sending_snapshot(lone->raft),
-           "to one that needs it, it is");
+           "a snapshot is being sent to a follower that needs it");
     lone_tick(lone, lone->now_ms + LONE_ELECTION_MS);
-    tap_ok(raft_is_sending_snapshot(lone->raft), "as long as that one may answer");
+    tap_ok(raft_is_sending_snapshot(lone->raft),
+           "the snapshot counts as being sent for an election timeout");
     lone_reply(lone, 2, last, 1);
     lone_tick(lone, lone->now_ms + 1);
-    tap_ok(!raft_is_sending_snapshot(lone->raft), "one that does not answer is not waited for");
+    tap_ok(!raft_is_sending_snapshot(lone->raft),
+           "a snapshot to a silent follower no longer counts as being sent");
     lone_reply(lone, 3, last, 1);
-    tap_ok(!raft_is_sending_snapshot(lone->raft), "nor one that has it");
+    tap_ok(!raft_is_sending_snapshot(lone->raft),
+           "no snapshot is being sent when the follower has it");
     lone_free(lone);
 }
 
@@ -634,7 +657,8 @@ static void test_messages_without_writes(void)
     for (int i = 0; i < RAFT_WRITES_MAX; i++)
         ok = lone_propose(lone, 1, 1) == RAFT_OK && ok;
     tap_ok(ok && lone_propose(lone, 1, 1) == RAFT_ERR_FULL, "a leader's writes are full");
-    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, 3), RAFT_ERR_FULL, "no change either");
+    tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, 3), RAFT_ERR_FULL,
+              "a change is refused while the writes are full");
     lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
                                              .from = 2,
                                              .term = raft_get_term(lone->raft) + 1});
@@ -643,7 +667,8 @@ static void test_messages_without_writes(void)
     lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
                                              .from = 2,
                                              .term = raft_get_term(lone->raft) + 1});
-    tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER, "until there is room");
+    tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER,
+              "the message is taken when there is room for its write");
     no_violations("messages without room for writes");
     lone_free(lone);
 }

@@ -30,7 +30,7 @@ static struct lone *new_leader(size_t learners)
 
 static uint32_t lend(struct lone *lone, uint64_t to)
 {
-    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {to}});
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {.to = to}});
     return raft_get_lent_ms(lone->raft, to);
 }
 
@@ -63,11 +63,11 @@ static bool all_is_committed(const struct lone *lone)
 static void test_length(void)
 {
     struct lone *lone = new_leader(1);
-    tap_equal(lend(lone, LEARNER), LOAN_MS - 1, "a loan is as long as it may be");
+    tap_equal(lend(lone, LEARNER), LOAN_MS - 1, "a loan has the maximum length");
     lone->now_ms = raft_get_lease_ms(lone->raft) - 50;
-    tap_equal(lend(lone, LEARNER), 49, "L1: but it ends with the leader's lease");
+    tap_equal(lend(lone, LEARNER), 49, "L1: a loan ends with the leader's lease");
     lone->now_ms += 50;
-    tap_equal(lend(lone, LEARNER), 0, "L1: and there is none without a lease");
+    tap_equal(lend(lone, LEARNER), 0, "L1: there is no loan without a lease");
     lone_free(lone);
 }
 
@@ -80,12 +80,14 @@ static void test_commit_waits(void)
     lone_turn_end(lone);
     tap_equal(raft_get_read_index(lone->raft), 1, "L3: nobody commits early what a borrower lacks");
     acknowledge(lone, FOLLOWER);
-    tap_ok(!all_is_committed(lone), "L2: neither does the leader, although a majority has it");
+    tap_ok(!all_is_committed(lone),
+           "L2: the leader does not commit what a borrower lacks, despite a majority");
     acknowledge(lone, LEARNER);
-    tap_ok(all_is_committed(lone), "the borrower's acknowledgement commits it");
+    tap_ok(all_is_committed(lone), "the borrower's acknowledgement commits the entry");
     lone_turn_end(lone);
     const struct raft_message *told = lone_sent(lone, RAFT_MESSAGE_APPEND, LEARNER);
-    tap_ok(told && told->append.commit == last_of(lone), "and the borrower is told at once");
+    tap_ok(told && told->append.commit == last_of(lone),
+           "the borrower gets the commit index at once");
     lone_free(lone);
 }
 
@@ -101,15 +103,45 @@ static void test_silent_borrower(void)
         lend(lone, LEARNER);
     }
     tap_ok(!all_is_committed(lone), "a commit waits for a silent borrower");
-    tap_equal(raft_get_deadline_ms(lone->raft), lone->now_ms + 1, "with a timer");
+    tap_equal(raft_get_deadline_ms(lone->raft), lone->now_ms + 1,
+              "a timer is set for the end of the silent borrower's loan");
     lone->now_ms++;
-    tap_equal(lend(lone, LEARNER), 0, "which gets no further loan");
+    tap_equal(lend(lone, LEARNER), 0, "a silent borrower gets no further loan");
     tap_ok(raft_get_deadline_ms(lone->raft) <= lone->now_ms, "the timer outlasts other events");
     lone_tick(lone, lone->now_ms);
-    tap_ok(all_is_committed(lone), "so it has delayed the commit by one loan");
+    tap_ok(all_is_committed(lone), "a silent borrower delays a commit by one loan only");
     propose(lone);
     acknowledge(lone, FOLLOWER);
-    tap_ok(all_is_committed(lone), "and delays no later one");
+    tap_ok(all_is_committed(lone), "a silent borrower delays no later commit");
+    lone_free(lone);
+}
+
+/* The borrower's disk hangs, and a lost message makes the leader probe it and send the entry again.
+ * The entry then looks as if it had only just been sent. */
+static void test_resent_entries(void)
+{
+    struct lone *lone = new_leader(1);
+    const uint64_t match = last_of(lone);
+    const struct raft_message rejection = {
+        .type = RAFT_MESSAGE_APPEND_REPLY,
+        .from = LEARNER,
+        .append_reply = {.rejected = true,
+                         .rejected_index = match + 1,
+                         .hint_index = match,
+                         .hint_term = raft_get_term(lone->raft)}};
+    lend(lone, LEARNER);
+    propose(lone);
+    pass(lone, LOAN_MS / 2);
+    lone_message(lone, rejection);
+    lone_reply(lone, LEARNER, match, lone->raft->round);
+    lone_turn_end(lone);
+    const struct raft_message *resent = lone_sent(lone, RAFT_MESSAGE_APPEND, LEARNER);
+    tap_ok(resent && resent->append.count == 1 && !all_is_committed(lone),
+           "the leader resends the entry whose commit waits for a borrower");
+    lend(lone, LEARNER);
+    pass(lone, LOAN_MS / 2 + 1);
+    tap_ok(all_is_committed(lone),
+           "a resent entry does not extend the loan that delays its commit");
     lone_free(lone);
 }
 
@@ -129,13 +161,14 @@ static void test_transfer(void)
     lone_step(lone, (struct raft_event){.type = RAFT_EVENT_TRANSFER, .transfer = {FOLLOWER}});
     pass(lone, LOAN_MS - 1);
     tap_ok(raft_get_lease_ms(lone->raft) > 0, "L6: a transfer waits for the end of a loan");
-    tap_equal(lend(lone, OTHER), 0, "and no other one begins meanwhile");
+    tap_equal(lend(lone, OTHER), 0, "no loan begins during a transfer");
     lone_tick(lone, raft_get_deadline_ms(lone->raft));
     lone_turn_end(lone);
-    tap_ok(lone_sent(lone, RAFT_MESSAGE_APPEND, FOLLOWER), "then the successor is asked at once");
+    tap_ok(lone_sent(lone, RAFT_MESSAGE_APPEND, FOLLOWER),
+           "the successor is contacted as soon as the loan ends");
     acknowledge(lone, FOLLOWER);
-    tap_ok(lone_sent(lone, RAFT_MESSAGE_TIMEOUT_NOW, FOLLOWER), "and told to take over");
-    tap_equal(lend(lone, LEARNER), 0, "after which nothing is lent");
+    tap_ok(lone_sent(lone, RAFT_MESSAGE_TIMEOUT_NOW, FOLLOWER), "the successor gets TimeoutNow");
+    tap_equal(lend(lone, LEARNER), 0, "nothing is lent after TimeoutNow");
     lone_free(lone);
 }
 
@@ -162,7 +195,7 @@ static void test_deposed(void)
     lone->now_ms += LOAN_MS - 1;
     tap_ok(!votes(lone), "L7: a deposed leader does not vote while its loan runs");
     lone->now_ms++;
-    tap_ok(votes(lone), "but afterwards");
+    tap_ok(votes(lone), "a deposed leader votes when its loan has ended");
     lone_free(lone);
 }
 
@@ -173,9 +206,11 @@ static void test_removal(void)
     tap_equal(lone_change(lone, RAFT_CHANGE_REMOVE, LEARNER), RAFT_OK, "a borrower is removed");
     lone_persisted(lone);
     pass(lone, LOAN_MS - 1);
-    tap_ok(!all_is_committed(lone), "L9: nothing is committed while its loan runs");
+    tap_ok(!all_is_committed(lone),
+           "L9: nothing is committed while a removed borrower's loan runs");
     pass(lone, 1);
-    tap_ok(all_is_committed(lone), "but afterwards");
+    tap_ok(all_is_committed(lone),
+           "entries are committed when the removed borrower's loan has ended");
     lone_free(lone);
 }
 
@@ -239,10 +274,11 @@ static void test_price(void)
         lone = new_timed_leader(10, NEAR_MS, FAR_MS);
         const uint64_t permille = permille_lent(lone, readers);
         tap_ok(permille > 0 && permille * (FAR_MS - NEAR_MS) < 1000 * NEAR_MS * 3 / 4,
-               "%zu far servers that read all the time have loans for %u permille of it", readers,
+               "%zu far servers that always read have loans for %u permille of the time", readers,
                (unsigned)permille);
         if (readers == 1)
-            tap_ok(lend(lone, LEARNER + 1) > 0, "and another one still gets its own");
+            tap_ok(lend(lone, LEARNER + 1) > 0,
+                   "another server still gets a loan beside a far reader");
         lone_free(lone);
     }
 
@@ -252,7 +288,7 @@ static void test_price(void)
         gets_all = gets_all && lend(lone, LEARNER) > 0;
         pass(lone, 60000);
     }
-    tap_ok(gets_all, "a far server that reads once a minute always gets one");
+    tap_ok(gets_all, "a far server that reads once a minute always gets a loan");
     lone_free(lone);
 }
 
@@ -281,7 +317,61 @@ static void test_repeated_stalls(uint64_t stall_ms)
            (unsigned)stall_ms, (unsigned)percent);
     pass(lone, 20 * (uint64_t)LOAN_MS);
     acknowledge(lone, LEARNER);
-    tap_ok(lend(lone, LEARNER) > 0, "and soon gets loans again when that is over");
+    tap_ok(lend(lone, LEARNER) > 0, "a borrower soon gets loans again when its stalls are over");
+    lone_free(lone);
+}
+
+enum trick { RUNS_OUT, SEEMS_FAR, STALLS_BRIEFLY, TAKES_BACK, IS_COPIED };
+
+static void play(struct lone *lone, uint64_t id, enum trick trick)
+{
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true}});
+    if (trick == IS_COPIED)
+        lone_step(lone, (struct raft_event){.type = RAFT_EVENT_COPIED, .copied = {id}});
+    propose(lone);
+    if (trick != TAKES_BACK)
+        return;
+    acknowledge(lone, id);
+    lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
+                                             .from = id,
+                                             .term = raft_get_term(lone->raft),
+                                             .append_reply = {.lost = true}});
+}
+
+/* Untrusted learners take turns for five minutes. After each trick, all answer as it suits them. */
+static void test_untrusted(enum trick trick, size_t learners, uint64_t percent_max,
+                           const char *what)
+{
+    enum { ALL_MS = 300 * 1000, TURN_MS = 5 };
+    const uint64_t stall_ms = trick == STALLS_BRIEFLY ? LOAN_MS / 7 : 2 * LOAN_MS;
+    struct lone *lone = new_leader(learners);
+    const uint64_t end_ms = lone->now_ms + ALL_MS;
+    uint64_t held_ms = 0;
+    uint64_t longest_ms = 0;
+    for (uint64_t turn = 0; lone->now_ms < end_ms; turn++) {
+        const uint64_t id = LEARNER + turn % learners;
+        uint64_t ms = 0;
+        play(lone, id, trick);
+        acknowledge(lone, FOLLOWER);
+        for (; ms < stall_ms && !all_is_committed(lone); ms += TURN_MS) {
+            if (trick == IS_COPIED)
+                acknowledge(lone, id);
+            pass(lone, TURN_MS);
+            if (trick == TAKES_BACK)
+                lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true}});
+        }
+        held_ms += ms;
+        longest_ms = ms > longest_ms ? ms : longest_ms;
+        propose(lone);
+        acknowledge(lone, FOLLOWER);
+        pass(lone, trick == SEEMS_FAR ? 2 : 0);
+        for (uint64_t other = LEARNER; other < LEARNER + learners; other++)
+            acknowledge(lone, other);
+        pass(lone, TURN_MS);
+    }
+    tap_ok(held_ms > 0 && held_ms * 100 <= percent_max * ALL_MS && longest_ms <= LOAN_MS + TURN_MS,
+           "untrusted, %s: commits are held for %u permille of the time, and %u ms at most", what,
+           (unsigned)(held_ms * 1000 / ALL_MS), (unsigned)longest_ms);
     lone_free(lone);
 }
 
@@ -334,11 +424,11 @@ static void test_count(void)
     tap_equal(read_index(lone, 0), 0, "a follower without a loan must ask");
     borrow(lone, 1, 420, 50);
     tap_ok(read_index(lone, 345) && !read_index(lone, 349),
-           "L1: a loan counts from the question, and allows for a slow clock");
+           "L1: a loan counts from its request, and allows for a slow clock");
     tap_ok(!raft_loan_ends_soon(lone->raft, lone->now_ms) &&
                raft_loan_ends_soon(lone->raft, lone->now_ms + 100) &&
                !raft_loan_ends_soon(lone->raft, lone->now_ms + 349),
-           "the next one is wanted towards its end");
+           "the next loan is wanted towards the end of the current one");
     borrow(lone, 1, UINT32_MAX, 0);
     tap_equal(read_index(lone, LOAN_MS), 0, "no answer makes a loan longer than it may be");
     lone_free(lone);
@@ -350,14 +440,14 @@ static void test_index(void)
     borrow(lone, 2, 300, 0);
     tap_equal(read_index(lone, 0), 2, "L4: reads wait for the leader's read index");
     take_entries(lone, 2);
-    tap_equal(read_index(lone, 0), 2, "but not for entries that are still being written");
+    tap_equal(read_index(lone, 0), 2, "reads do not wait for entries that are still being written");
     lone_persisted(lone);
-    tap_equal(read_index(lone, 0), 3, "L5: they wait for all that is acknowledged");
+    tap_equal(read_index(lone, 0), 3, "L5: reads wait for all acknowledged entries");
     borrow(lone, 9, 400, 0);
     tap_equal(read_index(lone, 350), 3, "a loan that is extended keeps its index");
     lone->now_ms += 400;
     borrow(lone, 9, 400, 0);
-    tap_equal(read_index(lone, 0), 9, "and one after a gap does not");
+    tap_equal(read_index(lone, 0), 9, "a loan after a gap takes the new index");
     lone_free(lone);
 }
 
@@ -369,13 +459,13 @@ static void test_void(void)
     tap_equal(read_index(lone, 0), 0, "L1: a pause of the clock ends a loan");
     lone->now_ms += 10;
     borrow(lone, 1, 400, 10);
-    tap_equal(read_index(lone, 0), 0, "and one that was asked for before it");
+    tap_equal(read_index(lone, 0), 0, "a loan requested before a pause is void");
     borrow(lone, 1, 400, 9);
-    tap_equal(read_index(lone, 0), 1, "but no later one");
+    tap_equal(read_index(lone, 0), 1, "a loan requested after a pause is valid");
     lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND, .from = 3, .term = 2});
     tap_equal(read_index(lone, 0), 0, "L8: a new term ends a loan");
     borrow(lone, 1, 400, 0);
-    tap_equal(read_index(lone, 0), 0, "and none of the old term is taken");
+    tap_equal(read_index(lone, 0), 0, "a loan of the old term is not taken");
     lone_free(lone);
 
     lone = lone_new_of(3, 3);
@@ -389,10 +479,11 @@ static void test_void(void)
     take_entries(lone, 2);
     take_entries(lone, 2);
     borrow(lone, 1, 400, 0);
-    tap_equal(read_index(lone, 0), 0, "L5: nor while that tail is being written again");
+    tap_equal(read_index(lone, 0), 0,
+              "L5: no loan is taken while a lost tail is being written again");
     lone_persisted(lone);
     borrow(lone, 1, 400, 0);
-    tap_equal(read_index(lone, 0), 5, "but afterwards");
+    tap_equal(read_index(lone, 0), 5, "a loan is taken when the lost tail is durable again");
     lone_free(lone);
 }
 
@@ -401,6 +492,7 @@ int main(void)
     test_length();
     test_commit_waits();
     test_silent_borrower();
+    test_resent_entries();
     test_behind();
     test_transfer();
     test_deposed();
@@ -410,6 +502,12 @@ int main(void)
     test_price();
     test_repeated_stalls(LOAN_MS / 2);
     test_repeated_stalls(LOAN_MS + 100);
+    test_untrusted(RUNS_OUT, 1, 3, "lets its loans run out");
+    test_untrusted(RUNS_OUT, 20, 6, "twenty let their loans run out");
+    test_untrusted(SEEMS_FAR, 1, 3, "seems far, and lets its loans run out");
+    test_untrusted(STALLS_BRIEFLY, 1, 14, "stalls briefly");
+    test_untrusted(TAKES_BACK, 1, 3, "takes acknowledgements back");
+    test_untrusted(IS_COPIED, 1, 3, "claims to be a copy");
     test_count();
     test_index();
     test_void();

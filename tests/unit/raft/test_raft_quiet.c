@@ -69,12 +69,15 @@ static uint32_t count_messages(struct lone *lone, uint32_t beats, uint32_t comma
 static void test_counts(void)
 {
     struct lone *lone = quiet_leader();
-    tap_equal(count_messages(lone, 100, 0, true), 2, "an idle leader sends it 2 of 100 heartbeats");
-    tap_equal(count_messages(lone, 100, 1, true), 10, "and 100 commands in 10 messages");
+    tap_equal(count_messages(lone, 100, 0, true), 2,
+              "an idle leader sends a quiet learner 2 of 100 heartbeats");
+    tap_equal(count_messages(lone, 100, 1, true), 10,
+              "a quiet learner gets 100 commands in 10 messages");
     count_messages(lone, RAFT_QUIET_IDLE_BEATS, 0, false);
     tap_equal(count_messages(lone, 5, 0, false), 5, "a heartbeat without an answer is repeated");
     set_quiet(lone, LEARNER, false);
-    tap_equal(count_messages(lone, 5, 0, true), 5, "a learner that is not quiet gets each one");
+    tap_equal(count_messages(lone, 5, 0, true), 5,
+              "a learner that is not quiet gets each heartbeat");
     lone_free(lone);
 }
 
@@ -85,10 +88,14 @@ static void test_at_once(void)
         struct raft_event event;
         uint32_t entries;
     } cases[] = {
-        {"when a caller waits there", {.type = RAFT_EVENT_TELL, .tell = {.to = LEARNER}}, 3},
-        {"when all are told", {.type = RAFT_EVENT_TELL}, 3},
-        {"when it is quiet no more", {.type = RAFT_EVENT_QUIET, .quiet = {LEARNER, false}}, 3},
-        {"when it gets a loan", {.type = RAFT_EVENT_LEND, .lend = {LEARNER}}, 3},
+        {"when a caller waits on the learner",
+         {.type = RAFT_EVENT_TELL, .tell = {.to = LEARNER}},
+         3},
+        {"when TELL goes to all", {.type = RAFT_EVENT_TELL}, 3},
+        {"when the learner is no longer quiet",
+         {.type = RAFT_EVENT_QUIET, .quiet = {LEARNER, false}},
+         3},
+        {"when the learner gets a loan", {.type = RAFT_EVENT_LEND, .lend = {.to = LEARNER}}, 3},
         {"on a new connection", {.type = RAFT_EVENT_CONNECTED, .connected = {LEARNER}}, 3},
         {"with an entry for which all wait",
          {.type = RAFT_EVENT_PROPOSE, .propose = {.count = 1, .bytes = 8}},
@@ -124,7 +131,7 @@ static void test_lost_messages(void)
     lone_step(lone, tell);
     exchange(lone, false);
     tap_equal(count_messages(lone, 3, 0, false), 3,
-              "no heartbeat is left out while it lacks what a caller waits for");
+              "no heartbeat is left out while the learner lacks what a caller waits for");
     lone_free(lone);
 }
 
@@ -137,7 +144,7 @@ static void test_busy_leader(void)
     lone_turn_end(lone);
     tap_ok(sent_to(lone, LEARNER), "a busy leader does not leave TELL to its next append");
     propose(lone, 1);
-    tap_ok(!exchange(lone, true), "and keeps later commands back");
+    tap_ok(!exchange(lone, true), "a busy leader keeps commands after TELL back");
     lone_free(lone);
 }
 
@@ -147,13 +154,15 @@ static void test_who(void)
     set_quiet(lone, VOTER, true);
     tap_ok(raft_is_quiet(lone->raft, LEARNER) && !raft_is_quiet(lone->raft, VOTER),
            "a voter is never quiet");
-    tap_equal(set_quiet(lone, 9, true), RAFT_ERR_MEMBER, "nor is a stranger");
+    tap_equal(set_quiet(lone, 9, true), RAFT_ERR_MEMBER, "a stranger cannot be made quiet");
     lone_message(lone, (struct raft_message){.type = RAFT_MESSAGE_APPEND_REPLY,
                                              .from = VOTER,
                                              .term = raft_get_term(lone->raft) + 1});
     lone_persisted(lone);
-    tap_equal(set_quiet(lone, LEARNER, true), RAFT_ERR_NOT_LEADER, "only a leader decides it");
-    tap_ok(lone_lead(lone) && !raft_is_quiet(lone->raft, LEARNER), "and only for its term");
+    tap_equal(set_quiet(lone, LEARNER, true), RAFT_ERR_NOT_LEADER,
+              "only a leader can make a learner quiet");
+    tap_ok(lone_lead(lone) && !raft_is_quiet(lone->raft, LEARNER),
+           "a learner is no longer quiet in the next term");
     lone_free(lone);
 }
 

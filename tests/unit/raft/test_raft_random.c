@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "tests/lib/raft_cluster.h"
+#include "tests/lib/rng.h"
 #include "tests/lib/tap.h"
 
 enum {
@@ -41,18 +42,9 @@ static struct {
     long elections, commits, reads, leases, restores, restarts, changes, transfers, failures;
 } seen;
 
-static uint64_t next(struct run *run)
-{
-    uint64_t z = (run->random += UINT64_C(0x9e3779b97f4a7c15));
-
-    z = (z ^ (z >> 30)) * UINT64_C(0xbf58476d1ce4e5b9);
-    z = (z ^ (z >> 27)) * UINT64_C(0x94d049bb133111eb);
-    return z ^ (z >> 31);
-}
-
 static uint64_t below(struct run *run, uint64_t limit)
 {
-    return next(run) % limit;
+    return rng_advance(&run->random) % limit;
 }
 
 static void watch(void *context, const struct cluster_server *server,
@@ -185,12 +177,12 @@ static void call(struct run *run, struct cluster_server *server)
 static void event(struct run *run)
 {
     struct cluster_server *server = run->cluster->servers[below(run, run->cluster->servers_count)];
-    const uint64_t dice = below(run, 1000);
+    const uint64_t choice = below(run, 1000);
 
     advance(run, (double)below(run, run->step_us) / 1000);
     if (run->cluster->queue_count > run->queue_max)
         cluster_message_free(cluster_take(run->cluster, 0));
-    if (run->cluster->queue_count > 0 && dice < 500) {
+    if (run->cluster->queue_count > 0 && choice < 500) {
         const size_t count = run->cluster->queue_count;
         const size_t at = below(run, 1000) < run->reordered_permille ? below(run, count) : 0;
         if (below(run, 1000) < run->lost_permille)
@@ -199,20 +191,20 @@ static void event(struct run *run)
             cluster_put(run->cluster, run->cluster->queue[at]);
         else
             deliver_at(run, at);
-    } else if (dice < 700) {
+    } else if (choice < 700) {
         disk(run, server);
-    } else if (dice < 800) {
+    } else if (choice < 800) {
         tick(run, server);
-    } else if (dice < 900) {
+    } else if (choice < 900) {
         if (server->started)
             cluster_turn_end(run->cluster, server);
-    } else if (dice < 970) {
+    } else if (choice < 970) {
         if (server->started)
             call(run, server);
-    } else if (dice < 985) {
+    } else if (choice < 985) {
         if (server->started && server->role != RAFT_FAILED && below(run, 3) == 0)
             snapshot(run, server);
-    } else if (dice < 990) {
+    } else if (choice < 990) {
         if (below(run, 2) == 0)
             server->cut = below(run, 1000) < 2 * run->lost_permille;
         else
@@ -297,7 +289,7 @@ static bool run_seed(uint64_t seed)
     bool ok;
 
     run.cluster = cluster_new(voters, SERVERS - voters);
-    run.cluster->seed = next(&run);
+    run.cluster->seed = rng_advance(&run.random);
     run.cluster->watch = watch;
     run.lost_permille = below(&run, 3) * 60;
     run.change_permille = below(&run, 2) * 700;
@@ -339,7 +331,7 @@ int main(void)
     tap_note("SEED=%" PRIu64, seed);
     for (int i = 0; i < runs && bad < 3; i++)
         bad += !run_seed(seed++);
-    tap_equal(bad, 0, "%d random runs of up to %d servers", runs, SERVERS);
+    tap_equal(bad, 0, "%d random runs of up to %d servers pass", runs, SERVERS);
     tap_note("%ld elections, %ld commits, %ld reads (%ld by lease), %ld restored snapshots, "
              "%ld restarts, %ld changes, %ld transfers, %ld failures",
              seen.elections, seen.commits, seen.reads, seen.leases, seen.restores, seen.restarts,
@@ -348,6 +340,6 @@ int main(void)
         tap_ok(seen.elections > 0 && seen.commits > 0 && seen.reads > 0 && seen.leases > 0 &&
                    seen.restores > 0 && seen.restarts > 0 && seen.changes > 0 &&
                    seen.transfers > 0 && seen.failures > 0,
-               "they saw every kind of event");
+               "the random runs saw every kind of event");
     return tap_done();
 }

@@ -47,12 +47,13 @@ static void test_stalled_server(void)
     propose(lone, 1);
     tap_ok(entries_to(lone, NEEDED) == 1 && !entries_to(lone, SPARED) && !entries_to(lone, LEARNER),
            "commands go only to the last majority");
-    tap_equal(raft_get_deadline_ms(lone->raft), due_ms, "the timer is set for the others");
+    tap_equal(raft_get_deadline_ms(lone->raft), due_ms, "the timer is set for the spared servers");
     lone_tick(lone, due_ms - 1);
-    tap_ok(!raft_wants_turn_end(lone->raft), "who get nothing before");
+    tap_ok(!raft_wants_turn_end(lone->raft), "spared servers get nothing before the timer");
     lone_tick(lone, due_ms);
     lone_turn_end(lone);
-    tap_ok(entries_to(lone, SPARED) == 2 && entries_to(lone, LEARNER) == 2, "and then all of it");
+    tap_ok(entries_to(lone, SPARED) == 2 && entries_to(lone, LEARNER) == 2,
+           "spared servers get all entries at the timer");
     confirm(lone, SPARED);
     propose(lone, 1);
     tap_ok(entries_to(lone, SPARED) == 1 && !entries_to(lone, LEARNER),
@@ -86,7 +87,7 @@ static void test_exceptions(void)
     struct lone *lone = busy_leader();
     lone_propose(lone, 1, 8);
     lone_turn_end(lone);
-    tap_equal(entries_to(lone, SPARED), 1, "and if they are not quiet");
+    tap_equal(entries_to(lone, SPARED), 1, "a server gets commands at once if they are not quiet");
     lone_free(lone);
 }
 

@@ -1,7 +1,7 @@
 /*
- * Time, majorities and chance in the core: the edges of a lease and of a voter's promise to the
- * millisecond, under clocks of the largest difference; election timeouts; the quorum functions by
- * definition.
+ * Time, majorities and randomness in the core: the exact ends of a lease and of a voter's promise
+ * under the largest clock drift, the spread of election timeouts, and the quorum functions compared
+ * with their definitions.
  */
 #include <math.h>
 
@@ -56,13 +56,14 @@ static void test_quorum(void)
         }
         lone_free(lone);
     }
-    tap_ok(votes_ok, "every set of votes of 1 to %d voters", RAFT_VOTERS_MAX);
-    tap_ok(match_ok, "what a majority has, for 1 to %d voters", RAFT_VOTERS_MAX);
+    tap_ok(votes_ok, "the majority is right for every set of votes of 1 to %d voters",
+           RAFT_VOTERS_MAX);
+    tap_ok(match_ok, "the index that a majority has is right for 1 to %d voters", RAFT_VOTERS_MAX);
 
     struct lone *lone = lone_new(NULL, 0);
     tap_ok(!raft__has_majority(lone->raft, has_bit) &&
                raft__majority_reached(lone->raft, match_of) == 0,
-           "nobody is no majority");
+           "a configuration without voters has no majority");
     lone_free(lone);
 }
 
@@ -111,7 +112,7 @@ static void test_timeouts(void)
     for (int round = 0; round < 2; round++)
         for (int i = 0; i < BINS; i++)
             spread = bins[round][i] > 130 && bins[round][i] < 270 && spread;
-    tap_ok(spread, "and spread evenly, the first and the second of a server");
+    tap_ok(spread, "the first and second election timeouts are spread evenly");
     tap_ok(same < 20, "neighbouring seeds differ (%ld of %d do not)", same, SEEDS);
     free(memory);
 }
@@ -166,7 +167,7 @@ static void test_voter(void)
     tap_equal(raft_get_term(lone->raft), 0, "a server that has just started does not vote");
     lone->now_ms++;
     vote_request(lone, RAFT_MESSAGE_VOTE, 2);
-    tap_equal(raft_get_term(lone->raft), 2, "1 ms after an election timeout it does");
+    tap_equal(raft_get_term(lone->raft), 2, "a server votes 1 ms after its first election timeout");
     lone_free(lone);
 }
 
@@ -222,16 +223,19 @@ static void test_leader(uint32_t answer_after_ms)
     lone_reply(lone, 2, 1, lone->raft->round);
     lease_ms = begun_ms + (uint64_t)LONE_ELECTION_MS * 1000 / (1000 + LONE_DRIFT_PERMILLE);
     tap_equal(raft_get_lease_ms(lone->raft), lease_ms,
-              "answered after %u ms: the lease counts from before the sending", answer_after_ms);
+              "the lease counts from before the sending, with an answer after %u ms",
+              answer_after_ms);
     lone->now_ms = lease_ms - 2;
     lone_read(lone, 1);
-    tap_ok(lone_action(lone, RAFT_ACTION_READ_READY) != NULL, "2 ms before its end it is good");
+    tap_ok(lone_action(lone, RAFT_ACTION_READ_READY) != NULL,
+           "a read is answered 2 ms before the lease ends");
     lone->now_ms = lease_ms - 1;
     lone_read(lone, 2);
-    tap_ok(lone_action(lone, RAFT_ACTION_READ_READY) == NULL, "1 ms before, it is not");
+    tap_ok(lone_action(lone, RAFT_ACTION_READ_READY) == NULL,
+           "a read waits 1 ms before the lease ends");
     lone_read(lone, 3);
     tap_ok(lone_action(lone, RAFT_ACTION_READ_READY) == NULL,
-           "nor is anything read while others wait");
+           "a read waits while earlier reads wait");
     lone_free(lone);
 }
 
@@ -248,9 +252,11 @@ static void test_clock(void)
     tap_equal(raft_get_deadline_ms(lone->raft), deadline_ms,
               "a clock that goes back is not believed");
     lone_tick(lone, deadline_ms - 1);
-    tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER, "1 ms before its deadline nothing happens");
+    tap_equal(raft_get_role(lone->raft), RAFT_FOLLOWER,
+              "a follower does nothing 1 ms before its deadline");
     lone_tick(lone, deadline_ms);
-    tap_equal(raft_get_role(lone->raft), RAFT_PRE_CANDIDATE, "at it, it asks for votes");
+    tap_equal(raft_get_role(lone->raft), RAFT_PRE_CANDIDATE,
+              "a follower asks for votes at its deadline");
     lone_free(lone);
 
     /* Check-quorum (thesis 6.2) to the millisecond. */
@@ -261,8 +267,10 @@ static void test_clock(void)
         lone_turn_end(lone);
         lone_all_match(lone, 1);
         lone_tick(lone, lone->now_ms + LONE_ELECTION_MS + extra_ms);
-        tap_equal(raft_get_role(lone->raft), extra_ms ? RAFT_FOLLOWER : RAFT_LEADER,
-                  "a leader %d ms after the last answer", (int)(LONE_ELECTION_MS + extra_ms));
+        tap_equal(
+            raft_get_role(lone->raft), extra_ms ? RAFT_FOLLOWER : RAFT_LEADER,
+            "a leader steps down only after the election timeout: %d ms after the last answer",
+            (int)(LONE_ELECTION_MS + extra_ms));
         lone_free(lone);
     }
 }

@@ -126,7 +126,8 @@ static void test_file(const char *path, const char *name)
         free(expected);
         expected = read_file(path);
     }
-    if (!tap_ok(expected != NULL && got != NULL && strcmp(expected, got) == 0, "%s", name)) {
+    if (!tap_ok(expected != NULL && got != NULL && strcmp(expected, got) == 0,
+                "the transcript %s matches", name)) {
         if (expected == NULL)
             tap_note("%s: %s", path, strerror(errno));
         else if (got != NULL)
@@ -163,7 +164,7 @@ static void test_runner(void)
         refused = text == NULL && refused;
         free(text);
     }
-    tap_ok(refused, "what is no command is refused");
+    tap_ok(refused, "an invalid command is refused");
 }
 
 static int is_transcript(const struct dirent *entry)

@@ -1,6 +1,6 @@
 /*
- * `.lockfs/events` and `.lockfs/locks`: what is written is JSON whatever names there are, the ring
- * keeps whole lines, and who reads in pieces never sees half of one.
+ * `.lockfs/events` and `.lockfs/locks`: events are valid JSON for any names, the ring keeps whole
+ * lines, and a reader with short reads never gets a torn line.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -119,17 +119,17 @@ static int count_lines(const char *text, const char *key, const char *wanted)
 
 /* The ring alone */
 
-static struct events *make_events(void)
+static struct event_ring *make_events(void)
 {
-    struct events *events = calloc(1, sizeof *events);
+    struct event_ring *events = calloc(1, sizeof *events);
     struct arena arena = {NULL, 0};
-    events_layout(events, &arena);
+    event_ring_layout(events, &arena);
     arena = (struct arena){calloc(1, arena.used), 0};
-    events_layout(events, &arena);
+    event_ring_layout(events, &arena);
     return events;
 }
 
-static void free_events(struct events *events)
+static void free_events(struct event_ring *events)
 {
     free(events->lines);
     free(events);
@@ -137,17 +137,17 @@ static void free_events(struct events *events)
 
 static char text[LIMIT_EVENTS_BYTES + 1];
 
-static size_t all_of(const struct events *events)
+static size_t all_of(const struct event_ring *events)
 {
     uint64_t position = 0;
-    size_t len = events_read(events, &position, text, sizeof text - 1);
+    size_t len = event_ring_read(events, &position, text, sizeof text - 1);
     text[len] = 0;
     return len;
 }
 
 static void test_names(void)
 {
-    struct events *events = make_events();
+    struct event_ring *events = make_events();
     static struct value value;
     char lock[LIMIT_DEPTH * (LIMIT_NAME_BYTES + 1)];
     char file[LIMIT_NAME_BYTES];
@@ -181,8 +181,8 @@ static void test_names(void)
             .by = {&process, UINT32_MAX},
         };
         uint64_t position = events->end;
-        events_add(events, &event);
-        text[events_read(events, &position, text, sizeof text - 1)] = 0;
+        event_ring_add(events, &event);
+        text[event_ring_read(events, &position, text, sizeof text - 1)] = 0;
         bool good = read_line(text, "lock", &value, &end) && !*end && value.len == lock_len &&
                     memcmp(value.bytes, lock, lock_len) == 0;
         good = good && read_line(text, "file", &value, &end) && value.len == file_len &&
@@ -195,23 +195,23 @@ static void test_names(void)
     free_events(events);
 }
 
-static void add_some(struct events *events, uint64_t *index, int count)
+static void add_some(struct event_ring *events, uint64_t *index, int count)
 {
     char name[LIMIT_NAME_BYTES];
     for (; count; count--) {
         size_t len = 1 + below(below(4) ? 20 : sizeof name);
         memset(name, below(2) ? 'a' : ' ', len);
-        events_add(events, &(struct event){.time_ms = 1700000000000,
-                                           .index = ++*index,
-                                           .what = "granted",
-                                           .lock = {"/", 1},
-                                           .file = {name, len}});
+        event_ring_add(events, &(struct event){.time_ms = 1700000000000,
+                                               .index = ++*index,
+                                               .what = "granted",
+                                               .lock = {"/", 1},
+                                               .file = {name, len}});
     }
 }
 
 static void test_wrap(void)
 {
-    struct events *events = make_events();
+    struct event_ring *events = make_events();
     uint64_t index = 0;
     uint64_t bytes = 0;
     int bad = 0;
@@ -222,47 +222,48 @@ static void test_wrap(void)
         bad += all_of(events) != events->end - events->begin ||
                count_lines(text, "event", "granted") < 1;
     }
-    tap_equal(bad, 0, "at each look the ring holds whole lines only");
-    tap_ok(events->begin > 0, "it has wrapped");
-    tap_equal(events->end, bytes, "its end is where all lines ever written end");
-    tap_equal(events->count, index, "they are counted");
+    tap_equal(bad, 0, "the ring always holds whole lines only");
+    tap_ok(events->begin > 0, "the ring has wrapped");
+    tap_equal(events->end, bytes, "the ring's end is the total of all bytes written");
+    tap_equal(events->count, index, "all events are counted");
     tap_ok(events->end - events->begin > LIMIT_EVENTS_BYTES - LIMIT_CONTROL_LINE_BYTES,
-           "and it is full but for a line");
+           "the ring is full except for one line");
     free_events(events);
 }
 
 /* The mirror brings back the positions of the last commit. */
 static void test_take_over(void)
 {
-    struct events *events = make_events();
+    struct event_ring *events = make_events();
     uint64_t index = 0;
     int bad = 0;
     for (int i = 0; i < 100; i++) {
         add_some(events, &index, 200);
-        const struct events committed = *events;
+        const struct event_ring committed = *events;
         const size_t len = all_of(events);
         char *before = memcpy(malloc(len), text, len);
         add_some(events, &(uint64_t){0}, (int)below(20));
         *events = committed;
-        events_take_over(events);
+        event_ring_take_over(events);
         const size_t left = all_of(events);
         bad += left > len || left + 30 * 1400 < len ||
                memcmp(text, before + len - left, left) != 0 || text[0] != '{';
         free(before);
     }
     tap_ok(events->begin > 0 && !bad, "a step that was not committed costs the oldest lines only");
-    const struct events committed = *events;
+    const struct event_ring committed = *events;
     add_some(events, &index, 20000);
     *events = committed;
-    events_take_over(events);
-    tap_equal(all_of(events), 0, "or all, if it has gone round the ring");
+    event_ring_take_over(events);
+    tap_equal(all_of(events), 0, "an uncommitted step that went round the ring costs all lines");
 
     add_some(events, &index, 20000);
     memset(events->lines->ring, 'x', sizeof events->lines->ring);
     uint64_t position = events->begin + 1;
-    tap_equal(events_read_rest(events, &position, text), 0, "a damaged ring has no endless line");
+    tap_equal(event_ring_read_rest(events, &position, text), 0,
+              "a damaged ring has no endless line");
     events->lines->reached = 0;
-    events_take_over(events);
+    event_ring_take_over(events);
     tap_equal(all_of(events), 0, "a ring that was not kept has no lines");
     free_events(events);
 }
@@ -280,7 +281,7 @@ static size_t read_some(struct reading *reading, char *buffer, size_t size)
     struct slab *readers = &reading->bench->node->requests->readers;
     if (!reading->reader)
         reading->reader = slab_at(readers, slab_take(readers));
-    size_t got = control__read_events(reading->bench->node->requests, reading->reader,
+    size_t got = control__take_events(reading->bench->node->requests, reading->reader,
                                       reading->offset, buffer, size);
     reading->offset += got;
     return got;
@@ -290,7 +291,7 @@ static size_t read_some(struct reading *reading, char *buffer, size_t size)
 static void test_follower(void)
 {
     struct bench *bench = bench_open(&bench_limits);
-    struct events *events = &bench->node->requests->events;
+    struct event_ring *events = &bench->node->requests->events;
     struct reading *reading = calloc(1, sizeof *reading);
     static char line[LIMIT_CONTROL_LINE_BYTES];
     static char buffer[70000];
@@ -319,7 +320,7 @@ static void test_follower(void)
             len = 0;
         }
     }
-    tap_equal(bad, 0, "%d lines, each of them whole and newer than the one before", lines);
+    tap_equal(bad, 0, "each of %d lines is whole and newer than the one before", lines);
     tap_ok(gaps > 10 && lines > 1000, "the ring ran away from the reader %d times", gaps);
     free(reading);
     bench_close(bench);
@@ -328,31 +329,31 @@ static void test_follower(void)
 static void test_half_line(void)
 {
     struct bench *bench = bench_open(&bench_limits);
-    struct events *events = &bench->node->requests->events;
+    struct event_ring *events = &bench->node->requests->events;
     struct reading *reading = calloc(1, sizeof *reading);
     uint64_t index = 0;
     const char *end;
     reading->bench = bench;
     reading->offset = events->end;
-    tap_equal(read_some(reading, text, 100), 0, "at the end there is nothing");
+    tap_equal(read_some(reading, text, 100), 0, "a read at the end returns nothing");
     add_some(events, &index, 1);
     size_t len = read_some(reading, text, 20);
-    tap_equal(len, 20, "then the beginning of a line");
+    tap_equal(len, 20, "a short read returns the beginning of a line");
     add_some(events, &index, 20000);
-    tap_ok(events->begin > reading->offset, "the ring goes on, and has that line no more");
+    tap_ok(events->begin > reading->offset, "the ring has overwritten the half-read line");
     while (text[len - 1] != '\n')
         len += read_some(reading, text + len, 7);
     /* The last piece may have brought the beginning of the next line. */
     const char *newline = memchr(text, '\n', len);
     text[newline - text + 1] = 0;
-    tap_ok(read_line(text, NULL, NULL, &end), "the line is read to its end");
+    tap_ok(read_line(text, NULL, NULL, &end), "the half-read line is read to its end");
     len = read_some(reading, text, 60000);
     text[len] = 0;
-    tap_ok(strncmp(text, "{\"time\":", 8) == 0, "and then comes a whole one");
+    tap_ok(strncmp(text, "{\"time\":", 8) == 0, "the next read begins with a whole line");
 
     reading->offset = events->end - 30;
     len = read_some(reading, text, 1000);
-    tap_ok(len == 30 && text[len - 1] == '\n', "a seek to shortly before the end");
+    tap_ok(len == 30 && text[len - 1] == '\n', "a seek to shortly before the end gives the rest");
     reading->offset = 1;
     len = read_some(reading, text, 1000);
     tap_ok(len == 1000 && strncmp(text, "{\"time\":", 8) == 0,
@@ -381,43 +382,44 @@ static void test_told(void)
     struct bench *bench = bench_open(&bench_limits);
     uint64_t lock, inode, a, b;
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    tap_equal(told(bench, "event", "restart"), 1, "the start is told");
-    tap_equal(told(bench, "event", "mkdir"), 1, "mkdir");
+    tap_equal(told(bench, "event", "restart"), 1, "the start is an event");
+    tap_equal(told(bench, "event", "mkdir"), 1, "mkdir is an event");
     bench_create(bench, lock, "f", false, 1, &inode, &a);
     bench_create(bench, lock, "f", false, 2, &inode, &b);
     bench_flock(bench, 1, inode, a, NODE_FLOCK_EXCLUSIVE, false, 1);
-    tap_equal(told(bench, "event", "granted"), 1, "a grant");
+    tap_equal(told(bench, "event", "granted"), 1, "a grant is an event");
     bench_flock(bench, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
-    tap_equal(told(bench, "event", "queued"), 1, "a wait");
+    tap_equal(told(bench, "event", "queued"), 1, "a wait is an event");
     bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}});
-    tap_equal(told(bench, "event", "unqueued"), 1, "its end");
-    tap_equal(told(bench, "cause", "cancelled"), 1, "and why");
-    tap_equal(bench->node->requests->counts.waits_interrupted, 1, "which is counted");
+    tap_equal(told(bench, "event", "unqueued"), 1, "the end of a wait is an event");
+    tap_equal(told(bench, "cause", "cancelled"), 1, "the end of a wait has its cause");
+    tap_equal(bench->node->requests->counts.waits_interrupted, 1, "an interrupted wait is counted");
     bench_flock(bench, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
     bench_release(bench, inode, a);
-    tap_equal(told(bench, "event", "released"), 1, "a release");
-    tap_equal(told(bench, "event", "granted"), 2, "and who gets it then");
-    tap_equal(told(bench, "lock", "/l"), 7, "all of the lock but restart");
+    tap_equal(told(bench, "event", "released"), 1, "a release is an event");
+    tap_equal(told(bench, "event", "granted"), 2, "the grant to the waiter is an event");
+    tap_equal(told(bench, "lock", "/l"), 7, "all events except the restart name the lock");
     struct node_request force = {.op = NODE_OP_IOC_FORCE, .inode = inode};
     bench_create(bench, lock, "f", false, 3, &inode, &force.handle);
     bench_request(bench, force, 3, 3);
-    tap_equal(told(bench, "event", "lost"), 1, "a loss by force");
-    tap_equal(told(bench, "cause", "forced"), 1, "is told as such");
-    tap_equal(told(bench, "by_comm", "test"), 1, "and by whom");
-    tap_equal(bench->node->requests->counts.lost_forced, 1, "and counted");
+    tap_equal(told(bench, "event", "lost"), 1, "a loss by force is an event");
+    tap_equal(told(bench, "cause", "forced"), 1, "a loss by force has the cause `forced`");
+    tap_equal(told(bench, "by_comm", "test"), 1, "a loss by force names the forcing process");
+    tap_equal(bench->node->requests->counts.lost_forced, 1, "a loss by force is counted");
     tap_equal(told(bench, "event", "setting"), 0, "no setting was changed");
     size_t before = bench->node->requests->events.count;
-    tap_equal(bench_create(bench, lock, "g", true, 4, NULL, NULL), 0, "somebody holds");
+    tap_equal(bench_create(bench, lock, "g", true, 4, NULL, NULL), 0, "a create succeeds");
     tap_equal(bench_create(bench, lock, "h", true, 5, NULL, NULL), -EEXIST,
-              "and somebody is refused");
-    tap_equal(bench->node->requests->counts.refusals[REFUSED_EEXIST], 1, "which is counted");
-    tap_equal(bench->node->requests->events.count, before + 1, "and not told");
+              "a second create is refused");
+    tap_equal(bench->node->requests->counts.refusals[REFUSED_EEXIST], 1, "the refusal is counted");
+    tap_equal(bench->node->requests->events.count, before + 1, "the refusal is no event");
 
     bench_restart(bench, &bench_limits);
-    tap_equal(told(bench, "event", "lost"), 1, "a new daemon tells what its start has ended");
-    tap_equal(told(bench, "cause", "restart"), 1, "by the restart");
-    tap_equal(told(bench, "event", "granted"), 0, "and nothing from before");
-    tap_equal(bench->node->requests->counts.lost_by_restart, 1, "it is counted");
+    tap_equal(told(bench, "event", "lost"), 1, "a loss by a restart is an event");
+    tap_equal(told(bench, "cause", "restart"), 1, "a loss by a restart has the cause `restart`");
+    tap_equal(told(bench, "event", "granted"), 0,
+              "a new daemon has no events from before its start");
+    tap_equal(bench->node->requests->counts.lost_by_restart, 1, "a loss by a restart is counted");
     bench_close(bench);
 }
 
@@ -462,7 +464,7 @@ static void test_locks(void)
     for (int i = 0; i < HELD; i++) {
         snprintf(name, sizeof name, "claim-%d", i);
         if (bench_create(bench, NODE_ROOT_INODE, name, true, 1, NULL, NULL) != 0)
-            tap_ok(false, "claim %d", i);
+            tap_ok(false, "claim %d is granted", i);
     }
     bench_create(bench, lock, "f x", true, 7, NULL, NULL);
     handle = open_control(bench, "locks", &inode);
@@ -482,8 +484,8 @@ static void test_locks(void)
     int twice = 0;
     char *next = strchr(listing, '\n') + 1;
     *strchr(listing, '\n') = 0;
-    tap_ok(strncmp(listing, "index ", 6) == 0 && strstr(listing, " age_ms 0"), "the head: %s",
-           listing);
+    tap_ok(strncmp(listing, "index ", 6) == 0 && strstr(listing, " age_ms 0"),
+           "the listing begins with its index and age: %s", listing);
     while (*next) {
         char path[64], file[64];
         int number;
@@ -504,14 +506,14 @@ static void test_locks(void)
     }
     tap_equal(bad, 0, "each line is whole");
     tap_equal(held, 2 * HELD, "%d claims are listed, and one in another lock", HELD);
-    tap_equal(twice, 0, "none of them twice");
-    tap_ok(!bench->failed, "the node works");
+    tap_equal(twice, 0, "no claim is listed twice");
+    tap_ok(!bench->failed, "the node survives the listing");
     bench_close(bench);
 }
 
 enum { FREED = LIMIT_LOCKS_STEPS + 1000 };
 
-/* Where many have held and few do, one read looks at a part of it only. */
+/* After many claims have ended, one read scans only a part of the table. */
 static void test_thin_locks(void)
 {
     struct node_limits limits = bench_limits;
@@ -540,12 +542,13 @@ static void test_thin_locks(void)
     size_t first = len;
     len += read_control(bench, inode, handle, len, 1000, listing + len);
     listing[len] = 0;
-    tap_ok(strstr(listing + first, "holder / "), "the next one has it");
-    tap_equal(read_control(bench, inode, handle, len, 1000, listing), 0, "then it ends");
+    tap_ok(strstr(listing + first, "holder / "), "the second read has the holder");
+    tap_equal(read_control(bench, inode, handle, len, 1000, listing), 0,
+              "the third read is at the end");
     bench_close(bench);
 }
 
-/* What is known is told also while the log answers nobody. */
+/* The control files show the known state also while the log stalls. */
 static void test_stalled(void)
 {
     struct bench *bench = bench_open(&bench_limits);
@@ -560,11 +563,14 @@ static void test_stalled(void)
     tap_equal(bench->node->requests->counts.refusals[REFUSED_ETIMEDOUT], 1, "a request gives up");
     handle = open_control(bench, "locks", &inode);
     listing[read_control(bench, inode, handle, 0, sizeof listing - 1, listing)] = 0;
-    tap_ok(strstr(listing, "age_ms 5000\nholder / 1 exclusive 1 1 0 "), "locks");
+    tap_ok(strstr(listing, "age_ms 5000\nholder / 1 exclusive 1 1 0 "),
+           "`locks` is readable while the log stalls");
     handle = open_control(bench, "events", &inode);
-    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100, "events");
+    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100,
+           "`events` is readable while the log stalls");
     handle = open_control(bench, "metrics", &inode);
-    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100, "metrics");
+    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100,
+           "`metrics` is readable while the log stalls");
     bench_close(bench);
 }
 

@@ -1,6 +1,6 @@
 /*
- * How a leader changes the configuration until it is what the records of the members say: every
- * case of up to five members is carried to its end.
+ * A leader changes the configuration until it matches the records of the members. Every case of up
+ * to five members is run to its end.
  */
 #include <string.h>
 
@@ -79,12 +79,13 @@ static const char *run(struct member *members)
         if (!has_majority(members))
             return "the majority is lost";
     }
-    return "it has no end";
+    return "the changes have no end";
 }
 
 static void set(struct member *member, uint32_t number)
 {
-    member->succeeds = false;
+    member->succeeds = member->leads = false;
+    member->zone = 0;
     member->wanted = number % 3;
     member->role = number / 3 % 3;
     member->ready = number / 9 % 2;
@@ -111,7 +112,7 @@ static void test_all(void)
         if (what && failed++ < 5)
             tap_note("case %u: %s", (unsigned)number, what);
     }
-    tap_ok(tried > 0 && !failed, "%u configurations become what the records say, by safe steps",
+    tap_ok(tried > 0 && !failed, "%u configurations come to match the records, by safe steps",
            (unsigned)tried);
 }
 
@@ -133,57 +134,62 @@ static void expect(const char *story, struct member members[MEMBERS], const char
 
 #define VOTER(n)                                                                                   \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_VOTER, true, false                                                 \
+        n, MEMBER_STAYS, MEMBER_VOTER, true, false, false, 0                                       \
     }
 #define LEARNER(n)                                                                                 \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_LEARNER, true, false                                               \
+        n, MEMBER_STAYS, MEMBER_LEARNER, true, false, false, 0                                     \
     }
 #define NEW(n)                                                                                     \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_ABSENT, true, false                                                \
+        n, MEMBER_STAYS, MEMBER_ABSENT, true, false, false, 0                                      \
     }
 #define NONE(n)                                                                                    \
     {                                                                                              \
-        n, MEMBER_UNKNOWN, MEMBER_ABSENT, false, false                                             \
+        n, MEMBER_UNKNOWN, MEMBER_ABSENT, false, false, false, 0                                   \
     }
 
 int main(void)
 {
     expect("a second node does not vote",
            (struct member[]){VOTER(1), NEW(2), NONE(3), NONE(4), NONE(5)}, "a2");
-    expect("with a third one both do",
+    expect("a third node makes both learners voters",
            (struct member[]){VOTER(1), LEARNER(2), NEW(3), NONE(4), NONE(5)}, "a3p2p3");
     expect("a dead voter goes first, and a learner votes in its place",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false},
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, 0},
                              LEARNER(4),
                              NONE(5)},
            "r3p4");
     expect("a living voter goes last",
-           (struct member[]){
-               VOTER(1), VOTER(2), {3, MEMBER_LEAVES, MEMBER_VOTER, true, false}, NEW(4), NONE(5)},
+           (struct member[]){VOTER(1),
+                             VOTER(2),
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, 0},
+                             NEW(4),
+                             NONE(5)},
            "a4p4r3");
     expect("a voter without which there would be no majority stays",
            (struct member[]){VOTER(1),
-                             {2, MEMBER_LEAVES, MEMBER_VOTER, true, false},
-                             {3, MEMBER_STAYS, MEMBER_VOTER, false, false},
+                             {2, MEMBER_LEAVES, MEMBER_VOTER, true, false, false, 0},
+                             {3, MEMBER_STAYS, MEMBER_VOTER, false, false, false, 0},
                              NONE(4),
                              NONE(5)},
            "");
     expect("a successor gets the vote before another learner",
            (struct member[]){VOTER(1),
                              VOTER(2),
-                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false},
+                             {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, 0},
                              LEARNER(4),
-                             {5, MEMBER_STAYS, MEMBER_LEARNER, true, true}},
+                             {5, MEMBER_STAYS, MEMBER_LEARNER, true, true, false, 0}},
            "r3p5");
-    expect(
-        "a member that was invited as a learner gets none",
-        (struct member[]){
-            VOTER(1), VOTER(2), {3, MEMBER_LEARNS, MEMBER_ABSENT, true, false}, NONE(4), NONE(5)},
-        "a3");
+    expect("a member that was invited as a learner gets no vote",
+           (struct member[]){VOTER(1),
+                             VOTER(2),
+                             {3, MEMBER_LEARNS, MEMBER_ABSENT, true, false, false, 0},
+                             NONE(4),
+                             NONE(5)},
+           "a3");
     test_all();
     return tap_done();
 }

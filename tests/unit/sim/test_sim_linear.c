@@ -1,5 +1,5 @@
 /*
- * The simulator's checker of looks against a naive one, which tries every order: short random
+ * The simulator's checker of reads against a naive one, which tries every order: short random
  * histories, with answers that are right, and with answers that may be wrong.
  */
 #include <stdio.h>
@@ -7,9 +7,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "tests/lib/rng.h"
 #include "tests/lib/tap.h"
 #include "tests/sim/linear.h"
-#include "tests/sim/random.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -19,7 +19,7 @@ enum {
     EVENTS = 40,
 };
 
-enum kind { ACQUIRE, END, LOOK };
+enum kind { ACQUIRE, END, READ };
 
 struct op {
     enum kind kind;
@@ -50,20 +50,20 @@ void *sim_alloc(size_t size)
     return memory;
 }
 
-/* What a look may say where this claim holds, or -1, nobody. */
-static bool may_see(const struct history *history, const struct op *look, int holder)
+/* Whether a read may have its result while `holder` has the file (-1: nobody). */
+static bool may_see(const struct history *history, const struct op *read, int holder)
 {
     bool before = false;
     bool meanwhile = false;
 
     for (int i = 0; i < history->count && holder >= 0; i++) {
         const struct op *end = &history->ops[i];
-        if (end->kind != END || end->claim != holder || !end->closed || end->node != look->node)
+        if (end->kind != END || end->claim != holder || !end->closed || end->node != read->node)
             continue;
-        before = before || end->from < look->from;
-        meanwhile = meanwhile || end->from < look->until;
+        before = before || end->from < read->from;
+        meanwhile = meanwhile || end->from < read->until;
     }
-    if (look->present)
+    if (read->present)
         return holder >= 0 && !before;
     return holder < 0 || meanwhile;
 }
@@ -92,7 +92,7 @@ static bool try_all(const struct history *history, unsigned done, int holder)
             return true;
         if (op->kind == END && holder == op->claim && try_all(history, with, -1))
             return true;
-        if (op->kind == LOOK && op->until != INT32_MAX && may_see(history, op, holder) &&
+        if (op->kind == READ && op->until != INT32_MAX && may_see(history, op, holder) &&
             try_all(history, with, holder))
             return true;
     }
@@ -112,7 +112,7 @@ static bool answer(struct history *history, struct linear *linear, struct op *op
 {
     const bool yes = rng_below(&rng, 2) == 0;
 
-    if (op->kind == LOOK) {
+    if (op->kind == READ) {
         op->until = history->now;
         op->present = yes;
         return linear_seen(linear, op->number, yes);
@@ -131,8 +131,8 @@ static void begin_op(struct history *history, struct linear *linear)
     int claims = 0;
 
     if (rng_below(&rng, 3) == 0) {
-        op = add(history, LOOK);
-        op->number = linear_looks(linear, op->node);
+        op = add(history, READ);
+        op->number = linear_begin_read(linear, op->node);
         return;
     }
     if (rng_below(&rng, 2) == 0) {
@@ -207,8 +207,9 @@ static void test_against_naive(void)
     }
     linear_destroy(&linear);
     tap_note("%u histories, %u of them cannot have been", (unsigned)HISTORIES, refused);
-    tap_ok(bad == 0, "as every order tried says");
-    tap_ok(refused > HISTORIES / 10 && refused < HISTORIES - HISTORIES / 10, "both were seen");
+    tap_ok(bad == 0, "the checker agrees with trying every order");
+    tap_ok(refused > HISTORIES / 10 && refused < HISTORIES - HISTORIES / 10,
+           "both valid and invalid histories were seen");
 }
 
 int main(void)

@@ -55,7 +55,7 @@ static uint64_t make(struct lock_table *table, uint64_t parent, const char *name
     return apply(table, (struct command){.type = COMMAND_MKDIR,
                                          .lock = parent,
                                          .name = {name, strlen(name)},
-                                         .mode = 01770,
+                                         .mkdir.mode = 01770,
                                          .uid = 7,
                                          .gid = UINT32_MAX})
         .lock;
@@ -67,28 +67,30 @@ static struct lock_table *table_with_locks(void)
     struct lock_table *table = table_new();
     apply(table, (struct command){.type = COMMAND_INCARNATION});
     apply(table, (struct command){.type = COMMAND_SETTINGS,
-                                  .ttl_ms = 20000,
-                                  .election_ms = 500,
-                                  .heartbeat_ms = 100,
-                                  .max_drift_permille = 50});
+                                  .cluster.ttl_ms = 20000,
+                                  .cluster.election_ms = 500,
+                                  .cluster.heartbeat_ms = 100,
+                                  .cluster.max_drift_permille = 50});
+    apply(table, (struct command){.type = COMMAND_SET_AWAY, .cluster.away_ms = 60000});
     make(table, LOCK_TABLE_ROOT, "first");
     const uint64_t second = make(table, LOCK_TABLE_ROOT, odd_name);
     apply(table,
           (struct command){.type = COMMAND_RMDIR, .lock = LOCK_TABLE_ROOT, .name = {"first", 5}});
     const uint64_t within = make(table, second, "within");
-    apply(table, (struct command){.type = COMMAND_SET_LOCK,
-                                  .lock = within,
-                                  .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL | ATTRIBUTE_DELAY,
-                                  .limit = 3,
-                                  .ttl_ms = 60000,
-                                  .delay_ms = 1500});
+    apply(table,
+          (struct command){.type = COMMAND_SET_LOCK,
+                           .lock = within,
+                           .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL | ATTRIBUTE_DELAY,
+                           .set.limit = 3,
+                           .set.ttl_ms = 60000,
+                           .set.delay_ms = 1500});
     apply(table, (struct command){.type = COMMAND_ACQUIRE,
                                   .lock = within,
                                   .name = {"claim", 5},
                                   .handle = 1,
-                                  .kind = CLAIM_FLOCK,
-                                  .claim_mode = CLAIM_EXCLUSIVE,
-                                  .ttl_ms = 10000});
+                                  .claim.kind = CLAIM_FLOCK,
+                                  .claim.mode = CLAIM_EXCLUSIVE,
+                                  .claim.ttl_ms = 10000});
     return table;
 }
 
@@ -136,16 +138,18 @@ static void test_same(void)
     tap_ok(lock_table_next_lock(twin, LOCK_TABLE_ROOT, 0, &lock) && lock.mode == 01770 &&
                lock.uid == 7 && lock.gid == UINT32_MAX && lock.limit == 1 &&
                strcmp(lock.name, odd_name) == 0,
-           "with locks of any name");
+           "a restored backup has locks of any name");
     tap_ok(lock_table_next_lock(twin, lock.id, 0, &lock) && lock.limit == 3 &&
                lock.ttl_ms == 60000 && lock.release == RELEASE_CLOSE && lock.delay_ms == 1500 &&
                lock.name_len == 6 && !lock.claims_count,
-           "and with their settings, but without claims");
+           "restored locks have their settings and no claims");
     lock_table_get_settings(twin, &settings);
-    tap_ok(settings.ttl_ms == 20000 && settings.max_drift_permille == 50, "with the cluster's");
+    tap_ok(settings.ttl_ms == 20000 && settings.max_drift_permille == 50,
+           "a restored backup has the cluster's settings");
+    tap_equal(settings.away_ms, 60000, "a restored backup has the setting `away`");
     lock_table_get_counts(twin, &counts);
-    tap_equal(counts.locks, 3, "and with no other locks");
-    tap_equal(counts.token, 1, "and with the counter of tokens");
+    tap_equal(counts.locks, 3, "a restored backup has no other locks");
+    tap_equal(counts.token, 1, "a restored backup has the counter of tokens");
     free(text);
     free(table);
     free(twin);
@@ -169,7 +173,7 @@ static void test_damage(void)
         text[i] = '\0';
         accepted += restores(text);
     }
-    tap_equal(accepted, 0, "nor one that was cut off");
+    tap_equal(accepted, 0, "no truncated backup is restored");
     free(text);
     free(table);
 }
@@ -180,8 +184,8 @@ static void give_files(struct lock_table *table, uint64_t lock)
 {
     apply(table, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = lock,
-                                  .attributes = ATTRIBUTE_RELEASE,
-                                  .release = RELEASE_NEVER});
+                                  .set.attributes = ATTRIBUTE_RELEASE,
+                                  .set.release = RELEASE_NEVER});
 }
 
 static void remove_lock(struct lock_table *table, uint64_t parent, const char *name)
@@ -209,8 +213,9 @@ static struct command_result on_file(struct lock_table *table, struct command co
 static void resize(struct lock_table *table, const char *name, uint64_t size)
 {
     on_file(table,
-            (struct command){
-                .type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE, .offset = size},
+            (struct command){.type = COMMAND_FILE_SETATTR,
+                             .file.set.attributes = ATTRIBUTE_SIZE,
+                             .file.set.size = size},
             name);
 }
 
@@ -236,8 +241,9 @@ static void renames_ahead(struct lock_table *table, const char *line)
     const char to[] = {(char)(from[0] ^ ('a' ^ 'A')), '\0'};
     if (strncmp(line, "file ", strlen("file ")) == 0)
         on_file(table,
-                (struct command){
-                    .type = COMMAND_FILE_RENAME, .target = find(table, "files"), .from = {from, 1}},
+                (struct command){.type = COMMAND_FILE_RENAME,
+                                 .file.old_directory = find(table, "files"),
+                                 .file.old_name = {from, 1}},
                 to);
 }
 
@@ -249,7 +255,8 @@ static void links_ahead(struct lock_table *table, const char *line)
         on_file(table, (struct command){.type = COMMAND_FILE_UNLINK},
                 names[(line[strlen("link /files/")] - 'x' + 2) % 3]);
     for (size_t i = 0; i < 3; i++)
-        on_file(table, (struct command){.type = COMMAND_FILE_LINK, .target = inode}, names[i]);
+        on_file(table, (struct command){.type = COMMAND_FILE_LINK, .file.linked_inode = inode},
+                names[i]);
 }
 
 static void withstands(void (*user)(struct lock_table *, const char *), const char *what)
@@ -284,9 +291,9 @@ static void test_changes_meanwhile(void)
 {
     withstands(puts_lock_in_place_of_files,
                "a backup is restored whose locks contradict each other");
-    withstands(moves_bytes_ahead, "and one with more bytes than fit");
+    withstands(moves_bytes_ahead, "a backup is restored that has more bytes than fit");
     withstands(renames_ahead, "a user who renames files does not keep a backup from ending");
-    withstands(links_ahead, "nor does one who links them");
+    withstands(links_ahead, "a user who links files does not keep a backup from ending");
 }
 
 static struct lock_table_counts begin_cluster(uint64_t token, uint32_t delay_ms, int64_t age_ms,
@@ -296,12 +303,12 @@ static struct lock_table_counts begin_cluster(uint64_t token, uint32_t delay_ms,
     struct lock_table *table = table_new();
     seq = 0;
     apply(table, (struct command){.type = COMMAND_INCARNATION});
-    apply(table, (struct command){.type = COMMAND_TOKEN_FLOOR, .token = token});
+    apply(table, (struct command){.type = COMMAND_TOKEN_FLOOR, .cluster.token_floor = token});
     apply(table, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = make(table, LOCK_TABLE_ROOT, "a"),
-                                  .attributes = ATTRIBUTE_TTL | ATTRIBUTE_DELAY,
-                                  .ttl_ms = 5000,
-                                  .delay_ms = delay_ms});
+                                  .set.attributes = ATTRIBUTE_TTL | ATTRIBUTE_DELAY,
+                                  .set.ttl_ms = 5000,
+                                  .set.delay_ms = delay_ms});
     backup_begin_cluster(table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS + age_ms,
                          TIME_MS + age_ms < backup_earliest_ms(table), ttl_max_ms);
     lock_table_get_counts(table, &counts);
@@ -314,11 +321,11 @@ static void test_new_cluster(void)
     const uint64_t time_us = (uint64_t)TIME_MS * 1000;
     tap_equal(begin_cluster(7, 0, 5, 0).token, time_us + 5000, "small tokens leap to the clock");
     tap_equal(begin_cluster(time_us, 0, -5, 0).token, time_us + LIMIT_TOKEN_GAP,
-              "large ones by 10^9");
+              "large tokens leap by 10^9");
     tap_equal(begin_cluster(time_us, 0, 5, 0).token, time_us + LIMIT_TOKEN_GAP + 5000,
-              "and further when the same backup is restored later");
+              "tokens leap further when the same backup is restored later");
     tap_equal(begin_cluster(time_us, 0, LIMIT_TOKEN_GAP / 1000, 0).token, time_us + LIMIT_TOKEN_GAP,
-              "once the clock is 10^9 above them, they leap to it and no further");
+              "tokens leap only to the clock once it is 10^9 above them");
     tap_equal(begin_cluster(7, 0, 0, LIMIT_TTL_MS).quarantine_ms, LIMIT_TTL_MS,
               "the quarantine lasts for the longest TTL");
     tap_equal(begin_cluster(7, LIMIT_DELAY_MS, 0, LIMIT_TTL_MS).quarantine_ms, LIMIT_TTL_MS,
@@ -331,7 +338,7 @@ static struct command_result ask_for(struct table_bench *bench, uint64_t lock, c
                                      bool wait)
 {
     const uint64_t handle = table_bench_seq(bench, 1) + 1;
-    return table_bench_say(
+    return table_bench_submit(
         bench, 1, table_bench_acquire(lock, name, handle, CLAIM_FLOCK, CLAIM_EXCLUSIVE, wait));
 }
 
@@ -341,16 +348,16 @@ static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
     struct delay_view delay = {.id = 0};
     table_bench_start(bench, 1, 1);
     const uint64_t lock = table_bench_mkdir(bench, "slow");
-    table_bench_say(bench, 1,
-                    (struct command){.type = COMMAND_SET_LOCK,
-                                     .lock = lock,
-                                     .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
-                                     .limit = limit,
-                                     .delay_ms = LIMIT_DELAY_MS});
+    table_bench_submit(bench, 1,
+                       (struct command){.type = COMMAND_SET_LOCK,
+                                        .lock = lock,
+                                        .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
+                                        .set.limit = limit,
+                                        .set.delay_ms = LIMIT_DELAY_MS});
     backup_begin_cluster(bench->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
                          false, LIMIT_TTL_MS);
     ask_for(bench, lock, "waits", true);
-    table_bench_say(bench, command_is_leaders(end) ? 0 : 1, (struct command){.type = end});
+    table_bench_submit(bench, command_is_leaders(end) ? 0 : 1, (struct command){.type = end});
     const bool granted = table_bench_effect(bench, EFFECT_GRANTED);
     const bool delayed =
         table_bench_effect(bench, EFFECT_DELAYED) && lock_table_next_delay(bench->table, 0, &delay);
@@ -366,10 +373,10 @@ static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
            "limit %u: the delay covers every file", limit);
     tap_ok(!ask_for(bench, LOCK_TABLE_ROOT, "other", false).error,
            "limit %u: other locks are free meanwhile", limit);
-    table_bench_say(bench, 0, (struct command){.type = COMMAND_END_DELAY, .target = delay.id});
+    table_bench_submit(bench, 0, (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
     tap_ok(table_bench_effect(bench, EFFECT_GRANTED) != NULL,
            "limit %u: the waiter is granted after the delay", limit);
-    table_bench_say(bench, 0, (struct command){.type = end});
+    table_bench_submit(bench, 0, (struct command){.type = end});
     tap_ok(!bench->effects_count, "limit %u: a repeated end of the quarantine begins no delay",
            limit);
     table_bench_close(bench);
@@ -393,41 +400,42 @@ static void test_quarantine_of_files(void)
         struct command command;
     } ways[] = {
         {"O_EXCL of a file",
-         {.type = COMMAND_FILE_CREATE, .inode = files, .name = {"a", 1}, .exclusive = true}},
+         {.type = COMMAND_FILE_CREATE, .inode = files, .name = {"a", 1}, .file.exclusive = true}},
         {"mkdir",
          {.type = COMMAND_FILE_CREATE,
           .inode = files,
           .name = {"d", 1},
-          .exclusive = true,
-          .file_type = FILE_DIRECTORY}},
+          .file.exclusive = true,
+          .file.type = FILE_DIRECTORY}},
         {"symlink",
          {.type = COMMAND_FILE_CREATE,
           .inode = files,
           .name = {"s", 1},
-          .exclusive = true,
-          .file_type = FILE_SYMLINK,
-          .data = file}},
-        {"link", {.type = COMMAND_FILE_LINK, .inode = files, .name = {"b", 1}, .target = inode}},
+          .file.exclusive = true,
+          .file.type = FILE_SYMLINK,
+          .file.data = file}},
+        {"link",
+         {.type = COMMAND_FILE_LINK, .inode = files, .name = {"b", 1}, .file.linked_inode = inode}},
         {"rename",
          {.type = COMMAND_FILE_RENAME,
           .inode = files,
           .name = {"c", 1},
-          .target = files,
-          .from = file}},
+          .file.old_directory = files,
+          .file.old_name = file}},
         {"flock of a file",
          {.type = COMMAND_ACQUIRE,
           .lock = files,
           .name = by_inode,
           .handle = 1,
-          .kind = CLAIM_FLOCK,
-          .claim_mode = CLAIM_EXCLUSIVE}},
+          .claim.kind = CLAIM_FLOCK,
+          .claim.mode = CLAIM_EXCLUSIVE}},
         {"fcntl of a file",
          {.type = COMMAND_ACQUIRE,
           .lock = files,
           .name = by_inode,
           .handle = 2,
-          .kind = CLAIM_FCNTL,
-          .claim_mode = CLAIM_SHARED}},
+          .claim.kind = CLAIM_FCNTL,
+          .claim.mode = CLAIM_SHARED}},
     };
     const size_t count = sizeof ways / sizeof *ways;
     backup_begin_cluster(table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS, false,

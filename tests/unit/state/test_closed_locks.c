@@ -36,12 +36,12 @@ static void begin(uint32_t limit, uint32_t delay_ms)
     for (uint8_t node = 1; node <= 3; node++)
         table_bench_start(bench, node, node);
     lock = table_bench_mkdir(bench, "l");
-    table_bench_say(bench, 1,
-                    (struct command){.type = COMMAND_SET_LOCK,
-                                     .lock = lock,
-                                     .attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
-                                     .limit = limit,
-                                     .delay_ms = delay_ms});
+    table_bench_submit(bench, 1,
+                       (struct command){.type = COMMAND_SET_LOCK,
+                                        .lock = lock,
+                                        .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
+                                        .set.limit = limit,
+                                        .set.delay_ms = delay_ms});
 }
 
 /* Each request has a new handle, whose number is that of its command. */
@@ -49,19 +49,19 @@ static struct command_result ask(uint64_t node, const struct way *way, bool wait
 {
     const uint64_t handle = table_bench_seq(bench, node) + 1;
     struct command command = table_bench_acquire(lock, "a", handle, way->kind, way->mode, wait);
-    command.owner = handle;
-    command.range_end = UINT64_MAX;
-    command.bypasses_queue = way->bypasses_queue;
-    return table_bench_say(bench, node, command);
+    command.claim.owner = handle;
+    command.claim.range_end = UINT64_MAX;
+    command.claim.bypasses_queue = way->bypasses_queue;
+    return table_bench_submit(bench, node, command);
 }
 
 /* Node 3 loses its claim. Returns the command that ends the delay. */
 static struct command lose(uint64_t token)
 {
     struct delay_view delay = {.id = 0};
-    table_bench_say(bench, 3, (struct command){.type = COMMAND_LOSE, .token = token});
+    table_bench_submit(bench, 3, (struct command){.type = COMMAND_LOSE, .token = token});
     lock_table_next_delay(bench->table, 0, &delay);
-    return (struct command){.type = COMMAND_END_DELAY, .target = delay.id};
+    return (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id};
 }
 
 /* Returns the leader's command that opens the lock again. */
@@ -76,7 +76,7 @@ static struct command close_lock(enum closed_by closed_by)
 
 static bool grants(uint64_t node, struct command command)
 {
-    table_bench_say(bench, node, command);
+    table_bench_submit(bench, node, command);
     return table_bench_effect(bench, EFFECT_GRANTED) != NULL;
 }
 
@@ -88,22 +88,25 @@ static void test_closed(enum closed_by closed_by, uint32_t limit, const struct w
     begin(limit, closed_by == BY_DELAY ? LIMIT_DELAY_MS : 0);
     const struct command end = close_lock(closed_by);
     tap_equal(ask(1, way, false).error, way->kind == CLAIM_CREATE ? -EEXIST : -EWOULDBLOCK,
-              "%s: it is refused", what);
+              "%s: the request is refused", what);
     if (way->kind == CLAIM_CREATE) {
-        table_bench_say(bench, 0, end);
-        tap_equal(ask(1, way, false).error, 0, "%s: it succeeds afterwards", what);
+        table_bench_submit(bench, 0, end);
+        tap_equal(ask(1, way, false).error, 0, "%s: the request succeeds afterwards", what);
         table_bench_close(bench);
         return;
     }
-    tap_ok(ask(2, exclusive, true).queued && ask(1, way, true).queued, "%s: it waits", what);
+    tap_ok(ask(2, exclusive, true).queued && ask(1, way, true).queued, "%s: the request waits",
+           what);
     const uint64_t first = table_bench_seq(bench, 2);
-    tap_ok(!grants(2, (struct command){.type = COMMAND_CANCEL, .target = first, .handle = first}),
-           "%s: it still waits when the waiter before it gives up", what);
-    tap_ok(!grants(0, (struct command){.type = COMMAND_QUARANTINE_LEFT, .delay_ms = 1}),
-           "%s: it still waits when a quarantine is nearly over", what);
+    tap_ok(
+        !grants(2, (struct command){.type = COMMAND_CANCEL, .cancel.seq = first, .handle = first}),
+        "%s: the request still waits when the waiter before it gives up", what);
+    tap_ok(
+        !grants(0, (struct command){.type = COMMAND_QUARANTINE_LEFT, .cluster.quarantine_ms = 1}),
+        "%s: the request still waits when a quarantine is nearly over", what);
     tap_ok(table_bench_restore(bench) && ask(2, way, false).error,
-           "%s: it is refused after a snapshot", what);
-    tap_ok(grants(0, end), "%s: it is granted afterwards", what);
+           "%s: the request is refused after a snapshot", what);
+    tap_ok(grants(0, end), "%s: the request is granted afterwards", what);
     table_bench_close(bench);
 }
 
@@ -116,9 +119,10 @@ static void test_cycle(uint32_t limit)
     ask(2, exclusive, true);
     const struct command end = lose(token);
     tap_equal(ask(1, shared, false).error, -EWOULDBLOCK,
-              "limit %u: a delay refuses a request that only its own waiters stand before", limit);
-    table_bench_say(bench, 0, end);
-    tap_equal(ask(1, shared, false).error, 0, "limit %u: after the delay it passes them", limit);
+              "limit %u: a delay refuses a request that could bypass the queue", limit);
+    table_bench_submit(bench, 0, end);
+    tap_equal(ask(1, shared, false).error, 0,
+              "limit %u: the request bypasses the queue after the delay", limit);
     table_bench_close(bench);
 }
 

@@ -23,7 +23,7 @@ struct world {
     struct lock_table *table;
     uint64_t seqs[4]; /* by node */
     uint64_t granted; /* owners' bits, of the last command */
-    size_t deadlocks; /* that it told of */
+    size_t deadlocks; /* that the table has reported */
     uint64_t deadlock_handle;
 };
 
@@ -72,12 +72,12 @@ static struct command fcntl_request(uint64_t owner, uint64_t file, enum claim_mo
                             .lock = LOCK_TABLE_ROOT,
                             .name = {&names[file - 1], 1},
                             .handle = owner * 100 + file,
-                            .owner = owner,
-                            .kind = CLAIM_FCNTL,
-                            .claim_mode = mode,
-                            .range_end = END,
+                            .claim.owner = owner,
+                            .claim.kind = CLAIM_FCNTL,
+                            .claim.mode = mode,
+                            .claim.range_end = END,
                             .process = {.pid = (uint32_t)owner, .start = 7},
-                            .wait = true};
+                            .claim.wait = true};
 }
 
 static struct command_result acquire(struct world *world, uint64_t owner, uint64_t file)
@@ -95,7 +95,7 @@ static void release(struct world *world, uint64_t owner, uint64_t file)
 static struct command_result flock(struct world *world, uint64_t process, uint64_t file)
 {
     struct command command = fcntl_request(process, file, CLAIM_EXCLUSIVE);
-    command.kind = CLAIM_FLOCK;
+    command.claim.kind = CLAIM_FLOCK;
     return apply(world, command);
 }
 
@@ -116,7 +116,8 @@ static void test_cycles(void)
         }
         tap_ok(victims == 1 && waits == (int)n - 1, "a cycle of %d has one victim", (int)n);
         release(&world, n, n);
-        tap_ok(world.granted == UINT64_C(1) << (n - 1), "and goes on when that gives way");
+        tap_ok(world.granted == UINT64_C(1) << (n - 1),
+               "the cycle resolves when the victim releases");
         world_free(&world);
     }
 }
@@ -127,22 +128,22 @@ static void test_ranges(void)
     world_init(&world);
     struct command a = fcntl_request(1, 1, CLAIM_EXCLUSIVE);
     struct command b = fcntl_request(2, 1, CLAIM_EXCLUSIVE);
-    a.range_end = b.range_start = 4;
-    b.range_start++;
+    a.claim.range_end = b.claim.range_start = 4;
+    b.claim.range_start++;
     apply(&world, a);
     apply(&world, b);
     struct command next = a;
-    next.range_start = next.range_end = 9;
-    tap_ok(apply(&world, next).queued, "ranges of one file: one waits");
+    next.claim.range_start = next.claim.range_end = 9;
+    tap_ok(apply(&world, next).queued, "an owner waits for another range of the same file");
     next = b;
-    next.range_start = next.range_end = 2;
-    tap_equal(apply(&world, next).error, -EDEADLK, "the other one would close a cycle");
-    next.wait = false;
-    tap_equal(apply(&world, next).error, -EWOULDBLOCK, "who does not wait closes none");
-    next.owner = 3;
+    next.claim.range_start = next.claim.range_end = 2;
+    tap_equal(apply(&world, next).error, -EDEADLK, "a cycle over ranges of one file gets EDEADLK");
+    next.claim.wait = false;
+    tap_equal(apply(&world, next).error, -EWOULDBLOCK, "a non-blocking request closes no cycle");
+    next.claim.owner = 3;
     next.handle = 300;
-    next.wait = true;
-    tap_ok(apply(&world, next).queued, "nor does a third one");
+    next.claim.wait = true;
+    tap_ok(apply(&world, next).queued, "a third owner's request closes no cycle");
     world_free(&world);
 }
 
@@ -153,16 +154,17 @@ static void test_upgrades(void)
     world_init(&world);
     apply(&world, fcntl_request(1, 1, CLAIM_SHARED));
     apply(&world, fcntl_request(2, 1, CLAIM_SHARED));
-    tap_ok(acquire(&world, 1, 1).queued, "a reader waits for another one to upgrade");
-    tap_equal(acquire(&world, 2, 1).error, -EDEADLK, "which asks for the same");
+    tap_ok(acquire(&world, 1, 1).queued, "an upgrade waits for another reader");
+    tap_equal(acquire(&world, 2, 1).error, -EDEADLK, "the second reader's upgrade gets EDEADLK");
     release(&world, 2, 1);
-    tap_ok(world.granted == 1 << 1, "and lets the first one go on by giving way");
+    tap_ok(world.granted == 1 << 1, "the first upgrade is granted when the second reader releases");
     world_free(&world);
 
     world_init(&world);
     apply(&world, fcntl_request(1, 1, CLAIM_SHARED));
     tap_ok(acquire(&world, 2, 1).queued, "row 18: a writer waits for a reader");
-    tap_ok(acquire(&world, 1, 1).token != 0, "whose upgrade is no deadlock");
+    tap_ok(acquire(&world, 1, 1).token != 0,
+           "a reader's upgrade past a waiting writer is no deadlock");
     world_free(&world);
 }
 
@@ -176,17 +178,20 @@ static void test_none(void)
     tap_ok(acquire(&world, 2, 1).queued && acquire(&world, 3, 2).queued &&
                acquire(&world, 4, 2).queued && acquire(&world, 4, 1).queued,
            "chains are no cycles");
-    tap_equal(acquire(&world, 1, 2).error, -EDEADLK, "this closes one");
+    tap_equal(acquire(&world, 1, 2).error, -EDEADLK,
+              "a request that closes the chain gets EDEADLK");
     acquire(&world, 1, 3);
-    tap_ok(acquire(&world, 5, 3).queued, "this does not");
+    tap_ok(acquire(&world, 5, 3).queued, "a request from outside the chain only waits");
     world_free(&world);
 
     /* 2 waits behind the other thread of 1, which 3 can let in: nobody of a cycle need move. */
     world_init(&world);
     acquire(&world, 3, 1);
     acquire(&world, 2, 2);
-    tap_ok(acquire(&world, 1, 1).queued && acquire(&world, 2, 1).queued, "a queue");
-    tap_ok(acquire(&world, 1, 2).queued, "who is behind a waiter that may be let in is not stuck");
+    tap_ok(acquire(&world, 1, 1).queued && acquire(&world, 2, 1).queued,
+           "two owners queue for one file");
+    tap_ok(acquire(&world, 1, 2).queued,
+           "waiting behind a waiter that can be granted is no deadlock");
     world_free(&world);
 
     /* A waiter that is stuck holds back who is behind it. */
@@ -194,8 +199,10 @@ static void test_none(void)
     acquire(&world, 1, 1);
     acquire(&world, 2, 2);
     acquire(&world, 4, 3);
-    tap_ok(acquire(&world, 3, 1).queued && acquire(&world, 2, 1).queued, "another queue");
-    tap_equal(acquire(&world, 1, 2).error, -EDEADLK, "all of it waits for its head's holder");
+    tap_ok(acquire(&world, 3, 1).queued && acquire(&world, 2, 1).queued,
+           "two owners queue for a held file");
+    tap_equal(acquire(&world, 1, 2).error, -EDEADLK,
+              "a whole queue depends on the holder, so the cycle gets EDEADLK");
     world_free(&world);
 }
 
@@ -206,8 +213,8 @@ static uint64_t make_lock(struct world *world, uint32_t limit)
     uint64_t lock = apply(world, command).lock;
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = lock,
-                                  .attributes = ATTRIBUTE_LIMIT,
-                                  .limit = limit});
+                                  .set.attributes = ATTRIBUTE_LIMIT,
+                                  .set.limit = limit});
     return lock;
 }
 
@@ -227,10 +234,12 @@ static void test_semaphores(void)
     uint64_t lock = make_lock(&world, 2);
     acquire(&world, 3, 1);
     tap_ok(take_place(&world, lock, 1).token && take_place(&world, lock, 2).token,
-           "two hold a semaphore");
-    tap_ok(acquire(&world, 1, 1).queued, "one of them waits for a third");
-    tap_ok(take_place(&world, lock, 3).queued, "which waits for a place that the other may leave");
-    tap_ok(acquire(&world, 2, 1).error == -EDEADLK, "until that would wait, too");
+           "two owners hold a semaphore");
+    tap_ok(acquire(&world, 1, 1).queued, "one holder waits for a third owner");
+    tap_ok(take_place(&world, lock, 3).queued,
+           "the third owner waits for a place that the other holder may free");
+    tap_ok(acquire(&world, 2, 1).error == -EDEADLK,
+           "the other holder's wait for the third owner gets EDEADLK");
     world_free(&world);
 
     world_init(&world);
@@ -241,8 +250,8 @@ static void test_semaphores(void)
     acquire(&world, 1, 1);
     acquire(&world, 2, 1);
     tap_equal(take_place(&world, lock, 3).error, -EDEADLK,
-              "both wait for one that asks for a place: that is the victim");
-    tap_ok(take_place(&world, lock, 4).queued, "who holds nothing is none");
+              "a request for a place gets EDEADLK when both holders wait for its owner");
+    tap_ok(take_place(&world, lock, 4).queued, "an owner that holds nothing is no victim");
     world_free(&world);
 }
 
@@ -269,23 +278,25 @@ static void test_flock(void)
             told += world.deadlocks;
         }
         tap_ok(waits == n && told == 1 && world.deadlock_handle == n * 100 + 1,
-               "flock: of a cycle of %d the last one is told of, and waits", (int)n);
-        tap_ok(is_marked(&world, n * 100 + 1) && !is_marked(&world, 102), "and is marked");
+               "flock: the last waiter of a cycle of %d is reported, and waits", (int)n);
+        tap_ok(is_marked(&world, n * 100 + 1) && !is_marked(&world, 102),
+               "flock: the waiter that closed the cycle is marked");
         apply(&world, (struct command){.type = COMMAND_RELEASE, .handle = n * 100 + 1});
         struct command anew = fcntl_request(n, 7, CLAIM_EXCLUSIVE);
-        anew.kind = CLAIM_FLOCK;
+        anew.claim.kind = CLAIM_FLOCK;
         apply(&world, anew);
-        tap_ok(!is_marked(&world, n * 100 + 1) && world.deadlocks == 0, "while it waits");
+        tap_ok(!is_marked(&world, n * 100 + 1) && world.deadlocks == 0,
+               "flock: the mark ends with the wait");
         world_free(&world);
     }
     struct world world;
     world_init(&world);
     flock(&world, 1, 1);
     struct command twice = fcntl_request(1, 1, CLAIM_EXCLUSIVE);
-    twice.kind = CLAIM_FLOCK;
+    twice.claim.kind = CLAIM_FLOCK;
     twice.handle = 9;
     tap_ok(apply(&world, twice).queued && world.deadlocks == 1,
-           "a process that waits for itself, through another descriptor");
+           "a process that waits for itself through another descriptor is reported");
     world_free(&world);
 }
 
@@ -297,7 +308,8 @@ static void test_mixed(void)
     acquire(&world, 1, 1);
     flock(&world, 2, 2);
     tap_ok(acquire(&world, 1, 2).queued && world.deadlocks == 0, "fcntl waits for flock");
-    tap_ok(flock(&world, 2, 1).queued && world.deadlocks == 1, "flock for fcntl: told of");
+    tap_ok(flock(&world, 2, 1).queued && world.deadlocks == 1,
+           "a flock that closes a cycle with fcntl is reported");
     world_free(&world);
 
     world_init(&world);
@@ -305,7 +317,7 @@ static void test_mixed(void)
     flock(&world, 2, 2);
     flock(&world, 2, 1);
     tap_ok(acquire(&world, 1, 2).queued && world.deadlocks == 1,
-           "where fcntl closes it, it is told of, too, and is no EDEADLK");
+           "an fcntl request that closes a cycle with flock is reported, without EDEADLK");
     world_free(&world);
 }
 
@@ -319,9 +331,11 @@ static void test_suspects(void)
     apply(&world, other);
     other = fcntl_request(2, 1, CLAIM_EXCLUSIVE);
     other.node = 2;
-    tap_ok(apply(&world, other).queued, "another node's waits");
-    apply(&world, (struct command){.type = COMMAND_SUSPECT, .of_node = 2, .of_incarnation = 200});
-    tap_equal(acquire(&world, 1, 2).error, -EDEADLK, "a suspect holds what it holds");
+    tap_ok(apply(&world, other).queued, "an owner on another node waits");
+    apply(&world,
+          (struct command){.type = COMMAND_SUSPECT, .session.node = 2, .session.incarnation = 200});
+    tap_equal(acquire(&world, 1, 2).error, -EDEADLK,
+              "the claims of a suspect count toward a deadlock");
     world_free(&world);
 }
 
@@ -329,19 +343,21 @@ static struct command bytes(uint64_t owner, uint64_t file, enum claim_mode mode,
                             uint64_t end, bool wait)
 {
     struct command command = fcntl_request(owner, file, mode);
-    command.range_start = start;
-    command.range_end = end;
-    command.wait = wait;
+    command.claim.range_start = start;
+    command.claim.range_end = end;
+    command.claim.wait = wait;
     return command;
 }
 
-/* Owner 1 has byte 0, for which 2 waits, who wants all, with 3 behind him: byte 5 is nobody's. */
+/* Owner 1 holds byte 0. Owner 2 waits for the whole file, and owner 3 waits behind it for byte 5,
+ * which is free. */
 static void begin_line(struct world *world)
 {
     world_init(world);
     apply(world, bytes(1, 1, CLAIM_EXCLUSIVE, 0, 0, true));
     apply(world, bytes(2, 1, CLAIM_EXCLUSIVE, 0, END, true));
-    tap_ok(apply(world, bytes(3, 1, CLAIM_EXCLUSIVE, 5, 5, true)).queued, "a line");
+    tap_ok(apply(world, bytes(3, 1, CLAIM_EXCLUSIVE, 5, 5, true)).queued,
+           "a third owner queues behind the waiter");
 }
 
 /* The order of a queue refuses nobody what nobody holds, and makes no deadlock. */
@@ -351,23 +367,23 @@ static void test_turns(void)
         struct world world;
         begin_line(&world);
         tap_ok(apply(&world, bytes(1, 1, CLAIM_EXCLUSIVE, 5, 5, wait)).token != 0,
-               "who has what the first waits for passes those behind him, %s",
+               "the owner that blocks the first waiter bypasses the queue by %s",
                wait ? "F_SETLKW" : "F_SETLK");
         release(&world, 1, 1);
-        tap_equal((long long)world.granted, 1 << 2, "then the order is as before");
+        tap_equal((long long)world.granted, 1 << 2, "the queue keeps its order after the bypass");
         world_free(&world);
     }
 
     struct world world;
     begin_line(&world);
     tap_ok(apply(&world, bytes(4, 1, CLAIM_EXCLUSIVE, 5, 5, true)).queued,
-           "whom nobody waits for waits for his turn");
+           "an owner that blocks nobody waits for its turn");
     tap_ok(apply(&world, bytes(5, 1, CLAIM_EXCLUSIVE, 5, 5, false)).token != 0,
-           "but is refused nothing where he does not wait");
+           "a non-blocking request for a free byte bypasses the queue");
     tap_ok(apply(&world, bytes(1, 1, CLAIM_EXCLUSIVE, 5, 5, true)).queued,
-           "what somebody holds is waited for, be it by who is waited for");
+           "an owner that may bypass the queue still waits for a holder");
     release(&world, 5, 1);
-    tap_equal((long long)world.granted, 1 << 1, "who is the next one then");
+    tap_equal((long long)world.granted, 1 << 1, "the bypassing owner is granted first");
     world_free(&world);
 
     /* Through another file: 2 holds a byte of it, and waits for 1. */
@@ -377,7 +393,7 @@ static void test_turns(void)
     acquire(&world, 2, 1);
     acquire(&world, 3, 2);
     tap_ok(apply(&world, bytes(1, 2, CLAIM_EXCLUSIVE, 5, 5, true)).token != 0,
-           "likewise through another file");
+           "an owner bypasses a queue that waits for it through another file");
     world_free(&world);
 
     /* The same, but the last one to ask is 2: it is 1 who waits for a turn, and then does not. */
@@ -385,33 +401,40 @@ static void test_turns(void)
     acquire(&world, 1, 1);
     apply(&world, bytes(2, 2, CLAIM_EXCLUSIVE, 0, 0, true));
     acquire(&world, 3, 2);
-    tap_ok(apply(&world, bytes(1, 2, CLAIM_EXCLUSIVE, 5, 5, true)).queued, "a turn to wait for");
-    tap_ok(acquire(&world, 2, 1).queued, "a request that would make it come never is no deadlock");
-    tap_equal((long long)world.granted, 1 << 1, "but ends the waiting for turns");
+    tap_ok(apply(&world, bytes(1, 2, CLAIM_EXCLUSIVE, 5, 5, true)).queued,
+           "a request waits for its turn");
+    tap_ok(acquire(&world, 2, 1).queued, "a cycle through the order of a queue is no deadlock");
+    tap_equal((long long)world.granted, 1 << 1,
+              "a cycle through the order of a queue grants the waiter out of turn");
     world_free(&world);
 
-    /* Readers of one file behind a writer, who waits for one that waits for their process. */
+    /* Readers queue behind a writer, and the writer waits for a holder that waits for the readers'
+     * process. */
     for (int wait = 0; wait <= 1; wait++) {
         world_init(&world);
         flock(&world, 1, 1);
         struct command reads = fcntl_request(2, 2, CLAIM_SHARED);
-        reads.kind = CLAIM_FLOCK;
+        reads.claim.kind = CLAIM_FLOCK;
         apply(&world, reads);
         flock(&world, 2, 1);
         tap_ok(flock(&world, 3, 2).queued, "flock: a writer waits for a reader");
         reads.handle = 499;
         reads.process.pid = 4;
-        reads.wait = wait;
-        tap_ok(apply(&world, reads).token == 0, "a reader does not overtake him");
+        reads.claim.wait = wait;
+        tap_ok(apply(&world, reads).token == 0,
+               "flock: a reader does not overtake a waiting writer");
         reads.handle = 199;
         reads.process.pid = 1;
-        tap_ok(apply(&world, reads).token != 0, "unless that one waits for his process");
-        tap_equal((long long)world.deadlocks, 0, "which is no deadlock");
+        tap_ok(apply(&world, reads).token != 0,
+               "flock: a reader overtakes a writer that waits for the reader's process");
+        tap_equal((long long)world.deadlocks, 0,
+                  "flock: overtaking the writer reports no deadlock");
         world_free(&world);
     }
 }
 
-/* The same with places: a reader would fit beside readers, but a writer waits before him. */
+/* In a semaphore, a reader would fit beside the other readers, but a writer is ahead of it in the
+ * queue. */
 static void test_turns_for_places(void)
 {
     struct world world;
@@ -422,13 +445,14 @@ static void test_turns_for_places(void)
     reader.lock = lock;
     apply(&world, reader);
     take_place(&world, lock, 3);
-    tap_ok(take_place(&world, lock, 4).queued, "a semaphore without a place for a writer");
-    tap_ok(acquire(&world, 2, 1).queued, "one holder waits for 1");
+    tap_ok(take_place(&world, lock, 4).queued, "a writer waits at a full semaphore");
+    tap_ok(acquire(&world, 2, 1).queued, "one holder waits for owner 1");
     reader = fcntl_request(1, 2, CLAIM_SHARED);
     reader.lock = lock;
-    tap_ok(apply(&world, reader).queued, "who waits for a turn that the other holder can give him");
-    tap_ok(acquire(&world, 3, 1).queued, "until that one waits for 1, too");
-    tap_equal((long long)world.granted, 1 << 1, "who is let in then");
+    tap_ok(apply(&world, reader).queued, "owner 1 waits for a turn that the other holder can give");
+    tap_ok(acquire(&world, 3, 1).queued, "the other holder waits for owner 1 too");
+    tap_equal((long long)world.granted, 1 << 1,
+              "owner 1 is granted out of turn when both holders wait for it");
     world_free(&world);
 }
 
@@ -445,15 +469,15 @@ static void test_cost(void)
         for (uint64_t i = 1; i <= MANY - (unsigned)pass; i++) {
             struct command command =
                 fcntl_request(1000 + i, 1, pass ? CLAIM_EXCLUSIVE : CLAIM_SHARED);
-            command.range_start = pass ? 10 * i : 0;
+            command.claim.range_start = pass ? 10 * i : 0;
             clock_t start = clock();
             struct command_result result = apply(&world, command);
             double seconds = (double)(clock() - start) / CLOCKS_PER_SEC;
             ok = ok && (pass && i > 1 ? result.error == -EDEADLK : !result.error);
             slowest = seconds > slowest ? seconds : slowest;
         }
-    tap_ok(ok, "one of %d readers waits to write, the next ones would close cycles", (int)MANY);
-    tap_ok(slowest < 1, "found in %.3f s at most", slowest);
+    tap_ok(ok, "of %d upgrading readers one waits, and the others get EDEADLK", (int)MANY);
+    tap_ok(slowest < 1, "each search for a cycle is fast: %.3f s at most", slowest);
     world_free(&world);
 }
 
@@ -482,18 +506,20 @@ static void test_who_is_in_it(void)
     tap_equal((long long)stuck(&world), 0, "a chain of waits is no deadlock");
     flock(&world, 3, 1);
     tap_equal((long long)world.deadlocks, 1, "process 3 closes a cycle");
-    tap_equal((long long)stuck(&world), 1 << 1 | 1 << 2 | 1 << 3, "of which all three are part");
+    tap_equal((long long)stuck(&world), 1 << 1 | 1 << 2 | 1 << 3,
+              "all three processes of the cycle are found");
     const uint64_t digest = lock_table_digest(world.table);
     stuck(&world);
-    tap_ok(digest == lock_table_digest(world.table), "looking changes nothing");
+    tap_ok(digest == lock_table_digest(world.table), "the search for cycles changes nothing");
 
     struct command cancel = fcntl_request(2, 3, CLAIM_EXCLUSIVE);
     cancel.type = COMMAND_CANCEL;
-    cancel.target = world.seqs[1] - 3;
-    tap_equal(apply(&world, cancel).error, 0, "one gives up");
-    tap_equal((long long)stuck(&world), 0, "and there is no deadlock, though who closed it waits");
+    cancel.cancel.seq = world.seqs[1] - 3;
+    tap_equal(apply(&world, cancel).error, 0, "one waiter of the cycle cancels");
+    tap_equal((long long)stuck(&world), 0, "the cancel ends the deadlock");
     flock(&world, 2, 3);
-    tap_equal((long long)stuck(&world), 1 << 1 | 1 << 2 | 1 << 3, "until it asks again");
+    tap_equal((long long)stuck(&world), 1 << 1 | 1 << 2 | 1 << 3,
+              "the repeated request restores the deadlock");
     world_free(&world);
 }
 

@@ -48,17 +48,17 @@ static void test_namespace(void)
            "a file can have the name of a removed lock");
 
     struct command directory = root_naming(COMMAND_FILE_CREATE, "directory");
-    directory.file_type = FILE_DIRECTORY;
-    directory.exclusive = true;
-    tap_equal(root_say(directory), -EPERM, "the root has no ordinary directories");
-    tap_equal(root_say(table_bench_acquire(LOCK_TABLE_ROOT, "name", 1, CLAIM_FLOCK, CLAIM_EXCLUSIVE,
-                                           false)),
+    directory.file.type = FILE_DIRECTORY;
+    directory.file.exclusive = true;
+    tap_equal(root_submit(directory), -EPERM, "the root has no ordinary directories");
+    tap_equal(root_submit(table_bench_acquire(LOCK_TABLE_ROOT, "name", 1, CLAIM_FLOCK,
+                                              CLAIM_EXCLUSIVE, false)),
               -ESTALE, "the root has no claims by name");
     root.user = 0;
-    tap_equal(root_say((struct command){.type = COMMAND_SET_LOCK,
-                                        .lock = LOCK_TABLE_ROOT,
-                                        .attributes = ATTRIBUTE_RELEASE,
-                                        .release = RELEASE_CLOSE}),
+    tap_equal(root_submit((struct command){.type = COMMAND_SET_LOCK,
+                                           .lock = LOCK_TABLE_ROOT,
+                                           .set.attributes = ATTRIBUTE_RELEASE,
+                                           .set.release = RELEASE_CLOSE}),
               -EINVAL, "the root stays a directory for files");
 }
 
@@ -112,7 +112,7 @@ static void test_unlink_while_open(void)
 
     const int64_t ended = root_open("g");
     root_unlink("g");
-    root_say((struct command){.type = COMMAND_END_ORPHANS, .target = UINT64_MAX});
+    root_submit((struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX});
     tap_ok(root_open("g") > ended, "a former name ends with its orphan");
     tap_equal(root_flock(ended, 2), -ESTALE, "an orphan that has ended cannot be locked");
 }
@@ -195,27 +195,27 @@ static void test_other_user(void)
     const int64_t locked = root_open("locked");
     const int64_t idle = lock_once("idle");
     struct command create = root_naming(COMMAND_FILE_CREATE, "private");
-    create.mode = 0600;
-    root_flock(root_say(create), 2);
+    create.file.mode = 0600;
+    root_flock(root_submit(create), 2);
     root_flock(locked, 1);
     root_unlink("locked");
     root_unlink("idle");
     root_unlink("private");
     root.user = 1001;
     tap_equal(root_open("locked"), locked, "another user gets the same inode while it is locked");
-    tap_equal(root_stat(locked).uid, 1000, "the inode stays with its owner");
-    tap_equal(root_open("private"), -EACCES, "another user gets no inode that he may not open");
+    tap_equal(root_stat(locked).uid, 1000, "the inode keeps its owner");
+    tap_equal(root_open("private"), -EACCES, "another user gets no inode that it may not open");
     tap_equal(root_stat(root_open("idle")).uid, 1001,
-              "another user gets his own in place of an idle one");
+              "another user gets a new inode in place of an idle one");
     tap_equal(root_flock(idle, 3), -ESTALE, "the first user's inode cannot be locked then");
 }
 
 static int64_t open_with(const char *path, uint32_t mode, bool writes)
 {
     struct command create = root_naming(COMMAND_FILE_CREATE, path);
-    create.mode = mode;
-    create.writes = writes;
-    return root_say(create);
+    create.file.mode = mode;
+    create.file.writes = writes;
+    return root_submit(create);
 }
 
 static void test_private_file(void)
@@ -231,29 +231,32 @@ static void test_private_file(void)
     tap_equal(root_flock(idle, 2), -ESTALE, "the public inode cannot be locked then");
     tap_equal(open_with("locked", 0600, true), -EACCES,
               "a private file is not written while the public one is locked");
-    tap_equal(open_with("locked", 0600, false), locked, "it can be opened for a lock");
-    tap_equal(root_stat(locked).mode, 0644, "its mode then shows who may have it open");
+    tap_equal(open_with("locked", 0600, false), locked,
+              "the locked public file can be opened for a lock");
+    tap_equal(root_stat(locked).mode, 0644, "the mode of the public file is unchanged");
     root_unlink("locked");
     tap_equal(open_with("locked", 0664, true), locked, "a wider mode gives the same inode");
     root_unlink("locked");
-    tap_equal(open_with("locked", 0644, true), locked, "so does one with fewer writers");
+    tap_equal(open_with("locked", 0644, true), locked,
+              "a mode with fewer writers gives the same inode");
     root_unlink("locked");
     root.user = 0;
     tap_equal(open_with("locked", 0644, true), -EACCES,
               "root does not write its file into an inode that a user has removed and locked");
-    tap_equal(open_with("locked", 0666, true), locked, "unless that user may write the file");
+    tap_equal(open_with("locked", 0666, true), locked,
+              "root reuses a user's locked inode if that user may write the file");
 }
 
 static void test_delay(void)
 {
     begin();
     root.user = 0;
-    root_say((struct command){.type = COMMAND_SET_LOCK,
-                              .lock = LOCK_TABLE_ROOT,
-                              .attributes = ATTRIBUTE_DELAY,
-                              .delay_ms = 1000});
+    root_submit((struct command){.type = COMMAND_SET_LOCK,
+                                 .lock = LOCK_TABLE_ROOT,
+                                 .set.attributes = ATTRIBUTE_DELAY,
+                                 .set.delay_ms = 1000});
     const int64_t token = root_flock(root_open("f"), 1);
-    root_say((struct command){.type = COMMAND_LOSE, .token = (uint64_t)token});
+    root_submit((struct command){.type = COMMAND_LOSE, .token = (uint64_t)token});
     root_unlink("f");
     tap_equal(root_flock(root_open("f"), 2), -EWOULDBLOCK, "an unlink does not end a delay");
 }
@@ -320,7 +323,7 @@ static void test_million_names(void)
     tap_equal(failures, 0, "a million names are each locked once");
     tap_equal(root_counts().files - before, LIMIT_IDLE_FILES, "10,000 of a million files are left");
     tap_ok(root_find(numbered(NAMES - LIMIT_IDLE_FILES)) != 0,
-           "those that are left are the newest");
+           "the remaining files are the newest");
     tap_ok(table_bench_restore(root.bench),
            "a snapshot after a million names gives the same table");
 }

@@ -6,8 +6,9 @@
 
 #include "fs/base/memory.h"
 #include "fs/state/backup.h"
-#include "tests/lib/dice.h"
 #include "tests/lib/naive_files.h"
+#include "tests/lib/random_below.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 
@@ -17,18 +18,13 @@ static struct table_bench *bench;
 static uint64_t top;
 static uint32_t user;
 
-static struct span span_of(const char *text)
-{
-    return (struct span){text, strlen(text)};
-}
-
 /* The inode or the token of the result, or its negative errno. */
 static int64_t say(uint64_t node, struct command command)
 {
     command.account = user;
     command.uid = command.uid ? command.uid : user;
     command.gid = user;
-    const struct command_result result = table_bench_say(bench, node, command);
+    const struct command_result result = table_bench_submit(bench, node, command);
     return result.error ? result.error : (int64_t)(result.lock | result.token);
 }
 
@@ -43,15 +39,18 @@ static void begin(void)
     top = table_bench_mkdir(bench, "files");
     say(1, (struct command){.type = COMMAND_SET_LOCK,
                             .lock = top,
-                            .attributes = ATTRIBUTE_RELEASE | ATTRIBUTE_LIMIT | ATTRIBUTE_MODE,
-                            .mode = 01777,
-                            .release = RELEASE_NEVER});
+                            .set.attributes = ATTRIBUTE_RELEASE | ATTRIBUTE_LIMIT | ATTRIBUTE_MODE,
+                            .set.mode = 01777,
+                            .set.release = RELEASE_NEVER});
 }
 
 static struct command on_name(enum command_type type, const char *name)
 {
-    return (struct command){
-        .type = type, .inode = top, .name = span_of(name), .mode = 0644, .exclusive = true};
+    return (struct command){.type = type,
+                            .inode = top,
+                            .name = span_of(name),
+                            .file.mode = 0644,
+                            .file.exclusive = true};
 }
 
 static int64_t make(const char *name)
@@ -75,8 +74,8 @@ static int64_t resize(int64_t inode, uint64_t size)
 {
     return say(1, (struct command){.type = COMMAND_FILE_SETATTR,
                                    .inode = (uint64_t)inode,
-                                   .attributes = ATTRIBUTE_SIZE,
-                                   .offset = size});
+                                   .file.set.attributes = ATTRIBUTE_SIZE,
+                                   .file.set.size = size});
 }
 
 static struct command locking(int64_t inode, uint64_t handle, enum claim_kind kind)
@@ -84,7 +83,7 @@ static struct command locking(int64_t inode, uint64_t handle, enum claim_kind ki
     static char buffer[INODE_LOCK_NAME_BYTES];
     struct command command = table_bench_acquire(top, "", handle, kind, CLAIM_EXCLUSIVE, false);
     command.name = inode_lock_name((uint64_t)inode, buffer);
-    command.owner = handle;
+    command.claim.owner = handle;
     return command;
 }
 
@@ -120,22 +119,23 @@ static void test_orphans(void)
     const int64_t used = make_orphan();
     const int64_t idle = make_orphan();
     tap_ok(say(2, locking(locked, 1, CLAIM_FLOCK)) > 0, "an unlinked file can be locked");
-    const struct command end = {.type = COMMAND_END_ORPHANS, .target = counts().next_id};
+    const struct command end = {.type = COMMAND_END_ORPHANS, .orphans.before_id = counts().next_id};
     resize(used, 1);
     say(0, end);
     tap_ok(exists(locked) && exists(used) && !exists(idle), "only an unused orphan ends");
-    tap_equal(say(2, locking(idle, 2, CLAIM_FLOCK)), -ESTALE, "and cannot be locked then");
+    tap_equal(say(2, locking(idle, 2, CLAIM_FLOCK)), -ESTALE, "an ended orphan cannot be locked");
     say(2, (struct command){.type = COMMAND_RELEASE, .handle = 1});
     say(0, end);
-    tap_ok(exists(locked), "a lock was a use until its end");
+    tap_ok(exists(locked), "a lock counts as a use of an orphan until its release");
 
     resize(used, LARGE_BYTES);
-    tap_equal(resize(make("large"), LARGE_BYTES), 0, "an orphan's bytes are room");
-    tap_ok(!exists(used) && exists(locked), "for which no empty orphan ends");
-    tap_equal(resize(make("more"), LARGE_BYTES), -ENOSPC, "those of a file are not");
+    tap_equal(resize(make("large"), LARGE_BYTES), 0, "an orphan's bytes give way to a new file");
+    tap_ok(!exists(used) && exists(locked), "no empty orphan ends to make room for bytes");
+    tap_equal(resize(make("more"), LARGE_BYTES), -ENOSPC,
+              "the bytes of a named file do not give way");
     say(2, locking(locked, 1, CLAIM_FLOCK));
     make_orphan();
-    tap_equal(fill(), -ENOSPC, "there are only so many files");
+    tap_equal(fill(), -ENOSPC, "the number of files is limited");
     tap_ok(!counts().orphans && exists(locked), "orphans have given way, unless they are locked");
     tap_ok(say(1, table_bench_acquire(LOCK_TABLE_ROOT, "x", 9, CLAIM_CREATE, CLAIM_EXCLUSIVE,
                                       false)) > 0,
@@ -148,28 +148,30 @@ static void test_locks(void)
     const int64_t file = make("f");
     struct command elsewhere = locking(file, 9, CLAIM_FLOCK);
     elsewhere.lock = LOCK_TABLE_ROOT;
-    tap_equal(say(1, elsewhere), -ESTALE, "no lock by inode in another lock");
+    tap_equal(say(1, elsewhere), -ESTALE, "a lock by inode in another directory is refused");
     tap_equal(say(1, table_bench_acquire(top, "f", 9, CLAIM_FLOCK, CLAIM_SHARED, false)), -ESTALE,
-              "no lock by name in a file directory");
+              "a lock by name in a file directory is refused");
     const int64_t token = say(1, locking(file, 1, CLAIM_FLOCK));
     tap_ok(say(2, locking(file, 2, CLAIM_FCNTL)) > 0, "fcntl does not conflict with flock");
-    tap_equal(say(1, locking(file, 1, CLAIM_FCNTL)), -EWOULDBLOCK, "but with fcntl");
+    tap_equal(say(1, locking(file, 1, CLAIM_FCNTL)), -EWOULDBLOCK, "fcntl conflicts with fcntl");
 
     struct command write = {
-        .type = COMMAND_FILE_WRITE, .inode = (uint64_t)file, .handle = 1, .data = {"x", 1}};
-    say(1,
-        (struct command){
-            .type = COMMAND_SET_LOCK, .lock = top, .attributes = ATTRIBUTE_DELAY, .delay_ms = 9});
+        .type = COMMAND_FILE_WRITE, .inode = (uint64_t)file, .handle = 1, .file.data = {"x", 1}};
+    say(1, (struct command){.type = COMMAND_SET_LOCK,
+                            .lock = top,
+                            .set.attributes = ATTRIBUTE_DELAY,
+                            .set.delay_ms = 9});
     say(0, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                             .token = (uint64_t)token,
-                            .of_node = 1,
-                            .of_incarnation = bench->incarnations[1]});
-    tap_ok(table_bench_restore(bench), "a snapshot after a loss");
+                            .session.node = 1,
+                            .session.incarnation = bench->incarnations[1]});
+    tap_ok(table_bench_restore(bench), "a snapshot is restored after a loss");
     tap_equal(say(1, write), -EAGAIN, "a write that was under way changes nothing");
-    write.losses = 1;
-    tap_equal(say(2, write), 0, "one that knows of the loss does");
+    write.file.losses = 1;
+    tap_equal(say(2, write), 0, "a write that knows of the loss succeeds");
     say(2, (struct command){.type = COMMAND_RELEASE, .handle = 2});
-    tap_equal(say(2, locking(file, 3, CLAIM_FCNTL)), -EWOULDBLOCK, "a delay holds for both kinds");
+    tap_equal(say(2, locking(file, 3, CLAIM_FCNTL)), -EWOULDBLOCK,
+              "a delay holds for flock and fcntl");
 }
 
 /* Every change through an open file is void after the loss of any lock on it (rule C19). */
@@ -179,15 +181,15 @@ static void test_void_changes(const char *lock, enum claim_kind kind, enum claim
         const char *name;
         struct command command;
     } changes[] = {
-        {"write", {.type = COMMAND_FILE_WRITE, .data = {"x", 1}}},
-        {"append", {.type = COMMAND_FILE_WRITE, .data = {"x", 1}, .append = true}},
-        {"ftruncate", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_SIZE}},
-        {"fchmod", {.type = COMMAND_FILE_SETATTR, .attributes = ATTRIBUTE_MODE}},
+        {"write", {.type = COMMAND_FILE_WRITE, .file.data = {"x", 1}}},
+        {"append", {.type = COMMAND_FILE_WRITE, .file.data = {"x", 1}, .file.append = true}},
+        {"ftruncate", {.type = COMMAND_FILE_SETATTR, .file.set.attributes = ATTRIBUTE_SIZE}},
+        {"fchmod", {.type = COMMAND_FILE_SETATTR, .file.set.attributes = ATTRIBUTE_MODE}},
     };
     begin();
     const int64_t file = make("f");
     struct command acquire = locking(file, 1, kind);
-    acquire.claim_mode = mode;
+    acquire.claim.mode = mode;
     say(1, (struct command){.type = COMMAND_LOSE, .token = (uint64_t)say(1, acquire)});
     for (size_t i = 0; i < sizeof changes / sizeof *changes; i++) {
         struct command change = changes[i].command;
@@ -195,7 +197,7 @@ static void test_void_changes(const char *lock, enum claim_kind kind, enum claim
         change.handle = 1;
         tap_equal(say(1, change), -EAGAIN, "%s is void after the loss of %s", changes[i].name,
                   lock);
-        change.losses = 1;
+        change.file.losses = 1;
         tap_equal(say(1, change), 0, "%s succeeds if it knows of the loss of %s", changes[i].name,
                   lock);
     }
@@ -208,7 +210,7 @@ static struct command use_of(int64_t inode, enum use use)
     switch (use) {
     case BY_WRITE:
         return (struct command){
-            .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .data = {"x", 1}};
+            .type = COMMAND_FILE_WRITE, .inode = (uint64_t)inode, .file.data = {"x", 1}};
     case BY_FILLING:
         return (struct command){
             .type = COMMAND_FILE_CREATE, .inode = (uint64_t)inode, .name = {"x", 1}};
@@ -216,8 +218,8 @@ static struct command use_of(int64_t inode, enum use use)
         return (struct command){.type = COMMAND_FILE_RENAME,
                                 .inode = top,
                                 .name = {"f", 1},
-                                .target = top,
-                                .from = {"other", 5}};
+                                .file.old_directory = top,
+                                .file.old_name = {"other", 5}};
     default:
         return locking(inode, 1, use == BY_FLOCK ? CLAIM_FLOCK : CLAIM_FCNTL);
     }
@@ -229,11 +231,11 @@ static void test_undo(const char *what, enum use use)
     begin();
     make("other");
     struct command create = on_name(COMMAND_FILE_CREATE, "f");
-    create.file_type = use == BY_FILLING ? FILE_DIRECTORY : FILE_PLAIN;
+    create.file.type = use == BY_FILLING ? FILE_DIRECTORY : FILE_PLAIN;
     const int64_t inode = say(1, create);
     const struct command undo = {.type = COMMAND_FILE_UNDO,
-                                 .of_incarnation = bench->incarnations[1],
-                                 .target = table_bench_seq(bench, 1)};
+                                 .undo.incarnation = bench->incarnations[1],
+                                 .undo.seq = table_bench_seq(bench, 1)};
     if (use != UNUSED)
         say(2, use_of(inode, use));
     table_bench_start(bench, 1, 1); /* the undo outlasts the session that made the name */
@@ -241,8 +243,7 @@ static void test_undo(const char *what, enum use use)
     tap_equal(lock_table_look_up(bench->table, top, span_of("f")) != 0, use != UNUSED,
               "an undo %s a name that is %s", use == UNUSED ? "removes" : "leaves", what);
     if (use == UNUSED)
-        tap_equal(say(2, use_of(inode, BY_FLOCK)), -ESTALE,
-                  "who has opened an undone name cannot lock it");
+        tap_equal(say(2, use_of(inode, BY_FLOCK)), -ESTALE, "an undone file cannot be locked");
 }
 
 /* Another node has made the name since the kernel looked. */
@@ -252,12 +253,13 @@ static void test_rights(void)
     user = 1000;
     const int64_t file = make("f");
     struct command open = on_name(COMMAND_FILE_CREATE, "f");
-    open.exclusive = false;
+    open.file.exclusive = false;
     user = 1001;
     tap_equal(say(2, open), file, "O_CREAT opens a file that the caller may read");
-    open.writes = true;
-    tap_equal(say(2, open), -ESTALE, "but leaves one that he may not write to the kernel");
-    tap_equal(drop("f"), -EPERM, "the sticky bit protects it");
+    open.file.writes = true;
+    tap_equal(say(2, open), -ESTALE,
+              "O_CREAT leaves a file that the caller may not write to the kernel");
+    tap_equal(drop("f"), -EPERM, "the sticky bit protects another user's file");
 }
 
 static uint32_t share_of(uint32_t account)
@@ -272,8 +274,8 @@ static void test_shares(void)
     user = 1000;
     make("given up");
     say(1, (struct command){.type = COMMAND_FILE_UNDO,
-                            .of_incarnation = bench->incarnations[1],
-                            .target = table_bench_seq(bench, 1)});
+                            .undo.incarnation = bench->incarnations[1],
+                            .undo.seq = table_bench_seq(bench, 1)});
     const int64_t orphan = make_orphan();
     resize(orphan, 10);
     tap_equal(share_of(1000), 0, "orphans and what was undone count for nobody");
@@ -287,12 +289,13 @@ static void test_shares(void)
     user = 0;
     say(1, (struct command){.type = COMMAND_FILE_SETATTR,
                             .inode = (uint64_t)file,
-                            .attributes = ATTRIBUTE_UID,
-                            .uid = 1001});
+                            .file.set.attributes = ATTRIBUTE_UID,
+                            .file.set.uid = 1001});
     tap_ok(share_of(1000) == 0 && share_of(1001) == 6, "chown moves a file to another share");
     user = 1000;
     tap_equal(fill(), -EDQUOT, "a user has a share of the files");
-    tap_equal(say(1, locking(orphan, 1, CLAIM_FLOCK)), -ENOLCK, "which orphans do not get around");
+    tap_equal(say(1, locking(orphan, 1, CLAIM_FLOCK)), -ENOLCK,
+              "locking an orphan does not get around the share");
     user = 1001;
     tap_ok(make("next") > 0, "the next user finds room");
 }
@@ -303,7 +306,7 @@ static void test_links_of_others(void)
     char name[16];
     begin();
     struct command link = on_name(COMMAND_FILE_LINK, "");
-    link.target = (uint64_t)make("root's");
+    link.file.linked_inode = (uint64_t)make("root's");
     user = 1000;
     do {
         snprintf(name, sizeof name, "l%u", counts().files);
@@ -312,17 +315,17 @@ static void test_links_of_others(void)
     user = 1001;
     tap_ok(make("next") > 0, "a user's links to root's file leave room for the next user");
     user = 0;
-    tap_ok(say(1, link) > 0, "its owner can give it more names");
+    tap_ok(say(1, link) > 0, "the owner of a file can give it more names");
 }
 
 static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
 {
     return say(1, (struct command){.type = COMMAND_FILE_WRITE,
                                    .inode = (uint64_t)inode,
-                                   .offset = offset,
-                                   .data = span_of("ab"),
-                                   .rest = rest,
-                                   .follows = follows});
+                                   .file.offset = offset,
+                                   .file.data = span_of("ab"),
+                                   .file.rest = rest,
+                                   .file.follows = follows});
 }
 
 static void test_long_writes(void)
@@ -330,14 +333,17 @@ static void test_long_writes(void)
     begin();
     user = 1000;
     const int64_t file = make("f");
-    tap_equal(write_piece(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG, "a write is too long");
-    tap_equal(write_piece(file, 0, 2 * LARGE_BYTES, false), -ENOSPC, "or exceeds the pool");
-    tap_equal(write_piece(file, 0, 95 << 10, false), -EDQUOT, "or the user's share");
+    tap_equal(write_piece(file, 0, LIMIT_FILE_BYTES - 1, false), -EFBIG,
+              "a write past the size limit gets EFBIG");
+    tap_equal(write_piece(file, 0, 2 * LARGE_BYTES, false), -ENOSPC,
+              "a write that exceeds the pool gets ENOSPC");
+    tap_equal(write_piece(file, 0, 95 << 10, false), -EDQUOT,
+              "a write that exceeds the user's share gets EDQUOT");
     tap_equal(write_piece(file, 0, 0, true), -EAGAIN, "no piece follows one that has failed");
-    tap_equal(counts().file_bytes, 0, "and nothing is written");
+    tap_equal(counts().file_bytes, 0, "the failed writes store nothing");
     write_piece(file, 0, 4, false);
     tap_equal(write_piece(file, 2, 2, true), 0, "a piece follows one that was written");
-    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "but leaves no hole");
+    tap_equal(write_piece(file, 5, 0, true), -EAGAIN, "a piece that would leave a hole is refused");
 }
 
 /* Backups */
@@ -392,22 +398,25 @@ static struct command draw_command(const uint64_t *known, size_t count)
     static char data[LIMIT_CONTENT_BYTES];
     const uint64_t any = known[random_below(count)];
     const unsigned what = (unsigned)random_below(14);
-    struct command command = {.type = what < 7 ? COMMAND_FILE_CREATE + what : COMMAND_FILE_CREATE,
-                              .inode = random_below(5) ? draw_directory() : any,
-                              .target = random_below(5) ? draw_directory() : any,
-                              .name = {&"abc"[random_below(3)], 1},
-                              .from = {&"abc"[random_below(3)], 1},
-                              .file_type = (enum file_type)random_below(3),
-                              .exclusive = random_below(3) == 0,
-                              .append = random_below(2),
-                              .attributes = random_below(2) ? ATTRIBUTE_SIZE : 0,
-                              .offset = random_below(random_below(4) ? 100 : LARGE_BYTES),
-                              .of_incarnation = bench->incarnations[1]};
-    data[random_below(sizeof data)]++;
-    if (command.file_type == FILE_SYMLINK || command.type == COMMAND_FILE_WRITE)
-        command.data = (struct span){data, 1 + random_below(sizeof data)};
+    struct command command = {.type = what < 7 ? COMMAND_FILE_CREATE + what : COMMAND_FILE_CREATE};
     if (command.type == COMMAND_FILE_UNDO)
-        command.target = table_bench_seq(bench, 1) - random_below(20);
+        return (struct command){
+            .type = COMMAND_FILE_UNDO,
+            .undo = {bench->incarnations[1], table_bench_seq(bench, 1) - random_below(20)}};
+    struct file_command *file = &command.file;
+    command.inode = random_below(5) ? draw_directory() : any;
+    file->linked_inode = file->old_directory = random_below(5) ? draw_directory() : any;
+    command.name = (struct span){&"abc"[random_below(3)], 1};
+    file->old_name = (struct span){&"abc"[random_below(3)], 1};
+    file->type = (enum file_type)random_below(3);
+    file->exclusive = random_below(3) == 0;
+    file->append = random_below(2);
+    file->truncates = random_below(2);
+    file->set.attributes = file->truncates ? ATTRIBUTE_SIZE : 0;
+    file->offset = file->set.size = random_below(random_below(4) ? 100 : LARGE_BYTES);
+    data[random_below(sizeof data)]++;
+    if (file->type == FILE_SYMLINK || command.type == COMMAND_FILE_WRITE)
+        file->data = (struct span){data, 1 + random_below(sizeof data)};
     if (what == 7)
         return locking((int64_t)any, 1 + random_below(4),
                        random_below(2) ? CLAIM_FLOCK : CLAIM_FCNTL);
@@ -415,8 +424,8 @@ static struct command draw_command(const uint64_t *known, size_t count)
         return (struct command){.type = COMMAND_RELEASE, .handle = 1 + random_below(4)};
     if (what == 9)
         command.type = COMMAND_FILE_UNLINK;
-    if (command.type == COMMAND_FILE_UNLINK && random_below(4))
-        command.target = 0;
+    if (command.type == COMMAND_FILE_UNLINK && !random_below(4))
+        file->expected_inode = file->linked_inode;
     return command;
 }
 
@@ -442,13 +451,15 @@ static const char *run_randomly(unsigned *done)
             lock_table_snapshot_bytes(bench->table) + lock_table_snapshot_growth(&command);
         command.account = (uint32_t)random_below(3);
         command.stamp_ms = i;
-        command.mode = (uint32_t)random_below(010000);
-        const struct command_result result = table_bench_say(bench, 1, command);
+        const uint32_t mode = (uint32_t)random_below(010000);
+        if (command.type == COMMAND_FILE_CREATE)
+            command.file.mode = mode;
+        const struct command_result result = table_bench_submit(bench, 1, command);
         command.incarnation = bench->incarnations[1];
         command.seq = table_bench_seq(bench, 1);
         done[command.type] += !result.error;
-        if (result.lock)
-            known[random_below(8)] = result.lock;
+        if (result.inode)
+            known[random_below(8)] = result.inode;
         wrong = naive_files_follow(naive, bench->table, &command, &result);
         if (lock_table_snapshot_bytes(bench->table) > room)
             wrong = "a snapshot grows by more than was said";

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fs/state/lock_table.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
 static const struct lock_table_limits limits = {
@@ -24,11 +25,6 @@ struct world {
     uint64_t locks[2];
 };
 
-static struct span span_of(const char *name)
-{
-    return (struct span){name, strlen(name)};
-}
-
 static void ignore_effect(void *context, const struct effect *effect)
 {
     (void)context;
@@ -45,7 +41,7 @@ static struct command_result apply(struct world *world, struct command command)
         command.acked = command.seq - 1 - command.acked;
     }
     struct command_result result = lock_table_apply(world->table, &command, ignore_effect, NULL);
-    if (result.error != command.error)
+    if (result.error != (command.type == COMMAND_REFUSED ? command.refused.error : 0))
         tap_ok(false, "command of type %d succeeds (%d)", (int)command.type, result.error);
     return result;
 }
@@ -125,26 +121,26 @@ static const char *const variation_names[VARIATIONS] = {
     "nothing",
     "the boot id",
     "the name of a lock",
-    "its mode",
-    "its owner",
-    "its group",
-    "its stamp",
-    "the command that made it",
+    "the mode of a lock",
+    "the owner of a lock",
+    "the group of a lock",
+    "the stamp of a lock",
+    "the command that made a lock",
     "the root's mode",
     "the handle of a claim",
     "the mode of a claim by creating",
-    "its owner",
-    "its stamp",
-    "its pid",
-    "its start time",
-    "its opener",
-    "its opener's start time",
-    "its pid namespace",
-    "the start of that",
-    "its comm",
+    "the user of a claim",
+    "the stamp of a claim",
+    "the pid of a claim",
+    "the start time of a claim's process",
+    "the opener of a claim",
+    "the start time of a claim's opener",
+    "the pid namespace of a claim",
+    "the start time of a pid namespace",
+    "the comm of a claim",
     "a byte of content",
     "the length of content",
-    "zeros at its end",
+    "zeros at the end of content",
     "the mode of a flock claim",
     "the kind of a claim",
     "the mode of a waiter",
@@ -154,34 +150,34 @@ static const char *const variation_names[VARIATIONS] = {
     "the number of commands",
     "the counter of tokens",
     "the limit of a lock",
-    "that it is unlimited",
-    "its TTL",
-    "its release mode",
-    "its delay",
+    "whether a lock is unlimited",
+    "the TTL of a lock",
+    "the release mode of a lock",
+    "the delay of a lock",
     "the TTL of a claim",
-    "that a claim is by fcntl",
-    "its mode",
-    "its owner",
-    "that it replaced another one",
-    "its range",
+    "whether a claim is by fcntl",
+    "the mode of an fcntl claim",
+    "the owner of an fcntl claim",
+    "whether a claim replaced another one",
+    "the range of a claim",
     "the range of a waiter",
     "the TTL of a waiter",
     "the owner of a waiter",
-    "that a delay is over",
+    "whether a delay is over",
     "the file of a delay",
     "the length of a delay",
     "when a delay began",
     "the TTL of the cluster",
-    "its election timeout",
-    "its heartbeat",
-    "its drift",
+    "the election timeout",
+    "the heartbeat interval",
+    "the maximum drift",
     "the device of a node's file",
-    "its inode",
+    "the inode of a node's file",
     "what was acknowledged",
     "the result of a command",
-    "that a session is suspect",
-    "that it has expired",
-    "that another one is not current",
+    "whether a session is suspect",
+    "whether a session has expired",
+    "whether a session is current",
     "which claim was revoked",
 };
 
@@ -205,7 +201,7 @@ static uint64_t add_lock(struct world *world, struct command settings, const cha
               (struct command){
                   .type = COMMAND_MKDIR, .node = 1, .lock = LOCK_TABLE_ROOT, .name = span_of(name)})
             .lock;
-    settings.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL | ATTRIBUTE_RELEASE | ATTRIBUTE_DELAY;
+    settings.set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_TTL | ATTRIBUTE_RELEASE | ATTRIBUTE_DELAY;
     apply(world, settings);
     return settings.lock;
 }
@@ -213,19 +209,19 @@ static uint64_t add_lock(struct world *world, struct command settings, const cha
 static void add_settings(struct world *world, enum variation v)
 {
     struct command settings = {
-        .limit = v == LOCK_UNLIMITED || v == LOCK_RELEASE ? 0
-                 : v == LOCK_LIMIT                        ? 3
-                                                          : 2,
-        .ttl_ms = v == LOCK_TTL ? 20000 : 0,
-        .release = v == LOCK_RELEASE ? RELEASE_NEVER : RELEASE_CLOSE,
-        .delay_ms = v == LOCK_DELAY ? 1000 : 0,
+        .set.limit = v == LOCK_UNLIMITED || v == LOCK_RELEASE ? 0
+                     : v == LOCK_LIMIT                        ? 3
+                                                              : 2,
+        .set.ttl_ms = v == LOCK_TTL ? 20000 : 0,
+        .set.release = v == LOCK_RELEASE ? RELEASE_NEVER : RELEASE_CLOSE,
+        .set.delay_ms = v == LOCK_DELAY ? 1000 : 0,
     };
     add_lock(world, settings, "settings");
     /* A claim keeps what its lock had. */
     settings = (struct command){
-        .limit = 1,
-        .ttl_ms = v == CLAIM_TTL ? 30000 : 20000,
-        .release = RELEASE_CLOSE,
+        .set.limit = 1,
+        .set.ttl_ms = v == CLAIM_TTL ? 30000 : 20000,
+        .set.release = RELEASE_CLOSE,
     };
     uint64_t lock = add_lock(world, settings, "kept");
     apply(world, (struct command){.type = COMMAND_ACQUIRE,
@@ -233,13 +229,13 @@ static void add_settings(struct world *world, enum variation v)
                                   .handle = 20,
                                   .lock = lock,
                                   .name = span_of("f"),
-                                  .kind = CLAIM_CREATE,
-                                  .claim_mode = CLAIM_EXCLUSIVE});
+                                  .claim.kind = CLAIM_CREATE,
+                                  .claim.mode = CLAIM_EXCLUSIVE});
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .node = 1,
                                   .lock = lock,
-                                  .attributes = ATTRIBUTE_TTL | ATTRIBUTE_RELEASE,
-                                  .release = RELEASE_CLOSE});
+                                  .set.attributes = ATTRIBUTE_TTL | ATTRIBUTE_RELEASE,
+                                  .set.release = RELEASE_CLOSE});
 }
 
 static void add_fcntl(struct world *world, enum variation v)
@@ -252,43 +248,44 @@ static void add_fcntl(struct world *world, enum variation v)
         .handle = 30,
         .lock = LOCK_TABLE_ROOT,
         .name = span_of("fcntl"),
-        .kind = CLAIM_FCNTL,
-        .range_end = UINT64_MAX,
-        .claim_mode = CLAIM_SHARED,
-        .owner = v == FCNTL_CONVERTED ? 30 : 31,
-        .ttl_ms = 10000,
+        .claim.kind = CLAIM_FCNTL,
+        .claim.range_end = UINT64_MAX,
+        .claim.mode = CLAIM_SHARED,
+        .claim.owner = v == FCNTL_CONVERTED ? 30 : 31,
+        .claim.ttl_ms = 10000,
     };
     struct command unlock = {
         .type = COMMAND_UNLOCK,
         .node = 1,
         .lock = LOCK_TABLE_ROOT,
         .name = span_of("fcntl"),
-        .kind = CLAIM_FCNTL,
-        .range_end = UINT64_MAX,
-        .owner = 31,
+        .claim.kind = CLAIM_FCNTL,
+        .claim.range_end = UINT64_MAX,
+        .claim.owner = 31,
     };
     apply(world, acquire);
     apply(world, unlock);
-    acquire.kind = v == FCNTL_KIND ? CLAIM_FLOCK : CLAIM_FCNTL;
-    acquire.range_start = v == FCNTL_RANGE ? 1 : 0;
-    acquire.claim_mode = v == FCNTL_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE;
-    acquire.owner = v == FCNTL_OWNER ? 32 : 30;
+    acquire.claim.kind = v == FCNTL_KIND ? CLAIM_FLOCK : CLAIM_FCNTL;
+    acquire.claim.range_start = v == FCNTL_RANGE ? 1 : 0;
+    acquire.claim.mode = v == FCNTL_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE;
+    acquire.claim.owner = v == FCNTL_OWNER ? 32 : 30;
     apply(world, acquire);
     acquire.handle = 33;
-    acquire.kind = CLAIM_FCNTL;
-    acquire.range_start = 0;
-    acquire.range_end = v == WAITER_RANGE ? 9 : UINT64_MAX;
-    acquire.claim_mode = CLAIM_EXCLUSIVE;
-    acquire.owner = v == WAITER_OWNER ? 34 : 33;
-    acquire.ttl_ms = v == WAITER_TTL ? 20000 : 10000;
-    acquire.wait = true;
+    acquire.claim.kind = CLAIM_FCNTL;
+    acquire.claim.range_start = 0;
+    acquire.claim.range_end = v == WAITER_RANGE ? 9 : UINT64_MAX;
+    acquire.claim.mode = CLAIM_EXCLUSIVE;
+    acquire.claim.owner = v == WAITER_OWNER ? 34 : 33;
+    acquire.claim.ttl_ms = v == WAITER_TTL ? 20000 : 10000;
+    acquire.claim.wait = true;
     apply(world, acquire);
 }
 
 static void add_delay(struct world *world, enum variation v)
 {
     struct command start = {.type = COMMAND_INCARNATION, .node = 3, .incarnation = 300};
-    struct command settings = {.release = RELEASE_CLOSE, .delay_ms = v == DELAY_MS ? 2000 : 1000};
+    struct command settings = {.set.release = RELEASE_CLOSE,
+                               .set.delay_ms = v == DELAY_MS ? 2000 : 1000};
     uint64_t lock = add_lock(world, settings, "delayed");
     apply(world, start);
     apply(world, (struct command){.type = COMMAND_ACQUIRE,
@@ -296,23 +293,24 @@ static void add_delay(struct world *world, enum variation v)
                                   .handle = 1,
                                   .lock = lock,
                                   .name = span_of(v == DELAY_FILE ? "g" : "f"),
-                                  .kind = CLAIM_FLOCK,
-                                  .claim_mode = CLAIM_EXCLUSIVE});
+                                  .claim.kind = CLAIM_FLOCK,
+                                  .claim.mode = CLAIM_EXCLUSIVE});
     start.incarnation = 301;
-    start.replaces = 300;
-    start.lapsed = true;
-    start.token = UINT64_MAX; /* callers were told of all */
+    start.start.replaces = 300;
+    start.start.lapsed = true;
+    start.start.last_told_token = UINT64_MAX; /* callers have seen all grants */
     start.stamp_ms = v == DELAY_STAMP ? 41 : 40;
     apply(world, start);
-    apply(world,
-          (struct command){
-              .type = COMMAND_SET_LOCK, .node = 1, .lock = lock, .attributes = ATTRIBUTE_DELAY});
+    apply(world, (struct command){.type = COMMAND_SET_LOCK,
+                                  .node = 1,
+                                  .lock = lock,
+                                  .set.attributes = ATTRIBUTE_DELAY});
     struct delay_view delay = {0};
     if (!lock_table_next_delay(world->table, 0, &delay))
         tap_ok(false, "a delay began");
     apply(world, (struct command){.type = COMMAND_END_DELAY,
                                   .node = 1,
-                                  .target = v == DELAY_ENDED ? delay.id : delay.id + 1000});
+                                  .delay.id = v == DELAY_ENDED ? delay.id : delay.id + 1000});
 }
 
 /* The last command of node 4, and what a leader says of it. */
@@ -322,32 +320,32 @@ static void add_session(struct world *world, enum variation v)
         .type = COMMAND_INCARNATION,
         .node = 4,
         .incarnation = 400,
-        .file_device = v == FILE_DEVICE ? 2 : 1,
-        .file_inode = v == FILE_INODE ? 2 : 1,
+        .start.file_device = v == FILE_DEVICE ? 2 : 1,
+        .start.file_inode = v == FILE_INODE ? 2 : 1,
     };
-    struct command refused = {.type = COMMAND_REFUSED, .node = 4, .error = -5};
-    struct command leaders = {.of_node = 4, .of_incarnation = 400};
+    struct command refused = {.type = COMMAND_REFUSED, .node = 4, .refused.error = -5};
+    struct command leaders = {.session.node = 4, .session.incarnation = 400};
     apply(world, start);
     apply(world, refused);
     refused.acked = v == ACKED;
-    refused.error = v == RESULT ? -6 : -5;
+    refused.refused.error = v == RESULT ? -6 : -5;
     apply(world, refused);
     leaders.type = v == SUSPECTED ? COMMAND_SUSPECT
                    : v == EXPIRED ? COMMAND_EXPIRE_SESSION
                                   : COMMAND_SOUND;
     apply(world, leaders);
     apply(world, (struct command){.type = COMMAND_SETTINGS,
-                                  .ttl_ms = v == SETTINGS_TTL ? 2 : 1,
-                                  .election_ms = v == SETTINGS_ELECTION,
-                                  .heartbeat_ms = v == SETTINGS_HEARTBEAT,
-                                  .max_drift_permille = v == SETTINGS_DRIFT});
+                                  .cluster.ttl_ms = v == SETTINGS_TTL ? 2 : 1,
+                                  .cluster.election_ms = v == SETTINGS_ELECTION,
+                                  .cluster.heartbeat_ms = v == SETTINGS_HEARTBEAT,
+                                  .cluster.max_drift_permille = v == SETTINGS_DRIFT});
 }
 
 /* Node 3 starts once more, and then ends what it held before, or knows nothing of that. */
 static void add_older(struct world *world, enum variation v)
 {
     struct command start = {
-        .type = COMMAND_INCARNATION, .node = 3, .incarnation = 300, .replaces = 301};
+        .type = COMMAND_INCARNATION, .node = 3, .incarnation = 300, .start.replaces = 301};
     apply(world, start);
     world->seqs[3] = 0;
     apply(world, (struct command){.type = COMMAND_ACQUIRE,
@@ -355,17 +353,17 @@ static void add_older(struct world *world, enum variation v)
                                   .handle = 1,
                                   .lock = LOCK_TABLE_ROOT,
                                   .name = span_of("o"),
-                                  .kind = CLAIM_FLOCK,
-                                  .claim_mode = CLAIM_EXCLUSIVE});
+                                  .claim.kind = CLAIM_FLOCK,
+                                  .claim.mode = CLAIM_EXCLUSIVE});
     start.incarnation = 302;
-    start.replaces = 300;
-    start.lapsed = v != OLDER;
+    start.start.replaces = 300;
+    start.start.lapsed = v != OLDER;
     apply(world, start);
 }
 
 static void add_marks(struct world *world, enum variation v)
 {
-    struct command settings = {.limit = 0, .release = RELEASE_CLOSE};
+    struct command settings = {.set.limit = 0, .set.release = RELEASE_CLOSE};
     uint64_t lock = add_lock(world, settings, "marked");
     for (uint64_t i = 0; i < 2; i++)
         apply(world, (struct command){.type = COMMAND_ACQUIRE,
@@ -373,8 +371,8 @@ static void add_marks(struct world *world, enum variation v)
                                       .handle = 40 + i,
                                       .lock = lock,
                                       .name = span_of(i ? "f" : "g"),
-                                      .kind = CLAIM_CREATE,
-                                      .claim_mode = CLAIM_EXCLUSIVE});
+                                      .claim.kind = CLAIM_CREATE,
+                                      .claim.mode = CLAIM_EXCLUSIVE});
     apply(world, (struct command){.type = COMMAND_FORCE,
                                   .node = 1,
                                   .lock = lock,
@@ -391,9 +389,9 @@ static uint64_t digest_of(enum variation v)
         .node = 2,
         .handle = 1,
         .name = span_of(v == WAITER_NAME ? "h" : "g"),
-        .kind = CLAIM_FLOCK,
-        .claim_mode = v == WAITER_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE,
-        .wait = true,
+        .claim.kind = CLAIM_FLOCK,
+        .claim.mode = v == WAITER_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE,
+        .claim.wait = true,
         .stamp_ms = 30,
     };
     struct command other_wait = wait;
@@ -401,7 +399,7 @@ static uint64_t digest_of(enum variation v)
     apply(&world, (struct command){.type = COMMAND_INCARNATION,
                                    .node = 1,
                                    .incarnation = 100,
-                                   .boot_id = {1, v == BOOT_ID}});
+                                   .start.boot_id = {1, v == BOOT_ID}});
     apply(&world, (struct command){.type = COMMAND_INCARNATION, .node = 2, .incarnation = 200});
     /* Two commands of node 1 without effect, one of them before or after the mkdir. */
     apply(&world, (struct command){.type = COMMAND_RELEASE, .node = 1, .handle = 50});
@@ -413,8 +411,7 @@ static uint64_t digest_of(enum variation v)
                           .node = 1,
                           .lock = LOCK_TABLE_ROOT,
                           .name = span_of(v == MKDIR_NAME ? "b" : "a"),
-                          .attributes = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID,
-                          .mode = v == MKDIR_MODE ? 0700 : 0755,
+                          .mkdir.mode = v == MKDIR_MODE ? 0700 : 0755,
                           .uid = v == MKDIR_UID,
                           .gid = v == MKDIR_GID,
                           .stamp_ms = 10,
@@ -432,21 +429,20 @@ static uint64_t digest_of(enum variation v)
     apply(&world, (struct command){.type = COMMAND_SET_LOCK,
                                    .node = 1,
                                    .lock = LOCK_TABLE_ROOT,
-                                   .attributes = ATTRIBUTE_MODE,
-                                   .mode = v == ROOT_MODE ? 0755 : 01755});
+                                   .set.attributes = ATTRIBUTE_MODE,
+                                   .set.mode = v == ROOT_MODE ? 0755 : 01755});
     struct command create = {
         .type = COMMAND_ACQUIRE,
         .node = 1,
         .handle = handle,
         .lock = wait.lock,
         .name = span_of("f"),
-        .kind = v == FLOCK_KIND ? CLAIM_FLOCK : CLAIM_CREATE,
-        .claim_mode = CLAIM_EXCLUSIVE,
+        .claim.kind = v == FLOCK_KIND ? CLAIM_FLOCK : CLAIM_CREATE,
+        .claim.mode = CLAIM_EXCLUSIVE,
         .process = {.pid = v == PID ? 6 : 5, .start = v == START ? 8 : 7},
-        .opener = {.pid = v == OPENER, .start = v == OPENER_START},
+        .claim.opener = {.pid = v == OPENER, .start = v == OPENER_START},
         .pid_namespace = {.pid = v == NAMESPACE, .start = v == NAMESPACE_START},
-        .attributes = ATTRIBUTE_MODE | ATTRIBUTE_UID | ATTRIBUTE_GID,
-        .mode = v == CREATE_MODE ? 0600 : 0644,
+        .claim.file_mode = v == CREATE_MODE ? 0600 : 0644,
         .uid = v == CREATE_UID,
         .stamp_ms = v == CREATE_STAMP ? 21 : 20,
     };
@@ -455,13 +451,13 @@ static uint64_t digest_of(enum variation v)
     apply(&world, (struct command){.type = COMMAND_WRITE,
                                    .node = 1,
                                    .handle = handle,
-                                   .data = span_of(v == DATA       ? "abd"
-                                                   : v == DATA_LEN ? "abcd"
-                                                                   : "abc")});
+                                   .write.data = span_of(v == DATA       ? "abd"
+                                                         : v == DATA_LEN ? "abcd"
+                                                                         : "abc")});
     apply(&world, (struct command){.type = COMMAND_TRUNCATE,
                                    .node = 1,
                                    .handle = handle,
-                                   .offset = v == ZEROS_AT_END || v == DATA_LEN ? 4 : 3});
+                                   .set.size = v == ZEROS_AT_END || v == DATA_LEN ? 4 : 3});
     wait.handle = v == WAITER_HANDLE ? 77 : v == WAITERS_ORDER ? 2 : 1;
     other_wait.handle = v == WAITERS_ORDER ? 1 : 2;
     apply(&world, wait);
@@ -472,8 +468,8 @@ static uint64_t digest_of(enum variation v)
         .handle = 3,
         .lock = LOCK_TABLE_ROOT,
         .name = span_of("r"),
-        .kind = CLAIM_FLOCK,
-        .claim_mode = v == FLOCK_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE,
+        .claim.kind = CLAIM_FLOCK,
+        .claim.mode = v == FLOCK_MODE ? CLAIM_SHARED : CLAIM_EXCLUSIVE,
     };
     apply(&world, flock);
     /* One number more, or one command, and nothing else. */
@@ -505,7 +501,7 @@ static void test_each_part_counts(void)
         bool alone = true;
         for (int other = 0; other < v; other++)
             alone &= digests[v] != digests[other];
-        tap_ok(alone, "the digest tells %s", variation_names[v]);
+        tap_ok(alone, "the digest depends on %s", variation_names[v]);
     }
 }
 
@@ -532,9 +528,9 @@ static void two_sides(struct world *world)
                                    .name = span_of(handle != 3 ? "f"
                                                    : node == 1 ? "x"
                                                                : "y"),
-                                   .kind = CLAIM_FLOCK,
-                                   .claim_mode = CLAIM_EXCLUSIVE,
-                                   .wait = true});
+                                   .claim.kind = CLAIM_FLOCK,
+                                   .claim.mode = CLAIM_EXCLUSIVE,
+                                   .claim.wait = true});
     }
 }
 
@@ -545,19 +541,19 @@ static void step_of_side(struct world *world, uint64_t node, int step)
     switch (step) {
     case 0:
         command.type = COMMAND_WRITE;
-        command.data = span_of("some text of a claim");
+        command.write.data = span_of("some text of a claim");
         break;
     case 1:
         command.type = COMMAND_SET_LOCK;
         command.lock = world->locks[node - 1];
-        command.attributes = ATTRIBUTE_GID;
-        command.gid = 5;
+        command.set.attributes = ATTRIBUTE_GID;
+        command.set.gid = 5;
         break;
     case 2:
         command.type = COMMAND_WRITE;
         command.handle = 3;
-        command.offset = 1000;
-        command.data = span_of("more text");
+        command.write.offset = 1000;
+        command.write.data = span_of("more text");
         break;
     case 3: /* the waiter leaves */
         command.type = COMMAND_RELEASE;
@@ -596,14 +592,14 @@ static void test_path_leaves_no_trace(void)
             .handle = handle,
             .lock = LOCK_TABLE_ROOT,
             .name = span_of(handle % 2 ? "a file" : "another file"),
-            .kind = CLAIM_FLOCK,
-            .claim_mode = CLAIM_SHARED,
+            .claim.kind = CLAIM_FLOCK,
+            .claim.mode = CLAIM_SHARED,
         };
         apply(&one, acquire);
         apply(&other, acquire);
     }
     tap_ok(lock_table_digest(one.table) == lock_table_digest(other.table),
-           "nor does the order in which memory was given back");
+           "the order in which memory was freed leaves no trace");
     world_free(&one);
     world_free(&other);
 }
@@ -620,10 +616,12 @@ static void test_void_commands_leave_no_trace(void)
     command.seq = world.seqs[1] + 1;
     command.incarnation = 99;
     lock_table_apply(world.table, &command, ignore_effect, NULL);
-    tap_ok(lock_table_digest(world.table) == digest, "nor does one of another incarnation");
+    tap_ok(lock_table_digest(world.table) == digest,
+           "a command of another incarnation changes nothing");
     command.incarnation = 100;
     lock_table_apply(world.table, &command, ignore_effect, NULL);
-    tap_ok(lock_table_digest(world.table) != digest, "one whose turn it is does");
+    tap_ok(lock_table_digest(world.table) != digest,
+           "the next command in sequence changes the digest");
     world_free(&world);
 }
 

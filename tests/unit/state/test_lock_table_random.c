@@ -103,66 +103,71 @@ static void print_past(const struct past *past)
            type_name(c->type), c->node, c->incarnation, c->seq);
     switch (c->type) {
     case COMMAND_INCARNATION:
-        printf(" replaces %" PRIu64 " boot %02x%02x file %" PRIu64 ":%" PRIu64 "%s", c->replaces,
-               c->boot_id[0], c->boot_id[1], c->file_device, c->file_inode,
-               c->lapsed ? " lapsed" : "");
+        printf(" replaces %" PRIu64 " boot %02x%02x file %" PRIu64 ":%" PRIu64 "%s",
+               c->start.replaces, c->start.boot_id[0], c->start.boot_id[1], c->start.file_device,
+               c->start.file_inode, c->start.lapsed ? " lapsed" : "");
         break;
     case COMMAND_ACQUIRE:
         printf(" handle %" PRIx64 " owner %" PRIx64 " %s %s %" PRIu64 "-%" PRIu64 " ttl %" PRIu32
                "%s",
-               c->handle, c->owner, kind_name(c->kind), mode_name(c->claim_mode), c->range_start,
-               c->range_end, c->ttl_ms, c->wait ? " wait" : "");
+               c->handle, c->claim.owner, kind_name(c->claim.kind), mode_name(c->claim.mode),
+               c->claim.range_start, c->claim.range_end, c->claim.ttl_ms,
+               c->claim.wait ? " wait" : "");
         break;
     case COMMAND_UNLINK:
     case COMMAND_SET_CLAIM:
     case COMMAND_FORCE:
-    case COMMAND_TOKEN_FLOOR:
         printf(" token %" PRIu64, c->token);
         break;
+    case COMMAND_TOKEN_FLOOR:
+        printf(" floor %" PRIu64, c->cluster.token_floor);
+        break;
     case COMMAND_CANCEL:
-        printf(" handle %" PRIx64 " target %" PRIu64, c->handle, c->target);
+        printf(" handle %" PRIx64 " target %" PRIu64, c->handle, c->cancel.seq);
         break;
     case COMMAND_RELEASE:
         printf(" handle %" PRIx64, c->handle);
         break;
     case COMMAND_UNLOCK:
-        printf(" handle %" PRIx64 " owner %" PRIx64 " %s %" PRIu64 "-%" PRIu64, c->handle, c->owner,
-               kind_name(c->kind), c->range_start, c->range_end);
+        printf(" handle %" PRIx64 " owner %" PRIx64 " %s %" PRIu64 "-%" PRIu64, c->handle,
+               c->claim.owner, kind_name(c->claim.kind), c->claim.range_start, c->claim.range_end);
         break;
     case COMMAND_WRITE:
+        printf(" handle %" PRIx64 " offset %" PRIu64 "%s, %zu bytes", c->handle, c->write.offset,
+               c->write.append ? " append" : "", c->write.data.len);
+        break;
     case COMMAND_TRUNCATE:
-        printf(" handle %" PRIx64 " offset %" PRIu64 "%s, %zu bytes", c->handle, c->offset,
-               c->append ? " append" : "", c->data.len);
+        printf(" handle %" PRIx64 " size %" PRIu64, c->handle, c->set.size);
         break;
     case COMMAND_SET_LOCK:
-        if (c->attributes & ATTRIBUTE_LIMIT)
-            printf(" limit %" PRIu32, c->limit);
-        if (c->attributes & ATTRIBUTE_TTL)
-            printf(" ttl %" PRIu32, c->ttl_ms);
-        if (c->attributes & ATTRIBUTE_RELEASE)
-            printf(" release %d", (int)c->release);
-        if (c->attributes & ATTRIBUTE_DELAY)
-            printf(" delay %" PRIu32, c->delay_ms);
+        if (c->set.attributes & ATTRIBUTE_LIMIT)
+            printf(" limit %" PRIu32, c->set.limit);
+        if (c->set.attributes & ATTRIBUTE_TTL)
+            printf(" ttl %" PRIu32, c->set.ttl_ms);
+        if (c->set.attributes & ATTRIBUTE_RELEASE)
+            printf(" release %d", (int)c->set.release);
+        if (c->set.attributes & ATTRIBUTE_DELAY)
+            printf(" delay %" PRIu32, c->set.delay_ms);
         break;
     case COMMAND_END_DELAY:
-        printf(" target %" PRIu64, c->target);
+        printf(" target %" PRIu64, c->delay.id);
         break;
     case COMMAND_LOSE:
-        printf(" token %" PRIu64 "%s", c->token, c->clean ? " clean" : "");
+        printf(" token %" PRIu64 "%s", c->token, c->lose.clean ? " clean" : "");
         break;
     case COMMAND_REFUSED:
-        printf(" error %d", c->error);
+        printf(" error %d", c->refused.error);
         break;
     case COMMAND_EXPIRE_CLAIM:
     case COMMAND_EXPIRE_SESSION:
     case COMMAND_SUSPECT:
     case COMMAND_SOUND:
-        printf(" token %" PRIu64 " of node %" PRIu64 " incarnation %" PRIu64, c->token, c->of_node,
-               c->of_incarnation);
+        printf(" token %" PRIu64 " of node %" PRIu64 " incarnation %" PRIu64, c->token,
+               c->session.node, c->session.incarnation);
         break;
     case COMMAND_SETTINGS:
     case COMMAND_SET_TTL:
-        printf(" ttl %" PRIu32, c->ttl_ms);
+        printf(" ttl %" PRIu32, c->cluster.ttl_ms);
         break;
     case COMMAND_MKDIR:
         break;
@@ -197,7 +202,7 @@ static void print_effects(const char *whose, const struct effects *effects)
                e->owner, e->ttl_ms, e->lock, kind_name(e->kind), mode_name(e->claim_mode),
                e->process.pid, e->same_boot ? " same boot" : "", e->already_held ? " again" : "",
                e->converted ? " converted" : "", e->unclean ? " unclean" : "", e->incarnation,
-               e->target);
+               e->replaced_delay);
     }
 }
 
@@ -262,7 +267,7 @@ static void keep_effect(void *context, const struct effect *effect)
     struct effect *kept = &effects->items[effects->count++];
     if (effect->type == EFFECT_DELAYED) {
         *kept =
-            (struct effect){.type = EFFECT_DELAYED, .token = effect->token, .lock = effect->lock};
+            (struct effect){.type = EFFECT_DELAYED, .delay = effect->delay, .lock = effect->lock};
         return;
     }
     *kept = *effect;
@@ -293,7 +298,8 @@ static bool same_effect(const struct effect *a, const struct effect *b)
            a->uid == b->uid && a->kind == b->kind && a->claim_mode == b->claim_mode &&
            a->process.pid == b->process.pid && a->process.start == b->process.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->same_boot == b->same_boot &&
-           a->incarnation == b->incarnation && a->target == b->target && a->unclean == b->unclean;
+           a->incarnation == b->incarnation && a->delay == b->delay &&
+           a->replaced_delay == b->replaced_delay && a->unclean == b->unclean;
 }
 
 static bool same_effects_in_order(const struct effects *a, const struct effects *b)
@@ -360,9 +366,9 @@ static void adopt_delays(struct run *run)
         struct effect *effect = &run->effects.items[i];
         if (effect->type != EFFECT_DELAYED)
             continue;
-        if (effect->token <= before || effect->token > model->highest_delay)
+        if (effect->delay <= before || effect->delay > model->highest_delay)
             report(run, "the id of a delay");
-        effect->token = 0;
+        effect->delay = 0;
     }
 }
 
@@ -435,7 +441,11 @@ static void step(struct run *run)
     struct naive_model *model = run->model;
     random_commands_next(&run->commands, &command);
     command.name = copy_span(command.name);
-    command.data = copy_span(command.data);
+    struct span none = {NULL, 0};
+    struct span *data = command.type == COMMAND_WRITE         ? &command.write.data
+                        : command.type == COMMAND_INCARNATION ? &command.start.promised
+                                                              : &none;
+    *data = copy_span(*data);
     struct past *past = &run->history[run->step % HISTORY];
     past->step = run->step;
     past->command = command;
@@ -465,7 +475,7 @@ static void step(struct run *run)
     random_stats_after(&run->stats, model, &command, &expected, run->expected.items,
                        run->expected.count);
     free((void *)(uintptr_t)command.name.data);
-    free((void *)(uintptr_t)command.data.data);
+    free((void *)(uintptr_t)data->data);
     if (!run->failed && run->step % run->profile->check_steps == 0)
         check_state(run);
     run->step++;

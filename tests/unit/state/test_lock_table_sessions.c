@@ -1,10 +1,11 @@
-/* Sessions in the lock table, rule by rule: see fs/state/lock_table.h. Random commands meet the
- * same in test_lock_table_random. */
+/* Sessions in the lock table, rule by rule: see fs/state/lock_table.h. test_lock_table_random
+ * checks the same rules with random commands. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "fs/state/lock_table.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
 enum { NODES = 3, EFFECTS_MAX = 32 };
@@ -29,11 +30,6 @@ struct world {
     size_t effects_count;
     struct effect effects[EFFECTS_MAX]; /* of the last command */
 };
-
-static struct span span_of(const char *name)
-{
-    return (struct span){name, strlen(name)};
-}
 
 static void keep_effect(void *context, const struct effect *effect)
 {
@@ -91,7 +87,7 @@ static int start_as(struct world *world, uint64_t node, struct command command)
     command.type = COMMAND_INCARNATION;
     command.node = node;
     command.incarnation = world->incarnations[node] + 10;
-    command.replaces = world->incarnations[node];
+    command.start.replaces = world->incarnations[node];
     int error = apply_as_it_is(world, &command).error;
     if (!error) {
         world->incarnations[node] = command.incarnation;
@@ -100,7 +96,8 @@ static int start_as(struct world *world, uint64_t node, struct command command)
     return error;
 }
 
-static const struct command proved = {.boot_id = {1}, .file_device = 5, .file_inode = 6};
+static const struct command proved = {
+    .start.boot_id = {1}, .start.file_device = 5, .start.file_inode = 6};
 
 static struct command_result claim(struct world *world, uint64_t node, const char *name,
                                    uint64_t handle, enum claim_kind kind)
@@ -110,19 +107,19 @@ static struct command_result claim(struct world *world, uint64_t node, const cha
                                          .lock = world->lock,
                                          .name = span_of(name),
                                          .handle = handle,
-                                         .owner = handle,
-                                         .kind = kind,
-                                         .claim_mode = CLAIM_EXCLUSIVE,
-                                         .ttl_ms = 10000,
-                                         .wait = kind != CLAIM_CREATE});
+                                         .claim.owner = handle,
+                                         .claim.kind = kind,
+                                         .claim.mode = CLAIM_EXCLUSIVE,
+                                         .claim.ttl_ms = 10000,
+                                         .claim.wait = kind != CLAIM_CREATE});
 }
 
 static void set_delay(struct world *world, uint32_t delay_ms)
 {
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = world->lock,
-                                  .attributes = ATTRIBUTE_DELAY,
-                                  .delay_ms = delay_ms});
+                                  .set.attributes = ATTRIBUTE_DELAY,
+                                  .set.delay_ms = delay_ms});
 }
 
 static uint64_t created(struct world *world, const char *name, uint64_t handle)
@@ -152,16 +149,16 @@ static int expire(struct world *world, uint64_t token, uint64_t node, uint64_t i
 {
     return apply(world, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                                          .token = token,
-                                         .of_node = node,
-                                         .of_incarnation = incarnation})
+                                         .session.node = node,
+                                         .session.incarnation = incarnation})
         .error;
 }
 
 static int of_session(struct world *world, enum command_type type, uint64_t node)
 {
     return apply(world, (struct command){.type = type,
-                                         .of_node = node,
-                                         .of_incarnation = world->incarnations[node]})
+                                         .session.node = node,
+                                         .session.incarnation = world->incarnations[node]})
         .error;
 }
 
@@ -178,8 +175,8 @@ static struct world *world_open(void)
                       .lock;
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = world->lock,
-                                  .attributes = ATTRIBUTE_LIMIT,
-                                  .limit = 0});
+                                  .set.attributes = ATTRIBUTE_LIMIT,
+                                  .set.limit = 0});
     return world;
 }
 
@@ -197,20 +194,23 @@ static void test_sequence(void)
                               .incarnation = world->incarnations[1],
                               .seq = world->seqs[1]};
     uint64_t digest = lock_table_digest(world->table);
-    tap_equal(apply_as_it_is(world, &command).error, -EALREADY, "what was applied: EALREADY");
+    tap_equal(apply_as_it_is(world, &command).error, -EALREADY, "a repeated command gets EALREADY");
     command.seq += 2;
-    tap_equal(apply_as_it_is(world, &command).error, -EPROTO, "a gap: EPROTO");
+    tap_equal(apply_as_it_is(world, &command).error, -EPROTO, "a command behind a gap gets EPROTO");
     command.seq = world->seqs[1] + 1;
     command.incarnation++;
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "another incarnation: ESTALE");
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "a command of another incarnation gets ESTALE");
     command.incarnation--;
     command.node = NODES + 1;
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "a node without a session: ESTALE");
-    tap_ok(lock_table_digest(world->table) == digest, "none of them changes anything");
-    tap_equal(apply(world, (struct command){.type = COMMAND_REFUSED, .error = -ENOLCK}).error,
-              -ENOLCK, "a refusal is the result");
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "a command of a node without a session gets ESTALE");
+    tap_ok(lock_table_digest(world->table) == digest, "void commands change nothing");
+    tap_equal(
+        apply(world, (struct command){.type = COMMAND_REFUSED, .refused.error = -ENOLCK}).error,
+        -ENOLCK, "the result of REFUSED is its error");
     tap_equal(apply(world, (struct command){.type = COMMAND_RELEASE}).error, 0,
-              "and takes a number");
+              "REFUSED takes a sequence number");
     world_close(world);
 }
 
@@ -224,14 +224,14 @@ static void test_results(void)
            "the result of a claim is kept");
     tap_ok(claim(world, 2, "f", 1, CLAIM_CREATE).error == -EEXIST &&
                lock_table_get_result(world->table, 2, 2, &result) && result.error == -EEXIST,
-           "and of what is refused");
+           "the result of a refused claim is kept");
     claim(world, 3, "f", 1, CLAIM_FLOCK);
     tap_ok(lock_table_get_result(world->table, 3, 1, &result) && result.queued,
-           "and of what waits");
+           "the result of a queued claim is kept");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 2, .acked = 1});
     tap_ok(!lock_table_get_result(world->table, 2, 1, &result) &&
                lock_table_get_result(world->table, 2, 2, &result),
-           "what is acknowledged is not");
+           "an acknowledged result is dropped");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 2, .acked = UINT64_MAX});
     tap_ok(!lock_table_get_result(world->table, 2, 3, &result) &&
                lock_table_get_result(world->table, 2, 4, &result),
@@ -240,13 +240,13 @@ static void test_results(void)
         apply(world, (struct command){.type = COMMAND_RELEASE, .node = 3});
     tap_ok(!lock_table_get_result(world->table, 3, 1, &result) &&
                lock_table_get_result(world->table, 3, 2, &result),
-           "the oldest goes where there is no more room");
+           "the oldest result is dropped when there is no room");
     start_as(world, 3, proved);
-    tap_ok(!lock_table_get_result(world->table, 3, 2, &result), "and all, with their session");
+    tap_ok(!lock_table_get_result(world->table, 3, 2, &result), "results end with their session");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 3});
     tap_ok(!lock_table_get_result(world->table, 3, 2, &result) &&
                lock_table_get_result(world->table, 3, 1, &result),
-           "whose numbers begin anew");
+           "sequence numbers restart with a new session");
     world_close(world);
 }
 
@@ -258,25 +258,29 @@ static void test_void_incarnations(void)
     command.type = COMMAND_INCARNATION;
     command.node = 1;
     command.incarnation = 1000;
-    command.replaces = world->incarnations[1] + 1;
+    command.start.replaces = world->incarnations[1] + 1;
     uint64_t digest = lock_table_digest(world->table);
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "it replaces another one: ESTALE");
-    command.replaces = 0;
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "it knows of no other one: ESTALE");
-    command.replaces = command.incarnation = world->incarnations[1];
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "it is that one: ESTALE");
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "an incarnation that replaces an unknown one gets ESTALE");
+    command.start.replaces = 0;
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "an incarnation that ignores the current one gets ESTALE");
+    command.start.replaces = command.incarnation = world->incarnations[1];
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "an incarnation that replaces itself gets ESTALE");
     command.node = NODES + 1;
     command.incarnation = 1000;
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "it replaces what is not: ESTALE");
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "an incarnation that replaces one of a node without any gets ESTALE");
     tap_ok(lock_table_digest(world->table) == digest && exists(world, token),
-           "none of them changes anything");
+           "void incarnations change nothing");
 
     start_as(world, 1, (struct command){0});
     command.node = 1;
-    command.replaces = world->incarnations[1];
+    command.start.replaces = world->incarnations[1];
     command.incarnation = world->incarnations[1] - 10;
     tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
-              "one that is there, and not current, does not return");
+              "an older incarnation cannot become current again");
     world_close(world);
 }
 
@@ -297,7 +301,7 @@ static void test_proved_dead(void)
     uint64_t older = world->incarnations[1];
 
     tap_equal(start_as(world, 1, proved), 0, "a daemon is proved dead");
-    tap_equal(count_effects(world, EFFECT_ENDED), 3, "proved dead: its claims end");
+    tap_equal(count_effects(world, EFFECT_ENDED), 3, "proved dead: the daemon's claims end");
     bool unclean = true;
     for (size_t i = 0; i < world->effects_count; i++) {
         const struct effect *effect = &world->effects[i];
@@ -305,18 +309,19 @@ static void test_proved_dead(void)
             unclean = unclean && effect->unclean && effect->cause == CAUSE_INCARNATION &&
                       effect->same_boot && effect->incarnation == older;
     }
-    tap_ok(unclean, "proved dead: as unclean, and of the older one");
+    tap_ok(unclean, "proved dead: the claims end as unclean, under the older incarnation");
     tap_ok(!exists(world, closes) && !exists(world, flock) && !exists(world, revoked),
-           "proved dead: what ends with its handle, and what was revoked");
-    tap_equal(count_effects(world, EFFECT_DELAYED), 3, "proved dead: leaves delays");
-    tap_equal(count_effects(world, EFFECT_GRANTED), 0, "proved dead: so nobody gains by it");
+           "proved dead: created, flock and revoked claims are gone");
+    tap_equal(count_effects(world, EFFECT_DELAYED), 3, "proved dead: each claim leaves a delay");
+    tap_equal(count_effects(world, EFFECT_GRANTED), 0,
+              "proved dead: no waiter is granted during the delays");
     const struct effect *dropped = find_effect(world, EFFECT_DROPPED, 0);
     tap_ok(dropped && dropped->incarnation == older && dropped->cause == CAUSE_INCARNATION,
            "proved dead: the wait is over");
     struct session_view session;
     tap_ok(lock_table_get_session(world->table, 1, &session) && session.current &&
                !lock_table_next_claim_of(world->table, 1, older, 0, &view),
-           "proved dead: nothing is left of the older one");
+           "proved dead: the older session is gone");
     world_close(world);
 }
 
@@ -342,15 +347,16 @@ static void test_not_proved(void)
         claim(world, 2, "h", 2, CLAIM_FLOCK);
         claim(world, 1, "h", 3, CLAIM_FLOCK);
         uint64_t older = world->incarnations[1];
-        const struct command starts = {.boot_id = {otherwise[i].boot_id},
-                                       .file_device = otherwise[i].file_device,
-                                       .file_inode = otherwise[i].file_inode};
-        tap_equal(start_as(world, 1, starts), 0, "%zu: nothing is proved", i);
+        const struct command starts = {.start.boot_id = {otherwise[i].boot_id},
+                                       .start.file_device = otherwise[i].file_device,
+                                       .start.file_inode = otherwise[i].file_inode};
+        tap_equal(start_as(world, 1, starts), 0,
+                  "case %zu: a start without proof of death is accepted", i);
         tap_ok(world->effects_count == 1 && world->effects[0].type == EFFECT_DROPPED,
-               "%zu: it only waits no more", i);
+               "case %zu: only the older session's wait is dropped", i);
         tap_ok(is_held(world, held, &view) && !view.current && view.incarnation == older &&
                    view.handle == 1,
-               "%zu: what it held it holds", i);
+               "case %zu: the older session keeps its claim", i);
         apply(world, (struct command){.type = COMMAND_RELEASE, .handle = 1});
         apply(world, (struct command){.type = COMMAND_LOSE, .token = held});
         tap_equal(apply(world, (struct command){.type = COMMAND_UNLINK,
@@ -358,34 +364,37 @@ static void test_not_proved(void)
                                                 .name = span_of("f"),
                                                 .token = held})
                       .error,
-                  -EBUSY, "%zu: and the new one does not reach it", i);
-        tap_ok(exists(world, held), "%zu: by no command", i);
-        tap_equal(start_as(world, 1, proved), 0, "%zu: the next one", i);
-        tap_ok(exists(world, held) && exists(world, other), "%zu: proves nothing of it either", i);
+                  -EBUSY, "case %zu: the new session cannot unlink the older claim", i);
+        tap_ok(exists(world, held), "case %zu: no command of the new session ends the older claim",
+               i);
+        tap_equal(start_as(world, 1, proved), 0, "case %zu: a further start is accepted", i);
+        tap_ok(exists(world, held) && exists(world, other),
+               "case %zu: the further start leaves the oldest session's claims", i);
         tap_equal(expire(world, held, 1, world->incarnations[1]), -ESTALE,
                   "%zu: an expiry must name the session", i);
-        tap_equal(expire(world, held, 1, older), 0, "%zu: its lease runs out", i);
+        tap_equal(expire(world, held, 1, older), 0,
+                  "case %zu: the older claim expires by its lease", i);
         const struct effect *ended = find_effect(world, EFFECT_ENDED, held);
         tap_ok(ended && ended->unclean && ended->cause == CAUSE_EXPIRED &&
                    ended->incarnation == older && delays_count(world) == 1 &&
                    !find_effect(world, EFFECT_GRANTED, 0),
-               "%zu: unclean, with a delay", i);
+               "case %zu: the expiry is unclean and leaves a delay", i);
         tap_equal(apply(world, (struct command){.type = COMMAND_FORCE,
                                                 .node = 2,
                                                 .lock = world->lock,
                                                 .name = span_of("g")})
                       .forced,
-                  1, "%zu: FORCE reaches the other one", i);
+                  1, "case %zu: FORCE revokes the other claim of the older session", i);
         expire(world, other, 1, older);
         ended = find_effect(world, EFFECT_ENDED, other);
         tap_ok(ended && ended->cause == CAUSE_FORCED && ended->unclean,
-               "%zu: which then ends as forced", i);
+               "case %zu: the revoked claim expires as forced", i);
         uint32_t cursor = 0;
         struct session_view session;
         uint32_t sessions = 0;
         while (lock_table_walk_sessions(world->table, &cursor, &session))
             sessions++;
-        tap_equal(sessions, NODES, "%zu: and the older session with it", i);
+        tap_equal(sessions, NODES, "case %zu: the older session ends with its last claim", i);
         world_close(world);
     }
 }
@@ -395,12 +404,14 @@ static void test_lapsed(void)
     struct world *world = world_open();
     uint64_t held = created(world, "f", 1);
     uint64_t untold = created(world, "g", 2);
-    struct command command = {.boot_id = {9}, .lapsed = true, .token = held};
+    struct command command = {
+        .start.boot_id = {9}, .start.lapsed = true, .start.last_told_token = held};
     tap_equal(start_as(world, 1, command), 0, "a session has lapsed");
     const struct effect *ended = find_effect(world, EFFECT_ENDED, held);
-    tap_ok(ended && ended->unclean && !ended->same_boot, "all that it held ends, as unclean");
+    tap_ok(ended && ended->unclean && !ended->same_boot,
+           "a known claim of a lapsed session ends as unclean");
     ended = find_effect(world, EFFECT_ENDED, untold);
-    tap_ok(ended && !ended->unclean, "but what nobody was told of ends as clean");
+    tap_ok(ended && !ended->unclean, "a grant that no caller saw ends as clean");
     world_close(world);
 }
 
@@ -409,20 +420,25 @@ static void test_expired_session(void)
     struct world *world = world_open();
     claim(world, 1, "f", 1, CLAIM_FLOCK);
     claim(world, 2, "f", 1, CLAIM_FLOCK);
-    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 1), -ESTALE, "a session with a claim");
-    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 2), 0, "one that only waits");
+    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 1), -ESTALE,
+              "a session with a claim does not expire");
+    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 2), 0, "a session that only waits expires");
     const struct effect *dropped = find_effect(world, EFFECT_DROPPED, 0);
-    tap_ok(dropped && dropped->cause == CAUSE_EXPIRED, "waits no more");
-    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 2), -ESTALE, "it has expired");
-    tap_equal(of_session(world, COMMAND_SUSPECT, 2), -ESTALE, "it is no suspect");
-    tap_equal(claim(world, 2, "g", 1, CLAIM_FLOCK).error, -ESTALE, "and says nothing");
+    tap_ok(dropped && dropped->cause == CAUSE_EXPIRED, "the expiry drops the session's wait");
+    tap_equal(of_session(world, COMMAND_EXPIRE_SESSION, 2), -ESTALE,
+              "a session does not expire twice");
+    tap_equal(of_session(world, COMMAND_SUSPECT, 2), -ESTALE,
+              "an expired session cannot become suspect");
+    tap_equal(claim(world, 2, "g", 1, CLAIM_FLOCK).error, -ESTALE,
+              "an expired session cannot claim");
     struct session_view session;
     tap_ok(lock_table_get_session(world->table, 2, &session) && session.ended && session.current,
-           "its record stays");
+           "the record of an expired session stays");
     struct command command = {.type = COMMAND_INCARNATION, .node = 2, .incarnation = 999};
-    tap_equal(apply_as_it_is(world, &command).error, -ESTALE, "to be named by the next one");
-    tap_equal(start_as(world, 2, (struct command){0}), 0, "which begins");
-    tap_equal(claim(world, 2, "g", 1, CLAIM_FLOCK).error, 0, "and goes on");
+    tap_equal(apply_as_it_is(world, &command).error, -ESTALE,
+              "the next incarnation must name the expired one");
+    tap_equal(start_as(world, 2, (struct command){0}), 0, "the next incarnation begins");
+    tap_equal(claim(world, 2, "g", 1, CLAIM_FLOCK).error, 0, "the next incarnation can claim");
     world_close(world);
 }
 
@@ -433,35 +449,37 @@ static void test_suspects(void)
     claim(world, 2, "f", 1, CLAIM_FLOCK);
     claim(world, 3, "f", 1, CLAIM_FLOCK);
     struct claim_view view;
-    tap_equal(of_session(world, COMMAND_SUSPECT, 2), 0, "the first in line is suspect");
+    tap_equal(of_session(world, COMMAND_SUSPECT, 2), 0, "the first waiter becomes suspect");
     apply(world, (struct command){.type = COMMAND_RELEASE, .handle = 1});
     const struct effect *granted = find_effect(world, EFFECT_GRANTED, 0);
-    tap_ok(!exists(world, held) && granted && granted->node == 3, "the second one is next");
+    tap_ok(!exists(world, held) && granted && granted->node == 3,
+           "the waiter behind the suspect is granted");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 3, .handle = 1});
     tap_equal(count_effects(world, EFFECT_GRANTED), 0, "a suspect is not granted what is free");
-    tap_equal(claim(world, 3, "f", 2, CLAIM_CREATE).error, 0, "and is in nobody's way");
+    tap_equal(claim(world, 3, "f", 2, CLAIM_CREATE).error, 0,
+              "a suspect waiter blocks no new claim");
     tap_ok(lock_table_next_waiter(world->table, world->lock, 0, &view) && view.suspect,
-           "it keeps its place");
+           "a suspect keeps its place");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 3, .handle = 2});
-    tap_equal(of_session(world, COMMAND_SOUND, 2), 0, "it is sound again");
+    tap_equal(of_session(world, COMMAND_SOUND, 2), 0, "SOUND clears the suspicion");
     granted = find_effect(world, EFFECT_GRANTED, 0);
-    tap_ok(granted && granted->node == 2, "and let in");
+    tap_ok(granted && granted->node == 2, "the former suspect is granted");
     apply(world, (struct command){.type = COMMAND_RELEASE, .node = 2, .handle = 1});
 
     struct command shared = {.type = COMMAND_ACQUIRE,
                              .lock = world->lock,
                              .name = span_of("f"),
                              .handle = 1,
-                             .kind = CLAIM_FLOCK,
-                             .claim_mode = CLAIM_SHARED,
-                             .wait = true};
+                             .claim.kind = CLAIM_FLOCK,
+                             .claim.mode = CLAIM_SHARED,
+                             .claim.wait = true};
     apply(world, shared);
     claim(world, 2, "f", 1, CLAIM_FLOCK);
     shared.node = 3;
     tap_ok(apply(world, shared).queued, "a reader waits behind a writer");
     of_session(world, COMMAND_SUSPECT, 2);
     granted = find_effect(world, EFFECT_GRANTED, 0);
-    tap_ok(granted && granted->node == 3, "until that is suspect");
+    tap_ok(granted && granted->node == 3, "the reader is granted when the writer becomes suspect");
     world_close(world);
 }
 
@@ -476,35 +494,37 @@ static void test_force(void)
                            .lock = world->lock,
                            .name = span_of("f"),
                            .handle = 1,
-                           .kind = CLAIM_FCNTL,
-                           .claim_mode = CLAIM_EXCLUSIVE,
-                           .wait = true};
+                           .claim.kind = CLAIM_FCNTL,
+                           .claim.mode = CLAIM_EXCLUSIVE,
+                           .claim.wait = true};
     apply(world, wait);
     struct command force = {.type = COMMAND_FORCE,
                             .node = 3,
                             .lock = world->lock,
                             .name = span_of("f"),
                             .token = flock};
-    tap_equal(apply(world, force).forced, 2, "with a claim goes all that its handle holds");
-    tap_equal(count_effects(world, EFFECT_REVOKED), 2, "its node learns of both");
+    tap_equal(apply(world, force).forced, 2, "FORCE revokes all claims of the handle");
+    tap_equal(count_effects(world, EFFECT_REVOKED), 2, "each revoked claim has an effect");
     struct claim_view view;
-    tap_ok(is_held(world, token, &view) && view.revoked, "they are held all the same");
-    tap_equal(count_effects(world, EFFECT_GRANTED), 0, "and nobody gains by it");
+    tap_ok(is_held(world, token, &view) && view.revoked, "a revoked claim is still held");
+    tap_equal(count_effects(world, EFFECT_GRANTED), 0, "a revocation grants no waiter");
     struct command_result again = apply(world, force);
-    tap_ok(!again.error && again.forced == 0 && !world->effects_count, "once more: nothing new");
+    tap_ok(!again.error && again.forced == 0 && !world->effects_count,
+           "a repeated FORCE changes nothing");
     force.token = token + 1000;
-    tap_equal(apply(world, force).error, -ENODATA, "another one: ENODATA");
+    tap_equal(apply(world, force).error, -ENODATA, "FORCE of an unknown token gets ENODATA");
     tap_equal(
-        apply(world, (struct command){.type = COMMAND_WRITE, .handle = 1, .data = span_of("x")})
+        apply(world,
+              (struct command){.type = COMMAND_WRITE, .handle = 1, .write.data = span_of("x")})
             .error,
-        -EPERM, "they are written to no more");
+        -EPERM, "a revoked claim cannot be written");
     apply(world, (struct command){.type = COMMAND_LOSE, .token = flock});
     apply(world, (struct command){.type = COMMAND_LOSE, .token = token});
     const struct effect *ended = find_effect(world, EFFECT_ENDED, token);
     tap_ok(ended && ended->cause == CAUSE_FORCED && !ended->unclean,
-           "they end when their node says so");
+           "a revoked claim ends when its node confirms");
     tap_ok(find_effect(world, EFFECT_GRANTED, 0) != NULL && delays_count(world) == 0,
-           "as clean, for the next one");
+           "a confirmed revocation grants the next waiter without a delay");
     /* What a revoked handle waits for. */
     claim(world, 3, "g", 5, CLAIM_FLOCK);
     wait.name = span_of("g");
@@ -515,10 +535,11 @@ static void test_force(void)
     force.node = 1;
     wait.node = 3;
     wait.handle = 5;
-    wait.kind = CLAIM_FCNTL;
+    wait.claim.kind = CLAIM_FCNTL;
     apply(world, wait);
-    tap_equal(apply(world, force).forced, 2, "a file: all claims on it");
-    tap_equal(count_effects(world, EFFECT_DROPPED), 0, "others wait on");
+    tap_equal(apply(world, force).forced, 2,
+              "FORCE without a token revokes all claims on the file");
+    tap_equal(count_effects(world, EFFECT_DROPPED), 0, "FORCE drops no waits of others");
     world_close(world);
 }
 
@@ -529,16 +550,16 @@ static void test_force_drops_waits(void)
                              .lock = world->lock,
                              .name = span_of("f"),
                              .handle = 1,
-                             .owner = 1,
-                             .kind = CLAIM_FCNTL,
-                             .claim_mode = CLAIM_SHARED,
-                             .wait = true};
+                             .claim.owner = 1,
+                             .claim.kind = CLAIM_FCNTL,
+                             .claim.mode = CLAIM_SHARED,
+                             .claim.wait = true};
     apply(world, shared);
     shared.node = 2;
     apply(world, shared);
     shared.node = 1;
-    shared.claim_mode = CLAIM_EXCLUSIVE;
-    tap_ok(apply(world, shared).queued, "who holds waits for more");
+    shared.claim.mode = CLAIM_EXCLUSIVE;
+    tap_ok(apply(world, shared).queued, "a holder waits for an upgrade");
     struct claim_view first;
     lock_table_next_claim(world->table, world->lock, 0, &first);
     apply(world, (struct command){.type = COMMAND_FORCE,
@@ -548,8 +569,8 @@ static void test_force_drops_waits(void)
                                   .token = first.token});
     const struct effect *dropped = find_effect(world, EFFECT_DROPPED, 0);
     tap_ok(dropped && dropped->cause == CAUSE_FORCED && dropped->node == 1,
-           "which is over when it is forced");
-    tap_equal(count_effects(world, EFFECT_REVOKED), 1, "others keep theirs");
+           "FORCE drops the holder's wait");
+    tap_equal(count_effects(world, EFFECT_REVOKED), 1, "FORCE leaves the claims of others");
     world_close(world);
 }
 
@@ -559,24 +580,24 @@ static void test_lose(void)
     set_delay(world, 1000);
     uint64_t token = claim(world, 1, "f", 1, CLAIM_FLOCK).token;
     apply(world, (struct command){.type = COMMAND_LOSE, .node = 2, .token = token});
-    tap_ok(exists(world, token), "nobody loses another one's claim");
+    tap_ok(exists(world, token), "LOSE from another node ends no claim");
     apply(world, (struct command){.type = COMMAND_LOSE, .token = token});
     const struct effect *ended = find_effect(world, EFFECT_ENDED, token);
     tap_ok(ended && ended->cause == CAUSE_LOST && ended->unclean && delays_count(world) == 1,
-           "what is lost leaves a delay");
+           "a lost claim leaves a delay");
     token = claim(world, 1, "g", 1, CLAIM_FLOCK).token;
-    apply(world, (struct command){.type = COMMAND_LOSE, .token = token, .clean = true});
+    apply(world, (struct command){.type = COMMAND_LOSE, .token = token, .lose.clean = true});
     ended = find_effect(world, EFFECT_ENDED, token);
     tap_ok(ended && ended->cause == CAUSE_LOST && !ended->unclean && delays_count(world) == 1,
-           "but not what nobody was told of");
+           "a clean loss leaves no delay");
     tap_equal(apply(world, (struct command){.type = COMMAND_LOSE, .token = token}).error, 0,
-              "what is gone is gone");
+              "LOSE of an ended claim succeeds");
     world_close(world);
 }
 
 static int set_ttl(struct world *world, uint32_t ttl_ms)
 {
-    return apply(world, (struct command){.type = COMMAND_SET_TTL, .ttl_ms = ttl_ms}).error;
+    return apply(world, (struct command){.type = COMMAND_SET_TTL, .cluster.ttl_ms = ttl_ms}).error;
 }
 
 static void test_default_directory(void)
@@ -584,21 +605,23 @@ static void test_default_directory(void)
     struct world *world = world_open();
     struct lock_view lock;
     struct command command = {
-        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = {"f", 1}, .mode = 01777, .uid = 5};
-    tap_equal(apply(world, command).error, 0, "a directory that a cluster begins with");
+        .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = {"f", 1}, .mkdir.mode = 01777, .uid = 5};
+    tap_equal(apply(world, command).error, 0, "the default directory is made");
     const uint64_t made = lock_table_find(world->table, LOCK_TABLE_ROOT, command.name);
     tap_ok(lock_table_get_lock(world->table, made, &lock) && lock.mode == 01777 && lock.uid == 5 &&
                lock.release == RELEASE_NEVER,
-           "is one for files");
+           "the default directory is a directory for files");
     tap_equal(apply(world, (struct command){.type = COMMAND_RMDIR,
                                             .node = 1,
                                             .lock = LOCK_TABLE_ROOT,
                                             .name = command.name})
                   .error,
-              0, "it is removed");
-    tap_equal(apply(world, command).error, -EEXIST, "for good");
+              0, "the default directory is removed");
+    tap_equal(apply(world, command).error, -EEXIST,
+              "a removed default directory is not made again");
     command.name = (struct span){"g", 1};
-    tap_equal(apply(world, command).error, -EEXIST, "there is one, whatever its name");
+    tap_equal(apply(world, command).error, -EEXIST,
+              "no second default directory is made under another name");
     world_close(world);
 
     world = world_open();
@@ -607,13 +630,16 @@ static void test_default_directory(void)
                                   .node = 1,
                                   .lock = LOCK_TABLE_ROOT,
                                   .name = taken,
-                                  .mode = 0700});
+                                  .mkdir.mode = 0700});
     command.name = taken;
-    tap_equal(apply(world, command).error, 0, "where its name is taken");
+    tap_equal(apply(world, command).error, 0,
+              "the command succeeds where the default directory's name is taken");
     lock_table_get_lock(world->table, lock_table_find(world->table, LOCK_TABLE_ROOT, taken), &lock);
-    tap_ok(lock.limit == 1 && lock.mode == 0700, "what is there stays as it is");
+    tap_ok(lock.limit == 1 && lock.mode == 0700,
+           "the lock that has the default directory's name is unchanged");
     command.name = (struct span){"f", 1};
-    tap_equal(apply(world, command).error, -EEXIST, "and none is made later");
+    tap_equal(apply(world, command).error, -EEXIST,
+              "no default directory is made after its name was taken");
     world_close(world);
 }
 
@@ -621,47 +647,52 @@ static void test_settings(void)
 {
     struct world *world = world_open();
     struct settings_view settings;
-    struct command command = {
-        .type = COMMAND_SETTINGS, .election_ms = 2, .heartbeat_ms = 3, .max_drift_permille = 4};
-    tap_equal(claim(world, 1, "a", 1, CLAIM_FLOCK).ttl_ms, 10000, "the TTL that was asked for");
+    struct command command = {.type = COMMAND_SETTINGS,
+                              .cluster.election_ms = 2,
+                              .cluster.heartbeat_ms = 3,
+                              .cluster.max_drift_permille = 4};
+    tap_equal(claim(world, 1, "a", 1, CLAIM_FLOCK).ttl_ms, 10000,
+              "a claim gets the requested TTL while there are no settings");
     tap_equal(apply(world, command).error, -EINVAL, "settings without a TTL: EINVAL");
     tap_equal(set_ttl(world, 20000), -EINVAL, "a TTL where there are no settings: EINVAL");
-    command.ttl_ms = 20000;
-    tap_equal(apply(world, command).error, 0, "settings");
-    command.ttl_ms = 30000;
-    tap_equal(apply(world, command).error, -EEXIST, "are made once: EEXIST");
+    command.cluster.ttl_ms = 20000;
+    tap_equal(apply(world, command).error, 0, "the first settings are accepted");
+    command.cluster.ttl_ms = 30000;
+    tap_equal(apply(world, command).error, -EEXIST, "second settings get EEXIST");
     lock_table_get_settings(world->table, &settings);
     tap_ok(settings.ttl_ms == 20000 && settings.election_ms == 2 && settings.heartbeat_ms == 3 &&
                settings.max_drift_permille == 4,
-           "the first ones stay");
+           "the first settings stay");
     const struct command_result before = claim(world, 1, "b", 2, CLAIM_FLOCK);
-    tap_equal(before.ttl_ms, 20000, "the cluster's TTL");
-    tap_equal(set_ttl(world, 0), -EINVAL, "it cannot be 0");
-    tap_equal(set_ttl(world, LIMIT_TTL_MS + 1), -EINVAL, "nor above the limit");
-    tap_equal(set_ttl(world, LIMIT_TTL_MS), 0, "it can be the limit");
-    tap_equal(set_ttl(world, 40000), 0, "or another one");
+    tap_equal(before.ttl_ms, 20000, "a claim gets the cluster's TTL");
+    tap_equal(set_ttl(world, 0), -EINVAL, "the TTL cannot be 0");
+    tap_equal(set_ttl(world, LIMIT_TTL_MS + 1), -EINVAL, "the TTL cannot exceed its limit");
+    tap_equal(set_ttl(world, LIMIT_TTL_MS), 0, "the TTL can be at its limit");
+    tap_equal(set_ttl(world, 40000), 0, "the TTL can be changed");
     lock_table_get_settings(world->table, &settings);
     tap_ok(settings.ttl_ms == 40000 && settings.election_ms == 2 && settings.heartbeat_ms == 3 &&
                settings.max_drift_permille == 4,
-           "nothing else changes");
-    tap_equal(claim(world, 1, "b2", 20, CLAIM_FLOCK).ttl_ms, 40000, "for later grants");
+           "a new TTL leaves the other settings");
+    tap_equal(claim(world, 1, "b2", 20, CLAIM_FLOCK).ttl_ms, 40000, "later grants get the new TTL");
     struct claim_view held;
     tap_ok(lock_table_find_token(world->table, before.token, &held) && held.ttl_ms == 20000,
-           "a claim keeps that of its grant");
+           "a claim keeps the TTL of its grant");
     apply(world, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = world->lock,
-                                  .attributes = ATTRIBUTE_TTL,
-                                  .ttl_ms = 5000});
-    tap_equal(claim(world, 1, "c", 3, CLAIM_FLOCK).ttl_ms, 5000, "the lock's");
+                                  .set.attributes = ATTRIBUTE_TTL,
+                                  .set.ttl_ms = 5000});
+    tap_equal(claim(world, 1, "c", 3, CLAIM_FLOCK).ttl_ms, 5000,
+              "a lock's TTL overrides the cluster's");
 
     uint64_t token = claim(world, 1, "d", 4, CLAIM_FLOCK).token;
-    command = (struct command){.type = COMMAND_TOKEN_FLOOR, .token = token + 1000};
-    tap_equal(apply(world, command).error, 0, "a floor of tokens");
-    command.token = 1;
+    command = (struct command){.type = COMMAND_TOKEN_FLOOR, .cluster.token_floor = token + 1000};
+    tap_equal(apply(world, command).error, 0, "a floor of tokens is accepted");
+    command.cluster.token_floor = 1;
     apply(world, command);
-    tap_equal(claim(world, 1, "e", 5, CLAIM_FLOCK).token, token + 1001, "is never undercut");
-    command.token = LIMIT_TOKEN_FLOOR + 1;
-    tap_equal(apply(world, command).error, -EINVAL, "nor too high: EINVAL");
+    tap_equal(claim(world, 1, "e", 5, CLAIM_FLOCK).token, token + 1001,
+              "the next token is above the highest floor");
+    command.cluster.token_floor = LIMIT_TOKEN_FLOOR + 1;
+    tap_equal(apply(world, command).error, -EINVAL, "a floor above the limit gets EINVAL");
     world_close(world);
 }
 
@@ -672,16 +703,18 @@ static void test_finds(void)
     uint64_t token = claim(world, 2, "f", 7, CLAIM_FLOCK).token;
     claim(world, 3, "f", 8, CLAIM_FLOCK);
     tap_ok(lock_table_find_claim(world->table, 2, 7, 1, &view) && view.token == token,
-           "a claim by its command");
+           "a claim is found by its command");
     tap_ok(!lock_table_find_claim(world->table, 2, 7, 2, &view) &&
                !lock_table_find_claim(world->table, 2, 8, 1, &view) &&
                !lock_table_find_claim(world->table, 3, 8, 1, &view),
-           "and by no other");
+           "a claim is not found by another command");
     tap_ok(lock_table_find_waiter(world->table, 3, 8, 1, &view) && view.token == 0,
-           "a waiter likewise");
+           "a waiter is found by its command");
     start_as(world, 2, (struct command){0});
-    tap_ok(!lock_table_find_claim(world->table, 2, 7, 1, &view), "of the current session only");
-    tap_ok(lock_table_find_token(world->table, token, &view), "but its number finds it");
+    tap_ok(!lock_table_find_claim(world->table, 2, 7, 1, &view),
+           "a claim of an older session is not found by its command");
+    tap_ok(lock_table_find_token(world->table, token, &view),
+           "a claim of an older session is found by its token");
     world_close(world);
 }
 

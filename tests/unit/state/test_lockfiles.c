@@ -1,5 +1,5 @@
-/* Lockfiles in the lock table (rule C21): which names are some, when they go, and who must leave
- * them alone. */
+/* Lockfiles in the lock table (rule C21): which files are lockfiles, when they expire, and who may
+ * not change them. */
 #include <errno.h>
 #include <string.h>
 
@@ -11,6 +11,15 @@ enum { LIFETIME_MS = ROOT_TTL_MS + LIMIT_LOCKFILE_GRACE_MS, OTHER_BOOT = 9 };
 static void begin(void)
 {
     root_begin(&table_bench_limits);
+}
+
+static uint32_t count_lockfiles(void)
+{
+    struct lockfile_view view = {.id = 0};
+    uint32_t count = 0;
+    while (lock_table_next_lockfile(root.bench->table, 0, view.id, &view))
+        count++;
+    return count;
 }
 
 static int64_t create_with(const char *path, const char *content)
@@ -43,7 +52,7 @@ static void test_names(void)
     for (size_t i = 0; i < sizeof others / sizeof *others; i++)
         tap_ok(root_create(others[i]) > 0 && !root_is_lockfile(others[i]),
                "O_EXCL of %s makes an ordinary file", others[i]);
-    tap_ok(root_counts().lockfiles == 8 && !root_counts().claims && !root_counts().token,
+    tap_ok(count_lockfiles() == 8 && !root_counts().claims && !root_counts().token,
            "lockfiles are counted, and are no claims");
 }
 
@@ -58,7 +67,8 @@ static void test_ways(void)
            "symlink makes a lockfile");
     tap_ok(root_mkdir("files/d.lock") > 0 && root_is_lockfile("files/d.lock"),
            "mkdir outside the root makes a lockfile");
-    tap_ok(root_mkdir("d.lock") > 0 && !root_is_lockfile("d.lock"), "mkdir in the root makes none");
+    tap_ok(root_mkdir("d.lock") > 0 && !root_is_lockfile("d.lock"),
+           "mkdir in the root makes no lockfile");
     tap_ok(root_open("open.lock") > 0 && !root_is_lockfile("open.lock"),
            "O_CREAT without O_EXCL makes no lockfile");
     tap_ok(!root_rename("temporary", "moved.lock") && !root_is_lockfile("moved.lock"),
@@ -66,18 +76,18 @@ static void test_ways(void)
     tap_ok(lock_table_next_lockfile(root.bench->table, 0, 0, &view) && view.node == 1 &&
                view.uid == root.user && view.process.pid == 42 && view.stamp_ms == root.now_ms &&
                strcmp(view.process.comm, "program") == 0,
-           "a lockfile says who has made it, and when");
+           "a lockfile records its maker and time");
     root.node = 2;
     tap_equal(root_create("link.lock"), -EEXIST, "another node cannot make a lockfile that exists");
     root.node = 1;
     tap_ok(!root_unlink("link.lock") && !root_unlink("symlink.lock") &&
-               !root_rmdir("files/d.lock") && !root_counts().lockfiles,
+               !root_rmdir("files/d.lock") && !count_lockfiles(),
            "a lockfile ends when its maker removes it");
     root_create("undone.lock");
-    root_say((struct command){.type = COMMAND_FILE_UNDO,
-                              .of_incarnation = root.bench->incarnations[1],
-                              .target = table_bench_seq(root.bench, 1)});
-    tap_ok(!root_find("undone.lock") && !root_counts().lockfiles, "a lockfile can be undone");
+    root_submit((struct command){.type = COMMAND_FILE_UNDO,
+                                 .undo.incarnation = root.bench->incarnations[1],
+                                 .undo.seq = table_bench_seq(root.bench, 1)});
+    tap_ok(!root_find("undone.lock") && !count_lockfiles(), "a lockfile can be undone");
 }
 
 /* Ordinary for good */
@@ -186,7 +196,7 @@ static void test_expiry_of_several_names(void)
                root_stat(root_find("temporary")).size == 2,
            "the ordinary name of a lockfile stays, with the content");
     tap_equal(root_flock(linked, 1), -ESTALE, "a linked lockfile cannot be locked by its old id");
-    tap_ok(!root_find("files/d.lock") && !root_counts().lockfiles && !root_stat(directory).id,
+    tap_ok(!root_find("files/d.lock") && !count_lockfiles() && !root_stat(directory).id,
            "a directory expires with the files in it");
     tap_ok(!root_stat(within).id, "no old descriptor reaches a file in an expired directory");
 }
@@ -196,7 +206,7 @@ static void set_on_files(struct command command)
     command.type = COMMAND_SET_LOCK;
     command.lock = (uint64_t)root_find("files");
     root.user = 0;
-    root_say(command);
+    root_submit(command);
 }
 
 static uint32_t lifetime_ms(void)
@@ -209,13 +219,13 @@ static void test_lifetimes(void)
     begin();
     root_create("a.lock");
     root_create("files/b.lock");
-    set_on_files((struct command){.attributes = ATTRIBUTE_TTL, .ttl_ms = 60000});
-    tap_equal(lifetime_ms(), LIFETIME_MS, "the leader is told the shortest lifetime");
+    set_on_files((struct command){.set.attributes = ATTRIBUTE_TTL, .set.ttl_ms = 60000});
+    tap_equal(lifetime_ms(), LIFETIME_MS, "the leader gets the shortest lifetime");
     root_expire(1, LIFETIME_MS);
     tap_ok(!root_find("a.lock") && root_find("files/b.lock"), "each directory's TTL counts");
-    set_on_files((struct command){.attributes = ATTRIBUTE_DELAY, .delay_ms = 1});
+    set_on_files((struct command){.set.attributes = ATTRIBUTE_DELAY, .set.delay_ms = 1});
     tap_equal(lifetime_ms(), 75000, "a short delay does not shorten the 15 seconds");
-    set_on_files((struct command){.attributes = ATTRIBUTE_DELAY, .delay_ms = 40000});
+    set_on_files((struct command){.set.attributes = ATTRIBUTE_DELAY, .set.delay_ms = 40000});
     root_expire(1, 99999);
     tap_ok(root_find("files/b.lock") != 0, "a longer delay takes the place of the 15 seconds");
     root_expire(1, 100000);
@@ -225,9 +235,9 @@ static void test_lifetimes(void)
 static struct command expiry_of_node_1(enum command_type type)
 {
     return (struct command){.type = type,
-                            .of_node = 1,
-                            .of_incarnation = root.bench->incarnations[1],
-                            .ttl_ms = LIFETIME_MS};
+                            .session.node = 1,
+                            .session.incarnation = root.bench->incarnations[1],
+                            .session.silent_ms = LIFETIME_MS};
 }
 
 /* `command` is an INCARNATION without its numbers. */
@@ -238,11 +248,11 @@ static void test_same_boot(const char *what, struct command command)
     root_flock(root_open("f"), 1);
     const struct command late = expiry_of_node_1(COMMAND_EXPIRE_LOCKFILES);
     command.type = COMMAND_INCARNATION;
-    command.node = command.boot_id[0] = command.boot_id[1] = 1;
-    command.replaces = root.bench->incarnations[1];
+    command.node = command.start.boot_id[0] = command.start.boot_id[1] = 1;
+    command.start.replaces = root.bench->incarnations[1];
     command.incarnation = ++root.bench->incarnations[1];
     table_bench_apply(root.bench, &command);
-    root_say(late);
+    root_submit(late);
     tap_ok(root_is_lockfile("a.lock"), "a late expiry is void after %s", what);
     root_expire(1, LIFETIME_MS);
     tap_ok(!root_find("a.lock"), "the new session has the lockfile after %s", what);
@@ -252,7 +262,7 @@ static void test_expired_session(void)
 {
     begin();
     root_create("a.lock");
-    tap_ok(!root_say(expiry_of_node_1(COMMAND_EXPIRE_SESSION)) && root_is_lockfile("a.lock"),
+    tap_ok(!root_submit(expiry_of_node_1(COMMAND_EXPIRE_SESSION)) && root_is_lockfile("a.lock"),
            "a lockfile outlasts the lease of its node");
     table_bench_start(root.bench, 1, 1);
     root_expire(1, LIFETIME_MS);
@@ -268,14 +278,28 @@ static void test_reboot(void)
     root_create("new.lock");
     tap_ok(root_is_lockfile("old.pid") && count_sessions() == ROOT_NODES + 1,
            "a lockfile stays with the session of its boot");
-    root_say(expiry);
+    root_submit(expiry);
     tap_ok(!root_find("old.pid") && root_find("new.lock"), "only the old boot's lockfiles expire");
     tap_equal(count_sessions(), ROOT_NODES, "the old session ends with its last lockfile");
-    tap_equal(root_say(expiry), -ESTALE, "an expiry of a session that has ended is void");
+    tap_equal(root_submit(expiry), -ESTALE, "an expiry of a session that has ended is void");
 
     table_bench_start(root.bench, 1, OTHER_BOOT + 1);
     tap_ok(!root_unlink("new.lock") && count_sessions() == ROOT_NODES,
            "an old session ends, too, when a program removes its last lockfile");
+}
+
+/* The expired session is no longer the current one, and stays only for its lockfile. */
+static void test_reboot_after_expiry(void)
+{
+    begin();
+    root_create("old.lock");
+    root_submit(expiry_of_node_1(COMMAND_EXPIRE_SESSION));
+    table_bench_start(root.bench, 1, OTHER_BOOT);
+    const unsigned wrong_before = root_wrong_snapshots;
+    root_create("data");
+    tap_ok(root_wrong_snapshots == wrong_before && root_is_lockfile("old.lock") &&
+               count_sessions() == ROOT_NODES + 1,
+           "a snapshot restores the expired session of an earlier boot with its lockfile");
 }
 
 static void test_too_many_boots(void)
@@ -334,24 +358,27 @@ static void test_what_is_refused(void)
     const int64_t inode = create_with("a.pid", "42");
     const int64_t empty = root_create("empty.pid");
     struct command truncating = root_naming(COMMAND_FILE_CREATE, "a.pid");
-    truncating.attributes = ATTRIBUTE_SIZE;
+    truncating.file.truncates = true;
     root.node = 2;
     root_create("other");
     tap_equal(root_rename("a.pid", "b"), -EBUSY, "another node cannot rename a protected lockfile");
-    tap_equal(root_rename("other", "a.pid"), -EBUSY, "another node cannot replace it");
-    tap_equal(root_write(inode, "7"), -EBUSY, "another node cannot write to it");
-    tap_equal(root_truncate(inode, 0), -EBUSY, "another node cannot truncate it");
-    tap_equal(root_say(truncating), -EBUSY, "another node cannot open it with O_TRUNC");
-    tap_equal(root_say((struct command){.type = COMMAND_FILE_SETATTR,
-                                        .inode = (uint64_t)inode,
-                                        .attributes = ATTRIBUTE_MTIME}),
-              -EBUSY, "another node cannot set its time");
-    tap_equal(root_open("a.pid"), inode, "another node can open it");
+    tap_equal(root_rename("other", "a.pid"), -EBUSY,
+              "another node cannot replace a protected lockfile");
+    tap_equal(root_write(inode, "7"), -EBUSY, "another node cannot write to a protected lockfile");
+    tap_equal(root_truncate(inode, 0), -EBUSY, "another node cannot truncate a protected lockfile");
+    tap_equal(root_submit(truncating), -EBUSY,
+              "another node cannot open a protected lockfile with O_TRUNC");
+    tap_equal(root_submit((struct command){.type = COMMAND_FILE_SETATTR,
+                                           .inode = (uint64_t)inode,
+                                           .file.set.attributes = ATTRIBUTE_MTIME}),
+              -EBUSY, "another node cannot set the time of a protected lockfile");
+    tap_equal(root_open("a.pid"), inode, "another node can open a protected lockfile");
     tap_equal(root_truncate(empty, 0), 0, "another node can truncate an empty lockfile");
     tap_equal(root_write(empty, "7"), -EBUSY, "another node cannot fill an empty lockfile");
     root.node = 1;
     root.pid_namespace = (struct pid_namespace){.pid = 7, .start = 70};
-    tap_equal(root_unlink("a.pid"), -EBUSY, "another pid namespace cannot remove it");
+    tap_equal(root_unlink("a.pid"), -EBUSY,
+              "another pid namespace cannot remove a protected lockfile");
     create_with("container.pid", "1");
     root.pid_namespace.start++;
     tap_equal(root_unlink("container.pid"), -EBUSY, "a namespace is known by its start, too");
@@ -396,7 +423,7 @@ static void test_break(void)
     root.user = 1001;
     tap_equal(root_break("a.pid"), -EPERM, "another user cannot break a lockfile");
     root.user = 1000;
-    tap_equal(root_break("a.pid"), 0, "its owner can break a lockfile from another node");
+    tap_equal(root_break("a.pid"), 0, "the owner can break a lockfile from another node");
     const struct effect *effect = table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED);
     tap_ok(effect && effect->cause == CAUSE_FORCED && effect->node == 1 && !root_find("a.pid"),
            "an effect reports that a lockfile was broken");
@@ -417,7 +444,7 @@ static void test_backup(void)
     root_open("files/data");
     tap_ok(root_restore_backup(), "a backup of a table with lockfiles is restored");
     tap_ok(!root_find("first.lock") && !root_find("link.lock") && !root_find("files/d.lock") &&
-               !root_counts().lockfiles,
+               !count_lockfiles(),
            "a backup leaves lockfiles out, and the files in them");
     tap_ok(root_stat(root_find("second")).size == 2 && root_find("temporary") &&
                root_find("locked.lock") && root_find("files/data"),
@@ -433,11 +460,12 @@ int main(void)
     test_expiry();
     test_expiry_of_several_names();
     test_lifetimes();
-    test_same_boot("a restart", (struct command){.file_device = 8, .file_inode = 101});
+    test_same_boot("a restart", (struct command){.start.file_device = 8, .start.file_inode = 101});
     test_same_boot("a restart that proves nothing", (struct command){0});
-    test_same_boot("a lapse of the lease", (struct command){.lapsed = true});
+    test_same_boot("a lapse of the lease", (struct command){.start.lapsed = true});
     test_expired_session();
     test_reboot();
+    test_reboot_after_expiry();
     test_too_many_boots();
     test_what_is_protected();
     test_what_is_refused();

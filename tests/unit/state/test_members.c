@@ -45,14 +45,15 @@ static int apply(struct lock_table *table, struct command command)
 
 static int join(struct lock_table *table, uint64_t identity)
 {
-    return apply(table,
-                 (struct command){
-                     .type = COMMAND_JOIN, .token = 1, .owner = identity, .data = {"host:1", 6}});
+    return apply(table, (struct command){.type = COMMAND_JOIN,
+                                         .member.invitation = 1,
+                                         .member.identity = identity,
+                                         .member.address = {"host:1", 6}});
 }
 
 static int leave(struct lock_table *table, uint64_t id)
 {
-    return apply(table, (struct command){.type = COMMAND_LEAVE, .target = id});
+    return apply(table, (struct command){.type = COMMAND_LEAVE, .member.id = id});
 }
 
 static uint64_t id_of(const struct lock_table *table, uint64_t identity)
@@ -79,27 +80,28 @@ static struct lock_table *copy(const struct lock_table *table)
 static void test_many(void)
 {
     struct lock_table *table = table_new();
-    apply(table, (struct command){.type = COMMAND_MEMBER, .target = 1, .owner = 11});
+    apply(table, (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 11});
     bool fine = true;
     for (uint64_t id = 2; id < 20; id++) {
         struct command begins = {.type = COMMAND_INCARNATION, .node = id, .incarnation = 1};
-        apply(table, (struct command){.type = COMMAND_MEMBER, .target = id, .owner = 10 + id});
+        apply(table, (struct command){
+                         .type = COMMAND_MEMBER, .member.id = id, .member.identity = 10 + id});
         fine = lock_table_apply(table, &begins, ignore, NULL).error == 0 && fine;
-        apply(table, (struct command){.type = COMMAND_LEFT, .target = id});
+        apply(table, (struct command){.type = COMMAND_LEFT, .member.id = id});
     }
     tap_ok(fine, "however many nodes have left, there is room for another one");
     free(table);
 }
 
-/* What the member is called after its node has told the name of its host. */
+/* The name of the member after its node has reported its host name. */
 static const char *called(struct lock_table *table, uint64_t id, const char *host)
 {
     struct command command = {.type = COMMAND_DESCRIBE,
                               .node = id,
                               .incarnation = 1,
                               .seq = 2,
-                              .name = {host, strlen(host)},
-                              .data = {"0.3", 3}};
+                              .describe.host = {host, strlen(host)},
+                              .describe.version = {"0.3", 3}};
     lock_table_apply(table, &command, ignore, NULL);
     return lock_table_member_name(table, id);
 }
@@ -113,25 +115,28 @@ static void test_names(void)
     for (uint64_t id = 1; id < 7; id++) {
         struct command begins = {
             .type = COMMAND_INCARNATION, .node = id, .incarnation = 1, .seq = 1};
-        apply(table, (struct command){.type = COMMAND_MEMBER, .target = id, .owner = 10 + id});
+        apply(table, (struct command){
+                         .type = COMMAND_MEMBER, .member.id = id, .member.identity = 10 + id});
         lock_table_apply(table, &begins, ignore, NULL);
     }
     tap_ok(!lock_table_member_name(table, 1), "a member has no name at first");
-    tap_ok(strcmp(called(table, 1, "web"), "web") == 0, "then that of its host");
+    tap_ok(strcmp(called(table, 1, "web"), "web") == 0, "a member gets the name of its host");
     tap_ok(strcmp(called(table, 2, "web"), "web-2") == 0,
            "a second host of that name gets a number");
     tap_ok(strcmp(called(table, 3, "we b\n"), "we-b-") == 0, "what would need quotes is replaced");
-    tap_ok(strcmp(called(table, 4, longest), longest) == 0, "the longest name");
-    longest[LIMIT_MEMBER_NAME_BYTES - 4] = '\0';
-    tap_ok(strncmp(called(table, 5, longest), longest, strlen(longest)) == 0, "another one");
+    tap_ok(strcmp(called(table, 4, longest), longest) == 0, "the longest name is kept");
+    longest[LIMIT_MEMBER_NAME_BYTES - 5] = '\0';
+    tap_ok(strncmp(called(table, 5, longest), longest, strlen(longest)) == 0,
+           "a second long name keeps its beginning");
     tap_ok(lock_table_find_member_named(table, (struct span){"web-2", 5}, &member) &&
                member.id == 2 && strcmp(member.version, "0.3") == 0,
            "a member is found by its name");
     tap_ok(lock_table_find_member_named(table, (struct span){"6", 1}, &member) && member.id == 6,
-           "and by its number, if it has none");
-    tap_ok(!lock_table_find_member_named(table, (struct span){"2", 1}, &member), "but only then");
+           "a member without a name is found by its number");
+    tap_ok(!lock_table_find_member_named(table, (struct span){"2", 1}, &member),
+           "a member with a name is not found by its number");
     tap_ok(!lock_table_find_member_named(table, (struct span){"", 0}, &member),
-           "a member without a name is not found by none");
+           "the empty name finds no member");
     struct lock_table *other = copy(table);
     tap_equal(lock_table_digest(other), lock_table_digest(table), "names are in the snapshot");
     free(table);
@@ -142,10 +147,10 @@ static void test_names(void)
 static int invite(struct lock_table *table, uint64_t number, uint32_t uses, uint64_t replaces)
 {
     return apply(table, (struct command){.type = COMMAND_INVITE,
-                                         .token = number,
-                                         .limit = uses,
-                                         .offset = 1000,
-                                         .target = replaces});
+                                         .invite.number = number,
+                                         .invite.uses = uses,
+                                         .invite.valid_ms = 1000,
+                                         .invite.replaces = replaces});
 }
 
 static void test_invitations(void)
@@ -153,28 +158,76 @@ static void test_invitations(void)
     struct lock_table *table = table_new();
     struct member_view member;
     apply(table, (struct command){.type = COMMAND_INCARNATION});
-    apply(table, (struct command){.type = COMMAND_MEMBER, .target = 1, .owner = 11});
-    apply(table, (struct command){.type = COMMAND_DESCRIBE, .name = {"web", 3}});
+    apply(table, (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 11});
+    apply(table, (struct command){.type = COMMAND_DESCRIBE, .describe.host = {"web", 3}});
     tap_equal(join(table, 20), -ENOKEY, "nobody joins without an invitation");
     tap_equal(invite(table, 1, 1, 9), -ENOENT, "only a member can be replaced");
     tap_equal(invite(table, 1, 1, 1), 0, "a successor is invited");
-    tap_equal(lock_table_check_join(table, 1, 20, 1000), -EKEYEXPIRED, "but not for ever");
-    tap_equal(join(table, 20), 0, "it joins");
-    tap_ok(lock_table_get_member(table, 1, &member) && !member.leaves, "which changes nothing yet");
-    apply(table, (struct command){.type = COMMAND_REPLACE, .target = 2});
+    tap_equal(lock_table_check_join(table, 1, 20, 1000), -EKEYEXPIRED, "an invitation expires");
+    tap_equal(join(table, 20), 0, "the successor joins");
+    tap_ok(lock_table_get_member(table, 1, &member) && !member.leaves,
+           "the join alone does not make the replaced member leave");
+    apply(table, (struct command){.type = COMMAND_REPLACE, .member.id = 2});
     struct lock_table *other = copy(table);
-    tap_equal(lock_table_digest(other), lock_table_digest(table), "with the same state");
+    tap_equal(lock_table_digest(other), lock_table_digest(table),
+              "a snapshot after the replacement has the same state");
     tap_ok(lock_table_get_member(other, 1, &member) && member.leaves && member.drains &&
                strcmp(member.name, "web-old") == 0 &&
                strcmp(lock_table_member_name(other, 2), "web") == 0,
-           "when it has caught up, it has the name, and the other one leaves");
+           "the successor takes the name, and the replaced member leaves");
     tap_equal(join(other, 21), -EKEYREVOKED, "the invitation is used up");
     int errors = 0;
     for (uint64_t number = 2; number < 2 + LIMIT_INVITATIONS; number++)
         errors += invite(other, number, 1, 0) != 0;
-    tap_equal(errors, 0, "it makes room for another one");
-    tap_equal(join(other, 21), -ENOKEY, "and does not become good by that");
-    tap_equal(invite(other, 999, 1, 0), -ENOSPC, "there are LIMIT_INVITATIONS open ones at most");
+    tap_equal(errors, 0, "a used invitation makes room for another");
+    tap_equal(join(other, 21), -ENOKEY, "a dropped invitation stays unusable");
+    tap_equal(invite(other, 999, 1, 0), -ENOSPC, "at most LIMIT_INVITATIONS invitations are open");
+    tap_equal(invite(other, 2, 0, 0), 0, "an invitation is revoked");
+    tap_equal(invite(other, 2, 0, 0), -ENOENT, "an invitation cannot be revoked twice");
+    tap_ok(lock_table_check_join(other, 2, 21, 0) == -ENOKEY &&
+               lock_table_check_join(other, 3, 21, 0) == 0,
+           "a revoked invitation is refused, and the others stay valid");
+    apply(other, (struct command){.type = COMMAND_INVITE,
+                                  .invite.number = 1,
+                                  .invite.uses = INVITATION_ANY_USES,
+                                  .invite.valid_ms = INVITATION_FOR_EVER,
+                                  .stamp_ms = 5});
+    tap_ok(join(other, 21) == 0 &&
+               lock_table_invitation(other, LIMIT_INVITATIONS - 1)->uses == INVITATION_ANY_USES &&
+               lock_table_check_join(other, 1, 22, INT64_MAX) == 0,
+           "an unlimited invitation is not used up, and does not expire");
+    free(table);
+    free(other);
+}
+
+static int expire(struct lock_table *table, uint64_t id)
+{
+    return apply(table, (struct command){.type = COMMAND_EXPIRE_MEMBER, .member.id = id});
+}
+
+static void test_ephemeral(void)
+{
+    struct lock_table *table = table_new();
+    struct member_view member;
+    apply(table, (struct command){.type = COMMAND_INCARNATION});
+    apply(table, (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 11});
+    apply(table, (struct command){.type = COMMAND_INVITE,
+                                  .invite.number = 1,
+                                  .invite.uses = 2,
+                                  .invite.valid_ms = 1000,
+                                  .invite.ephemeral = true});
+    join(table, 20);
+    tap_ok(lock_table_get_member(table, 2, &member) && member.ephemeral && member.learner,
+           "an ephemeral member is a learner");
+    tap_equal(expire(table, 1), -ESTALE, "a member that is not ephemeral does not expire");
+    tap_equal(expire(table, 2), 0, "an ephemeral member expires");
+    struct lock_table *other = copy(table);
+    tap_ok(lock_table_get_member(other, 2, &member) && member.leaves && member.expired &&
+               member.ephemeral,
+           "a snapshot keeps the expiry of a member");
+    join(other, 21);
+    tap_ok(lock_table_get_member(other, 3, &member) && member.ephemeral,
+           "a snapshot keeps that an invitation is for ephemeral members");
     free(table);
     free(other);
 }
@@ -186,37 +239,44 @@ int main(void)
     apply(table, (struct command){.type = COMMAND_INCARNATION});
     invite(table, 1, 2 * LIMIT_MEMBERS, 0);
     tap_equal(join(table, 20), -EBUSY, "nobody joins before the first members are known");
-    tap_equal(apply(table, (struct command){.type = COMMAND_MEMBER, .target = 3, .owner = 13}), 0,
-              "a member with which the cluster began");
-    tap_equal(apply(table, (struct command){.type = COMMAND_MEMBER, .target = 1, .owner = 11}), 0,
-              "and another one");
+    tap_equal(
+        apply(table,
+              (struct command){.type = COMMAND_MEMBER, .member.id = 3, .member.identity = 13}),
+        0, "a founding member is recorded");
+    tap_equal(
+        apply(table,
+              (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 11}),
+        0, "a second founding member is recorded");
     tap_equal(join(table, 20), 0, "a node joins");
-    tap_equal(id_of(table, 20), 4, "and gets the next id");
-    tap_equal(join(table, 20), -EALREADY, "it asks once more");
+    tap_equal(id_of(table, 20), 4, "a joining node gets the next id");
+    tap_equal(join(table, 20), -EALREADY, "a repeated join gets EALREADY");
     tap_ok(lock_table_last_member(table) == 4 && lock_table_get_member(table, 4, &member) &&
                strcmp(member.address, "host:1") == 0,
-           "and stays the same, with its address");
+           "a repeated join keeps the id and the address");
 
-    tap_equal(leave(table, 9), -ENOENT, "a member that there is not");
-    tap_equal(leave(table, 4), 0, "the new one is to leave");
-    tap_ok(lock_table_get_member(table, 4, &member) && member.leaves, "as its record says");
-    apply(table, (struct command){.type = COMMAND_LEFT, .target = 4});
-    tap_equal(id_of(table, 20), 0, "it has left");
+    tap_equal(leave(table, 9), -ENOENT, "an unknown member cannot leave");
+    tap_equal(leave(table, 4), 0, "LEAVE of the new member is accepted");
+    tap_ok(lock_table_get_member(table, 4, &member) && member.leaves,
+           "the record shows that the member leaves");
+    apply(table, (struct command){.type = COMMAND_LEFT, .member.id = 4});
+    tap_equal(id_of(table, 20), 0, "a member that has left has no record");
     struct lock_table *other = copy(table);
-    tap_equal(lock_table_digest(other), lock_table_digest(table), "with the same state");
+    tap_equal(lock_table_digest(other), lock_table_digest(table),
+              "a snapshot after a leave has the same state");
     tap_equal(join(other, 21), 0, "another node joins");
-    tap_equal(id_of(other, 21), 5, "and does not get the id of the one that left");
+    tap_equal(id_of(other, 21), 5, "the id of a member that left is not reused");
 
-    tap_equal(leave(other, 1), 0, "one leaves");
-    tap_equal(leave(other, 3), 0, "and another one");
-    tap_equal(leave(other, 5), -EBUSY, "but not the last one that stays");
+    tap_equal(leave(other, 1), 0, "a first member may leave");
+    tap_equal(leave(other, 3), 0, "a second member may leave");
+    tap_equal(leave(other, 5), -EBUSY, "the last remaining member cannot leave");
     for (uint64_t identity = 22; identity < 19 + LIMIT_MEMBERS; identity++)
         join(other, identity);
-    tap_equal(join(other, 999), -ENOSPC, "there are LIMIT_MEMBERS at most");
+    tap_equal(join(other, 9999), -ENOSPC, "there are at most LIMIT_MEMBERS members");
     free(table);
     free(other);
     test_many();
     test_names();
     test_invitations();
+    test_ephemeral();
     return tap_done();
 }

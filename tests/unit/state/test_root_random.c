@@ -3,7 +3,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/lib/dice.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"
 
@@ -108,26 +108,27 @@ static void disturb(void)
 {
     const uint64_t *incarnation = random_below(2) ? root.bench->incarnations : earlier;
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
-                              .of_node = root.node,
-                              .of_incarnation = incarnation[root.node],
-                              .ttl_ms = UINT32_MAX};
+                              .session.node = root.node,
+                              .session.incarnation = incarnation[root.node],
+                              .session.silent_ms = UINT32_MAX};
     switch (random_below(5)) {
     case 0:
         earlier[root.node] = root.bench->incarnations[root.node];
         table_bench_start(root.bench, root.node, (uint8_t)random_below(2));
         return;
     case 1:
-        command.type = COMMAND_END_ORPHANS;
-        command.target = UINT64_MAX;
+        command = (struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX};
         break;
     case 2:
-        command.type = COMMAND_FILE_UNDO;
-        command.target = table_bench_seq(root.bench, root.node) - random_below(3);
+        command =
+            (struct command){.type = COMMAND_FILE_UNDO,
+                             .undo = {incarnation[root.node],
+                                      table_bench_seq(root.bench, root.node) - random_below(3)}};
         break;
     default:
         break;
     }
-    root_say(command);
+    root_submit(command);
     seen.lockfiles_removed += table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED) != NULL;
 }
 

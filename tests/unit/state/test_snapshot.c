@@ -1,6 +1,6 @@
 /*
- * Snapshots of the lock table as records: what is restored is what was saved, goes on as the first
- * one does, and bytes that are no snapshot do no harm.
+ * Snapshots of the lock table as records. A restored table equals the saved one and behaves like
+ * it, and damaged records do no harm.
  *
  * SEED repeats a run, ROUNDS says how many tables of each profile.
  */
@@ -9,8 +9,8 @@
 #include <time.h>
 
 #include "fs/state/lock_table.h"
-#include "tests/lib/dice.h"
 #include "tests/lib/naive_model.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/random_commands.h"
 #include "tests/lib/tap.h"
 
@@ -124,7 +124,8 @@ static bool is_same_effect(const struct effect *a, const struct effect *b)
            a->ttl_ms == b->ttl_ms && a->same_boot == b->same_boot &&
            a->process.pid == b->process.pid && a->process.start == b->process.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->incarnation == b->incarnation &&
-           a->target == b->target && a->unclean == b->unclean;
+           a->delay == b->delay && a->replaced_delay == b->replaced_delay &&
+           a->unclean == b->unclean;
 }
 
 static bool is_same_result(const struct command_result *a, const struct command_result *b)
@@ -164,9 +165,8 @@ static bool step(struct life *life)
     uint64_t bytes = lock_table_snapshot_bytes(life->table.table);
 
     random_commands_next(&life->commands, &command);
-    char names[3][LIMIT_NAME_BYTES];
-    keep_name(&command.name, names[0]);
-    keep_name(&command.from, names[1]);
+    char name[LIMIT_NAME_BYTES];
+    keep_name(&command.name, name);
     life->effects.count = life->twin_effects.count = 0;
     struct command_result result =
         lock_table_apply(life->table.table, &command, keep_effect, &life->effects);
@@ -289,9 +289,9 @@ static void test_round_trips(const struct profile *profile, uint64_t seed, uint6
     }
     tap_ok(restored, "%s: what was saved is restored", profile->name);
     tap_ok(same_digest, "%s: the states are the same, and stay so", profile->name);
-    tap_ok(same_bytes, "%s: saved again it is the same bytes", profile->name);
-    tap_ok(in_bound, "%s: it is never larger than it may be", profile->name);
-    tap_ok(same_answers, "%s: and goes on with the same answers and effects", profile->name);
+    tap_ok(same_bytes, "%s: a restored table is saved as the same bytes", profile->name);
+    tap_ok(in_bound, "%s: a snapshot never exceeds its bound", profile->name);
+    tap_ok(same_answers, "%s: a restored table gives the same answers and effects", profile->name);
 }
 
 /* Damage */
@@ -417,7 +417,7 @@ static void test_truncation(const struct profile *profile, uint64_t seed)
         }
     }
     tap_ok(cuts > 100, "%s: records were cut at %" PRIu64 " places", profile->name, cuts);
-    tap_equal(taken, 0, "%s: and none was taken", profile->name);
+    tap_equal(taken, 0, "%s: no truncated record is accepted", profile->name);
     records_free(&records);
     life_end(&life);
 }
@@ -435,11 +435,11 @@ static void test_empty(void)
            "an empty record is refused");
     tap_ok(lock_table_restore(twin.table, &restoring, record_at(&records, 0)) &&
                !lock_table_is_restored(twin.table, &restoring),
-           "without the root it is not restored");
+           "a snapshot without the root is incomplete");
     lock_table_clear(twin.table);
     tap_ok(restore(twin.table, &records) &&
                lock_table_digest(twin.table) == lock_table_digest(table.table),
-           "it is restored");
+           "an empty table is restored");
     records_free(&records);
     free(table.memory);
     free(twin.memory);
@@ -460,15 +460,9 @@ static void test_largest(void)
         .lock = LOCK_TABLE_ROOT,
         .name = {name, sizeof name},
         .handle = UINT64_MAX,
-        .kind = CLAIM_CREATE,
-        .claim_mode = CLAIM_EXCLUSIVE,
-        .ttl_ms = UINT32_MAX,
         .process = {.pid = UINT32_MAX, .start = UINT64_MAX, .comm = "of fifteen byte"},
-        .opener = {.pid = UINT32_MAX, .start = UINT64_MAX},
-        .mode = 07777,
         .uid = UINT32_MAX,
         .gid = UINT32_MAX,
-        .data = {content, sizeof content},
     };
     static const enum command_type types[] = {COMMAND_INCARNATION, COMMAND_MKDIR, COMMAND_ACQUIRE,
                                               COMMAND_WRITE};
@@ -478,7 +472,19 @@ static void test_largest(void)
     memset(content, 'y', sizeof content);
     for (size_t i = 0; i < sizeof types / sizeof *types; i++) {
         command.type = types[i];
-        command.kind = types[i] == COMMAND_MKDIR ? 0 : CLAIM_CREATE; /* a lock */
+        if (types[i] == COMMAND_INCARNATION)
+            command.start.promised = (struct span){content, sizeof content};
+        else if (types[i] == COMMAND_MKDIR)
+            command.mkdir = (struct mkdir_command){.mode = 07777};
+        else if (types[i] == COMMAND_ACQUIRE)
+            command.claim =
+                (struct claim_command){.kind = CLAIM_CREATE,
+                                       .mode = CLAIM_EXCLUSIVE,
+                                       .ttl_ms = UINT32_MAX,
+                                       .file_mode = 07777,
+                                       .opener = {.pid = UINT32_MAX, .start = UINT64_MAX}};
+        else
+            command.write = (struct write_command){.data = {content, sizeof content}};
         command.seq = i;
         name[0] = (char)('a' + i);
         bytes += lock_table_snapshot_growth(&command);
@@ -524,6 +530,6 @@ int main(void)
              seen.results, seen.older, seen.suspects, seen.revoked, seen.settings);
     tap_ok(seen.results && seen.older && seen.suspects && seen.revoked && seen.settings &&
                seen.claims && seen.waiters && seen.contents && seen.delays && seen.refused,
-           "there was something of everything");
+           "the snapshots covered every kind of state");
     return tap_done();
 }

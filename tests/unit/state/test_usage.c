@@ -15,7 +15,7 @@ static uint64_t handles;
 static struct command_result say(uint32_t account, struct command command)
 {
     command.account = account;
-    return table_bench_say(bench, 1 + command.handle % 2, command);
+    return table_bench_submit(bench, 1 + command.handle % 2, command);
 }
 
 static struct command new_claim(int name_len)
@@ -32,10 +32,10 @@ static struct command_result take(uint32_t account, enum table_pool pool)
         command.type = COMMAND_MKDIR;
     } else if (pool == POOL_WAITERS) {
         command.name = (struct span){"one", 3};
-        command.wait = true;
+        command.claim.wait = true;
     } else if (pool == POOL_CONTENTS) {
         say(account, command);
-        command = (struct command){.type = COMMAND_TRUNCATE, .handle = handles, .offset = 3072};
+        command = (struct command){.type = COMMAND_TRUNCATE, .handle = handles, .set.size = 3072};
     }
     return say(account, command);
 }
@@ -72,11 +72,12 @@ static void test_pool(enum table_pool pool, uint32_t share, int error)
     while (!(result = take(GREEDY, pool)).error)
         ;
     tap_equal(lock_table_used_by(bench->table, GREEDY, pool), share, "a greedy user gets half");
-    tap_ok(result.error == error && result.over_quota == 1 + pool, "then %s", strerror(-error));
+    tap_ok(result.error == error && result.over_quota == 1 + pool,
+           "a request beyond the share gets %s", strerror(-error));
     tap_ok(table_bench_restore(bench), "a snapshot makes an equal table");
-    tap_equal(take(GREEDY, pool).error, error, "which refuses him, too");
-    tap_equal(take(OTHER, pool).error, 0, "another user gets one");
-    tap_equal(take(0, pool).error, 0, "and so does root");
+    tap_equal(take(GREEDY, pool).error, error, "the restored table refuses the greedy user too");
+    tap_equal(take(OTHER, pool).error, 0, "another user gets a share");
+    tap_equal(take(0, pool).error, 0, "root gets a share");
     give_all_back();
 }
 
@@ -86,15 +87,15 @@ static void test_holes(void)
     begin();
     struct command command =
         table_bench_fcntl(LOCK_TABLE_ROOT, "f", ++handles, 1, CLAIM_EXCLUSIVE, false);
-    command.range_end = UINT64_MAX;
+    command.claim.range_end = UINT64_MAX;
     say(GREEDY, command);
     command.type = COMMAND_UNLOCK;
     do
-        command.range_end = command.range_start += 2;
+        command.claim.range_end = command.claim.range_start += 2;
     while (!say(GREEDY, command).error);
     tap_equal(lock_table_used_by(bench->table, GREEDY, POOL_CLAIMS), 30, "holes count as claims");
-    tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets one");
-    command.range_end = UINT64_MAX;
+    tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets a claim beside the holes");
+    command.claim.range_end = UINT64_MAX;
     tap_equal(say(GREEDY, command).error, 0, "an unlock that leaves no hole is not refused");
     give_all_back();
 }
@@ -107,10 +108,11 @@ static void test_conversion(void)
     say(GREEDY, command);
     while (!take(GREEDY, POOL_CLAIMS).error)
         ;
-    command.claim_mode = CLAIM_SHARED;
-    tap_equal(say(GREEDY, command).error, 0, "a user who has his share can convert a claim");
+    command.claim.mode = CLAIM_SHARED;
+    tap_equal(say(GREEDY, command).error, 0, "a user at the share can convert a claim");
     take(OTHER, POOL_WAITERS);
-    tap_equal(take(GREEDY, POOL_WAITERS).error, -ENOLCK, "but gets no further one by waiting");
+    tap_equal(take(GREEDY, POOL_WAITERS).error, -ENOLCK,
+              "a user at the share gets no further claim by waiting");
     give_all_back();
 }
 
@@ -122,15 +124,16 @@ static void test_delays(void)
     begin();
     say(0, (struct command){.type = COMMAND_SET_LOCK,
                             .lock = LOCK_TABLE_ROOT,
-                            .attributes = ATTRIBUTE_DELAY,
-                            .delay_ms = LIMIT_DELAY_MS});
+                            .set.attributes = ATTRIBUTE_DELAY,
+                            .set.delay_ms = LIMIT_DELAY_MS});
     while (!(result = take(GREEDY, POOL_CLAIMS)).error)
         say(0, (struct command){.type = COMMAND_LOSE, .handle = handles, .token = result.token});
     tap_ok(table_bench_restore(bench), "a snapshot with delays makes an equal table");
-    tap_equal(lock_table_used_by(bench->table, GREEDY, POOL_CLAIMS), 30, "they count as claims");
-    tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets one");
+    tap_equal(lock_table_used_by(bench->table, GREEDY, POOL_CLAIMS), 30, "delays count as claims");
+    tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets a claim beside the delays");
     while (lock_table_next_delay(bench->table, 0, &delay))
-        table_bench_say(bench, 0, (struct command){.type = COMMAND_END_DELAY, .target = delay.id});
+        table_bench_submit(bench, 0,
+                           (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
     give_all_back();
 }
 

@@ -1,4 +1,5 @@
-/* The data directory: made, locked, known by its identity, refused where it is not fit. */
+/* The data directory: its creation, its lock, its identity, and the refusal of unsuitable
+ * directories. */
 #include "fs/store/data_dir.h"
 #include "tests/lib/tap.h"
 
@@ -89,16 +90,16 @@ static void test_make(void)
 
     tap_equal(try_open("state/lockfs/data", &data_dir), 0, "a directory is made, with its parents");
     tap_ok(stat(in_scratch("state/lockfs/data"), &status) == 0 && (status.st_mode & 0777) == 0700,
-           "for its owner alone");
+           "the directory is for its owner alone");
     uint64_t identity = data_dir.identity;
-    tap_ok(identity != 0, "it gets an identity");
+    tap_ok(identity != 0, "a new directory gets an identity");
     tap_ok(fcntl(data_dir.lock_file, F_GETFD) & FD_CLOEXEC, "programs do not inherit the lock");
     data_dir_close(&data_dir);
-    tap_equal(try_open("state/lockfs/data/", &data_dir), 0, "it is opened again");
-    tap_ok(data_dir.identity == identity, "with the same identity");
+    tap_equal(try_open("state/lockfs/data/", &data_dir), 0, "the directory is opened again");
+    tap_ok(data_dir.identity == identity, "a reopened directory has the same identity");
     data_dir_close(&data_dir);
-    tap_equal(try_open("other", &data_dir), 0, "another one");
-    tap_ok(data_dir.identity != identity, "has another identity");
+    tap_equal(try_open("other", &data_dir), 0, "a second directory is made");
+    tap_ok(data_dir.identity != identity, "a second directory has another identity");
     data_dir_close(&data_dir);
 }
 
@@ -123,17 +124,19 @@ static void test_lock(void)
         _exit(0);
     }
     ssize_t len = read(opened[0], &byte, 1);
-    tap_ok(len == 1 && byte, "a process takes it");
+    tap_ok(len == 1 && byte, "a process locks the directory");
     snprintf(expected, sizeof expected, "(pid %ld)", (long)child);
-    expect_refused("locked", -EBUSY, expected, "another one is refused");
-    expect_refused("locked", -EBUSY, expected, "and again");
+    expect_refused("locked", -EBUSY, expected, "a second process is refused");
+    expect_refused("locked", -EBUSY, expected, "a second process is refused again");
     unlink(in_scratch("locked/lock"));
-    expect_refused("locked", -EBUSY, "was removed", "it is not free without its file 'lock'");
-    expect_refused("locked", -EBUSY, "was removed", "nor with a new one");
+    expect_refused("locked", -EBUSY, "was removed",
+                   "the directory stays locked without its file 'lock'");
+    expect_refused("locked", -EBUSY, "was removed",
+                   "the directory stays locked with a new file 'lock'");
     kill(child, SIGKILL);
     waitpid(child, NULL, 0);
-    tap_equal(try_open("locked", &data_dir), 0, "it is free once the process is killed");
-    expect_refused("locked", -EBUSY, "is in use", "a second one in the same process is refused");
+    tap_equal(try_open("locked", &data_dir), 0, "the directory is free once the process is killed");
+    expect_refused("locked", -EBUSY, "is in use", "a second open in the same process is refused");
     data_dir_close(&data_dir);
     close(opened[0]), close(opened[1]), close(done[0]), close(done[1]);
 }
@@ -174,22 +177,22 @@ static void test_identity(void)
     write_file("identity/identity", good);
     write_file("identity/identity.new", "left over");
     tap_ok(try_open("identity", &data_dir) == 0 && data_dir.identity == identity,
-           "unharmed it is what it was");
+           "an undamaged identity is read back");
     data_dir_close(&data_dir);
     unlink(in_scratch("identity/identity"));
     write_file("identity/log-0000000000000001", "");
     expect_refused("identity", -EBADMSG, "missing", "a log without an identity");
     unlink(in_scratch("identity/log-0000000000000001"));
     write_file("identity/reserve", "");
-    expect_refused("identity", -EBADMSG, "missing", "a reserve without one");
+    expect_refused("identity", -EBADMSG, "missing", "a reserve without an identity");
     unlink(in_scratch("identity/reserve"));
     write_file("identity/mine", "of somebody");
-    expect_refused("identity", -ENOTEMPTY, "mine", "a directory with files of somebody");
+    expect_refused("identity", -ENOTEMPTY, "mine", "a directory with foreign files");
     len = read_file("identity/mine", bad, sizeof bad);
-    tap_ok(len == 11 && strcmp(bad, "of somebody") == 0, "which are left alone");
+    tap_ok(len == 11 && strcmp(bad, "of somebody") == 0, "foreign files are left alone");
     unlink(in_scratch("identity/mine"));
     tap_ok(try_open("identity", &data_dir) == 0 && data_dir.made && data_dir.identity != identity,
-           "in an empty one a new identity is drawn");
+           "an emptied directory gets a new identity");
     data_dir_close(&data_dir);
 }
 
@@ -204,15 +207,16 @@ static void test_not_fit(void)
     name[sizeof name - 1] = '\0';
     struct data_dir data_dir;
     int error = data_dir_open(name, NULL, message, sizeof message, &data_dir);
-    tap_equal(error, -ENAMETOOLONG, "too long a name");
+    tap_equal(error, -ENAMETOOLONG, "an overlong name is refused");
     mkdir(in_scratch("shared"), 0700);
     chmod(in_scratch("shared"), 0770);
     expect_refused("shared", -EPERM, "770", "a directory that others can write to");
     error = data_dir_open("/proc/self/lockfs", NULL, message, sizeof message, &data_dir);
-    tap_ok(error && strstr(message, "cannot be made"), "where nothing can be made: %s", message);
+    tap_ok(error && strstr(message, "cannot be made"),
+           "a directory that cannot be made is refused: %s", message);
     error = data_dir_open("/sys/kernel", NULL, message, sizeof message, &data_dir);
     tap_ok(error && strstr(message, geteuid() ? "belongs to" : "none of lockfs's"),
-           "a directory of the system: %s", message);
+           "a directory of the system is refused: %s", message);
     if (geteuid() == 0) {
         mkdir(in_scratch("foreign"), 0700);
         error = chown(in_scratch("foreign"), 12345, 12345);
@@ -230,17 +234,19 @@ static void test_not_new(void)
     struct data_dir data_dir;
     const char *path = in_scratch("not-new");
     tap_equal(data_dir_open(path, "say so", message, sizeof message, &data_dir), -ENOENT,
-              "a new directory where none may be");
-    tap_ok(strstr(message, "is new: say so") != NULL, "is refused: %s", message);
+              "a new directory is refused where none may be made");
+    tap_ok(strstr(message, "is new: say so") != NULL, "the refusal has the caller's advice: %s",
+           message);
     tap_equal(data_dir_open(path, "say so", message, sizeof message, &data_dir), -ENOENT,
-              "a second time, too");
-    tap_ok(access(in_scratch("not-new/lock"), F_OK) != 0, "and no file is left there");
+              "the new directory is refused a second time");
+    tap_ok(access(in_scratch("not-new/lock"), F_OK) != 0, "the refusal leaves no file");
     path = in_scratch("not-new");
-    tap_equal(data_dir_open(path, NULL, message, sizeof message, &data_dir), 0, "where one may be");
-    tap_ok(data_dir.made && !data_dir.has_log, "it is made");
+    tap_equal(data_dir_open(path, NULL, message, sizeof message, &data_dir), 0,
+              "a new directory is accepted where one may be made");
+    tap_ok(data_dir.made && !data_dir.has_log, "the new directory is reported as made");
     data_dir_close(&data_dir);
     tap_equal(data_dir_open(path, "say so", message, sizeof message, &data_dir), 0,
-              "it is not new any more");
+              "the directory is not new the next time");
     data_dir_close(&data_dir);
 }
 

@@ -1,8 +1,7 @@
 /*
- * A follower and its disk, as they ship, under leaders that come and go: its log is appended to,
- * overwritten, and replaced by snapshots, it makes snapshots of its own, and at random points the
- * power fails. What it has told a leader to be durable is there after the next start, which no
- * state that is left on the disk keeps from being one.
+ * A real follower and its store under changing leaders. Its log is appended to, overwritten and
+ * replaced by snapshots, it makes snapshots of its own, and the power fails at random points. The
+ * next start must succeed, and must find all that the follower has acknowledged as durable.
  *
  * The leaders are lists of terms. SEED replays a run, CUTS says how many starts there are.
  */
@@ -21,7 +20,7 @@
 #include "tests/lib/node_bench.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
-#include "tests/lib/wal_look.h"
+#include "tests/lib/wal_inspect.h"
 
 #define DIRECTORY "/data"
 
@@ -44,7 +43,7 @@ struct leader {
     uint64_t last;
     uint64_t committed;
     uint64_t round;
-    uint64_t acked; /* up to here the follower has all of it, it has said */
+    uint64_t acked; /* the follower has acknowledged all entries up to here */
 };
 
 struct follower {
@@ -81,7 +80,7 @@ static struct {
 
 static uint64_t below(uint64_t end)
 {
-    return wal_look_random(&random_state) % end;
+    return rng_advance(&random_state) % end;
 }
 
 static void check(struct follower *follower, bool ok, const char *what)
@@ -335,7 +334,7 @@ static bool boot(struct follower *follower)
         error = wal_open(&follower->loop, disk, DIRECTORY, &wal_options, &wal_handler, follower,
                          follower->message, sizeof follower->message, &follower->wal);
     if (error) {
-        check(follower, powerless_disk_stopped(follower->disk), "it does not start");
+        check(follower, powerless_disk_stopped(follower->disk), "the follower does not start");
         return false;
     }
     step(follower, &(struct node_event){.type = NODE_EVENT_START});
@@ -351,20 +350,21 @@ static bool boot(struct follower *follower)
     return true;
 }
 
-/* What it has told must be true. */
+/* Checks that the follower still has all that it acknowledged. */
 static void compare(struct follower *follower)
 {
     const struct leader *leader = &follower->leader;
     const struct snapshot_info *snapshot = &follower->snapshot;
 
-    check(follower, follower->found_term >= follower->told_term, "it has forgotten a term");
+    check(follower, follower->found_term >= follower->told_term,
+          "the follower has forgotten a term");
     check(follower,
           !snapshot->index || (snapshot->index <= leader->committed &&
                                snapshot->term == leader->terms[snapshot->index]),
-          "its snapshot is of what was never committed");
+          "the follower's snapshot has uncommitted entries");
     for (uint64_t index = snapshot->index + 1; index <= leader->acked; index++)
         check(follower, follower->found[index] == leader->terms[index],
-              "it has lost what it said to be durable");
+              "the follower has lost what it reported durable");
 }
 
 static void die(struct follower *follower)
@@ -562,9 +562,9 @@ static bool one_disk(uint64_t seed)
 int main(void)
 {
     bench = bench_open(&bench_limits);
-    bool good = wal_look_disks("CUTS", CUTS_DEFAULT, &counts.cuts, one_disk);
+    bool good = wal_inspect_disks("CUTS", CUTS_DEFAULT, &counts.cuts, one_disk);
     bench_close(bench);
-    tap_ok(good, "%llu starts: what a follower has said to be durable is there",
+    tap_ok(good, "%llu starts: all that a follower reported durable is there",
            (unsigned long long)counts.cuts);
     tap_note(
         "%llu starts failed, %llu were from a leader's snapshot, %llu from one of its own, %llu "
@@ -582,6 +582,6 @@ int main(void)
                counts.acked > counts.cuts && counts.resets > counts.void_starts &&
                counts.replayed && counts.received_matching && counts.refused &&
                counts.own > counts.cuts / 10,
-           "each of these happened");
+           "the runs covered every kind of event");
     return tap_done();
 }

@@ -1,9 +1,8 @@
 /*
- * Power loss under a whole node: node, log and recovery as they ship, on a disk that forgets what
- * was not synced. At each of many random points the power fails; then a new daemon starts on what
- * is left, and everything that was acknowledged must be there. Every other disk has snapshots,
- * after so little work, and a log of such small files, that the power also fails while one is
- * written, gets its name, or lets files of the log go.
+ * Power loss under a real node, log and recovery, on a disk that forgets what was not synced. The
+ * power fails at many random points. A new daemon then starts, and must find everything that was
+ * acknowledged. Every other disk has frequent snapshots and small log files, so that the power also
+ * fails while a snapshot is written or renamed, or while log files are dropped.
  *
  * SEED and CUTS in the environment replay and lengthen it.
  */
@@ -26,7 +25,7 @@ enum { SLOTS = 16, LOCKS = 6, CUTS = 1200, CUTS_PER_DISK = 15, HELD_MAX = 64 };
 enum { SEGMENT_BYTES = 24 << 10, SNAPSHOT_LOG_BYTES = 5000, LOG_AHEAD_BYTES = 64 << 10 };
 enum { RESERVE_AHEAD_BYTES = 64 << 10 };
 
-/* What the callers were told. */
+/* The replies that callers have got. */
 struct acknowledged {
     bool lock[LOCKS];            /* made, and not removed since */
     uint32_t lock_unsure[LOCKS]; /* requests under way that make or remove it */
@@ -499,7 +498,7 @@ static void compare_held(struct machine *machine, uint32_t lock)
                   "every acknowledged claim that was held is in the log");
 }
 
-/* What was told to callers before the power failed must be true of what is left. */
+/* The recovered state must agree with the replies from before the power failed. */
 static void compare(struct machine *machine)
 {
     struct acknowledged *acknowledged = &machine->acknowledged;
@@ -601,13 +600,13 @@ int main(void)
         (unsigned long long)machine.snapshots_made, (unsigned long long)machine.snapshots_failed,
         (unsigned long long)machine.snapshots_loaded, (unsigned long long)machine.dropped);
     tap_ok(cut >= cuts && machine.grants > cut / 2 && boots_cut > 0,
-           "it cut, and there was work to cut");
+           "the power was cut often, with work under way");
     tap_ok(machine.snapshots_made > cut / 4 && machine.snapshots_failed > 0 &&
                machine.dropped > cut / 16,
-           "it cut while there were snapshots");
+           "the power was cut while there were snapshots");
 
     machine = run(cuts, true, &cut, &boots_cut);
-    tap_ok(machine.broken != NULL, "on a disk whose fdatasync does nothing, it is noticed");
+    tap_ok(machine.broken != NULL, "the test notices a disk whose fdatasync does nothing");
     tap_note("after %llu cuts: %s", (unsigned long long)cut,
              machine.broken ? machine.broken : "nothing");
     return tap_done();

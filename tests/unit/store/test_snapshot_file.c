@@ -1,5 +1,5 @@
 /*
- * Snapshots as files: every byte of one counts, and whatever keeps one from being written does no
+ * Snapshots as files: damage to any byte is detected, and a failure to write a snapshot does no
  * harm.
  *
  * SEED repeats a run.
@@ -102,9 +102,10 @@ static void test_round_trip(void)
     tap_ok(load(calls, DIRECTORY, &info, &digest) == 0 && info.index == 0,
            "an empty directory has no snapshot");
     uint64_t index = write_one(calls, bench->node, "");
-    tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "it is loaded: %s", message);
-    tap_ok(info.index == index && info.term == 2, "with its index and term");
-    tap_ok(digest == lock_table_digest(node_table(bench->node)), "and the same state");
+    tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "the snapshot is loaded: %s", message);
+    tap_ok(info.index == index && info.term == 2, "the loaded snapshot has its index and term");
+    tap_ok(digest == lock_table_digest(node_table(bench->node)),
+           "the loaded snapshot has the same state");
 
     struct fresh fresh = fresh_node(1);
     snapshot_load(calls, DIRECTORY, fresh.node, &info, message, sizeof message);
@@ -113,7 +114,8 @@ static void test_round_trip(void)
     size_t records = 0, len, last = 0;
     while ((len = node_save(fresh.node, &cursor, record)))
         records++, last = len;
-    tap_ok(last > 10 && memmem(record, last, "test", 4), "a process that lost a claim is in it");
+    tap_ok(last > 10 && memmem(record, last, "test", 4),
+           "a snapshot has the process that lost a claim");
     free(fresh.memory);
 
     fresh = fresh_node(7);
@@ -122,7 +124,8 @@ static void test_round_trip(void)
     size_t records_after_boot = 0;
     while (node_save(fresh.node, &cursor, record))
         records_after_boot++;
-    tap_equal(records_after_boot, records - 1, "and is forgotten after a boot");
+    tap_equal(records_after_boot, records - 1,
+              "the process that lost a claim is forgotten after a boot");
     free(fresh.memory);
 
     powerless_disk_free(disk);
@@ -147,11 +150,11 @@ static void test_names(void)
     calls->close(calls->context, file);
 
     tap_ok(load(calls, DIRECTORY, &info, &digest) == 0 && info.index == newer,
-           "of two the newer one counts: %s", message);
+           "the newer of two snapshots is loaded: %s", message);
     struct snapshot__path path = snapshot__path(DIRECTORY, older, "");
-    tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "the older one is removed");
+    tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "the older snapshot is removed");
     path = snapshot__path(DIRECTORY, unfinished, ".new");
-    tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "and the unfinished one");
+    tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "an unfinished snapshot is removed");
     tap_ok(powerless_disk_peek(disk, DIRECTORY "/snapshot-x", 0, &byte, 0),
            "a file that is none of ours stays");
     powerless_disk_free(disk);
@@ -173,7 +176,7 @@ static void test_damage(void)
     size_t size = (size_t)info.bytes;
     tap_ok(size > 400 && size < sizeof bytes &&
                powerless_disk_peek(disk, path.text, 0, bytes, size),
-           "it has %zu bytes", size);
+           "the snapshot has a plausible size: %zu bytes", size);
     for (size_t at = 0; at < size; at++) {
         for (unsigned bit = 0; bit < 8; bit++) {
             unsigned char flipped = bytes[at] ^ (unsigned char)(1u << bit);
@@ -184,9 +187,9 @@ static void test_damage(void)
         }
         powerless_disk_poke(disk, path.text, at, &bytes[at], 1);
     }
-    tap_equal(taken, 0, "with any bit flipped it is refused");
-    tap_equal(nameless, 0, "with file and offset: %s", message);
-    tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "as it was it is fine");
+    tap_equal(taken, 0, "a snapshot with any bit flipped is refused");
+    tap_equal(nameless, 0, "the refusal names file and offset: %s", message);
+    tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "the undamaged snapshot is loaded");
     unsigned char header[48];
     memcpy(header, bytes, sizeof header);
     header[12] = 99;
@@ -203,7 +206,8 @@ static void test_damage(void)
         taken += load(calls, DIRECTORY, &info, &digest) == 0;
         nameless += !strstr(message, path.text) || !strstr(message, "byte ");
     }
-    tap_ok(taken == 0 && nameless == 0, "cut off anywhere it is refused: %s", message);
+    tap_ok(taken == 0 && nameless == 0, "a snapshot that is truncated anywhere is refused: %s",
+           message);
     powerless_disk_free(disk);
     bench_close(bench);
 }
@@ -301,18 +305,18 @@ static void test_writer(const char *directory)
     rig_open(&rig, &disk_real, directory, &options);
     node_get_applied(rig.bench->node, &first, &term);
     rig_grow(&rig, 1000, false);
-    tap_ok(!rig.done && !rig.failed, "nothing is due yet");
+    tap_ok(!rig.done && !rig.failed, "no snapshot is due yet");
     rig_grow(&rig, 1, false);
     tap_ok(rig.done == 1 && rig.done_index == first, "a child writes a snapshot: %s", rig.why);
     tap_ok(load(&disk_real, directory, &info, &digest) == 0 &&
                digest == lock_table_digest(node_table(rig.bench->node)),
-           "of the state as it is: %s", message);
+           "the child's snapshot has the current state: %s", message);
     rig_grow(&rig, 100000, false);
-    tap_equal(rig.done, 1, "without a new entry there is none");
+    tap_equal(rig.done, 1, "no snapshot is written without a new entry");
     bench_mkdir(rig.bench, NODE_ROOT_INODE, "another", &inode);
     rig_grow(&rig, 1, false);
-    tap_ok(rig.done == 2 && rig.done_index > first, "and another one");
-    tap_equal(files_count(directory, "snapshot-*"), 1, "which is the only one");
+    tap_ok(rig.done == 2 && rig.done_index > first, "a new entry allows a second snapshot");
+    tap_equal(files_count(directory, "snapshot-*"), 1, "only the newest snapshot stays");
     tap_equal(waitpid(-1, NULL, WNOHANG), -1, "no child is left");
     rig_close(&rig);
 }
@@ -333,7 +337,7 @@ static void test_age(uint32_t old_ms, bool is_old)
     rig_grow(&rig, LIMIT_SNAPSHOT_OLD_LOG_BYTES, false);
     tap_equal(rig.done, 1, "a short log needs no snapshot at any age");
     rig_grow(&rig, 1, false);
-    tap_equal(rig.done, 1 + is_old, "a longer one does if the last snapshot is old");
+    tap_equal(rig.done, 1 + is_old, "a longer log needs a snapshot if the last one is old");
     rig_close(&rig);
     powerless_disk_free(disk);
 }
@@ -347,7 +351,7 @@ static void test_failures(const char *directory, pid_t (*fork_call)(void), const
     rig_grow(&rig, 2000, false);
     tap_ok(rig.done == 0 && rig.failed == 1, "%s: %s", what, rig.why);
     rig_grow(&rig, 2000, false);
-    tap_equal(rig.failed, 1, "%s: it is not tried again at once", what);
+    tap_equal(rig.failed, 1, "%s: the snapshot is not tried again at once", what);
     tap_equal(files_count(directory, "snapshot-*"), before, "%s: nothing is left", what);
     tap_equal(waitpid(-1, NULL, WNOHANG), -1, "%s: no child is left", what);
     rig_close(&rig);
@@ -363,7 +367,7 @@ static void test_close(const char *directory)
     uv_run(&rig.loop, UV_RUN_NOWAIT);
     rig_close(&rig);
     tap_equal(waitpid(-1, NULL, WNOHANG), -1, "closing ends the one child that hangs");
-    tap_equal(files_count(directory, "*.new"), 0, "and removes what it wrote");
+    tap_equal(files_count(directory, "*.new"), 0, "closing removes the unfinished snapshot");
 }
 
 /* What the disk refuses, at each of its calls. */
@@ -414,7 +418,8 @@ static void test_full_disk(void)
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
     uint64_t room = snapshot_writer_room(rig.writer);
     tap_equal(powerless_disk_used(disk), room, "room for a snapshot is there from the start");
-    tap_ok(room >= node_snapshot_bytes(rig.bench->node) + options.ahead_bytes, "and more");
+    tap_ok(room >= node_snapshot_bytes(rig.bench->node) + options.ahead_bytes,
+           "the reserve has room for the state to grow");
     powerless_disk_set_capacity(disk, room);
     rig_grow(&rig, LIMIT_SEGMENT_BYTES + 1, false);
     tap_ok(!rig.done && !rig.failed, "as long as there is room, the log may grow");
@@ -422,10 +427,11 @@ static void test_full_disk(void)
         char name[] = {(char)('0' + i), '\0'};
         bench_mkdir(rig.bench, NODE_ROOT_INODE, name, &inode);
         rig_grow(&rig, LIMIT_SEGMENT_BYTES + 1, true);
-        tap_ok(rig.done == i && !rig.failed, "without, a snapshot is made: %u %s", i, rig.why);
+        tap_ok(rig.done == i && !rig.failed, "a short disk causes snapshot %u %s", i, rig.why);
         tap_ok(snapshot_writer_room(rig.writer) >= node_snapshot_bytes(rig.bench->node),
-               "and there is room for another one");
-        tap_ok(powerless_disk_used(disk) <= room, "in the same room");
+               "the reserve has room for the next snapshot");
+        tap_ok(powerless_disk_used(disk) <= room,
+               "snapshots on a short disk stay within the reserve");
     }
     rig_close(&rig);
     powerless_disk_free(disk);
@@ -442,15 +448,15 @@ static void test_no_reserve(void)
 
     powerless_disk_set_capacity(disk, 100);
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
-    tap_equal(snapshot_writer_room(rig.writer), 0, "a full disk: no room for snapshots");
+    tap_equal(snapshot_writer_room(rig.writer), 0, "a full disk has no room for snapshots");
     rig_grow(&rig, 2000, true);
-    tap_ok(!rig.done && rig.failed == 1, "a snapshot is tried, and finds none: %s", rig.why);
+    tap_ok(!rig.done && rig.failed == 1, "a snapshot on a full disk fails: %s", rig.why);
     powerless_disk_set_capacity(disk, 1 << 20);
     while (!rig.done || snapshot_writer_room(rig.writer) < options.ahead_bytes) {
         usleep(10000); /* the time until the next try is the real one */
         rig_grow(&rig, 1, true);
     }
-    tap_ok(rig.done == 1 && rig.failed == 1, "and made when there is room");
+    tap_ok(rig.done == 1 && rig.failed == 1, "the snapshot is made when there is room");
     rig_close(&rig);
     powerless_disk_free(disk);
 }
@@ -485,10 +491,12 @@ static void test_reserve_grows(void)
         rig.bench->snapshot_room = snapshot_writer_room(rig.writer) + LIMIT_SNAPSHOT_GROWTH_BYTES;
         error = bench_mkdir(rig.bench, NODE_ROOT_INODE, name, &inode);
     }
-    tap_ok(!error, "what is there is used");
+    tap_ok(!error, "new work uses the reserve that is there");
     rig.bench->snapshot_room = node_snapshot_bytes(rig.bench->node) + LIMIT_SNAPSHOT_GROWTH_BYTES;
-    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z1", &inode), 0, "up to its end");
-    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z2", &inode), -ENOSPC, "and no further");
+    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z1", &inode), 0,
+              "the last mkdir that fits the reserve succeeds");
+    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z2", &inode), -ENOSPC,
+              "a mkdir beyond the reserve gets ENOSPC");
     rig_close(&rig);
     powerless_disk_free(disk);
 }

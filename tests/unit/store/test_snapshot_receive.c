@@ -1,7 +1,7 @@
 /*
- * Snapshots from a leader: read there, received here, checked, made durable, restored; whatever is
- * wrong with one, or with the disk, refuses it and does no harm; and of it and the one that is made
- * here meanwhile the newer one stays.
+ * A leader's snapshot is read, received, checked, made durable and restored. A damaged snapshot or
+ * a failing disk leads to a refusal and does no harm. If the receiver makes its own snapshot
+ * meanwhile, the newer of the two stays.
  *
  * SEED repeats a run.
  */
@@ -45,6 +45,8 @@ struct server {
     void *memory; /* of a node of its own */
     struct snapshot_writer *writer;
     uint64_t written_bytes;
+    uint64_t write; /* the last one that its node has asked for */
+    uint32_t passed_ms;
     bool restored;
     unsigned done, failed, received, refused;
     uint64_t done_index;
@@ -58,11 +60,15 @@ static void sink(void *context, const struct node_action *action)
 {
     struct server *server = context;
     server->restored = server->restored || action->type == NODE_ACTION_RESTORED;
+    if (action->type == NODE_ACTION_PERSIST_STATE)
+        server->write = action->persist_state.write;
+    if (action->type == NODE_ACTION_PERSIST_ENTRY)
+        server->write = action->persist_entry.write;
 }
 
 static void step(struct server *server, struct node_event event)
 {
-    event.now_ms = event.wall_ms = 1000;
+    event.now_ms = event.wall_ms = 1000 + server->passed_ms;
     event.log_room = event.snapshot_room = 1 << 30;
     node_step(server->node, &event, sink, server);
 }
@@ -254,20 +260,20 @@ static void test_read(void)
                snapshot_read(leader.writer, older.index, 0, buffer, sizeof buffer, &len, &done) ==
                    0 &&
                len == older.len && done,
-           "all of it at once");
+           "the whole snapshot is read at once");
     tap_ok(snapshot_read(leader.writer, older.index, older.len - 7, buffer, 7, &len, &done) == 0 &&
                len == 7 && done,
-           "just the end");
+           "the last bytes are read, and marked as the end");
     tap_ok(snapshot_read(leader.writer, older.index, older.len - 8, buffer, 7, &len, &done) == 0 &&
                len == 7 && !done,
-           "just before the end");
+           "bytes just before the end are not marked as the end");
     tap_ok(snapshot_read(leader.writer, older.index, older.len, buffer, 7, &len, &done) == 0 &&
                len == 0 && done,
-           "nothing is left behind the end");
+           "a read at the end returns nothing");
     tap_equal(snapshot_read(leader.writer, older.index, older.len + 1, buffer, 7, &len, &done),
-              -ESTALE, "nor further");
+              -ESTALE, "a read past the end is refused");
     tap_equal(snapshot_read(leader.writer, older.index + 1, 0, buffer, 7, &len, &done), -ESTALE,
-              "one that is not there");
+              "a read of an unknown snapshot gets ESTALE");
     snprintf(path, sizeof path, DIRECTORY "/snapshot-%016" PRIu64, older.index);
     bench_mkdir(bench, NODE_ROOT_INODE, "another", &inode);
     snapshot_writer_consider(leader.writer, bench->node, 9000, false);
@@ -276,18 +282,18 @@ static void test_read(void)
         bool gone = !powerless_disk_peek(disk, path, 0, &byte, 1);
         if (snapshot_read(leader.writer, older.index, 5, buffer, 50, &len, &done) ||
             memcmp(buffer, older.bytes + 5, 50) != 0)
-            tap_ok(false, "until the owner knows of a newer one, the older one is read");
+            tap_ok(false, "the older snapshot is readable until the newer one is reported");
         if (!gone)
             continue;
         uv_run(&leader.loop, UV_RUN_ONCE);
     }
     tap_equal(snapshot_read(leader.writer, older.index, 5, buffer, 50, &len, &done), -ESTALE,
-              "then it is of no use");
+              "a read of the replaced snapshot gets ESTALE");
     tap_equal(snapshot_read(leader.writer, newer.index, 0, buffer, sizeof buffer, &len, &done), 0,
-              "the newer one is");
+              "the newer snapshot is readable");
     powerless_disk_fail(disk, POWERLESS_READ, 1, 1, -EIO);
     tap_equal(snapshot_read(leader.writer, newer.index, 0, buffer, sizeof buffer, &len, &done),
-              -EIO, "an error of the disk is told");
+              -EIO, "an error of the disk is returned");
     close_server(&leader);
     bench_close(bench);
     powerless_disk_free(disk);
@@ -326,6 +332,67 @@ static bool has_only(struct powerless_disk *disk, const struct sent *sent)
            powerless_disk_used(disk) == size + sent->len;
 }
 
+/* The snapshot of the only voter of so many members. */
+static void make_sent_of_members(size_t count, struct sent *ret_sent)
+{
+    static struct raft_member members[RAFT_MEMBERS_MAX];
+    static struct bench bench;
+    struct powerless_disk *disk = powerless_disk_new(1);
+    for (size_t i = 0; i < count; i++)
+        members[i] = (struct raft_member){.id = i + 1, .voter = i == 0};
+    const struct node_config config = {.id = 1,
+                                       .incarnation = 77,
+                                       .ttl_ms = 10000,
+                                       .op_timeout_ms = 5000,
+                                       .members = members,
+                                       .members_count = count};
+    struct server leader = {.memory = calloc(1, node_size(&bench_limits))};
+    bench.node = leader.node = node_init(leader.memory, &bench_limits, &config);
+    step(&leader, (struct node_event){.type = NODE_EVENT_START});
+    for (int i = 0; i < 3; i++)
+        step(&leader,
+             (struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {leader.write}});
+    leader.passed_ms = 1000; /* it commits when the loans are over that it may have given */
+    step(&leader, (struct node_event){.type = NODE_EVENT_TIMER});
+    make_sent(&bench, disk, ret_sent);
+    free(leader.memory);
+    powerless_disk_free(disk);
+}
+
+/* A record has room for 128 members. */
+static void test_many_members(void)
+{
+    static const size_t counts[] = {127, 128, 129, RAFT_MEMBERS_MAX};
+    static struct sent sent;
+    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
+        struct powerless_disk *disk = powerless_disk_new(1);
+        struct server server;
+        size_t same = 0;
+        make_sent_of_members(counts[i], &sent);
+        open_server(&server, disk);
+        receive_all(&server, &sent);
+        for (size_t at = 0; at < server.members_count; at++)
+            same += server.members[at].id == at + 1 && server.members[at].voter == (at == 0);
+        tap_ok(server.restored && same == counts[i] && server.members_count == same,
+               "a snapshot brings all of %zu members", counts[i]);
+        close_server(&server);
+
+        char message[512];
+        struct snapshot_info info;
+        server = (struct server){0};
+        make_node(&server, false);
+        tap_equal(snapshot_load(powerless_disk_calls(disk), DIRECTORY, server.node, &info, message,
+                                sizeof message),
+                  0, "the next start loads the snapshot with many members");
+        step(&server, (struct node_event){.type = NODE_EVENT_RECOVERED_SNAPSHOT,
+                                          .recovered_snapshot = {info.index, info.term}});
+        tap_ok(node_has_voter(server.node, 1) && !node_has_voter(server.node, 2),
+               "the loaded snapshot has the voter of its first record");
+        free(server.memory);
+        powerless_disk_free(disk);
+    }
+}
+
 static void test_receive(void)
 {
     static const size_t chunks[] = {0, 1, 7, 48, 100, 4096};
@@ -339,27 +406,28 @@ static void test_receive(void)
         open_server(&server, disk);
         room = snapshot_writer_room(server.writer);
         receive(&server, &older, older.bytes, older.len, chunks[i]);
-        tap_ok(!server.received && !server.refused, "nothing is said before the loop runs");
+        tap_ok(!server.received && !server.refused, "nothing is reported before the loop runs");
         run(&server);
         tap_ok(server.received == 1 && server.info.index == older.index &&
                    server.info.term == older.term && server.info.received &&
                    server.info.bytes == older.len,
-               "in chunks of %zu: it is received: %s", chunks[i], server.why);
+               "a snapshot is received in chunks of %zu: %s", chunks[i], server.why);
         tap_ok(server.members_count == 1 && server.members[0].id == 1 && server.members[0].voter,
-               "with the leader's members");
+               "a received snapshot has the leader's members");
         tap_equal(snapshot_writer_room(server.writer), room, "the reserve is as it was");
         powerless_disk_cut(disk, seed);
         tap_ok(load(disk, &info, &digest) == 0 && info.index == older.index && info.received &&
                    digest == older.digest,
-               "it survives a loss of power, and is known to be a leader's");
+               "a received snapshot survives a loss of power, marked as received");
         tap_ok(server.restored && lock_table_digest(node_table(server.node)) == older.digest,
                "the node's state is the same");
 
         receive_all(&server, &newer);
-        tap_ok(server.received == 2 && has_only(disk, &newer), "a newer one takes its place");
+        tap_ok(server.received == 2 && has_only(disk, &newer),
+               "a newer snapshot replaces the received one");
         receive_all(&server, &older);
-        tap_ok(server.refused == 1 && strstr(server.why, "is there"), "an older one does not: %s",
-               server.why);
+        tap_ok(server.refused == 1 && strstr(server.why, "is there"),
+               "an older snapshot is refused: %s", server.why);
         size_t len = 0;
         bool done;
         char buffer[BYTES_MAX];
@@ -383,13 +451,14 @@ static void test_begun_anew(void)
                                newer.bytes + 100 * i, 100, false);
     receive_all(&server, &older);
     tap_ok(server.received == 1 && has_only(disk, &older),
-           "another one that begins takes the place of one that does not end");
+           "a new transfer replaces an unfinished one");
     snapshot_receive_chunk(server.writer, newer.index, newer.term, 0, newer.bytes, 100, false);
     receive_all(&server, &newer);
-    tap_ok(server.received == 2 && has_only(disk, &newer), "and so does the same one");
+    tap_ok(server.received == 2 && has_only(disk, &newer),
+           "a restarted transfer replaces its unfinished self");
     snapshot_receive_chunk(server.writer, newer.index + 1, newer.term, 0, newer.bytes, 100, false);
     close_server(&server);
-    tap_ok(has_only(disk, &newer), "closing forgets what does not end");
+    tap_ok(has_only(disk, &newer), "closing removes an unfinished transfer");
     powerless_disk_free(disk);
 }
 
@@ -423,23 +492,22 @@ static void test_damage(void)
             expect_refusal(&server, disk, &newer, bytes, newer.len, &wrong);
             bytes[at] = newer.bytes[at];
         }
-    tap_equal(wrong, 0, "with any byte damaged it is refused, and nothing is left of it: %s",
-              server.why);
+    tap_equal(wrong, 0, "a snapshot with any byte damaged is refused and removed: %s", server.why);
     for (size_t len = 0; len < newer.len; len++)
         expect_refusal(&server, disk, &newer, bytes, len, &wrong);
-    tap_equal(wrong, 0, "cut off anywhere, too: %s", server.why);
+    tap_equal(wrong, 0, "a snapshot that is truncated anywhere is refused: %s", server.why);
     expect_refusal(&server, disk, &newer, bytes, newer.len + 1, &wrong);
-    tap_equal(wrong, 0, "or too long: %s", server.why);
+    tap_equal(wrong, 0, "a snapshot with an extra byte is refused: %s", server.why);
     struct sent other = newer;
     other.index++;
     expect_refusal(&server, disk, &other, bytes, newer.len, &wrong);
-    tap_equal(wrong, 0, "or announced as another one: %s", server.why);
+    tap_equal(wrong, 0, "a snapshot announced with another index is refused: %s", server.why);
     other = newer;
     other.term++;
     expect_refusal(&server, disk, &other, bytes, newer.len, &wrong);
-    tap_equal(wrong, 0, "or of another term: %s", server.why);
+    tap_equal(wrong, 0, "a snapshot announced with another term is refused: %s", server.why);
     receive_all(&server, &newer);
-    tap_ok(server.received == 2 && has_only(disk, &newer), "the right one is taken");
+    tap_ok(server.received == 2 && has_only(disk, &newer), "the undamaged snapshot is taken");
     close_server(&server);
     powerless_disk_free(disk);
 }
@@ -470,8 +538,7 @@ static void test_disk_errors(void)
         receive_all(&server, &newer);
         tap_ok(server.refused == 1 && server.received == 1, "%s fails: %s", faults[i].name,
                server.why);
-        tap_ok(has_only(disk, &older), "%s: the older one is still there, and nothing else",
-               faults[i].name);
+        tap_ok(has_only(disk, &older), "%s: only the older snapshot is left", faults[i].name);
         receive_all(&server, &newer);
         tap_ok(server.received == 2 && has_only(disk, &newer), "%s: the next try is taken",
                faults[i].name);
@@ -494,16 +561,18 @@ static void test_full_disk(void)
         receive_all(&server, &older);
         wrong += server.received || server.failed || powerless_disk_used(disk) != used;
     }
-    tap_equal(wrong, 0, "a full disk refuses it: %s", server.why);
-    tap_equal(snapshot_writer_room(server.writer), used, "and the reserve is not touched");
+    tap_equal(wrong, 0, "a full disk refuses a received snapshot: %s", server.why);
+    tap_equal(snapshot_writer_room(server.writer), used,
+              "a refused snapshot does not touch the reserve");
     powerless_disk_set_capacity(disk, used + older.len);
     receive_all(&server, &older);
-    tap_ok(server.received == 1 && has_only(disk, &older), "with room for it, it is taken");
+    tap_ok(server.received == 1 && has_only(disk, &older),
+           "the snapshot is taken when there is room");
     close_server(&server);
     powerless_disk_free(disk);
 }
 
-/* So large that parts of it are synced before its end. It is none, though. */
+/* An invalid snapshot that is so large that parts of it are synced before its end. */
 static void test_parts(void)
 {
     enum { CHUNK = 1 << 20, CHUNKS = 20 };
@@ -525,9 +594,9 @@ static void test_parts(void)
         run(&server);
         syncs = powerless_disk_count(disk, POWERLESS_SYNC) - syncs;
         tap_ok(server.refused == fails + 1 && syncs == (fails == 0 ? 2 : 1),
-               "%d syncs on the way: %s", (int)syncs, server.why);
+               "a large invalid snapshot is refused after %d syncs: %s", (int)syncs, server.why);
     }
-    tap_ok(has_only(disk, NULL), "nothing is left of it");
+    tap_ok(has_only(disk, NULL), "nothing is left of the large invalid snapshot");
     close_server(&server);
     powerless_disk_free(disk);
     free(chunk);
@@ -570,7 +639,7 @@ static void test_both_on_pool(void)
         bench_close(bench);
         powerless_disk_free(disk);
     }
-    tap_equal(wrong, 0, "the newer one is the only one that stays");
+    tap_equal(wrong, 0, "only the newer snapshot stays");
     tap_ok(overtaken && refused && both,
            "%u of its own overtaken, %u received refused, %u times both", overtaken, refused, both);
 }
@@ -602,17 +671,18 @@ static void test_slow_child(bool own_is_newer)
     receive(&server, sent, sent->bytes, sent->len, 100);
     while (!server.received && !server.refused)
         uv_run(&server.loop, UV_RUN_ONCE);
-    tap_ok(server.received == 1 && !server.done, "it is received while a child writes: %s",
+    tap_ok(server.received == 1 && !server.done, "a snapshot is received while a child writes: %s",
            server.why);
     run(&server);
     if (own_is_newer)
         tap_ok(server.done == 1 && server.done_index == newer.index && !server.failed,
-               "the child's is newer, and gets its name");
+               "the child's snapshot is kept if it is newer");
     else
-        tap_ok(!server.done && !server.failed, "the child's is older, and is given up in silence");
+        tap_ok(!server.done && !server.failed,
+               "the child's snapshot is silently dropped if it is older");
     tap_ok(files_count(directory, "snapshot-*") == 1 &&
                files_count(directory, "*.received") == (own_is_newer ? 0 : 1),
-           "there is one file");
+           "one snapshot file is left");
     close_server(&server);
     bench_close(bench);
     if (nftw(directory, files_remove_one, 8, FTW_DEPTH | FTW_PHYS))
@@ -681,7 +751,7 @@ static void test_close(void)
         ended = server.received;
         close_server(&server);
         if (!has_only(disk, ended ? &older : NULL) && !has_only(disk, &older))
-            tap_ok(false, "closed after %u turns: something is left", turns);
+            tap_ok(false, "closing after %u turns leaves no stray file", turns);
         powerless_disk_free(disk);
     }
     tap_ok(turns > 2, "closing after up to %u turns of the loop leaves one file or none", turns);
@@ -696,6 +766,7 @@ int main(void)
     setenv("UV_THREADPOOL_SIZE", "1", 1);
     make_both();
     test_read();
+    test_many_members();
     test_receive();
     test_begun_anew();
     test_damage();

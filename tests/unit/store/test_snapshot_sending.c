@@ -1,12 +1,12 @@
-/* A leader that sends its snapshot makes no other one meanwhile, or the first would never be whole
- * where it goes. */
+/* A leader makes no new snapshot while it sends one. Otherwise the transfer might never
+ * complete. */
 #include <stdlib.h>
 
 #include <uv.h>
 
 #include "fs/store/snapshot_file.h"
 #include "tests/lib/powerless_disk.h"
-#include "tests/unit/node/rows.h"
+#include "tests/unit/node/interleavings.h"
 
 enum { LOG_BYTES = 64 << 10 };
 
@@ -55,27 +55,29 @@ int main(void)
     tap_equal(grow(writer, &loop, nodes, LOG_BYTES + 1, false), 1,
               "a snapshot is made when the log has grown");
     uint64_t written = LOG_BYTES + 1;
-    tap_equal(nodes_mkdir(nodes, A, "n"), 0, "there is more");
+    tap_equal(nodes_mkdir(nodes, A, "n"), 0, "a second mkdir succeeds without C");
 
     nodes_at(nodes, C)->holds_snapshots = true;
     nodes_heal(nodes, C);
     nodes_run(nodes, 2 * NODES_HEARTBEAT_MS);
     written += 3 * LOG_BYTES;
-    tap_equal(grow(writer, &loop, nodes, written, false), 0, "not while C is sent the last one");
+    tap_equal(grow(writer, &loop, nodes, written, false), 0,
+              "no snapshot is made while the last one is being sent");
     tap_equal(grow(writer, &loop, nodes, written + LIMIT_SEGMENT_BYTES, true), 1,
-              "unless the disk is short of room");
+              "a short disk forces a snapshot during the sending");
     written += LIMIT_SEGMENT_BYTES;
-    tap_equal(nodes_mkdir(nodes, A, "o"), 0, "there is more");
+    tap_equal(nodes_mkdir(nodes, A, "o"), 0, "a third mkdir succeeds during the sending");
     tap_equal(grow(writer, &loop, nodes, written + 100 * LOG_BYTES, false), 1,
-              "or the log has grown by much more");
+              "a very long log forces a snapshot during the sending");
     written += 100 * LOG_BYTES;
 
     nodes_install(nodes, C);
     nodes_run(nodes, 1000);
-    tap_ok(nodes_lock(nodes, C, "o") != 0, "C has it all");
-    tap_equal(nodes_mkdir(nodes, A, "p"), 0, "there is more");
+    tap_ok(nodes_lock(nodes, C, "o") != 0, "C catches up by the snapshot");
+    tap_equal(nodes_mkdir(nodes, A, "p"), 0, "a mkdir succeeds after the sending");
     written += 3 * LOG_BYTES;
-    tap_equal(grow(writer, &loop, nodes, written, false), 1, "then the next one is made in time");
+    tap_equal(grow(writer, &loop, nodes, written, false), 1,
+              "the next snapshot is made in time after the sending");
 
     snapshot_writer_close(writer);
     uv_run(&loop, UV_RUN_DEFAULT);

@@ -26,7 +26,7 @@ static void start(struct rig *rig, uint64_t segment_bytes)
 {
     rig_init(rig, seed, segment_bytes);
     if (rig_open(rig))
-        tap_ok(false, "open: %s", rig->message);
+        tap_ok(false, "the log opens: %s", rig->message);
 }
 
 /* The last point of each test. */
@@ -47,19 +47,19 @@ static void test_append_and_recover(void)
     rig_state(&rig, false, 3, 1);
     rig_batch(&rig, 3, 100);
     tap_equal(rig.durable_count, 4, "a batch is reported durable as a whole");
-    tap_equal(rig.durable_calls, 1, "with one call");
+    tap_equal(rig.durable_calls, 1, "a batch is reported with one call");
     rig_state(&rig, false, 4, 2);
     rig_batch(&rig, 1, 0);
     rig_reopen(&rig);
     tap_equal(rig.states_count, 1, "one state is handed over");
-    tap_ok(rig.state_term == 4 && rig.state_vote == 2, "the latest");
-    tap_equal(rig.entries_count, 4, "and each entry");
+    tap_ok(rig.state_term == 4 && rig.state_vote == 2, "the latest state is handed over");
+    tap_equal(rig.entries_count, 4, "each entry is handed over");
     rig_batch(&rig, 2, LIMIT_COMMAND_BYTES);
     rig_close(&rig);
     powerless_disk_cut(rig.disk, seed);
     rig_check(&rig, rig_open(&rig) == 0 && rig_check_contents(&rig), "after a cut: %s",
               rig.message);
-    tap_equal(rig.entries_count, 6, "all of it after a loss of power");
+    tap_equal(rig.entries_count, 6, "all entries are handed over after a loss of power");
     finish(&rig, "append and recover");
 }
 
@@ -77,9 +77,10 @@ static void test_group_commit(void)
     }
     rig_run(&rig);
     tap_equal(rig.durable_count, 1000, "a thousand records are durable");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2, "with two fdatasyncs");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2,
+              "a thousand records take two fdatasyncs");
     tap_equal(powerless_disk_count(rig.disk, POWERLESS_WRITE) - writes, 4,
-              "and two writes for each");
+              "each batch takes two writes");
     rig_reopen(&rig);
     finish(&rig, "group commit");
 }
@@ -102,7 +103,7 @@ static void test_held(void)
     rig_run(&rig);
     tap_equal(rig.durable_count, 3, "three records are durable");
     tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2,
-              "the second one has waited for the third");
+              "the second record waits for the third");
     finish(&rig, "a log that is held");
 }
 
@@ -118,12 +119,13 @@ static void test_deferred(void)
         rig.write++;
         rig_run(&rig);
     }
-    tap_equal(rig.durable_count, 0, "three records without hurry are not written");
+    tap_equal(rig.durable_count, 0, "three deferred records are not written");
     rig_next_entry(&rig, 50);
     rig_flush(&rig);
     rig_run(&rig);
-    tap_equal(rig.durable_count, 4, "an urgent one takes them along");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 1, "in one batch");
+    tap_equal(rig.durable_count, 4, "an urgent record takes deferred ones along");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 1,
+              "deferred and urgent records share one batch");
 
     /* Behind a batch in flight. */
     syncs = powerless_disk_count(rig.disk, POWERLESS_SYNC);
@@ -133,17 +135,18 @@ static void test_deferred(void)
     wal_resume(rig.wal);
     rig.write++;
     rig_run(&rig);
-    tap_equal(rig.durable_count, 5, "the end of a batch does not hurry what came meanwhile");
+    tap_equal(rig.durable_count, 5, "the end of a batch does not flush deferred records");
     rig_next_entry(&rig, 50);
     wal_settle(rig.wal);
-    tap_equal(rig.durable_count, 7, "all of it is durable when the log is settled");
-    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2, "by one batch more");
+    tap_equal(rig.durable_count, 7, "all records are durable when the log is settled");
+    tap_equal(powerless_disk_count(rig.disk, POWERLESS_SYNC) - syncs, 2,
+              "settling takes one more batch");
 
     rig_next_entry(&rig, 50);
     wal_resume(rig.wal);
     rig_reopen(&rig);
     tap_equal(rig.entries_count, 7, "what was not urgent is gone when the log is closed");
-    finish(&rig, "without hurry");
+    finish(&rig, "deferred records");
 }
 
 static void test_segments(void)
@@ -158,7 +161,8 @@ static void test_segments(void)
         rig_check(&rig, rig.wal->segment + 1 < rig.wal->segments_count, "a spare segment");
     }
     tap_ok(rig.wal->segments_count > 10, "the log spans many segments");
-    tap_equal(wal_disk_bytes(rig.wal), powerless_disk_used(rig.disk), "its size on disk is told");
+    tap_equal(wal_disk_bytes(rig.wal), powerless_disk_used(rig.disk),
+              "the log reports its size on disk");
     size_t open_files = 0;
     for (size_t i = 0; i < rig.wal->segments_count; i++)
         open_files += rig.wal->segments[i].file >= 0;
@@ -247,8 +251,8 @@ static void test_divided_write(void)
     rig_flush(&rig);
     rig_run(&rig);
     tap_ok(powerless_disk_count(rig.disk, POWERLESS_SYNC) >= count + 2, "two batches were written");
-    tap_equal(rig.failed_calls, 1, "the second fails");
-    tap_equal(rig.durable_write, before, "and nothing of the write is reported durable");
+    tap_equal(rig.failed_calls, 1, "the second batch fails");
+    tap_equal(rig.durable_write, before, "no part of the divided write is reported durable");
     finish(&rig, "a write divided by the end of a segment");
 }
 
@@ -286,16 +290,19 @@ static void test_read(void)
     tap_ok(!error && reads.count == 5 && reads.last == 14, "the visitor can stop");
     reads = (struct count_reads){0};
     error = wal_read(rig.wal, 195, 201, count_read, &reads, rig.message, sizeof rig.message);
-    tap_ok(error == -ENODATA && strstr(rig.message, "201"), "beyond the end: %s", rig.message);
+    tap_ok(error == -ENODATA && strstr(rig.message, "201"), "a read beyond the end fails: %s",
+           rig.message);
     error = wal_read(rig.wal, 5, 4, count_read, &reads, rig.message, sizeof rig.message);
-    tap_equal(error, 0, "nothing is read without an error");
+    tap_equal(error, 0, "an empty range is read without an error");
     powerless_disk_fail(rig.disk, POWERLESS_READ, 2, 1, -EIO);
     error = wal_read(rig.wal, 1, 200, count_read, &reads, rig.message, sizeof rig.message);
-    tap_ok(error == -EIO && strstr(rig.message, RIG_DIRECTORY "/log-"), "failed: %s", rig.message);
+    tap_ok(error == -EIO && strstr(rig.message, RIG_DIRECTORY "/log-"),
+           "a failed read names the file: %s", rig.message);
     bool poked = powerless_disk_poke(rig.disk, LOG_2, FIRST + 1000, "damage", 6);
     assert(poked);
     error = wal_read(rig.wal, 1, 200, count_read, &reads, rig.message, sizeof rig.message);
-    tap_ok(error == -EBADMSG && strstr(rig.message, LOG_2), "damaged: %s", rig.message);
+    tap_ok(error == -EBADMSG && strstr(rig.message, LOG_2),
+           "a read of a damaged record names the file: %s", rig.message);
     finish(&rig, "wal_read");
 }
 
@@ -309,15 +316,16 @@ static void fail_a_batch(enum powerless_call call, int error, const char *what)
     powerless_disk_fail(rig.disk, call, 1, 1, error);
     rig_batch(&rig, 3, 100);
     tap_equal(rig.failed_calls, 1, "%s: failed is called once", what);
-    tap_equal(rig.failed_error, error, "with the error");
-    tap_ok(strcmp(rig.failed_file, LOG_1) == 0, "and the file");
+    tap_equal(rig.failed_error, error, "the failure callback gets the error");
+    tap_ok(strcmp(rig.failed_file, LOG_1) == 0, "the failure callback gets the file");
     uint64_t changes = powerless_disk_changes(rig.disk);
     rig_batch(&rig, 3, 100);
     wal_want_room(rig.wal, 1 << 20);
     rig_run(&rig);
-    tap_equal(rig.failed_calls, 1, "not again");
-    tap_equal(rig.durable_count, 3, "nothing more is durable");
-    tap_equal(powerless_disk_changes(rig.disk), changes, "nothing more is written");
+    tap_equal(rig.failed_calls, 1, "the failure is not reported again");
+    tap_equal(rig.durable_count, 3, "nothing more is durable after the failure");
+    tap_equal(powerless_disk_changes(rig.disk), changes,
+              "nothing more is written after the failure");
     rig.records_count = 6;
     rig_close(&rig);
     powerless_disk_kill(rig.disk);
@@ -360,24 +368,25 @@ static void test_full_disk(void)
         rig_run(&rig);
     }
     tap_equal(rig.failed_calls, 0, "a full disk is no failure");
-    tap_equal(powerless_disk_used(rig.disk), used, "what was begun is deleted");
+    tap_equal(powerless_disk_used(rig.disk), used, "an unfinished segment is deleted");
     uint64_t creates = powerless_disk_count(rig.disk, POWERLESS_CREATE);
     for (int i = 0; i < 1000; i++) {
         wal_want_room(rig.wal, 50000);
         rig_run(&rig);
     }
     tap_ok(powerless_disk_count(rig.disk, POWERLESS_CREATE) <= creates + 2,
-           "it is not tried again at once");
+           "a segment is not tried again at once on a full disk");
     uint64_t room = wal_room(rig.wal);
     rig_close(&rig);
-    tap_ok(room < 3000 && rig_open(&rig) == -ENOSPC, "no start without room: %s", rig.message);
+    tap_ok(room < 3000 && rig_open(&rig) == -ENOSPC, "a start without room is refused: %s",
+           rig.message);
     powerless_disk_set_capacity(rig.disk, UINT64_MAX);
     rig_check(&rig, rig_open(&rig) == 0 && rig_check_contents(&rig), "opened: %s", rig.message);
     powerless_disk_set_capacity(rig.disk, powerless_disk_used(rig.disk));
     while (wal_room(rig.wal) >= 20000)
         rig_batch(&rig, 1, 2500);
     rig_close(&rig);
-    tap_equal(rig_open(&rig), 0, "a start with what is left of the reserve");
+    tap_equal(rig_open(&rig), 0, "a start succeeds with what is left of the reserve");
     while (wal_room(rig.wal) >= 3000)
         rig_batch(&rig, 1, 2500);
     powerless_disk_set_capacity(rig.disk, UINT64_MAX);
@@ -415,16 +424,19 @@ static void test_no_room_at_start(void)
     rig_init(&rig, seed, SEGMENT_BYTES);
     powerless_disk_set_capacity(rig.disk, SEGMENT_BYTES - 1);
     int error = rig_open(&rig);
-    tap_ok(error == -ENOSPC && strstr(rig.message, RIG_DIRECTORY), "refused: %s", rig.message);
+    tap_ok(error == -ENOSPC && strstr(rig.message, RIG_DIRECTORY),
+           "a start without room for a segment is refused: %s", rig.message);
     powerless_disk_set_capacity(rig.disk, SEGMENT_BYTES);
     tap_equal(rig_open(&rig), 0, "one segment is enough");
     rig_close(&rig);
     powerless_disk_fail(rig.disk, POWERLESS_LIST, 1, 1, -EACCES);
     error = rig_open(&rig);
-    tap_ok(error == -EACCES && strstr(rig.message, RIG_DIRECTORY), "refused: %s", rig.message);
+    tap_ok(error == -EACCES && strstr(rig.message, RIG_DIRECTORY),
+           "a start that cannot list the directory is refused: %s", rig.message);
     powerless_disk_fail(rig.disk, POWERLESS_OPEN, 1, 1, -EACCES);
     error = rig_open(&rig);
-    tap_ok(error == -EACCES && strstr(rig.message, LOG_1), "refused: %s", rig.message);
+    tap_ok(error == -EACCES && strstr(rig.message, LOG_1),
+           "a start that cannot open a segment is refused: %s", rig.message);
     finish(&rig, "a start without room, or without rights");
 }
 
@@ -458,7 +470,7 @@ static void test_name_that_is_not_durable(void)
             tap_note("%s", rig.error);
         rig_free(&rig);
     }
-    tap_ok(good, "a name that a kill left not durable is made so");
+    tap_ok(good, "a start makes a name durable that a kill left unsynced");
 }
 
 static void test_leftovers(void)
@@ -473,7 +485,7 @@ static void test_leftovers(void)
     powerless_disk_kill(rig.disk);
     tap_ok(powerless_disk_used(rig.disk) > used, "a kill leaves an unfinished file");
     rig_reopen(&rig);
-    tap_equal(powerless_disk_used(rig.disk), used, "the next start deletes it");
+    tap_equal(powerless_disk_used(rig.disk), used, "the next start deletes the unfinished file");
     finish(&rig, "unfinished files");
 }
 
@@ -498,7 +510,7 @@ static void test_close(void)
     rig_next_entry(&rig, 10);
     rig_flush(&rig);
     rig_run(&rig);
-    tap_ok(rig.failed_calls == 1 && !rig.wal, "closed from within a handler");
+    tap_ok(rig.failed_calls == 1 && !rig.wal, "the log closes from within a handler");
     finish(&rig, "a log is closed in flight");
 }
 
@@ -521,8 +533,9 @@ static void test_no_thread(void)
     refuses_threads = true;
     int error = rig_open(&rig);
     refuses_threads = false;
-    tap_ok(error < 0 && strstr(rig.message, "thread"), "the log says so: %s", rig.message);
-    tap_equal(rig_open(&rig), 0, "and opens when one can");
+    tap_ok(error < 0 && strstr(rig.message, "thread"), "a start without a thread is refused: %s",
+           rig.message);
+    tap_equal(rig_open(&rig), 0, "the log opens when a thread can be made");
     rig_batch(&rig, 1, 50);
     finish(&rig, "a log without a thread");
 }
@@ -540,17 +553,17 @@ static void test_real_disk(void)
 
     rig_init(&rig, seed, 0);
     if (!mkdtemp(directory)) {
-        tap_ok(false, "mkdtemp");
+        tap_ok(false, "a temporary directory is made");
         return;
     }
     int error = wal_open(&rig.loop, &disk_real, directory, NULL, &quiet, NULL, rig.message,
                          sizeof rig.message, &wal);
     tap_ok(!error, "a log on a real disk is made %s", error ? rig.message : "");
-    tap_equal(wal_disk_bytes(wal), 2 * LIMIT_SEGMENT_BYTES, "of two segments");
+    tap_equal(wal_disk_bytes(wal), 2 * LIMIT_SEGMENT_BYTES, "a new log has two segments");
     wal_close(wal);
     error = wal_open(&rig.loop, &disk_real, directory, NULL, &quiet, NULL, rig.message,
                      sizeof rig.message, &wal);
-    tap_ok(!error, "and opened again %s", error ? rig.message : "");
+    tap_ok(!error, "the log on a real disk is opened again %s", error ? rig.message : "");
     wal_close(wal);
     for (int i = 1; i <= 2; i++) {
         snprintf(path, sizeof path, "%s/log-%016d", directory, i);
@@ -562,7 +575,8 @@ static void test_real_disk(void)
     rmdir(directory);
     error = wal_open(&rig.loop, &disk_real, directory, NULL, &quiet, NULL, rig.message,
                      sizeof rig.message, &wal);
-    tap_ok(error == -ENOENT && strstr(rig.message, directory), "no directory: %s", rig.message);
+    tap_ok(error == -ENOENT && strstr(rig.message, directory), "a missing directory is refused: %s",
+           rig.message);
     rig_free(&rig);
 }
 

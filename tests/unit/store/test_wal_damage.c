@@ -1,4 +1,5 @@
-/* The log on disk, damaged: what was torn is cut off, what was lost in the middle is refused. */
+/* Damage to the log on disk: a torn tail is cut off, and a log with damage in the middle is
+ * refused. */
 #include "tests/lib/tap.h"
 #include "tests/lib/wal_rig.h"
 
@@ -23,7 +24,7 @@ static void start(struct rig *rig, uint64_t segment_bytes)
 {
     rig_init(rig, seed, segment_bytes);
     if (rig_open(rig))
-        tap_ok(false, "open: %s", rig->message);
+        tap_ok(false, "the log opens: %s", rig->message);
 }
 
 /* The last point of each test. */
@@ -211,7 +212,7 @@ static void test_stale_records(void)
     for (uint64_t run = 0; run < 100 && good; run++)
         good = try_stale_records(run, run % 2, &stale);
     tap_ok(good, "stale records never count");
-    tap_equal(stale, 0, "and are not left on the disk");
+    tap_equal(stale, 0, "stale records are not left on the disk");
 }
 
 /* A tail that was durable */
@@ -273,11 +274,12 @@ static void test_lost_batch(void)
            "after a write that left no trace, vote and high-water mark are known");
     rig_close(&rig);
     powerless_disk_cut(rig.disk, seed);
-    tap_ok(knows_what_was_written(&rig), "they are still known after another loss of power");
+    tap_ok(knows_what_was_written(&rig),
+           "vote and high-water mark are known after another loss of power");
     rig_batch(&rig, 1, 10);
     rig_close(&rig);
     tap_ok(knows_what_was_written(&rig) && rig.entries_count == 7,
-           "they are still known when a part of the lost entries is written again");
+           "vote and high-water mark are known when some lost entries are written again");
     finish(&rig, "a lost last batch");
 }
 
@@ -407,13 +409,16 @@ static void test_missing_and_short_files(void)
     rig_close(&rig);
     char *good = save(&rig, LOG_2, SMALL_SEGMENT_BYTES);
     powerless_disk_truncate(rig.disk, LOG_2, 1000);
-    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_2), "short: %s", rig.message);
+    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_2),
+           "a short segment is refused: %s", rig.message);
     powerless_disk_truncate(rig.disk, LOG_2, 20000);
     rig_open(&rig);
     powerless_disk_remove(rig.disk, LOG_2);
-    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_2), "missing: %s", rig.message);
+    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_2),
+           "a missing second segment is refused: %s", rig.message);
     powerless_disk_remove(rig.disk, LOG_1);
-    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_1), "missing: %s", rig.message);
+    tap_ok(rig_open(&rig) == -EBADMSG && strstr(rig.message, LOG_1),
+           "a missing first segment is refused: %s", rig.message);
     free(good);
     finish(&rig, "missing and short files are refused");
 }
@@ -432,7 +437,8 @@ static void test_other_version(void)
     restore(&rig, LOG_1, (char *)header, 48);
     free(header);
     int error = rig_open(&rig);
-    tap_ok(error == -EPROTO && strstr(rig.message, "version 99"), "refused: %s", rig.message);
+    tap_ok(error == -EPROTO && strstr(rig.message, "version 99"),
+           "a segment of another version is refused: %s", rig.message);
     finish(&rig, "a log of another version is refused");
 }
 

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "tests/lib/tap.h"
-#include "tests/lib/wal_look.h"
+#include "tests/lib/wal_inspect.h"
 #include "tests/lib/wal_rig.h"
 
 enum { SEGMENT_BYTES = 24 << 10, ENTRY_BYTES = 5000, ENTRIES = 30 };
@@ -24,7 +24,7 @@ static void fill(struct rig *rig)
 
 static bool files(struct rig *rig, uint64_t *ret_first, uint64_t *ret_last)
 {
-    return wal_look_files(rig->disk, RIG_DIRECTORY, ret_first, ret_last);
+    return wal_inspect_files(rig->disk, RIG_DIRECTORY, ret_first, ret_last);
 }
 
 /* Opens the log as a start with a snapshot does, and closes it. */
@@ -35,7 +35,7 @@ static int look(struct rig *rig, uint64_t snapshot_index, struct wal_found *ret_
     *ret_found = (struct wal_found){0};
     rig_close(rig);
     int error = wal_open(&rig->loop, powerless_disk_calls(rig->disk), RIG_DIRECTORY, &options,
-                         &wal_look_handler, ret_found, rig->message, sizeof rig->message, &wal);
+                         &wal_inspect_handler, ret_found, rig->message, sizeof rig->message, &wal);
     wal_close(wal);
     rig_run(rig);
     return error;
@@ -49,24 +49,28 @@ static void test_drop(void)
 
     fill(&rig);
     files(&rig, &first, &before);
-    tap_ok(before > 6, "there are %d files", (int)before);
+    tap_ok(before > 6, "the log has many files: %d", (int)before);
     wal_drop_until(rig.wal, 1);
     rig_run(&rig);
     files(&rig, &first, &last);
     tap_equal(first, 1, "the file with the last entry of the snapshot stays");
     wal_drop_until(rig.wal, ENTRIES - 5);
     rig_run(&rig);
-    tap_ok(files(&rig, &first, &last) && first > 3 && last >= before, "the files before it go");
+    tap_ok(files(&rig, &first, &last) && first > 3 && last >= before,
+           "the files before the snapshot's last entry are dropped");
     tap_equal(rig.durable_write, rig.write - 1, "no write is reported that nobody made");
     rig_batch(&rig, 3, ENTRY_BYTES);
-    tap_equal(look(&rig, ENTRIES - 5, &found), 0, "what is left is a log");
+    tap_equal(look(&rig, ENTRIES - 5, &found), 0, "the remaining files are a valid log");
     tap_ok(found.term == 7 && found.vote == 3,
            "term and vote are not lost with the file they were in");
-    tap_ok(found.first <= ENTRIES - 5 && found.last == ENTRIES + 3, "nor is any later entry");
-    tap_equal(look(&rig, 0, &found), -EBADMSG, "without a snapshot it is refused: %s", rig.message);
-    tap_equal(look(&rig, 2, &found), -EBADMSG, "with an older one, too: %s", rig.message);
-    tap_equal(look(&rig, ENTRIES + 4, &found), -EBADMSG, "and one that ends behind it: %s",
-              rig.message);
+    tap_ok(found.first <= ENTRIES - 5 && found.last == ENTRIES + 3,
+           "no later entry is lost with the dropped files");
+    tap_equal(look(&rig, 0, &found), -EBADMSG,
+              "the shortened log is refused without a snapshot: %s", rig.message);
+    tap_equal(look(&rig, 2, &found), -EBADMSG,
+              "the shortened log is refused with an older snapshot: %s", rig.message);
+    tap_equal(look(&rig, ENTRIES + 4, &found), -EBADMSG,
+              "the log is refused with a snapshot beyond its end: %s", rig.message);
     rig_free(&rig);
 }
 
@@ -85,8 +89,9 @@ static void test_state_in_next_file(void)
     rig_next_entry(&rig, (size_t)rest - WAL__RECORD_FIXED_BYTES);
     tap_equal(rig.wal->offset, SEGMENT_BYTES, "an entry ends a file");
     wal_drop_until(rig.wal, ENTRIES - 5);
-    tap_ok(rig.wal->state_queued && rig.wal->queue, "term and vote go into the next one");
-    tap_equal(rig.wal->writing->batch->write, rig.wal->write, "the entry is reported without them");
+    tap_ok(rig.wal->state_queued && rig.wal->queue, "term and vote go into the next file");
+    tap_equal(rig.wal->writing->batch->write, rig.wal->write,
+              "the entry is reported without waiting for term and vote");
     rig_free(&rig);
 }
 
@@ -102,12 +107,12 @@ static void test_failures(enum powerless_call call, const char *name)
     wal_drop_until(rig.wal, ENTRIES - 5);
     rig_run(&rig);
     bool whole = files(&rig, &first, &last);
-    tap_ok(whole && first > 1 && first < 5, "%s: up to there the files are gone", name);
-    tap_equal(rig.failed_calls, 0, "%s: the log works on", name);
+    tap_ok(whole && first > 1 && first < 5, "%s: the files before the failure are gone", name);
+    tap_equal(rig.failed_calls, 0, "%s: the log keeps working", name);
     rig.wal->drop_retry_at_ms = 0;
     rig_batch(&rig, 1, ENTRY_BYTES);
-    tap_ok(files(&rig, &first, &last) && first >= 5, "%s: the next try goes on from there", name);
-    tap_equal(look(&rig, ENTRIES - 5, &found), 0, "%s: what is left is a log", name);
+    tap_ok(files(&rig, &first, &last) && first >= 5, "%s: the next try drops the rest", name);
+    tap_equal(look(&rig, ENTRIES - 5, &found), 0, "%s: the remaining files are a valid log", name);
     rig_free(&rig);
 }
 

@@ -136,7 +136,7 @@ int main(void)
 
     for (uint64_t disk = 0; counts.points < points && good; disk++)
         good = one_disk(seed + disk, POINTS_OF_ONE_DISK, &counts);
-    tap_ok(good, "%llu points: nothing durable is lost, what is recovered is a beginning",
+    tap_ok(good, "%llu points: nothing durable is lost, and a prefix is recovered",
            (unsigned long long)counts.points);
     if (!good)
         tap_note("replay: SEED=%llu", (unsigned long long)seed);
@@ -150,6 +150,6 @@ int main(void)
              (unsigned long long)counts.undurable_lost, (unsigned long long)counts.segments_max);
     tap_ok(counts.in_recovery > 0 && counts.undurable_recovered > 0 && counts.undurable_lost > 0 &&
                counts.durable_calls > counts.points && counts.segments_max > 3,
-           "each of these happened");
+           "the runs covered every kind of event");
     return tap_done();
 }

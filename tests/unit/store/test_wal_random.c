@@ -1,8 +1,9 @@
 /*
- * The log of a follower, at random: entries that replace others, resets, votes, snapshots of its
- * own and of leaders, dropped files, and at random points a loss of power, a kill, or a disk that
- * fails. Beside it stands a list of what was appended. After each start the log must be what some
- * beginning of that list leads to, and that beginning has at least all that was reported durable.
+ * The log of a follower under random operations: entries that replace others, resets, votes, local
+ * and received snapshots, and dropped files. At random points the power fails, the process is
+ * killed, or the disk fails. The test keeps a list of all appends. After each start the log must
+ * equal the result of a prefix of that list, and the prefix must include all that was reported
+ * durable.
  *
  * SEED replays a run, POINTS says how many starts there are.
  */
@@ -19,7 +20,7 @@
 #include "fs/store/wal.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
-#include "tests/lib/wal_look.h"
+#include "tests/lib/wal_inspect.h"
 
 #define DIRECTORY "/data"
 
@@ -48,7 +49,8 @@ struct op {
     uint64_t content;
 };
 
-/* What a log is: entries base + 1 to last. Of those at or below `known_from` nothing is said. */
+/* A log consists of the entries base + 1 to last. The entries at or below `known_from` are not
+ * checked. */
 struct log {
     uint64_t term;
     uint64_t vote;
@@ -89,7 +91,7 @@ static struct log expected; /* large */
 
 static uint64_t below(struct follower *follower, uint64_t end)
 {
-    return wal_look_random(&follower->random) % end;
+    return rng_advance(&follower->random) % end;
 }
 
 static bool check(struct follower *follower, bool ok, const char *what)
@@ -102,7 +104,7 @@ static bool check(struct follower *follower, bool ok, const char *what)
 static void fill(uint64_t content, char *data, size_t len)
 {
     for (size_t i = 0; i < len; i++)
-        data[i] = (char)wal_look_random(&content);
+        data[i] = (char)rng_advance(&content);
 }
 
 /* The model */
@@ -280,7 +282,7 @@ static void append_entry(struct follower *follower, uint64_t index)
     op->index = index;
     op->term = follower->term;
     op->len = sizeof op->content + below(follower, 5) * below(follower, 300);
-    op->content = wal_look_random(&follower->random);
+    op->content = rng_advance(&follower->random);
     fill(op->content, data, op->len);
     memcpy(data, &op->content, sizeof op->content);
     wal_append_entry(follower->wal, op->write, index, op->term, 2, data, op->len);
@@ -457,7 +459,7 @@ static void read_some(struct follower *follower)
 static void work(struct follower *follower)
 {
     uint64_t before, after, last;
-    wal_look_files(follower->disk, DIRECTORY, &before, &last);
+    wal_inspect_files(follower->disk, DIRECTORY, &before, &last);
 
     for (int round = 0; round < 40 && !follower->failed && !follower->broken &&
                         !powerless_disk_stopped(follower->disk);
@@ -477,7 +479,7 @@ static void work(struct follower *follower)
         if (below(follower, 4) == 0)
             read_some(follower);
     }
-    wal_look_files(follower->disk, DIRECTORY, &after, &last);
+    wal_inspect_files(follower->disk, DIRECTORY, &after, &last);
     counts.dropped_files += after - before;
 }
 
@@ -552,7 +554,7 @@ static void one_point(struct follower *follower, bool last)
     if (below(follower, 3) == 0)
         powerless_disk_kill(follower->disk);
     else
-        powerless_disk_cut(follower->disk, wal_look_random(&follower->random));
+        powerless_disk_cut(follower->disk, rng_advance(&follower->random));
     powerless_disk_fail(follower->disk, POWERLESS_SYNC, 1, 0, 0);
     powerless_disk_fail(follower->disk, POWERLESS_UNLINK, 1, 0, 0);
 }
@@ -565,7 +567,7 @@ static bool one_disk(uint64_t seed)
     follower.random = seed;
     int error = uv_loop_init(&follower.loop);
     assert(!error);
-    follower.disk = powerless_disk_new(wal_look_random(&follower.random));
+    follower.disk = powerless_disk_new(rng_advance(&follower.random));
     for (int i = 0; i < POINTS_OF_ONE_DISK && !follower.broken; i++)
         one_point(&follower, false);
     powerless_disk_stop_at(follower.disk, 0);
@@ -581,8 +583,8 @@ static bool one_disk(uint64_t seed)
 
 int main(void)
 {
-    bool good = wal_look_disks("POINTS", POINTS_DEFAULT, &counts.points, one_disk);
-    tap_ok(good, "%llu points: each start finds what some beginning of the appended led to",
+    bool good = wal_inspect_disks("POINTS", POINTS_DEFAULT, &counts.points, one_disk);
+    tap_ok(good, "%llu points: each start recovers a prefix of what was appended",
            (unsigned long long)counts.points);
     tap_note("%llu starts, %llu that failed; %llu entries replaced others, %llu resets",
              (unsigned long long)counts.starts, (unsigned long long)counts.failed_starts,
@@ -599,6 +601,6 @@ int main(void)
                counts.own > counts.points && counts.matching && counts.void_logs &&
                counts.short_starts && counts.dropped_files > counts.points / 4 &&
                counts.undurable_found && counts.undurable_gone && counts.reads,
-           "each of these happened");
+           "the runs covered every kind of event");
     return tap_done();
 }

@@ -1,5 +1,5 @@
-/* A log that gives way to a leader's: entries that are replaced, resets, and what a start makes of
- * a log beside a snapshot that was received. */
+/* A log that is overwritten by a leader's: replaced entries, resets, and the start with a received
+ * snapshot. */
 #include <assert.h>
 #include <errno.h>
 #include <stdio.h>
@@ -8,7 +8,7 @@
 
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
-#include "tests/lib/wal_look.h"
+#include "tests/lib/wal_inspect.h"
 #include "tests/lib/wal_rig.h"
 
 enum { SEGMENT_BYTES = 24 << 10, ENTRY_BYTES = 5000 };
@@ -29,7 +29,8 @@ static int open_log(struct log *log, uint64_t snapshot_index, bool received)
                                   .snapshot_received = received};
     log->found = (struct wal_found){.durable = log->found.durable};
     return wal_open(&log->loop, powerless_disk_calls(log->disk), RIG_DIRECTORY, &options,
-                    &wal_look_handler, &log->found, log->message, sizeof log->message, &log->wal);
+                    &wal_inspect_handler, &log->found, log->message, sizeof log->message,
+                    &log->wal);
 }
 
 static void close_log(struct log *log)
@@ -87,7 +88,7 @@ static void reset(struct log *log, uint64_t index, uint64_t term)
 static uint64_t first_file(const struct log *log)
 {
     uint64_t first, last;
-    wal_look_files(log->disk, RIG_DIRECTORY, &first, &last);
+    wal_inspect_files(log->disk, RIG_DIRECTORY, &first, &last);
     return first;
 }
 
@@ -113,24 +114,24 @@ static void test_replace(void)
     entries(&log, 1, 12, 3);
     tap_equal(wal_durable_index(log.wal), 12, "12 entries are durable");
     wal_append_entry(log.wal, ++log.write, 5, 4, 2, data, sizeof data);
-    tap_equal(wal_durable_index(log.wal), 4, "one that replaces the fifth: so are 4");
+    tap_equal(wal_durable_index(log.wal), 4, "replacing the fifth entry leaves 4 durable");
     wal_append_entry(log.wal, ++log.write, 6, 4, 2, data, sizeof data);
     wal_flush(log.wal);
     wal_append_entry(log.wal, ++log.write, 6, 5, 2, data, sizeof data);
     while (log.found.durable < log.write - 1)
         uv_run(&log.loop, UV_RUN_ONCE);
-    tap_equal(wal_durable_index(log.wal), 5, "what is replaced anew is not durable");
+    tap_equal(wal_durable_index(log.wal), 5, "an entry that is replaced again is not durable");
     settle(&log);
-    tap_equal(wal_durable_index(log.wal), 6, "until it is");
+    tap_equal(wal_durable_index(log.wal), 6, "the second replacement becomes durable");
     tap_equal(wal_read(log.wal, 3, 6, count_entry, &terms, log.message, sizeof log.message), 0,
-              "it is read back");
-    tap_equal(terms, 3345, "as the last ones wrote it");
+              "the replaced entries are read back");
+    tap_equal(terms, 3345, "the entries have the terms of their last writes");
     tap_equal(wal_read(log.wal, 6, 7, count_entry, &terms, log.message, sizeof log.message),
-              -ENODATA, "and what was cut off is not there: %s", log.message);
+              -ENODATA, "an entry that was cut off is not read: %s", log.message);
     tap_ok(reopen(&log, 0, false) == 0 && log.found.first == 1 && log.found.last == 6 &&
                log.found.last_term == 5 && !log.found.out_of_order,
-           "a start finds the same");
-    tap_equal(wal_durable_index(log.wal), 6, "and it is durable");
+           "a start finds the replaced entries");
+    tap_equal(wal_durable_index(log.wal), 6, "the recovered entries are durable");
     end(&log);
 }
 
@@ -142,34 +143,37 @@ static void test_reset(void)
     begin(&log);
     entries(&log, 1, 30, 3);
     uint64_t files = log.wal->segments_count;
-    tap_ok(files > 5, "a log of %d files", (int)files);
+    tap_ok(files > 5, "the log has many files: %d", (int)files);
     reset(&log, 100, 7);
-    tap_equal(wal_durable_index(log.wal), 0, "nothing of it counts any more");
-    tap_equal(first_file(&log), 1, "nothing is dropped before that is durable");
+    tap_equal(wal_durable_index(log.wal), 0, "no entry counts as durable during a reset");
+    tap_equal(first_file(&log), 1, "no file is dropped before the reset is durable");
     settle(&log);
-    tap_equal(log.found.durable, log.write, "it is durable");
+    tap_equal(log.found.durable, log.write, "the reset becomes durable");
     tap_equal(wal_durable_index(log.wal), 100, "up to the index of the reset all is durable");
     settle(&log);
-    tap_ok(log.wal->segments_count < files && first_file(&log) > 5, "the files before it go");
+    tap_ok(log.wal->segments_count < files && first_file(&log) > 5,
+           "the files before the reset are dropped");
     tap_equal(wal_read(log.wal, 30, 30, count_entry, &terms, log.message, sizeof log.message),
-              -ENODATA, "what was there is not read");
+              -ENODATA, "an entry from before the reset is not read");
     tap_ok(reopen(&log, 100, true) == 0 && !log.found.first && log.found.term == 3 &&
                log.found.vote == 2,
-           "a start finds no entry, and term and vote that were in a file that is gone: %s",
-           log.message);
+           "a start after the reset finds term and vote, and no entry: %s", log.message);
     entries(&log, 101, 103, 8);
     tap_equal(wal_read(log.wal, 101, 103, count_entry, &terms, log.message, sizeof log.message), 0,
-              "the log goes on");
-    tap_equal(terms, 888, "behind it");
-    tap_equal(reopen(&log, 0, false), -EBADMSG, "without its snapshot it is refused: %s",
+              "entries after the reset are read");
+    tap_equal(terms, 888, "entries after the reset have their term");
+    tap_equal(reopen(&log, 0, false), -EBADMSG, "a reset log is refused without its snapshot: %s",
               log.message);
-    tap_equal(reopen(&log, 99, true), -EBADMSG, "with an older one, too: %s", log.message);
-    tap_equal(reopen(&log, 99, false), -EBADMSG, "whosever that is: %s", log.message);
-    tap_equal(reopen(&log, 104, false), -EBADMSG, "and with one of its own of more than it has: %s",
-              log.message);
+    tap_equal(reopen(&log, 99, true), -EBADMSG,
+              "a reset log is refused with an older received snapshot: %s", log.message);
+    tap_equal(reopen(&log, 99, false), -EBADMSG,
+              "a reset log is refused with an older local snapshot: %s", log.message);
+    tap_equal(reopen(&log, 104, false), -EBADMSG,
+              "a log is refused with a local snapshot beyond its end: %s", log.message);
     tap_ok(reopen(&log, 102, false) == 0 && log.found.first == 101 && log.found.last == 103,
-           "with one of its own of what it has it is fine");
-    tap_ok(reopen(&log, 104, true) == 0 && log.found.last == 103, "and with a leader's of more");
+           "a log opens with a local snapshot within it");
+    tap_ok(reopen(&log, 104, true) == 0 && log.found.last == 103,
+           "a log opens with a received snapshot beyond its end");
     end(&log);
 }
 
@@ -180,27 +184,28 @@ static void test_received(void)
 
     begin(&log);
     entries(&log, 1, 10, 3);
-    tap_equal(reopen(&log, 20, false), -EBADMSG, "one's own snapshot of what the log lacks: %s",
-              log.message);
+    tap_equal(reopen(&log, 20, false), -EBADMSG,
+              "a local snapshot of entries that the log lacks is refused: %s", log.message);
     tap_ok(reopen(&log, 20, true) == 0 && log.found.first == 1 && log.found.last == 10 &&
                log.found.term == 3,
-           "a leader's: the log is handed over, and ends before it");
+           "a log that ends before a received snapshot is handed over");
     wal_append_state(log.wal, ++log.write, 4, 0);
     reset(&log, 20, 4);
     settle(&log);
     tap_ok(reopen(&log, 20, true) == 0 && !log.found.first && log.found.term == 4 &&
                !log.found.vote,
-           "the reset that comes of it counts");
+           "the reset after a received snapshot survives a restart");
     entries(&log, 21, 40, 4);
     reset(&log, 30, 5);
     wal_append_entry(log.wal, ++log.write, 31, 5, 2, "", 0);
     settle(&log);
     tap_ok(reopen(&log, 30, true) == 0 && log.found.first == 31 && log.found.last == 31 &&
                log.found.last_term == 5,
-           "a reset to an entry that the log had leaves nothing behind that, either");
+           "a reset to an index within the log drops the later entries");
     reset(&log, 30, 5);
     settle(&log);
-    tap_ok(reopen(&log, 30, true) == 0 && !log.found.first, "and once more");
+    tap_ok(reopen(&log, 30, true) == 0 && !log.found.first,
+           "a second reset to the same index empties the log");
     end(&log);
 }
 
@@ -217,13 +222,13 @@ static void test_drop_waits_for_reset(void)
     wal_drop_until(log.wal, 15);
     uv_run(&log.loop, UV_RUN_DEFAULT);
     uint64_t first = first_file(&log);
-    tap_ok(first > 1 && first < 8, "what the snapshot covers may go");
+    tap_ok(first > 1 && first < 8, "files that the snapshot covers are dropped during a reset");
     tap_ok(reopen(&log, 15, true) == 0 && log.found.first <= 15 && log.found.last == 30,
-           "what the reset makes void is there until that is durable");
+           "entries stay until the reset that voids them is durable");
     end(&log);
 }
 
-/* Nor does an entry that is on its way, where the files that are left would begin with it. */
+/* No file is dropped while the entry with which the remaining files would begin is not durable. */
 static void test_drop_waits_for_entry(void)
 {
     struct log log = {.disk = powerless_disk_new(1)};
@@ -239,11 +244,11 @@ static void test_drop_waits_for_entry(void)
     wal_flush(log.wal);
     while (log.found.durable < index - 1)
         uv_run(&log.loop, UV_RUN_ONCE);
-    tap_equal(first_file(&log), 1, "the file before it stays");
+    tap_equal(first_file(&log), 1, "the previous file stays while the next entry is not durable");
     settle(&log);
-    tap_equal(first_file(&log), 2, "until it is durable");
+    tap_equal(first_file(&log), 2, "the previous file is dropped when the entry is durable");
     tap_ok(reopen(&log, index, true) == 0 && log.found.first == index && log.found.last == index,
-           "and then it is the log");
+           "the log then consists of the one entry");
     end(&log);
 }
 
@@ -262,9 +267,9 @@ static void test_drop_before_first_write(void)
     entries(&log, 31, 31, 3);
     settle(&log);
     settle(&log);
-    tap_ok(first_file(&log) > 5, "until they are written again with the first write");
+    tap_ok(first_file(&log) > 5, "the old file is dropped when term and vote are written again");
     tap_ok(reopen(&log, 28, false) == 0 && log.found.term == 3 && log.found.last == 31,
-           "where a start finds them");
+           "a start finds the rewritten term and vote");
     end(&log);
 }
 
@@ -282,7 +287,7 @@ static void on_stopped(void *context, int error, const char *file)
  * one behind it, and that one where it was reported. */
 static void test_power_loss(void)
 {
-    struct wal_handler stopped = wal_look_handler;
+    struct wal_handler stopped = wal_inspect_handler;
     unsigned wrong = 0, before = 0, after = 0, unreported = 0;
 
     stopped.failed = on_stopped;
@@ -313,7 +318,7 @@ static void test_power_loss(void)
         unreported += is_reset && !reported;
         end(&log);
     }
-    tap_equal(wrong, 0, "a reset is there or not, and is there where it was reported");
+    tap_equal(wrong, 0, "a reset is atomic, and is there once it was reported");
     tap_ok(before && after && unreported,
            "%u times the log from before, %u times the one behind it, %u times unreported", before,
            after, unreported);
@@ -346,8 +351,8 @@ static void test_damage(void)
             close_log(&log);
         powerless_disk_poke(log.disk, path.text, at, bytes, sizeof bytes);
     }
-    tap_ok(!wrong && !taken, "damaged in any byte it is a torn record");
-    tap_ok(open_log(&log, 50, true) == 0 && !log.found.first, "as it was it counts");
+    tap_ok(!wrong && !taken, "a reset with any byte damaged counts as a torn record");
+    tap_ok(open_log(&log, 50, true) == 0 && !log.found.first, "the undamaged reset counts");
     end(&log);
 }
 

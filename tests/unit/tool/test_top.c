@@ -1,5 +1,5 @@
-/* The frames of `lockfs top`: which locks they show in which order, that every line fits, what keys
- * do, and what is said when nobody gets a lock. */
+/* The frames of `lockfs top`: the order of locks, the width of lines, the keys, and the warnings
+ * when the cluster grants no locks. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -44,7 +44,7 @@ static void read_all(const char *locks, uint64_t grants, const struct top *befor
     free(texts.locks);
     texts = (struct top_texts){
         .status = status, .members = members, .metrics = metrics, .locks = strdup(locks)};
-    tap_ok(top_read(&top, &texts, is_unlimited, NULL, before, 2000), "reads the files");
+    tap_ok(top_read(&top, &texts, is_unlimited, NULL, before, 2000), "top reads the control files");
 }
 
 static size_t draw(struct top_view *view, const char *problem, int width, int height)
@@ -69,30 +69,32 @@ static void test_order(void)
     read_all(some_locks, 10, NULL);
     tap_equal(top.locks_count, 4, "a directory with a limit is one lock, a file elsewhere another");
     size_t count = draw(&view, NULL, 80, 24);
-    tap_equal(count, 24, "fills the screen");
+    tap_equal(count, 24, "a frame fills the screen");
     tap_ok(line_of(count, "/a.lock") == 4 && line_of(count, "/db") == 5 &&
                line_of(count, "/old.lock") == 6,
-           "the longest wait first, then the longest hold");
+           "the longest wait comes first, then the longest hold");
     tap_ok(strstr(lines[4].text, "5m     1    5m") != NULL &&
                strstr(lines[4].text, "deadlock") != NULL,
-           "waits, queue and age: %s", lines[4].text);
-    tap_ok(line_of(count, "down: web3") == 0, "names the node that is down: %s", lines[0].text);
-    tap_ok(line_of(count, "4 locks held, 3 waiting  grants -") == 1, "no rates yet: %s",
-           lines[1].text);
+           "a line shows wait, queue and age: %s", lines[4].text);
+    tap_ok(line_of(count, "down: web3") == 0, "the header names the node that is down: %s",
+           lines[0].text);
+    tap_ok(line_of(count, "4 locks held, 3 waiting  grants -") == 1,
+           "the first frame has no rates: %s", lines[1].text);
     top_press(&top, &view, 's');
     count = draw(&view, NULL, 80, 24);
-    tap_equal(line_of(count, "/old.lock"), 4, "by age");
+    tap_equal(line_of(count, "/old.lock"), 4, "s sorts by age");
     top_press(&top, &view, 's');
     count = draw(&view, NULL, 80, 24);
-    tap_equal(line_of(count, "/db"), 4, "by queue");
+    tap_equal(line_of(count, "/db"), 4, "a second s sorts by queue");
     top_press(&top, &view, 's');
     count = draw(&view, NULL, 80, 24);
-    tap_ok(line_of(count, "/a.lock") == 4 && line_of(count, "/lockfiles/odd") == 6, "by name");
+    tap_ok(line_of(count, "/a.lock") == 4 && line_of(count, "/lockfiles/odd") == 6,
+           "a third s sorts by name");
     struct top before = top;
     read_all(some_locks, 15, &before);
     top_free(&before);
     count = draw(&view, NULL, 80, 24);
-    tap_ok(line_of(count, "grants 2.5/s") == 1, "rates: %s", lines[1].text);
+    tap_ok(line_of(count, "grants 2.5/s") == 1, "the second frame has rates: %s", lines[1].text);
     top_free(&top);
 }
 
@@ -130,6 +132,31 @@ static void test_fits(void)
     top_free(&top);
 }
 
+static void test_labels(void)
+{
+    struct top_view view = {.sort = TOP_BY_WAIT};
+    size_t broken = 0;
+
+    setenv("LC_ALL", "C.UTF-8", 1);
+    read_all(
+        "holder / 5 exclusive web1 12 0 7 a job reason=f\\303\\274r\\040\\346\\227\\245\\033 x=y\n"
+        "waiter / - exclusive web2 13 4000000 3 a other deadlock reason=soon\n",
+        0, NULL);
+    tap_equal(line_of(draw(&view, NULL, 100, 24), "job (root): f\303\274r \346\227\245\\033"), 4,
+              "a holder has its user and its reason, which is readable and harmless");
+    for (int width = 60; width < 90; width++) {
+        draw(&view, NULL, width, 24);
+        broken += !text_is_plain((struct span){lines[4].text, strlen(lines[4].text)});
+    }
+    tap_equal(broken, 0, "no line is cut within a character");
+    top_press(&top, &view, TOP_KEY_ENTER);
+    const size_t count = draw(&view, NULL, 80, 24);
+    tap_ok(line_of(count, " root ") == 5 && line_of(count, " 4000000 ") == 7 &&
+               line_of(count, "other deadlock") == 7 && line_of(count, "reason: soon") == 8,
+           "the queue has users and reasons, and a number for an unknown user");
+    top_free(&top);
+}
+
 static void test_keys(void)
 {
     struct top_view view = {.sort = TOP_BY_WAIT};
@@ -145,23 +172,25 @@ static void test_keys(void)
     size_t count = draw(&view, NULL, 80, 24);
     tap_ok(line_of(count, "holds") == 5 && line_of(count, "waits     40s") == 6 &&
                line_of(count, "waits     10s") == 7,
-           "Enter shows its queue in order");
+           "Enter shows the lock's queue in order");
     top_press(&top, &view, TOP_KEY_ENTER);
     tap_equal(top_press(&top, &view, 'b'), TOP_STAY, "b asks first");
     count = draw(&view, NULL, 80, 24);
-    tap_ok(line_of(count, "Take /db away") == 23, "%s", lines[23].text);
-    tap_equal(top_press(&top, &view, 'n'), TOP_STAY, "n: no");
+    tap_ok(line_of(count, "Take /db away") == 23, "the question names the lock: %s",
+           lines[23].text);
+    tap_equal(top_press(&top, &view, 'n'), TOP_STAY, "n declines the break");
     top_press(&top, &view, 'b');
-    tap_equal(top_press(&top, &view, 'y'), TOP_BREAK, "y: it is to be broken");
+    tap_equal(top_press(&top, &view, 'y'), TOP_BREAK, "y confirms the break");
     for (const char *c = "/rsyncx"; *c != '\0'; c++)
         top_press(&top, &view, *c);
     top_press(&top, &view, TOP_KEY_BACKSPACE);
     top_press(&top, &view, TOP_KEY_ENTER);
     count = draw(&view, NULL, 80, 24);
     tap_ok(line_of(count, "/old.lock") == 4 && line_of(count, "/db") < 0,
-           "a filter, also by command");
-    tap_ok(strcmp(view.selected, "/old.lock") == 0, "selects what is seen");
-    tap_equal(top_press(&top, &view, 'q'), TOP_QUIT, "q");
+           "a filter also matches the command");
+    tap_ok(strcmp(view.selected, "/old.lock") == 0,
+           "a filter moves the selection to a visible lock");
+    tap_equal(top_press(&top, &view, 'q'), TOP_QUIT, "q quits");
     top_free(&top);
     read_all("index 1 age_ms 0\n", 0, NULL);
     count = draw(&view, NULL, 80, 24);
@@ -187,8 +216,8 @@ static void test_question_lapses(void)
     top_free(&top);
     read_all("holder / 6 exclusive web2 13 0 0 old.lock rsync\n", 0, NULL);
     tap_equal(line_of(draw(&view, NULL, 80, 24), "has another holder"), 23,
-              "a lock that changes hands meanwhile is told of");
-    tap_equal(top_press(&top, &view, 'y'), TOP_STAY, "and its new holder keeps it");
+              "top reports a lock that changes hands during the question");
+    tap_equal(top_press(&top, &view, 'y'), TOP_STAY, "y does not break the new holder's claim");
     top_free(&top);
 }
 
@@ -209,17 +238,18 @@ static void test_trouble(void)
         top_free(&top);
     }
     read_all("holder /db - delay - - - 3 - -\n", 0, NULL);
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "(delayed after a loss)"), 4, "a delay");
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "(delayed after a loss)"), 4, "a delay is shown");
     top_free(&top);
     read_all("index 1 age_ms 9000\n", 0, NULL);
     tap_ok(line_of(draw(&view, NULL, 80, 24), "9 s") < 0 && lines[2].text[0] == '\0',
            "a follower of an idle cluster has no trouble");
-    tap_equal(line_of(draw(&view, "no answer", 80, 24), "no answer"), 2, "a daemon that hangs");
+    tap_equal(line_of(draw(&view, "no answer", 80, 24), "no answer"), 2,
+              "a daemon that hangs is reported");
     strcpy(top.leader, "-");
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "elect a leader"), 2, "an election");
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "elect a leader"), 2, "an election is reported");
     strcpy(top.state, "stalled");
     tap_equal(line_of(draw(&view, NULL, 80, 24), "may be 9 s old"), 1,
-              "a node that is cut off says that others may know better");
+              "a node that is cut off warns that its data may be old");
     top_free(&top);
 }
 
@@ -227,6 +257,7 @@ int main(void)
 {
     test_order();
     test_fits();
+    test_labels();
     test_keys();
     test_question_lapses();
     test_trouble();

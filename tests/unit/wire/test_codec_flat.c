@@ -1,5 +1,5 @@
-/* The codec of plain messages beside nanopb: the same bytes, the same messages back, and nothing
- * taken that nanopb refuses or reads otherwise. */
+/* The codec of plain messages compared with nanopb. It writes the same bytes, decodes the same
+ * messages, and accepts nothing that nanopb refuses or decodes differently. */
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
@@ -9,7 +9,7 @@
 
 #include "fs/wire/flat_codec.h"
 #include "lockfs.pb.h"
-#include "tests/lib/dice.h"
+#include "tests/lib/random_below.h"
 #include "tests/lib/tap.h"
 
 FLAT_MESSAGE(command, lockfs_Command);
@@ -154,8 +154,8 @@ static void test_beside_nanopb(const struct kind *kind)
         }
     }
     tap_equal(different, 0, "%s: the bytes are nanopb's", kind->name);
-    tap_equal(lost, 0, "they come back as they went");
-    tap_equal(overruns, 0, "none is longer than the buffer must be");
+    tap_equal(lost, 0, "messages are decoded unchanged");
+    tap_equal(overruns, 0, "no encoding exceeds its maximum size");
     tap_ok(taken > MESSAGES / 10 && refused > MESSAGES / 10 && wrong == 0,
            "damaged: %zu refused; %zu taken, %zu of them not as nanopb does", refused, taken,
            wrong);
@@ -176,20 +176,21 @@ static void test_delimited(void)
         cursor = bytes;
         wrong += flat_decode_delimited(&command, &cursor, bytes + len - 1, &got);
     }
-    tap_equal(wrong, 0, "behind its length, of one byte and of two");
+    tap_equal(wrong, 0, "delimited messages are decoded, with lengths of one and two bytes");
 }
 
 static void test_numbers(void)
 {
     lockfs_Entry got;
 
-    tap_ok(entry.decode("\x10\x01", 2, &got) && got.type == 1, "a number");
-    tap_ok(!entry.decode("\x10\x81\x00", 3, &got), "longer than it need be: refused");
-    tap_ok(!entry.decode("\x10\x80\x80\x80\x80\x10", 6, &got), "2^32 in 32 bits: refused");
+    tap_ok(entry.decode("\x10\x01", 2, &got) && got.type == 1, "a varint is decoded");
+    tap_ok(!entry.decode("\x10\x81\x00", 3, &got), "an overlong varint is refused");
+    tap_ok(!entry.decode("\x10\x80\x80\x80\x80\x10", 6, &got),
+           "2^32 in a field of 32 bits is refused");
     tap_ok(!entry.decode("\x08\xff\xff\xff\xff\xff\xff\xff\xff\xff\x03", 11, &got),
-           "more than 64 bits: refused");
+           "a varint of more than 64 bits is refused");
     tap_ok(entry.decode("\xfa\x7f\x02xy\x10\x02", 7, &got) && got.type == 2,
-           "a field that it does not know is passed over");
+           "an unknown field is skipped");
 }
 
 /* The structure has a byte of padding behind an array of odd length. */

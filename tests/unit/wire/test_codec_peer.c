@@ -1,5 +1,5 @@
-/* Messages between servers as bytes: each comes back as it went, and nothing else is taken for one.
- */
+/* The encoding of messages between servers: each is decoded unchanged, and invalid bytes are
+ * refused. */
 #include <string.h>
 
 #include "fs/wire/peer_codec.h"
@@ -121,9 +121,9 @@ static void test_each_type(void)
         size_t whole = bytes.len;
         for (bytes.len = 0; bytes.len < whole; bytes.len++)
             cut = cut || decode(&bytes);
-        tap_ok(!cut, "cut off anywhere it is none");
+        tap_ok(!cut, "a message that is truncated anywhere is refused");
         add(&bytes, "x", 1);
-        tap_ok(!decode(&bytes), "nor with a byte too many");
+        tap_ok(!decode(&bytes), "a message with a byte too many is refused");
     }
 }
 
@@ -145,36 +145,36 @@ static void test_entries(void)
     add_entry(&bytes, RAFT_ENTRY_NOOP, "", 0);
     add_entry(&bytes, RAFT_ENTRY_COMMAND, "command", 7);
     add_entry(&bytes, RAFT_ENTRY_CHANGE, change_bytes, change_len);
-    tap_ok(decode(&bytes), "an append with its entries");
+    tap_ok(decode(&bytes), "an append with entries is decoded");
     tap_ok(decoded.entries[0].type == RAFT_ENTRY_NOOP && decoded.data[0].len == 0 &&
                decoded.entries[1].type == RAFT_ENTRY_COMMAND && decoded.entries[1].term == 7 &&
                decoded.entries[1].bytes == 7 && decoded.data[1].len == 7 &&
                memcmp(decoded.data[1].data, "command", 7) == 0,
-           "with their terms, types and data");
+           "decoded entries have their terms, types and data");
     tap_ok(decoded.entries[2].change.type == RAFT_CHANGE_PROMOTE &&
                decoded.entries[2].change.id == 42,
-           "and what they change");
+           "a decoded change has its type and member");
 
     bool cut = false;
     size_t whole = bytes.len;
     for (bytes.len = 0; bytes.len < whole; bytes.len++)
         cut = cut || decode(&bytes);
-    tap_ok(!cut, "cut off anywhere it is none");
+    tap_ok(!cut, "an append that is truncated anywhere is refused");
 
     append(&bytes, 2);
     add_entry(&bytes, RAFT_ENTRY_NOOP, "", 0);
-    tap_ok(!decode(&bytes), "fewer entries than it says");
+    tap_ok(!decode(&bytes), "an append with fewer entries than its count is refused");
     append(&bytes, 0);
     add_entry(&bytes, RAFT_ENTRY_NOOP, "", 0);
-    tap_ok(!decode(&bytes), "more entries than it says");
+    tap_ok(!decode(&bytes), "an append with more entries than its count is refused");
     append(&bytes, RAFT_APPEND_ENTRIES_MAX + 1);
-    tap_ok(!decode(&bytes), "more entries than a message may have");
+    tap_ok(!decode(&bytes), "an append with too many entries is refused");
     append(&bytes, 1);
     add_entry(&bytes, RAFT_ENTRY_CHANGE + 1, "", 0);
-    tap_ok(!decode(&bytes), "an entry of no type");
+    tap_ok(!decode(&bytes), "an entry of an unknown type is refused");
     append(&bytes, 1);
     add_entry(&bytes, RAFT_ENTRY_CHANGE, "\xff", 1);
-    tap_ok(!decode(&bytes), "a change that is none");
+    tap_ok(!decode(&bytes), "an invalid change is refused");
 }
 
 static void test_entry_too_large(void)
@@ -202,16 +202,18 @@ static void test_no_message(void)
 
     message.type = (enum raft_message_type)0;
     begin(&bytes, &message);
-    tap_ok(!decode(&bytes), "no type");
+    tap_ok(!decode(&bytes), "a message without a type is refused");
     message.type = (enum raft_message_type)(RAFT_MESSAGE_TIMEOUT_NOW + 1);
     begin(&bytes, &message);
-    tap_ok(!decode(&bytes), "a type that is not there");
+    tap_ok(!decode(&bytes), "a message of an unknown type is refused");
 
     size_t len = codec_encode_change(&change, change_bytes);
-    tap_ok(!codec_decode_change((struct span){change_bytes, len}, &change), "a change of nobody");
+    tap_ok(!codec_decode_change((struct span){change_bytes, len}, &change),
+           "a change without a member is refused");
     change = (struct raft_change){(enum raft_change_type)(RAFT_CHANGE_REMOVE + 1), 1};
     len = codec_encode_change(&change, change_bytes);
-    tap_ok(!codec_decode_change((struct span){change_bytes, len}, &change), "a change of no type");
+    tap_ok(!codec_decode_change((struct span){change_bytes, len}, &change),
+           "a change of an unknown type is refused");
 }
 
 static uint64_t sender(const struct bytes *bytes)
@@ -234,7 +236,7 @@ static void test_sender(void)
     message.append.count = 1;
     begin(&bytes, &message);
     add_entry(&bytes, RAFT_ENTRY_COMMAND, "abc", 3);
-    tap_ok(sender(&bytes) == UINT64_MAX - 3, "who sends a message between servers");
+    tap_ok(sender(&bytes) == UINT64_MAX - 3, "codec_sender() finds the sender of a Raft message");
     for (size_t bit = 0; bit < 8 * bytes.len; bit++) {
         bytes.data[bit / 8] = (char)(bytes.data[bit / 8] ^ 1 << bit % 8);
         if (decode(&bytes)) {
@@ -244,18 +246,20 @@ static void test_sender(void)
         bytes.data[bit / 8] = (char)(bytes.data[bit / 8] ^ 1 << bit % 8);
     }
     tap_ok(decodable > 0 && wrong == 0,
-           "%zu others with one bit flipped: the same as the decoder's", decodable);
+           "codec_sender() agrees with the decoder on %zu messages with a flipped bit", decodable);
 
     size_t len = codec_encode_session(&said, session);
-    tap_equal(codec_sender((struct span){session, len}), 77, "who sends a message of a session");
+    tap_equal(codec_sender((struct span){session, len}), 77,
+              "codec_sender() finds the sender of a session message");
     for (size_t cut = 0; cut < len; cut++)
         wrong += codec_sender((struct span){session, cut}) != 0;
     for (size_t cut = 0; cut < (size_t)bytes.data[0] + 1; cut++)
         wrong += codec_sender((struct span){bytes.data, cut}) != 0;
-    tap_equal(wrong, 0, "nobody sends a head that is cut off");
-    tap_equal(codec_sender((struct span){"\0\0", 2}), 0, "nobody sends an empty head");
-    tap_equal(codec_sender((struct span){"\xff\xff\xff", 3}), 0, "nor what is none");
-    tap_equal(codec_sender((struct span){"\4\x10\1\x10\2", 5}), 2, "said twice, the later counts");
+    tap_equal(wrong, 0, "a truncated header has no sender");
+    tap_equal(codec_sender((struct span){"\0\0", 2}), 0, "an empty header has no sender");
+    tap_equal(codec_sender((struct span){"\xff\xff\xff", 3}), 0, "an invalid header has no sender");
+    tap_equal(codec_sender((struct span){"\4\x10\1\x10\2", 5}), 2,
+              "the later of two sender fields counts");
 }
 
 int main(void)

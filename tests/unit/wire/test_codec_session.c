@@ -1,4 +1,5 @@
-/* Messages of sessions as bytes: there and back, and what is refused. */
+/* The encoding of the messages of sessions: each is decoded unchanged, and invalid ones are
+ * refused. */
 #include <string.h>
 
 #include "fs/wire/peer_codec.h"
@@ -8,7 +9,8 @@
 static bool is_same(const struct session_message *a, const struct session_message *b)
 {
     return a->type == b->type && a->from == b->from && a->incarnation == b->incarnation &&
-           a->number == b->number && a->index == b->index && a->full == b->full &&
+           a->number == b->number && a->index == b->index && a->flags == b->flags &&
+           a->clock_ms == b->clock_ms && a->has_room == b->has_room && a->full == b->full &&
            a->refuses == b->refuses && a->command.len == b->command.len &&
            (!a->command.len || memcmp(a->command.data, b->command.data, a->command.len) == 0);
 }
@@ -18,7 +20,11 @@ static struct session_message example(enum session_message_type type)
     static char command[LIMIT_COMMAND_BYTES];
     memset(command, 7, sizeof command);
     struct session_message message = {
-        .type = type, .from = UINT64_MAX, .incarnation = 5, .number = UINT64_MAX, .index = 9};
+        .type = type, .from = UINT64_MAX, .incarnation = 5, .number = UINT64_MAX};
+    message.index = type == SESSION_RENEWED || type == SESSION_READ_INDEX ? 9 : 0;
+    message.flags = type == SESSION_COMMAND ? SESSION_IS_RELEASE | SESSION_DEFERRED : 0;
+    message.clock_ms = type == SESSION_RENEW ? 123456 : 0;
+    message.has_room = type == SESSION_RENEW;
     message.full = message.refuses = type == SESSION_RENEWED;
     if (type == SESSION_COMMAND)
         message.command = (struct span){command, sizeof command};
@@ -34,14 +40,15 @@ static void test_round_trip(void)
         size_t len = codec_encode_session(&message, bytes);
         tap_ok(codec_is_session((struct span){bytes, len}), "type %d is a session's", type);
         tap_ok(codec_decode_session((struct span){bytes, len}, &back) && is_same(&message, &back),
-               "and comes back");
+               "a session message is decoded unchanged");
         static struct codec_peer_message peer;
-        tap_ok(!codec_decode_message((struct span){bytes, len}, &peer), "it is no server's");
+        tap_ok(!codec_decode_message((struct span){bytes, len}, &peer),
+               "a session message is no Raft message");
         bool shorter = false;
         for (size_t cut = 0; cut < len && cut < 64; cut++)
             shorter = shorter || (codec_decode_session((struct span){bytes, cut}, &back) &&
                                   type != SESSION_COMMAND);
-        tap_ok(!shorter, "a part of it is refused");
+        tap_ok(!shorter, "a truncated session message is refused");
     }
 }
 
@@ -71,7 +78,7 @@ static void test_refused(void)
     refused(message, "a renewal with a command");
     message = example(SESSION_COMMAND);
     message.command.len = 0;
-    refused(message, "a command without one");
+    refused(message, "a command message without a command");
 
     char bytes[64];
     const struct raft_message raft = {.type = RAFT_MESSAGE_TIMEOUT_NOW, .from = 1, .to = 2};
@@ -80,11 +87,12 @@ static void test_refused(void)
     struct session_message back;
     tap_ok(!codec_is_session((struct span){head, len}) &&
                !codec_decode_session((struct span){head, len}, &back),
-           "what servers say is no session's");
+           "a Raft message is no session message");
     memset(bytes, 0xff, sizeof bytes);
     bytes[0] = 0;
-    tap_ok(!codec_decode_session((struct span){bytes, sizeof bytes}, &back), "nor is noise");
-    tap_ok(!codec_is_session((struct span){bytes, 0}), "nor nothing");
+    tap_ok(!codec_decode_session((struct span){bytes, sizeof bytes}, &back),
+           "noise is no session message");
+    tap_ok(!codec_is_session((struct span){bytes, 0}), "empty bytes are no session message");
 }
 
 int main(void)

@@ -1,0 +1,24 @@
+# The jobs of .ci/run, side by side. The tests mount FUSE and make namespaces, so the container is privileged.
+name: ci
+on: [push, pull_request]
+permissions:
+  contents: read
+jobs:
+  ci:
+    name: ${{ matrix.job }}
+    strategy:
+      fail-fast: false
+      matrix:
+        job: [gate, check, long, clang, sanitizers, lint]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: debian:12
+      options: --privileged --init
+    steps:
+      - run: apt-get update && apt-get install -y --no-install-recommends ca-certificates git make
+      - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # a test builds the last release from the history
+      - run: git config --global --add safe.directory "$PWD"
+      - run: bash .ci/run ${{ matrix.job }}

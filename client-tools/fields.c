@@ -1,0 +1,135 @@
+/* A line of words `key=value`. See fields.h. */
+#include "fields.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/base/text.h"
+
+static bool is_octal(char c)
+{
+    return c >= '0' && c <= '7';
+}
+
+/* The byte of an escape at the beginning of `text`; 0 if there is none. */
+static unsigned char escaped_byte(const char *text)
+{
+    if (text[0] != '\\' || text[1] < '0' || text[1] > '3' || !is_octal(text[2]) ||
+        !is_octal(text[3]))
+        return 0;
+    return (unsigned char)((text[1] - '0') * 64 + (text[2] - '0') * 8 + (text[3] - '0'));
+}
+
+void field_decode(char *field)
+{
+    char *out = field;
+
+    while (*field != '\0') {
+        const unsigned char byte = escaped_byte(field);
+        *out++ = byte != 0 ? (char)byte : *field;
+        field += byte != 0 ? 4 : 1;
+    }
+    *out = '\0';
+}
+
+/* A terminal with another character set may take bytes of UTF-8 for control characters. The name of
+ * the locale decides, because the locale itself need not be installed. */
+static bool output_takes_utf8(void)
+{
+    static const char *const variables[] = {"LC_ALL", "LC_CTYPE", "LANG"};
+    const char *locale = "";
+
+    for (size_t i = 0; i < sizeof variables / sizeof *variables && locale[0] == '\0'; i++) {
+        const char *value = getenv(variables[i]);
+        locale = value != NULL ? value : "";
+    }
+    return strcasestr(locale, "utf-8") != NULL || strcasestr(locale, "utf8") != NULL ||
+           !(isatty(STDOUT_FILENO) || isatty(STDERR_FILENO));
+}
+
+size_t printable_length(const char *text)
+{
+    uint32_t character;
+    const size_t length = text_utf8_length(text, &character);
+
+    if (length == 0 || text_is_control(character) || character == '\\')
+        return 0;
+    return length == 1 || output_takes_utf8() ? length : 0;
+}
+
+void field_make_readable(char *field)
+{
+    char *out = field;
+
+    while (*field != '\0') {
+        char bytes[5] = "";
+        for (size_t i = 0; i < 4 && escaped_byte(field + 4 * i) != 0; i++)
+            bytes[i] = (char)escaped_byte(field + 4 * i);
+        const size_t length = printable_length(bytes);
+        if (length == 0)
+            *out++ = *field++;
+        out = mempcpy(out, bytes, length);
+        field += 4 * length;
+    }
+    *out = '\0';
+}
+
+static bool is_well_escaped(const char *value)
+{
+    for (; *value != '\0'; value++) {
+        const unsigned char c = (unsigned char)*value;
+        if (c <= ' ' || c > '~' || (c == '\\' && escaped_byte(value) == 0))
+            return false;
+    }
+    return true;
+}
+
+bool fields_parse(char *line, struct fields *ret_fields)
+{
+    const size_t length = strlen(line);
+    char *word;
+
+    if (length > 0 && line[length - 1] == '\n')
+        line[length - 1] = '\0';
+    ret_fields->count = 0;
+    while ((word = strsep(&line, " ")) != NULL) {
+        char *value = word + strspn(word, "abcdefghijklmnopqrstuvwxyz0123456789_");
+        if (value == word || value > word + FIELD_KEY_MAX || *value != '=' ||
+            ret_fields->count == FIELDS_MAX)
+            return false;
+        *value++ = '\0';
+        if (!is_well_escaped(value) || fields_text(ret_fields, word, NULL) != NULL)
+            return false;
+        field_decode(value);
+        ret_fields->fields[ret_fields->count++] = (struct field){word, value};
+    }
+    return true;
+}
+
+const char *fields_text(const struct fields *fields, const char *key, const char *absent)
+{
+    for (size_t i = 0; i < fields->count; i++) {
+        if (strcmp(fields->fields[i].key, key) == 0)
+            return fields->fields[i].value;
+    }
+    return absent;
+}
+
+bool fields_has(const struct fields *fields, const char *key, const char *value)
+{
+    const char *found = fields_text(fields, key, NULL);
+
+    return found != NULL && strcmp(found, value) == 0;
+}
+
+bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_number)
+{
+    const char *value = fields_text(fields, key, "");
+    uint64_t number;
+
+    if (!text_parse_number((struct span){value, strlen(value)}, &number))
+        return false;
+    *ret_number = number;
+    return true;
+}

@@ -1,0 +1,39 @@
+/* A line of words `key=value`, as in `.lockfs/jobs` and `.lockfs/history`. */
+#ifndef FIELDS_H
+#define FIELDS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* A line with more words, or with a longer key, counts as damaged. */
+enum { FIELDS_MAX = 64, FIELD_KEY_MAX = 32 };
+
+struct fields {
+    size_t count;
+    struct field {
+        const char *key;
+        const char *value; /* decoded, so it may have any byte but NUL */
+    } fields[FIELDS_MAX];
+};
+
+/* Splits and decodes a line in place; a newline may end it. Returns false if it is damaged: a word
+ * is not `key=value`, a key occurs twice, or a character is not escaped as it must be. */
+bool fields_parse(char *line, struct fields *ret_fields);
+
+/* The value of `key`, or `absent` if the line has none. */
+const char *fields_text(const struct fields *fields, const char *key, const char *absent);
+/* Whether `key` has this value. */
+bool fields_has(const struct fields *fields, const char *key, const char *value);
+/* Returns false, and leaves `ret_number` as it is, if `key` is absent or not a decimal number. */
+bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_number);
+
+/* Turns \ooo into the character it stands for, in place. */
+void field_decode(char *field);
+/* The same only for characters that are printable, so that the field is both readable and safe. */
+void field_make_readable(char *field);
+/* The length in bytes of the first character of `text`. It is 0 for a backslash or a control
+ * character, which must be shown as \ooo. */
+size_t printable_length(const char *text);
+
+#endif

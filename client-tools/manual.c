@@ -1,0 +1,148 @@
+/* Manual claims as `lockfs lock` makes them. See manual.h. */
+#include "manual.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/base/text.h"
+#include "rows.h"
+
+/* How long a node may take to get its name. */
+#define NAME_MS 10000
+
+bool manual_parse_text(const char *option, const char *text, char *ret_text, size_t size)
+{
+    if (text[strspn(text, " ")] != '\0')
+        return parse_text(option, text, ret_text, size);
+    tell("%s: the text is empty", option);
+    return false;
+}
+
+const char *manual_explain(int error)
+{
+    switch (error) {
+    case EOPNOTSUPP:
+        return "what is in a directory for files cannot be locked by hand: name a file in the root "
+               "of the mount, or a lock's directory";
+    case EPERM:
+        return "this node is a learner, which may not change what a voter has locked, nor anything "
+               "outside its path: try it on a voter";
+    case ETIMEDOUT:
+        return explain_change(error);
+    default:
+        return explain(error);
+    }
+}
+
+/* A new member has only its number for a moment. This waits for its name, since a later unlock
+ * would not match a holder that has the number. Returns 0 or a positive errno. */
+static int read_node_name(const struct place *place, char *ret_name, size_t size)
+{
+    const int64_t end_ms = now_ms() + NAME_MS;
+    char status[4096];
+
+    for (;;) {
+        const ssize_t length = place_read_status(place, status, sizeof status);
+        if (length < 0)
+            return (int)-length;
+        status_value(status, "node", ret_name, size);
+        if (strstr(status, "\nunnamed ") == NULL)
+            return 0;
+        if (now_ms() >= end_ms)
+            return ETIMEDOUT;
+        nanosleep(&(struct timespec){.tv_nsec = 20 * 1000000}, NULL);
+    }
+}
+
+int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
+                       struct failure *ret_failure)
+{
+    char node[80];
+
+    if (claim->holder[0] != '\0')
+        return 0;
+    const int error = read_node_name(place, node, sizeof node);
+    if (error != 0)
+        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: the name of this node cannot be read: %s",
+                    place->directory, explain(error));
+    if (snprintf(claim->holder, sizeof claim->holder, "%s@%s", user_name(geteuid()), node) >=
+        (int)sizeof claim->holder)
+        return fail(ret_failure, EXIT_USAGE, "the names of user and node are long: use --holder");
+    return 0;
+}
+
+void manual_name_file(const struct lockfs_manual *claim, struct place *place)
+{
+    struct text name = {.data = place->file, .size = sizeof place->file - 1};
+
+    if (place->file[0] != '\0' || place->unlimited)
+        return;
+    text_string(&name, "manual.");
+    text_number(&name, geteuid());
+    text_string(&name, ".");
+    for (const char *c = claim->holder; *c != '\0'; c++) {
+        if (*c == '/' || *c == '%')
+            text_string(&name, *c == '/' ? "%2F" : "%25");
+        else
+            text_add(&name, (struct span){c, 1});
+    }
+    place->file[name.len] = '\0';
+}
+
+int manual_keep(int fd, struct lockfs_manual *claim)
+{
+    return ioctl(fd, LOCKFS_IOC_KEEP, claim) == 0 ? 0 : errno;
+}
+
+/* Also true if the caller may not read `holders`. */
+static bool may_be_held(const struct place *place, const char *holder)
+{
+    struct rows holders;
+    bool found = false;
+    const int error = rows_read_holders(place, &holders);
+
+    if (error != 0)
+        return error == -EACCES;
+    for (size_t i = 0; i < holders.count && !found; i++)
+        found =
+            row_has_holder(&holders.rows[i], holder) && row_is_of_user(&holders.rows[i], geteuid());
+    rows_free(&holders);
+    return found;
+}
+
+int manual_renew(const struct place *place, struct lockfs_manual *claim)
+{
+    char path[PATH_MAX];
+
+    if (!may_be_held(place, claim->holder))
+        return ENODATA;
+    if (!place_join(place, place->file, path, sizeof path))
+        return ENAMETOOLONG;
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW);
+    if (fd < 0)
+        return errno == ENOENT ? ENODATA : errno;
+    const int error = manual_keep(fd, claim);
+    close(fd);
+    return error;
+}
+
+bool manual_is_under_way(const struct place *place)
+{
+    struct rows holders;
+    bool found = false;
+
+    if (rows_read_holders(place, &holders) != 0)
+        return false;
+    for (size_t i = 0; i < holders.count && !found; i++) {
+        const struct row *row = &holders.rows[i];
+        found = row_is_of_user(row, geteuid()) && !row_is_manual(row) &&
+                strcmp(row->columns[COLUMN_COMMAND], MANUAL_COMMAND) == 0;
+    }
+    rows_free(&holders);
+    return found;
+}

@@ -1,0 +1,145 @@
+/* Time zones for the periods of jobs. See zone.h. */
+#include "zone.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <regex.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "tool.h"
+
+struct zone_file {
+    ssize_t length;
+    char bytes[16384]; /* the largest zone of 2025 has less than 4 KiB */
+};
+
+/* UTC needs no file. Its file may even mislead: a container's /etc/localtime is a link to it, so
+ * the host's zone is mounted over it. */
+static bool is_utc(const char *zone)
+{
+    return strcmp(zone, "UTC") == 0 || strcmp(zone, "Etc/UTC") == 0 || strcmp(zone, "UTC0") == 0;
+}
+
+static bool matches(const char *pattern, const char *text)
+{
+    regex_t compiled;
+
+    if (regcomp(&compiled, pattern, REG_EXTENDED | REG_NOSUB) != 0)
+        return false;
+    const bool is_match = regexec(&compiled, text, 0, NULL, 0) == 0;
+    regfree(&compiled);
+    return is_match;
+}
+
+#define ABBREVIATION "([A-Za-z]{3,}|<[-+A-Za-z0-9]{3,}>)"
+#define OFFSET       "[-+]?[0-9]+(:[0-9]+)*"
+#define CHANGE       ",(J?[0-9]+|M[0-9]+\\.[1-5]\\.[0-6])(/" OFFSET ")?"
+
+/* A rule that names a summer time must give its dates, or else each machine would guess. */
+static bool is_rule(const char *zone)
+{
+    return matches("^" ABBREVIATION OFFSET "(" ABBREVIATION "(" OFFSET ")?" CHANGE CHANGE ")?$",
+                   zone);
+}
+
+static bool read_zone_file(const char *path, struct zone_file *ret_file)
+{
+    enum { HEADER_BYTES = 44 };
+
+    ret_file->length = read_file(path, ret_file->bytes, sizeof ret_file->bytes);
+    return ret_file->length > HEADER_BYTES && memcmp(ret_file->bytes, "TZif", 4) == 0;
+}
+
+static bool read_named(const char *zone, struct zone_file *ret_file)
+{
+    const char *directory = getenv("TZDIR");
+    char path[PATH_MAX];
+
+    if (directory == NULL || directory[0] == '\0')
+        directory = "/usr/share/zoneinfo";
+    /* These would be another zone on each machine. */
+    if (zone[0] == '/' || strchr(zone, '.') != NULL || strcmp(zone, "localtime") == 0)
+        return false;
+    return snprintf(path, sizeof path, "%s/%s", directory, zone) < (int)sizeof path &&
+           read_zone_file(path, ret_file);
+}
+
+bool zone_is_known_name(const char *zone)
+{
+    struct zone_file file;
+
+    return is_utc(zone) || read_named(zone, &file);
+}
+
+bool zone_use(const char *zone)
+{
+    if ((!zone_is_known_name(zone) && !is_rule(zone)) ||
+        setenv("TZ", is_utc(zone) ? "UTC0" : zone, 1) != 0)
+        return false;
+    tzset();
+    return true;
+}
+
+static bool copy_zone(const char *zone, char *ret_zone, size_t size)
+{
+    return snprintf(ret_zone, size, "%s", is_utc(zone) ? "UTC" : zone) < (int)size;
+}
+
+/* Returns what follows the directory of zones in a path, or NULL. */
+static const char *name_in(const char *path)
+{
+    static const char directory[] = "/zoneinfo/";
+    const char *found = strstr(path, directory);
+
+    return found != NULL && strcmp(found, "/zoneinfo/localtime") != 0 ? found + strlen(directory)
+                                                                      : NULL;
+}
+
+/* A copy of a zone file does not contain its name. The file `timezone` has it, unless that is out
+ * of date. Otherwise the last line of the copy serves, which is the present rule of the zone. */
+static bool zone_of_copy(const char *etc, const char *path, char *ret_zone, size_t size)
+{
+    struct zone_file copy;
+    struct zone_file named;
+    char name_path[PATH_MAX];
+    char name[NAME_MAX];
+
+    if (!read_zone_file(path, &copy))
+        return false;
+    snprintf(name_path, sizeof name_path, "%s/timezone", etc);
+    if (read_file(name_path, name, sizeof name) > 0) {
+        name[strcspn(name, "\n")] = '\0';
+        if (!is_utc(name) && read_named(name, &named) && named.length == copy.length &&
+            memcmp(named.bytes, copy.bytes, (size_t)copy.length) == 0)
+            return copy_zone(name, ret_zone, size);
+    }
+    copy.bytes[copy.length - 1] = '\0';
+    const char *newline = memrchr(copy.bytes, '\n', (size_t)copy.length);
+    return newline != NULL && is_rule(newline + 1) && copy_zone(newline + 1, ret_zone, size);
+}
+
+bool zone_of_machine(const char *etc, char *ret_zone, size_t size)
+{
+    const char *variable = getenv("TZ");
+    char path[PATH_MAX];
+    char target[PATH_MAX] = "";
+
+    if (variable != NULL && variable[0] == ':')
+        variable++;
+    if (variable != NULL && variable[0] != '/')
+        return copy_zone(variable[0] != '\0' ? variable : "UTC", ret_zone, size);
+    snprintf(path, sizeof path, "%s%s", variable != NULL ? variable : etc,
+             variable != NULL ? "" : "/localtime");
+    if (readlink(path, target, sizeof target - 1) < 0 && errno == ENOENT && variable == NULL)
+        return copy_zone("UTC", ret_zone, size);
+    const char *name = name_in(path) != NULL ? name_in(path) : name_in(target);
+    if (name != NULL && !is_utc(name))
+        return copy_zone(name, ret_zone, size);
+    /* The file of UTC may be another zone (see is_utc), which cron and date then follow. */
+    return zone_of_copy(etc, path, ret_zone, size) ||
+           (name != NULL && copy_zone(name, ret_zone, size));
+}

@@ -1,0 +1,21 @@
+/* Names on which the daemon and the tool agree. */
+#ifndef FS_BASE_DEFAULTS_H
+#define FS_BASE_DEFAULTS_H
+
+/* The mount point of a configuration that names none. */
+#define DEFAULT_MOUNT "/locks"
+
+/* The TCP port of a node whose options name none. */
+enum { DEFAULT_PORT = 7101 };
+
+/* The name of the guard in /proc/self/mountinfo and mount(8). */
+#define GUARD_SOURCE "lockfs-guard"
+
+/* The hardware clock. Everybody may read this file, whereas /dev/rtc0 admits one program at a time,
+ * and hwclock needs it. */
+#define RTC_PATH "/sys/class/rtc/rtc0/since_epoch"
+
+/* The environment variable that may contain an invitation. */
+#define INVITATION_VARIABLE "LOCKFS_INVITATION"
+
+#endif

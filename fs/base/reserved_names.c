@@ -1,0 +1,64 @@
+/* The names of control files, which no lock and no lockfile can have. */
+#include "reserved_names.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "text.h"
+
+#define ROW(id, name, mode, ...) [CONTROL_##id] = {name, mode},
+static const struct {
+    const char *name;
+    uint32_t mode;
+} controls[CONTROL_COUNT] = {CONTROL_FILES(ROW)};
+
+static bool is_in(enum names_place place, enum control control)
+{
+    switch (place) {
+    case NAMES_LOCK:
+        return control >= CONTROL_TOKEN && control < CONTROL_LOCKFS;
+    case NAMES_ROOT:
+        return control >= CONTROL_TOKEN && control <= CONTROL_LOCKFS;
+    case NAMES_LOCKFS:
+        return control > CONTROL_LOCKFS && control < CONTROL_COUNT;
+    }
+    return false;
+}
+
+enum control names_control(enum names_place place, struct span name)
+{
+    for (enum control control = CONTROL_TOKEN; control < CONTROL_COUNT; control++)
+        if (is_in(place, control) && text_equals(name, controls[control].name))
+            return control;
+    return CONTROL_NONE;
+}
+
+struct span names_of_control(enum control control)
+{
+    const char *name = controls[control].name;
+    return (struct span){name, strlen(name)};
+}
+
+uint32_t names_mode_of_control(enum control control)
+{
+    return controls[control].mode;
+}
+
+bool names_listed(enum names_place place, bool numbered, enum control control)
+{
+    return is_in(place, control) &&
+           (numbered || place == NAMES_LOCKFS || control == CONTROL_LOCKFS);
+}
+
+int names_check(enum names_place place, bool refuse_hidden, struct span name)
+{
+    if (place == NAMES_LOCKFS)
+        return -EPERM;
+    if (name.len > LIMIT_NAME_BYTES)
+        return -ENAMETOOLONG;
+    if (names_control(place, name) != CONTROL_NONE)
+        return -EEXIST;
+    if (!name.len || (refuse_hidden && name.data[0] == '.'))
+        return -EPERM;
+    return 0;
+}

@@ -1,0 +1,81 @@
+/* The names that lockfs keeps for itself: control files, and the directory .lockfs in the root.
+ * Pure. */
+#ifndef FS_BASE_RESERVED_NAMES_H
+#define FS_BASE_RESERVED_NAMES_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "limits.h"
+#include "span.h"
+
+/*
+ * The control files, one in each row: enumerator, name, mode, and the functions that serve it (see
+ * struct control_file in control/control_files.c). The rows before LOCKFS are in every lock. Those
+ * after it are in the directory `.lockfs`, where a new file goes last: inode numbers and the mirror
+ * contain the position of a row.
+ *
+ * In a lock, a file can be read by those who may read the lock. Files with the mode 0400 name the
+ * holders of all locks. A write to a file with the mode 0666 needs no privilege, or checks its own.
+ */
+/* clang-format off */
+#define CONTROL_FILES(X) \
+    X(TOKEN, "token", 0666, .next_line = control__next_of_token, .write = control__check_token) \
+    X(LAST, "last", 0444, .show = show_last) \
+    X(HOLDERS, "holders", 0444, .next_line = control__next_holder) \
+    X(WAITERS, "waiters", 0444, .next_line = control__next_waiter) \
+    X(LIMIT, ".limit", 0644, .show = show_limit, .write = control__write_setting) \
+    X(TTL, ".ttl", 0644, .show = show_ttl, .write = control__write_setting) \
+    X(RELEASE, ".release", 0644, .show = show_release, .write = control__write_setting) \
+    X(DELAY, ".delay", 0644, .show = show_delay, .write = control__write_setting) \
+    X(LOCKFS, ".lockfs", 0555, .show = NULL) \
+    X(STATUS, "status", 0444, .show = control__show_status) \
+    X(LOCKS, "locks", 0400, .next_line = control__next_of_locks) \
+    X(EVENTS, "events", 0400, .read = control__read_events) \
+    X(METRICS, "metrics", 0444, .next_line = control__next_metric) \
+    X(SETTINGS, "settings", 0644, .show = control__show_settings, .write = control__write_settings) \
+    X(MEMBERS, "members", 0644, .next_line = control__next_member, .write = control__write_members) \
+    X(BACKUP, "backup", 0400, .next_line = next_of_backup) \
+    X(USERS, "users", 0444, .next_line = next_user) \
+    X(JOBS, "jobs", 0666, .next_line = control__next_of_jobs, .write = control__write_jobs) \
+    X(HISTORY, "history", 0666, .read = control__read_history, .write = control__write_history)
+/* clang-format on */
+
+#define CONTROL_ENUMERATOR(id, ...) CONTROL_##id,
+enum control {
+    CONTROL_NONE = 0, /* not a control file */
+    CONTROL_FILES(CONTROL_ENUMERATOR) CONTROL_COUNT,
+};
+
+/* The prefix of the extended attributes of lockfs. */
+#define NAMES_XATTR_PREFIX "user.lockfs."
+/* A directory has this attribute, followed by NAME, for the job of each NAME in it. "." is the
+ * directory's own job. */
+#define NAMES_XATTR_JOB NAMES_XATTR_PREFIX "job."
+
+/* The kind of directory in which a name is looked up. */
+enum names_place {
+    NAMES_LOCK,   /* a lock's directory */
+    NAMES_ROOT,   /* the mount's root, a lock's directory too */
+    NAMES_LOCKFS, /* .lockfs */
+};
+
+/* The control file `name` of a place, or CONTROL_NONE. */
+enum control names_control(enum names_place place, struct span name);
+
+/* The name of a control file. */
+struct span names_of_control(enum control control);
+
+/* The mode in the row of a control file. */
+uint32_t names_mode_of_control(enum control control);
+
+/* Whether a place lists a control file when it is read: `numbered` says whether the lock has a
+ * numeric limit. */
+bool names_listed(enum names_place place, bool numbered, enum control control);
+
+/* Checks the name of a new file or lock. Returns 0, -EEXIST if it is reserved, -EPERM or
+ * -ENAMETOOLONG. With `refuse_hidden`, names that begin with a dot get -EPERM too, because an
+ * editor's temporary file would otherwise acquire a lock whose limit is a number. */
+int names_check(enum names_place place, bool refuse_hidden, struct span name);
+
+#endif

@@ -1,0 +1,126 @@
+/* The metrics of each job. They are too many for one piece, and so come line by line. */
+#include <assert.h>
+#include <string.h>
+
+#include "control.h"
+
+enum family { LAST_START, LAST_SUCCESS, LAST_DURATION, RUNNING, RUNS, FAILURES, PERIOD, FAMILIES };
+
+static const struct {
+    const char *type;
+    const char *name;
+    const char *help;
+} families[FAMILIES] = {
+    [LAST_START] = {"gauge", "lockfs_job_last_start_time_seconds",
+                    "When the last run began, Unix time. A path that not everybody may see is "
+                    "given as # and the id that .lockfs/jobs shows."},
+    [LAST_SUCCESS] = {"gauge", "lockfs_job_last_success_time_seconds",
+                      "When the last successful run ended, Unix time; 0: never."},
+    [LAST_DURATION] = {"gauge", "lockfs_job_last_duration_seconds",
+                       "How long the last run took that has ended."},
+    [RUNNING] = {"gauge", "lockfs_job_running", "1: a run is under way."},
+    [RUNS] = {"counter", "lockfs_job_runs_total", "Runs that began, in the whole cluster."},
+    [FAILURES] = {"counter", "lockfs_job_failures_total", "Runs that ended without success."},
+    [PERIOD] = {"gauge", "lockfs_job_period_seconds",
+                "The period of --once-per; a day counts as 24 hours, and a month as 31 days."},
+};
+
+static_assert((int)FAMILIES == (int)NODE_METRICS_OF_JOB, "the buffer has room for each family");
+
+/* The length is not taken from the bounds of the latest period, because the next period may be
+ * longer. */
+static uint64_t period_ms(const struct job *job)
+{
+    const struct span name = {job->period, strlen(job->period)};
+    const char *duration = text_equals(name, "day")     ? "1d"
+                           : text_equals(name, "week")  ? "7d"
+                           : text_equals(name, "month") ? "31d"
+                                                        : job->period;
+    uint64_t ms;
+    if (text_parse_duration((struct span){duration, strlen(duration)}, &ms))
+        return ms;
+    return (uint64_t)(job->period_end_s - job->period_begin_s) * 1000;
+}
+
+static const struct run *last_run_that(const struct lock_table *table, const struct job *job,
+                                       bool is_under_way)
+{
+    const struct run *run = lock_table_previous_run(table, job, NULL);
+    while (run && (run->end == RUN_UNDER_WAY) != is_under_way)
+        run = lock_table_previous_run(table, job, run);
+    return run;
+}
+
+/* Finds a value, in thousandths. Returns false if the job has none in this family. */
+static bool find_value(const struct lock_table *table, const struct job *job, enum family family,
+                       uint64_t *ret_value)
+{
+    const struct run *run;
+    switch (family) {
+    case LAST_START:
+        run = lock_table_previous_run(table, job, NULL);
+        *ret_value = (uint64_t)(run ? run->start_ms : job->first_ms);
+        return true;
+    case LAST_SUCCESS:
+        *ret_value = (uint64_t)job->last_success_ms;
+        return true;
+    case LAST_DURATION:
+        run = last_run_that(table, job, false);
+        *ret_value =
+            run && run->stop_ms > run->start_ms ? (uint64_t)(run->stop_ms - run->start_ms) : 0;
+        return run != NULL;
+    case RUNNING:
+        *ret_value = last_run_that(table, job, true) ? 1000 : 0;
+        return true;
+    case RUNS:
+    case FAILURES:
+        *ret_value = (family == RUNS ? job->runs : job->failures) * 1000;
+        return true;
+    default:
+        *ret_value = period_ms(job);
+        return job->period_end_s != 0;
+    }
+}
+
+/* Everybody can read the metrics, so they name only the paths that every user may see. The id keeps
+ * the other jobs apart, and those whose paths are cut. */
+static void add_path(const struct requests *requests, const struct job *job, struct text *labels)
+{
+    static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};
+    const struct span path = {job->path, job->path_len};
+    const bool is_public = control__may_see_job(requests, &stranger, job);
+    text_string(labels, "path=\"");
+    if (!is_public || !control__add_label_value(labels, path, LIMIT_METRICS_PATH_BYTES)) {
+        text_string(labels, is_public ? "\\\\...#" : "#");
+        text_number(labels, job->id);
+    }
+    text_string(labels, "\"");
+}
+
+bool control__next_job_metric(const struct requests *requests, struct job_metrics_cursor *cursor,
+                              struct text *line)
+{
+    while (cursor->family < FAMILIES) {
+        const struct job *job = cursor->jobs < LIMIT_METRICS_JOBS
+                                    ? lock_table_next_job(requests->table, cursor->job)
+                                    : NULL;
+        if (!job) {
+            *cursor = (struct job_metrics_cursor){.family = cursor->family + 1};
+            continue;
+        }
+        cursor->job = job->id;
+        cursor->jobs++;
+        uint64_t value;
+        if (!find_value(requests->table, job, (enum family)cursor->family, &value))
+            continue;
+        char buffer[NODE_METRICS_LINE_BYTES] = "";
+        add_path(requests, job, &(struct text){.data = buffer, .size = sizeof buffer - 1});
+        control__begin_sample(line, families[cursor->family].type, families[cursor->family].name,
+                              cursor->has_help ? NULL : families[cursor->family].help, buffer);
+        text_seconds(line, value);
+        text_string(line, "\n");
+        cursor->has_help = true;
+        return true;
+    }
+    return false;
+}

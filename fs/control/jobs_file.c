@@ -1,0 +1,143 @@
+/* `.lockfs/jobs`: a line for each job, and behind it one for each of its runs. */
+#include <errno.h>
+#include <string.h>
+
+#include "control.h"
+
+static void add_count(struct text *line, const char *key, uint64_t number)
+{
+    control__add_key(line, key);
+    text_number(line, number);
+}
+
+/* An empty text is left out. */
+static void add_word(struct text *line, const char *key, const char *word)
+{
+    if (!word[0])
+        return;
+    control__add_key(line, key);
+    text_field(line, (struct span){word, strlen(word)});
+}
+
+static void add_period(struct text *line, int64_t begin_s, int64_t end_s)
+{
+    if (!end_s)
+        return;
+    add_count(line, "period_begin", (uint64_t)begin_s);
+    add_count(line, "period_end", (uint64_t)end_s);
+}
+
+/* The command of the last attempt that has succeeded. Without a label a run has the name of its
+ * process, which may have any bytes; that is left out. */
+static const char *done_by(const struct lock_table *table, const struct job *job)
+{
+    const struct run *run = lock_table_previous_run(table, job, NULL);
+    while (run && !(run->period_end_s && run_has_succeeded(run)))
+        run = lock_table_previous_run(table, job, run);
+    return run && text_is_plain((struct span){run->command, strlen(run->command)}) ? run->command
+                                                                                   : "";
+}
+
+void control__add_job(const struct lock_table *table, const struct job *job, struct text *line)
+{
+    text_string(line, "kind=job path=");
+    text_field(line, (struct span){job->path, job->path_len});
+    add_count(line, "uid", job->uid);
+    add_word(line, "period", job->period);
+    add_word(line, "zone", job->zone);
+    add_period(line, job->period_begin_s, job->period_end_s);
+    if (job->period_end_s)
+        add_count(line, "attempts", job_attempts(job));
+    if (job_is_done(job)) {
+        add_count(line, "done", 1);
+        add_word(line, "done_by", done_by(table, job));
+    }
+    if (job_is_by_others(job))
+        add_count(line, "by_others", 1);
+    add_count(line, "first", (uint64_t)job->first_ms);
+    if (job->last_success_ms)
+        add_count(line, "last_success", (uint64_t)job->last_success_ms);
+    add_count(line, "runs", job->runs);
+    add_count(line, "failures", job->failures);
+    add_count(line, "id", job->id);
+    text_string(line, "\n");
+}
+
+static void add_run(const struct run *run, struct text *line)
+{
+    text_string(line, "kind=run");
+    add_count(line, "token", run->token);
+    add_word(line, "node", run->node_name);
+    add_count(line, "uid", run->uid);
+    add_count(line, "due", (uint64_t)run->due_s);
+    add_period(line, run->period_begin_s, run->period_end_s);
+    add_count(line, "start", (uint64_t)run->start_ms);
+    if (run->end != RUN_UNDER_WAY)
+        add_count(line, "stop", (uint64_t)run->stop_ms);
+    add_word(line, "end", run_end_name(run->end));
+    if (run->end == RUN_EXITED || run->end == RUN_SIGNALLED)
+        add_count(line, "code", run->code);
+    if (run->is_overtime)
+        add_count(line, "overtime", 1);
+    add_word(line, "command", run->command);
+    add_word(line, "reason", run->reason);
+    text_string(line, "\n");
+}
+
+bool control__may_see_job(const struct requests *requests, const struct node_request *request,
+                          const struct job *job)
+{
+    return !request->uid || request->uid == requests->step->config.uid ||
+           request->uid == job->uid || control__may_read_holders(requests, request, job->lock);
+}
+
+/* The key of a reader before the first job. No job has the id of the root. */
+enum { AFTER_HEAD = LOCK_TABLE_ROOT };
+
+bool control__next_of_jobs(const struct rendering *file, struct text *line)
+{
+    const struct requests *requests = file->requests;
+    struct reader *reader = file->reader;
+    if (!reader->key) {
+        reader->key = AFTER_HEAD;
+        control__add_stale(requests, line);
+        if (line->len)
+            return true;
+    }
+    const struct job *job = lock_table_get_job(requests->table, reader->key);
+    const struct run *run = job && control__may_see_job(requests, requests->control->read, job)
+                                ? lock_table_next_run(requests->table, job, reader->run)
+                                : NULL;
+    if (run) {
+        reader->run = run->id;
+        add_run(run, line);
+        return true;
+    }
+    do {
+        if (!(job = lock_table_next_job(requests->table, reader->key)))
+            return false;
+        reader->key = job->id;
+    } while (!control__may_see_job(requests, requests->control->read, job));
+    reader->run = 0;
+    control__add_job(requests->table, job, line);
+    return true;
+}
+
+int control__write_jobs(struct requests *requests, const struct node_request *request,
+                        const struct handle *handle)
+{
+    (void)handle;
+    static const char verb[] = "forget /";
+    const size_t len = sizeof verb - 2; /* the slash belongs to the path */
+    const struct span line = text_trim(request->write.data);
+    char buffer[LIMIT_JOB_PATH_BYTES];
+    struct text path = {.data = buffer, .size = sizeof buffer};
+    if (line.len <= len || memcmp(line.data, verb, len + 1) != 0 ||
+        !text_parse_field((struct span){line.data + len, line.len - len}, &path))
+        return -EINVAL;
+    struct command command = {.type = COMMAND_FORGET_JOB,
+                              .forget.path = {buffer, path.len},
+                              .uid = request->uid,
+                              .process = request->process};
+    return requests__submit(requests, request, &command, 0, false);
+}

@@ -1,0 +1,226 @@
+/* What `token`, `holders` and `waiters` show, and what a write to a control file of a lock does.
+ * requests__own_token() in view/lost_claims.c finds the token of a holder. */
+#include <errno.h>
+
+#include "control.h"
+
+bool control__is_own(const struct requests *requests, const struct node_request *request,
+                     const struct handle *handle)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    uint64_t own;
+    if (request->op == NODE_OP_WRITE)
+        return false;
+    int found = requests__own_token(requests, inode, request, &own);
+    struct claim_view claim;
+    if (found <= 0 || !lock_table_find_token(requests->table, own, &claim))
+        return found != 0;
+    const struct handle *holder = requests__handle(requests, claim.handle);
+    return session_lease_covers(requests->session, claim.ttl_ms) &&
+           !(holder && requests__may_be_releasing(requests, holder));
+}
+
+static bool next_visible_claim(const struct requests *requests, uint64_t lock, uint64_t after,
+                               struct claim_view *ret_view)
+{
+    while (lock_table_next_claim(requests->table, lock, after, ret_view)) {
+        if (requests__visible_claim(requests, ret_view))
+            return true;
+        after = ret_view->token;
+    }
+    return false;
+}
+
+static bool next_visible_waiter(const struct requests *requests, uint64_t lock, uint64_t after,
+                                struct claim_view *ret_view)
+{
+    while (lock_table_next_waiter(requests->table, lock, after, ret_view)) {
+        if (control__visible_waiter(requests, ret_view))
+            return true;
+        after = ret_view->position;
+    }
+    return false;
+}
+
+/* `token` for a reader without a claim: one token if the lock's limit is 1, else a line for each
+ * claim. */
+static bool add_bystander_token(const struct requests *requests, const struct lock_view *lock,
+                                uint64_t *key, struct text *line)
+{
+    struct claim_view view;
+    uint64_t last = 0;
+    if (lock->limit == 1) {
+        if (*key)
+            return false;
+        view.token = 0;
+        while (!last && lock_table_prev_claim(requests->table, lock->id, view.token, &view))
+            last = requests__visible_claim(requests, &view) ? view.token : 0;
+        *key = UINT64_MAX;
+        if (!last)
+            return false;
+        text_number(line, last);
+        text_string(line, "\n");
+        return true;
+    }
+    if (!next_visible_claim(requests, lock->id, *key, &view))
+        return false;
+    *key = view.token;
+    text_number(line, view.token);
+    text_string(line, " ");
+    control__add_name(requests, line, (struct span){view.name, view.name_len});
+    text_string(line, "\n");
+    return true;
+}
+
+/* `holders` has claims, then lockfiles, then delays. */
+#define LOCKFILE_KEY (UINT64_C(1) << 63)
+#define DELAY_KEY    (UINT64_C(3) << 62)
+
+static bool add_lockfile_line(const struct requests *requests, const struct lock_view *lock,
+                              uint64_t *key, struct text *line)
+{
+    struct lockfile_view lockfile;
+    if (lock->release != RELEASE_NEVER || *key >= DELAY_KEY ||
+        !lock_table_next_lockfile(requests->table, lock->id,
+                                  *key >= LOCKFILE_KEY ? *key - LOCKFILE_KEY : 0, &lockfile))
+        return false;
+    *key = LOCKFILE_KEY | lockfile.id;
+    control__add_lockfile(requests, line, &lockfile);
+    return true;
+}
+
+static bool add_delay_line(const struct requests *requests, const struct lock_view *lock,
+                           uint64_t *key, struct text *line)
+{
+    struct delay_view delay = {.id = *key >= DELAY_KEY ? *key - DELAY_KEY : 0};
+    if (!lock->delays_count)
+        return false; /* avoids a walk over the delays of other locks */
+    do {
+        if (!lock_table_next_delay(requests->table, delay.id, &delay))
+            return false;
+    } while (delay.lock != lock->id);
+    *key = DELAY_KEY | delay.id;
+    control__add_delay(requests, line, &delay);
+    return true;
+}
+
+bool control__next_of_token(const struct rendering *file, struct text *line)
+{
+    if (!file->own_token)
+        return add_bystander_token(file->requests, file->lock, &file->reader->key, line);
+    if (file->reader->key)
+        return false;
+    file->reader->key = 1;
+    text_number(line, file->own_token);
+    text_string(line, "\n");
+    return true;
+}
+
+bool control__next_holder(const struct rendering *file, struct text *line)
+{
+    uint64_t *key = &file->reader->key;
+    struct claim_view view;
+    if (*key >= LOCKFILE_KEY || !next_visible_claim(file->requests, file->lock->id, *key, &view))
+        return add_lockfile_line(file->requests, file->lock, key, line) ||
+               add_delay_line(file->requests, file->lock, key, line);
+    *key = view.token;
+    control__add_claim(file->requests, line, &view);
+    return true;
+}
+
+bool control__next_waiter(const struct rendering *file, struct text *line)
+{
+    struct claim_view view;
+    if (!next_visible_waiter(file->requests, file->lock->id, file->reader->key, &view))
+        return false;
+    file->reader->key = view.position;
+    control__add_claim(file->requests, line, &view);
+    return true;
+}
+
+bool control__parse_ttl(const struct requests *requests, struct span text, uint64_t *ret_ms)
+{
+    return text_parse_duration(text, ret_ms) && *ret_ms >= requests->step->config.ttl_min_ms &&
+           *ret_ms <= LIMIT_TTL_MS;
+}
+
+/* Reads a setting as it was written into its control file. 0 or a negative errno. */
+static int parse_setting(const struct requests *requests, enum control control,
+                         const struct lock_view *lock, struct span text, struct command *command)
+{
+    uint64_t number;
+    text = text_trim(text);
+    switch (control) {
+    case CONTROL_LIMIT:
+        command->set.attributes = ATTRIBUTE_LIMIT;
+        if (lock->id == LOCK_TABLE_ROOT)
+            return -EPERM; /* as a mutex, the root would stop everybody */
+        if (text_equals(text, "unlimited"))
+            return 0;
+        if (!text_parse_number(text, &number) || !number || number > LIMIT_CLAIMS)
+            return -EINVAL;
+        command->set.limit = (uint32_t)number;
+        return 0;
+    case CONTROL_TTL:
+        command->set.attributes = ATTRIBUTE_TTL;
+        if (!control__parse_ttl(requests, text, &number))
+            return -EINVAL;
+        command->set.ttl_ms = (uint32_t)number;
+        return 0;
+    case CONTROL_DELAY:
+        command->set.attributes = ATTRIBUTE_DELAY;
+        if (!text_parse_duration(text, &number) || number > LIMIT_DELAY_MS)
+            return -EINVAL;
+        command->set.delay_ms = (uint32_t)number;
+        return 0;
+    case CONTROL_RELEASE:
+        command->set.attributes = ATTRIBUTE_RELEASE;
+        for (enum release_mode mode = RELEASE_CLOSE; mode <= RELEASE_NEVER; mode++)
+            if (text_equals(text, lock_table_release_name(mode)))
+                command->set.release = mode;
+        return command->set.release ? 0 : -EINVAL;
+    default:
+        return -EPERM;
+    }
+}
+
+int control__write_setting(struct requests *requests, const struct node_request *request,
+                           const struct handle *handle)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    struct command command = {
+        .type = COMMAND_SET_LOCK, .lock = inode->lock, .set.caller_uid = request->uid};
+    struct lock_view lock;
+    int error = -ESTALE;
+    if (lock_table_get_lock(requests->table, inode->lock, &lock))
+        error = parse_setting(requests, handle->control, &lock, request->write.data, &command);
+    if (error)
+        return error;
+    return requests__submit(requests, request, &command, 0, false);
+}
+
+/* Writing a token to `token` asks whether its claim is held. */
+static int check_token(const struct requests *requests, const struct handle *handle,
+                       struct span text)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    struct claim_view claim;
+    uint64_t token;
+    if (text.len > LIMIT_CONTENT_BYTES || !text_parse_number(text, &token))
+        return -EINVAL;
+    if (!token)
+        return -ESTALE;
+    bool held = lock_table_get_claim(requests->table, inode->lock, token, &claim) &&
+                (claim.node != requests->step->config.id || requests__has_claim(requests, &claim));
+    /* A handle or process with two claims uses the larger token, even after that claim has ended.
+     */
+    return held || requests__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
+}
+
+int control__check_token(struct requests *requests, const struct node_request *request,
+                         const struct handle *handle)
+{
+    const int error = check_token(requests, handle, request->write.data);
+    return error ? error
+                 : requests__reply_written(requests, request->slot, request->write.data.len);
+}

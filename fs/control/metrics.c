@@ -1,0 +1,422 @@
+/* `.lockfs/metrics` and /metrics. job_metrics.c has the samples of jobs. */
+#include <assert.h>
+
+#include "control.h"
+
+static void add_sample(struct text *text, const char *type, const char *name, const char *help,
+                       const char *labels, uint64_t value)
+{
+    control__begin_sample(text, type, name, help, labels);
+    text_number(text, value);
+    text_string(text, "\n");
+}
+
+static void add_seconds(struct text *text, const char *name, const char *help, const char *labels,
+                        uint64_t us)
+{
+    control__begin_sample(text, "gauge", name, help, labels);
+    text_micros(text, us);
+    text_string(text, "\n");
+}
+
+static void add_signed(struct text *text, const char *name, const char *help, const char *labels,
+                       int64_t value)
+{
+    control__begin_sample(text, "gauge", name, help, labels);
+    text_string(text, value < 0 ? "-" : "");
+    text_number(text, value < 0 ? -(uint64_t)value : (uint64_t)value);
+    text_string(text, "\n");
+}
+
+static void add_counter(struct text *text, const char *name, const char *help, const char *labels,
+                        uint64_t value)
+{
+    add_sample(text, "counter", name, help, labels, value);
+}
+
+static void add_gauge(struct text *text, const char *name, const char *help, uint64_t value)
+{
+    add_sample(text, "gauge", name, help, NULL, value);
+}
+
+static void add_claim_counters(const struct node_counts *counts, struct text *text)
+{
+    const char *grants = "lockfs_grants_total";
+    add_counter(text, grants, "Claims granted, in the whole cluster.", "kind=\"create\"",
+                counts->grants[CLAIM_CREATE]);
+    add_counter(text, grants, NULL, "kind=\"flock\"", counts->grants[CLAIM_FLOCK]);
+    add_counter(text, grants, NULL, "kind=\"fcntl\"", counts->grants[CLAIM_FCNTL]);
+    add_counter(text, "lockfs_releases_total", "Claims that their holders ended.", NULL,
+                counts->releases);
+    const char *losses = "lockfs_losses_total";
+    add_counter(text, losses, "Claims that were taken from their holders.", "cause=\"unlinked\"",
+                counts->lost_unlinked);
+    add_counter(text, losses, NULL, "cause=\"forced\"", counts->lost_forced);
+    add_counter(text, losses, NULL, "cause=\"restart\"", counts->lost_by_restart);
+    add_counter(text, losses, NULL, "cause=\"lease\"", counts->lost_by_lease);
+    add_counter(text, "lockfs_forces_total", "Requests that revoked claims by force.", NULL,
+                counts->forces);
+    add_counter(text, "lockfs_waits_total", "Requests that were queued.", NULL, counts->waits);
+    add_counter(text, "lockfs_waits_granted_total", "Waits that ended with a claim.", NULL,
+                counts->waits_granted);
+    add_counter(text, "lockfs_waits_interrupted_total", "Waits that were given up.", NULL,
+                counts->waits_interrupted);
+}
+
+static void add_refusals(const struct node_counts *counts, struct text *text)
+{
+    static const char *const reasons[REFUSAL_COUNT] = {
+        [REFUSED_EEXIST] = "reason=\"EEXIST\"",
+        [REFUSED_EWOULDBLOCK] = "reason=\"EWOULDBLOCK\"",
+        [REFUSED_ENOLCK] = "reason=\"ENOLCK\"",
+        [REFUSED_ENOSPC] = "reason=\"ENOSPC\"",
+        [REFUSED_ETIMEDOUT] = "reason=\"ETIMEDOUT\"",
+        [REFUSED_EINTR] = "reason=\"EINTR\"",
+        [REFUSED_ESTALE] = "reason=\"ESTALE\"",
+        [REFUSED_OTHER] = "reason=\"other\"",
+    };
+    const char *help = "Requests for a claim that this node refused. O_EXCL of a name that the "
+                       "kernel has just looked up is refused by the kernel, and not counted.";
+    for (enum refusal refusal = 0; refusal < REFUSAL_COUNT; refusal++)
+        add_counter(text, "lockfs_refusals_total", refusal ? NULL : help, reasons[refusal],
+                    counts->refusals[refusal]);
+}
+
+static void add_quota_refusals(const struct node_counts *counts, struct text *text)
+{
+    const char *help = "Requests that were refused since their user had as much as was left.";
+    for (enum node_resource what = 0; what < NODE_RESOURCES; what++) {
+        char buffer[64] = "";
+        struct text labels = {.data = buffer, .size = sizeof buffer - 1};
+        text_string(&labels, "what=\"");
+        text_string(&labels, requests__resource_label(what));
+        text_string(&labels, "\"");
+        add_counter(text, "lockfs_quota_refusals_total", what ? NULL : help, buffer,
+                    counts->over_quota[what]);
+    }
+}
+
+static void add_peer_counters(const struct node_edge_counts *edge, struct text *text)
+{
+    add_counter(text, "lockfs_peer_messages_sent_total", "Messages for other nodes.", NULL,
+                edge->peer_messages_sent);
+    add_counter(text, "lockfs_peer_bytes_sent_total", "Bytes of these, with what frames them.",
+                NULL, edge->peer_bytes_sent);
+    add_counter(text, "lockfs_peer_writes_total",
+                "Calls that handed them to the kernel: those of one turn to a node go together.",
+                NULL, edge->peer_writes);
+    add_counter(text, "lockfs_peer_messages_dropped_total",
+                "Messages that had no connection, or no room.", NULL, edge->peer_messages_dropped);
+    add_counter(text, "lockfs_peer_messages_received_total", "Messages of other nodes.", NULL,
+                edge->peer_messages_received);
+    add_counter(text, "lockfs_peer_bytes_received_total", "Bytes of these, with what frames them.",
+                NULL, edge->peer_bytes_received);
+    add_counter(text, "lockfs_peer_connects_total",
+                "Connections that this node made to others, and was welcomed on.", NULL,
+                edge->peer_connects);
+}
+
+static void add_edge_counters(const struct requests *requests, struct text *text)
+{
+    static const struct node_edge_counts nothing;
+    const struct node_edge_counts *edge =
+        requests->step->config.edge_counts ? requests->step->config.edge_counts : &nothing;
+    add_counter(text, "lockfs_requests_total", "Requests that the kernel made of the mount.", NULL,
+                edge->requests);
+    add_peer_counters(edge, text);
+    add_counter(text, "lockfs_read_round_trips_total",
+                "Questions to the leader for whose answer a request waited.", NULL,
+                requests->counts.read_round_trips);
+    add_counter(text, "lockfs_commands_applied_total", "Commands of the log that were applied.",
+                NULL, requests->counts.commands);
+    add_counter(text, "lockfs_state_differences_total",
+                "Lock tables that differed from that of the majority of nodes.", NULL,
+                session_differences(requests->session));
+    add_counter(text, "lockfs_log_entries_total", "Entries that were written to the log.", NULL,
+                replica_entries_written(requests->replica));
+    add_counter(text, "lockfs_log_bytes_total", "Bytes of these, without what frames them.", NULL,
+                replica_bytes_written(requests->replica));
+    add_counter(text, "lockfs_log_syncs_total",
+                "Batches of the log that became durable, each by one fdatasync.", NULL,
+                edge->log_syncs);
+    add_counter(text, "lockfs_snapshots_total", "Snapshots that were made.", NULL, edge->snapshots);
+    add_counter(text, "lockfs_snapshots_failed_total", "Snapshots that were given up.", NULL,
+                edge->snapshots_failed);
+    add_gauge(text, "lockfs_log_disk_bytes", "Size of the log on disk.", edge->log_disk_bytes);
+    add_gauge(text, "lockfs_log_room_bytes", "What can be written before more is preallocated.",
+              requests->step->log_room);
+    add_gauge(text, "lockfs_log_reserve_bytes", "What of it only releases may use.",
+              session_log_reserve(requests->session));
+}
+
+enum voter_gauge { VOTER_ROUND_TRIP, VOTER_SILENCE, VOTER_LAG, VOTER_DATE };
+
+/* One sample for each other voter. A learner has its own `lockfs_serving` and index. */
+static void add_for_voters(const struct requests *requests, struct text *text,
+                           enum voter_gauge gauge, const char *name, const char *help)
+{
+    for (size_t i = 0; i < requests->step->config.edge_peers_count; i++) {
+        const struct node_edge_peer *peer = &requests->step->config.edge_peers[i];
+        char buffer[LIMIT_MEMBER_NAME_BYTES + 16];
+        struct text labels = {.data = buffer, .size = sizeof buffer - 1};
+        if (peer->id == requests->step->config.id ||
+            !session_is_voter(requests->session, peer->id) ||
+            (gauge != VOTER_SILENCE && !peer->up) || (gauge == VOTER_DATE && !peer->has_date) ||
+            (gauge == VOTER_ROUND_TRIP && !peer->round_trip_us))
+            continue;
+        text_string(&labels, "peer=\"");
+        control__add_node(requests, &labels, peer->id);
+        text_string(&labels, "\"");
+        buffer[labels.len] = '\0';
+        if (gauge == VOTER_LAG)
+            add_sample(text, "gauge", name, help, buffer, peer->behind);
+        else if (gauge == VOTER_DATE)
+            add_signed(text, name, help, buffer, peer->date_ahead_s);
+        else
+            add_seconds(text, name, help, buffer,
+                        gauge == VOTER_SILENCE ? step_silent_ms(requests->step, peer->id) * 1000
+                                               : peer->round_trip_us);
+        help = NULL;
+    }
+}
+
+static void add_peers(const struct requests *requests, struct text *text)
+{
+    add_for_voters(requests, text, VOTER_ROUND_TRIP, "lockfs_peer_round_trip_seconds",
+                   "Round trip to another voter, as the kernel has measured it lately.");
+    add_for_voters(requests, text, VOTER_SILENCE, "lockfs_peer_silent_seconds",
+                   "For how long another voter has not been heard; 0 while it sends its pings.");
+    add_for_voters(
+        requests, text, VOTER_LAG, "lockfs_peer_lag_entries",
+        "Entries that this node had applied, and another voter had not, at its last ping.");
+    add_for_voters(requests, text, VOTER_DATE, "lockfs_peer_date_ahead_seconds",
+                   "By how much the date of another voter is ahead of this node's.");
+}
+
+static void add_times(const struct requests *requests, struct text *text)
+{
+    const struct node_edge_counts *edge = requests->step->config.edge_counts;
+    histogram_write(&requests->counts.wait_times, "lockfs_wait_seconds",
+                    "How long granted requests had been queued, in the whole cluster.", text);
+    histogram_write(&requests->counts.hold_times, "lockfs_hold_seconds",
+                    "How long claims were held that have ended, in the whole cluster.", text);
+    if (!edge)
+        return;
+    histogram_write(&edge->acquire_times, "lockfs_acquire_seconds",
+                    "From the request of a program on this node to its grant, waiting included.",
+                    text);
+    histogram_write(&edge->commit_times, "lockfs_commit_seconds",
+                    "While this node leads, from appending an entry to applying it. Of entries at "
+                    "the same time one is measured.",
+                    text);
+    histogram_write(&edge->log_sync_times, "lockfs_log_sync_seconds",
+                    "Writes of the log, each with its fdatasync.", text);
+    histogram_write(&edge->round_trips, "lockfs_round_trip_seconds",
+                    "The kernel's estimates of round trips to other nodes, sampled at each ping.",
+                    text);
+}
+
+static uint64_t peers_up(const struct requests *requests)
+{
+    uint64_t count = 0;
+    for (size_t i = 0; i < requests->step->config.edge_peers_count; i++)
+        count += requests->step->config.edge_peers[i].id &&
+                 requests->step->config.edge_peers[i].up &&
+                 requests->step->config.edge_peers[i].id != requests->step->config.id;
+    return count;
+}
+
+static void add_voters(const struct requests *requests, struct text *text)
+{
+    const struct voter_counts voters = control__count_voters(requests);
+    const uint64_t working = voters.by_disk[DISK_WORKS];
+    add_gauge(text, "lockfs_voters", "Nodes of which a majority must work.", voters.all);
+    add_gauge(text, "lockfs_failures_tolerated",
+              "How many more of them may fail before nothing is granted, as this node sees it.",
+              working > voters.majority ? working - voters.majority : 0);
+    char zone[LIMIT_ZONE_BYTES + 1];
+    const enum zone_loss loss = control__weigh_zone_loss(requests, zone);
+    if (loss != ZONES_UNUSED)
+        add_gauge(text, "lockfs_zone_loss_survived",
+                  "1: the voters that work are a majority without those of any one zone.",
+                  loss == ZONE_LOSS_SURVIVED);
+    add_gauge(text, "lockfs_clocks_wrong",
+              "Nodes whose clocks do not run like that of this node; 0 unless it leads.",
+              voters.wrong_clocks);
+}
+
+static void add_state(const struct requests *requests, struct text *text)
+{
+    add_gauge(text, "lockfs_serving", "1: this node can grant locks, as /healthz says.",
+              !requests_problem(requests));
+    add_voters(requests, text);
+    add_gauge(text, "lockfs_applied_index", "The last entry of the log that was applied.",
+              replica_applied(requests->replica));
+    add_gauge(text, "lockfs_commit_index", "The last entry that is known to be committed.",
+              raft_get_commit(replica_raft(requests->replica)));
+    add_gauge(text, "lockfs_last_index", "The last entry of the log.",
+              raft_get_last_index(replica_raft(requests->replica)));
+    add_gauge(text, "lockfs_term", "The term of the consensus.",
+              raft_get_term(replica_raft(requests->replica)));
+    add_counter(text, "lockfs_leader_changes_total",
+                "Leaders that this daemon has come to know, the first one included.", NULL,
+                session_leader_changes(requests->session));
+    add_gauge(text, "lockfs_leader", "1: this node leads.", replica_is_leader(requests->replica));
+    add_gauge(text, "lockfs_peers_up", "Other nodes that this one is connected to.",
+              peers_up(requests));
+    add_gauge(text, "lockfs_stalled", "1: the log does not answer.",
+              session_is_stalled(requests->session));
+    add_gauge(text, "lockfs_full", "1: the leader has no room for new work.",
+              session_is_full(requests->session));
+    add_gauge(text, "lockfs_draining", "1: this node is being stopped.", requests->draining);
+}
+
+static void add_locks(const struct requests *requests, struct text *text)
+{
+    const char *name = "lockfs_locks";
+    struct lock_table_counts counts;
+    int64_t claim_ms;
+    int64_t waiter_ms;
+    lock_table_get_counts(requests->table, &counts);
+    lock_table_get_oldest(requests->table, &claim_ms, &waiter_ms);
+    add_sample(text, "gauge", name, "Locks by state; awaited: somebody waits there.",
+               "state=\"free\"", counts.locks - 1 - counts.locks_held - counts.locks_awaited);
+    add_sample(text, "gauge", name, NULL, "state=\"held\"", counts.locks_held);
+    add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
+    add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest present claim.", NULL,
+                control__us_since(requests, claim_ms));
+    add_seconds(text, "lockfs_longest_wait_seconds", "How long the first waiter has waited.", NULL,
+                control__us_since(requests, waiter_ms));
+}
+
+/* What is in use, beside its limit. */
+static void add_use(struct text *text, const char *labels, bool first, bool limit, uint64_t value)
+{
+    const char *help = limit ? "How many there can be at most." : "How many there are.";
+    add_sample(text, "gauge", limit ? "lockfs_limit" : "lockfs_used", first ? help : NULL, labels,
+               value);
+}
+
+static void add_uses(const struct requests *requests, struct text *text)
+{
+    const struct lock_table *table = requests->table;
+    struct lock_table_counts counts;
+    lock_table_get_counts(table, &counts);
+    const struct node_limits *limits = &requests->step->limits;
+    const struct {
+        const char *labels;
+        uint64_t used;
+        uint64_t limit;
+    } uses[] = {
+        {"what=\"locks\"", counts.locks - 1, limits->table.locks - 1},
+        {"what=\"claims\"", counts.claims, limits->table.claims},
+        {"what=\"waiters\"", counts.waiters, limits->table.waiters},
+        {"what=\"names_bytes\"", counts.names_bytes, limits->table.names_bytes},
+        {"what=\"contents_bytes\"", counts.contents_bytes, limits->table.contents_bytes},
+        {"what=\"files\"", counts.files, limits->table.files},
+        {"what=\"file_bytes\"", counts.file_bytes, limits->table.file_bytes},
+        {"what=\"jobs\"", counts.jobs, limits->table.jobs},
+        {"what=\"runs\"", counts.runs, lock_table_capacity(table, POOL_RUNS)},
+        {"what=\"labels\"", lock_table_used(table, POOL_LABELS), limits->table.labels},
+        {"what=\"manual_claims\"", lock_table_used(table, POOL_MANUAL_CLAIMS),
+         lock_table_capacity(table, POOL_MANUAL_CLAIMS)},
+        {"what=\"members\"", counts.members, LIMIT_MEMBERS},
+        {"what=\"open_handles\"", requests->open_files.used, limits->handles},
+        {"what=\"control_readers\"", requests->readers.used, requests->readers.capacity},
+        {"what=\"commands\"", session_commands(requests->session)->used,
+         session_commands(requests->session)->capacity},
+        {"what=\"inodes\"", requests->tree.inodes.used, requests->tree.inodes.capacity},
+        {"what=\"pending_entries\"",
+         replica_pending_last(requests->replica) - replica_applied(requests->replica),
+         limits->pending_entries},
+    };
+    for (int limit = 0; limit < 2; limit++)
+        for (size_t i = 0; i < sizeof uses / sizeof uses[0]; i++)
+            add_use(text, uses[i].labels, i == 0, limit, limit ? uses[i].limit : uses[i].used);
+    add_gauge(text, "lockfs_delays", "Resources that nobody is granted for a while.",
+              counts.delays);
+    add_gauge(text, "lockfs_claims_of_this_node", "Claims that programs here hold.",
+              session_claims_held(requests->session));
+    add_gauge(text, "lockfs_token", "The highest token that was ever granted.", counts.token);
+}
+
+static void add_backup(const struct requests *requests, struct text *text)
+{
+    struct lock_table_counts counts;
+    lock_table_get_counts(requests->table, &counts);
+    add_gauge(text, "lockfs_backup_time_seconds",
+              "When the last backup was saved on any node, Unix time; 0: never.",
+              (uint64_t)counts.backup_ms / 1000);
+    add_seconds(text, "lockfs_quarantine_seconds",
+                "For how long a restored cluster still grants nothing.", NULL,
+                (uint64_t)counts.quarantine_ms * 1000);
+}
+
+static void add_jobs_left_out(const struct requests *requests, struct text *text)
+{
+    struct lock_table_counts counts;
+    lock_table_get_counts(requests->table, &counts);
+    add_gauge(text, "lockfs_jobs_left_out", "The newest jobs, for which the metrics have no room.",
+              counts.jobs > LIMIT_METRICS_JOBS ? counts.jobs - LIMIT_METRICS_JOBS : 0);
+}
+
+static void add_counters(const struct requests *requests, struct text *text)
+{
+    text_string(text, "# HELP lockfs_info What runs here.\n# TYPE lockfs_info gauge\n"
+                      "lockfs_info{version=\"");
+    text_string(text, requests->step->config.version);
+    text_string(text, "\",node=\"");
+    control__add_node(requests, text, requests->step->config.id);
+    text_string(text, "\"} 1\n");
+    add_gauge(text, "lockfs_start_time_seconds", "When this daemon started, Unix time.",
+              requests->control->started_ms > 0 ? (uint64_t)requests->control->started_ms / 1000
+                                                : 0);
+    add_backup(requests, text);
+    add_claim_counters(&requests->counts, text);
+    add_refusals(&requests->counts, text);
+    add_quota_refusals(&requests->counts, text);
+    add_counter(text, "lockfs_short_claims_total",
+                "Claims by O_EXCL that a program closed at once, and went on.", NULL,
+                requests->counts.short_claims);
+    add_counter(text, "lockfs_events_total", "Lines written to .lockfs/events.", NULL,
+                requests->events.count);
+    add_edge_counters(requests, text);
+}
+
+static void add_gauges(const struct requests *requests, struct text *text)
+{
+    add_state(requests, text);
+    add_locks(requests, text);
+    add_uses(requests, text);
+    add_peers(requests, text);
+}
+
+/* The metrics before those of the jobs. With long names and large counters they would nearly fill
+ * LIMIT_CONTROL_LINE_BYTES, so a reader gets them in parts. */
+static void (*const parts[NODE_METRICS_PARTS])(const struct requests *, struct text *) = {
+    add_counters, add_gauges, add_times, add_jobs_left_out};
+
+static void add_part(const struct requests *requests, uint64_t part, struct text *text)
+{
+    parts[part](requests, text);
+    assert(text->len < text->size); /* or it was cut */
+}
+
+bool control__next_metric(const struct rendering *file, struct text *line)
+{
+    if (file->reader->key == NODE_METRICS_PARTS)
+        return control__next_job_metric(file->requests, &file->reader->job_metrics, line);
+    add_part(file->requests, file->reader->key++, line);
+    return true;
+}
+
+size_t requests_write_metrics(const struct requests *requests, char *buffer)
+{
+    struct text text = {.data = buffer, .size = NODE_METRICS_BYTES};
+    struct job_metrics_cursor cursor = {.family = 0};
+    for (uint64_t part = 0; part < NODE_METRICS_PARTS; part++)
+        add_part(requests, part, &text);
+    while (control__next_job_metric(requests, &cursor, &text))
+        assert(text.len < text.size); /* or it was cut */
+    return text.len;
+}

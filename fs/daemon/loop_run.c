@@ -1,0 +1,100 @@
+/* The life of a server: it starts, runs the event loop, and ends with an exit status. */
+#include <assert.h>
+#include <signal.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/os/report.h"
+#include "loop.h"
+#include "loop_internal.h"
+#include "losers.h"
+#include "supervised.h"
+
+/* The cluster appends a number to a name that is taken, so only the prefix is compared. */
+static void check_name(const struct daemon *daemon)
+{
+    const char *wanted = daemon->config->name;
+    const char *name = lock_table_member_name(node_table(daemon->node), daemon->cluster.id);
+    if (name && strncmp(name, wanted, strlen(wanted)) != 0)
+        report_warning("--name %s has no effect: this node keeps the name %s", wanted, name);
+}
+
+static void save_losers(const struct daemon *daemon)
+{
+    if (!daemon->node || !(daemon->cluster.removed || daemon->starts_over ||
+                           data_dir_is_invited(daemon->data_dir.directory)))
+        return;
+    const int error = losers_save(daemon->data_dir.directory, daemon->node);
+    if (error)
+        report_warning("%s/losers cannot be written: %s. End the programs that have held locks "
+                       "here, since they could remove the file of the next holder",
+                       daemon->config->data, strerror(-error));
+}
+
+/* Uses _exit(2) if a name lookup hangs, because exit(3) would wait for libuv's threads. */
+static enum exit_code end(struct daemon *daemon, enum exit_code code)
+{
+    const bool joins_anew = loop__joins_anew(daemon);
+    save_losers(daemon);
+    loop__finish(daemon);
+    if (joins_anew && !daemon->cluster_writer.has_failed) {
+        report_info("starting over, to join again with the invitation");
+        code = LOOP_TRY_AGAIN;
+    } else if (daemon->starts_over && daemon->drain == DRAIN_NONE) {
+        code = LOOP_TRY_AGAIN;
+    } else if (daemon->serves && !daemon->config->unguarded) {
+        report_info("stopped; the guard stays on %s, 'lockfsd --remove-guard %s' takes it away",
+                    daemon->config->mount_point, daemon->config->mount_point);
+    } else if (daemon->serves) {
+        report_info("stopped");
+    }
+    if (code == LOOP_TRY_AGAIN)
+        supervised_starts_over();
+    if (daemon->left_behind) {
+        report_finish();
+        _exit(code);
+    }
+    return code;
+}
+
+enum exit_code loop_run(const struct config *config, void (*ready)(void *context), void *context)
+{
+    /* A process calls this only once. The struct is static, so that the unused part of its member
+     * arrays takes no memory. */
+    static struct daemon daemon;
+    assert(!daemon.config);
+    daemon.config = config;
+    daemon.exit_code = EXIT_DONE;
+    signal(SIGPIPE, SIG_IGN);
+    signal(SIGCHLD, SIG_DFL); /* with SIG_IGN, the exit status of a snapshot's child is lost */
+    int error = uv_mutex_init(&daemon.cluster_writer.mutex);
+    assert(!error);
+    if (!loop__start(&daemon)) {
+        loop__leave_if_asked(&daemon);
+        if (daemon.inherits && !daemon.stopping)
+            supervised_starts_over();
+        const bool was_told = daemon.stopping && daemon.exit_code == EXIT_DONE;
+        return end(&daemon, was_told || daemon.exit_code == EXIT_REMOVED ? daemon.exit_code
+                                                                         : EXIT_UNAVAILABLE);
+    }
+    daemon.serves = true;
+    supervised_next_step(daemon.timer_at_ms);
+    ready(context);
+    supervised_ready(&daemon.loop);
+    report_info("lockfs %s serves %s, data in %s", LOCKFS_VERSION,
+                config->no_mount ? "its cluster without a mount" : config->mount_point,
+                config->data);
+    bool looked = false;
+    while (!daemon.stopping) {
+        if (daemon.session != DAEMON_NO_SESSION && !looked) {
+            looked = true;
+            loop__check_lost_processes(&daemon);
+            check_name(&daemon);
+        }
+        /* Returns when the session begins, or at a stop. */
+        uv_run(&daemon.loop, UV_RUN_DEFAULT);
+    }
+    loop__leave_if_asked(&daemon);
+    loop__report_votes_at_stop(&daemon);
+    return end(&daemon, daemon.exit_code);
+}

@@ -1,0 +1,371 @@
+/*
+ * Runs the node: passes one event to node_step(), carries out the actions that result, and flushes
+ * their output at the end of each turn of the loop.
+ */
+#include <assert.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/timerfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "fs/net/peer.h"
+#include "fs/os/clock.h"
+#include "fs/os/report.h"
+#include "fs/os/rtc.h"
+#include "loop_internal.h"
+#include "notice.h"
+#include "promises.h"
+#include "supervised.h"
+
+/* Room in the log beyond the reserve, so that work does not wait for preallocation. */
+enum { LOG_AHEAD_BYTES = 2 << 20 };
+
+/* The kernel has no timer for clock_ns(), and one of CLOCK_BOOTTIME is off by up to 10 % while the
+ * system clock is slewed. So a long wait sleeps for 90 % of the time, and then arms the timer
+ * again. A wait of up to four election timeouts is not split, because 10 % of it is within the
+ * margin of the shortest lease. It gets 0.1 % more, so that ordinary slewing does not end it
+ * early. */
+void loop__arm_timer(const struct daemon *daemon)
+{
+    const int64_t whole_ns = 4000000LL * daemon->cluster.settings.election_ms;
+    const int64_t left_ns = (int64_t)(daemon->timer_at_ms * 1000000 - clock_ns());
+    const int64_t wait_ns = left_ns > whole_ns ? left_ns / 10 * 9
+                            : left_ns > 0      ? left_ns + left_ns / 1000
+                                               : 0;
+    /* One nanosecond is added, because 0 would disarm the timer. */
+    struct itimerspec when = {
+        .it_value = {.tv_sec = wait_ns / 1000000000, .tv_nsec = wait_ns % 1000000000 + 1}};
+    int error = timerfd_settime(daemon->timer_file, 0, &when, NULL);
+    assert(!error);
+}
+
+static void set_timer(struct daemon *daemon, uint64_t at_ms)
+{
+    daemon->timer_at_ms = at_ms;
+    loop__arm_timer(daemon);
+}
+
+/* Exits if the promise cannot be recorded, because the next daemon could then end the claim before
+ * the promised lease has run out. */
+static void note_promise(const struct daemon *daemon, const struct node_action *action)
+{
+    const int error = promises_note(daemon->data_dir.directory, action);
+    if (!error)
+        return;
+    report_error("%s/promises can be neither written nor removed: %s", daemon->config->data,
+                 strerror(-error));
+    report_finish();
+    _exit(EXIT_FAILED);
+}
+
+static void fail(struct daemon *daemon, const struct node_action *action)
+{
+    /* A learner that is fenced may have been reverted: the daemon that has fenced it may be a later
+     * run on this same machine, which the reverted disk has forgotten. */
+    if (action->failed.fenced && cluster_is_learner(&daemon->cluster))
+        loop__roll_back(daemon);
+    if (daemon->starts_over)
+        return;
+    report_error("stopping: %s", action->failed.reason);
+    loop__stop(daemon, action->failed.fenced ? EXIT_REMOVED : EXIT_FAILED);
+}
+
+static void carry_out(void *context, const struct node_action *action)
+{
+    struct daemon *daemon = context;
+    switch (action->type) {
+    case NODE_ACTION_PERSIST_STATE:
+        wal_append_state(daemon->wal, action->persist_state.write, action->persist_state.term,
+                         action->persist_state.vote);
+        daemon->urgent = true;
+        break;
+    case NODE_ACTION_PERSIST_ENTRY:
+        wal_append_entry(daemon->wal, action->persist_entry.write, action->persist_entry.index,
+                         action->persist_entry.term, action->persist_entry.entry_type,
+                         action->persist_entry.data.data, action->persist_entry.data.len);
+        daemon->urgent = daemon->urgent || action->persist_entry.urgent;
+        /* The disk then works while this step applies what the message has committed. */
+        if (action->persist_entry.ends_message)
+            wal_flush(daemon->wal);
+        if (!daemon->timed_index && node_is_leader(daemon->node)) {
+            daemon->timed_index = action->persist_entry.index;
+            daemon->timed_ns = daemon->step_ns;
+        }
+        break;
+    case NODE_ACTION_WRITE_DEFERRED:
+        daemon->urgent = true;
+        break;
+    case NODE_ACTION_PERSIST_RESET:
+        wal_append_reset(daemon->wal, action->persist_reset.write, action->persist_reset.index,
+                         action->persist_reset.term);
+        daemon->log_reset = daemon->urgent = true;
+        break;
+    case NODE_ACTION_SEND:
+        loop__send(daemon, action->send.message);
+        break;
+    case NODE_ACTION_SEND_SESSION:
+        loop__send_session(daemon, action->send_session.to, action->send_session.bytes);
+        break;
+    case NODE_ACTION_SNAPSHOT_CHUNK:
+        snapshot_receive_chunk(daemon->snapshots, action->snapshot_chunk.index,
+                               action->snapshot_chunk.term, action->snapshot_chunk.offset,
+                               action->snapshot_chunk.data.data, action->snapshot_chunk.data.len,
+                               action->snapshot_chunk.done);
+        break;
+    case NODE_ACTION_RESTORED:
+        daemon->restored = true;
+        break;
+    case NODE_ACTION_PROMISE:
+        note_promise(daemon, action);
+        break;
+    case NODE_ACTION_FORGET_PROMISES:
+        promises_forget(daemon->data_dir.directory);
+        break;
+    case NODE_ACTION_REPLAY:
+        daemon->replay_first = action->replay.first;
+        daemon->replay_last = action->replay.last;
+        break;
+    case NODE_ACTION_REPLY:
+        fuse_edge_reply(daemon->fuse, &action->reply);
+        break;
+    case NODE_ACTION_READY:
+        if (daemon->participation.state == PARTICIPATION_COPY_CATCHES_UP) {
+            data_dir_mark_original(&daemon->data_dir);
+            daemon->cluster.is_copy = false;
+            daemon->participation.state = PARTICIPATION_ORIGINAL;
+            /* The voters learn from a new hello that this learner is the original now, and then
+             * refuse copies of it. */
+            if (cluster_is_learner(&daemon->cluster))
+                peers_reconnect(daemon->peers);
+        }
+        if (daemon->session == DAEMON_NO_SESSION)
+            daemon->session = lock_table_member_drains(node_table(daemon->node), daemon->cluster.id)
+                                  ? DAEMON_IN_LAST_SESSION
+                                  : DAEMON_IN_SESSION;
+        uv_stop(&daemon->loop);
+        break;
+    case NODE_ACTION_TRIM:
+        fuse_edge_trim(daemon->fuse, &daemon->loop);
+        break;
+    case NODE_ACTION_LOST:
+        fuse_edge_lost(daemon->fuse, action->lost.handle);
+        break;
+    case NODE_ACTION_SIGNAL:
+        if (!supervised_has_signalled(action->signal.handle_slot))
+            fuse_edge_signal(daemon->fuse, &action->signal.process, action->signal.number,
+                             action->signal.sender);
+        break;
+    case NODE_ACTION_ON_LOSS:
+        supervised_signal_on_loss(action);
+        break;
+    case NODE_ACTION_TOOK_OVER:
+        fuse_edge_took_over(daemon->fuse);
+        supervised_withdraw_signals();
+        assert(daemon->sharing == SHARING_INHERITED);
+        daemon->sharing = SHARING_OWN;
+        break;
+    case NODE_ACTION_TIMER:
+        set_timer(daemon, action->timer.at_ms);
+        break;
+    case NODE_ACTION_WATCH:
+        if (watches_add(daemon->watches, &action->watch) != 0)
+            report_error("out of memory: the end of process %" PRIu32 " goes unnoticed",
+                         action->watch.pid);
+        break;
+    case NODE_ACTION_NOTICE:
+        notice_report(daemon->node, &action->notice, daemon->config->mount_point);
+        break;
+    case NODE_ACTION_MEMBER_TASK:
+        daemon->member_task = action->member_task;
+        break;
+    case NODE_ACTION_DRAINED:
+        loop__note_leaving(daemon);
+        loop__stop(daemon, EXIT_DONE);
+        break;
+    case NODE_ACTION_OUTDATED:
+        loop__give_up_data(daemon);
+        break;
+    case NODE_ACTION_FAILED:
+        fail(daemon, action);
+        break;
+    }
+}
+
+/* A successor has no lease to shorten until it has loaded the mirror. */
+static uint64_t check_pause(const struct daemon *daemon)
+{
+    static struct report_limit limit;
+    if (daemon->sharing == SHARING_INHERITED)
+        return 0;
+    const uint64_t paused_ms = rtc_check_pause(supervised_rtc(), daemon->step_ns / 1000000);
+    if (paused_ms)
+        report_limited(&limit, REPORT_WARNING,
+                       "the hardware clock has leapt, so this machine may have been paused for up "
+                       "to %.0f s, which count against its leases",
+                       (double)paused_ms / 1000);
+    return paused_ms;
+}
+
+void loop__commit(struct daemon *daemon)
+{
+    /* The supervisor learns the lease before the replies go out, so it knows the lease of every
+     * claim that a caller holds. */
+    if (daemon->sharing != SHARING_INHERITED) {
+        const struct node_lease lease = node_lease(daemon->node);
+        supervised_lease(&lease);
+    }
+    if (daemon->serves && !daemon->stopping)
+        supervised_next_step(MAX(daemon->step_ns / 1000000, daemon->timer_at_ms));
+    fuse_edge_commit(daemon->fuse);
+}
+
+void loop__step_once(struct daemon *daemon, struct node_event *event)
+{
+    daemon->step_ns = clock_ns();
+    event->now_ms = daemon->step_ns / 1000000;
+    event->wall_ms = clock_wall_ms();
+    event->paused_ms = check_pause(daemon);
+    event->log_room = daemon->wal ? wal_room(daemon->wal) : 0;
+    event->log_grows = daemon->wal && !wal_is_short_of_room(daemon->wal);
+    /* The room is reserved before callers and other nodes are served. Until then, the commands with
+     * which the node starts must not find the disk full. */
+    event->snapshot_room = daemon->snapshots ? snapshot_writer_room(daemon->snapshots) : UINT64_MAX;
+    event->snapshot_grows = daemon->snapshots && snapshot_writer_room_grows(daemon->snapshots);
+    daemon->counts.log_write_ms = daemon->wal ? wal_write_ms(daemon->wal) : 0;
+    node_step(daemon->node, event, carry_out, daemon);
+    loop__commit(daemon);
+}
+
+static bool replay_entry(void *context, uint64_t index, uint64_t term, uint32_t type,
+                         const char *data, size_t len)
+{
+    struct daemon *daemon = context;
+    (void)term;
+    struct node_event event = {.type = NODE_EVENT_REPLAYED, .replayed = {index, type, {data, len}}};
+    loop__step_once(daemon, &event);
+    return !daemon->stopping;
+}
+
+static void replay(struct daemon *daemon)
+{
+    uint64_t first = daemon->replay_first;
+    daemon->replay_first = 0;
+    int error = wal_read(daemon->wal, first, daemon->replay_last, replay_entry, daemon,
+                         daemon->message, sizeof daemon->message);
+    if (error) {
+        report_error("%s", daemon->message);
+        loop__stop(daemon, EXIT_FAILED);
+    }
+}
+
+/* Measures the commit latency of one entry at a time. The sample is dropped if leadership is
+ * lost. */
+static void time_commit(struct daemon *daemon, uint64_t applied)
+{
+    const bool leads = node_is_leader(daemon->node);
+    if (!daemon->timed_index || (leads && applied < daemon->timed_index))
+        return;
+    if (leads)
+        histogram_add(&daemon->counts.commit_times, (daemon->step_ns - daemon->timed_ns) / 1000);
+    daemon->timed_index = 0;
+}
+
+/* A snapshot must cover nothing that is not yet durable in the log. */
+static void consider_snapshot(struct daemon *daemon)
+{
+    uint64_t index;
+    uint64_t term;
+    node_get_applied(daemon->node, &index, &term);
+    time_commit(daemon, index);
+    if (index <= wal_durable_index(daemon->wal))
+        snapshot_writer_consider(daemon->snapshots, daemon->node, wal_written_bytes(daemon->wal),
+                                 wal_is_short_of_room(daemon->wal));
+}
+
+void loop__step(struct daemon *daemon, struct node_event *event)
+{
+    loop__step_once(daemon, event);
+    while (daemon->replay_first && !daemon->stopping)
+        replay(daemon);
+    if (daemon->wal)
+        wal_want_room(daemon->wal, node_log_reserve(daemon->node) + LOG_AHEAD_BYTES);
+    if (daemon->snapshots && !daemon->stopping)
+        consider_snapshot(daemon);
+}
+
+void loop__on_recovered_entry(void *context, uint64_t index, uint64_t term, uint32_t type,
+                              const char *data, size_t len)
+{
+    struct daemon *daemon = context;
+    struct node_event event = {.type = NODE_EVENT_RECOVERED_ENTRY,
+                               .now_ms = daemon->step_ns / 1000000,
+                               .recovered_entry = {index, term, type, {data, len}}};
+    /* The node only records the entry. Reading the clocks would take longer than that. */
+    node_step(daemon->node, &event, carry_out, daemon);
+}
+
+void loop__drop_log(struct daemon *daemon, uint64_t index)
+{
+    struct node_event event = {.type = NODE_EVENT_COMPACTED, .compacted = {index}};
+    loop__step(daemon, &event);
+    wal_drop_until(daemon->wal, index);
+}
+
+void loop__answer_task(struct daemon *daemon, uint64_t handle, bool failed, const char *text)
+{
+    loop__step(daemon, &(struct node_event){.type = NODE_EVENT_MEMBER_ANSWER,
+                                            .member_answer = {handle, failed, text}});
+    daemon->turn_end_wanted = true;
+}
+
+void loop__stop_as_removed(struct daemon *daemon)
+{
+    report_error("%s", loop__removed);
+    daemon->cluster.removed = true;
+    loop__store_cluster_later(daemon);
+    loop__stop(daemon, EXIT_REMOVED);
+    /* The first drain event ends the waits, and the second one the claims. */
+    for (int i = 0; i < 2; i++)
+        loop__step(daemon, &(struct node_event){.type = NODE_EVENT_DRAIN});
+}
+
+/* Stores the cluster's format and TTL when they change, because the next start needs them. */
+static void keep_settings(struct daemon *daemon)
+{
+    struct settings_view settings;
+    lock_table_get_settings(node_table(daemon->node), &settings);
+    if (settings.format > daemon->cluster.format) {
+        if (daemon->cluster.format)
+            report_info("all nodes know format %" PRIu32 ", and use it from now on: older versions "
+                        "of lockfsd cannot take part any more",
+                        settings.format);
+        daemon->cluster.format = settings.format;
+        if (daemon->peers)
+            peers_set_format(daemon->peers, settings.format);
+    } else if (!settings.ttl_ms || settings.ttl_ms == daemon->cluster.settings.ttl_ms) {
+        return;
+    }
+    if (settings.ttl_ms)
+        daemon->cluster.settings.ttl_ms = settings.ttl_ms;
+    loop__store_cluster_later(daemon);
+}
+
+void loop__end_turn(struct daemon *daemon)
+{
+    while (node_wants_turn_end(daemon->node)) {
+        struct node_event event = {.type = NODE_EVENT_TURN_END};
+        loop__step(daemon, &event);
+    }
+    /* Messages go out before the local write, because the followers' writes begin later and the
+     * commit waits for them. */
+    loop__peers_flush(daemon);
+    if (daemon->urgent)
+        wal_flush(daemon->wal);
+    else
+        wal_resume(daemon->wal);
+    daemon->urgent = false;
+    keep_settings(daemon);
+    loop__follow_members(daemon);
+}

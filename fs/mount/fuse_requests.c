@@ -1,0 +1,399 @@
+/*
+ * A request from its admission to its reply.
+ *
+ * A reply can fail to reach its caller, and a signal can arrive while libfuse holds a lock. Both
+ * cause another event for the node, which must not be delivered in the middle of a step or of a
+ * libfuse call. So the slot is queued, and the queue is processed right afterwards.
+ *
+ * The kernel reports only the first signal during a request. The request may begin to wait for a
+ * lock later, or its caller may be killed later. So a timer queues interrupted slots again until
+ * they are answered.
+ */
+#include <errno.h>
+#include <linux/fuse.h>
+#include <string.h>
+
+#include "fs/view/tree.h"
+#include "fuse_internal.h"
+
+void fuse_edge__deliver(struct fuse_edge *edge, struct node_event *event)
+{
+    assert(!edge->in_step);
+    if (edge->unmount_wanted)
+        return;
+    edge->in_step = true;
+    edge->handler->event(edge->context, event);
+    edge->in_step = false;
+}
+
+/* Admission */
+
+static bool is_unlock(const struct node_request *asked)
+{
+    return asked->op == NODE_OP_FLUSH ||
+           (asked->op == NODE_OP_FLOCK && asked->flock.how == NODE_FLOCK_UNLOCK) ||
+           (asked->op == NODE_OP_SETLK && asked->fcntl.how == NODE_FLOCK_UNLOCK);
+}
+
+static bool may_claim(const struct node_request *asked)
+{
+    switch (asked->op) {
+    case NODE_OP_CREATE:
+        return asked->open.exclusive;
+    case NODE_OP_FLOCK:
+    case NODE_OP_SETLK:
+        return !is_unlock(asked);
+    default:
+        return false;
+    }
+}
+
+/* Records the latency of a grant.  */
+static void count_grant(const struct fuse_edge *edge, const struct fuse_slot *slot,
+                        const struct node_reply *reply)
+{
+    if (edge->acquire_times && slot->asked_ns && reply->type != NODE_REPLY_ERROR)
+        histogram_add(edge->acquire_times, (uv_hrtime() - slot->asked_ns) / 1000);
+}
+
+/* Requests that unlock or remove something are exempt from the user's quota. */
+static bool is_within_share(struct fuse_edge *edge, const struct node_request *asked)
+{
+    const uint32_t account = asked->account;
+
+    if (account == 0 || is_unlock(asked) || asked->op == NODE_OP_UNLINK ||
+        asked->op == NODE_OP_RMDIR || quota_allows(&edge->requests, account, 1))
+        return true;
+    struct node_event event = {.type = NODE_EVENT_REFUSED};
+    event.refused.what = NODE_REQUESTS;
+    event.refused.account = account;
+    event.refused.used = quota_used_by(&edge->requests, account);
+    event.refused.process = asked->process;
+    fuse_edge__deliver(edge, &event);
+    return false;
+}
+
+/* Gives the request a slot, or refuses it and returns NULL. */
+static struct fuse_slot *admit(struct fuse_edge *edge, fuse_req_t request,
+                               const struct node_request *asked, size_t size)
+{
+    bool is_flock = asked->op == NODE_OP_FLOCK;
+    bool is_fcntl = asked->op == NODE_OP_SETLK;
+    bool waits = (is_flock && asked->flock.wait) || (is_fcntl && asked->fcntl.wait);
+    /* Blocking requests leave a sixteenth of the slots free for the others, above all for
+     * unlocks. */
+    bool full = waits && edge->slots_used >= edge->slots_max - edge->slots_max / 16;
+    struct fuse_slot *slot =
+        full || !is_within_share(edge, asked) ? NULL : fuse_edge__take_slot(edge, asked->account);
+
+    fuse_edge__forget_size(edge, asked->handle);
+    if (slot == NULL) {
+        fuse_reply_err(request, fuse_edge__errno(asked->op, -ENOLCK));
+        return NULL;
+    }
+    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
+    slot->request = request;
+    slot->unique = ((const struct fuse_in_header *)edge->buffer.mem)->unique;
+    slot->tid = asked->thread;
+    slot->inode = asked->inode;
+    slot->handle = asked->handle;
+    slot->size = (uint32_t)size;
+    slot->op = (uint8_t)asked->op;
+    slot->unlock = is_unlock(asked);
+    slot->asked_ns = may_claim(asked) ? uv_hrtime() : 0;
+    if (is_fcntl) {
+        slot->owner = asked->fcntl.owner;
+        slot->range_start = asked->fcntl.start;
+        slot->range_end = asked->fcntl.end;
+    }
+    slot->interrupted = false;
+    return slot;
+}
+
+void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_event *event,
+                       size_t size)
+{
+    struct fuse_slot *slot = admit(edge, request, &event->request, size);
+
+    if (slot == NULL)
+        return;
+    event->request.slot = (uint32_t)(slot - edge->slots);
+    fuse_edge__deliver(edge, event);
+
+    if (slot->state == FUSE_SLOT_ASKED)
+        fuse_req_interrupt_func(request, fuse_edge__on_interrupt, slot);
+}
+
+/* splice(2) and its like would use the cached pages for as long as the file is open, whatever other
+ * nodes write. After EINVAL programs fall back to read(2). mmap(2) has no such fallback, and the
+ * kernel empties the cache for each new mapping, so page faults are served. */
+static void decide_cached_read(struct fuse_edge *edge, struct fuse_slot *slot)
+{
+    const uint32_t index = (uint32_t)(slot - edge->slots);
+    const enum process_call call = process_call_of(slot->tid);
+    struct node_event event;
+
+    if (call == PROCESS_CALL_HIDDEN) {
+        fuse_edge__recheck_in(edge, LIMIT_RECHECK_AWAKE_MS);
+        return;
+    }
+    mirror_mark(edge->slots_mirrored, index);
+    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
+    if (call == PROCESS_CALL_SPLICES) {
+        fuse_edge_reply(
+            edge, &(struct node_reply){.slot = index, .type = NODE_REPLY_ERROR, .error = -EINVAL});
+        fuse_edge_commit(edge);
+        return;
+    }
+    memset(&event, 0, sizeof event);
+    event.type = NODE_EVENT_REQUEST;
+    event.request.slot = index;
+    event.request.op = NODE_OP_READ;
+    event.request.thread = slot->tid;
+    event.request.account = slot->account;
+    event.request.inode = slot->inode;
+    event.request.handle = slot->handle;
+    event.request.read.offset = slot->range_start;
+    event.request.read.size = slot->size;
+    fuse_edge__deliver(edge, &event);
+    if (slot->state == FUSE_SLOT_ASKED && slot->interrupted)
+        fuse_edge__recheck_in(edge, LIMIT_RECHECK_MS);
+}
+
+void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
+                                   struct node_event *event)
+{
+    const struct node_request *asked = &event->request;
+
+    /* The text of a control file depends on the moment and on the caller, so it is never cached. */
+    if (tree_is_control(asked->inode)) {
+        fuse_reply_err(request, EINVAL);
+        return;
+    }
+    struct fuse_slot *slot = admit(edge, request, asked, asked->read.size);
+    if (slot == NULL)
+        return;
+    fuse_edge__set_state(slot, FUSE_SLOT_KEPT);
+    slot->range_start = asked->read.offset;
+    decide_cached_read(edge, slot);
+    if (fuse_edge__is_unanswered(slot))
+        fuse_req_interrupt_func(request, fuse_edge__on_interrupt, slot);
+}
+
+/* The queue of slots that have an event due */
+
+static void give_back(struct fuse_edge *edge, struct fuse_slot *slot);
+
+void fuse_edge__serve_due_slots(struct fuse_edge *edge)
+{
+    while (edge->due_head != FUSE_NO_SLOT && !edge->unmount_wanted) {
+        struct fuse_slot *slot = &edge->slots[edge->due_head];
+
+        edge->due_head = slot->next_due;
+        slot->due = false;
+        if (slot->state == FUSE_SLOT_ASKED) {
+            struct node_event event = {.type = NODE_EVENT_INTERRUPT};
+
+            event.interrupt.slot = (uint32_t)(slot - edge->slots);
+            event.interrupt.caller_survives = !process_is_being_killed(slot->tid);
+            fuse_edge__deliver(edge, &event);
+            if (slot->state == FUSE_SLOT_ASKED)
+                fuse_edge__recheck_in(edge, LIMIT_RECHECK_MS);
+        } else if (slot->state == FUSE_SLOT_KEPT) {
+            decide_cached_read(edge, slot);
+        } else if (slot->state == FUSE_SLOT_REFUSED) {
+            give_back(edge, slot);
+            fuse_edge__free_slot(edge, slot);
+        }
+    }
+}
+
+/* Works off the queue in a turn of its own. */
+static void serve_due_slots_now(struct fuse_edge *edge)
+{
+    edge->working = true;
+    fuse_edge__serve_due_slots(edge);
+    if (!edge->unmount_wanted)
+        edge->handler->turn_end(edge->context);
+    edge->working = false;
+    if (edge->unmount_wanted)
+        fuse_edge__unmount_now(edge);
+}
+
+void fuse_edge__on_giving_back(uv_idle_t *giving_back)
+{
+    uv_idle_stop(giving_back);
+    serve_due_slots_now(giving_back->data);
+}
+
+static void on_rechecking(uv_timer_t *rechecking)
+{
+    struct fuse_edge *edge = rechecking->data;
+    uint32_t found = 0;
+
+    for (uint32_t i = 0; i < edge->slots_touched && found < LIMIT_RECHECK_CALLERS; i++) {
+        edge->rechecked = (edge->rechecked + 1) % edge->slots_touched;
+        struct fuse_slot *slot = &edge->slots[edge->rechecked];
+        if (slot->state == FUSE_SLOT_KEPT ||
+            (slot->state == FUSE_SLOT_ASKED && slot->interrupted)) {
+            fuse_edge__queue_slot(edge, slot);
+            found++;
+        }
+    }
+    if (found == 0)
+        return;
+    fuse_edge__recheck_in(edge, LIMIT_RECHECK_MS);
+    serve_due_slots_now(edge);
+}
+
+void fuse_edge__recheck_in(struct fuse_edge *edge, uint64_t ms)
+{
+    if (!uv_is_active((uv_handle_t *)&edge->rechecking) ||
+        uv_timer_get_due_in(&edge->rechecking) > ms)
+        uv_timer_start(&edge->rechecking, on_rechecking, ms, 0);
+}
+
+static bool has_something_to_give_back(const struct fuse_slot *slot)
+{
+    switch (slot->op) {
+    case NODE_OP_LOOKUP:
+    case NODE_OP_MKDIR:
+    case NODE_OP_LINK:
+    case NODE_OP_SYMLINK:
+    case NODE_OP_MKNOD:
+    case NODE_OP_CREATE:
+    case NODE_OP_OPEN:
+    case NODE_OP_OPENDIR:
+        return true;
+    case NODE_OP_FLOCK:
+    case NODE_OP_SETLK:
+        return !slot->unlock;
+    default:
+        return false;
+    }
+}
+
+/* Undoes what an undelivered reply granted, in the kernel's order: first the handle, then the
+ * inode. */
+static void give_back(struct fuse_edge *edge, struct fuse_slot *slot)
+{
+    struct node_event event;
+
+    memset(&event, 0, sizeof event);
+    event.type = NODE_EVENT_REQUEST;
+    event.request.slot = NODE_NO_SLOT;
+    event.request.inode = slot->inode;
+    event.request.handle = slot->handle;
+    switch (slot->op) {
+    case NODE_OP_CREATE:
+    case NODE_OP_OPEN:
+        event.request.op = NODE_OP_RELEASE;
+        fuse_edge__deliver(edge, &event);
+        break;
+    case NODE_OP_OPENDIR:
+        event.request.op = NODE_OP_RELEASEDIR;
+        fuse_edge__deliver(edge, &event);
+        break;
+    case NODE_OP_FLOCK:
+        event.request.op = NODE_OP_FLOCK;
+        event.request.flock.how = NODE_FLOCK_UNLOCK;
+        fuse_edge__deliver(edge, &event);
+        break;
+    case NODE_OP_SETLK:
+        event.request.op = NODE_OP_SETLK;
+        event.request.fcntl.how = NODE_FLOCK_UNLOCK;
+        event.request.fcntl.owner = slot->owner;
+        event.request.fcntl.start = slot->range_start;
+        event.request.fcntl.end = slot->range_end;
+        fuse_edge__deliver(edge, &event);
+        break;
+    default:
+        break;
+    }
+    if (slot->op == NODE_OP_OPEN || slot->op == NODE_OP_OPENDIR || slot->op == NODE_OP_FLOCK ||
+        slot->op == NODE_OP_SETLK)
+        return;
+    event = (struct node_event){.type = NODE_EVENT_FORGET};
+    event.forget.inode = slot->inode;
+    event.forget.count = 1;
+    fuse_edge__deliver(edge, &event);
+}
+
+/* Replies */
+
+void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply)
+{
+    assert(reply->slot < edge->slots_touched);
+    struct fuse_slot *slot = &edge->slots[reply->slot];
+    assert(slot->state == FUSE_SLOT_ASKED);
+
+    count_grant(edge, slot, reply);
+    edge->late_replies += !edge->working;
+    mirror_mark(edge->slots_mirrored, reply->slot);
+    edge->answering = reply->slot;
+    int error = fuse_edge__send(edge, slot, reply);
+    const bool is_held = edge->answering == FUSE_NO_SLOT;
+    edge->answering = FUSE_NO_SLOT;
+    slot->request = NULL;
+    fuse_edge__set_state(slot, FUSE_SLOT_ANSWERED);
+    slot->gives = reply->type != NODE_REPLY_ERROR && has_something_to_give_back(slot);
+    if (reply->type == NODE_REPLY_ENTRY || reply->type == NODE_REPLY_CREATED)
+        slot->inode = reply->inode;
+    if (slot->op != NODE_OP_FLOCK && slot->op != NODE_OP_SETLK)
+        slot->handle = reply->handle;
+    if (!is_held)
+        fuse_edge__answered(edge, slot, error == 0);
+}
+
+/* Polling */
+
+static struct fuse_poller *poller_of(struct fuse_edge *edge, uint64_t handle)
+{
+    assert(fuse_edge__is_handle(edge, handle));
+    mirror_mark(edge->pollers_mirrored, (uint32_t)handle);
+    return &edge->pollers[(uint32_t)handle];
+}
+
+/* While the kernel caches a free name, open(2) wants its mode and owner, but stat(2) must ask
+ * whether it is still there. A store of nothing behind the end of the file makes the kernel forget
+ * size and times only. */
+void fuse_edge__forget_size(struct fuse_edge *edge, uint64_t handle)
+{
+    struct fuse_bufvec nothing = FUSE_BUFVEC_INIT(0);
+    struct fuse_poller *poller;
+
+    if (!fuse_edge__is_handle(edge, handle) || !(poller = poller_of(edge, handle))->cached)
+        return;
+    fuse_lowlevel_notify_store(edge->session, poller->cached, (off_t)1 << 40, &nothing, 0);
+    poller->cached = 0;
+}
+
+void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,
+                           struct fuse_pollhandle *pollhandle)
+{
+    struct fuse_poller *poller = poller_of(edge, handle);
+
+    struct fuse_poll_in asked = {.kh = 0};
+
+    /* The number in libfuse's handle is hidden, and the next server needs it. */
+    if (pollhandle != NULL) {
+        memcpy(&asked, (const char *)edge->buffer.mem + sizeof(struct fuse_in_header),
+               sizeof asked);
+        fuse_pollhandle_destroy(pollhandle);
+    }
+    poller->handle = pollhandle != NULL ? handle : 0;
+    poller->kernel_handle = asked.kh;
+}
+
+/* Wakes those who poll the handle. They poll again, and NODE_OP_POLL then reports the loss. */
+void fuse_edge_lost(struct fuse_edge *edge, uint64_t handle)
+{
+    struct fuse_poller *poller = poller_of(edge, handle);
+
+    struct fuse_notify_poll_wakeup_out wakeup = {.kh = poller->kernel_handle};
+    struct fuse_out_header head = {.len = sizeof head + sizeof wakeup, .error = FUSE_NOTIFY_POLL};
+    const struct iovec parts[] = {{&head, sizeof head}, {&wakeup, sizeof wakeup}};
+
+    if (poller->handle == handle)
+        fuse_edge__write(edge, parts, 2);
+}

@@ -1,0 +1,105 @@
+/* Unmounts, closes the session with the kernel, and frees the edge. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/mount.h>
+#include <unistd.h>
+
+#include "fs/os/mounts.h"
+#include "fuse_internal.h"
+
+void fuse_edge__deallocate(struct fuse_edge *edge)
+{
+    process_cache_close(&edge->processes);
+    accounts_close(&edge->accounts);
+    free(edge->slots);
+    free(edge->requests_memory);
+    free(edge->pollers);
+    free(edge->mount_point);
+    free(edge->shared ? edge->own_buffer : edge->buffer.mem);
+    free(edge);
+}
+
+int fuse_edge__topmost_mount(const char *path)
+{
+    struct mount_stack stack;
+    const struct mount_entry *top = mounts_on(path, &stack) == 0 ? mounts_top(&stack) : NULL;
+
+    return top != NULL ? top->id : FUSE_NO_MOUNT;
+}
+
+/* Unmounts, but only if this daemon's mount is still the topmost one. Without the privilege
+ * `mounted` stays set, and fuse_edge__close_session() leaves the job to libfuse's fusermount3. */
+static void take_mount_away(struct fuse_edge *edge)
+{
+    /* While others have copies of the descriptor, closing it does not end the connection. */
+    const bool is_kept = edge->slots_mirrored != NULL;
+
+    if (!edge->mounted)
+        return;
+    if (edge->mount_id == FUSE_NO_MOUNT ||
+        fuse_edge__topmost_mount(edge->mount_point) != edge->mount_id ||
+        (is_kept && umount2(edge->mount_point, MNT_FORCE | MNT_DETACH | UMOUNT_NOFOLLOW) == 0) ||
+        umount2(edge->mount_point, MNT_DETACH | UMOUNT_NOFOLLOW) == 0)
+        edge->mounted = false;
+}
+
+/* Puts a pipe without a reader in the descriptor's place, which ends the connection. */
+static bool break_descriptor(int fd)
+{
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC) == -1)
+        return false;
+    close(ends[0]);
+    int copy = dup3(ends[1], fd, O_CLOEXEC);
+    close(ends[1]);
+    return copy != -1;
+}
+
+/* fuse_session_unmount() unmounts whatever is mounted on the mount point, the guard for example,
+ * unless the descriptor reports an error. It is called nevertheless, since it frees memory. */
+void fuse_edge__close_session(struct fuse_edge *edge)
+{
+    if (edge->session == NULL)
+        return;
+    take_mount_away(edge);
+    int fd = fuse_session_fd(edge->session);
+    if (fd != -1 && (edge->mounted || break_descriptor(fd)))
+        fuse_session_unmount(edge->session);
+    fuse_session_destroy(edge->session);
+    edge->session = NULL;
+}
+
+static void on_closed(uv_handle_t *handle)
+{
+    struct fuse_edge *edge = handle->data;
+
+    if (--edge->handles_open == 0)
+        fuse_edge__deallocate(edge);
+}
+
+void fuse_edge__unmount_now(struct fuse_edge *edge)
+{
+    fuse_edge__end_sharing(edge);
+    uv_poll_stop(&edge->readable);
+    uv_idle_stop(&edge->giving_back);
+    take_mount_away(edge);
+    for (uint32_t i = 0; i < edge->slots_touched; i++) {
+        if (fuse_edge__is_unanswered(&edge->slots[i]))
+            fuse_reply_err(edge->slots[i].request, ECONNABORTED);
+    }
+    uv_close((uv_handle_t *)&edge->readable, on_closed);
+    uv_close((uv_handle_t *)&edge->giving_back, on_closed);
+    uv_close((uv_handle_t *)&edge->rechecking, on_closed);
+    fuse_edge__close_session(edge);
+}
+
+void fuse_edge_unmount(struct fuse_edge *edge)
+{
+    if (edge == NULL)
+        return;
+    edge->unmount_wanted = true;
+    if (!edge->working)
+        fuse_edge__unmount_now(edge);
+}

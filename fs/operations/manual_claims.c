@@ -1,0 +1,99 @@
+/* LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK, which take and end manual claims (rule C27). */
+#include <errno.h>
+
+#include "operations.h"
+
+static_assert(sizeof((struct lockfs_manual *)0)->holder == LIMIT_HOLDER_BYTES + 1 &&
+                  sizeof((struct lockfs_manual *)0)->reason == LIMIT_REASON_BYTES + 1,
+              "lockfs.h");
+
+static int check(const struct requests *requests, const struct node_request *request,
+                 const struct handle *handle, const struct lockfs_manual *asked,
+                 struct manual_terms *ret_terms)
+{
+    struct lock_view lock;
+    ret_terms->duration_ms = asked->duration_ms;
+    if (!text_from_array(asked->holder, sizeof asked->holder, &ret_terms->holder) ||
+        !text_from_array(asked->reason, sizeof asked->reason, &ret_terms->reason) ||
+        !ret_terms->holder.len || asked->duration_ms > LIMIT_MANUAL_MS)
+        return -EINVAL;
+    if (!lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock, &lock))
+        return -ESTALE;
+    if (lock.release == RELEASE_NEVER && lock.parent)
+        return -EOPNOTSUPP;
+    return handle->may_claim || requests__may_claim(&lock, request) ? 0 : -EACCES;
+}
+
+/* Once its KEEP is proposed, a claim can end and pass to others regardless of this node's lease. So
+ * the handle gives the claim up at once, even if the KEEP times out later. If the KEEP fails, the
+ * UNLOCK ends the claim. */
+static void give_up_flock(struct requests *requests, const struct node_request *request,
+                          struct handle *handle)
+{
+    struct node_request unlock = *request;
+    const struct effect ended = {.type = EFFECT_ENDED,
+                                 .cause = CAUSE_RELEASED,
+                                 .kind = CLAIM_FLOCK,
+                                 .token = handle->flock_token};
+    unlock.slot = NODE_NO_SLOT;
+    requests__claim_ended(requests, handle, &ended);
+    requests__lock_file(
+        requests, &unlock, handle,
+        &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
+}
+
+/* A claim has reserved room in the log for one end (rule C10). So a GIVE_BACK may use the reserve
+ * only if each FORCE or GIVE_BACK that is under way on this node is known to end a different claim.
+ * Memory is reserved for only one such command. */
+static bool may_use_reserve(const struct requests *requests, uint64_t token)
+{
+    uint32_t others = 0;
+    for (uint32_t at = requests->pending->forces ? requests->pending->deadlines.head : 0; at;) {
+        const struct request *request = requests__linked(requests, at);
+        others += request->op == NODE_OP_IOC_GIVE_BACK && request->target_token != token;
+        at = request->in_deadlines.next;
+    }
+    return others == requests->pending->forces &&
+           (!others || session_has_spare_room(requests->session));
+}
+
+int requests__manual(struct requests *requests, const struct node_request *request)
+{
+    struct lockfs_manual asked;
+    struct handle *handle;
+    int error = requests__take_structure(requests, request, &asked, sizeof asked, &handle);
+    if (error)
+        return error;
+    const bool keeps = request->op == NODE_OP_IOC_KEEP;
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    struct command command = {
+        .type = keeps ? COMMAND_KEEP : COMMAND_GIVE_BACK,
+        .lock = inode->lock,
+        .name = span_of_name(&copy),
+        .handle = keeps ? handle->number : 0,
+        .token = keeps ? handle->flock_token : asked.token,
+        .uid = request->uid,
+        .process = request->process,
+    };
+    error = check(requests, request, handle, &asked, &command.manual);
+    if (error)
+        return error;
+    if (!keeps)
+        command.manual = (struct manual_terms){.holder = command.manual.holder};
+    const struct manual_view *ending =
+        keeps ? NULL : lock_table_manual_for(requests->table, &command);
+    const uint64_t token = ending ? ending->token : 0;
+    const bool is_release = token && may_use_reserve(requests, token);
+    error = requests__submit(requests, request, &command, 0, is_release);
+    if (!error) {
+        struct request *submitted = requests__request_at(requests, request->slot);
+        submitted->duration_ms = keeps ? asked.duration_ms : 0;
+        submitted->target_token = token;
+    } else {
+        requests__reply_error(requests, request->slot, error);
+    }
+    if (keeps && handle->flock_token)
+        give_up_flock(requests, request, handle);
+    return 0;
+}

@@ -1,0 +1,83 @@
+/* LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN. state/jobs.c decides whether a run may begin. */
+#include <errno.h>
+
+#include "operations.h"
+
+/* A claim in a lock implies the right to write there. An ordinary file can also be locked by a
+ * process that may only read it. */
+static bool may_write(const struct requests *requests, const struct node_request *request,
+                      const struct handle *handle)
+{
+    const struct kernel_inode *name = tree_at(&requests->tree, handle->inode);
+    const struct copied_name copy = tree_name(&requests->tree, name);
+    const uint64_t id = inode_of_lock_name(span_of_name(&copy));
+    struct inode_view file;
+    if (!id)
+        return true;
+    return lock_table_get_inode(requests->table, id, &file) &&
+           requests__has_right(
+               &(struct lock_view){.uid = file.uid, .gid = file.gid, .mode = file.mode}, request,
+               NODE_RIGHT_TO_CLAIM);
+}
+
+static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_begin)
+{
+    *ret_begin = (struct run_begin){
+        .due_s = asked->due,
+        .period_begin_s = asked->period_begin,
+        .period_end_s = asked->period_end,
+        .attempts = asked->attempts,
+        .flags = (asked->flags & LOCKFS_RUN_SETS_ZONE ? RUN_SETS_ZONE : 0) |
+                 (asked->flags & LOCKFS_RUN_ANY_OWNER ? RUN_ANY_OWNER : 0),
+    };
+    return !(asked->flags & ~(uint32_t)(LOCKFS_RUN_SETS_ZONE | LOCKFS_RUN_ANY_OWNER)) &&
+           text_from_array(asked->period, sizeof asked->period, &ret_begin->period) &&
+           text_from_array(asked->zone, sizeof asked->zone, &ret_begin->zone);
+}
+
+int requests__begin_run(struct requests *requests, const struct node_request *request)
+{
+    struct lockfs_run asked;
+    struct handle *handle;
+    int error = requests__take_structure(requests, request, &asked, sizeof asked, &handle);
+    if (error)
+        return error;
+    struct command command = {.type = COMMAND_BEGIN_RUN,
+                              .token = handle->token,
+                              .uid = request->uid,
+                              .process = request->process};
+    if (!read_begin(&asked, &command.begin))
+        return -EINVAL;
+    if (!requests__handle_holds(handle))
+        return -ENODATA;
+    if (handle->run == handle->token)
+        return -EBUSY;
+    if (may_write(requests, request, handle))
+        command.begin.flags |= RUN_MAY_WRITE;
+    error = requests__submit(requests, request, &command, handle->number, false);
+    if (error)
+        return error;
+    requests__set_run(requests, handle, command.token);
+    handle->run_seq = command.seq;
+    return 0;
+}
+
+int requests__end_run(struct requests *requests, const struct node_request *request)
+{
+    const uint32_t known = UINT8_MAX | LOCKFS_END_SIGNAL | LOCKFS_END_OVERTIME | LOCKFS_END_LOST;
+    uint32_t how;
+    struct handle *handle;
+    int error = requests__take_structure(requests, request, &how, sizeof how, &handle);
+    if (error)
+        return error;
+    if (how & ~known || !handle->run)
+        return how & ~known ? -EINVAL : -ENODATA;
+    struct run_outcome outcome = {.end = RUN_LOCK_LOST, .stop_ms = requests->step->wall_ms};
+    if (!(how & LOCKFS_END_LOST)) {
+        outcome.end = how & LOCKFS_END_SIGNAL ? RUN_SIGNALLED : RUN_EXITED;
+        outcome.code = (uint8_t)how;
+        outcome.is_overtime = how & LOCKFS_END_OVERTIME;
+    }
+    requests__propose_run_end(requests, handle, outcome);
+    return requests__reply_done(requests, request->slot);
+}

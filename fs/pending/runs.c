@@ -1,0 +1,52 @@
+/* Proposes the END_RUN of a job's run: when the run ends, and when its caller was never told that
+ * it began (rule C25). */
+#include <assert.h>
+
+#include "pending.h"
+
+void requests__set_run(struct requests *requests, struct handle *handle, uint64_t token)
+{
+    session_count_requests(requests->session, handle->account, (token != 0) - (handle->run != 0));
+    handle->run = token;
+}
+
+/* An end is not urgent, since it travels with the unlock that follows it. */
+void requests__propose_run_end(struct requests *requests, struct handle *handle,
+                               struct run_outcome outcome)
+{
+    struct command command = {.type = COMMAND_END_RUN, .token = handle->run, .outcome = outcome};
+    if (!handle->run)
+        return;
+    command.outcome.begin_seq = handle->run_seq;
+    requests__set_run(requests, handle, 0);
+    if (requests__propose_when(requests, &command, true, false))
+        step_fail(requests->step, "no room in the log for the end of a run");
+}
+
+void requests__remember_run_ends(struct requests *requests)
+{
+    struct command command;
+    requests->pending->run_ends_count = 0;
+    for (uint64_t seq = session_applied_seq(requests->session) + 1;
+         seq <= session_seq(requests->session); seq++) {
+        session_get_command(requests->session, seq, &command);
+        if (command.type != COMMAND_BEGIN_RUN && command.type != COMMAND_END_RUN)
+            continue;
+        const struct run_outcome undone = {.begin_seq = seq, .end = RUN_UNDONE};
+        assert(requests->pending->run_ends_count < requests->step->limits.pending_entries);
+        requests->pending->run_ends[requests->pending->run_ends_count++] =
+            (struct unapplied_run_end){command.token,
+                                       command.type == COMMAND_END_RUN ? command.outcome : undone};
+    }
+}
+
+/* There is room for these commands, since they fitted into the outbox of the last session. */
+void requests__repeat_run_ends(struct requests *requests)
+{
+    for (uint32_t i = 0; i < requests->pending->run_ends_count; i++) {
+        struct command command = {.type = COMMAND_END_RUN,
+                                  .token = requests->pending->run_ends[i].token,
+                                  .outcome = requests->pending->run_ends[i].outcome};
+        requests__propose(requests, &command, true);
+    }
+}

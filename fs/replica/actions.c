@@ -1,0 +1,244 @@
+/*
+ * Gives events and proposals to the consensus core, and turns its actions into those of the node.
+ */
+#include <assert.h>
+
+#include "replica_internal.h"
+
+static void send_message(struct replica *replica, const struct raft_action *action)
+{
+    struct node_action out = {.type = NODE_ACTION_SEND, .send = {&action->send}};
+    step_emit(replica->step, &out);
+}
+
+static void write_snapshot_chunk(struct replica *replica, const struct raft_action *action)
+{
+    assert(replica->message_under_way);
+    struct node_action out = {.type = NODE_ACTION_SNAPSHOT_CHUNK,
+                              .snapshot_chunk = {.index = action->snapshot_chunk.index,
+                                                 .term = action->snapshot_chunk.term,
+                                                 .offset = action->snapshot_chunk.offset,
+                                                 .done = action->snapshot_chunk.done}};
+    out.snapshot_chunk.data = replica->message->chunk;
+    step_emit(replica->step, &out);
+}
+
+static void reset_log(struct replica *replica, const struct raft_action *action)
+{
+    struct node_action out = {.type = NODE_ACTION_PERSIST_RESET,
+                              .persist_reset = {.write = action->persist_reset.write,
+                                                .index = action->persist_reset.index,
+                                                .term = action->persist_reset.term}};
+    replica__drop_entries(replica, replica->pending_first);
+    replica->started_last = replica->on_disk_last = replica->pending_last =
+        action->persist_reset.index;
+    replica->pending_first = replica->pending_last + 1;
+    step_emit(replica->step, &out);
+}
+
+static void begin_restore(struct replica *replica, const struct raft_action *action)
+{
+    struct node_action out = {.type = NODE_ACTION_RESTORED};
+    replica->restoring = true;
+    replica->applied = action->restore.index;
+    if (replica->commit < replica->applied)
+        replica->commit = replica->applied;
+    step_emit(replica->step, &out);
+}
+
+static void persist_entry(struct replica *replica, uint64_t write, uint64_t index,
+                          const struct raft_entry *entry, const struct proposal *proposal)
+{
+    struct span data = proposal->data;
+    struct node_action out = {.type = NODE_ACTION_PERSIST_ENTRY,
+                              .persist_entry = {.write = write,
+                                                .index = index,
+                                                .term = entry->term,
+                                                .entry_type = entry->type,
+                                                .urgent = proposal->urgent,
+                                                .ends_message = proposal->ends_message}};
+    out.persist_entry.data = data;
+    replica__keep_entry(replica, index, entry, proposal);
+    uint64_t cost = data.len + LIMIT_RECORD_OVERHEAD_BYTES;
+    replica->step->log_room -= cost < replica->step->log_room ? cost : replica->step->log_room;
+    replica->entries_written++;
+    replica->bytes_written += data.len;
+    step_emit(replica->step, &out);
+}
+
+/* Persists either the last entries of a leader's message, or one entry of this node: a proposal, a
+ * leader's no-op, or a change of members. */
+static void persist_entries(struct replica *replica, const struct raft_action *action,
+                            const struct proposal *proposal)
+{
+    const uint64_t write = action->persist_entries.write;
+    const uint64_t first = action->persist_entries.first;
+    const uint64_t last = action->persist_entries.last;
+    if (!replica->message_under_way || replica_is_leader(replica)) {
+        char change[CODEC_CHANGE_BYTES];
+        struct proposal own = *proposal;
+        const struct raft_entry *entry = &action->persist_entries.entry;
+        assert(first == last);
+        if (entry->type == RAFT_ENTRY_CHANGE)
+            own.data = (struct span){change, codec_encode_change(&entry->change, change)};
+        persist_entry(replica, write, first, entry, &own);
+        return;
+    }
+    const struct codec_peer_message *message = replica->message;
+    for (uint64_t index = first; index <= last; index++) {
+        size_t at = (size_t)(index - message->message.append.prev_index - 1);
+        /* Only the last entry carries the number of the write, so that Raft is told when all of
+         * them are durable. */
+        const struct proposal theirs = {.data = message->data[at],
+                                        .growth = LIMIT_SNAPSHOT_GROWTH_BYTES,
+                                        .urgent = true,
+                                        .ends_message = index == last};
+        persist_entry(replica, index == last ? write : write - 1, index, &message->entries[at],
+                      &theirs);
+    }
+}
+
+static void on_role(struct replica *replica, enum raft_role role)
+{
+    if (raft_has_forgotten(replica->raft)) {
+        step_emit(replica->step, &(struct node_action){.type = NODE_ACTION_OUTDATED});
+        step_fail(replica->step,
+                  "the log lacks what this node had confirmed to the leader: it is an older "
+                  "copy, or its disk loses writes. This node must not vote again");
+    }
+    if (raft_has_diverged(replica->raft))
+        step_fail(replica->step,
+                  "the voters have lost entries that this node has applied: check their disks. If "
+                  "this node fails like this at its next start, empty its data directory and use "
+                  "'lockfs member replace'");
+    if (role == RAFT_FAILED)
+        step_fail(replica->step, "a write to the log failed");
+}
+
+/* Carries out the actions of one raft step. */
+static void carry_out(struct replica *replica, const struct raft_actions *actions,
+                      const struct proposal *proposal)
+{
+    for (size_t i = 0; i < actions->count; i++) {
+        const struct raft_action *action = &actions->items[i];
+        switch (action->type) {
+        case RAFT_ACTION_PERSIST_STATE: {
+            struct node_action out = {.type = NODE_ACTION_PERSIST_STATE,
+                                      .persist_state = {action->persist_state.write,
+                                                        action->persist_state.term,
+                                                        action->persist_state.vote}};
+            step_emit(replica->step, &out);
+            break;
+        }
+        case RAFT_ACTION_PERSIST_ENTRIES:
+            persist_entries(replica, action, proposal);
+            break;
+        case RAFT_ACTION_COMMIT:
+            replica->commit = action->commit.index;
+            break;
+        case RAFT_ACTION_ROLE:
+            on_role(replica, action->role.role);
+            break;
+        case RAFT_ACTION_PERSIST_RESET:
+            reset_log(replica, action);
+            break;
+        case RAFT_ACTION_SEND:
+            send_message(replica, action);
+            break;
+        case RAFT_ACTION_SNAPSHOT_CHUNK:
+            write_snapshot_chunk(replica, action);
+            break;
+        case RAFT_ACTION_RESTORE:
+            begin_restore(replica, action);
+            break;
+        case RAFT_ACTION_READ_READY:
+            replica->read_ready = action->read_ready.id;
+            replica->read_index = action->read_ready.index;
+            break;
+        case RAFT_ACTION_READ_FAILED:
+            break; /* handled with the change of role */
+        }
+    }
+    replica_forget_entries(replica);
+}
+
+static const struct proposal no_proposal = {.urgent = true};
+
+static void notice_tail(struct replica *replica, bool lacked_tail)
+{
+    if (raft_lacks_tail(replica->raft) == lacked_tail)
+        return;
+    const struct node_action action = {
+        .type = NODE_ACTION_NOTICE,
+        .notice = {.type = lacked_tail ? NODE_NOTICE_TAIL_REPLACED : NODE_NOTICE_TAIL_LOST}};
+    step_emit(replica->step, &action);
+}
+
+void replica_step(struct replica *replica, struct raft_event *event)
+{
+    const bool lacked_tail = raft_lacks_tail(replica->raft);
+    struct raft_actions actions;
+    event->now_ms = replica->step->now_ms;
+    enum raft_error error = raft_step(replica->raft, event, &actions);
+    const bool recovers = event->type <= RAFT_EVENT_START;
+    if (error != RAFT_OK && error != RAFT_ERR_FAILED && recovers) {
+        step_fail(replica->step, raft_error_text(error));
+        return;
+    }
+    notice_tail(replica, lacked_tail);
+    carry_out(replica, &actions, &no_proposal);
+}
+
+enum raft_error replica_change(struct replica *replica, const struct raft_change *change)
+{
+    struct raft_event event = {
+        .type = RAFT_EVENT_CHANGE, .now_ms = replica->step->now_ms, .change = *change};
+    struct raft_actions actions;
+    if (!replica__has_room_for(replica, 1, CODEC_CHANGE_BYTES))
+        return RAFT_ERR_FULL;
+    enum raft_error error = raft_step(replica->raft, &event, &actions);
+    if (error == RAFT_OK)
+        carry_out(replica, &actions, &no_proposal);
+    return error;
+}
+
+enum raft_error replica_append(struct replica *replica, struct span data, uint64_t growth,
+                               bool urgent)
+{
+    struct raft_event event = {
+        .type = RAFT_EVENT_PROPOSE,
+        .now_ms = replica->step->now_ms,
+        .propose = {.count = 1, .bytes = (uint32_t)data.len, .quiet = true, .deferred = !urgent}};
+    struct raft_actions actions;
+    enum raft_error error = raft_step(replica->raft, &event, &actions);
+    if (error != RAFT_OK)
+        return error;
+    struct proposal proposal = {.data = data, .growth = (uint32_t)growth, .urgent = urgent};
+    if (urgent)
+        replica->deferred_ms = 0;
+    else if (!replica->deferred_ms)
+        replica->deferred_ms = replica->step->now_ms + LIMIT_DEFERRED_MS;
+    carry_out(replica, &actions, &proposal);
+    return RAFT_OK;
+}
+
+void replica_write_deferred(struct replica *replica)
+{
+    struct raft_event event = {.type = RAFT_EVENT_SEND_DEFERRED};
+    replica->deferred_ms = 0;
+    step_emit(replica->step, &(struct node_action){.type = NODE_ACTION_WRITE_DEFERRED});
+    replica_step(replica, &event);
+}
+
+bool replica_is_deferred(const struct replica *replica)
+{
+    return replica->deferred_ms != 0;
+}
+
+/* Deferred entries are written even if this node is no longer the leader. */
+void replica_tick(struct replica *replica)
+{
+    if (replica->deferred_ms && replica->step->now_ms >= replica->deferred_ms)
+        replica_write_deferred(replica);
+    step_arm_timer(replica->step, replica->deferred_ms);
+}

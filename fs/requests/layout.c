@@ -1,0 +1,125 @@
+/* Takes the memory of `struct requests` and of each folder's part of it. */
+#include "requests_internal.h"
+
+/* A closed handle stays in use until its last command is applied. */
+uint32_t requests_handle_slots(const struct node_limits *limits)
+{
+    return limits->handles + limits->pending_entries;
+}
+
+static void lay_out_view(struct requests *requests, struct arena *arena,
+                         const struct node_limits *limits)
+{
+    tree_layout(&requests->tree, arena, limits->inodes);
+    slab_layout(&requests->handles, arena, sizeof(struct handle), requests_handle_slots(limits));
+    slab_layout(&requests->labels, arena, sizeof(struct lockfs_label),
+                requests_handle_slots(limits));
+    event_ring_layout(&requests->events, arena);
+    slab_layout(&requests->slots, arena, sizeof(struct request), limits->requests);
+    slab_layout(&requests->fcntl_records, arena, sizeof(struct fcntl_record), limits->handles);
+    /* Each handle can have two processes: its opener, and the process that locked it. */
+    slab_layout(&requests->process_tokens, arena, sizeof(struct process_token),
+                2 * limits->handles);
+    index_layout(&requests->fcntl_by_token, arena, &requests->fcntl_records,
+                 offsetof(struct fcntl_record, by_token));
+    index_layout_shared(&requests->fcntl_by_owner, arena, &requests->fcntl_records,
+                        offsetof(struct fcntl_record, by_owner));
+    index_layout_shared(&requests->fcntl_by_process, arena, &requests->fcntl_records,
+                        offsetof(struct fcntl_record, by_process));
+    index_layout(&requests->tokens_by_process, arena, &requests->process_tokens,
+                 offsetof(struct process_token, by_process));
+    index_layout(&requests->tokens_given_back, arena, &requests->process_tokens,
+                 offsetof(struct process_token, by_token));
+    requests__quota_layout(requests, arena, limits);
+    index_layout_shared(&requests->claimants_by_opener, arena, &requests->handles,
+                        offsetof(struct handle, by_opener));
+    index_layout_shared(&requests->claimants_by_locker, arena, &requests->handles,
+                        offsetof(struct handle, by_locker));
+    index_layout_shared(&requests->claimants_by_token, arena, &requests->handles,
+                        offsetof(struct handle, by_token));
+    index_layout_shared(&requests->lost_handles, arena, &requests->handles,
+                        offsetof(struct handle, by_name));
+    index_layout_shared(&requests->lost_by_path, arena, &requests->handles,
+                        offsetof(struct handle, by_path));
+    recent_layout(&requests->lookup_rows, arena, sizeof(struct lookup_row), LIMIT_LOOKUP_ROWS);
+    recent_layout(&requests->closed_claims, arena, sizeof(struct recent), LIMIT_CLOSED_CLAIMS);
+    requests->data = arena_take(arena, LIMIT_FILE_BYTES);
+}
+
+static void lay_out_pending(struct requests *requests, struct arena *arena,
+                            const struct node_limits *limits)
+{
+    slab_layout(&requests->pending->undos, arena, sizeof(struct undo), limits->requests);
+    index_layout(&requests->pending->requests_by_seq, arena, &requests->slots,
+                 offsetof(struct request, by_seq));
+    index_layout_shared(&requests->pending->requests_by_handle, arena, &requests->slots,
+                        offsetof(struct request, by_handle));
+    index_layout_shared(&requests->pending->requests_by_owner, arena, &requests->slots,
+                        offsetof(struct request, by_owner));
+    chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
+                  limits->pending_bytes / CHUNK_DATA_BYTES);
+    requests->pending->run_ends =
+        arena_take(arena, sizeof *requests->pending->run_ends * limits->pending_entries);
+}
+
+static void lay_out_control(struct requests *requests, struct arena *arena)
+{
+    slab_layout(&requests->readers, arena, sizeof(struct reader), LIMIT_CONTROL_READERS);
+    slab_layout(&requests->control->reader_lines, arena, LIMIT_CONTROL_LINE_BYTES,
+                LIMIT_CONTROL_READERS);
+}
+
+static void lay_out_operations(struct requests *requests, struct arena *arena)
+{
+    recent_layout(&requests->operations->dotlockers, arena, sizeof(struct dotlocker),
+                  LIMIT_DOTLOCKERS);
+    requests->operations->dirents =
+        arena_take(arena, sizeof *requests->operations->dirents * LIMIT_DIRENTS);
+    requests->operations->dirent_names =
+        arena_take(arena, sizeof *requests->operations->dirent_names * LIMIT_DIRENTS);
+}
+
+static void lay_out_reads(struct requests *requests, struct arena *arena)
+{
+    requests->reads->saved = arena_take(arena, NODE_SAVED_BYTES);
+}
+
+struct requests *requests_layout(struct arena *arena, const struct node_limits *limits)
+{
+    struct parts {
+        struct requests view;
+        struct pending_part pending;
+        struct control_part control;
+        struct operations_part operations;
+        struct linearizable_reads reads;
+        struct drain drain;
+    } counted = {.view = {.draining = false}};
+    struct parts *taken = arena_take(arena, sizeof *taken);
+    struct parts *parts = taken ? taken : &counted;
+    memset(parts, 0, sizeof *parts);
+    struct requests *requests = &parts->view;
+    requests->pending = &parts->pending;
+    requests->control = &parts->control;
+    requests->operations = &parts->operations;
+    requests->reads = &parts->reads;
+    requests->drain = &parts->drain;
+    lay_out_view(requests, arena, limits);
+    lay_out_pending(requests, arena, limits);
+    lay_out_control(requests, arena);
+    lay_out_operations(requests, arena);
+    lay_out_reads(requests, arena);
+    return taken ? &taken->view : NULL;
+}
+
+void requests_init(struct requests *requests, struct step *step, struct lock_table *table,
+                   struct replica *replica, struct session *session)
+{
+    requests->step = step;
+    requests->table = table;
+    requests->replica = replica;
+    requests->session = session;
+    requests->lost = replica_lost_processes(replica);
+    requests->reads->next_round = NODE_NUMBERS_BEGIN;
+    requests->generation = NODE_GENERATIONS - 64;
+    tree_init(&requests->tree, LOCK_TABLE_ROOT);
+}

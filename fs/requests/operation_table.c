@@ -1,0 +1,340 @@
+/*
+ * One row for each operation: the function that serves it, whether it must wait for a linearizable
+ * read, and which facts about the caller it may need.
+ */
+#include <assert.h>
+#include <errno.h>
+
+#include "requests_internal.h"
+
+typedef bool request_test(const struct requests *requests, const struct node_request *request);
+
+struct operation {
+    /* For a lock, a name in a lock, or a control file. */
+    struct {
+        operation_in_lock *serve;
+        request_test *needs_read;
+    } in_lock;
+    /* For an ordinary file (rule A6). An operation that leaves this out is served in the same way
+     * for all files. */
+    struct {
+        request_test *applies;
+        operation_on_ordinary *serve;
+        request_test *needs_read;
+    } ordinary;
+    unsigned caller; /* enum caller_fact */
+};
+
+/* Which requests are about ordinary files */
+
+static bool is_ordinary_inode(const struct requests *requests, const struct node_request *request)
+{
+    (void)requests;
+    return request->inode & TREE_ORDINARY;
+}
+
+/* The root has locks beside its files, and lists both. */
+static bool is_about_locks_in_root(const struct requests *requests,
+                                   const struct node_request *request)
+{
+    if (request->inode != NODE_ROOT_INODE)
+        return false;
+    if (request->op == NODE_OP_LOOKUP || request->op == NODE_OP_RENAME)
+        return request->name.len <= LIMIT_NAME_BYTES &&
+               lock_table_find(requests->table, LOCK_TABLE_ROOT, request->name);
+    return request->op == NODE_OP_MKDIR || request->op == NODE_OP_RMDIR ||
+           request->op == NODE_OP_READDIR;
+}
+
+static bool is_ordinary_name(const struct requests *requests, const struct node_request *request)
+{
+    return requests__ordinary_inode(requests, request->inode) &&
+           !requests__is_control_name(requests, request->inode, request->name) &&
+           !is_about_locks_in_root(requests, request);
+}
+
+/* The mode and the owner of a top directory are those of its lock. */
+static bool is_ordinary_setattr(const struct requests *requests, const struct node_request *request)
+{
+    return request->inode & TREE_ORDINARY || (!requests__attributes_of(request->setattr.valid) &&
+                                              requests__ordinary_inode(requests, request->inode));
+}
+
+static bool is_ordinary_link(const struct requests *requests, const struct node_request *request)
+{
+    return request->link.inode & TREE_ORDINARY ||
+           requests__ordinary_inode(requests, request->inode);
+}
+
+/* Which requests need a linearizable read (rule C12) */
+
+static bool always(const struct requests *requests, const struct node_request *request)
+{
+    (void)requests;
+    (void)request;
+    return true;
+}
+
+static bool never(const struct requests *requests, const struct node_request *request)
+{
+    (void)requests;
+    (void)request;
+    return false;
+}
+
+/* Whether a caller of this node has the claim, and no command of this node is under way that may
+ * have ended it. */
+static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
+{
+    const struct handle *handle =
+        claim->node == requests->step->config.id ? requests__handle(requests, claim->handle) : NULL;
+    return handle && !handle->commands &&
+           requests->pending->last_unlink_seq <= session_applied_seq(requests->session) &&
+           requests__has_claim(requests, claim) &&
+           session_lease_covers(requests->session, claim->ttl_ms);
+}
+
+static bool is_own_file(const struct requests *requests, uint64_t lock, struct span name)
+{
+    struct claim_view claim = {.token = 0};
+    while (lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim))
+        if (is_surely_own(requests, &claim))
+            return true;
+    return false;
+}
+
+static bool is_own_inode(const struct requests *requests, uint64_t number)
+{
+    const struct kernel_inode *inode = requests__name_inode(requests, number);
+    if (!inode || !inode->parent)
+        return false;
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    return is_own_file(requests, inode->lock, span_of_name(&copy));
+}
+
+static bool is_own_name(const struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *inode = tree_inode(&requests->tree, request->inode);
+    return request->name.len <= LIMIT_NAME_BYTES &&
+           is_own_file(requests, inode->lock, request->name);
+}
+
+static bool handle_needs_read(const struct requests *requests, const struct node_request *request)
+{
+    const struct handle *handle = requests__handle(requests, request->handle);
+    if (!handle || !handle_is_open(handle) || handle_is_stale(handle))
+        return false;
+    if (handle->type == HANDLE_FILE)
+        return request->op == NODE_OP_READ &&
+               (requests__may_be_releasing(requests, handle) ||
+                (!requests__handle_holds(handle) && !is_own_inode(requests, request->inode)));
+    if (handle->type != HANDLE_CONTROL || handle->control >= CONTROL_LOCKFS)
+        return false;
+    if (handle->control == CONTROL_TOKEN)
+        return !control__is_own(requests, request, handle);
+    return request->op == NODE_OP_READ;
+}
+
+static bool begins_to_read(const struct requests *requests, const struct node_request *request)
+{
+    const struct handle *handle = requests__handle(requests, request->handle);
+    const struct reader *reader = slab_at(&requests->readers, handle ? handle->reader : 0);
+    return !request->read.offset || !reader->started;
+}
+
+static bool lookup_needs_read(const struct requests *requests, const struct node_request *request)
+{
+    struct lock_view lock;
+    if (!requests__is_control_name(requests, request->inode, request->name))
+        return !is_own_name(requests, request);
+    /* Each lock has its control files, but a lock that was removed may have been made again. */
+    return !lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
+                                &lock);
+}
+
+static bool getattr_needs_read(const struct requests *requests, const struct node_request *request)
+{
+    return tree_inode(&requests->tree, request->inode)->parent
+               ? !is_own_inode(requests, request->inode)
+               : !requests__lock_attr_valid_ms(requests);
+}
+
+static bool unlink_needs_read(const struct requests *requests, const struct node_request *request)
+{
+    return !requests__is_control_name(requests, request->inode, request->name) &&
+           !is_own_name(requests, request);
+}
+
+/* A longer write could not be saved while it waits, and is refused anyway. */
+static bool write_needs_read(const struct requests *requests, const struct node_request *request)
+{
+    return request->write.data.len <= LIMIT_CONTENT_BYTES && handle_needs_read(requests, request);
+}
+
+static bool is_being_unlinked(const struct requests *requests, const struct node_request *request)
+{
+    const struct handle *handle = requests__handle(requests, request->handle);
+    return handle &&
+           requests__may_be_releasing(requests, requests__holding_handle(requests, handle));
+}
+
+static bool is_readable(const struct requests *requests, const struct node_request *request)
+{
+    return !requests__is_closed_or_lost(requests, request->handle);
+}
+
+static bool unless_for_job(const struct requests *requests, const struct node_request *request)
+{
+    (void)requests;
+    return !requests__asks_for_job(request);
+}
+
+static const struct operation operations[] = {
+    [NODE_OP_LOOKUP] = {.in_lock = {requests__lookup, lookup_needs_read},
+                        .ordinary = {is_ordinary_name, requests__lookup_ordinary, always}},
+    [NODE_OP_GETATTR] = {.in_lock = {requests__getattr, getattr_needs_read},
+                         .ordinary = {is_ordinary_inode, requests__getattr_ordinary, always}},
+    [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
+                         .ordinary = {is_ordinary_setattr, requests__change_ordinary, never},
+                         .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_MKDIR] = {.in_lock = {requests__mkdir, never},
+                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                       .caller = CALLER_NAMESPACE},
+    [NODE_OP_RMDIR] = {.in_lock = {requests__rmdir, never},
+                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                       .caller = CALLER_NAMESPACE},
+    [NODE_OP_UNLINK] = {.in_lock = {requests__unlink, unlink_needs_read},
+                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                        .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_RENAME] = {.in_lock = {requests__rename, never},
+                        .ordinary = {is_ordinary_name, requests__rename_ordinary, never},
+                        .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_LINK] = {.in_lock = {requests__make_other, never},
+                      .ordinary = {is_ordinary_link, requests__change_ordinary, never},
+                      .caller = CALLER_NAMESPACE},
+    [NODE_OP_SYMLINK] = {.in_lock = {requests__make_other, never},
+                         .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                         .caller = CALLER_NAMESPACE},
+    [NODE_OP_READLINK] = {.in_lock = {requests__readlink, never},
+                          .ordinary = {is_ordinary_inode, requests__readlink_ordinary, never}},
+    [NODE_OP_MKNOD] = {.in_lock = {requests__make_other, never},
+                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                       .caller = CALLER_NAMESPACE},
+    [NODE_OP_CREATE] = {.in_lock = {requests__create, never},
+                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+                        .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_OPEN] = {.in_lock = {requests__open, never},
+                      .ordinary = {is_ordinary_inode, requests__open_ordinary, never},
+                      .caller = CALLER_GROUPS | CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_READ] = {.in_lock = {requests__read, handle_needs_read},
+                      .ordinary = {is_ordinary_inode, requests__read_ordinary, is_readable},
+                      .caller = CALLER_GROUPS | CALLER_ANCESTORS},
+    [NODE_OP_WRITE] = {.in_lock = {requests__write, write_needs_read},
+                       .ordinary = {is_ordinary_inode, requests__change_ordinary, never},
+                       .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
+    [NODE_OP_FLUSH] = {.in_lock = {requests__flush, never}},
+    [NODE_OP_FSYNC] = {.in_lock = {requests__fsync, never}},
+    [NODE_OP_RELEASE] = {.in_lock = {requests__release, never}},
+    [NODE_OP_OPENDIR] = {.in_lock = {requests__open, never},
+                         .ordinary = {is_ordinary_inode, requests__open_ordinary, never}},
+    [NODE_OP_READDIR] = {.in_lock = {requests__readdir, always},
+                         .ordinary = {is_ordinary_name, requests__readdir_ordinary, always}},
+    [NODE_OP_RELEASEDIR] = {.in_lock = {requests__release, never}},
+    [NODE_OP_GETXATTR] = {.in_lock = {requests__getxattr, unless_for_job},
+                          .ordinary = {is_ordinary_inode, requests__getxattr_ordinary,
+                                       unless_for_job},
+                          .caller = CALLER_GROUPS},
+    [NODE_OP_LISTXATTR] = {.in_lock = {requests__listxattr, always},
+                           .ordinary = {is_ordinary_inode, requests__listxattr_ordinary, never},
+                           .caller = CALLER_GROUPS},
+    [NODE_OP_STATFS] = {.in_lock = {requests__statfs, never}},
+    [NODE_OP_FLOCK] = {.in_lock = {requests__flock, never},
+                       .caller = CALLER_GROUPS | CALLER_ANCESTORS},
+    [NODE_OP_SETLK] = {.in_lock = {requests__setlk, never},
+                       .caller = CALLER_GROUPS | CALLER_ANCESTORS},
+    [NODE_OP_GETLK] = {.in_lock = {requests__getlk, always}},
+    [NODE_OP_IOC_TOKEN] = {.in_lock = {requests__get_token, is_being_unlinked}},
+    [NODE_OP_IOC_LEASE] = {.in_lock = {requests__get_lease, is_being_unlinked}},
+    [NODE_OP_IOC_ON_LOSS] = {.in_lock = {requests__choose_signal, never}},
+    [NODE_OP_IOC_FORCE] = {.in_lock = {requests__force, always}},
+    [NODE_OP_IOC_REVOKE] = {.in_lock = {requests__force, always}},
+    [NODE_OP_IOC_DEAD] = {.in_lock = {requests__force, always}},
+    [NODE_OP_IOC_LABEL] = {.in_lock = {requests__label, never}},
+    [NODE_OP_IOC_TTL] = {.in_lock = {requests__choose_ttl, never}},
+    [NODE_OP_IOC_BEGIN_RUN] = {.in_lock = {requests__begin_run, never}, .caller = CALLER_GROUPS},
+    [NODE_OP_IOC_END_RUN] = {.in_lock = {requests__end_run, never}},
+    [NODE_OP_IOC_KEEP] = {.in_lock = {requests__manual, never}},
+    [NODE_OP_IOC_GIVE_BACK] = {.in_lock = {requests__manual, never}},
+    [NODE_OP_POLL] = {.in_lock = {requests__poll, never}},
+};
+
+static const struct operation *operation_of(enum node_op op)
+{
+    assert(op < sizeof operations / sizeof *operations && operations[op].in_lock.serve);
+    return &operations[op];
+}
+
+unsigned requests__caller_facts(enum node_op op)
+{
+    return operation_of(op)->caller;
+}
+
+void requests__find_target(const struct requests *requests, const struct node_request *request,
+                           struct target *ret_target)
+{
+    request_test *is_ordinary = operation_of(request->op)->ordinary.applies;
+    ret_target->request = request;
+    ret_target->error = 0;
+    if (is_ordinary && is_ordinary(requests, request)) {
+        ret_target->type = TARGET_ORDINARY;
+        return;
+    }
+    ret_target->error = requests__find_names(requests, request, &ret_target->named);
+    const uint64_t inode = ret_target->named.inode;
+    if (ret_target->error || !tree_inode(&requests->tree, inode))
+        ret_target->type = TARGET_GONE;
+    else
+        ret_target->type = tree_control(inode) >= CONTROL_LOCKFS ? TARGET_LOCKFS : TARGET_IN_LOCK;
+}
+
+bool requests__needs_read(const struct requests *requests, const struct target *target)
+{
+    const struct operation *operation = operation_of(target->request->op);
+    switch (target->type) {
+    case TARGET_IN_LOCK:
+        return operation->in_lock.needs_read(requests, &target->named);
+    case TARGET_ORDINARY:
+        return operation->ordinary.needs_read(requests, target->request);
+    case TARGET_LOCKFS:
+        /* After the first bytes, the table has all that was committed before the file was read. */
+        return requests__reads_records(target->request) &&
+               begins_to_read(requests, target->request);
+    case TARGET_GONE:
+        break;
+    }
+    return false;
+}
+
+static int serve_ordinary(struct requests *requests, const struct node_request *request)
+{
+    const uint64_t id = requests__ordinary_inode(requests, request->inode);
+    if (request->name.len > LIMIT_NAME_BYTES)
+        return -ENAMETOOLONG;
+    requests__watch_liblockfile(requests, request, id);
+    return operation_of(request->op)->ordinary.serve(requests, request, id);
+}
+
+void requests__serve(struct requests *requests, const struct target *target)
+{
+    const struct node_request *request = target->request;
+    int error = requests__forget_cached_name(requests, request) ? -ESTALE : target->error;
+    requests_serve_for(requests, request->account);
+    requests->caller = request->process;
+    if (target->type == TARGET_ORDINARY)
+        error = serve_ordinary(requests, request);
+    else if (!error)
+        error = operation_of(request->op)->in_lock.serve(requests, &target->named);
+    assert(error <= 0);
+    if (error)
+        requests__reply_error(requests, request->slot, error);
+}

@@ -1,0 +1,224 @@
+/*
+ * A leader logs which leases have run out (rule C3) and which nodes are silent (rule C9).
+ *
+ * The TTLs of a session count from the latest of: the beginning of this term, the arrival of the
+ * session's last renewal, and its last grant or start that was applied here.
+ */
+#include <string.h>
+
+#include "fs/state/inodes.h"
+#include "session_internal.h"
+
+/* No TTL is shorter: rule B4. */
+static uint64_t ttl_min_ms(const struct session *session)
+{
+    return LIMIT_TTL_ELECTIONS * (uint64_t)step_election_ms(session->step);
+}
+
+/* Records when a grant was applied. Grants within a sixteenth of the shortest TTL share a
+ * record. */
+static void note_grant(struct session *session, struct lessee *lessee, uint64_t token)
+{
+    uint32_t count = lessee->grants_count;
+    if (count &&
+        session->step->now_ms < lessee->grants[count - 1].first_ms + ttl_min_ms(session) / 16) {
+        lessee->grants[count - 1].last_ms = session->step->now_ms;
+        return;
+    }
+    if (count == GRANTS_KEPT) {
+        lessee->before_ms = lessee->grants[0].last_ms;
+        count--;
+        memmove(lessee->grants, lessee->grants + 1, count * sizeof *lessee->grants);
+    }
+    lessee->grants[count].first_token = token;
+    lessee->grants[count].first_ms = lessee->grants[count].last_ms = session->step->now_ms;
+    lessee->grants_count = count + 1;
+}
+
+/* Returns the latest time at which the claim with this token can have been granted. */
+static uint64_t granted_ms(const struct lessee *lessee, uint64_t token)
+{
+    uint32_t at = lessee->grants_count;
+    while (at && token < lessee->grants[at - 1].first_token)
+        at--;
+    return at ? lessee->grants[at - 1].last_ms : lessee->before_ms;
+}
+
+void session__leader_ttl_changed(struct session *session)
+{
+    uint32_t ttl_ms = session_ttl_ms(session);
+    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
+        if (session->leader.lessees[i].ttl_ms < ttl_ms)
+            session->leader.lessees[i].ttl_ms = ttl_ms;
+}
+
+void session__note_start(struct session *session, uint64_t id, uint64_t incarnation)
+{
+    struct lessee *lessee =
+        session_leads(session) ? session__get_lessee(session, id, incarnation) : NULL;
+    if (lessee)
+        lessee->before_ms = session->step->now_ms;
+}
+
+void session__note_grant(struct session *session, uint64_t id, uint64_t incarnation, uint64_t token)
+{
+    struct lessee *lessee =
+        session_leads(session) ? session__get_lessee(session, id, incarnation) : NULL;
+    if (lessee)
+        note_grant(session, lessee, token);
+}
+
+static uint64_t latest(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+static uint64_t counts_from(const struct session *session, const struct lessee *lessee)
+{
+    uint64_t own_ms = latest(lessee->renewed_ms, lessee->before_ms);
+    return latest(own_ms, session->leader.leads_ms);
+}
+
+static uint64_t shorter(uint64_t a, uint64_t b)
+{
+    return !a || (b && b < a) ? b : a;
+}
+
+/* A summary of a session's claims. */
+struct expiries {
+    uint64_t shortest_ms; /* TTL; 0: there is no claim */
+    uint64_t due_ms;      /* when the first of them runs out */
+};
+
+/* Logs the expiry of each claim of a session whose TTL has passed. This is where a lease ends for
+ * all nodes except its holder, which has stopped relying on it earlier. */
+static struct expiries expire_claims(struct session *session, struct lessee *lessee,
+                                     uint64_t from_ms)
+{
+    struct claim_view claim = {.token = 0};
+    struct expiries expiries = {0, UINT64_MAX};
+    uint32_t logged = 0;
+    while (lock_table_next_claim_of(session->table, lessee->node, lessee->incarnation, claim.token,
+                                    &claim)) {
+        uint64_t ttl_ms = claim.ttl_ms;
+        /* One millisecond is added because the start time was rounded down. */
+        uint64_t due_ms = latest(from_ms, granted_ms(lessee, claim.token)) + ttl_ms + 1;
+        expiries.shortest_ms = shorter(expiries.shortest_ms, ttl_ms);
+        if (session->step->now_ms >= due_ms && logged < EXPIRIES_AT_A_TIME &&
+            session__log_about(session, COMMAND_EXPIRE_CLAIM, lessee, claim.token)) {
+            logged++;
+            lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+        } else if (due_ms < expiries.due_ms) {
+            expiries.due_ms = due_ms;
+        }
+    }
+    return expiries;
+}
+
+static uint64_t shortest_wait_ms(const struct session *session, const struct lessee *lessee)
+{
+    struct claim_view wait = {.position = 0};
+    struct lock_view lock;
+    uint64_t shortest_ms = 0;
+    while (lock_table_next_waiter_of(session->table, lessee->node, lessee->incarnation,
+                                     wait.position, &wait))
+        if (lock_table_get_lock(session->table, wait.lock, &lock) && lock.ttl_ms &&
+            (!shortest_ms || lock.ttl_ms < shortest_ms))
+            shortest_ms = lock.ttl_ms;
+    return shortest_ms;
+}
+
+/* A session is suspect after this much silence: two thirds of its shortest TTL as a slow clock
+ * counts them, plus an election timeout (rule C9). */
+static uint64_t suspect_after_ms(const struct session *session, uint64_t ttl_ms)
+{
+    uint64_t drift = step_max_drift_permille(session->step);
+    return ttl_ms * 2 / 3 * (1000 + drift) / 1000 + step_election_ms(session->step);
+}
+
+/* Logs the end of the lockfiles of a session that has been silent since `silent_ms`, if their time
+ * is over (rule C21). Returns when that is to be checked next. */
+static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee, uint64_t silent_ms)
+{
+    const uint64_t now_ms = session->step->now_ms;
+    struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
+                              .session.node = lessee->node,
+                              .session.incarnation = lessee->incarnation,
+                              .session.silent_ms = lock_table_lockfiles_lifetime_ms(
+                                  session->table, lessee->node, lessee->incarnation)};
+    /* One millisecond is added because the start time was rounded down. */
+    const uint64_t due_ms =
+        latest(silent_ms, session->leader.awake_ms) + command.session.silent_ms + 1;
+    if (now_ms < due_ms)
+        return due_ms;
+    if (session__log(session, &command))
+        lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+    return now_ms + step_heartbeat_ms(session->step);
+}
+
+/* Logs what is due for a session: the expiry of its claims, its lockfiles or itself, or that it is
+ * suspect. Returns when the session is to be checked next. */
+static uint64_t expire_session(struct session *session, const struct session_view *view)
+{
+    struct lessee *lessee = session__get_lessee(session, view->node, view->incarnation);
+    uint64_t later_ms = session->step->now_ms + ttl_min_ms(session) / 2;
+    if (!lessee)
+        return later_ms;
+    /* The session's node may not know yet that the cluster's TTL is shorter now. */
+    uint64_t ttl_ms = latest(lessee->ttl_ms, session_ttl_ms(session));
+    /* The logged expiries are applied first, which takes long if disks are full. */
+    if (lessee->expiring_index > replica_applied(session->replica))
+        return session->step->now_ms +
+               (session__voters_lack_room(session) ? step_heartbeat_ms(session->step) : 1);
+    uint64_t from_ms = counts_from(session, lessee);
+    uint64_t received_ms = latest(from_ms, lessee->received_ms);
+    if (session->step->now_ms < received_ms + ttl_min_ms(session) / 2)
+        return received_ms + ttl_min_ms(session) / 2;
+
+    struct expiries claims = expire_claims(session, lessee, from_ms);
+    uint64_t next_ms = claims.due_ms;
+    if (view->lockfiles_count)
+        next_ms = shorter(next_ms, expire_lockfiles(session, lessee, received_ms));
+    if (!view->current || view->ended)
+        return next_ms;
+    if (!view->claims_count &&
+        session->step->now_ms > latest(from_ms, granted_ms(lessee, UINT64_MAX)) + ttl_ms) {
+        if (session__log_about(session, COMMAND_EXPIRE_SESSION, lessee, 0))
+            lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+        return session->step->now_ms + 1;
+    }
+    if (lessee->suspect)
+        return view->claims_count ? next_ms : from_ms + ttl_ms + 1;
+    ttl_ms = shorter(shorter(ttl_ms, claims.shortest_ms), shortest_wait_ms(session, lessee));
+    uint64_t suspect_ms = received_ms + suspect_after_ms(session, ttl_ms) + 1;
+    if (session->step->now_ms >= suspect_ms)
+        lessee->suspect = session__log_about(session, COMMAND_SUSPECT, lessee, 0);
+    return suspect_ms < next_ms ? suspect_ms : next_ms;
+}
+
+void session__expiry_begin(struct session *session)
+{
+    session->leader.check_ms = session->step->now_ms + ttl_min_ms(session) / 2;
+}
+
+void session__expiry_tick(struct session *session)
+{
+    struct session_view view;
+    uint32_t cursor = 0;
+    if (session->step->now_ms < session->leader.check_ms)
+        return;
+    uint64_t next_ms = session->step->now_ms + ttl_min_ms(session);
+    if (session->step->now_ms > session->leader.check_ms + ttl_min_ms(session) / 2)
+        session->leader.awake_ms = session->step->now_ms;
+    while (lock_table_walk_sessions(session->table, &cursor, &view)) {
+        uint64_t at_ms = expire_session(session, &view);
+        if (at_ms < next_ms)
+            next_ms = at_ms;
+    }
+    /* A session that begins meanwhile cannot become suspect within half of the shortest TTL, so
+     * checking that often is enough. */
+    if (next_ms > session->step->now_ms + ttl_min_ms(session) / 2)
+        next_ms = session->step->now_ms + ttl_min_ms(session) / 2;
+    session->leader.check_ms =
+        next_ms > session->step->now_ms ? next_ms : session->step->now_ms + 1;
+}

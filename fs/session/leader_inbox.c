@@ -1,0 +1,177 @@
+/*
+ * A leader receives the messages of all sessions, its own included, and appends their commands to
+ * the log in order (rule C6).
+ */
+#include <assert.h>
+#include <errno.h>
+
+#include "session_internal.h"
+
+/* Notes that a message has arrived from a session. If the session was suspect, SOUND is logged
+ * before anything else from it (rule C9). Returns false if the log has no room for that. */
+static bool note_received(struct session *session, struct lessee *lessee)
+{
+    lessee->received_ms = session->step->now_ms;
+    if (!lessee->suspect)
+        return true;
+    if (!session__log_about(session, COMMAND_SOUND, lessee, 0))
+        return false;
+    lessee->suspect = false;
+    return true;
+}
+
+static void request_resend(struct session *session, struct lessee *lessee)
+{
+    /* One request to resend is enough for all the commands that arrive after a gap. */
+    if (lessee->wanted_ms + step_election_ms(session->step) / 4 > session->step->now_ms)
+        return;
+    lessee->wanted_ms = session->step->now_ms;
+    session__answer(session, lessee, SESSION_WANT, lessee->next_seq, 0);
+}
+
+/* Logs REFUSED in place of a command that does not fit, so that the sequence has no gap. */
+static bool refuse(struct session *session, const struct command *from, int error, bool urgent)
+{
+    char buffer[LIMIT_COMMAND_BYTES];
+    struct command command = {.type = COMMAND_REFUSED,
+                              .node = from->node,
+                              .incarnation = from->incarnation,
+                              .seq = from->seq,
+                              .acked = from->acked,
+                              .stamp_ms = from->stamp_ms,
+                              .refused.error = error};
+    size_t len = codec_encode_command(&command, buffer);
+    return !session__request_room(session, len, 0, true) &&
+           replica_append(session->replica, (struct span){buffer, len}, 0, urgent) == RAFT_OK;
+}
+
+static bool is_sound(const struct command *command, const struct session_message *message)
+{
+    const bool starts = message->number == 0;
+    return command->node == message->from && command->incarnation == message->incarnation &&
+           (starts || command->seq == message->number) && !command_is_leaders(command->type) &&
+           command->type != COMMAND_REFUSED && (command->type == COMMAND_INCARNATION) == starts;
+}
+
+static void await_room(struct session *session)
+{
+    session->leader.awaits_room = true;
+    step_arm_timer(session->step, session->step->now_ms + ROOM_PAUSE_MS);
+}
+
+/* Logs the next command of a session, or its refusal. Returns false if it must be sent again. */
+static bool log_command(struct session *session, const struct session_message *message,
+                        struct lessee *lessee, const struct command *command)
+{
+    const bool starts = message->number == 0;
+    const bool is_release = starts || (message->flags & SESSION_IS_RELEASE);
+    const bool urgent = !(message->flags & SESSION_DEFERRED);
+    /* An INCARNATION is accepted even on a full disk, because a node needs a session to release
+     * anything. */
+    uint64_t growth = starts ? 0 : lock_table_snapshot_growth(command);
+    int error = session__request_room(session, message->command.len, growth, is_release);
+    /* The sender has checked this too, unless it is a modified learner (rule C24). */
+    if (!lock_table_format_has(session->table, command->type))
+        error = -EOPNOTSUPP;
+    if (error == -EAGAIN) {
+        await_room(session);
+        return false;
+    }
+    if (error == -ENOSPC && !is_release && session_start_transfer_if_full(session))
+        return false; /* it is resent to the next leader */
+    bool logged;
+    if (!error)
+        logged = replica_append(session->replica, message->command, growth, urgent) == RAFT_OK;
+    else
+        logged = !is_release && refuse(session, command, error, urgent);
+    if (logged && !starts && message->number == lessee->next_seq)
+        lessee->next_seq++;
+    if (logged && starts)
+        lessee->start_index = raft_get_last_index(replica_raft(session->replica));
+    /* The sender can answer its caller only when its own disk has the entry, so it gets the entry
+     * at once. It gets no early commit if its disk may be full, because all reads would wait for
+     * that disk. */
+    if (logged && urgent)
+        session__send_commit(session, lessee->node, lessee->has_room);
+    return logged;
+}
+
+/* The leader replaces the learner's timestamp, because a false one could make a lockfile seem old
+ * (rule C21). A command that adds much to a snapshot is no release, whatever its flags claim. */
+static bool log_learners_command(struct session *session, const struct session_message *message,
+                                 struct lessee *lessee, struct command *command)
+{
+    char buffer[LIMIT_COMMAND_BYTES];
+    struct session_message checked = *message;
+    command->stamp_ms = session->step->wall_ms;
+    checked.command = (struct span){buffer, codec_encode_command(command, buffer)};
+    if (lock_table_snapshot_growth(command) > LIMIT_SNAPSHOT_GROWTH_BYTES)
+        checked.flags &= ~(uint64_t)SESSION_IS_RELEASE;
+    if (!session__is_in_window(session, message))
+        return false;
+    if (session__spares_reserve(session, lessee->node, checked.command.len))
+        return log_command(session, &checked, lessee, command);
+    if (session__request_room(session, 0, 0, false) == -EAGAIN)
+        await_room(session);
+    return false;
+}
+
+/* Returns true if the command is in the log, whether by this call or an earlier one. */
+static bool take_command(struct session *session, const struct session_message *message,
+                         struct lessee *lessee)
+{
+    struct session_view view;
+    struct command command;
+    const bool starts = message->number == 0;
+    /* The session of a member that was just removed would begin after its record is deleted, and
+     * would stay for ever. */
+    if (!session_leads(session) ||
+        (starts && !raft_get_member(replica_raft(session->replica), message->from) &&
+         message->from != session->step->config.id))
+        return false;
+    if (!starts) {
+        if (!session__is_current(session, lessee, &view))
+            return false;
+        if (!lessee->next_seq)
+            lessee->next_seq = view.seq + 1;
+        if (message->number < lessee->next_seq)
+            return true;
+        if (message->number > lessee->next_seq) {
+            request_resend(session, lessee);
+            return false;
+        }
+    }
+    if (!codec_decode_command(message->command, &session->leader.taken_storage, &command) ||
+        !is_sound(&command, message))
+        return false;
+    return session_trusts(session, lessee->node)
+               ? log_command(session, message, lessee, &command)
+               : log_learners_command(session, message, lessee, &command);
+}
+
+bool session_receive(struct session *session, const struct session_message *message)
+{
+    struct lessee *lessee;
+    if (!replica_is_leader(session->replica) || session_member_has_left(session, message->from) ||
+        !(lessee = session__get_lessee(session, message->from, message->incarnation)))
+        return false;
+    if (session_leads(session) && !note_received(session, lessee))
+        return false;
+    switch (message->type) {
+    case SESSION_RENEW:
+        session__take_renewal(session, message, lessee);
+        return true;
+    case SESSION_READ:
+        session__note_caller(session, lessee);
+        session__take_read(session, message, lessee);
+        return true;
+    case SESSION_COMMAND:
+        session__note_caller(session, lessee);
+        return take_command(session, message, lessee);
+    case SESSION_RENEWED:
+    case SESSION_WANT:
+    case SESSION_READ_INDEX:
+        break;
+    }
+    return false;
+}

@@ -1,0 +1,73 @@
+/*
+ * What a leader emits: its own commands for the log, and its answers to the sessions of all nodes.
+ */
+#include <assert.h>
+
+#include "session_internal.h"
+
+bool session__log(struct session *session, struct command *command)
+{
+    char buffer[LIMIT_COMMAND_BYTES];
+    command->stamp_ms = session->step->wall_ms;
+    size_t len = codec_encode_command(command, buffer);
+    assert(command_is_leaders(command->type));
+    if (!lock_table_format_has(session->table, command->type))
+        return false;
+    if (!session_leads(session) || session__request_room(session, len, 0, true))
+        return false;
+    return replica_append(session->replica, (struct span){buffer, len},
+                          lock_table_snapshot_growth(command), true) == RAFT_OK;
+}
+
+bool session__log_about(struct session *session, enum command_type type,
+                        const struct lessee *lessee, uint64_t token)
+{
+    struct command command = {.type = type,
+                              .session.node = lessee->node,
+                              .session.incarnation = lessee->incarnation,
+                              .token = token};
+    return session__log(session, &command);
+}
+
+void session__send_commit(struct session *session, uint64_t by, bool last)
+{
+    struct raft_event event = {.type = RAFT_EVENT_TELL, .tell = {by, last}};
+    if (replica_is_leader(session->replica) && by != session->step->config.id)
+        replica_step(session->replica, &event);
+}
+
+void session__commit_awaited(struct session *session, uint64_t by)
+{
+    session__send_commit(session, by, false);
+}
+
+void session__send_to(struct session *session, const struct lessee *lessee,
+                      struct session_message message)
+{
+    session__commit_awaited(session, lessee->node);
+    message.from = session->step->config.id;
+    message.incarnation = lessee->incarnation;
+    struct node_action action = {
+        .type = NODE_ACTION_SEND_SESSION,
+        .send_session = {
+            lessee->node,
+            {session->message_bytes, codec_encode_session(&message, session->message_bytes)}}};
+    step_emit(session->step, &action);
+}
+
+void session__answer(struct session *session, const struct lessee *lessee,
+                     enum session_message_type type, uint64_t number, uint64_t index)
+{
+    if (lessee->node == session->step->config.id) {
+        if (type == SESSION_RENEWED)
+            session_note_confirmation(session, lessee->incarnation, number, index);
+        return; /* the leader's own reads go directly to Raft */
+    }
+    const bool full = type == SESSION_RENEWED && session_is_full(session);
+    session__send_to(session, lessee,
+                     (struct session_message){.type = type,
+                                              .number = number,
+                                              .index = index,
+                                              .full = full,
+                                              .refuses = full && session__refuses_all(session)});
+}

@@ -1,0 +1,169 @@
+/*
+ * A leader confirms renewals (rule C1) and answers linearizable reads (rule C12).
+ *
+ * A renewal is confirmed when all entries that the log held at its arrival are applied (for full
+ * disks, see is_applied_for_renewal()), and a majority has answered a heartbeat that was sent after
+ * its arrival.
+ */
+#include "session_internal.h"
+
+uint64_t session_read(struct session *session, bool by_round)
+{
+    struct raft_event event = {
+        .type = RAFT_EVENT_READ,
+        .read = {session->leader.read + 1, by_round || session_was_paused(session)}};
+    if (raft_get_role(replica_raft(session->replica)) != RAFT_LEADER)
+        return 0;
+    session->leader.read++;
+    replica_step(session->replica, &event);
+    return session->leader.read;
+}
+
+bool session_knows_read_index(const struct session *session, uint64_t *ret_index)
+{
+    return !session_was_paused(session) &&
+           (session_leads(session) || !replica_is_leader(session->replica)) &&
+           raft_knows_read_index(replica_raft(session->replica), session->step->now_ms, ret_index);
+}
+
+/* Answers a read at once, and lends the lease for further reads. Returns false if the leader has no
+ * lease. A member that is to leave gets no loan, since its removal would stop all commits until the
+ * loan ends. Neither does a member whose disk may be full: a borrower gets early commits, and all
+ * reads would wait for its disk. */
+static bool answer_by_lease(struct session *session, const struct lessee *lessee, uint64_t number)
+{
+    const struct raft *raft = replica_raft(session->replica);
+    struct session_message message = {.type = SESSION_READ_INDEX, .number = number};
+    struct member_view member;
+    if (!session_knows_read_index(session, &message.index))
+        return false;
+    if (lessee->has_room &&
+        (!lock_table_get_member(session->table, lessee->node, &member) || !member.leaves)) {
+        struct raft_event event = {.type = RAFT_EVENT_LEND,
+                                   .lend = {lessee->node, !session_trusts(session, lessee->node)}};
+        replica_step(session->replica, &event);
+        message.lent_ms = raft_get_lent_ms(raft, lessee->node);
+        message.term = raft_get_term(raft);
+    }
+    session__send_to(session, lessee, message);
+    return true;
+}
+
+/* No caller waits for the renewal of a quiet learner without claims. So the next regular heartbeats
+ * confirm that renewal. A round of its own would cost four times the bytes of the renewal. */
+static uint64_t read_for_renewal(struct session *session, const struct lessee *lessee)
+{
+    const struct raft *raft = replica_raft(session->replica);
+    if (!raft_is_quiet(raft, lessee->node) ||
+        lock_table_count_claims_of(session->table, lessee->node))
+        return session_read(session, true);
+    if (!session->leader.shared_read_ms)
+        session->leader.shared_read_ms = raft_get_heartbeat_ms(raft);
+    return READ_NOT_BEGUN;
+}
+
+void session__begin_shared_read(struct session *session)
+{
+    const uint64_t read = session_read(session, true);
+    session->leader.shared_read_ms = 0;
+    if (!read)
+        return;                              /* the term is over, and its renewals are dropped */
+    session->leader.may_have_answers = true; /* a single voter confirms the read at once */
+    for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
+        struct lessee *lessee = &session->leader.lessees[i];
+        for (uint32_t at = 0; at < lessee->acks_count; at++)
+            if (lessee->acks[at].read == READ_NOT_BEGUN)
+                lessee->acks[at].read = read;
+    }
+}
+
+void session__note_caller(struct session *session, struct lessee *lessee)
+{
+    session__note_active(session, lessee);
+    if (lessee->acks_count && lessee->acks[lessee->acks_count - 1].read == READ_NOT_BEGUN)
+        session__begin_shared_read(session);
+}
+
+void session__take_renewal(struct session *session, const struct session_message *message,
+                           struct lessee *lessee)
+{
+    lessee->renewed_ms = session->step->now_ms;
+    lessee->has_room = message->has_room;
+    if (lessee->node != session->step->config.id)
+        session__compare_clocks(session, lessee, message->clock_ms);
+    lessee->ttl_ms = session_ttl_ms(session);
+    if (lessee->acks_count == ACKS_KEPT)
+        return;
+    uint32_t at = lessee->acks_count++;
+    lessee->acks[at].number = message->number;
+    lessee->acks[at].index = raft_get_last_index(replica_raft(session->replica));
+    lessee->acks[at].read = read_for_renewal(session, lessee);
+    session->leader.may_have_answers = true; /* a single voter confirms the read at once */
+}
+
+void session__take_read(struct session *session, const struct session_message *message,
+                        struct lessee *lessee)
+{
+    if (answer_by_lease(session, lessee, message->number))
+        return;
+    if (lessee->reads_count == SESSION_READS_KEPT)
+        return; /* the node repeats its request */
+    uint32_t at = lessee->reads_count++;
+    lessee->reads[at].number = message->number;
+    lessee->reads[at].read = session_read(session, false);
+}
+
+/* Whether enough is applied to confirm a renewal that arrived when the log ended at `index`. Full
+ * disks may keep those entries from being committed for longer than any lease. The renewal then
+ * waits only for the expiries of its own session, which are the only entries that could contradict
+ * it. */
+static bool is_applied_for_renewal(const struct session *session, const struct lessee *lessee,
+                                   uint64_t index)
+{
+    const uint64_t applied = replica_applied(session->replica);
+    return index <= applied ||
+           (lessee->expiring_index <= applied && session__voters_lack_room(session));
+}
+
+static void answer_lessee(struct session *session, struct lessee *lessee)
+{
+    struct session_view view;
+    uint32_t kept = 0;
+    for (uint32_t i = 0; i < lessee->acks_count; i++) {
+        bool ready = session_leads(session) &&
+                     lessee->acks[i].read <= replica_read_ready(session->replica) &&
+                     is_applied_for_renewal(session, lessee, lessee->acks[i].index);
+        if (!ready)
+            lessee->acks[kept++] = lessee->acks[i];
+        else if (session__is_current(session, lessee, &view))
+            session__answer(session, lessee, SESSION_RENEWED, lessee->acks[i].number,
+                            replica_applied(session->replica));
+    }
+    lessee->acks_count = kept;
+    kept = 0;
+    for (uint32_t i = 0; i < lessee->reads_count; i++) {
+        if (lessee->reads[i].read > replica_read_ready(session->replica))
+            lessee->reads[kept++] = lessee->reads[i];
+        else
+            session__answer(session, lessee, SESSION_READ_INDEX, lessee->reads[i].number,
+                            replica_read_index(session->replica));
+    }
+    lessee->reads_count = kept;
+}
+
+bool session_has_answers(const struct session *session)
+{
+    return session->leader.may_have_answers ||
+           session->leader.reads_answered != replica_read_ready(session->replica);
+}
+
+void session_answer_sessions(struct session *session)
+{
+    session->leader.may_have_answers = false;
+    session->leader.reads_answered = replica_read_ready(session->replica);
+    if (!replica_is_leader(session->replica) || session->step->failed)
+        return;
+    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
+        if (session->leader.lessees[i].acks_count || session->leader.lessees[i].reads_count)
+            answer_lessee(session, &session->leader.lessees[i]);
+}

@@ -1,0 +1,71 @@
+/*
+ * What a node accepts from a learner, whose daemon may be modified (rule C24). The edge has
+ * authenticated the sender of each message. state/trust.c decides what commands may change.
+ */
+#include "session_internal.h"
+
+/* The edge knows a learner by its key, also before its record is applied here. */
+bool session_trusts(const struct session *session, uint64_t id)
+{
+    const struct node_edge_peer *peer = step_edge_peer(session->step, id);
+    return !(peer && peer->learner) && !lock_table_is_learner(session->table, id) &&
+           !session_member_has_left(session, id);
+}
+
+/* A learner may only answer a leader, and not with a later term than this node's. It learns each
+ * term from the voters, so this node will learn a real new term from them, too. */
+bool session_admits_raft(const struct session *session, const struct raft_message *message)
+{
+    const bool is_answer =
+        message->type == RAFT_MESSAGE_APPEND_REPLY || message->type == RAFT_MESSAGE_SNAPSHOT_REPLY;
+    return (is_answer && message->term <= raft_get_term(replica_raft(session->replica))) ||
+           session_trusts(session, message->from);
+}
+
+bool session_admits(const struct session *session, const struct session_message *message)
+{
+    const bool asks_leader = message->type == SESSION_RENEW || message->type == SESSION_COMMAND ||
+                             message->type == SESSION_READ;
+    return asks_leader || session_trusts(session, message->from);
+}
+
+struct lessee *session__unproven_lessee(struct session *session, uint64_t id)
+{
+    for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
+        struct lessee *lessee = &session->leader.lessees[i];
+        if (lessee->node == id && !lock_table_has_session(session->table, id, lessee->incarnation))
+            return lessee;
+    }
+    return NULL;
+}
+
+static bool is_starting(const struct session *session, uint64_t id)
+{
+    for (uint32_t i = 0; i < session->leader.lessees_count; i++)
+        if (session->leader.lessees[i].node == id &&
+            session->leader.lessees[i].start_index > replica_applied(session->replica))
+            return true;
+    return false;
+}
+
+/* An honest node keeps to LIMIT_WINDOW, but may have applied more than its leader. */
+bool session__is_in_window(const struct session *session, const struct session_message *message)
+{
+    struct session_view view = {.seq = 0};
+    if (message->number == 0)
+        return !is_starting(session, message->from);
+    lock_table_get_session(session->table, message->from, &view);
+    return message->number - view.seq <= 2 * (uint64_t)LIMIT_WINDOW;
+}
+
+/* A learner can flag any command as a release, and each refusal takes room, too. So it may use only
+ * the reserve for its own claims and waiters, and half of the room for incarnations. */
+bool session__spares_reserve(const struct session *session, uint64_t id, size_t len)
+{
+    struct session_view view = {.waiters_count = 0};
+    lock_table_get_session(session->table, id, &view);
+    const uint64_t own =
+        (uint64_t)lock_table_count_claims_of(session->table, id) + view.waiters_count;
+    return session->step->log_room + own * LIMIT_RELEASE_BYTES + LIMIT_LOG_RESERVE_BYTES / 2 >=
+           session_log_reserve(session) + len + LIMIT_RECORD_OVERHEAD_BYTES;
+}

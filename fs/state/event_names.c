@@ -1,0 +1,140 @@
+/* See event_names.h. */
+#include "event_names.h"
+
+#include "jobs.h"
+
+const char *event_name(enum event_type type)
+{
+    static const char *const names[EVENT_TYPES] = {
+        [EVENT_GRANTED] = "granted",
+        [EVENT_RELEASED] = "released",
+        [EVENT_LOST] = "lost",
+        [EVENT_REVOKED] = "revoked",
+        [EVENT_DECLARED_DEAD] = "declared_dead",
+        [EVENT_LOCKFILE_REMOVED] = "lockfile_removed",
+        [EVENT_MKDIR] = "mkdir",
+        [EVENT_RMDIR] = "rmdir",
+        [EVENT_SETTING] = "setting",
+        [EVENT_RESTART] = "restart",
+        [EVENT_MEMBER] = "member",
+        [EVENT_RESTORED] = "restored",
+        [EVENT_KEPT] = "kept",
+        [EVENT_RAN] = "ran",
+        [EVENT_FORGOT] = "forgot",
+    };
+    return names[type];
+}
+
+const char *event_cause_name(enum effect_cause cause)
+{
+    static const char *const names[] = {
+        [CAUSE_RELEASED] = "released",   [CAUSE_CONVERTED] = "converted",
+        [CAUSE_UNLINKED] = "unlinked",   [CAUSE_CANCELLED] = "cancelled",
+        [CAUSE_INCARNATION] = "restart", [CAUSE_FORCED] = "forced",
+        [CAUSE_LOST] = "lease",          [CAUSE_EXPIRED] = "lease",
+        [CAUSE_TIME_OVER] = "time_over",
+    };
+    return cause < sizeof names / sizeof *names ? names[cause] : NULL;
+}
+
+bool event_is_loss(const struct command *command, const struct effect *ended)
+{
+    switch (ended->cause) {
+    case CAUSE_INCARNATION:
+    case CAUSE_FORCED:
+    case CAUSE_LOST:
+    case CAUSE_EXPIRED:
+        return true;
+    case CAUSE_UNLINKED:
+        return command->type != COMMAND_UNLINK || !command->unlink.by_holder;
+    default:
+        return false;
+    }
+}
+
+static void add_octal(struct text *text, uint32_t mode)
+{
+    char digits[4] = {(char)('0' + (mode >> 9 & 7)), (char)('0' + (mode >> 6 & 7)),
+                      (char)('0' + (mode >> 3 & 7)), (char)('0' + (mode & 7))};
+    text_add(text, (struct span){digits, sizeof digits});
+}
+
+static const char *lock_setting(const struct command *command, uint32_t attribute,
+                                struct text *value)
+{
+    switch (command->set.attributes & attribute) {
+    case ATTRIBUTE_MODE:
+        add_octal(value, command->set.mode);
+        return "mode";
+    case ATTRIBUTE_UID:
+        text_number(value, command->set.uid);
+        return "uid";
+    case ATTRIBUTE_GID:
+        text_number(value, command->set.gid);
+        return "gid";
+    case ATTRIBUTE_LIMIT:
+        if (command->set.limit)
+            text_number(value, command->set.limit);
+        else
+            text_string(value, "unlimited");
+        return ".limit";
+    case ATTRIBUTE_TTL:
+        text_seconds(value, command->set.ttl_ms);
+        return ".ttl";
+    case ATTRIBUTE_RELEASE:
+        text_string(value, lock_table_release_name(command->set.release));
+        return ".release";
+    case ATTRIBUTE_DELAY:
+        text_seconds(value, command->set.delay_ms);
+        return ".delay";
+    default:
+        return NULL;
+    }
+}
+
+static const char *cluster_setting(const struct command *command, struct text *value)
+{
+    switch (command->type) {
+    case COMMAND_SET_TTL:
+        text_seconds(value, command->cluster.ttl_ms);
+        return "ttl";
+    case COMMAND_SET_AWAY:
+        text_seconds(value, command->cluster.away_ms);
+        return "away";
+    case COMMAND_END_QUARANTINE:
+        text_seconds(value, 0);
+        return "quarantine";
+    default:
+        return NULL;
+    }
+}
+
+bool event_next_setting(const struct command *command, struct event_setting *setting)
+{
+    struct text value = {.data = setting->buffer, .size = sizeof setting->buffer};
+    setting->name = NULL;
+    if (command->type != COMMAND_SET_LOCK && !setting->place++)
+        setting->name = cluster_setting(command, &value);
+    while (command->type == COMMAND_SET_LOCK && !setting->name &&
+           1u << setting->place <= ATTRIBUTE_DELAY)
+        setting->name = lock_setting(command, 1u << setting->place++, &value);
+    setting->value = (struct span){value.data, value.len};
+    return setting->name != NULL;
+}
+
+const char *lock_table_release_name(enum release_mode release)
+{
+    static const char *const names[] = {[RELEASE_CLOSE] = "close", [RELEASE_NEVER] = "never"};
+    return names[release];
+}
+
+const char *run_end_name(enum run_end end)
+{
+    static const char *const names[] = {
+        [RUN_UNDER_WAY] = "running",         [RUN_EXITED] = "exit",
+        [RUN_SIGNALLED] = "signal",          [RUN_LOCK_LOST] = "lock_lost",
+        [RUN_MACHINE_LOST] = "machine_lost", [RUN_KILLED] = "killed",
+    };
+    assert(end < RUN_UNDONE);
+    return names[end];
+}

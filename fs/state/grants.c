@@ -1,0 +1,298 @@
+/* The lock table: grants claims, and decides which waiter is next (FIFO order). */
+#include "lock_table_internal.h"
+
+static const size_t in_unsettled = offsetof(struct file, in_unsettled);
+
+static void allow_bypass(struct applying *applying, struct claim *waiter)
+{
+    lock_table__queue_of(applying->table, waiter->file, waiter->kind)->bypass_count +=
+        !waiter->may_bypass_queue;
+    waiter->may_bypass_queue = true;
+    lock_table__unsettle(applying, waiter->file);
+}
+
+void lock_table__bypass(struct applying *applying, uint32_t slot)
+{
+    allow_bypass(applying, waiter_at(applying->table, slot));
+    waiter_at(applying->table, slot)->bypasses_queue = true;
+}
+
+/* Lets a waiter bypass `queue`, because its owner now holds something there. Returns false if it
+ * waits in another queue. */
+static bool mark_holder(struct applying *applying, struct claim *waiter, const struct queue *queue)
+{
+    if (lock_table__queue_of(applying->table, waiter->file, waiter->kind) != queue)
+        return false;
+    allow_bypass(applying, waiter);
+    return true;
+}
+
+/* Calls mark_holder() for the waiters of a new claim's handle and owner. Returns whether any was
+ * marked. */
+static bool allow_bypasses(struct applying *applying, const struct claim *claim)
+{
+    struct lock_table *table = applying->table;
+    const struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
+    uint32_t slot = 0;
+    bool any = false;
+    while ((slot = lock_table__waiter_of(table, claim->session, claim->handle, slot)))
+        any |= mark_holder(applying, waiter_at(table, slot), queue);
+    slot = 0;
+    while (claim->kind == CLAIM_FCNTL &&
+           (slot = lock_table__next_of_fcntl(&table->waiters_by_actor, claim->session, claim->owner,
+                                             slot)))
+        any |= mark_holder(applying, waiter_at(table, slot), queue);
+    return any;
+}
+
+struct granted lock_table__grant(struct applying *applying, const struct claim *request)
+{
+    struct lock_table *table = applying->table;
+    struct claim claim = *request;
+    struct lock *lock = lock_at(table, file_at(table, claim.file)->lock);
+    claim.order = ++table->token;
+    if (lock->ttl_ms)
+        claim.ttl_ms = lock->ttl_ms;
+    else if (table->settings.ttl_ms && !claim.ttl_is_chosen)
+        claim.ttl_ms = table->settings.ttl_ms;
+    claim.may_bypass_queue = claim.bypasses_queue = claim.deadlock = claim.ttl_is_chosen = false;
+    lock->last_token = claim.order;
+    lock_table__touch_lock(lock, applying->command);
+
+    struct granted granted = {0};
+    if (claim.kind == CLAIM_FCNTL) {
+        struct list pieces;
+        uint32_t holding = lock_table__enter_holding(table, &claim, claim.order);
+        /* The node uses the TTL of the replaced claim until it learns of the new claim, so the new
+         * TTL must not be shorter. */
+        uint32_t ttl_ms = lock_table__ttl_within(table, holding, claim.start, claim.end);
+        if (ttl_ms > claim.ttl_ms)
+            claim.ttl_ms = ttl_ms;
+        granted.converted = lock_table__replace_range(applying, holding, &claim, &pieces);
+        granted.slot = lock_table__put_claim(table, &claim, claim.order);
+        lock_table__leave_holding(table, holding); /* the new claim keeps the holding alive */
+        lock_table__give_pieces(table, granted.slot, pieces);
+    } else {
+        granted.slot = lock_table__put_claim(table, &claim, 0);
+        struct piece piece = {
+            .range = {.end = UINT64_MAX, .exclusive = claim.mode == CLAIM_EXCLUSIVE}};
+        lock_table__add_piece(table, granted.slot, &piece);
+    }
+    granted.may_unblock =
+        allow_bypasses(applying, claim_at(table, granted.slot)) || granted.converted;
+    return granted;
+}
+
+bool lock_table__is_skipped(const struct lock_table *table, const struct claim *waiter)
+{
+    return session_at(table, waiter->session)->suspect;
+}
+
+bool lock_table__has_active_waiters(const struct lock_table *table, const struct queue *queue)
+{
+    uint32_t slot = queue->waiters.head;
+    while (slot && lock_table__is_skipped(table, waiter_at(table, slot)))
+        slot = waiter_at(table, slot)->in_queue.next;
+    return slot != 0;
+}
+
+/* FIFO order among waiters: the first one that can be granted now, or 0. If the head of the queue
+ * must wait, only waiters that may bypass it are considered. Waiters of suspect sessions are
+ * skipped. */
+static uint32_t next_in_turn(const struct lock_table *table, const struct queue *queue)
+{
+    bool head = true;
+    for (uint32_t slot = queue->waiters.head; slot && (head || queue->bypass_count);
+         slot = waiter_at(table, slot)->in_queue.next) {
+        const struct claim *waiter = waiter_at(table, slot);
+        if (lock_table__is_skipped(table, waiter))
+            continue;
+        if (head || waiter->may_bypass_queue) {
+            struct grant_check check =
+                lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
+            if (check.compatible && (head || check.may_bypass_queue || waiter->bypasses_queue))
+                return slot;
+        }
+        head = false;
+    }
+    return 0;
+}
+
+uint32_t lock_table__held_already(const struct lock_table *table, const struct claim *request,
+                                  uint32_t file)
+{
+    if (request->kind == CLAIM_FCNTL)
+        return lock_table__held_by_one(
+            table, lock_table__holding(table, request->session, request->owner, file), request);
+    if (request->kind != CLAIM_FLOCK)
+        return 0;
+    uint32_t slot = lock_table__flock_of(table, request->session, request->handle);
+    return slot && claim_at(table, slot)->mode >= request->mode ? slot : 0;
+}
+
+/* The claim keeps its token, its lease and its content, so there is nothing that could fail or that
+ * a CANCEL would have to undo. */
+static void downgrade(struct applying *applying, struct claim *claim)
+{
+    struct lock_table *table = applying->table;
+    const uint8_t before = lock_table__counted_mode(table, claim, claim->file);
+    lock_table__share_piece(table, claim->pieces.head);
+    lock_table__update_mode(table, claim);
+    lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
+                            lock_table__counted_mode(table, claim, claim->file));
+    lock_table__unsettle(applying, claim->file);
+    lock_table__emit(applying, EFFECT_DOWNGRADED, CAUSE_NONE, claim);
+}
+
+bool lock_table__confirm_held(struct applying *applying, uint32_t held, const struct claim *request)
+{
+    struct claim *claim = claim_at(applying->table, held);
+    const bool downgrades = request->kind == CLAIM_FLOCK && claim->mode != request->mode;
+    if (downgrades)
+        downgrade(applying, claim);
+    else if (request->kind == CLAIM_FCNTL)
+        lock_table__confirm_range(applying->table, claim->holding, request->start, request->end);
+    return downgrades;
+}
+
+static void drop_ownerless_content(struct lock_table *table, uint32_t file)
+{
+    if (!file_at(table, file)->claims_count)
+        lock_table__resize_content(table, file, 0);
+}
+
+/* Reports the grant of a waiter whose owner already holds the lock. */
+static void emit_already_held(struct applying *applying, const struct claim *waiter,
+                              const struct claim *held)
+{
+    char name[LIMIT_NAME_BYTES];
+    struct effect effect;
+    lock_table__effect_of(applying->table, EFFECT_GRANTED, CAUSE_NONE, held, name, &effect);
+    effect.seq = waiter->seq;
+    effect.handle = waiter->handle;
+    effect.already_held = true;
+    applying->sink(applying->context, &effect);
+}
+
+static void emit_granted(struct applying *applying, const struct claim *claim, int64_t queued_ms,
+                         bool converted)
+{
+    char name[LIMIT_NAME_BYTES];
+    struct effect effect;
+    lock_table__effect_of(applying->table, EFFECT_GRANTED, CAUSE_NONE, claim, name, &effect);
+    effect.since_ms = queued_ms;
+    effect.converted = converted;
+    applying->sink(applying->context, &effect);
+}
+
+/* Grants a waiter. Returns whether that may allow others to be granted. */
+static bool grant_waiter(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    struct claim request = *waiter_at(table, slot);
+    bool replaces_flock = false;
+    lock_table__remove_waiter(applying, slot);
+    uint32_t held = lock_table__held_already(table, &request, request.file);
+    if (held) {
+        lock_table__drop_label(table, request.label);
+        const bool downgraded = lock_table__confirm_held(applying, held, &request);
+        emit_already_held(applying, &request, claim_at(table, held));
+        return downgraded;
+    }
+    /* An upgrade by flock is a release and a new request. One by fcntl is not. */
+    if (request.kind == CLAIM_FLOCK) {
+        uint32_t older = lock_table__flock_of(table, request.session, request.handle);
+        replaces_flock = older != 0;
+        if (older)
+            lock_table__end_claim(applying, older, CAUSE_CONVERTED);
+        drop_ownerless_content(table, request.file);
+    }
+    const int64_t queued_ms = request.stamp_ms;
+    request.stamp_ms = applying->command->stamp_ms;
+    struct granted granted = lock_table__grant(applying, &request);
+    emit_granted(applying, claim_at(table, granted.slot), queued_ms, granted.converted);
+    return granted.may_unblock || replaces_flock;
+}
+
+/* Whether a waiter must stay behind an earlier one. `tree` has the ranges of the earlier waiters
+ * that remain in the queue. */
+static bool is_behind(const struct lock_table *table, const struct queue *queue, uint32_t tree,
+                      const struct claim *waiter)
+{
+    uint32_t slot = 0;
+    while (!waiter->bypasses_queue &&
+           (slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, tree, slot, waiter->start,
+                               waiter->end, waiter->mode == CLAIM_SHARED))) {
+        const struct range *range = &piece_at(table, slot)->range;
+        if (!lock_table__owns_within(table, queue, waiter, range->start, range->end))
+            return true;
+    }
+    return false;
+}
+
+/* Grants waiters for ranges of bytes, in order. Returns true if it must be called again, because a
+ * grant may have unblocked earlier waiters. */
+static bool advance_ranges(struct applying *applying, const struct queue *queue, uint32_t limit)
+{
+    struct lock_table *table = applying->table;
+    uint32_t tree = 0;
+    uint32_t next;
+    for (uint32_t slot = queue->waiters.head; slot; slot = next) {
+        const struct claim *waiter = waiter_at(table, slot);
+        next = waiter->in_queue.next;
+        if (lock_table__is_skipped(table, waiter))
+            continue;
+        if (lock_table__check_grant(table, queue, limit, waiter).compatible &&
+            !is_behind(table, queue, tree, waiter)) {
+            if (grant_waiter(applying, slot))
+                return true;
+            continue;
+        }
+        ranges_insert(&table->pieces, RANGE_OF_QUEUE, &tree, waiter->pieces.head);
+    }
+    return false;
+}
+
+void lock_table__grant_waiters(struct applying *applying, struct queue *queue)
+{
+    struct lock_table *table = applying->table;
+    while (queue->waiters.head) {
+        const struct claim *head = waiter_at(table, queue->waiters.head);
+        if (is_delayed(table, file_at(table, head->file)->lock, queue))
+            return;
+        uint32_t limit = limit_of_file(table, head->file);
+        if (has_ranges(queue, limit, head)) {
+            if (!advance_ranges(applying, queue, limit))
+                return;
+            continue;
+        }
+        uint32_t slot = next_in_turn(table, queue);
+        if (!slot)
+            return;
+        grant_waiter(applying, slot);
+    }
+}
+
+/* For each unsettled file: drops its content if it has no claim, then grants the next waiters, then
+ * deletes the file if it is unused. */
+void lock_table__settle(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    uint32_t slot;
+    for (slot = applying->unsettled.head; slot; slot = file_at(table, slot)->in_unsettled.next)
+        drop_ownerless_content(table, slot);
+    while ((slot = applying->unsettled.head)) {
+        lock_table__grant_waiters(applying, lock_table__queue_of(table, slot, CLAIM_FLOCK));
+        lock_table__grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
+        list_remove(&table->files, in_unsettled, &applying->unsettled, slot);
+        file_at(table, slot)->unsettled = false;
+        lock_table__drop_file_if_unused(table, slot);
+    }
+}
+
+void lock_table__limit_raised(struct applying *applying, uint32_t lock)
+{
+    /* A resource that is a file has no limit to raise. */
+    if (lock_at(applying->table, lock)->limit)
+        lock_table__grant_waiters(applying, &lock_at(applying->table, lock)->queue);
+}

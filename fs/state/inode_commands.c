@@ -1,0 +1,147 @@
+/* The lock table: commands that change the content or the attributes of an ordinary file. inodes.h
+ * has the rules. */
+#include <errno.h>
+
+#include "lock_table_internal.h"
+
+int lock_table__make_top(struct applying *applying, struct lock *lock)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const int error = lock_table__check_file_room(applying, command->account, 1, 0);
+    if (error)
+        return error;
+    const uint32_t slot = lock_table__make_inode(table, lock->id);
+    struct inode *top = inode_at(table, slot);
+    top->lock = lock->id;
+    top->type = FILE_DIRECTORY;
+    top->links = 1;
+    top->account = command->account;
+    lock_table__touch_inode(top, command);
+    lock_table__end_change(table, slot);
+    lock->release = RELEASE_NEVER;
+    lock->limit = 0;
+    return 0;
+}
+
+int lock_table__check_lockable(struct applying *applying, const struct lock *lock)
+{
+    const struct command *command = applying->command;
+    const uint64_t id = inode_of_lock_name(command->name);
+    if (!id)
+        return lock->release == RELEASE_NEVER ? -ESTALE : 0;
+    const uint32_t slot = lock_table__inode(applying->table, id);
+    const struct inode *inode = inode_at(applying->table, slot);
+    if (!slot || inode->lock != lock->id || lock->limit || command->claim.kind == CLAIM_CREATE)
+        return -ESTALE;
+    if (inode->role == ROLE_SUPERSEDED && inode->list != INODES_IN_USE)
+        return -ESTALE;
+    /* A locked inode cannot be deleted for room, so it is charged to its owner again. */
+    if (inode->list != INODES_IN_USE &&
+        lock_table__check_file_room(applying, inode->account, 1, inode->content_len))
+        return -ENOLCK;
+    return 0;
+}
+
+static int check_size(struct applying *applying, const struct inode *inode, uint64_t size)
+{
+    if (inode->type != FILE_PLAIN)
+        return inode->type == FILE_DIRECTORY ? -EISDIR : -EINVAL;
+    if (size > LIMIT_FILE_BYTES)
+        return -EFBIG;
+    if (size <= inode->content_len)
+        return 0;
+    const uint32_t counted = inode->list == INODES_IN_USE ? inode->content_len : 0;
+    return lock_table__check_file_room(applying, inode->account, 0, (uint32_t)size - counted);
+}
+
+int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    struct inode *inode = inode_at(table, slot);
+    const int error = check_size(applying, inode, size);
+    if (error)
+        return error;
+    if ((size || inode->content_len) && lock_table__is_protected(applying, inode))
+        return -EBUSY;
+    lock_table__begin_change(table, slot);
+    lock_table__set_size(table, inode, (uint32_t)size);
+    lock_table__review_lockfiles(table, inode);
+    /* What another user has written must not run with the owner's rights. With direct I/O the
+     * kernel leaves it to the filesystem to clear these bits. */
+    if (command->account)
+        inode->mode &=
+            ~(uint32_t)(MODE_SETUID | (inode->mode & MODE_GROUP_EXECUTES ? MODE_SETGID : 0));
+    lock_table__touch_inode(inode, command);
+    lock_table__end_change(table, slot);
+    return 0;
+}
+
+static int find_writable(const struct applying *applying, uint32_t *ret_slot)
+{
+    const struct command *command = applying->command;
+    *ret_slot = lock_table__inode(applying->table, command->inode);
+    if (!*ret_slot)
+        return -ESTALE;
+    if (!command->handle)
+        return 0;
+    return inode_at(applying->table, *ret_slot)->losses == command->file.losses ? 0 : -EAGAIN;
+}
+
+int lock_table__write_file(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t slot;
+    int error = find_writable(applying, &slot);
+    if (error || !command->file.data.len)
+        return error;
+    const struct inode *inode = inode_at(table, slot);
+    const uint64_t offset = command->file.append ? inode->content_len : command->file.offset;
+    if (offset > LIMIT_FILE_BYTES)
+        return -EFBIG;
+    const struct result *before =
+        lock_table__result(table, session_at(table, applying->session), command->seq - 1);
+    if (command->file.follows && (!before || before->error || offset > inode->content_len))
+        return -EAGAIN;
+    const uint64_t end = offset + command->file.data.len;
+    error = check_size(applying, inode, end + command->file.rest);
+    if (!error)
+        error = lock_table__truncate(applying, slot,
+                                     end > inode->content_len ? end : inode->content_len);
+    if (!error)
+        lock_table__write_pages(table, inode, (size_t)offset, command->file.data);
+    return error;
+}
+
+int lock_table__set_file(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct attribute_change *change = &command->file.set;
+    uint32_t slot;
+    int error = find_writable(applying, &slot);
+    if (error)
+        return error;
+    struct inode *inode = inode_at(table, slot);
+    const struct permissions permissions = {inode->mode, inode->uid, inode->gid};
+    if (!lock_table__may_set(permissions, inode->account, change, command->account))
+        return -EPERM;
+    if (!(change->attributes & ATTRIBUTE_SIZE) && lock_table__is_protected(applying, inode))
+        return -EBUSY;
+    if (change->attributes & ATTRIBUTE_SIZE)
+        error = lock_table__truncate(applying, slot, change->size);
+    if (error)
+        return error;
+    lock_table__begin_change(table, slot);
+    /* Only root gives a file to another user's share. The users of a container have one share. */
+    if (change->attributes & ATTRIBUTE_UID && change->uid != inode->uid && !command->account)
+        inode->account = change->uid;
+    lock_table__set_attributes(change, &inode->mode, &inode->uid, &inode->gid);
+    if (change->attributes & ATTRIBUTE_MTIME)
+        inode->mtime_ns = change->mtime_ns;
+    inode->stamp_ms = command->stamp_ms;
+    lock_table__end_change(table, slot);
+    return 0;
+}

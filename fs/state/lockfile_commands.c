@@ -1,0 +1,76 @@
+/* The lock table: commands that remove a lockfile, because its machine is gone or an operator
+ * breaks it (rule C21). session/leader_expiry.c decides when a machine has been silent for long
+ * enough. */
+#include <errno.h>
+
+#include "lock_table_internal.h"
+
+static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_cause cause)
+{
+    const struct lock_table *table = applying->table;
+    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
+    char path[LIMIT_PATH_BYTES];
+    const struct effect effect = lock_table__lockfile_effect(table, slot, cause, path);
+    applying->sink(applying->context, &effect);
+    while (inode->dentries.head)
+        lock_table__withdraw_name(applying, inode->dentries.head);
+    lock_table__withdraw_name(applying, slot);
+}
+
+/* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
+static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot, uint32_t ttl_ms)
+{
+    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
+    const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
+    return (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
+           (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
+}
+
+uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
+                                          uint64_t incarnation)
+{
+    const uint32_t session = lock_table__session_of(table, node, incarnation);
+    uint32_t shortest_ms = UINT32_MAX;
+    for (uint32_t slot = table->lockfiles.head; slot;
+         slot = dentry_at(table, slot)->in_lockfiles.next) {
+        if (dentry_at(table, slot)->lockfile.session != session)
+            continue;
+        const uint32_t ms = lifetime_ms(table, slot, table->settings.ttl_ms);
+        shortest_ms = ms < shortest_ms ? ms : shortest_ms;
+    }
+    return shortest_ms;
+}
+
+int lock_table__expire_lockfiles(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t session =
+        lock_table__session_of(table, command->session.node, command->session.incarnation);
+    if (!session)
+        return -ESTALE;
+    /* From the newest to the oldest: removing a directory also removes the names in it, which are
+     * newer. */
+    for (uint32_t slot = table->lockfiles.tail, older; slot; slot = older) {
+        older = dentry_at(table, slot)->in_lockfiles.prev;
+        if (dentry_at(table, slot)->lockfile.session == session &&
+            lifetime_ms(table, slot, table->settings.ttl_ms) <= command->session.silent_ms)
+            end_lockfile(applying, slot, CAUSE_EXPIRED);
+    }
+    return 0;
+}
+
+int lock_table__break_lockfile(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_at(table, lock_table__inode(table, command->inode));
+    const uint32_t slot = lock_table__lockfile_of(table, inode);
+    if (!slot || inode->lock != command->lock)
+        return -ENODATA;
+    if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
+        !lock_table__is_owner(inode->uid, inode->account, command->uid, command->account))
+        return -EPERM;
+    end_lockfile(applying, slot, CAUSE_FORCED);
+    return 0;
+}

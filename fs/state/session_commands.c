@@ -1,0 +1,301 @@
+/* The lock table: commands that replace or end a session, or take claims from it. Expiries are only
+ * applied here. When a lease is over is decided in session/leader_expiry.c and session/lease.c. */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "lock_table_internal.h"
+
+/* A daemon that has the lock of the same file, on the same boot of the machine, knows that the
+ * older daemon has ended. */
+static bool proves_dead(const struct table_session *older, const struct command *command)
+{
+    return command->start.file_inode && older->file_inode == command->start.file_inode &&
+           older->file_device == command->start.file_device &&
+           memcmp(older->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
+}
+
+static struct table_session session_from(const struct command *command)
+{
+    struct table_session session = {
+        .node = command->node,
+        .incarnation = command->incarnation,
+        .seq = command->seq,
+        .acked = command->seq,
+        .file_device = command->start.file_device,
+        .file_inode = command->start.file_inode,
+        .format = (uint32_t)command->start.format,
+        .state = TABLE_SESSION_LIVE,
+    };
+    memcpy(session.boot_id, command->start.boot_id, BOOT_ID_BYTES);
+    return session;
+}
+
+/* The record of the older incarnation becomes that of the new one. Its claims have ended. */
+static void take_over(struct lock_table *table, struct table_session *session,
+                      const struct command *command)
+{
+    assert(is_current(session) && !session->claims_count && !session->waiters_count);
+    struct table_session fresh = session_from(command);
+    fresh.window = session->window;
+    fresh.lockfiles_count = session->lockfiles_count;
+    fresh.by_node = session->by_node;
+    fresh.in_order = session->in_order;
+    *session = fresh;
+    memset(slab_at(&table->windows, session->window), 0, table->windows.item_bytes);
+}
+
+/* Whether a claim of an incarnation that is dead or has lapsed stays until its lease runs out. */
+static bool stays(const struct applying *applying, const struct claim *claim)
+{
+    const struct command *command = applying->command;
+    return !command->start.lapsed && promised_has(command->start.promised, claim->handle);
+}
+
+static bool any_stays(const struct applying *applying, const struct table_session *session)
+{
+    uint32_t slot = session->claims.head;
+    while (slot && !stays(applying, claim_at(applying->table, slot)))
+        slot = claim_at(applying->table, slot)->in_session.next;
+    return slot;
+}
+
+/* From here on it is like that of an earlier incarnation: its claims stay until they expire. */
+static void retire(struct applying *applying, uint32_t slot, enum effect_cause cause)
+{
+    struct table_session *session = session_at(applying->table, slot);
+    lock_table__drop_waits(applying, slot, cause);
+    lock_table__set_session_state(applying->table, session, TABLE_SESSION_RETIRED);
+}
+
+void lock_table__retire_node(struct applying *applying, uint64_t node)
+{
+    const uint32_t slot = lock_table__session(applying->table, node);
+    const struct member_view *member = lock_table__member(applying->table, node);
+    for (uint32_t at = 0; (at = lock_table__next_session_of(applying->table, node, at));)
+        memcpy(session_at(applying->table, at)->former_name, member->name,
+               strlen(member->name) + 1);
+    if (slot)
+        retire(applying, slot, CAUSE_EXPIRED);
+}
+
+/* Ids of nodes are not used again. Returns false if no node with a session has left the cluster. */
+static bool retire_one_that_left(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    uint32_t slot = table->members_count ? table->sessions_in_order.head : 0;
+    while (slot && (!is_current(session_at(table, slot)) ||
+                    lock_table__member(table, session_at(table, slot)->node)))
+        slot = session_at(table, slot)->in_order.next;
+    if (slot)
+        retire(applying, slot, CAUSE_EXPIRED);
+    return slot;
+}
+
+static int begin_session(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    if (table->windows.used == table->windows.capacity && !retire_one_that_left(applying))
+        return -ENOSPC;
+    struct table_session session = session_from(applying->command);
+    return lock_table__put_session(table, &session) ? 0 : -EAGAIN;
+}
+
+/* `keeps_older`: some claims stay, so the new incarnation needs a record of its own. */
+static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_older)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    struct table_session *session = session_at(table, slot);
+    bool same_boot = memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
+    uint32_t next;
+    for (uint32_t claim = session->claims.head; claim; claim = next) {
+        next = claim_at(table, claim)->in_session.next;
+        if (stays(applying, claim_at(table, claim)))
+            continue;
+        /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
+         * by fcntl. */
+        if (command->start.lapsed &&
+            lock_table__since_of(table, claim_at(table, claim)) > command->start.last_told_token)
+            lock_table__end_claim(applying, claim, CAUSE_INCARNATION);
+        else
+            lock_table__end_unclean(applying, claim, CAUSE_INCARNATION, same_boot);
+    }
+    if (keeps_older) {
+        retire(applying, slot, CAUSE_INCARNATION);
+        const int error = begin_session(applying);
+        assert(!error);
+    } else {
+        take_over(table, session, command);
+    }
+}
+
+int lock_table__incarnation(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t slot = applying->session;
+    if (lock_table__session_of(table, command->node, command->incarnation))
+        return -ESTALE;
+    if (command->start.replaces != (slot ? session_at(table, slot)->incarnation : 0))
+        return -ESTALE;
+    if (!slot)
+        return begin_session(applying);
+
+    struct table_session *session = session_at(table, slot);
+    bool dead = proves_dead(session, command);
+    const bool keeps_lockfiles =
+        memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
+    const bool keeps_older =
+        (dead ? any_stays(applying, session) : session->claims_count && !command->start.lapsed) ||
+        (session->lockfiles_count && !keeps_lockfiles);
+    if (keeps_older && !lock_table__may_keep_session(applying))
+        return -EAGAIN;
+    if (keeps_older && !dead && !command->start.lapsed) {
+        retire(applying, slot, CAUSE_INCARNATION);
+        const int error = begin_session(applying);
+        assert(!error);
+    } else {
+        lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
+        replace_dead(applying, slot, keeps_older);
+    }
+    if (keeps_older && keeps_lockfiles)
+        lock_table__pass_lockfiles_on(table, slot, lock_table__session(table, command->node));
+    return 0;
+}
+
+/* The claims of a session */
+
+void lock_table__lose(struct applying *applying)
+{
+    uint32_t slot = lock_table__claim(applying->table, applying->command->token);
+    if (!slot || claim_at(applying->table, slot)->session != applying->session)
+        return;
+    bool revoked = claim_at(applying->table, slot)->revoked;
+    enum effect_cause cause = revoked ? CAUSE_FORCED : CAUSE_LOST;
+    if (revoked || applying->command->lose.clean)
+        lock_table__end_claim(applying, slot, cause);
+    else
+        lock_table__end_unclean(applying, slot, cause, false);
+}
+
+/* Returns whether the claim was not revoked before. */
+static bool revoke(struct applying *applying, uint32_t slot)
+{
+    struct claim *claim = claim_at(applying->table, slot);
+    lock_table__drop_waits_of(applying, claim->session, claim->handle, CAUSE_FORCED);
+    if (claim->revoked)
+        return false;
+    if (claim->manual) { /* no node has to confirm this */
+        lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
+        lock_table__end_claim(applying, slot, CAUSE_FORCED);
+        return true;
+    }
+    claim->revoked = true;
+    lock_table__count_loss(applying->table, claim);
+    lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
+    return true;
+}
+
+/* All that a handle holds is on one file. */
+struct command_result lock_table__force(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t lock = lock_table__lock(table, command->lock);
+    uint32_t file = lock ? lock_table__file(table, lock, command->name) : 0;
+    uint32_t only = command->token ? lock_table__claim(table, command->token) : 0;
+    if (!file || !file_at(table, file)->claims_count ||
+        (command->token && (!only || claim_at(table, only)->file != file)))
+        return (struct command_result){.error = -ENODATA};
+
+    struct command_result result = {0};
+    const struct claim who = *claim_at(table, only);
+    uint32_t next;
+    for (uint32_t slot = file_at(table, file)->claims.head; slot; slot = next) {
+        const struct claim *claim = claim_at(table, slot);
+        next = claim->in_file.next;
+        if (!only || (claim->session == who.session && claim->handle == who.handle))
+            result.forced += revoke(applying, slot);
+    }
+    return result;
+}
+
+/* The claim must be revoked, so that a node that lives after all tells its holder as it does of any
+ * revocation. The waits end so that the lock does not pass to the same machine again. */
+int lock_table__declare_dead(struct applying *applying)
+{
+    const uint32_t slot = lock_table__claim(applying->table, applying->command->token);
+    const struct claim *claim = claim_at(applying->table, slot);
+    if (!slot)
+        return -ENODATA;
+    if (!claim->revoked)
+        return -EBUSY;
+    lock_table__drop_waits(applying, claim->session, CAUSE_FORCED);
+    lock_table__end_claim(applying, slot, CAUSE_FORCED);
+    return 0;
+}
+
+/* The commands of a leader */
+
+int lock_table__expire_claim(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t slot = lock_table__claim(table, command->token);
+    if (!slot || claim_at(table, slot)->manual)
+        return -ESTALE;
+    const struct claim *claim = claim_at(table, slot);
+    const struct table_session *session = session_at(table, claim->session);
+    if (session->node != command->session.node ||
+        session->incarnation != command->session.incarnation)
+        return -ESTALE;
+    lock_table__end_unclean(applying, slot, claim->revoked ? CAUSE_FORCED : CAUSE_EXPIRED, false);
+    return 0;
+}
+
+/* The session that a leader's command names, if it is the current one of its node and has not
+ * ended. */
+static uint32_t living_session(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    uint32_t slot = lock_table__session_of(applying->table, command->session.node,
+                                           command->session.incarnation);
+    const struct table_session *session = session_at(applying->table, slot);
+    return slot && session->state == TABLE_SESSION_LIVE ? slot : 0;
+}
+
+int lock_table__expire_session(struct applying *applying)
+{
+    uint32_t slot = living_session(applying);
+    struct table_session *session = session_at(applying->table, slot);
+    if (!slot || session->claims_count)
+        return -ESTALE;
+    lock_table__drop_waits(applying, slot, CAUSE_EXPIRED);
+    lock_table__set_session_state(applying->table, session, TABLE_SESSION_EXPIRED);
+    return 0;
+}
+
+int lock_table__set_suspect(struct applying *applying, bool suspect)
+{
+    uint32_t slot = living_session(applying);
+    if (!slot)
+        return -ESTALE;
+    session_at(applying->table, slot)->suspect = suspect;
+    /* In both cases other waiters, or its own, may now be next. */
+    lock_table__unsettle_waits(applying, slot);
+    return 0;
+}
+
+void lock_table__remove_member(struct applying *applying, uint64_t id)
+{
+    struct lock_table *table = applying->table;
+    struct member_view *member = lock_table__member(table, id);
+    if (!member)
+        return;
+    lock_table__retire_node(applying, id);
+    table->members_count--;
+    for (; member < &table->members[table->members_count]; member++)
+        *member = member[1];
+    table->member_changes++;
+}

@@ -1,0 +1,558 @@
+/*
+ * The lock table: what a learner may do (rule C24). Its daemon may be modified, so no field of its
+ * commands is trusted, and the checks that a daemon makes before it proposes count for nothing.
+ */
+#include <string.h>
+
+#include "fs/base/quota.h"
+#include "fs/base/reserved_names.h"
+#include "lock_table_internal.h"
+
+/* Names */
+
+/* Whether the command's name could come from a program. Any other name would break the listings of
+ * its directory, and backups. */
+static bool is_valid_name(const struct applying *applying, uint64_t directory)
+{
+    const struct span name = applying->command->name;
+    const enum names_place place = directory == LOCK_TABLE_ROOT ? NAMES_ROOT : NAMES_LOCK;
+    return !memchr(name.data, '/', name.len) && !memchr(name.data, '\0', name.len) &&
+           !text_equals(name, ".") && !text_equals(name, "..") &&
+           !(lock_table__lock(applying->table, directory) && names_control(place, name));
+}
+
+static bool covers_path(const struct applying *applying, struct span path)
+{
+    const char *only = applying->learner->only;
+    const size_t len = strlen(only);
+    return !len || (path.len >= len && memcmp(path.data, only, len) == 0 &&
+                    (path.len == len || path.data[len] == '/'));
+}
+
+/* Whether the learner's `only` covers the path that consists of a lock, the path of a dentry in it
+ * (0: none), and a name (empty: none). */
+static bool covers(const struct applying *applying, uint32_t lock, uint32_t dentry,
+                   struct span name)
+{
+    char start[LIMIT_ONLY_BYTES + 1] = "";
+    struct text path = {.data = start, .size = sizeof start};
+    if (applying->learner->only[0])
+        lock_table__add_whole_path(applying->table, lock, dentry, name, &path);
+    return covers_path(applying, (struct span){start, path.len});
+}
+
+static const struct span no_name = {"", 0};
+
+static bool covers_name(const struct applying *applying, const struct inode *directory,
+                        struct span name)
+{
+    return covers(applying, lock_table__lock(applying->table, directory->lock),
+                  directory->names.head, name);
+}
+
+/* An inode is covered by any of its names. One without a name is covered by its top directory, or
+ * because the learner has made it. */
+static bool covers_inode(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t lock = lock_table__lock(table, inode->lock);
+    for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next)
+        if (covers(applying, lock, slot, no_name))
+            return true;
+    return !inode->names.head && (covers(applying, lock, inode->former_name, no_name) ||
+                                  (!inode->former_name && inode->maker == applying->command->node));
+}
+
+/* What belongs to other nodes */
+
+static bool is_others(const struct applying *applying, uint32_t session)
+{
+    return session_at(applying->table, session)->node != applying->command->node;
+}
+
+static bool others_hold(const struct applying *applying, uint32_t file)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t slot = file_at(table, file)->claims.head;
+    while (slot && !is_others(applying, claim_at(table, slot)->session))
+        slot = claim_at(table, slot)->in_file.next;
+    return slot;
+}
+
+static bool others_wait(const struct applying *applying, const struct queue *queue)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t slot = queue->waiters.head;
+    while (slot && !is_others(applying, waiter_at(table, slot)->session))
+        slot = waiter_at(table, slot)->in_queue.next;
+    return slot;
+}
+
+/* Whether another node waits for a file in the root. Programs there do not check after the grant
+ * whether the file still has its name (rule C22). */
+static bool others_wait_in_root(const struct applying *applying, const struct inode *inode)
+{
+    const struct file *file =
+        file_at(applying->table, lock_table__locks_of(applying->table, inode));
+    return inode->lock == LOCK_TABLE_ROOT &&
+           (others_wait(applying, &file->queue) || others_wait(applying, &file->fcntl_queue));
+}
+
+static bool is_others_claim(const struct applying *applying, uint64_t token)
+{
+    const uint32_t slot = lock_table__claim(applying->table, token);
+    return slot && is_others(applying, claim_at(applying->table, slot)->session);
+}
+
+static bool others_hold_or_wait(const struct applying *applying, const struct lock *lock)
+{
+    const struct lock_table *table = applying->table;
+    for (uint32_t slot = lock->claims.head; slot; slot = claim_at(table, slot)->in_lock.next)
+        if (is_others(applying, claim_at(table, slot)->session))
+            return true;
+    for (uint32_t slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
+        if (is_others(applying, waiter_at(table, slot)->session))
+            return true;
+    return false;
+}
+
+/* Programs reach their claims through the locks above. */
+static bool others_use_below(const struct applying *applying, const struct lock *lock)
+{
+    const struct lock_table *table = applying->table;
+    for (uint32_t slot = lock->locks.head; slot; slot = lock_at(table, slot)->siblings.next)
+        if (others_hold_or_wait(applying, lock_at(table, slot)) ||
+            others_use_below(applying, lock_at(table, slot)))
+            return true; /* LIMIT_DEPTH deep at most */
+    return false;
+}
+
+/* Whether other nodes have anything that depends on the settings of a lock. */
+static bool others_use(const struct applying *applying, const struct lock *lock)
+{
+    const struct lock_table *table = applying->table;
+    if (others_hold_or_wait(applying, lock))
+        return true;
+    for (uint32_t slot = lock->release == RELEASE_NEVER ? table->lockfiles.head : 0; slot;
+         slot = dentry_at(table, slot)->in_lockfiles.next) {
+        const struct dentry *dentry = dentry_at(table, slot);
+        if (is_others(applying, dentry->lockfile.session) &&
+            inode_at(table, dentry->inode)->lock == lock->id)
+            return true;
+    }
+    return false;
+}
+
+/* Whether another node holds an inode or has it as a protected lockfile, or anything below it. If
+ * such an inode were renamed, a second holder could create the old path again. */
+static bool others_rely_on(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    if (others_hold(applying, lock_table__locks_of(table, inode)) ||
+        lock_table__is_protected_from_node(applying, inode))
+        return true;
+    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
+        if (others_rely_on(applying, inode_at(table, dentry_at(table, slot)->inode)))
+            return true; /* LIMIT_DEPTH deep at most */
+    return false;
+}
+
+/* Commands. A command on something that does not exist is allowed here, since applying it gives the
+ * more exact error. */
+
+static const struct inode *inode_of(const struct applying *applying, uint64_t id)
+{
+    const uint32_t slot = lock_table__inode(applying->table, id);
+    return slot ? inode_at(applying->table, slot) : NULL;
+}
+
+static const struct inode *inode_named(const struct applying *applying, uint64_t directory,
+                                       struct span name)
+{
+    return inode_of(applying, lock_table_look_up(applying->table, directory, name));
+}
+
+static const struct lock *lock_named(const struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t parent = lock_table__lock(table, applying->command->lock);
+    const uint32_t slot = parent ? lock_table__child(table, parent, applying->command->name) : 0;
+    return slot ? lock_at(table, slot) : NULL;
+}
+
+/* Later holders rely on the settings of a lock, so a learner may change or remove only its own. */
+static bool is_own(const struct applying *applying, const struct lock *lock)
+{
+    return lock->learner == applying->command->node;
+}
+
+static bool may_mkdir(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint32_t parent = lock_table__lock(applying->table, command->lock);
+    return !parent ||
+           (is_valid_name(applying, command->lock) && covers(applying, parent, 0, command->name));
+}
+
+static bool may_rmdir(const struct applying *applying)
+{
+    const struct lock *lock = lock_named(applying);
+    return !lock || is_own(applying, lock);
+}
+
+/* A CANCEL removes the lock that its target has made. Incarnations are in the log, so the learner
+ * could have begun one with the number of another node's. */
+static bool may_cancel(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const struct lock *lock = lock_named(applying);
+    return !lock || lock->maker_incarnation != command->incarnation ||
+           lock->maker_seq != command->cancel.seq || is_own(applying, lock);
+}
+
+/* A lockfile would lose its protection by being locked (rule C21). */
+static bool may_change_inode(const struct applying *applying, const struct inode *inode)
+{
+    return !inode ||
+           (covers_inode(applying, inode) && !lock_table__is_protected_from_node(applying, inode));
+}
+
+static bool may_acquire(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint32_t lock = lock_table__lock(applying->table, command->lock);
+    const uint64_t id = inode_of_lock_name(command->name);
+    if (id)
+        return may_change_inode(applying, inode_of(applying, id));
+    /* Where the limit is a number, a claim on any name takes the lock itself. */
+    return !lock || (is_valid_name(applying, command->lock) &&
+                     covers(applying, lock, 0,
+                            lock_at(applying->table, lock)->limit ? no_name : command->name));
+}
+
+static bool changes_permissions(const struct attribute_change *change, struct permissions before)
+{
+    struct permissions after = before;
+    lock_table__set_attributes(change, &after.mode, &after.uid, &after.gid);
+    return after.mode != before.mode || after.uid != before.uid || after.gid != before.gid;
+}
+
+static bool changes_settings(const struct command *command, const struct lock *lock)
+{
+    const uint32_t attributes = command->set.attributes;
+    return (attributes & ATTRIBUTE_LIMIT && command->set.limit != lock->limit) ||
+           (attributes & ATTRIBUTE_TTL && command->set.ttl_ms != lock->ttl_ms) ||
+           (attributes & ATTRIBUTE_RELEASE && command->set.release != lock->release) ||
+           (attributes & ATTRIBUTE_DELAY && command->set.delay_ms != lock->delay_ms);
+}
+
+/* With a TTL that is too short, the later holders of the lock would lose it at once. */
+static bool has_valid_times(const struct lock_table *table, const struct command *command)
+{
+    return command->set.delay_ms <= LIMIT_DELAY_MS &&
+           (!command->set.ttl_ms || is_valid_ttl(table, command->set.ttl_ms));
+}
+
+static bool may_set_lock(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint32_t slot = lock_table__lock(applying->table, command->lock);
+    const struct lock *lock = lock_at(applying->table, slot);
+    if (!slot)
+        return true;
+    if (!has_valid_times(applying->table, command) || !covers(applying, slot, 0, no_name))
+        return false;
+    if (changes_permissions(&command->set, (struct permissions){lock->mode, lock->uid, lock->gid}))
+        return is_own(applying, lock) && !others_use(applying, lock) &&
+               !others_use_below(applying, lock);
+    return !changes_settings(command, lock) ||
+           (is_own(applying, lock) && !others_use(applying, lock));
+}
+
+/* A machine may come back as another member, so all learners may change what learners have kept. */
+static bool may_change_manual(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    return may_acquire(applying) &&
+           (!slot || manual_at(table, claim_at(table, slot)->manual)->view.by_learner);
+}
+
+static bool may_force(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint32_t lock = lock_table__lock(applying->table, command->lock);
+    const uint32_t slot = lock_table__claim(applying->table, command->token);
+    if (claim_at(applying->table, slot)->manual)
+        return may_change_manual(applying, slot);
+    if (command->token)
+        return !is_others_claim(applying, command->token);
+    return !lock || !others_hold(applying, lock_table__file(applying->table, lock, command->name));
+}
+
+/* A directory that is a lockfile would lose its protection by a name of another node. */
+static bool may_add_name(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const struct inode *directory = inode_of(applying, command->inode);
+    return !directory || (is_valid_name(applying, command->inode) &&
+                          covers_name(applying, directory, command->name) &&
+                          !lock_table__is_protected_from_node(applying, directory));
+}
+
+static bool may_create(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const struct inode *directory = inode_of(applying, command->inode);
+    if (inode_named(applying, command->inode, command->name))
+        return covers_name(applying, directory, command->name);
+    return may_add_name(applying) &&
+           !(command->file.data.len &&
+             memchr(command->file.data.data, '\0', command->file.data.len));
+}
+
+static bool may_move_name(const struct applying *applying, uint64_t directory, struct span name)
+{
+    const struct inode *inode = inode_named(applying, directory, name);
+    return !inode || (covers_name(applying, inode_of(applying, directory), name) &&
+                      !others_rely_on(applying, inode) && !others_wait_in_root(applying, inode));
+}
+
+/* The holder of a flock file keeps it when it is unlinked (rule C22). A protected lockfile gives
+ * EBUSY, as on any node. */
+static bool may_unlink(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_named(applying, command->inode, command->name);
+    return !inode || (covers_name(applying, inode_of(applying, command->inode), command->name) &&
+                      (lock_table__keeps_former_name(inode, command->name) ||
+                       (!others_hold(applying, lock_table__locks_of(applying->table, inode)) &&
+                        !others_wait_in_root(applying, inode))));
+}
+
+static bool may_undo(const struct applying *applying)
+{
+    const uint32_t slot = lock_table__name_to_undo(applying);
+    const struct dentry *dentry = dentry_at(applying->table, slot);
+    const struct inode *inode = inode_at(applying->table, dentry->inode);
+    return !slot ||
+           (covers(applying, lock_table__lock(applying->table, inode->lock), slot, no_name) &&
+            !lock_table__is_protected_from_node(applying, inode));
+}
+
+/* Locks are advisory, so contents may be written whoever holds them. But a flock file that is
+ * unlinked would forget its name if it were filled (rule C22). */
+static bool may_write(const struct applying *applying, bool fills)
+{
+    const struct inode *inode = inode_of(applying, applying->command->inode);
+    if (!inode)
+        return true;
+    const uint32_t file = lock_table__locks_of(applying->table, inode);
+    return covers_inode(applying, inode) &&
+           !(fills && inode->former_name &&
+             (others_hold(applying, file) || file_at(applying->table, file)->waiters_count));
+}
+
+static bool may_set_file(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_of(applying, command->inode);
+    return may_write(applying,
+                     command->file.set.attributes & ATTRIBUTE_SIZE && command->file.set.size) &&
+           !(inode &&
+             changes_permissions(&command->file.set,
+                                 (struct permissions){inode->mode, inode->uid, inode->gid}) &&
+             others_rely_on(applying, inode));
+}
+
+/* The kernel lets nobody use or repair a file whose owner or group is -1, not even root. */
+static bool has_valid_owner(const struct command *command)
+{
+    struct permissions given = {.uid = 0};
+    switch (command->type) {
+    case COMMAND_MKDIR:
+    case COMMAND_ACQUIRE:
+    case COMMAND_FILE_CREATE:
+    case COMMAND_KEEP:
+        given = (struct permissions){.uid = command->uid, .gid = command->gid};
+        break;
+    case COMMAND_SET_LOCK:
+    case COMMAND_SET_CLAIM:
+        lock_table__set_attributes(&command->set, &given.mode, &given.uid, &given.gid);
+        break;
+    case COMMAND_FILE_SETATTR:
+        lock_table__set_attributes(&command->file.set, &given.mode, &given.uid, &given.gid);
+        break;
+    default:
+        break;
+    }
+    return given.uid != UINT32_MAX && given.gid != UINT32_MAX;
+}
+
+static bool may_link(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    /* If the name exists, the command fails with EEXIST and changes nothing. */
+    return inode_named(applying, command->inode, command->name) ||
+           (may_add_name(applying) &&
+            may_change_inode(applying, inode_of(applying, command->file.linked_inode)));
+}
+
+static bool may_rename(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    return may_add_name(applying) &&
+           may_move_name(applying, command->file.old_directory, command->file.old_name) &&
+           (command->file.exclusive || may_move_name(applying, command->inode, command->name));
+}
+
+/* A learner can name any user, and so can spoil the present period of a job whose lock it holds.
+ * But it must not spoil later periods, either by running them early or by setting an unknown time
+ * zone. */
+static bool may_begin_run(const struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t claim = lock_table__claim(table, command->token);
+    struct job_subject subject = {.uid = 0};
+    if (!claim || !lock_table__subject_of(table, claim_at(table, claim), &subject))
+        return true;
+    const struct span path = {subject.path, subject.path_len};
+    const struct job *job = job_at(table, lock_table__job(table, path));
+    return covers_path(applying, path) &&
+           command->begin.due_s <= command->stamp_ms / 1000 + LIMIT_LEARNER_AHEAD_S &&
+           !(command->begin.flags & RUN_SETS_ZONE &&
+             lock_table__changes_zone(job, &command->begin) && job->learner != command->node);
+}
+
+static bool may_forget_job(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint32_t slot = lock_table__job(applying->table, command->forget.path);
+    return slot ? job_at(applying->table, slot)->learner == command->node
+                : !text_equals(command->forget.path, "/");
+}
+
+/* The switch has no default, so that the compiler asks for a decision on each new command. */
+static bool is_allowed(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    switch (command->type) {
+    /* These reach only the sender's own session and record. */
+    case COMMAND_INCARNATION:
+    case COMMAND_RELEASE:
+    case COMMAND_UNLOCK:
+    case COMMAND_UNLINK:
+    case COMMAND_WRITE:
+    case COMMAND_TRUNCATE:
+    case COMMAND_LOSE:
+    case COMMAND_REFUSED:
+    case COMMAND_DESCRIBE:
+    case COMMAND_DIGEST:
+    case COMMAND_END_RUN:
+        return true;
+    case COMMAND_LEAVE:
+        return command->member.id == command->node;
+    case COMMAND_MKDIR:
+        return may_mkdir(applying);
+    case COMMAND_RMDIR:
+        return may_rmdir(applying);
+    case COMMAND_CANCEL:
+        return may_cancel(applying);
+    case COMMAND_ACQUIRE:
+        return may_acquire(applying);
+    case COMMAND_SET_LOCK:
+        return may_set_lock(applying);
+    case COMMAND_SET_CLAIM:
+        return !is_others_claim(applying, command->token);
+    case COMMAND_FORCE:
+        return may_force(applying);
+    case COMMAND_KEEP:
+    case COMMAND_GIVE_BACK:
+        return may_change_manual(applying, lock_table__find_manual(applying->table, command));
+    case COMMAND_FILE_CREATE:
+        return may_create(applying);
+    case COMMAND_FILE_LINK:
+        return may_link(applying);
+    case COMMAND_FILE_UNLINK:
+        return may_unlink(applying);
+    case COMMAND_FILE_RENAME:
+        return may_rename(applying);
+    case COMMAND_FILE_WRITE:
+        return may_write(applying, true);
+    case COMMAND_FILE_SETATTR:
+        return may_set_file(applying);
+    case COMMAND_FILE_UNDO:
+        return may_undo(applying);
+    case COMMAND_FILE_BREAK:
+        return may_change_inode(applying, inode_of(applying, command->inode));
+    case COMMAND_BEGIN_RUN:
+        return may_begin_run(applying);
+    case COMMAND_FORGET_JOB:
+        return may_forget_job(applying);
+    /* These are for operators. */
+    case COMMAND_SET_TTL:
+    case COMMAND_SET_AWAY:
+    case COMMAND_JOIN:
+    case COMMAND_LEAD:
+    case COMMAND_INVITE:
+    case COMMAND_BACKED_UP:
+    case COMMAND_END_QUARANTINE:
+    case COMMAND_DECLARE_DEAD:
+    /* These come from a leader. */
+    case COMMAND_END_DELAY:
+    case COMMAND_EXPIRE_CLAIM:
+    case COMMAND_EXPIRE_SESSION:
+    case COMMAND_SUSPECT:
+    case COMMAND_SOUND:
+    case COMMAND_SETTINGS:
+    case COMMAND_TOKEN_FLOOR:
+    case COMMAND_CREATE_DEFAULT_DIRECTORY:
+    case COMMAND_EXPIRE_LOCKFILES:
+    case COMMAND_END_ORPHANS:
+    case COMMAND_MEMBER:
+    case COMMAND_LEFT:
+    case COMMAND_REPLACE:
+    case COMMAND_FORMAT:
+    case COMMAND_COMPARE:
+    case COMMAND_QUARANTINE_LEFT:
+    case COMMAND_COUNT_TIME:
+    case COMMAND_EXPIRE_MEMBER:
+        break;
+    }
+    return false;
+}
+
+bool lock_table__authorize(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    if (command_is_leaders(command->type))
+        return true;
+    const struct member_view *member = lock_table__member(applying->table, command->node);
+    /* A node that has left may have been a learner. Its session ends by itself. */
+    if (!member)
+        return command->node > table->last_member || command->type == COMMAND_INCARNATION ||
+               command->type == COMMAND_REFUSED;
+    applying->learner = member->learner ? member : NULL;
+    return !applying->learner || (has_valid_owner(command) && is_allowed(applying));
+}
+
+bool lock_table__may_bypass_queue(const struct applying *applying, uint32_t lock)
+{
+    const struct lock_table *table = applying->table;
+    if (!applying->learner || !applying->command->claim.bypasses_queue)
+        return applying->command->claim.bypasses_queue;
+    uint32_t slot = session_at(table, applying->session)->claims.tail;
+    while (slot && file_at(table, claim_at(table, slot)->file)->lock != lock)
+        slot = claim_at(table, slot)->in_session.prev;
+    return slot;
+}
+
+bool lock_table__may_keep_session(const struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    if (!applying->learner)
+        return table->sessions.used < table->sessions.capacity;
+    return quota_is_share(table->sessions.capacity, table->sessions.used,
+                          lock_table__count_sessions(table, applying->command->node));
+}

@@ -1,0 +1,167 @@
+/*
+ * The segments of the log: which entries they contain, how much room is left, and making new ones
+ * in advance.
+ */
+#include <assert.h>
+#include <stdlib.h>
+
+#include "wal_internal.h"
+
+static bool grow(void **items, size_t *capacity, size_t count, size_t item_bytes)
+{
+    if (count < *capacity)
+        return true;
+    size_t larger = *capacity ? *capacity * 2 : 16;
+    void *moved = realloc(*items, larger * item_bytes);
+    if (!moved)
+        return false;
+    *items = moved;
+    *capacity = larger;
+    return true;
+}
+
+void wal__free_work(struct wal__work *work)
+{
+    uv_sem_destroy(&work->done);
+    free(work);
+}
+
+struct wal__segment wal__next_segment(const struct wal *wal)
+{
+    size_t count = wal->segments_count;
+    return (struct wal__segment){
+        .number = count ? wal->segments[count - 1].number + 1 : 1,
+        .size = wal->segment_bytes,
+        .file = -1,
+    };
+}
+
+/* Notes that record `number` replaces the entries from `index` on. */
+static bool note_cut(struct wal *wal, uint64_t number, uint64_t index)
+{
+    void *cuts = wal->cuts;
+
+    while (wal->cuts_count && wal->cuts[wal->cuts_count - 1].index >= index)
+        wal->cuts_count--;
+    if (!grow(&cuts, &wal->cuts_capacity, wal->cuts_count, sizeof *wal->cuts))
+        return false;
+    wal->cuts = cuts;
+    wal->cuts[wal->cuts_count++] = (struct wal__cut){.number = number, .index = index};
+    return true;
+}
+
+bool wal__note_entry(struct wal *wal, size_t segment, uint64_t number, uint64_t index)
+{
+    if (!wal->segments[segment].first_index)
+        wal->segments[segment].first_index = index;
+    if (index <= wal->last_index && !note_cut(wal, number, index))
+        return false;
+    if (index <= wal->durable_index)
+        wal->durable_index = index - 1;
+    wal->last_index = index;
+    return true;
+}
+
+bool wal__note_reset(struct wal *wal, uint64_t number, uint64_t index)
+{
+    if (!note_cut(wal, number, 0))
+        return false;
+    wal->durable_index = 0;
+    wal->base_index = wal->last_index = index;
+    return true;
+}
+
+bool wal__reserve_segment(struct wal *wal)
+{
+    void *segments = wal->segments;
+    if (!grow(&segments, &wal->segments_capacity, wal->segments_count, sizeof *wal->segments))
+        return false;
+    wal->segments = segments;
+    return true;
+}
+
+/* The last WAL__RECORD_BYTES_MAX of each segment are not counted, because a record may not fit
+ * there. */
+uint64_t wal_room(const struct wal *wal)
+{
+    uint64_t room = 0;
+
+    if (wal->error || wal->out_of_memory)
+        return 0;
+    for (size_t i = wal->segment; i < wal->segments_count; i++) {
+        uint64_t used = i == wal->segment ? wal->offset : WAL__SEGMENT_HEADER_BYTES;
+        uint64_t rest = wal->segments[i].size - used;
+        if (rest > WAL__RECORD_BYTES_MAX)
+            room += rest - WAL__RECORD_BYTES_MAX;
+    }
+    return room;
+}
+
+static void make_on_pool(uv_work_t *request);
+
+static void made(uv_work_t *request, int status);
+
+void wal_want_room(struct wal *wal, uint64_t bytes)
+{
+    struct wal__work *work = wal->making;
+    bool has_spare = wal->segment + 1 < wal->segments_count;
+
+    wal->wanted_bytes = bytes;
+    if (work->stage != WAL__IDLE || wal->error || (has_spare && wal_room(wal) >= bytes))
+        return;
+    uint64_t now_ms = uv_hrtime() / 1000000;
+    if (now_ms < wal->retry_at_ms)
+        return;
+    if (!wal__reserve_segment(wal)) {
+        wal->retry_at_ms = now_ms + WAL__RETRY_MS;
+        return;
+    }
+    work->error = 0;
+    work->segment = wal__next_segment(wal);
+    work->stage = WAL__ON_POOL;
+    int error = uv_queue_work(wal->loop, &work->request, make_on_pool, made);
+    assert(!error);
+}
+
+static void make_on_pool(uv_work_t *request)
+{
+    struct wal__work *work = request->data;
+    work->error = wal__make_segment(work->wal->disk, work->wal->directory, &work->segment);
+    uv_sem_post(&work->done);
+}
+
+/* If a segment cannot be created, the log does not fail. It only gains no room. */
+static void made(uv_work_t *request, int status)
+{
+    struct wal__work *work = request->data;
+    struct wal *wal = work->wal;
+
+    if (!wal) {
+        wal__free_work(work);
+        return;
+    }
+    assert(status == 0);
+    (void)status;
+    uv_sem_wait(&work->done);
+    work->stage = WAL__IDLE;
+    wal->short_of_room = work->error != 0;
+    if (work->error) {
+        wal->retry_at_ms = uv_hrtime() / 1000000 + WAL__RETRY_MS;
+        return;
+    }
+    wal->segments[wal->segments_count++] = work->segment;
+    wal_want_room(wal, wal->wanted_bytes);
+}
+
+bool wal_is_short_of_room(const struct wal *wal)
+{
+    return wal->short_of_room;
+}
+
+uint64_t wal_disk_bytes(const struct wal *wal)
+{
+    uint64_t bytes = 0;
+    for (size_t i = 0; i < wal->segments_count; i++)
+        bytes += wal->segments[i].size;
+    return bytes;
+}

@@ -1,0 +1,49 @@
+/*
+ * What a leader knows of each peer: how much of the log the peer has, which messages to it are not
+ * acknowledged yet, and whether it has a loan.
+ */
+#include "internal.h"
+
+void raft__probe_from(struct raft *raft, struct raft__peer *peer, uint64_t next)
+{
+    if (peer->progress == RAFT__REPLICATE && peer->loan.overdue < peer->next - 1)
+        peer->loan.overdue = peer->next - 1;
+    peer->progress = RAFT__PROBE;
+    peer->next = next;
+    peer->probe_sent = false;
+    peer->sent_first = peer->sent_count = peer->sent_bytes = 0;
+    peer->beat_due = peer != &raft->peers[raft->self];
+}
+
+const struct raft__sent *raft__oldest_sent(const struct raft *raft, const struct raft__peer *peer)
+{
+    return peer->sent_count > 0 ? &raft->sent[peer - raft->peers][peer->sent_first] : NULL;
+}
+
+void raft__forget_sent(const struct raft *raft, struct raft__peer *peer)
+{
+    const struct raft__sent *sent;
+
+    while ((sent = raft__oldest_sent(raft, peer)) != NULL && sent->last <= peer->match) {
+        peer->loan.answer_ms = raft->now_ms - sent->sent_ms;
+        peer->sent_bytes -= sent->bytes;
+        peer->sent_first = (peer->sent_first + 1) % RAFT_INFLIGHT_MAX;
+        peer->sent_count--;
+    }
+}
+
+/* The leader's own disk counts like any other (thesis 10.2.1). */
+uint64_t raft__match_of(const struct raft *raft, size_t at)
+{
+    return at == raft->self ? raft->durable : raft->peers[at].match;
+}
+
+bool raft__knows_commit(const struct raft *raft)
+{
+    return raft->commit >= raft->noop;
+}
+
+bool raft__has_loan(const struct raft *raft, const struct raft__peer *peer)
+{
+    return raft->now_ms < peer->loan.until_ms;
+}

@@ -1,0 +1,194 @@
+#!/usr/bin/python3 -B
+"""`.lockfs/history` is the same on every node and outlasts reboots; losses and breaks are logged."""
+
+import os
+
+import cluster_test as c
+import lockfs_test as t
+import supervised_test as s
+
+NOBODY, GROUP = 65534, 4242
+
+
+def _churn(path, count):
+    fd = os.open(path, t.PLAIN)
+    for _ in range(count):
+        t.flock(fd, t.EXCLUSIVE)
+        t.flock(fd, t.UNLOCK)
+    os.close(fd)
+
+
+def _rest(fd):
+    return b"".join(iter(lambda: os.read(fd, 1000), b"")).decode()
+
+
+t.ACTS.update(churn=_churn, rest=_rest, break_lockfile=t.break_lockfile)
+
+
+def parse(text):
+    return [dict(word.split("=", 1) for word in line.split(" ")) for line in text.splitlines()]
+
+
+def history(node):
+    return node.cat(".lockfs", "history")
+
+
+def has(text, **wanted):
+    return any(wanted.items() <= line.items() for line in parse(text))
+
+
+def hold(node, name, mode=0o755):
+    agent = node.agent()
+    agent.mkdir(node.path(name))
+    agent.chmod(node.path(name), mode)
+    return agent, agent.flock_file(node.path(name, "x"), t.EXCLUSIVE)
+
+
+def as_nobody(node, groups):
+    return node.eye().shell("setpriv --reuid=%d --regid=%d %s cat %s" % (
+        NOBODY, NOBODY, groups, node.path(".lockfs", "history"))).stdout
+
+
+def breaks(one, two, three):
+    holder, fd = hold(two, "db")
+    token, breaker = str(holder.token_of(fd)), one.agent()
+    breaker.force(one.path("db", "x"))
+    text = history(three)
+    t.ok(has(text, event="granted", path="/db", file="x", token=token, node="node2", uid="0",
+             pid=str(holder.pid), mode="exclusive"), "another node tells who held the lock")
+    t.ok(has(text, event="revoked", token=token, by_node="node1", by_uid="0", by_pid=str(breaker.pid)) and
+         has(text, event="lost", token=token, cause="forced"), "another node tells who broke the lock")
+    for node in (one, three):
+        t.ok(node.says("of user 0 on node1 broke it"), "the log of %s has the break" % node.name)
+    t.ok(two.says("on node1 revoked the claim " + token) and "broke it" not in two.log(),
+         "the log of the holder's node has the break once")
+    holder.put(two.path("a b.pid"), "77", t.CLAIM)
+    breaker.break_lockfile(one.mount, one.path("a b.pid"))
+    t.ok(has(history(three), event="lockfile_removed", path="/a\\040b.pid", mode="lockfile",
+             node="node2", by_node="node1"), "a broken lockfile is told, with its name escaped")
+    t.ok(two.says("on node2 loses the lockfile: process %d" % breaker.pid), "the log has the lockfile")
+    breaker.put(one.path("db", ".limit"), "2")
+    t.ok(has(history(two), event="setting", path="/db", setting=".limit", value="2", by_node="node1",
+             by_pid=str(breaker.pid), by_command=t.cat("/proc/self/comm").strip()), "a setting is told with its caller")
+
+
+def sh(node, script):
+    return node.eye().shell(script.replace("lockfs ", t.for_all_users(t.BUILD + "/lockfs") + " "))
+
+
+def jobs_and_manual_claims(one, two, three):
+    sh(two, "lockfs run --record --reason why %s false" % two.path("job"))
+    sh(one, "lockfs jobs --mount %s --forget job" % one.mount)
+    text = history(three)
+    t.ok(has(text, event="ran", path="/job", node="node2", end="exit", code="1", command="false", reason="why"),
+         "the end of a run is told")
+    t.ok(has(text, event="forgot", path="/job", by_node="node1", by_uid="0"), "the history names who forgot a job")
+    sh(two, "lockfs lock %s --reason freeze --holder ops" % two.path("job"))
+    sh(one, "lockfs break " + one.path("job"))
+    t.ok(has(history(three), event="lost", mode="manual", holder="ops", node="node2", by_node="node1"),
+         "the break of a manual claim is told")
+    t.ok(three.says("ops loses the manual claim"), "the log has the break of a manual claim")
+
+
+def flood(one, three):
+    """A user breaks his own lockfiles."""
+    def broken_by(uid):
+        return three.log().count("of user %d on node1 broke it" % uid)
+    before, user = broken_by(0), one.agent()
+    user.setuid(NOBODY)
+    for agent in [user] * 60 + [one.eye()]:
+        agent.put(one.path("flood.pid"), "77", t.CLAIM)
+        agent.break_lockfile(one.mount, one.path("flood.pid"))
+    t.ok(t.wait_until(lambda: broken_by(0) > before), "a user's flood does not keep root's break from the log")
+    t.ok(0 < broken_by(NOBODY) < 60, "the log has only a part of the flood")
+
+
+def permissions(one, two):
+    agent, fd = hold(one, "private", 0o750)
+    agent.chown(one.path("private"), 0, GROUP)
+    agent.close(fd)
+    text = as_nobody(two, "--clear-groups")
+    t.ok(has(text, event="granted", path="/db") and has(text, event="member", member="node3"),
+         "an ordinary user sees the claims of an open lock, and the members")
+    t.ok(not has(text, event="granted", path="/private"), "an ordinary user does not see the claims of a closed lock")
+    t.ok(has(as_nobody(two, "--groups=%d" % GROUP), event="granted", path="/private"),
+         "a member of the group of a lock sees its claims")
+    agent.churn(one.path("private", "x"), 1100)
+    agent.mkdir(one.path("later"))
+    t.ok(has(as_nobody(two, "--clear-groups"), event="mkdir", path="/later"),
+         "a long run of hidden events does not end the history early")
+
+
+def reading(one, two):
+    whole, reader, path = history(two), two.agent(), two.path(".lockfs", "history")
+    fd = reader.open(path, os.O_RDONLY)
+    first = reader.read(fd, 777).decode()
+    t.ok(s.crash(two), "another server takes over in the middle of a line")
+    t.ok(first + reader.rest(fd) == whole, "a reader of the history goes on at its place after a takeover")
+    fd = reader.open(path, os.O_RDWR)
+    reader.write(fd, b"after %s\n" % parse(whole)[-1]["seq"].encode())
+    t.same(reader.pread(fd, 4096, 0), b"", "nothing comes behind the last event")
+    one.eye().rmdir(one.path("later"))
+    t.same([line["event"] for line in parse(reader.pread(fd, 4096, 0).decode())], ["rmdir"],
+           "the next read has what another node has done since")
+    t.fails("EINVAL", "writing a malformed `after` line to the history", reader.write, fd, b"after x\n")
+    t.fails("EINVAL", "a read at another offset is refused", reader.pread, fd, 10, 123456)
+    reader.kill()
+
+
+def reboot(cluster, *nodes):
+    """The next daemons cannot prove that the last ones are dead."""
+    for node in nodes:
+        if node.alone:
+            node.kill()
+        else:
+            node.stop()
+    for node in nodes:
+        lock = node.data + "/lock"
+        os.link(lock, "%s/lock.%d" % (t.base(), os.stat(lock).st_ino))  # the new one has another inode
+        os.unlink(lock)
+        node.unmount()
+        node.spawn()
+    cluster.wait_ready(*cluster.nodes[:3])
+
+
+def reboots(cluster, one, two, three):
+    hold(three, "held")
+    before = history(one)
+    for node in (one, two, three):
+        reboot(cluster, node)
+    t.ok(t.wait_until(lambda: has(history(one), event="lost", path="/held", node="node3", cause="lease")),
+         "the claim of a machine that has booted again is told as lost")
+    for node in (one, three):
+        t.ok(node.says("on node3 loses the claim"), "the log of %s has that loss" % node.name)
+    for node in (one, two, three):
+        t.ok(history(node).startswith(before), node.name + " has the history after a rolling reboot")
+    before = history(one)
+    reboot(cluster, one, two, three)
+    t.ok(history(two).startswith(before), "the history outlasts the reboot of all")
+
+
+def test():
+    cluster = c.Cluster(*c.QUICK, count=4, always=("--op-timeout", "60"))
+    one, two, three, learner = cluster
+    two.alone = []
+    cluster.start(one, two, three)
+    breaks(one, two, three)
+    jobs_and_manual_claims(one, two, three)
+    flood(one, three)
+    permissions(one, two)
+    reading(one, two)
+    reboots(cluster, one, two, three)
+    cluster.always = ("--op-timeout", "2")
+    learner.start("--join", one.member("add", "--learner", "--print-only")[1].strip())
+    cluster.wait_ready(learner)
+    t.ok(t.wait_until(lambda: len({history(node) for node in cluster}) == 1) and
+         has(history(learner), event="revoked", path="/db"),
+         "all nodes have the same history, also one that has joined later")
+    cluster.isolate(learner)
+    t.ok(t.wait_until(lambda: history(learner).startswith("kind=stale age_ms=")) and
+         has(history(learner), event="revoked", path="/db"),
+         "a node without a majority tells what it knows, and that this may be old")
+
+
+t.main(test)

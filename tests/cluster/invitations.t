@@ -1,0 +1,53 @@
+#!/usr/bin/python3 -B
+"""An invitation works while any member that it names lives, also by a name, and with IPv6 alone."""
+
+import cluster_test as c
+import lockfs_test as t
+
+
+def addresses(invitation):
+    return invitation.split("/")[0].split(",")
+
+
+def several_voters(cluster):
+    one, two, three, spare, late = cluster
+    cluster.start(one, two, three)
+    invitation = three.invite()
+    t.same(addresses(invitation), ["%s:%d" % (node.address(), c.PORT) for node in (three, one, two)],
+           "an invitation names all voters")
+    by_name = three.invite("add", "--learner", "--address", "locks.test")
+    t.same((addresses(by_name)[0], three.members()["node3"][3]), ("locks.test:%d" % c.PORT, addresses(invitation)[0]),
+           "the name of --address comes first in an invitation, and does not become the voter's address")
+    three.kill()
+    spare.start("--join", invitation)
+    t.ok(t.wait_until(spare.serves, 60), "a machine joins although the voter that invited it is dead")
+
+    hosts = t.base() + "/hosts"
+    with open(hosts, "w") as file:
+        file.writelines("%s locks.test\n" % node.address() for node in (three, spare))
+    with open(hosts + ".conf", "w") as file:
+        file.write("multi on\n")
+    late.environment = {"RESOLV_HOST_CONF": hosts + ".conf"}
+    late.init.run("mount", "--bind", hosts, "/etc/hosts")
+    late.start("--join", addresses(by_name)[0] + "/" + by_name.split("/", 1)[1])
+    t.ok(t.wait_until(late.serves, 60), "a name is enough, even if it leads only to a dead voter and a spare")
+
+
+def ipv6_alone(cluster):
+    for node in cluster:
+        node.init.run("ip", "-4", "address", "flush", "dev", "wire")
+        node.init.run("ip", "-4", "address", "flush", "dev", "lo")
+        node.init.run("ip", "address", "add", "fd00::%d/64" % node.number, "dev", "wire", "nodad")
+    cluster.start()
+    one = cluster.nodes[0]
+    t.same(addresses(one.invite()), ["[fd00::%d]:%d" % (node.number, c.PORT) for node in cluster],
+           "three machines without IPv4 vote, and invite to their IPv6 addresses")
+    t.ok("lockfs join '[" in one.member("add")[1], "an invitation with IPv6 addresses is quoted for the shell")
+
+
+def test():
+    several_voters(c.Cluster(*c.QUICK, count=5))
+    ipv6_alone(c.Cluster(*c.QUICK))
+
+
+t.main(test)

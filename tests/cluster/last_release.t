@@ -1,0 +1,163 @@
+#!/usr/bin/python3 -B
+"""
+The last release is built from the history, and three of its nodes are upgraded to this tree one after
+another, while locks of every kind are held and waited for. The mirror, the messages, the data
+directory and the backups of a release must stay readable.
+
+REV=commit upgrades from that commit instead.
+"""
+
+import fcntl
+import os
+import re
+import signal
+import struct
+
+import cluster_test as c
+import revisions
+import supervised_test as s
+from cluster_test import t
+
+NEW_TOOL = t.BUILD + "/lockfs"
+
+
+def release_commit():
+    """The commit that set the version to the newest one in CHANGELOG.md. Not every clone has the tags."""
+    version = re.search(r"^## (\d+\.\d+\.\d+)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)[1]
+    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", '-S"%s"' % version, "--",
+                     "fs/base/version.h"]).stdout.split()
+    return commits[-1] if commits else None
+
+
+def lock_bytes(path):
+    fd = t.plain(path)
+    fcntl.fcntl(fd, fcntl.F_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 5, 10, 0))
+    return fd
+
+
+t.ACTS.update(lock_bytes=lock_bytes)
+
+
+def tool(node, program, *arguments):
+    """What the tool prints. It must succeed."""
+    code, output = node.eye().code_and_output([program, *arguments])
+    if code != 0:
+        raise RuntimeError("lockfs %s exits with %d: %s" % (arguments[0], code, output))
+    return output
+
+
+class Programs:
+    """On one node: a lock of each kind, a waiter, an ordinary file, and the record of a job."""
+
+    def __init__(self, node, old_tool):
+        self.node = node
+        self.path = lambda name: node.path("%s-%s" % (node.name, name))
+        self.holder = holder = node.agent()
+        holder.mkdir(self.path("directory"))
+        fds = [holder.flock_file(self.path("flock"), t.EXCLUSIVE), holder.lock_bytes(self.path("range")),
+               holder.acquire(self.path("directory/mine"))]
+        for fd in fds:
+            holder.on_loss(fd, signal.SIGUSR1)
+        self.tokens = {fd: holder.token_of(fd) for fd in fds}
+        holder.put(self.path("made.lock"), str(holder.pid), t.CLAIM)
+        holder.put(self.path("text"), "content", t.PLAIN)
+        tool(node, old_tool, "lock", self.path("by-hand"), "--reason", "freeze")
+        tool(node, old_tool, "run", "--once-per", "day", self.path("job.lock"), "true")
+        self.waiter = node.agent().begin("flock_file", self.path("directory/next"), t.EXCLUSIVE)
+        t.wait_until(lambda: node.rows(node.name + "-directory", "waiters"))
+
+    def are_undisturbed(self):
+        return (all(c.held(self.holder, fd) == token for fd, token in self.tokens.items()) and
+                not self.holder.signals_seen() and not self.waiter.ready())
+
+    def release(self):
+        self.holder.kill()
+        t.ok(self.waiter.token_of(self.waiter.finish()) > max(self.tokens.values()),
+             "the waiter of node %d gets its lock after the upgrade, with a larger token" % self.node.number)
+        self.waiter.kill()
+
+
+def holders(node):
+    return sorted((row.node, row.pid, row.file) for row in node.rows("holders"))
+
+
+def upgrade(cluster, programs, old_tool):
+    leader = cluster.leader()
+    before = holders(leader)
+    for node in (cluster.others(leader)[0], leader, cluster.others(leader)[1]):
+        s.install(node, t.LOCKFSD)
+        t.same(s.reload(node), 0, "this tree takes over from the release on node %d" % node.number)
+        cluster.wait_ready(*cluster)
+        after = "after the upgrade of node %d, " % node.number
+        t.ok(all(each.are_undisturbed() for each in programs), after + "all holders hold and all waiters wait")
+        t.same([holders(each) for each in cluster], [before] * 3, after + "all nodes list the same holders")
+        t.same([c.tries(each.eye(), each.path(node.name + "-directory", "other")) for each in cluster],
+               ["EEXIST"] * 3, after + "the lock that is held there excludes callers on all nodes")
+        tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
+                  for each in cluster for program in (old_tool, NEW_TOOL)]
+        t.same(tokens, sorted(set(tokens)), after + "both tools get growing tokens on all nodes")
+    return tokens[-1]
+
+
+def restart_all(cluster):
+    for node in cluster:
+        node.stop()
+    cluster.start()
+    reader = cluster.leader()
+    for node in cluster:
+        t.same(reader.cat(node.name + "-text"), "content",
+               "a file that the release wrote on %s survives a restart" % node.name)
+        t.ok(node.name + "-job.lock" in tool(reader, NEW_TOOL, "jobs", "--mount", reader.mount),
+             "the record of a job that the release ran on %s survives a restart" % node.name)
+        t.ok("freeze" in tool(reader, NEW_TOOL, "status", reader.path(node.name + "-by-hand")),
+             "a lock that the release took by hand on %s survives a restart" % node.name)
+    c.check_equal(cluster)
+
+
+def upgrade_while_stopped(old_daemon):
+    node = s.Lone("--snapshot-log-bytes", "1024")
+    s.install(node, old_daemon)
+    node.start()
+    names = ["lock%d" % number for number in range(100)]
+    for name in names:
+        node.eye().mkdir(node.path(name))
+    t.ok(t.wait_until(lambda: "lockfs_snapshots_total 0" not in node.cat(".lockfs", "metrics")),
+         "the release makes a snapshot")
+    node.eye().mkdir(node.path("in-the-log"))
+    node.stop()
+    s.install(node, t.LOCKFSD)
+    node.spawn()
+    t.wait_until(lambda: s.starts(node) == 2)
+    t.same(set(names + ["in-the-log"]) - set(node.ls()), set(),
+           "this tree reads the snapshot and the log of the release")
+
+
+def test():
+    revision = os.environ.get("REV") or release_commit()
+    if not revision:
+        t.ok(True, "# SKIP this tree has no history to build the release from")
+        return
+    tree = t.base() + "/release"
+    revisions.unpack(revision, tree)
+    revisions.make(tree, "BUILD=build/release", "CFLAGS=-O0", "QUICK=1", "all")
+    old_tool, old_daemon = (tree + "/build/release/" + name for name in ("lockfs", "lockfsd"))
+    upgrade_while_stopped(old_daemon)
+
+    cluster = s.cluster("--ttl", "60s", program=old_daemon)
+    programs = [Programs(node, old_tool) for node in cluster]
+    backup = t.base() + "/backup"
+    tool(cluster.leader(), old_tool, "backup", "--mount", cluster.leader().mount, backup)
+
+    last_token = upgrade(cluster, programs, old_tool)
+    for each in programs:
+        each.release()
+    restart_all(cluster)
+
+    restored = s.Lone().start("--restore", backup, "--others-stopped")
+    t.ok(all(node.name + "-directory" in restored.ls() for node in cluster),
+         "this tree restores the locks of a backup that the release wrote")
+    t.ok(int(tool(restored, NEW_TOOL, "run", restored.path("turns"), "-c", "echo $LOCKFS_TOKEN")) > last_token,
+         "tokens after that restore are larger than all before")
+
+
+t.main(test, limit_s=500)

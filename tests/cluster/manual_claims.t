@@ -1,0 +1,175 @@
+#!/usr/bin/python3 -B
+"""Manual claims outlive their process, their member, the end of all daemons, a recovery and a restore,
+and end when their time is over, whoever leads (rule C27)."""
+
+import fcntl
+import os
+import re
+import shutil
+import time
+
+import cluster_test as c
+import lockfs_test as t
+
+# Claims and the leader must outlast a busy machine.
+OPTIONS = ("--ttl", "10", "--election-ms", "300", "--heartbeat-ms", "50")
+
+
+def take(node, names, holder, *terms):
+    fd = node.eye().flock_file(node.path(*names), t.EXCLUSIVE)
+    token = node.eye().keep(fd, holder, *terms)
+    node.eye().close(fd)
+    return token
+
+
+def give_back(node, names, holder):
+    fd = node.eye().plain(node.path(*names))
+    token = t.outcome(node.eye().give_back, fd, holder)
+    node.eye().close(fd)
+    return token
+
+
+def tries(node, *names):
+    return t.outcome(node.eye().flock_file, node.path(*names), t.EXCLUSIVE | t.NONBLOCK)
+
+
+def manual(node):
+    """The tokens of the manual claims in `db` and in the root."""
+    return [int(row.token) for row in node.rows("db", "holders") + node.rows("holders") if row.mode == "manual"]
+
+
+def first_look(node, other):
+    eye = node.eye()
+    fd = eye.flock_file(node.path("db", "a"), t.EXCLUSIVE)
+    token = eye.token_of(fd)
+    for what, terms in (("an empty holder", (b"",)), ("a control character", (b"ops", b"\033")),
+                        ("a time of a thousand years", (b"ops", b"", 1000 * 366 * 86400000))):
+        t.fails("EINVAL", what + " is refused", eye.keep, fd, *terms)
+    t.same((eye.keep(fd, b"ops", b"new schema", 3600000), c.held(eye, fd)), (token, "ENODATA"),
+           "KEEP takes the claim from the handle, with its token")
+    eye.close(fd)
+    row = other.rows("db", "holders")[0]
+    t.same((row.mode, row.node, row.pid, row.marks[:2], 3500 < int(row.marks[2][len("left="):]) <= 3600),
+           ("manual", node.name, 0, ["reason=new\\040schema", "holder=ops"], True),
+           "holders shows a manual claim with its reason, holder and time left")
+    t.same((other.cat("db", "token"), t.outcome(other.put, "%d\n" % token, "db", "token") == "ESTALE",
+            other.eye().getxattr(other.path("db", "a"), "user.lockfs.mode"), "a" in other.ls("db")),
+           ("%d\n" % token, False, b"manual", True), "`token`, the attributes and ls show a manual claim")
+    fd = eye.open(node.path("db", "b"), os.O_RDWR | os.O_CREAT)
+    t.same((tries(node, "db", "b"), c.tries(eye, node.path("db", "b")),
+            t.outcome(eye.lock_range, fd, fcntl.F_SETLK, fcntl.F_WRLCK), t.outcome(eye.unlink, node.path("db", "a"))),
+           ("EAGAIN", "EEXIST", "EAGAIN", "EBUSY"),
+           "flock, O_EXCL, fcntl and rm of a manual claim fail on its own node too")
+    eye.close(fd)
+    other.eye().force(other.path("db", "a"))
+    t.same(manual(node), [], "force ends a manual claim at once")
+    fd = eye.flock_file(node.path("files", "f"), t.EXCLUSIVE)
+    t.fails("EOPNOTSUPP", "a directory for files has no manual claims", eye.keep, fd, b"ops")
+    eye.close(fd)
+
+
+def users(node):
+    node.eye().chmod(node.path("db"), 0o755)
+    token = take(node, ("db", "a"), b"ops")
+    user = node.agent()
+    user.setuid(1234)
+    fd = user.open(node.path("db", "a"), os.O_RDONLY)
+    t.same((t.outcome(user.keep, fd, b"ops"), t.outcome(user.give_back, fd, b"ops")), ("EACCES", "EACCES"),
+           "a user who may not claim can neither keep nor give back")
+    node.eye().chmod(node.path("db"), 0o777)
+    t.fails("ENODATA", "giving back another user's manual claim", user.give_back, fd, b"ops", token)
+    user.kill()
+    give_back(node, ("db", "a"), b"ops")
+
+
+def learner(cluster, node, voter):
+    def join_anew():
+        shutil.rmtree(node.data)
+        node.start("--join", cluster.invitation("--ephemeral"))
+        cluster.wait_ready(node)
+
+    join_anew()
+    t.same(give_back(node, ("db", "a"), b"ops"), "EPERM", "a learner does not end what a voter has kept")
+    token = take(node, ("reboot",), b"web3")
+    node.stop()
+    t.ok(t.wait_until(lambda: node.name not in voter.members(), 60), "an ephemeral member with a manual claim leaves")
+    join_anew()
+    t.same(give_back(node, ("reboot",), b"web3"), token,
+           "a machine gives its manual claim back after it has joined anew")
+    node.kill()
+
+
+def expiry(cluster):
+    leader = cluster.leader()
+    node = cluster.others(leader)[0]
+    node.eye().mkdir(node.path("timed"))
+    began = time.monotonic()
+    take(node, ("timed", "a"), b"ops", b"", 3000)
+    leader.kill()
+    waiter = node.agent()
+    got = t.wait_until(lambda: isinstance(t.outcome(waiter.flock_file, node.path("timed", "b"), t.EXCLUSIVE), int), 60)
+    t.ok(got and time.monotonic() - began > 2.9, "a claim ends under the next leader, and not before its time")
+    waiter.kill()
+    cluster.start(leader)
+
+
+def unnamed(node):
+    """A new member is named a moment after it begins to serve. Its number must not become a holder."""
+    status, early = node.path(".lockfs", "status"), t.base() + "/status"
+    t.put(early, "node 7\nunnamed 1\n", t.PLAIN)
+    node.init.run("mount", "--bind", early, status)
+    pid = node.init.spawn([t.BUILD + "/lockfs", "lock", "--reason", "x", node.path("new")], t.base() + "/said", {})
+    t.wait_until(lambda: node.init.poll_child(pid) is not None, 0.5)
+    node.init.run("umount", "--lazy", status)
+    t.wait_until(lambda: node.init.poll_child(pid) is not None)
+    t.same(node.rows("holders")[0].marks[-1], "holder=root@" + node.name, "lockfs lock waits for the name of its node")
+    give_back(node, ("new",), b"root@" + node.name.encode())
+
+
+def recovery(node, tokens):
+    said = node.refused("--recover")[1]
+    t.ok("Kept: 2 claims of 'lockfs lock'" in said, "--recover says that it keeps the manual claims")
+    node.is_answered(re.search(r"abandon-\w+", said)[0])
+    node.start("--recover", "--others-stopped")
+    t.same((t.eventually(manual, node), tries(node, "db", "b"), tries(node, "deploy")), (tokens, "EAGAIN", "EAGAIN"),
+           "manual claims keep others out of the recovered cluster")
+    t.ok(give_back(node, ("deploy",), b"ops") == tokens[1] < take(node, ("deploy",), b"ops"),
+         "the next manual claim in a recovered cluster gets a larger token")
+    node.kill()
+
+
+def test():
+    cluster = c.Cluster(*OPTIONS, always=("--snapshot-log-bytes", "1024")).start()
+    one, two, three = cluster
+    one.eye().mkdir(one.path("db"))
+    first_look(cluster.followers()[0], cluster.leader())
+    users(one)
+    unnamed(one)
+    expiry(cluster)
+
+    tokens = [take(three, ("db", "a"), b"ops", b"freeze", 3600000), take(three, ("deploy",), b"ops")]
+    for node in cluster:
+        node.kill()
+    cluster.start()
+    t.same(manual(one), tokens, "manual claims outlive the end of all daemons")
+    t.same((three.member("leave")[0], three.wait()), (0, t.EXIT_REMOVED), "a member with manual claims can leave")
+    cluster.wait_ready(one, two)
+    t.same((manual(two), two.rows("db", "holders")[0].node), (tokens, three.name), "manual claims outlive their member")
+    learner(cluster, three, one)
+
+    backup = t.base() + "/backup"
+    one.init.run(t.BUILD + "/lockfs", "backup", "--mount", one.mount, backup)
+    one.kill()
+    two.kill()
+    recovery(two, tokens)
+    shutil.rmtree(one.data)
+    one.start("--restore", backup)
+    t.same(t.eventually(manual, one), tokens, "a restored cluster has the manual claims during its quarantine")
+    one.put("quarantine 0\n", ".lockfs", "settings")
+    t.same((tries(one, "db", "b"), tries(one, "deploy"), t.outcome(one.eye().unlink, one.path("deploy"))),
+           ("EAGAIN", "EAGAIN", "EBUSY"), "restored manual claims keep others out after the quarantine")
+    t.same((give_back(one, ("db", "x"), b"ops"), give_back(one, ("deploy",), b"ops"), give_back(one, ("deploy",), b"ops")),
+           (*tokens, "ENODATA"), "the holder gives restored manual claims back")
+
+
+t.main(test)

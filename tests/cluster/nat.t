@@ -1,0 +1,76 @@
+#!/usr/bin/python3 -B
+"""Behind a router that masquerades, learners work, and a machine that may vote is told that it cannot join."""
+
+import shutil
+
+import cluster_test as c
+import lockfs_test as t
+import supervised_test as s
+
+# A busy machine must not cost a claim. Connections are given up after a second.
+SETTINGS = ("--ttl", "20", "--election-ms", "500", "--heartbeat-ms", "100")
+
+
+def listens(node):
+    return any(" 0A " in t.cat("/proc/%d/net/%s" % (node.init.pid_here, name)) for name in ("tcp", "tcp6"))
+
+
+def copy_beside_original(node):
+    copy = node.data + ".copy"
+    node.stop_clock()
+    shutil.copytree(node.data, copy)
+    node.go_on()
+    t.wait_until(node.serves)
+    node.init.run("mkdir", copy + ".mnt")
+    process = c.Process(node.init, [t.LOCKFSD, "-f", "--alone", "--unguarded", "--data", copy, copy + ".mnt"],
+                        copy + ".log", {})
+    t.list_process(process.pid)
+    t.same((process.wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
+           "a copy of a learner that runs is refused, and stops")
+    t.ok(t.wait_until(node.serves), "a learner goes on serving after its copy was refused")
+
+
+def test():
+    cluster = c.Cluster(*SETTINGS, count=6)
+    hidden = cluster.nodes.pop()
+    *voters, one, two = cluster
+    nat = c.Nat(cluster, one, two, hidden)
+    cluster.start(*voters)
+    for_voter = cluster.invitation()
+    hidden.spawn("--join", for_voter)
+
+    invitation = cluster.invitation("--learner", "--uses", "2")
+    one.alone = []
+    for node in (one, two):
+        node.start("--join", invitation)
+    cluster.wait_ready(one, two)
+    t.ok(not listens(one), "a learner listens on no port")
+    t.same([cluster.leader().members()[node.name][2:4] for node in (one, two)], [["up", nat.address()]] * 2,
+           "the leader lists both as up, with the address of the router")
+    cluster.leader().make_unlimited()
+    holder = one.agent()
+    fd = t.eventually(holder.acquire, one.unlimited("job"))
+    token = holder.token_of(fd)
+    t.same(c.tries(two.eye(), two.unlimited("job")), "EEXIST", "two learners behind one address exclude each other")
+
+    since = len(one.log())
+    nat.forget()
+    t.ok(t.wait_until(lambda: "is lost" in one.said(since)), "a learner notices that the router has forgotten it")
+    cluster.wait_ready(one, two)
+    t.same(c.held(holder, fd), token, "a learner behind NAT connects again before its claim is lost")
+    s.crash(one)
+    cluster.wait_ready(one)
+    t.same(c.held(holder, fd), token, "a claim behind NAT survives a takeover")
+    holder.kill()
+    copy_beside_original(two)
+
+    t.same((hidden.wait(60), "cannot connect to this machine at %s:%d" % (nat.address(), c.PORT) in hidden.log()),
+           (t.EXIT_REFUSED, True), "a machine that may vote and cannot be reached is refused, and told why")
+    t.same(len(cluster.leader().members()), 5, "a machine that was refused behind NAT has not become a member")
+    # The address of a container is that of its host, where another lockfsd may have the port.
+    code, said = hidden.refused("--join", for_voter, "--address", "%s:%d" % (voters[0].address(), c.PORT), timeout_s=60)
+    t.same((code, "cannot connect to this machine" in said), (t.EXIT_REFUSED, True),
+           "another daemon at the given address does not pass for the joining machine")
+
+
+t.main(test)

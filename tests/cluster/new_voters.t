@@ -1,0 +1,52 @@
+#!/usr/bin/python3 -B
+"""A learner connects to the voters only, and finds new ones, even if all that it knew are gone."""
+
+import cluster_test as c
+import lockfs_test as t
+
+
+def states(node):
+    return {name: row[2] for name, row in node.members().items()}
+
+
+def test():
+    cluster = c.Cluster(*c.QUICK, count=6)
+    first, second, present, cut_off, down, lost = cluster
+    cluster.start(first)
+    # The name leads to whichever machine votes, like that of a service.
+    hosts = down.data + ".hosts"
+    t.put(hosts, "%s locks.example\n" % first.address(), t.PLAIN)
+    down.init.run("mount", "--bind", hosts, "/etc/hosts")
+    invitation = cluster.invitation("--learner", "--uses", "4")
+    for node in (present, cut_off, lost):
+        node.start("--join", invitation)
+    down.start("--join", "locks.example:%d/%s" % (c.PORT, invitation.split("/", 1)[1]))
+    cluster.wait_ready(present, cut_off, down, lost)
+    down.stop()
+    lost.stop()
+
+    second.start("--join", cluster.invitation())
+    cluster.wait_ready(second)
+    t.ok(t.wait_until(lambda: states(cut_off).get(second.name) == "-" and states(second).get(cut_off.name) == "-"),
+         "a learner and a spare do not connect, and neither lists the other as down")
+    cluster.isolate(cut_off)
+    t.same(first.member("remove", first.name)[0], 0, "the only voter leaves its vote to the spare")
+    t.same(first.wait(60), t.EXIT_REMOVED, "the removed only voter exits as removed")
+    t.ok(t.wait_until(present.serves, 60), "a learner follows the vote")
+    cluster.heal()
+    t.ok(t.wait_until(cut_off.serves, 60), "a learner that was cut off finds the former spare")
+
+    t.put(hosts, "%s locks.example\n" % second.address())
+    down.start()
+    t.ok(t.wait_until(down.serves, 60),
+         "a learner that knows no present member finds one by the name in its invitation")
+
+    lost.start()
+    t.ok(t.wait_until(lambda: "no member of the cluster answers" in lost.log(), 60),
+         "a learner that knows no address of a present member logs that")
+    lost.stop()
+    lost.start("--join", cluster.invitation("--learner"))
+    t.ok(t.wait_until(lost.serves, 60), "a learner finds the cluster again by a new invitation")
+
+
+t.main(test)

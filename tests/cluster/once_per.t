@@ -1,0 +1,67 @@
+#!/usr/bin/python3 -B
+"""README's line for cron on three machines, of which the first dies in the job; and `lockfs run --ttl`."""
+
+import os
+import re
+import time
+
+import cluster_test as c
+import lockfs_test as t
+
+TTL_S = 5
+
+
+def start(node, line):
+    """Returns a function that waits for the status of the line, and for what cron would mail."""
+    log = "%s.%d" % (node.log_path, time.monotonic_ns())
+    line = "PATH=%s:/usr/bin; %s" % (t.BUILD, line.replace("/locks/", node.mount + "/"))
+    process = c.Process(node.init, ["/bin/sh", "-c", "cd %s; %s" % (t.base(), line)], log, {"TZ": t.zone_at_noon()})
+    return lambda: (process.wait(120 * t.SLOW), t.cat(log))
+
+
+def success_in_doubt(cluster, node):
+    """The job ends between the last second of its lease and SIGTERM. Its unlock is then answered soon, by the loss."""
+    job = start(node, "%s/lockfs run --once-per day /locks/doubt -c "
+                      "'mkdir begun; until [ -e end ]; do sleep 0.02; done'" % t.BUILD)
+    t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
+    fd = node.eye().flock_file(node.path("same-lease"), t.EXCLUSIVE)
+    cluster.isolate(node)
+    time.sleep(max(0, node.eye().lease_of(fd) / 1000 - 0.9))
+    c.touch(t.base() + "/end")
+    code, said = job()
+    t.ok(code == 70 or "may run the command again" in said,
+         "lockfs run reports a success that the cluster may not have recorded: " + said)
+    node.eye().close(fd)
+    cluster.heal()
+
+
+def test():
+    line = re.search(r"```crontab\n(?:\S+ +){5}(.*)", t.cat(t.REPOSITORY + "/README.md"))[1]
+    with open(t.base() + "/nightly.sh", "w") as file:
+        file.write("#!/bin/sh\necho >>ran; mkdir first 2>/dev/null && sleep 1000; true\n")
+    os.chmod(t.base() + "/nightly.sh", 0o755)
+    cluster = c.Cluster("--ttl", "3600").start()
+    leader = cluster.leader()
+    doomed, other = cluster.followers()
+    start(doomed, "%s/lockfs run --ttl %d /locks/short.lock sleep 1000" % (t.BUILD, TTL_S))
+    start(doomed, "%s/lockfs run /locks/long.lock sleep 1000" % t.BUILD)
+    t.ok(t.wait_until(lambda: len(leader.rows("holders")) == 2), "a machine holds two locks, one with --ttl")
+    leader.put("ttl %d" % TTL_S, ".lockfs", "settings")
+
+    start(doomed, line)
+    t.ok(t.wait_until(lambda: os.path.exists(t.base() + "/first")), "the first machine begins the job of README's line")
+    others = [start(node, line) for node in (leader, other)]
+    t.ok(t.wait_until(lambda: len(leader.rows("waiters")) == 2), "the two other machines wait for the job")
+    doomed.die()
+    t.same(sorted(wait() for wait in others), [(0, ""), (75, "")],
+           "one machine takes over from the dead one, and cron has nothing to mail")
+    t.same(start(other, line)(), (75, ""), "a machine that comes later has nothing to do")
+    t.same(t.cat(t.base() + "/ran"), "\n\n", "the job was started twice")
+    t.same(re.findall(r" end=(\w+)", leader.cat(".lockfs", "jobs")), ["machine_lost", "exit"],
+           "`jobs` records a lost machine and then an exit")
+    t.ok(t.wait_until(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
+    t.ok("long.lock" in leader.cat("holders"), "a claim without --ttl keeps the TTL that the cluster had at its grant")
+    success_in_doubt(cluster, other)
+
+
+t.main(test)

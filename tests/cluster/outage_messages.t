@@ -1,0 +1,188 @@
+#!/usr/bin/python3 -B
+"""
+What `lockfs run` and `lockfs top` say while the nodes elect a leader, have no majority, or have full
+disks: it is true, and tells what to do.
+"""
+
+import os
+
+import cluster_test as c
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+OP_TIMEOUT = "2s"
+
+
+def end_growth(node):
+    """
+    The log gets no third segment, since a directory has its name. On disks that are really full, as in
+    full_disk.t, a log may get the room that a snapshot frees, and the others could not follow it.
+    """
+    t.ok(t.wait_until(lambda: os.path.exists(node.data + "/log-%016d" % 2)), node.name + " has its spare segment")
+    obstacle = node.data + "/log-%016d.new" % 3
+    os.mkdir(obstacle)
+    return obstacle
+
+
+def use_up(path):
+    """Writes until there is no room. On a slow machine the claim may be lost on the way."""
+    error = None
+    while error != "ENOSPC":
+        fd = error = t.outcome(os.open, path, t.CLAIM, 0o666)
+        while isinstance(error, int):
+            error = t.outcome(os.pwrite, fd, b"c" * 4096, 0)
+        if isinstance(fd, int):
+            t.outcome(os.close, fd)
+
+
+t.ACTS.update(use_up=use_up)
+
+
+def run(node, *args):
+    """Runs `lockfs run`. Returns its exit status and its standard error."""
+    result = node.eye().shell(" ".join((LOCKFS, "run", *args)))
+    return result.returncode, result.stderr.strip()
+
+
+def top(node):
+    result = node.eye().shell("%s top --mount %s" % (LOCKFS, node.mount))
+    return result.stdout + result.stderr
+
+
+def comes(where, *texts, look=top):
+    """Returns whether `lockfs top` comes to show all of the texts."""
+    shown = []
+
+    def there():
+        shown[:] = [look(where)]
+        return all(text in shown[0] for text in texts)
+    if t.wait_until(there):
+        return True
+    t.note("it says: " + shown[0])
+    return False
+
+
+def once_in_the_cluster(cluster):
+    results = [node.eye().shell("%s run --once-per 365d %s -- echo ran" % (LOCKFS, node.path("yearly")))
+               for node in cluster]
+    t.same([(result.returncode, result.stdout) for result in results], [(0, "ran\n"), (75, ""), (75, "")],
+           "--once-per: the other machines find the job done")
+
+
+def restart(cluster, node, op_timeout):
+    node.stop()
+    cluster.always = ("--op-timeout", op_timeout)
+    node.start()
+    cluster.always = ("--op-timeout", OP_TIMEOUT)
+    cluster.wait_ready()
+
+
+def elections(cluster):
+    """The election lasts until the two survivors reach each other, and no request times out in it."""
+    node = cluster.followers()[0]
+    restart(cluster, node, "10m")
+    leader = cluster.leader()
+    other, old = sorted(cluster.others(node), key=lambda each: each is leader)
+    waits, terminal = node.agent(), node.agent()
+    tmux = "LC_ALL=C.UTF-8 tmux -f /dev/null -S %s/tmux " % t.base()
+
+    def screen(name="stays"):
+        return terminal.shell(tmux + "capture-pane -p -t %s:" % name).stdout
+    for name in ("stays", "quits"):
+        terminal.shell(tmux + "new-session -d -s %s -x 80 -y 24 env TERM=screen %s top --mount %s"
+                       % (name, LOCKFS, node.mount))
+        t.ok(comes(name, "serving; leader", look=screen), "top runs on a terminal")
+    cluster.cut(node, other)
+    old.kill()
+    t.ok(comes("quits", "No answer for", "an election", "See its log.", look=screen),
+         "during an election top says that its screen is old, and why")
+    node.stop_clock()
+    terminal.shell(tmux + "send-keys -t quits: q")
+    t.ok(t.wait_until(lambda: screen("quits") == ""), "q ends top, although the daemon hangs with its request")
+    node.go_on()
+    code, said = run(node, "-w 1s", node.path("elected"), "true")
+    t.ok(code == 69 and "an election" in said, "run -w does not take the lock for held: " + said)
+    waits.begin("shell", "%s run --retry-every 200ms %s -- echo ran" % (LOCKFS, node.path("elected")))
+    cluster.heal()
+    result = waits.finish()
+    t.same((result.returncode, result.stdout), (0, "ran\n"), "run waits for the end of an election")
+    t.ok(t.wait_until(lambda: "serving; leader %s; 3 voters; down: %s"
+                      % (cluster.leader(node, other).name, old.name) in screen()),
+         "top names the new leader, and the node that is down")
+    t.ok(t.wait_until(lambda: screen().splitlines()[2] == ""), "top shows no trouble after the election")
+    terminal.shell(tmux + "kill-server")
+    terminal.kill()
+    waits.kill()
+    old.start()
+    restart(cluster, node, OP_TIMEOUT)
+
+
+def no_majority(cluster):
+    node, *dead = cluster
+    holder = node.agent()
+    holder.flock_file(node.path("held"), t.EXCLUSIVE)
+    job = node.agent()
+    job.begin("shell", "%s run %s -- sh -c 'touch %s/begun; sleep 1000'" % (LOCKFS, node.path("job"), t.base()))
+    t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
+    for other in dead:
+        other.kill()
+    t.ok(comes(node, "NO NEW LOCKS HERE: no majority", "check nodes", "as far as this node knows",
+               "down: " + ", ".join(other.name for other in dead)),
+         "top says that there is no majority, who is down, and what to do")
+    result = job.finish()
+    t.ok(result.returncode == 70 and "no majority" in result.stderr and "lockfs doctor tells" in result.stderr,
+         "run ends its command, and says where to look: " + result.stderr.strip())
+    job.kill()
+    for options in ("-n", "-w 3s"):
+        code, said = run(node, options, node.path("free"), "true")
+        t.ok(code == 69 and "no majority" in said,
+             "run %s without a majority exits with 69, and says why: %s" % (options, said))
+    code, said = run(node, "--verbose", "-w 2s", node.path("held"), "true")
+    t.ok(code in (69, 75) and "no majority" in said, "run on a held lock names the missing majority: " + said)
+    patient = node.agent()
+    patient.begin("shell", "%s run --retry-every 500ms %s -- echo ran" % (LOCKFS, node.path("patient")))
+    t.ok(not patient.ready(1), "run --retry-every waits without a majority")
+    for other in dead:
+        other.start()
+    result = patient.finish()
+    t.same((result.returncode, result.stdout), (0, "ran\n"),
+           "run --retry-every runs its command when the majority is back")
+    cluster.wait_ready()
+    t.ok(comes(node, "serving; leader node"), "top says that all is well")
+    holder.kill()
+    patient.kill()
+
+
+def full_disks(cluster):
+    node = cluster.leader()
+    obstacles = [end_growth(each) for each in cluster]
+    writer = node.agent()
+    writer.begin("use_up", node.unlimited("big")).finish(200)
+    # The end of that claim has given back the room that was reserved for it.
+    t.wait_until(lambda: t.outcome(writer.chmod, node.mount, 0o1777) == "ENOSPC")
+    for each in cluster:
+        t.ok(comes(each, "NO NEW LOCKS HERE: the leader's disk is full: make room"),
+             "top on %s says that the disk is full, and what to do" % each.name)
+
+        def refused():
+            code, said = run(each, "-n", each.path("free"), "true")
+            return code == 69 and "disk is full" in said
+        t.ok(t.wait_until(refused), "run -n exits with 69, and says that the disk is full")
+    for obstacle in obstacles:
+        os.rmdir(obstacle)
+    for each in cluster:
+        t.ok(comes(each, "serving; leader"), "%s sees the room before anybody asks for a lock" % each.name)
+    t.ok(t.wait_until(lambda: run(node, "-n", node.path("free"), "true")[0] == 0, 60),
+         "run succeeds when the disks have room again")
+
+
+def test():
+    cluster = c.Cluster(*c.QUICK, always=("--op-timeout", OP_TIMEOUT))
+    cluster.start()
+    cluster.leader().make_unlimited()
+    for part in (once_in_the_cluster, elections, no_majority, full_disks):
+        t.note(part.__name__)
+        part(cluster)
+
+
+t.main(test)

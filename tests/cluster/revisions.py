@@ -1,0 +1,26 @@
+"""Builds other commits of lockfs, for the tests and benchmarks that compare this tree with them."""
+
+import os
+import subprocess
+
+REPOSITORY = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
+
+
+def make(tree, *arguments):
+    """Runs make with that tree's own defaults, whatever the make above this process was given."""
+    environment = {name: value for name, value in os.environ.items()
+                   if name not in ("BUILD", "MAKEFLAGS", "MAKELEVEL", "MFLAGS", "SANITIZE", "WERROR")}
+    result = subprocess.run(["make", "-C", tree, "-j%d" % os.cpu_count(), *arguments], text=True,
+                            stdout=subprocess.PIPE, stderr=subprocess.STDOUT, env=environment,
+                            check=False)
+    if result.returncode != 0:
+        raise RuntimeError("%s does not build: %s" % (tree, result.stdout[-2000:]))
+
+
+def unpack(revision, tree):
+    """Makes the directory `tree`, with the sources of that commit."""
+    os.mkdir(tree)
+    archive = subprocess.Popen(["git", "-C", REPOSITORY, "archive", revision], stdout=subprocess.PIPE)
+    subprocess.run(["tar", "-x", "-C", tree], stdin=archive.stdout, check=True)
+    if archive.wait() != 0:
+        raise RuntimeError("there is no commit %s" % revision)

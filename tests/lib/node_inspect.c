@@ -1,0 +1,144 @@
+/* Reads private members of a node; see node_inspect.h. */
+#include "node_inspect.h"
+
+#include <string.h>
+
+#include "fs/node_internal.h"
+#include "fs/replica/replica_internal.h"
+#include "fs/requests/requests_internal.h"
+#include "fs/session/session_internal.h"
+
+struct raft *node_inspect_raft(const struct node *node)
+{
+    return node->replica->raft;
+}
+
+bool node_inspect_keeps_entries(const struct node *node)
+{
+    const struct slab *chunks = &node->replica->pending_chunks;
+    const uint32_t for_others = node_is_leader(node) ? chunks->capacity / 16 : 0;
+
+    return chunks->used > for_others || node->replica->pending_growth != 0;
+}
+
+uint64_t node_inspect_held_ms(const struct node *node, uint64_t handle)
+{
+    const struct handle *held = requests__handle(node->requests, handle);
+
+    if (held == NULL || !requests__handle_holds(held))
+        return 0;
+    return session_lease_left_ms(node->session, held->ttl_ms);
+}
+
+uint64_t node_inspect_lease_left_ms(const struct node *node, uint32_t ttl_ms)
+{
+    return session_lease_left_ms(node->session, ttl_ms);
+}
+
+/* How many locks keep the inode of a name as their own name. */
+static uint32_t locks_named(const struct node *node, uint32_t name)
+{
+    uint32_t count = 0;
+
+    for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
+        const struct kernel_inode *lock = tree_inode(&node->requests->tree, slot);
+        count += lock != NULL && lock->trusted_name == name;
+    }
+    return count;
+}
+
+uint32_t node_inspect_files(const struct node *node)
+{
+    uint32_t count = 0;
+
+    for (uint32_t slot = 1; slot <= node->requests->handles.touched; slot++) {
+        const struct handle *handle = requests__handle_at(node->requests, slot);
+        count += handle->type == HANDLE_FILE;
+    }
+    for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
+        const struct kernel_inode *inode = tree_at(&node->requests->tree, slot);
+        if (inode->lookups != 0 || inode->pins != 0)
+            count += inode->parent != 0 &&
+                     (inode->lookups != 0 || inode->pins > locks_named(node, slot));
+    }
+    return count;
+}
+
+bool node_inspect_adds_up(const struct node *node)
+{
+    return requests__quotas_are_sound(node->requests);
+}
+
+bool node_inspect_was_paused(const struct node *node)
+{
+    return session_was_paused(node->session);
+}
+
+static uint64_t number_if_known(const struct tree *tree, uint32_t slot)
+{
+    return slot == TREE_ROOT || (slot != 0 && tree_at(tree, slot)->lookups != 0)
+               ? tree_number(slot, CONTROL_NONE)
+               : 0;
+}
+
+uint64_t node_inspect_lock_inode(const struct node *node, uint64_t lock)
+{
+    const struct tree *tree = &node->requests->tree;
+
+    return number_if_known(tree, tree_find_lock(tree, lock));
+}
+
+uint64_t node_inspect_file_inode(const struct node *node, uint64_t lock, struct span name,
+                                 uint64_t claim)
+{
+    const struct tree *tree = &node->requests->tree;
+    const uint32_t slot = tree_find_name(tree, lock, name);
+
+    return slot == 0 ? 0 : number_if_known(tree, tree_find_file(tree, slot, claim));
+}
+
+bool node_inspect_caches_locks(const struct node *node)
+{
+    return node->step.now_ms < node->requests->seen_ms + NODE_LOCK_ATTR_VALID_MS;
+}
+
+bool node_inspect_is_stalled(const struct node *node)
+{
+    return session_is_stalled(node->session);
+}
+
+uint64_t node_inspect_incarnation(const struct node *node)
+{
+    return session_incarnation(node->session);
+}
+
+uint64_t node_inspect_kept_back(const struct node *node)
+{
+    const struct session *session = node->session;
+    const struct own_session *own = &session->own;
+    const uint64_t seq = 1 + (own->due > own->applied ? own->due : own->applied);
+
+    return seq <= session->seq ? seq : 0;
+}
+
+bool node_inspect_has_batch(const struct node *node)
+{
+    return node->session->batch.last > node->session->own.applied;
+}
+
+uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *buffer,
+                              struct span *ret_name)
+{
+    const struct tree *tree = &node->requests->tree;
+    const struct kernel_inode *inode =
+        tree_at(tree, requests__handle(node->requests, handle)->inode);
+
+    const struct copied_name copy = tree_name(tree, inode);
+    *ret_name = (struct span){memcpy(buffer, copy.bytes, copy.len), copy.len};
+    return inode->lock;
+}
+
+unsigned node_inspect_lessees(const struct node *node)
+{
+    return node->session->leader.lessees_count;
+}

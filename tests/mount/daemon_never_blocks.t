@@ -1,0 +1,299 @@
+#!/usr/bin/python3 -B
+"""
+The daemon never blocks on a program that hangs. If the reader of its log hangs, locks are still
+granted, dropped messages are counted, and the exit waits one second for the reader. If the name
+server hangs, the exit does not wait for it.
+
+The test has a /dev of its own, with a log socket that it reads or does not read.
+"""
+
+import ctypes
+import os
+import re
+import signal
+import socket
+import subprocess
+import tempfile
+
+import lockfs_test as t
+
+CLONE_NEWNS, MS_PRIVATE_ALL, MS_BIND = 0x20000, 1 << 18 | 1 << 14, 4096
+DEVICES = "null zero full random urandom fuse tty ptmx".split()
+
+
+def own_dev():
+    """Mounts of this process and its children alone: a /dev with little in it."""
+    libc = ctypes.CDLL(None, use_errno=True)
+    if libc.unshare(CLONE_NEWNS) or libc.mount(None, b"/", None, MS_PRIVATE_ALL, None):
+        raise OSError(ctypes.get_errno(), "no mount namespace of one's own")
+    with tempfile.TemporaryDirectory() as made:
+        subprocess.run(["mount", "-t", "tmpfs", "none", made], check=True)
+        subprocess.run(["cp", "-a", *("/dev/" + name for name in DEVICES), made], check=True)
+        os.mkdir(made + "/shm")
+        subprocess.run(["mount", "--move", made, "/dev"], check=True)
+
+
+class Log:
+    """The reader behind /dev/log, which stands still until it is asked to read."""
+
+    def __init__(self):
+        self.socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+        if os.path.exists("/dev/log"):
+            os.unlink("/dev/log")
+        self.socket.bind("/dev/log")
+        self.lines = []
+
+    def fill(self):
+        """Fills the socket until not even a new sender finds room."""
+        while True:
+            sender = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+            sender.connect("/dev/log")
+            sent = 0
+            try:
+                while True:
+                    sender.send(b"<14>filler", socket.MSG_DONTWAIT)
+                    sent += 1
+            except BlockingIOError:
+                if not sent:
+                    return
+
+    def read(self):
+        """What has come since; without the filling, the priority and the time."""
+        while True:
+            try:
+                text = self.socket.recv(65536, socket.MSG_DONTWAIT).decode()
+            except BlockingIOError:
+                return self.lines
+            if "filler" not in text:
+                self.lines.append(re.sub(r"^<\d+>.{15} lockfsd\[\d+\]: ", "", text))
+
+    def has(self, word):
+        return t.wait_until(lambda: any(word in line for line in self.read()))
+
+
+def in_background(node, **named):
+    """Starts it, and returns the pid of its server."""
+    named = {"stderr": subprocess.DEVNULL, **named}
+    subprocess.run([word for word in node.argv() if word != "-f"], check=True, timeout=60 * t.SLOW,
+                   stdin=subprocess.DEVNULL, stdout=subprocess.DEVNULL, **named)
+    return node.server_pid()
+
+
+def ended(pid, timeout_s=60):
+    try:
+        pidfd = os.pidfd_open(pid)
+    except ProcessLookupError:
+        return True
+    return bool(t.select.select([pidfd], [], [], timeout_s * t.SLOW)[0])
+
+
+# Each control character is shown as four, so that few messages are much.
+LONG = "\x01" * 200
+
+
+def revoke(node, count):
+    """
+    Revokes claims, each of which logs a message without a rate limit. Returns whether all calls
+    were answered.
+    """
+    for path in (node.path("long"), node.path("long", LONG), node.path("long", LONG, LONG)):
+        if not os.path.exists(path):
+            os.mkdir(path)
+    agent = t.Agent()
+    for n in range(count):
+        agent.begin("acquire", node.path("long", LONG, LONG, "claim%d" % n))
+        if not agent.ready(20):
+            break
+        fd = agent.finish()
+        agent.begin("force", node.path("long", LONG, LONG, "claim%d" % n))
+        if not agent.ready(20):
+            break
+        agent.finish()
+        agent.close(fd)
+    else:
+        agent.kill()
+        return True
+    return False
+
+
+def numbers(lines):
+    """Returns the numbers of the claims that the lines name, and the counts of missing messages."""
+    told = [int(found[1]) for line in lines for found in [re.search(r"/claim(\d+): ", line)] if found]
+    missing = [int(found[1]) for line in lines
+               for found in [re.search(r"(\d+) messages are missing", line)] if found]
+    return told, missing
+
+
+def syslog_stands_still():
+    log = Log()
+    node = t.Node()
+    pid = in_background(node)
+    t.ok(log.has("serves " + node.mount), "syslog says that it serves")
+    log.fill()
+    if not t.ok(revoke(node, 150), "locks are granted and revoked while nobody reads the log"):
+        os.kill(pid, signal.SIGKILL)
+        return
+    t.ok(log.has("are missing"), "syslog reports missing messages once it is read again")
+    told, missing = numbers(log.lines)
+    t.same(told, list(range(len(told))), "syslog has the messages before the gap, in order")
+    t.same(len(told) + sum(missing), 150, "the count of messages missing from syslog is right")
+    t.ok(revoke(node, 1) and log.has("claim0: "), "syslog gets new messages after the gap")
+
+    log.fill()
+    revoke(node, 1)
+    os.kill(pid, signal.SIGTERM)
+    t.ok(ended(pid), "the daemon ends although nobody reads syslog")
+
+
+def stderr_stands_still():
+    """In the foreground. A pipe is given with room for the beginning of a message only."""
+    read, write = os.pipe()
+    os.set_blocking(write, False)
+    node = t.Node()
+    with open(node.log_path, "a"):
+        node.process = subprocess.Popen(node.argv(), stdin=subprocess.DEVNULL, stderr=write)
+    t.list_process(node.process.pid)
+    t.wait_until(node.is_up)
+    size = 0
+    try:
+        while True:
+            size += os.write(write, b"filler\n" * 512)
+    except BlockingIOError:
+        pass
+    os.set_blocking(write, True)
+    os.read(read, 4096)
+    if not t.ok(revoke(node, 150), "locks are granted and revoked while nobody reads stderr"):
+        node.kill()
+        return
+    text = b""
+    while b"are missing" not in text and t.select.select([read], [], [], 20 * t.SLOW)[0]:
+        text += os.read(read, 65536)
+    lines = text.decode(errors="replace").splitlines()
+    told, missing = numbers(lines)
+    t.same(told, list(range(len(told))), "stderr has the messages before the gap, in order")
+    t.same(len(told) + sum(missing), 150, "the count of messages missing from stderr is right")
+    os.set_blocking(write, False)
+    try:
+        while True:
+            os.write(write, b"filler\n" * 512)
+    except BlockingIOError:
+        pass
+    os.set_blocking(write, True)
+    node.process.terminate()
+    t.same(node.wait(), 0, "the daemon ends although nobody reads stderr")
+    os.close(read)
+    os.close(write)
+
+
+def start_stands_still():
+    """Before the daemon goes to the background, it writes to syslog and to stderr."""
+    log = Log()
+    log.fill()
+    read, write = os.pipe()
+    os.set_blocking(write, False)
+    try:
+        while True:
+            os.write(write, b"filler\n")
+    except BlockingIOError:
+        pass
+    os.set_blocking(write, True)
+    node = t.Node()
+    pid = t.outcome(in_background, node, stderr=write)
+    t.ok(t.wait_until(node.is_up), "the daemon starts although nobody reads syslog or stderr")
+    t.ok(log.has("serves " + node.mount), "syslog gets the message of the start once it is read")
+    t.same([line for line in log.lines if "is new" in line and node.data in line],
+           [node.data + " is new: this node begins a cluster of its own, whose tokens begin at 1. "
+            "Its locks exclude only the machines that join it"],
+           "syslog gets the messages from before the daemon went to the background")
+    os.close(write)
+    text = b""
+    while part := os.read(read, 65536):
+        text += part
+    t.ok(b" is new" in text, "stderr gets the messages of the start, and is then closed")
+    os.kill(pid, signal.SIGTERM)
+    t.ok(ended(pid), "a daemon whose log was blocked at its start ends on SIGTERM")
+
+
+def journal():
+    """systemd connects stderr to the journal, and sets JOURNAL_STREAM. syslog leads to the journal too."""
+    log = Log()
+    node = t.Node()
+    path = os.path.join(t.base(), "journal")
+    with open(path, "w") as file:
+        status = os.fstat(file.fileno())
+        stream = "%d:%d" % (status.st_dev, status.st_ino)
+        pid = in_background(node, stderr=file, env=dict(os.environ, JOURNAL_STREAM=stream))
+    log.has("serves " + node.mount)
+    with open(path) as file:
+        lines = log.lines + file.read().splitlines()
+    t.same(len([line for line in lines if " is new" in line]), 1,
+           "under systemd a message of the start is logged once")
+    os.kill(pid, signal.SIGTERM)
+    ended(pid)
+    with open(path, "w") as file:
+        status = os.fstat(file.fileno())
+        stream = "%d:%d" % (status.st_dev, status.st_ino)
+        result = subprocess.run([t.LOCKFSD, "--data", node.data, "--ttl", "7", node.mount],
+                                stderr=file, env=dict(os.environ, JOURNAL_STREAM=stream),
+                                check=False, timeout=60 * t.SLOW)
+    with open(path) as file:
+        t.ok(result.returncode == t.EXIT_REFUSED and file.read().count("--ttl") == 1,
+             "under systemd the reason for a refused start is on stderr once")
+    t.same([line for line in log.read() if "--ttl" in line], [],
+           "under systemd the reason for a refused start is not repeated in syslog")
+    t.run([t.LOCKFSD, "--data", node.data, "--ttl", "7", node.mount])
+    t.ok(log.has("--ttl"), "without systemd the reason for a refused start goes to syslog")
+
+
+def broken_assertion():
+    """A broken assertion is logged and ends the server, even if nobody reads the log."""
+    log = Log()
+    for reads in (True, False):
+        node = t.Node()
+        pid = in_background(node, env=dict(os.environ, **t.preload("break_assertion")))
+        if not reads:
+            log.fill()
+        os.kill(pid, signal.SIGPWR)
+        t.ok(ended(pid), "a broken assertion ends the server, be its log read or not")
+        if reads:
+            t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a broken assertion is logged")
+        t.ok(t.wait_until(lambda: node.server_pid() != pid and node.is_up()),
+             "another server takes over after a broken assertion")
+        os.kill(node.server_pid(), signal.SIGTERM)
+        t.wait_until(lambda: not t.daemon_pids(node.data), 60)
+
+
+def resolver_stands_still():
+    """Another node has a name that nobody resolves."""
+    server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+    address = t.own_address()
+    server.bind((address, 53))
+    path = os.path.join(t.base(), "resolv.conf")
+    with open(path, "w") as file:
+        file.write("nameserver %s\noptions timeout:30 attempts:5\n" % address)
+    subprocess.run(["mount", "--bind", path, "/etc/resolv.conf"], check=True)
+    node = t.Node("--listen", address + ":7101").start()
+    other = t.Node("--listen", address + ":7102").start("--join", node.invite())
+    name = t.status(other)["node"]
+    other.stop()
+    node.member("move", name, "node2.lockfs.test:7101")
+    node.stop()
+    node.spawn()
+    t.ok(t.wait_until(node.is_up), "the daemon starts while the name server hangs")
+    t.ok(t.select.select([server], [], [], 20 * t.SLOW)[0], "the daemon has asked the name server")
+    node.process.terminate()
+    t.same(node.wait(20), 0, "the daemon ends while the name server hangs")
+    server.close()
+
+
+def test():
+    syslog_stands_still()
+    stderr_stands_still()
+    start_stands_still()
+    journal()
+    broken_assertion()
+    resolver_stands_still()
+
+
+own_dev()
+t.main(test)

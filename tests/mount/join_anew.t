@@ -1,0 +1,176 @@
+#!/usr/bin/python3 -B
+"""An ephemeral machine that was removed joins anew without a person. It then forgets its log, but
+neither the files of its operator, nor the members, nor the processes that have lost a lock."""
+
+import os
+import shutil
+import signal
+
+import lockfs_test as t
+
+OPTIONS = ("--ttl", "5", "--election-ms", "500", "--snapshot-log-bytes", "1024")
+
+
+def grants(node):
+    """Waits until the daemon grants a lock, or has ended."""
+    def has_ended():
+        return node.process.poll() is not None
+
+    return t.wait_until(lambda: has_ended() or (node.is_up() and t.run(
+        [t.BUILD + "/lockfs", "run", "-n", node.path("x"), "true"]).returncode == 0), 60) and not has_ended()
+
+
+def roles(voter):
+    return dict(line.split()[:2] for line in voter.cat(".lockfs", "members").splitlines())
+
+
+def ephemeral(voter, name, invitation, *options):
+    node = t.Node("--name", name, "--join", invitation, *options)
+    node.start()
+    t.wait_until(lambda: grants(node) and name in roles(voter), 60)
+    return node
+
+
+def remove_in_absence(voter, node, name):
+    node.pause()
+    voter.restart()  # what it sends from now on does not reach the stopped machine
+    voter.member("remove", "--force", name)
+    node.resume()
+
+
+def lost_lock(voter):
+    node = ephemeral(voter, "job", voter.invite("add", "--ephemeral", "--uses", "9"))
+    t.put(node.data + "/snapshot-monday", "precious", t.PLAIN)
+    job, successor = t.Agent(), t.Agent()
+    job.flock(job.plain(node.path("files", "job")), t.EXCLUSIVE)
+    remove_in_absence(voter, node, "job")
+    t.ok(node.says("starting over, to join again") and grants(node), "a machine that was removed joins anew")
+    successor.flock(successor.plain(voter.path("files", "job")), t.EXCLUSIVE)
+    t.fails("ESTALE", "unlink of the next holder's file by a process that lost its lock in the removal",
+            job.unlink, node.path("files", "job"))
+    node.restart()
+    grants(node)
+    t.fails("ESTALE", "the loser's unlink after the machine has joined once more",
+            job.unlink, node.path("files", "job"))
+    t.same(t.outcome(t.cat, node.data + "/snapshot-monday"), "precious", "a foreign file in the data directory stays")
+    successor.kill()
+    node.stop()
+
+
+def snapshot(voter):
+    """After this, the log of the voter no longer says what has happened so far."""
+    def snapshots():
+        return {name for name in os.listdir(voter.data) if name.startswith("snapshot-")}
+
+    for _ in range(2):  # the first one may have begun earlier
+        before = snapshots()
+        t.wait_until(lambda before=before: grants(voter) and snapshots() - before, 60)
+
+
+def rolled_back(voter):
+    """A clone has run while the machine stood still."""
+    node = ephemeral(voter, "back", voter.invite("add", "--learner"))
+    job, successor, clone = t.Agent(), t.Agent(), t.Node()
+    job.flock(job.plain(node.path("files", "back")), t.EXCLUSIVE)
+    node.pause()
+    shutil.copytree(node.data, clone.data, dirs_exist_ok=True)
+    voter.restart()
+    clone.is_new = False
+    grants(clone.start())
+    clone.stop()
+    successor.flock(successor.plain(voter.path("files", "back")), t.EXCLUSIVE)
+    snapshot(voter)
+    node.resume()
+    t.ok(node.says("drops its log") and grants(node), "a learner that a clone has overtaken drops its log")
+    t.fails("ESTALE", "unlink of the next holder's file by a process that lost its lock to the clone",
+            job.unlink, node.path("files", "back"))
+    successor.kill()
+    node.stop()
+
+
+def unwritable(voter):
+    node = ephemeral(voter, "stuck", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node.stop()
+    t.wait_until(lambda: "stuck" not in roles(voter))
+    before = set(roles(voter))
+    os.mkdir(node.data + "/cluster.new")  # so that no file gets this name
+    result = t.attempt(node)
+    t.same((result.returncode, "cannot be written" in result.stderr, set(roles(voter)) - before),
+           (t.EXIT_REFUSED, True, set()), "a machine that cannot write its file 'cluster' does not become a member")
+
+
+def alone(voter):
+    node = ephemeral(voter, "alone", voter.invite("add", "--ephemeral", "--uses", "9"))
+    node.stop()
+    t.wait_until(lambda: "alone" not in roles(voter))
+    node.alone = ["--alone"]
+    t.run([os.path.basename(word) if word == node.data else word for word in node.argv() if word != "-f"],
+          cwd=t.base())
+    t.wait_until(lambda: "alone" in roles(voter))
+    pid = node.server_pid()
+    t.suspend(pid)
+    voter.restart()
+    voter.member("remove", "--force", "alone")
+    os.kill(pid, signal.SIGCONT)
+    t.ok(t.wait_until(lambda: "alone" in roles(voter) and
+                      t.run([t.BUILD + "/lockfs", "run", "-n", node.path("x"), "true"]).returncode == 0),
+         "a daemon in the background joins anew without a supervisor, and with a relative path")
+    t.outcome(os.kill, pid, signal.SIGTERM)
+    t.wait_until(lambda: not node.is_up(), 60)
+
+
+def refused(voter):
+    node = ephemeral(voter, "once", voter.invite("add", "--ephemeral"), "--wait-for-cluster")
+    remove_in_absence(voter, node, "once")
+    t.same(node.wait(), t.EXIT_REFUSED,
+           "a service whose invitation is used up ends so that it is restarted, and waits for a new one")
+
+
+def leaves_late(voter):
+    """The voter receives the request to leave only when the machine is back."""
+    node = ephemeral(voter, "late", voter.invite("add", "--ephemeral", "--uses", "9"))
+    voter.pause()
+    node.stop()
+    node.start()
+    voter.resume()
+    t.ok(grants(node), "a machine that is removed for its last stop joins anew")
+    node.stop()
+
+
+def voters_replaced(voter):
+    node = ephemeral(voter, "old", voter.invite("add", "--ephemeral", "--uses", "9"))
+    others = [t.Node("--listen", "%s:%d" % (t.own_address(), port), "--join", voter.invite("add")).start()
+              for port in (7103, 7104)]
+    t.wait_until(lambda: list(roles(voter).values()).count("voter") == 3, 60)
+    moved = ephemeral(voter, "moved", voter.invite("add", "--learner"))
+    moved.stop()
+    for other in others:
+        other.member("leave")
+        other.wait()
+    spare = t.Node("--listen", t.own_address() + ":7102", "--join", voter.invite("add"))
+    spare.start()
+    grants(spare)
+    voter.member("leave")
+    voter.wait()
+    grants(node)
+    node.stop()
+    node.spawn()
+    t.ok(grants(node), "a machine joins anew although all voters of its invitation are gone")
+    copy = t.Node("--join", spare.invite("add", "--learner"))
+    shutil.copytree(moved.data, copy.data, dirs_exist_ok=True)
+    copy.spawn()
+    t.ok(grants(copy), "the copy of a learner's data starts although the voters of its log are gone")
+
+
+def test():
+    voter = t.Node("--listen", t.own_address() + ":7101", *OPTIONS).start()
+    lost_lock(voter)
+    rolled_back(voter)
+    unwritable(voter)
+    alone(voter)
+    refused(voter)
+    leaves_late(voter)
+    voters_replaced(voter)
+
+
+t.main(test)

@@ -1,0 +1,87 @@
+#!/usr/bin/python3 -B
+"""A learner that has missed `lockfs member rekey` joins anew by a good invitation. Without one it
+says what to do, and keeps its data."""
+
+import os
+import signal
+
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+ADVICE = "lacks the key"
+
+
+def grants(node):
+    return t.wait_until(lambda: t.run([LOCKFS, "run", "-n", node.path("x"), "true"]).returncode == 0, 30)
+
+
+def join(node, invitation):
+    return t.code_and_output([LOCKFS, "join", "--mount", node.mount, invitation])
+
+
+def identity(node):
+    return t.cat(node.data + "/identity")
+
+
+def end(node):
+    """`lockfs join` has started a daemon in the background."""
+    for pid in t.daemon_pids(node.data):
+        t.outcome(os.kill, pid, signal.SIGTERM)
+    t.wait_until(lambda: not t.daemon_pids(node.data), 60)
+
+
+def by_command(voter, node, job, void, good):
+    t.ok(node.says(ADVICE), "a learner without an invitation says that it has missed the key")
+    code, said = join(node, void)
+    t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "lockfs join fails with a void invitation")
+    code, said = join(node, good)
+    t.same((code, "has joined" in said, grants(node)), (0, True, True), "lockfs join joins anew with a good invitation")
+    before = identity(node)
+    t.same((join(node, good)[0], identity(node)), (0, before), "a second lockfs join keeps the new identity")
+    successor = t.Agent()
+    successor.flock(successor.plain(voter.path("files", "job")), t.EXCLUSIVE)
+    t.fails("ESTALE", "unlink of the next holder's file by a process that lost its lock with the key",
+            job.unlink, node.path("files", "job"))
+    successor.kill()
+    end(node)
+
+
+def test():
+    voter = t.Node("--listen", t.own_address() + ":7101", "--ttl", "5", "--election-ms", "500").start()
+    void = voter.invite("add", "--learner", "--uses", "9")
+    invited, uninvited, stale = nodes = [t.Node().start("--join", void) for _ in range(3)]
+    for node in nodes:
+        grants(node)
+    grants(uninvited.restart())
+    job = t.Agent()
+    job.flock(job.plain(uninvited.path("files", "job")), t.EXCLUSIVE)
+    uninvited.pause()
+    invited.stop()
+    stale.stop()
+    voter.restart()  # what it sends from now on does not reach the stopped machine
+    grants(voter)
+    t.ok(any(voter.member("rekey")[0] == 0 for _ in range(3)), "the cluster gets a new key")
+    good = voter.invite("add", "--learner", "--uses", "9")
+    before = identity(stale)
+    invited.spawn("--join", good)
+    uninvited.resume()
+    result = t.attempt(stale, "--join", void, timeout_s=60)
+    t.same((result.returncode, ADVICE in result.stderr, identity(stale)), (t.EXIT_REFUSED, True, before),
+           "a learner with a void invitation stops, says why, and keeps its data")
+    stale.spawn("--join", good)
+    t.ok(grants(stale), "a learner that has missed the key joins by a good invitation at its next start")
+    t.ok(grants(invited), "a learner that starts with a good invitation joins anew")
+    t.ok(invited.says("member remove"), "a learner that has joined anew says how its former record is removed")
+    by_command(voter, uninvited, job, void, good)
+
+    # As after a refusal by a stranger who has got the address of a former voter.
+    misled = t.Node().start("--join", good)
+    before = identity(misled)
+    misled.stop()
+    t.put(misled.data + "/invited", "", t.PLAIN)
+    misled.spawn("--join", good)
+    t.same((grants(misled), identity(misled)), (True, before),
+           "a learner whose key is good after all keeps its identity")
+
+
+t.main(test)

@@ -1,0 +1,159 @@
+#!/usr/bin/python3 -B
+"""What the daemon does when processes end, and when they live on after closing their claim."""
+
+import os
+import resource
+import subprocess
+import sys
+import time
+
+import lockfs_test as t
+
+
+def shared_file(node, name):
+    """
+    Returns a descriptor of O_EXCL, and a function that lists the pids with fcntl locks on it. The
+    kernel reports only the last close of such a descriptor, so those locks end only because the
+    daemon sees their process end.
+    """
+    os.mkdir(node.path(name))
+    return (t.acquire(node.path(name, "x")),
+            lambda: sorted(set(t.pids(node.path(name, "holders"))) - {os.getpid()}))
+
+
+def make(agent, path):
+    """As a program does that closes at once."""
+    fd = agent.acquire(path)
+    agent.close(fd)
+
+
+def ends(node):
+    """The ways of a process to end."""
+    fd, lockers = shared_file(node, "ends")
+    code = ("import os,sys,threading\n"
+            "def make():\n"
+            "    os.lockf(int(sys.argv[1]), os.F_TLOCK, 0)\n"
+            "    print('made', flush=True)\n"
+            "how = sys.argv[2]\n"
+            "if 'thread' in how:\n"
+            "    threading.Thread(target=make).start()\n"
+            "else:\n"
+            "    make()\n"
+            "sys.stdin.readline()\n"
+            "if 'exec' in how:\n"
+            "    os.execlp('sh', 'sh', '-c', 'echo on; read line')\n")
+    for how in ("exit", "thread, exit", "kill", "thread, kill", "exec"):
+        process = subprocess.Popen([sys.executable, "-c", code, str(fd), how], pass_fds=[fd],
+                                   stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        process.stdout.readline()
+        if "thread" in how:
+            t.wait_until(lambda: len(os.listdir("/proc/%d/task" % process.pid)) == 1)
+        t.same(lockers(), [process.pid], "%s: the lock is held while its process lives" % how)
+        if how == "exec":
+            process.stdin.write(b"\n")
+            process.stdin.flush()
+            process.stdout.readline()
+            t.same(lockers(), [process.pid], "a lock outlasts exec, since the process is the same")
+        if "kill" in how:
+            process.kill()
+        process.communicate(b"\n")
+        t.ok(t.wait_until(lambda: not lockers()), "%s: the lock ends with its process" % how)
+
+    # A process that has ended and that nobody has waited for is an ended one.
+    pid = os.fork()
+    if pid == 0:
+        os.lockf(fd, os.F_TLOCK, 0)
+        os._exit(0)
+    os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
+    t.ok(t.wait_until(lambda: not lockers()), "a zombie holds nothing")
+    os.waitpid(pid, 0)
+    os.close(fd)
+
+
+def wrong_idiom(node):
+    """A claim that is closed at once gets a warning."""
+    os.mkdir(node.path("idiom"))
+    node.make_unlimited()
+
+    def warned(name):
+        return any("warning" in line and "idiom/%s:" % name in line
+                   for line in node.log().splitlines())
+
+    # A warning that must not come would have come before one that was caused later.
+    def none(name, what):
+        a = t.Agent()
+        make(a, node.path("idiom", "after-" + name))
+        t.ok(t.wait_until(lambda: warned("after-" + name)), "a later claim that is closed at once gets its warning")
+        t.ok(not warned(name), what + ": no warning")
+        a.kill()
+
+    a = t.Agent()
+    make(a, node.path("idiom", "x"))
+    t.ok(t.wait_until(lambda: warned("x")), "a claim that is closed at once gets a warning in the log")
+    t.ok(any("idiom/x:" in line and "process %d (process_exit.t)" % a.pid in line and "files" in line
+             for line in node.log().splitlines()), "the warning names the program and the directory for files")
+    result = t.shell('set -C; : > "$f"; read line < /dev/null; sleep 0.2',
+                     f=node.path("idiom", "s"))
+    t.ok(result.returncode == 0 and t.wait_until(lambda: warned("s")), "`: > file` of a shell gets the warning")
+
+    a.kill()
+    a = t.Agent()
+    a.acquire(node.path("idiom", "killed"))
+    a.kill()
+    none("killed", "a process that is killed at once")
+    t.run([sys.executable, "-c", "import os,sys; os.open(sys.argv[1], os.O_CREAT | os.O_EXCL)",
+           node.path("idiom", "ended")])
+    none("ended", "a process that ends at once, with the descriptor open")
+    a = t.Agent()
+    fd, late = a.acquire(node.path("idiom", "long")), a.acquire(node.unlimited("late"))
+    time.sleep(1.1)  # the second within which a claim is a short one
+    a.close(fd)
+    none("long", "a claim of more than a second")
+    a.flock(late, t.EXCLUSIVE)
+    a.close(late)
+    t.ok(t.wait_until(lambda: not os.path.exists(node.unlimited("late"))),
+         "a long claim ends with its close, also after a late flock")
+    fd = a.acquire(node.path("idiom", "unlinked"))
+    a.unlink(node.path("idiom", "unlinked"))
+    a.close(fd)
+    none("unlinked", "a claim that was unlinked")
+    a.close(a.flock_file(node.path("idiom", "flocked"), t.EXCLUSIVE))
+    none("flocked", "a flock that ends at once")
+    t.ok(not any("warning: %s/late:" % t.UNLIMITED in line for line in node.log().splitlines()),
+         "a long claim with a flock on its handle at last: no warning")
+    a.kill()
+
+
+def many_processes():
+    """Users must not use up the descriptors that the daemon needs for callers, log and peers."""
+    soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (64, hard))
+    node = t.Node().start()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (soft, hard))
+    t.same(resource.prlimit(node.server_pid(), resource.RLIMIT_NOFILE, (256, 256)), (hard, hard),
+           "the daemon takes as many descriptors as it may")
+    fd, lockers = shared_file(node, "many")
+    lock_byte = [sys.executable, "-S", "-c", "import fcntl,sys; fcntl.lockf(%d, fcntl.LOCK_EX, 1, int(sys.argv[1])); "
+                 "print(flush=True); sys.stdin.read()" % fd]
+    processes = [subprocess.Popen([*lock_byte, str(byte)], pass_fds=[fd], stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+                 for byte in range(180)]
+    for process in processes:
+        process.stdout.readline()
+    t.same(lockers(), sorted(process.pid for process in processes),
+           "the daemon watches more processes than it has descriptors")
+    for process in processes:
+        process.communicate()
+    t.ok(t.wait_until(lambda: not lockers()), "the locks of many watched processes all end with them")
+    os.close(fd)
+    t.same(node.stop(), 0, "the daemon stops with 0 after it has watched many processes")
+
+
+def test():
+    many_processes()
+    node = t.Node("--drain-timeout", "60").start()
+    for part in (ends, wrong_idiom):
+        t.note(part.__name__)
+        part(node)
+
+
+t.main(test, old=62)

@@ -1,0 +1,253 @@
+#!/usr/bin/python3 -B
+"""Records of jobs, through the requests of lockfs.h and `.lockfs/jobs` (rule C25)."""
+
+import concurrent.futures
+import fcntl
+import os
+import re
+import struct
+import time
+import urllib.request
+
+import lockfs_test as t
+
+IOC_BEGIN_RUN = 1 << 30 | 112 << 16 | ord("L") << 8 | 8
+IOC_END_RUN = 1 << 30 | 4 << 16 | ord("L") << 8 | 9
+SETS_ZONE, ANY_OWNER = 1, 2
+SIGNAL, OVERTIME, LOST = 0x100, 0x200, 0x400
+METRICS_JOBS = 1024
+NOW = int(time.time())
+ALICE, BOB, TEAM = 1, 65534, 4100
+
+
+def begin(fd, flags=0, zone=b"UTC", due=NOW, period=b"20s"):
+    fcntl.ioctl(fd, IOC_BEGIN_RUN,
+                struct.pack("qqqII16s64s", due, NOW - 10, NOW + 10, 2, flags, period, zone))
+
+
+def end(fd, how):
+    fcntl.ioctl(fd, IOC_END_RUN, struct.pack("I", how))
+
+
+def run(path, how=0, flags=0, zone=b"UTC"):
+    """One attempt, which is not ended if `how` is None."""
+    fd = os.open(path, os.O_RDONLY | (0 if os.path.exists(path) else os.O_CREAT), 0o644)
+    try:
+        t.label(fd, b"nightly.sh", b"for a test")
+        t.flock(fd, fcntl.LOCK_EX)
+        begin(fd, flags, zone)
+        if how is not None:
+            end(fd, how)
+        t.flock(fd, fcntl.LOCK_UN)
+    finally:
+        os.close(fd)
+
+
+def jobs_in(text):
+    jobs = {}
+    for line in text.splitlines():
+        words = dict(word.split("=", 1) for word in line.split(" "))
+        if words["kind"] == "job":
+            job = jobs[words["path"]] = dict(words, list=[])
+        else:
+            job["list"].append(words)
+    return jobs
+
+
+def job_of(node, path):
+    return jobs_in(node.cat(".lockfs", "jobs")).get(path)
+
+
+def ends(node, path):
+    return [(one["end"], one.get("code"), one.get("overtime")) for one in job_of(node, path)["list"]]
+
+
+def periods(node):
+    path = node.path("night ly.lock")
+    run(path, 3)
+    run(path, 0)
+    t.fails("EALREADY", "beginning a run after a success", run, path)
+    job = job_of(node, r"/night\040ly.lock")
+    t.same([job[key] for key in ("period", "zone", "attempts", "done", "runs", "failures")],
+           ["20s", "UTC", "2", "1", "2", "1"], "the line of a job counts its runs")
+    t.same([(one["code"], one["command"], one["reason"]) for one in job["list"]],
+           [(code, "nightly.sh", r"for\040a\040test") for code in "30"],
+           "each run has its status and the label of its claim")
+    t.same(os.getxattr(node.path(), "user.lockfs.job.night ly.lock").decode(),
+           node.cat(".lockfs", "jobs").splitlines(True)[0], "the directory has the line of the job")
+    t.fails("ENODATA", "reading the job attribute of a name that never ran",
+            os.getxattr, node.path(), "user.lockfs.job.x")
+    t.fails("EXDEV", "beginning a run in another time zone", run, path, 0, 0, b"Asia/Tokyo")
+    t.fails("EALREADY", "repeating a done period by setting a new zone", run, path, 0, SETS_ZONE, b"Asia/Tokyo")
+    os.unlink(path)
+    t.fails("EALREADY", "repeating a done period after the file was removed", run, path)
+    jobs = node.path(".lockfs", "jobs")
+    for line in ("forget\n", "forget x\n", "forget /a b\n", "forget /\\9\n", "forget /" + "x" * 5000):
+        t.fails("EINVAL", "writing %r to `jobs`" % line[:12], t.put, jobs, line)
+    t.fails("ENOENT", "forgetting an unknown job", t.put, jobs, "forget /x\n")
+    t.put(jobs, "forget /night\\040ly.lock\n")
+    t.same(t.outcome(run, path), None, "a job that is forgotten runs again")
+
+
+def ways_to_end(node):
+    os.mkdir(node.path("db"))
+    run(node.path("db", "one"), None)
+    run(node.path("db", "two"), SIGNAL | OVERTIME | 15)
+    t.same(ends(node, "/db"), [("killed", None, None), ("signal", "15", "1")],
+           "all names of a lock are one job, with the end of each run")
+    t.fails("ECANCELED", "beginning a third attempt", run, node.path("db", "one"))
+    os.mkdir(node.path("files", "deep"))
+    run(node.path("files", "deep", "a"), LOST)
+    t.ok(b"failures=1" in os.getxattr(node.path("files", "deep"), "user.lockfs.job.a"),
+         "an ordinary directory has the jobs of its files")
+    fd = t.plain(node.path("files", "deep", "a"))
+    t.fails("ENODATA", "beginning a run without a claim", begin, fd)
+    t.flock(fd, fcntl.LOCK_EX)
+    t.fails("ENODATA", "ending a run that has not begun", end, fd, 0)
+    t.fails("EINVAL", "beginning a run that is due outside its period", begin, fd, 0, b"UTC", NOW + 10)
+    t.fails("EINVAL", "beginning a run with a control character in its zone", begin, fd, 0, b"a\n")
+    begin(fd)
+    t.fails("EBUSY", "beginning a second run on one claim", begin, fd)
+    t.fails("EBUSY", "forgetting a running job", t.put, node.path(".lockfs", "jobs"),
+            "forget /files/deep/a\n")
+    t.force(node.path("files", "deep", "a"))
+    t.fails("ESTALE", "ending a run as a success after the loss of its lock", end, fd, 0)
+    os.close(fd)
+    t.same(ends(node, "/files/deep/a"), [("lock_lost", None, None)] * 2,
+           "a run that has lost its lock is recorded as lock_lost")
+
+
+def users(node):
+    t.ACTS["run"] = run
+    alice, bob = t.Agent(ALICE), t.Agent(BOB)
+    path = node.path("alice.lock")
+    alice.close(alice.open(path, os.O_CREAT, 0o644))
+    t.fails("EACCES", "beginning a run on a file that the user may only read", bob.run, path, 0, ANY_OWNER)
+    alice.chmod(path, 0o666)
+    t.fails("EPERM", "running another user's job without ANY_OWNER", bob.run, path)
+    bob.run(path, 0, ANY_OWNER)
+    t.fails("EPERM", "the owner's run of a period that another user has run", alice.run, path)
+    t.fails("EALREADY", "the owner's run with ANY_OWNER of a period that another user has run",
+            alice.run, path, 0, ANY_OWNER)
+    t.fails("EPERM", "forgetting another user's job", bob.put, node.path(".lockfs", "jobs"),
+            "forget /alice.lock\n")
+    alice.put(node.path(".lockfs", "jobs"), "forget /alice.lock\n")
+
+    os.mkdir(node.path("team"), 0o750)
+    os.chown(node.path("team"), 0, TEAM)
+    run(node.path("team", "a"))
+    seen = jobs_in(bob.cat(node.path(".lockfs", "jobs")))
+    t.same(("/db" in seen, "/team" in seen), (True, False), "a user sees only the jobs of readable locks")
+    member = t.run(["setpriv", "--reuid=%d" % BOB, "--regid=%d" % BOB, "--groups=%d" % TEAM,
+                    "cat", node.path(".lockfs", "jobs")])
+    t.ok("/team" in jobs_in(member.stdout), "a user sees the jobs of locks that a supplementary group may read")
+    t.fails("ENODATA", "reading the job attribute of an unreadable lock",
+            bob.getxattr, node.path(), "user.lockfs.job.team")
+
+
+def restart(node):
+    fd = t.flock_file(node.path("cut.lock"), fcntl.LOCK_EX)
+    begin(fd)
+    before = job_of(node, "/db")
+    node.kill()
+    t.outcome(os.close, fd)
+    node.start()
+    t.same(job_of(node, "/db"), before, "records outlast a crash of the daemon")
+    t.same(ends(node, "/cut.lock"), [("lock_lost", None, None)], "a crash of the daemon ends a run as lock_lost")
+
+
+def job_samples(text):
+    """By the path as it is written there, and by the name without its beginning."""
+    found = {}
+    for name, path, value in re.findall(r'^lockfs_job_(\w+)\{path="(.*)"\} (\S+)$', text, re.M):
+        found.setdefault(path, {})[name] = float(value)
+    return found
+
+
+def metrics(node):
+    def samples():
+        return job_samples(node.cat(".lockfs", "metrics"))
+
+    run(node.path("seen"), 1)
+    run(node.path("seen"), 0)
+    job = job_of(node, "/seen")
+    start, stop = (int(job["list"][-1][key]) for key in ("start", "stop"))
+    t.same(samples()["/seen"],
+           {"last_start_time_seconds": start / 1000, "last_success_time_seconds": stop / 1000,
+            "last_duration_seconds": (stop - start) / 1000, "running": 0, "runs_total": 2,
+            "failures_total": 1, "period_seconds": 20}, "the metrics of a job say what its record says")
+    for period, seconds in (("day", 86400), ("week", 7 * 86400), ("month", 31 * 86400)):
+        fd = t.flock_file(node.path(period), fcntl.LOCK_EX)
+        begin(fd, period=period.encode())
+        got = samples()["/" + period]
+        t.same([got.get(name) for name in ("period_seconds", "running", "last_success_time_seconds", "last_duration_seconds")],
+               [seconds, 1, 0, None], "the metrics show a first run that is under way, once per " + period)
+        os.close(fd)
+
+    run(os.fsencode(node.path()) + b'/a "b"\\\n\xff\xc3\xa4')
+    t.ok(r'/a \"b\"\\134\\012\\377ä' in samples(), "a path is escaped, and valid UTF-8")
+    for ending in "12":
+        run(node.path("x" * 250 + ending))
+    t.same(len([path for path in samples() if re.fullmatch(r"/x{150,200}\\\\\.\.\.#\d+", path)]), 2,
+           "long paths are cut, and stay apart")
+    os.mkdir(node.path("secret"), 0o700)
+    run(node.path("secret", "lock"))
+    t.ok("secret" not in node.cat(".lockfs", "metrics") and "#" + job_of(node, "/secret")["id"] in samples(),
+         "a private job has its id in the place of its path")
+
+
+def too_many_for_metrics():
+    address = "%s:7102" % t.own_address()
+    node = t.Node("--metrics-listen", address).start()
+    run(node.path("oldest"))
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        list(pool.map(run, [node.path("%04d" % number + "\\" * 250) for number in range(METRICS_JOBS + 1)]))
+    with urllib.request.urlopen("http://%s/metrics" % address) as answer:
+        texts = {"/metrics": answer.read().decode(), ".lockfs/metrics": node.cat(".lockfs", "metrics")}
+    for name, text in texts.items():
+        samples = job_samples(text)
+        t.same((len(samples), {len(one) for one in samples.values()}, "/oldest" in samples,
+                "\nlockfs_jobs_left_out 2\n" in text), (METRICS_JOBS, {7}, True, True),
+               name + " has the oldest jobs in full, and counts those that it leaves out")
+
+
+def backup(node):
+    os.mkdir(node.path("removed"), 0o700)
+    run(node.path("removed", "a"))
+    os.rmdir(node.path("removed"))
+    fd = t.flock_file(node.path("cut.lock"), fcntl.LOCK_EX)
+    begin(fd)
+    saved, damaged = t.base() + "/saved", t.base() + "/damaged"
+    text = node.cat(".lockfs", "backup")
+    before = job_of(node, "/db")
+    os.close(fd)
+    t.put(saved, text, os.O_WRONLY | os.O_CREAT)
+    t.put(damaged, text.replace(":UTC", ":UTC x", 1), os.O_WRONLY | os.O_CREAT)
+    line = 1 + text[:text.index(":UTC")].count("\n")
+    refused = t.attempt(t.Node(), "--restore", damaged, "--others-stopped")
+    t.ok(refused.returncode and "is damaged or ends too early, at line %d " % line in refused.stderr,
+         "a backup with a damaged record is refused, by its line")
+    restored = t.Node().start("--restore", saved, "--others-stopped")
+    t.same(dict(job_of(restored, "/db"), id=None), dict(before, id=None), "a restored cluster has the records")
+    t.same(ends(restored, "/cut.lock")[-1][0], "machine_lost",
+           "a restored cluster records a run that was under way as machine_lost")
+    t.put(restored.path(".lockfs", "jobs"), "forget /removed\n")
+    if os.geteuid() == 0:
+        history = restored.path(".lockfs", "history")
+        t.same(["/removed" in text for text in (t.cat(history), t.Agent(BOB).cat(history))], [True, False],
+               "the history shows no user the job of a lock that was gone before the backup")
+
+
+def test():
+    node = t.Node().start()
+    periods(node)
+    ways_to_end(node)
+    if os.geteuid() == 0:
+        users(node)
+    metrics(node)
+    restart(node)
+    too_many_for_metrics()
+    backup(node)
+
+
+t.main(test)

@@ -1,0 +1,59 @@
+#!/usr/bin/python3 -B
+"""Of two machines one votes. If its disk is reverted to a time before it handed the vote over, each
+takes itself for the only voter."""
+
+import os
+import shutil
+
+import lockfs_test as t
+
+ports = iter(range(7101, 7200))
+
+
+def voters(node):
+    return [line.split()[0] for line in node.cat(".lockfs", "members").splitlines() if " voter " in line]
+
+
+def hand_over():
+    """Returns the machine that has stopped, with a snapshot from before, and the one that votes."""
+    old, new = (t.Node("--listen", "%s:%d" % (t.own_address(), next(ports)), "--name", name) for name in ("old", "new"))
+    new.start("--join", old.start().invite())
+    t.wait_until(lambda: t.run(["flock", "-n", new.path("x"), "true"]).returncode == 0, 60)
+    old.pause()
+    shutil.copytree(old.data, old.data + ".saved")
+    old.resume()
+    old.stop()
+    t.ok(t.wait_until(lambda: voters(new) == ["new"]), "the only voter stops, and hands its vote over")
+    return old, new
+
+
+def is_refused(old, new, when):
+    """The snapshot of a disk keeps the inode and the times of the file `identity`."""
+    for name in set(os.listdir(old.data)) - {"identity"}:
+        os.unlink(os.path.join(old.data, name))
+    shutil.copytree(old.data + ".saved", old.data, ignore=shutil.ignore_patterns("identity"), dirs_exist_ok=True)
+    new.make_unlimited()
+    fd = t.acquire(new.unlimited("held"))
+    token = t.token_of(fd)
+    new.pause()  # meanwhile the log of the other one gets longer than it has ever been
+    old.start()
+    for number in range(100):
+        os.mkdir(old.path("d%d" % number))
+    new.resume()
+    stops = t.ok((old.wait(10), "must not vote again" in old.log()) == (t.EXIT_REFUSED, True),
+                 when + ": the reverted machine stops, and says why")
+    t.same(t.outcome(t.token_of, fd), token, when + ": the other one keeps its lock")
+    os.close(fd)
+    t.ok(stops and t.attempt(old).returncode == t.EXIT_REFUSED, when + ": the reverted machine does not start again")
+
+
+def test():
+    is_refused(*hand_over(), "without a later start")
+    old, new = hand_over()
+    old.start()
+    t.wait_until(lambda: t.run(["flock", "-n", old.path("x"), "true"]).returncode == 0, 60)
+    old.stop()
+    is_refused(old, new.restart(), "after later starts of both")
+
+
+t.main(test)

@@ -1,0 +1,222 @@
+#!/usr/bin/python3 -B
+"""A machine that is set up by files joins without a person: at its first boot, when the cluster or
+the invitation comes late, and again after it was removed. Invitations are listed and revoked."""
+
+import glob
+import json
+import os
+import re
+import signal
+import socket
+import subprocess
+import tempfile
+
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+
+
+def write(path, text):
+    with open(path + ".new", "w") as file:
+        file.write(text)
+    os.rename(path + ".new", path)
+
+
+class Machine(t.Node):
+    """A daemon as lockfsd.service starts it, with a configuration of its own."""
+
+    def __init__(self, *lines, **named):
+        super().__init__(**named)
+        self.is_new = False  # the tests of old clusters would give it data
+        self.etc = tempfile.mkdtemp(dir=t.base())
+        os.mkdir(self.etc + "/conf.d")
+        os.rmdir(self.mount)
+        write(self.etc + "/lockfsd.conf", "\n".join(["data " + self.data, "mount " + self.mount, *lines]))
+
+    def argv(self, *options):
+        return [t.LOCKFSD, "--config", self.etc + "/lockfsd.conf", "--wait-for-cluster", "--foreground",
+                *self.alone, *options]
+
+    def configure(self, line):
+        write(self.etc + "/conf.d/join.conf", line + "\n")
+
+    def join(self, *words, **environment):
+        return subprocess.Popen([LOCKFS, "join", "--mount", self.mount, *words], stdout=subprocess.DEVNULL,
+                                stderr=subprocess.DEVNULL, env=dict(os.environ, **environment))
+
+
+def name_of(node):
+    status = t.outcome(t.status, node)
+    return status.get("node") if isinstance(status, dict) else None
+
+
+def grants(node):
+    return t.wait_until(lambda: node.is_up() and t.run([LOCKFS, "run", "-n", node.path("x"), "true"]).returncode == 0,
+                        60)
+
+
+def names(first):
+    return [line.split()[0] for line in first.cat(".lockfs", "members").splitlines()]
+
+
+def shows(pid, invitation):
+    """Whether ps could show the secret."""
+    return any(invitation[-20:] in t.cat("/proc/%d/%s" % (pid, name)) for name in ("cmdline", "environ"))
+
+
+def cluster_comes_late(first, invitation):
+    first.stop()
+    node = Machine("name late")
+    node.configure("join " + invitation)
+    node.start()
+    t.ok(node.says("cannot be reached"), "a machine whose cluster is away says so")
+    t.fails("ENONET", "open on a machine whose cluster is away", t.plain, node.path("x"))
+    code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
+    t.same((code, "is to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
+    by_hand = node.join(LOCKFS_INVITATION=invitation)
+    t.ok(t.wait_until(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
+         "lockfs join wipes the invitation from its environment")
+    first.start()
+    t.same(by_hand.wait(), 0, "lockfs join succeeds beside the daemon's own attempts")
+    t.ok(grants(node) and t.wait_until(lambda: names(first)[1:] == ["late"]),
+         "the machine has joined once, with the name and the mount point of its configuration")
+    return node
+
+
+def invitation_comes_late(first, invitation):
+    """All have the same host name."""
+    by_line, by_file = Machine(), Machine()
+    by_file.configure("join-file %s/invitation" % by_file.etc)
+    for node in (by_line, by_file):
+        t.ok(node.start().says("belongs to no cluster"), "a machine without an invitation waits")
+    by_line.configure("join " + invitation)
+    write(by_file.etc + "/invitation", invitation + "\n")
+    t.ok(grants(by_line), "a waiting machine joins when conf.d gets an invitation")
+    t.ok(grants(by_file), "a waiting machine joins when its --join-file appears")
+    t.same(by_file.join("--file", by_file.etc + "/invitation").wait(), 0, "lockfs join --file succeeds on a member")
+    os.unlink(by_file.etc + "/invitation")
+    t.ok(grants(by_file.restart()), "a member starts without its --join-file")
+    by_file.stop()
+    return by_line
+
+
+def removed(first, node):
+    name = name_of(node)
+    t.same((first.member("remove", name)[0], node.wait()), (0, t.EXIT_REMOVED),
+           "a running member that is removed stays away, although it has an invitation")
+    t.ok(grants(node.start()), "a removed member joins anew at its next start")
+    for node.alone in ([], ["--alone"]):
+        t.wait_until(lambda: not name_of(node).isdigit() and name_of(node) in names(first))
+        name = name_of(node)
+        node.stop()
+        t.same(first.member("remove", "--force", name)[0], 0, "a stopped member is removed")
+        node.spawn()
+        t.ok(grants(node), "a member that was removed while stopped joins anew at its next start: " + str(node.alone))
+    t.same(glob.glob(node.data + "/abandoned-*"), [], "old data of the same cluster are not kept")
+
+
+def cloned(node):
+    """A clone of the whole disk differs in its machine-id only."""
+    node.stop()
+    original = t.cat(node.data + "/original")
+    if "machine " not in original:
+        t.note("this machine has no lasting machine-id")
+        return
+    write(node.data + "/original", re.sub("machine .*", "machine " + "0" * 32, original))
+    result = t.attempt(node)
+    t.same((result.returncode, "machine image" in result.stderr), (t.EXIT_REFUSED, True),
+           "an image that has the data of a member is refused")
+
+
+def cut_off(first):
+    """The invitation comes from the environment, and outlasts a reload."""
+    invitation = first.invite("add", "--ephemeral", "--uses", "2")
+    node = Machine("name brief", environment={"LOCKFS_INVITATION": invitation}).start()
+    t.ok(grants(node) and t.wait_until(lambda: "brief" in names(first)), "LOCKFS_INVITATION lets a machine join")
+    t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0,
+           "a machine that has joined by LOCKFS_INVITATION can be reloaded")
+    pids = [node.process.pid, node.server_pid()]
+    t.ok(not any(shows(pid, invitation) for pid in pids), "ps does not show the invitation")
+    for pid in pids:
+        t.suspend(pid)
+    first.restart()  # what it sends from now on does not reach the stopped machine
+    first.member("remove", "--force", "brief")
+    for pid in reversed(pids):
+        os.kill(pid, signal.SIGCONT)
+    t.ok(node.says("starting over, to join again") and grants(node),
+         "an ephemeral machine that was removed in its absence joins again by itself")
+    node.stop()
+
+
+def systemd_waits(invitation):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind(t.base() + "/notify")
+        manager.settimeout(60 * t.SLOW)
+        node = Machine("join " + invitation, environment={"NOTIFY_SOCKET": manager.getsockname()})
+        node.spawn()
+        while not (said := manager.recv(4096).decode()).startswith("READY=1"):
+            pass
+        t.ok(said == "READY=1" or "Not admitted" in said, "systemd is told when the start is over")
+        manager.close()
+        t.ok(grants(node), "a machine with an invitation joins at its first boot")
+        node.stop()
+
+
+def listed(first):
+    return [line.split() for line in first.member("invitations")[1].splitlines()[1:]]
+
+
+def wrong_terms(first):
+    for option, value, reason in (("--valid", "400d", "365d"), ("--valid", "0", "365d"),
+                                  ("--uses", "99999999999", "number of machines"), ("--only", "/ci/../x", "'..'"),
+                                  ("--only", "/", "confine"), ("--only", first.mount, "confine"),
+                                  ("--only", first.mount + "//", "confine")):
+        code, said = first.member("add", option, value)
+        t.same((code, reason in said), (64, True), "add %s %s is refused, with the reason" % (option, value))
+
+
+def revoked(first, lasting):
+    first.invite("add", "--valid", "1ms")
+    said = first.member("add", "--uses", "3", "--valid", "3d", "--only", "/ci")[1].split()
+    invitation, number = said[said.index("join") + 1], said[-1]
+    t.wait_until(lambda: len(listed(first)) == 2)
+    t.same([row[1:] for row in listed(first)],
+           [["learner", "unlimited", "unlimited", "-", "-"], ["learner", "3", "2", "days", "-", "/ci"]],
+           "open invitations are listed, and those that are used up or expired are not")
+    t.same(listed(first)[1][0], number, "an invitation is listed under the ID that lockfs member add has printed")
+    code, said = first.member("invitations", "--json")
+    rows = json.loads(said) if code == 0 else []
+    t.same([(row["role"], row["uses"], row["valid_s"] and row["valid_s"] > 86400, row["only"]) for row in rows],
+           [("learner", None, None, None), ("learner", 3, True, "/ci")],
+           "--json lists the invitations, with null for no limit")
+    t.ok(number in [row["id"] for row in rows],
+         "the ID of an invitation is a string in JSON, since a double cannot hold it")
+    user = t.Agent(uid=65534)
+    t.same([user.shell("%s member --mount %s %s" % (t.for_all_users(LOCKFS), first.mount, words)).returncode
+            for words in ("invitations", "revoke --all")], [77, 77], "an ordinary user neither lists nor revokes")
+    t.same([first.member("revoke", *words)[0] for words in ([], ["--all", number], ["0"], ["all"], ["2"])],
+           [64, 64, 64, 64, 66], "wrong arguments of revoke are refused")
+    t.same((first.member("revoke", "2", number)[0], len(listed(first))), (66, 1),
+           "an unknown ID does not keep another one from being revoked")
+    first.restart()
+    t.ok("revoked" in t.attempt(t.Node(), "--join", invitation).stderr, "a revoked invitation admits nobody")
+    first.invite()
+    t.same((first.member("revoke", lasting)[0], [row[1] for row in listed(first)]), (0, ["voter"]),
+           "revoke accepts a whole invitation in place of its ID")
+    t.same((first.member("revoke", "--all")[0], listed(first)), (0, []), "revoke --all leaves no invitation")
+
+
+def test():
+    first = t.Node("--listen", t.own_address() + ":7101").start()
+    invitation = first.invite("add", "--learner", "--uses", "unlimited", "--valid", "unlimited")
+    cloned(cluster_comes_late(first, invitation))
+    node = invitation_comes_late(first, invitation)
+    removed(first, node)
+    node.stop()
+    cut_off(first)
+    systemd_waits(invitation)
+    wrong_terms(first)
+    revoked(first, invitation)
+
+
+t.main(test)

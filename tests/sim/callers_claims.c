@@ -1,0 +1,733 @@
+/* What callers do with claims, one descriptor and one request at a time. */
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "node_kind.h"
+
+enum {
+    NAMES = 3, /* in a lock, at a time */
+};
+
+static const struct caller_request no_ask = {.file = -1, .job = -1, .claim = -1, .read = -1};
+
+static bool are_waits_watched(const struct server *server)
+{
+    return server->sim->plan.profile == PROFILE_WAITS;
+}
+
+/* Descriptors */
+
+static int free_file(const struct node_callers *callers)
+{
+    for (int i = 0; i < CALLERS_FILES; i++)
+        if (!callers->files[i].used)
+            return i;
+    return -1;
+}
+
+struct linear *callers_linear(struct server *server, unsigned observed, uint64_t number)
+{
+    struct observed *of = &world_of(server->sim)->observed[observed];
+
+    if (number == 0 || of->number != number || server->sim->plan.clocks_beyond)
+        return NULL;
+    return &of->linear;
+}
+
+static void file_ends(struct server *server, const struct caller_file *file, bool closed)
+{
+    struct linear *linear = callers_linear(server, file->observed, file->observed_number);
+
+    if (linear != NULL && file->claim >= 0)
+        linear_ends(linear, file->claim, closed);
+}
+
+static void flush(struct server *server, const struct caller_file *file)
+{
+    struct caller_request asked = no_ask;
+    struct node_event event = {.type = NODE_EVENT_REQUEST,
+                               .request = {.slot = NODE_NO_SLOT,
+                                           .op = NODE_OP_FLUSH,
+                                           .process = callers_process(server, file->pid),
+                                           .inode = file->inode,
+                                           .handle = file->handle,
+                                           .fcntl = {.owner = file->owner}}};
+
+    asked.closes = file->kind == CLAIM_FCNTL && file->mode != 0 ? file->token : 0;
+    asked.closed_handle = file->handle;
+    if (callers_send(server, &asked, &event.request) == 0)
+        node_kind_step(server, &event);
+}
+
+void callers_close(struct server *server, struct caller_file *file)
+{
+    const struct caller_file closed = *file;
+
+    assert(file->used && file->slot == 0);
+    file_ends(server, file, !file->lost);
+    memset(file, 0, sizeof(*file));
+    if (closed.handle == 0)
+        return;
+    if (closed.owner != 0)
+        flush(server, &closed);
+    callers_ask_handle(server, NODE_OP_RELEASE, closed.inode, closed.handle, closed.pid);
+    callers_forget_inode(server, closed.inode);
+    server->sim->stats->closes++;
+}
+
+void callers_file_lost(struct server *server, struct caller_file *file)
+{
+    struct linear *linear;
+
+    if (!file->lost)
+        server->sim->stats->claims_lost++;
+    file->lost = true;
+    file->mode = 0;
+    linear = callers_linear(server, file->observed, file->observed_number);
+    if (linear != NULL && file->claim >= 0)
+        linear_lost(linear, file->claim);
+}
+
+/* Locking */
+
+static void set_range(struct node_request *request, const struct place *place)
+{
+    request->fcntl.start = (uint64_t)PLACE_PART_BYTES * place->before;
+    request->fcntl.end = place->behind == 0
+                             ? UINT64_MAX
+                             : (uint64_t)PLACE_PART_BYTES * (PLACE_PARTS - place->behind) - 1;
+}
+
+/* Bytes are locked where nothing else is watched that takes files for whole. */
+static bool uses_ranges(const struct server *server, const struct place *place)
+{
+    const enum profile profile = server->sim->plan.profile;
+
+    return profile != PROFILE_WAITS && profile != PROFILE_ATTACK && profile != PROFILE_EXPIRY &&
+           world_limit(server->sim, place->dir) <= 1;
+}
+
+static void draw_range(struct server *server, struct place *place)
+{
+    if (!uses_ranges(server, place) || callers_draw(server, 2) == 0)
+        return;
+    place->before = (unsigned)callers_draw(server, PLACE_PARTS);
+    place->behind = (unsigned)callers_draw(server, PLACE_PARTS - place->before);
+    server->sim->stats->ranges_asked++;
+}
+
+/* Gives back some of the bytes that it has. Its caller goes on to rely on the others. */
+static void unlock_part(struct server *server, int at)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    const unsigned parts = PLACE_PARTS - file->place.before - file->place.behind;
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_SETLK,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle,
+                                   .fcntl = {.how = NODE_FLOCK_UNLOCK, .owner = file->owner}};
+
+    /* While two unlocks of parts are not applied, the node cannot say at once what is left. */
+    if (parts < 2 || file->doubtful)
+        return;
+    asked.file = at;
+    asked.how = NODE_FLOCK_UNLOCK;
+    asked.place = file->place;
+    if (callers_draw(server, 2) == 0) {
+        asked.place.behind = PLACE_PARTS - 1 - file->place.before;
+        file->place.before++;
+    } else {
+        asked.place.before = PLACE_PARTS - 1 - file->place.behind;
+        file->place.behind++;
+    }
+    set_range(&request, &asked.place);
+    server->sim->stats->parts_unlocked++;
+    callers_send(server, &asked, &request);
+}
+
+/* Whether a process has, or asks for, more than this file: what it has asked for may be granted and
+ * given up before it is told. */
+static bool has_more(const struct node_callers *callers, const struct caller_file *file)
+{
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        const struct caller_file *other = &callers->files[i];
+        if (other->used && other->owner == file->owner &&
+            (other->token != 0 || other->given_up || (other != file && other->slot != 0)))
+            return true;
+    }
+    return false;
+}
+
+void callers_lock(struct server *server, int at, enum node_flock how, bool wait)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    struct caller_request asked = no_ask;
+    struct node_request request = {.process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle};
+
+    if (file->kind == CLAIM_FCNTL && file->mode == 0 && how != NODE_FLOCK_UNLOCK)
+        draw_range(server, &file->place);
+    asked.file = at;
+    asked.place = file->place;
+    asked.how = how;
+    asked.acquires = how != NODE_FLOCK_UNLOCK;
+    asked.waits = wait && asked.acquires;
+    asked.was = file->kind == CLAIM_FCNTL && asked.acquires ? file->mode : 0;
+    /* F_SETLK is refused only for what somebody holds. */
+    asked.passes = asked.was != 0 || (file->kind == CLAIM_FCNTL && !wait);
+    /* Now and then the caller is a child of process 1, which may hold the lock. */
+    const struct process ancestors[] = {request.process, callers_process(server, 1)};
+    if (asked.acquires && callers_draw(server, 8) == 0) {
+        request.ancestors = ancestors;
+        request.ancestors_count = 2;
+        asked.passes = true;
+    }
+    asked.has_more = file->kind == CLAIM_FCNTL && has_more(callers_of(server), file);
+    asked.contended = oracle_is_held(server->sim, &file->place);
+    file->intent = INTENT_NOTHING;
+    if (file->kind == CLAIM_FLOCK && file->mode == NODE_FLOCK_EXCLUSIVE && how == NODE_FLOCK_SHARED)
+        asked.downgrades = file->token;
+    /* The caller relies on its claim throughout a downgrade. Another conversion may lose the claim,
+     * and the content with it. */
+    file->mode = asked.downgrades != 0 ? NODE_FLOCK_SHARED : 0;
+    file->marker = 0;
+    if (file->owner == 0) {
+        request.op = NODE_OP_FLOCK;
+        request.flock.how = how;
+        request.flock.wait = wait;
+    } else {
+        request.op = NODE_OP_SETLK;
+        request.fcntl.how = how;
+        request.fcntl.wait = wait;
+        set_range(&request, &file->place);
+        request.fcntl.owner = file->owner;
+    }
+    callers_send(server, &asked, &request);
+}
+
+void callers_create(struct server *server, struct caller_file file, uint64_t parent)
+{
+    struct node_callers *callers = callers_of(server);
+    const int at = free_file(callers);
+    const bool exclusive = file.kind == CLAIM_CREATE;
+    struct node_request request = {.op = NODE_OP_CREATE,
+                                   .process = callers_process(server, file.pid),
+                                   .inode = parent,
+                                   .mode = 0644,
+                                   .open = {.exclusive = exclusive, .write = true}};
+    struct caller_request asked = no_ask;
+    struct name name = {.text = ""};
+    struct linear *linear = callers_linear(server, file.observed, file.observed_number);
+
+    if (parent == 0 || at < 0)
+        return;
+    asked.file = at;
+    asked.place = file.place;
+    asked.how = NODE_FLOCK_EXCLUSIVE;
+    asked.acquires = exclusive;
+    if (linear != NULL && exclusive) {
+        asked.observed = file.observed;
+        asked.observed_number = file.observed_number;
+        asked.claim = linear_asks(linear, server->id);
+        asked.read = -1;
+        file.claim = asked.claim;
+    }
+    callers_file_name(&name, &file.place);
+    request.name = name.span;
+    file.used = true;
+    callers->files[at] = file;
+    if (callers_send(server, &asked, &request) == 0) {
+        callers->files[at].used = false;
+        if (asked.claim >= 0)
+            linear_not_granted(linear, asked.claim);
+    }
+}
+
+static uint64_t draw_name(struct server *server)
+{
+    return world_of(server->sim)->names_from +
+           callers_draw(server, callers_keeps_locks(server->sim) ? 2 * NAMES : NAMES);
+}
+
+/* What becomes of a request comes to its server inside a snapshot: what it is sent meanwhile is
+ * lost, and others make snapshots of that. */
+static void lag(struct server *server)
+{
+    struct sim *sim = server->sim;
+    const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
+    const uint64_t until_us =
+        sim->now_us + rng_between(&sim->rng, election_us / 4, 2 * election_us);
+
+    if (sim->recovering || server_leads(server))
+        return;
+    world_of(sim)->lag_until_us = until_us;
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
+        if (slot != server->slot)
+            network_cut(sim, slot, server->slot, until_us);
+}
+
+void callers_claim(struct server *server)
+{
+    const bool in_root = are_waits_watched(server) && callers_draw(server, 4) != 0;
+    const bool are_kept = callers_keeps_locks(server->sim);
+    const unsigned dir = in_root    ? 0
+                         : are_kept ? 1 + (unsigned)callers_draw(server, 2)
+                                    : (unsigned)callers_draw(server, WORLD_DIRS);
+    const struct world_dir *of = &world_of(server->sim)->dirs[dir];
+    const uint64_t parent = callers_dir(server, dir);
+    struct caller_file file = {
+        .place = {.dir = of->number, .name = draw_name(server)},
+        .kind = (enum claim_kind)(CLAIM_CREATE + callers_draw(server, 3)),
+        .pid = 1 + (uint32_t)callers_draw(server, CALLERS_PIDS),
+        .intent = INTENT_LOCK,
+        .wanted = callers_draw(server, 3) == 0 ? NODE_FLOCK_SHARED : NODE_FLOCK_EXCLUSIVE,
+        .waits = callers_draw(server, 3) != 0,
+        .claim = -1,
+    };
+
+    if (are_kept && parent != 0 && callers_draw(server, 60) == 0)
+        lag(server);
+    if (callers_draw(server, 24) == 0) {
+        file.kind = CLAIM_FLOCK;
+        file.intent = INTENT_FORCE;
+    }
+    if (manual_is_wanted(server, 4)) {
+        file.kind = CLAIM_FLOCK;
+        file.intent = callers_draw(server, 4) == 0 ? INTENT_FORCE : INTENT_MANUAL;
+    }
+    callers_create(server, file, parent);
+}
+
+void callers_contend(struct server *server, const struct place *place)
+{
+    const struct world *world = world_of(server->sim);
+    const unsigned dir = callers_dir_of(world, place);
+    struct caller_file file = {
+        .place = *place,
+        .kind = CLAIM_FLOCK,
+        .pid = 1,
+        .intent = INTENT_LOCK,
+        .wanted = NODE_FLOCK_EXCLUSIVE,
+        .waits = true,
+        .claim = -1,
+    };
+
+    if (dir == WORLD_DIRS || (place->name & PLACE_OBSERVED) != 0)
+        return;
+    for (int i = 0; i < CALLERS_FILES; i++) /* one is enough */
+        if (callers_of(server)->files[i].used && callers_of(server)->files[i].slot != 0 &&
+            place_is_same_resource(server->sim, &callers_of(server)->files[i].place, place))
+            return;
+    callers_create(server, file, callers_dir(server, dir));
+}
+
+/* Work on a claim */
+
+static void write_content(struct server *server, int at)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_WRITE,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle,
+                                   .write = {.append = true}};
+    char text[32];
+
+    asked.file = at;
+    asked.place = file->place;
+    asked.marker = ++world_of(server->sim)->markers;
+    request.write.data.len = (size_t)snprintf(text, sizeof(text), "%" PRIu64 ";", asked.marker);
+    request.write.data.data = text;
+    callers_send(server, &asked, &request);
+}
+
+static void read_content(struct server *server, int at)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_READ,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle,
+                                   .read = {.size = LIMIT_CONTENT_BYTES}};
+
+    asked.file = at;
+    asked.place = file->place;
+    callers_send(server, &asked, &request);
+}
+
+static void set_attr(struct server *server, int at, uint32_t valid)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_SETATTR,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle,
+                                   .setattr = {.valid = valid}};
+
+    asked.file = at;
+    asked.place = file->place;
+    if (valid == NODE_SET_SIZE)
+        file->marker = 0;
+    callers_send(server, &asked, &request);
+}
+
+static bool mark_forced(struct server *server, struct caller_file *file, void *context)
+{
+    const struct caller_file *forcing = context;
+
+    (void)server;
+    if (file->place.dir == forcing->place.dir && file->place.name == forcing->place.name)
+        file->forced = true;
+    return true;
+}
+
+/* Of its own claim, or of whatever others hold on the file. */
+static void force(struct server *server, int at)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_IOC_FORCE,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle,
+                                   .force = {file->token}};
+
+    if (are_waits_watched(server)) /* this may take as long as a lease */
+        return;
+    asked.file = at;
+    asked.place = file->place;
+    oracle_each_claim(server->sim, mark_forced, file);
+    file->mode = 0;
+    file->ended = true;
+    file_ends(server, file, false);
+    callers_send(server, &asked, &request);
+}
+
+static void unlink_own(struct server *server, int at)
+{
+    struct node_callers *callers = callers_of(server);
+    struct caller_file *file = &callers->files[at];
+    const unsigned dir = callers_dir_of(world_of(server->sim), &file->place);
+    struct caller_request asked = no_ask;
+    struct node_request request = {.op = NODE_OP_UNLINK,
+                                   .process = callers_process(server, file->pid)};
+    struct name name = {.text = ""};
+
+    if (dir == WORLD_DIRS || callers->unlinking)
+        return;
+    request.inode = callers_dir(server, dir);
+    if (request.inode == 0)
+        return;
+    asked.file = at;
+    asked.place = file->place;
+    callers_file_name(&name, &file->place);
+    request.name = name.span;
+    callers->unlinking = callers_send(server, &asked, &request) != 0;
+    if (!callers->unlinking)
+        return;
+    file->mode = 0;
+    file->ended = true;
+    file_ends(server, file, false);
+}
+
+void callers_use(struct server *server, int at)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    const uint64_t what = callers_draw(server, 20);
+    bool known;
+
+    if (file->slot != 0) {
+        if (callers_of(server)->asks[file->slot].acquires && what < 3)
+            callers_interrupt(server, file->slot);
+        return;
+    }
+    if (server->sim->plan.profile == PROFILE_ATTACK && !server->sim->recovering &&
+        file->mode != 0 && callers_draw(server, 16) != 0)
+        return; /* they are patient */
+    if (file->mode != 0 && file->unsure && what < 14) {
+        oracle_ask_held(server, file, &known);
+        return;
+    }
+    if (file->mode != 0 && !file->unsure && callers_draw(server, 2) == 0)
+        oracle_present(server, file);
+    if (file->kind == CLAIM_FLOCK && file->mode == NODE_FLOCK_EXCLUSIVE &&
+        manual_is_wanted(server, 2))
+        manual_keep(server, at);
+    else if (file->mode == 0 || file->unsure || what < 6)
+        callers_close(server, file);
+    else if (what < 9)
+        write_content(server, at);
+    else if (what == 9)
+        read_content(server, at);
+    else if (what == 10)
+        set_attr(server, at, callers_draw(server, 8) == 0 ? NODE_SET_SIZE : NODE_SET_TIMES);
+    else if (what == 11 && callers_draw(server, 3) == 0)
+        force(server, at);
+    else if (file->kind == CLAIM_CREATE && what == 12)
+        unlink_own(server, at);
+    else if (file->kind == CLAIM_FCNTL && what < 15 && uses_ranges(server, &file->place))
+        unlock_part(server, at);
+    else if (file->kind != CLAIM_CREATE && what < 17)
+        callers_lock(server, at, NODE_FLOCK_UNLOCK, false);
+    else if (file->kind != CLAIM_CREATE) /* two who keep what they have would wait for ever */
+        callers_lock(server, at,
+                     file->mode == NODE_FLOCK_SHARED ? NODE_FLOCK_EXCLUSIVE : NODE_FLOCK_SHARED,
+                     file->kind == CLAIM_FLOCK && callers_draw(server, 2) == 0);
+    if (are_waits_watched(server) && file->slot != 0 &&
+        callers_of(server)->asks[file->slot].was != 0 && callers_draw(server, 2) == 0)
+        callers_interrupt(server, file->slot);
+}
+
+/* Answers */
+
+/* A local caller is already ending the claim, so nothing can be checked. */
+static bool is_being_unlinked(const struct server *server, const struct place *place)
+{
+    for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++) {
+        const struct caller_request *ask = &callers_of(server)->asks[slot];
+        if (ask->used && ask->op == NODE_OP_UNLINK && ask->place.dir == place->dir &&
+            ask->place.name == place->name)
+            return true;
+    }
+    return false;
+}
+
+static void told_of_claim(struct server *server, const struct caller_request *asked,
+                          const struct node_reply *reply)
+{
+    struct caller_file *file = &callers_of(server)->files[asked->file];
+    struct linear *linear = callers_linear(server, asked->observed, asked->observed_number);
+    const uint32_t pid = file->pid;
+    struct node_request request = {.op = NODE_OP_IOC_TOKEN,
+                                   .process = callers_process(server, pid)};
+    struct node_reply number;
+
+    if (asked->op == NODE_OP_CREATE) {
+        file->handle = reply->handle;
+        file->inode = reply->inode;
+    }
+    if (file->kind == CLAIM_CREATE && is_being_unlinked(server, &file->place)) {
+        file->ended = file->doubtful = true;
+        file_ends(server, file, false);
+        if (asked->interrupted)
+            callers_close(server, file);
+        return;
+    }
+    request.inode = file->inode;
+    request.handle = file->handle;
+    number = node_kind_ask_now(server, &request);
+    if (linear != NULL && asked->claim >= 0)
+        callers_doubt_asks(server->sim, asked);
+    if (callers_error(&number) == -ESTALE) { /* decided in time, and told late */
+        server->sim->stats->claims_told_late++;
+        callers_file_lost(server, file);
+        return;
+    }
+    if (number.type != NODE_REPLY_NUMBER)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "a caller of server %" PRIu64 " is told of a claim that has no number: error %d",
+                 server->id, callers_error(&number));
+    file->mode = asked->how;
+    file->token = number.number;
+    file->lost = file->woken = file->doubtful = false;
+    if (asked->downgrades == 0)
+        oracle_told(server, file, asked, number.number);
+    else if (number.number != asked->downgrades)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "server %" PRIu64 ": a downgrade has ended claim %" PRIu64, server->id,
+                 asked->downgrades);
+    if (linear != NULL && asked->claim >= 0)
+        callers_check_linear(server, asked, linear_granted(linear, asked->claim));
+    if (asked->interrupted) /* its process may be no more */
+        callers_close(server, file);
+}
+
+static void refused_create(struct server *server, const struct caller_request *asked, int error)
+{
+    struct linear *linear = callers_linear(server, asked->observed, asked->observed_number);
+
+    memset(&callers_of(server)->files[asked->file], 0, sizeof(struct caller_file));
+    if (linear == NULL || asked->claim < 0)
+        return;
+    if (error == -ETIMEDOUT || error == -EINTR || error == -ESTALE) {
+        /* Others may see its grant, which its own node hides, until the CANCEL (rule C8). */
+        linear_unanswered(linear, asked->claim);
+        linear_lost(linear, asked->claim);
+    } else {
+        callers_check_linear(server, asked, linear_not_granted(linear, asked->claim));
+    }
+}
+
+/* A conversion by fcntl that is refused leaves what there was; one that is given up, the weaker of
+ * both. */
+static void keep_older(struct server *server, struct caller_file *file,
+                       const struct caller_request *asked, int error)
+{
+    const bool given_up = error == -ETIMEDOUT || error == -EINTR;
+
+    if (error != -EAGAIN && error != -EDEADLK && !given_up)
+        return;
+    server->sim->stats->older_kept++;
+    file->mode = given_up ? NODE_FLOCK_SHARED : asked->was;
+    file->unsure = file->unsure || given_up;
+}
+
+/* Only who has something may close a cycle of waits by waiting for more. */
+static void check_deadlock(struct server *server, const struct caller_request *asked)
+{
+    server->sim->stats->deadlocks_told++;
+    if (!asked->waits || !asked->has_more)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "a caller of server %" PRIu64 " who has nothing is told of a deadlock",
+                 server->id);
+}
+
+static void refused(struct server *server, const struct caller_request *asked, int error)
+{
+    struct caller_file *file = &callers_of(server)->files[asked->file];
+
+    if (asked->op == NODE_OP_CREATE) {
+        refused_create(server, asked, error);
+        return;
+    }
+    if (error == -ETIMEDOUT || error == -EINTR)
+        file->given_up = true;
+    if (error == -EDEADLK)
+        check_deadlock(server, asked);
+    if (asked->downgrades != 0)
+        file->unsure = true; /* it may still be exclusive */
+    if (asked->was != 0 && !file->lost)
+        keep_older(server, file, asked, error);
+    /* Nobody could have told how it is with a claim that was given back late. */
+    if (!asked->acquires && (error == -ETIMEDOUT || error == -EINTR) &&
+        (asked->op == NODE_OP_UNLINK || asked->op == NODE_OP_IOC_FORCE ||
+         asked->how == NODE_FLOCK_UNLOCK))
+        file->ended = file->doubtful = true;
+    if (error == -ESTALE)
+        callers_file_lost(server, file);
+}
+
+/* Each marker at most once, and what was surely written is there. */
+static void check_content(struct server *server, struct caller_file *file, struct span data)
+{
+    struct sim *sim = server->sim;
+    uint64_t seen[LIMIT_CONTENT_BYTES / 2];
+    size_t count = 0;
+    bool found = file->marker == 0;
+    const char *at = data.data;
+
+    sim->stats->contents_read++;
+    while (at < data.data + data.len) {
+        uint64_t marker = 0;
+        for (; at < data.data + data.len && *at != ';'; at++)
+            marker = 10 * marker + (uint64_t)(*at - '0');
+        at++;
+        for (size_t i = 0; i < count; i++)
+            if (seen[i] == marker)
+                sim_fail(sim, SIM_SAFETY, "server %" PRIu64 ": %" PRIu64 " was written twice",
+                         server->id, marker);
+        seen[count++] = marker;
+        found = found || marker == file->marker;
+    }
+    if (!found && file->mode == NODE_FLOCK_EXCLUSIVE && !file->forced &&
+        place_is_whole(&file->place) && world_limit(sim, file->place.dir) <= 1)
+        sim_fail(sim, SIM_SAFETY, "server %" PRIu64 ": %" PRIu64 " was written and is not there",
+                 server->id, file->marker);
+}
+
+/* Whether an owner may have this very file open already. */
+static bool may_have_file(const struct server *server, uint64_t owner, const struct place *place)
+{
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        const struct caller_file *file = &callers_of(server)->files[i];
+        if (file->used && file->owner == owner && file->place.dir == place->dir &&
+            (file->place.name == place->name || world_limit(server->sim, place->dir) == 0))
+            return true;
+    }
+    return false;
+}
+
+/* A process locks several files, but each through one descriptor: there it is not in its own way.
+ */
+static uint64_t draw_owner(struct server *server, const struct caller_file *file)
+{
+    struct node_callers *callers = callers_of(server);
+
+    for (int i = 0; i < CALLERS_FILES; i++) {
+        const struct caller_file *other = &callers->files[i];
+        if (other->used && other != file && other->owner != 0 && other->pid == file->pid &&
+            !may_have_file(server, other->owner, &file->place))
+            return other->owner;
+    }
+    return ++callers->owners;
+}
+
+static void opened(struct server *server, const struct caller_request *asked,
+                   const struct node_reply *reply)
+{
+    struct caller_file *file = &callers_of(server)->files[asked->file];
+
+    file->handle = reply->handle;
+    file->inode = reply->inode;
+    if (file->kind == CLAIM_FCNTL)
+        file->owner = draw_owner(server, file);
+    jobs_opened(server, file);
+    if (asked->interrupted)
+        callers_close(server, file);
+    else if (file->intent == INTENT_LOCK)
+        callers_lock(server, asked->file, file->wanted, file->waits);
+    else if (file->intent == INTENT_FORCE)
+        force(server, asked->file);
+    else if (file->intent == INTENT_MANUAL)
+        manual_renew_or_give_back(server, asked->file);
+}
+
+void callers_file_told(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply)
+{
+    struct caller_file *file = &callers_of(server)->files[asked->file];
+    const int error = callers_error(reply);
+
+    file->slot = 0;
+    if (asked->how == NODE_FLOCK_UNLOCK && reply->error == -ESTALE)
+        sim_fail(server->sim, SIM_SAFETY, "an unlock on server %" PRIu64 " fails with ESTALE",
+                 server->id);
+    jobs_told(server, asked, file, error);
+    if (asked->op == NODE_OP_IOC_BEGIN_RUN)
+        return;
+    if (asked->op == NODE_OP_IOC_KEEP || asked->op == NODE_OP_IOC_GIVE_BACK)
+        manual_told(server, file, reply);
+    else if (error != 0)
+        refused(server, asked, error);
+    else if (asked->acquires)
+        told_of_claim(server, asked, reply);
+    else if (asked->op == NODE_OP_CREATE)
+        opened(server, asked, reply);
+    else if (asked->op == NODE_OP_READ)
+        check_content(server, file, reply->data);
+    else if (asked->op == NODE_OP_WRITE)
+        file->marker = asked->marker;
+}
+
+void callers_give_back(struct server *server, const struct caller_request *asked,
+                       const struct node_reply *reply)
+{
+    struct claim_view claim;
+
+    /* Its handle is closed, and what any other request was granted went with that. */
+    if (asked->closes != 0 && callers_error(reply) == 0 && !reply->uncommitted &&
+        lock_table_find_token(ledger_table(server->sim), asked->closes, &claim))
+        sim_fail(server->sim, SIM_SAFETY,
+                 "a close on server %" PRIu64 " has returned, and fcntl claim %" PRIu64
+                 " is still held",
+                 server->id, asked->closes);
+}

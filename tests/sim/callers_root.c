@@ -1,0 +1,323 @@
+/*
+ * Programs in the root. Some make lockfiles by O_EXCL, link, symlink or mkdir, also in `files`, and
+ * mostly leave them there; a directory gets a file, and some are renamed. Others open a name by
+ * O_CREAT, lock it without comparing stat and fstat, and unlink it at any time. Now and then such a
+ * name is made in another way.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "fs/view/tree.h"
+#include "node_kind.h"
+
+/* The mode tells a program how the file that it has opened was made. */
+enum { MODE_OF_FLOCK_FILE = 0666, MODE_OF_OTHERS = 0777 };
+
+enum { CLEAN_US = 20000 }; /* between two removals in the end */
+
+/* The first flock file has a plain name, and the others that of a lockfile. */
+void root_set_name(struct name *name, uint64_t number)
+{
+    const int len = snprintf(name->text, sizeof(name->text), "n%" PRIu64 "%s", number,
+                             number == 0 || number >= ROOT_NAMES ? "" : ".lock");
+
+    name->span = (struct span){name->text, (size_t)len};
+}
+
+bool root_is_in_files(uint64_t number)
+{
+    return number >= ROOT_NAMES_IN_FILES && number < ROOT_NAMES;
+}
+
+static void send_by_name(struct server *server, struct program *program, enum program_step step,
+                         struct node_request request)
+{
+    struct name name = {.text = ""};
+
+    root_set_name(&name, program->name);
+    request.inode =
+        root_is_in_files(program->name) ? callers_of(server)->ordinary.top : NODE_ROOT_INODE;
+    request.name = name.span;
+    program_send(server, program, step, request);
+}
+
+static uint64_t new_name(struct server *server)
+{
+    return ROOT_NAMES + world_of(server->sim)->markers++;
+}
+
+static void open_name(struct server *server, struct program *program, bool exclusive)
+{
+    send_by_name(server, program, exclusive ? PROGRAM_MAKES : PROGRAM_OPENS,
+                 (struct node_request){.op = NODE_OP_CREATE,
+                                       .mode = exclusive ? MODE_OF_OTHERS : MODE_OF_FLOCK_FILE,
+                                       .open = {.exclusive = exclusive, .write = true}});
+}
+
+/* Removes the file in a directory that is a lockfile. Returns false if there is none. */
+static bool remove_within(struct server *server, struct program *program, enum program_step step,
+                          uint64_t directory)
+{
+    if (lock_table_look_up(node_table(node_of(server)), directory, ROOT_NAME_WITHIN) == 0)
+        return false;
+    program_send(server, program, step,
+                 (struct node_request){.op = NODE_OP_UNLINK,
+                                       .inode = directory | TREE_ORDINARY,
+                                       .name = ROOT_NAME_WITHIN});
+    return true;
+}
+
+/* `step` is where the program goes on afterwards. */
+static void remove_name(struct server *server, struct program *program, enum program_step step)
+{
+    const struct lock_table *table = node_table(node_of(server));
+    const uint64_t directory = root_is_in_files(program->name) ? files_top(table) : LOCK_TABLE_ROOT;
+    struct inode_view inode = {.type = FILE_PLAIN};
+    struct name name = {.text = ""};
+
+    root_set_name(&name, program->name);
+    lock_table_get_inode(table, lock_table_look_up(table, directory, name.span), &inode);
+    if (remove_within(server, program, step, inode.id))
+        return;
+    const bool is_directory =
+        inode.type == FILE_DIRECTORY || lock_table_find(table, directory, name.span) != 0;
+    send_by_name(server, program, step,
+                 (struct node_request){.op = is_directory ? NODE_OP_RMDIR : NODE_OP_UNLINK});
+}
+
+static void rename_lockfile(struct server *server, struct program *program)
+{
+    const bool in_files = root_is_in_files(program->name);
+    struct name to = {.text = ""};
+
+    root_set_name(&to, in_files ? ROOT_NAMES - 1 : ROOT_NAMES_IN_FILES - 1);
+    send_by_name(
+        server, program, PROGRAM_ENDS,
+        (struct node_request){
+            .op = NODE_OP_RENAME,
+            .rename = {.inode = in_files ? callers_of(server)->ordinary.top : NODE_ROOT_INODE,
+                       .name = to.span}});
+}
+
+static void make_name(struct server *server, struct program *program)
+{
+    const uint64_t how = callers_draw(server, 5);
+
+    if (how == 0) {
+        send_by_name(
+            server, program, PROGRAM_MAKES,
+            (struct node_request){.op = NODE_OP_SYMLINK,
+                                  .symlink.target = {callers_draw(server, 2) ? "7" : "x", 1}});
+    } else if (how == 1 && (root_is_in_files(program->name) || program->name < ROOT_FLOCK_NAMES)) {
+        send_by_name(server, program, PROGRAM_MAKES, (struct node_request){.op = NODE_OP_MKDIR});
+    } else if (how == 2 && !root_is_in_files(program->name)) {
+        program->old_name = program->name;
+        program->name = new_name(server);
+        program->links = true;
+        open_name(server, program, true);
+    } else {
+        open_name(server, program, true);
+    }
+}
+
+/* The first program of a node keeps the lockfile of a silent machine open, and locks it when it has
+ * expired. */
+static bool is_patient(const struct server *server, const struct program *program)
+{
+    return program_pid(server, program) == 1 && !server->sim->recovering;
+}
+
+static void begin(struct server *server, struct program *program)
+{
+    const uint64_t what =
+        is_patient(server, program) ? 5 + callers_draw(server, 4) : callers_draw(server, 40);
+
+    program->name = what < 10
+                        ? ROOT_FLOCK_NAMES + callers_draw(server, ROOT_NAMES - ROOT_FLOCK_NAMES)
+                        : callers_draw(server, ROOT_FLOCK_NAMES);
+    if (what < 6 || what == 10 || what == 11) {
+        make_name(server, program);
+    } else if (what < 9) {
+        send_by_name(server, program, PROGRAM_COMPARES,
+                     (struct node_request){.op = NODE_OP_LOOKUP});
+    } else if (what == 9 && callers_draw(server, 4) == 0) {
+        rename_lockfile(server, program);
+    } else if (what < 18) {
+        remove_name(server, program, PROGRAM_ENDS);
+    } else {
+        if (what < 21)
+            program->name = new_name(server); /* these make others the least recently locked */
+        open_name(server, program, false);
+    }
+}
+
+static void use_open_file(struct server *server, struct program *program)
+{
+    const bool waits = callers_draw(server, 2) == 0;
+
+    if (is_patient(server, program)) {
+        const uint64_t inode = tree_ordinary_id(program->inode);
+        server->sim->stats->expired_asked_for += oracle_has_expired(server->sim, inode);
+        if (oracle_may_expire(server->sim, inode))
+            return;
+    }
+    if (program->name >= ROOT_FLOCK_NAMES && !program->is_flock_file &&
+        !oracle_has_expired(server->sim, tree_ordinary_id(program->inode)) &&
+        callers_draw(server, 8) != 0) {
+        program_end(server, program);
+        return;
+    }
+    if (program->name < ROOT_FLOCK_NAMES && callers_draw(server, 4) == 0) {
+        remove_name(server, program, PROGRAM_OPENS);
+        return;
+    }
+    if (callers_draw(server, 4) == 0)
+        program_send_by_handle(
+            server, program, PROGRAM_LOCKS,
+            (struct node_request){.op = NODE_OP_SETLK,
+                                  .fcntl = {NODE_FLOCK_EXCLUSIVE, waits, program->handle, 0, 9}});
+    else
+        program_send_by_handle(
+            server, program, PROGRAM_LOCKS,
+            (struct node_request){.op = NODE_OP_FLOCK, .flock = {NODE_FLOCK_EXCLUSIVE, waits}});
+}
+
+static void work_inside(struct server *server, struct program *program)
+{
+    const uint64_t what = callers_draw(server, 6);
+
+    if (what < 2)
+        program_end(server, program);
+    else if (what == 2)
+        program_send_by_handle(
+            server, program, PROGRAM_INSIDE,
+            (struct node_request){.op = NODE_OP_WRITE, .write.data = {"7\n", 2}});
+    else if (what < 5 && program->name < ROOT_NAMES)
+        remove_name(server, program, PROGRAM_INSIDE);
+}
+
+void callers_root_act(struct server *server)
+{
+    struct programs *callers = &callers_of(server)->ordinary;
+    struct program *program = &callers->programs[callers_draw(server, FILES_PROGRAMS)];
+
+    if (program->asks)
+        return;
+    if (callers->top == 0)
+        program_find_top(server, program);
+    else if (program->step == PROGRAM_IDLE)
+        begin(server, program);
+    else if (program->step == PROGRAM_OPENS)
+        use_open_file(server, program);
+    else
+        work_inside(server, program);
+}
+
+static void made(struct server *server, struct program *program, enum node_op op,
+                 const struct node_reply *reply)
+{
+    if (op == NODE_OP_CREATE) {
+        program->inode = reply->inode;
+        program->handle = reply->handle;
+        program->step = PROGRAM_OPENS;
+    }
+    if (!program->links && program->name < ROOT_FLOCK_NAMES && op != NODE_OP_CREATE) {
+        remove_name(server, program, PROGRAM_ENDS);
+    } else if (op == NODE_OP_MKDIR && callers_draw(server, 4) != 0) {
+        program_send(server, program, PROGRAM_OPENS,
+                     (struct node_request){.op = NODE_OP_CREATE,
+                                           .inode = reply->inode,
+                                           .name = ROOT_NAME_WITHIN,
+                                           .mode = MODE_OF_OTHERS,
+                                           .open.write = true});
+    } else if (!program->links && op != NODE_OP_CREATE) {
+        program_end(server, program);
+    } else if (program->links) {
+        const uint64_t temporary = program->name;
+        program->name = program->old_name;
+        program->old_name = temporary;
+        send_by_name(server, program, PROGRAM_MAKES,
+                     (struct node_request){.op = NODE_OP_LINK, .link.inode = program->inode});
+    }
+}
+
+/* The temporary name goes whether or not the link was made. */
+static void linked(struct server *server, struct program *program)
+{
+    program->name = program->old_name;
+    remove_name(server, program, PROGRAM_OPENS);
+}
+
+void callers_root_told(struct server *server, unsigned at, enum node_op op,
+                       const struct node_reply *reply)
+{
+    struct programs *callers = &callers_of(server)->ordinary;
+    struct program *program = &callers->programs[at - 1];
+    const int error = callers_error(reply);
+
+    program->asks = false;
+    if (op == NODE_OP_LINK) {
+        linked(server, program);
+    } else if ((op == NODE_OP_UNLINK || op == NODE_OP_RMDIR) && program->step != PROGRAM_ENDS) {
+        return;
+    } else if (error != 0) {
+        program_end(server, program);
+    } else if (program->step == PROGRAM_MAKES) {
+        made(server, program, op, reply);
+    } else if (program->step == PROGRAM_COMPARES && reply->attr.type == NODE_FILE) {
+        program->inode = reply->inode;
+        program_send_by_handle(server, program, PROGRAM_OPENS,
+                               (struct node_request){.op = NODE_OP_OPEN, .open.write = true});
+    } else if (op == NODE_OP_OPEN) {
+        program->handle = reply->handle;
+    } else if (op == NODE_OP_CREATE) {
+        program->inode = reply->inode;
+        program->handle = reply->handle;
+        program->is_flock_file = reply->attr.mode == MODE_OF_FLOCK_FILE;
+    } else if (program->step == PROGRAM_LOCKS) {
+        program->step = PROGRAM_INSIDE;
+        oracle_root_locked(server, program);
+        world_of(server->sim)->served |= server->sim->recovering;
+    } else if (program->step != PROGRAM_INSIDE) {
+        if (op == NODE_OP_LOOKUP && program->step == PROGRAM_ENDS)
+            callers->top = reply->inode;
+        program_end(server, program);
+    }
+}
+
+/* Removes any one name of a directory, since some are protected from this node. */
+static void clean(struct server *server, struct program *cleaner, uint64_t directory,
+                  uint64_t inode)
+{
+    const struct lock_table *table = node_table(node_of(server));
+    struct dentry_view dentry = {.id = 0};
+    struct dentry_view chosen = {.id = 0};
+    uint64_t count = 0;
+
+    while (lock_table_next_dentry(table, directory, dentry.id, &dentry))
+        if (!oracle_is_abandoned(server->sim, dentry.inode) && callers_draw(server, ++count) == 0)
+            chosen = dentry;
+    if (count != 0 && !remove_within(server, cleaner, PROGRAM_ENDS, chosen.inode))
+        program_send(server, cleaner, PROGRAM_ENDS,
+                     (struct node_request){.op = chosen.type == FILE_DIRECTORY ? NODE_OP_RMDIR
+                                                                               : NODE_OP_UNLINK,
+                                           .inode = inode,
+                                           .name = {chosen.name, chosen.name_len}});
+}
+
+void callers_root_wind_down(struct server *server)
+{
+    struct programs *callers = &callers_of(server)->ordinary;
+    struct program *cleaner = &callers->programs[0];
+
+    programs_end_idle(server);
+    if (cleaner->asks || server->sim->now_us < callers->cleaned_us + CLEAN_US)
+        return;
+    callers->cleaned_us = server->sim->now_us;
+    if (callers->top == 0)
+        callers_root_act(server);
+    else if (callers_draw(server, 2) == 0)
+        clean(server, cleaner, LOCK_TABLE_ROOT, NODE_ROOT_INODE);
+    else
+        clean(server, cleaner, files_top(node_table(node_of(server))), callers->top);
+}

@@ -1,0 +1,156 @@
+/*
+ * The profile `manual`: callers also keep their flock claims, renew them, and give them back (rule
+ * C27). What must hold:
+ *
+ * A claim that is revoked does not become manual. A manual claim ends only when its holder gives it
+ * back, when it is forced, or when its time is over by the slowest clock that there may be. Until
+ * then it takes a place of its lock beside the claims that callers hold (rule B1). The caller is
+ * told the token that it had (B2), and its handle no longer answers for the claim.
+ *
+ * Each has a time here, so whoever waits behind one that does not end is found in the end.
+ */
+#include <inttypes.h>
+#include <string.h>
+
+#include "fs/lockfs.h"
+#include "node_kind.h"
+
+/* Callers */
+
+static void ask(struct server *server, int at, enum node_op op)
+{
+    struct caller_file *file = &callers_of(server)->files[at];
+    const struct plan *plan = &server->sim->plan;
+    const struct lockfs_manual manual = {
+        .duration_ms = rng_between(&server->sim->rng, 1, 2 * (uint64_t)plan->ttl_ms),
+        .holder = {(char)('a' + callers_draw(server, 2))}};
+    const struct caller_request asked = {
+        .file = at, .job = -1, .claim = -1, .read = -1, .place = file->place};
+    const struct node_request request = {.op = op,
+                                         .process = callers_process(server, file->pid),
+                                         .inode = file->inode,
+                                         .handle = file->handle,
+                                         .structure = {(const char *)&manual, sizeof(manual)}};
+
+    file->mode = 0;
+    file->ended = true;
+    callers_send(server, &asked, &request);
+}
+
+bool manual_is_wanted(struct server *server, unsigned one_in)
+{
+    return server->sim->plan.profile == PROFILE_MANUAL && !server->sim->recovering &&
+           callers_draw(server, one_in) == 0;
+}
+
+void manual_keep(struct server *server, int at)
+{
+    ask(server, at, NODE_OP_IOC_KEEP);
+}
+
+void manual_renew_or_give_back(struct server *server, int at)
+{
+    ask(server, at, callers_draw(server, 2) == 0 ? NODE_OP_IOC_KEEP : NODE_OP_IOC_GIVE_BACK);
+}
+
+void manual_told(struct server *server, const struct caller_file *file,
+                 const struct node_reply *reply)
+{
+    const struct world *world = world_of(server->sim);
+    struct node_request request = {.op = NODE_OP_IOC_TOKEN,
+                                   .process = callers_process(server, file->pid),
+                                   .inode = file->inode,
+                                   .handle = file->handle};
+    struct lockfs_manual answer = {.token = 0};
+    bool is_known = reply->type != NODE_REPLY_DATA;
+
+    if (!is_known)
+        memcpy(&answer, reply->data.data, reply->data.len);
+    for (size_t i = 0; i < world->kept_count; i++)
+        is_known = is_known || world->kept[i].token == answer.token;
+    if (!is_known)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "a caller of server %" PRIu64 " is told of claim %llu, which nobody has kept",
+                 server->id, answer.token);
+    if (file->token != 0 && node_kind_ask_now(server, &request).type == NODE_REPLY_NUMBER)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "server %" PRIu64 " still answers for claim %" PRIu64 " after its KEEP",
+                 server->id, file->token);
+}
+
+/* Oracles */
+
+static struct kept_claim *find(struct world *world, uint64_t token)
+{
+    for (size_t i = world->kept_count; i > 0; i--)
+        if (world->kept[i - 1].token == token)
+            return &world->kept[i - 1];
+    return NULL;
+}
+
+static void kept(struct sim *sim, const struct command *command, uint64_t token, uint64_t from_us)
+{
+    struct world *world = world_of(sim);
+    struct kept_claim *claim = find(world, token);
+    struct claim_view view;
+
+    if (claim == NULL && (token != command->token ||
+                          !lock_table_find_token(ledger_table(sim), token, &view) || view.revoked))
+        sim_fail(sim, SIM_SAFETY, "claim %" PRIu64 " becomes manual, which its caller has lost",
+                 token);
+    sim->stats->manual_kept += claim == NULL;
+    sim->stats->manual_renewed += claim != NULL;
+    if (claim == NULL) {
+        world->kept = sim_grow(world->kept, &world->kept_capacity, world->kept_count + 1,
+                               sizeof(*world->kept));
+        claim = &world->kept[world->kept_count++];
+    }
+    *claim = (struct kept_claim){.token = token,
+                                 .holder = command->manual.holder.data[0],
+                                 .until_us = from_us + 1000 * command->manual.duration_ms *
+                                                           1000000 / sim->plan.rate_min};
+}
+
+static void ended(struct sim *sim, const struct command *command, const struct kept_claim *claim)
+{
+    if (command->type == COMMAND_COUNT_TIME && sim->now_us >= claim->until_us)
+        sim->stats->manual_expired++;
+    else if (command->type == COMMAND_GIVE_BACK && command->manual.holder.data[0] == claim->holder)
+        sim->stats->manual_given_back++;
+    else if (command->type == COMMAND_FORCE)
+        sim->stats->manual_forced++;
+    else
+        sim_fail(sim, SIM_SAFETY,
+                 "manual claim %" PRIu64 " is ended by a command of type %d, %" PRId64
+                 " us before its time",
+                 claim->token, (int)command->type, (int64_t)(claim->until_us - sim->now_us));
+}
+
+void manual_take_effect(struct sim *sim, const struct command *command, const struct effect *effect,
+                        uint64_t oldest_reading_us)
+{
+    if (effect->type == EFFECT_KEPT)
+        kept(sim, command, effect->token, oldest_reading_us);
+    else if (effect->type == EFFECT_ENDED && find(world_of(sim), effect->token) != NULL)
+        ended(sim, command, find(world_of(sim), effect->token));
+}
+
+uint32_t manual_count_claims(struct sim *sim, const struct place *place)
+{
+    struct claim_view claim = {.token = 0};
+    struct name directory;
+    struct name file;
+    uint32_t count = 0;
+
+    if (sim->plan.profile != PROFILE_MANUAL)
+        return 0;
+    const struct lock_table *table = ledger_table(sim);
+    callers_set_name(&directory, 'd', place->dir);
+    callers_file_name(&file, place);
+    const uint64_t lock =
+        place->dir == 0 ? LOCK_TABLE_ROOT : lock_table_find(table, LOCK_TABLE_ROOT, directory.span);
+    while (lock_table_next_claim(table, lock, claim.token, &claim))
+        count += find(world_of(sim), claim.token) != NULL &&
+                 (world_limit(sim, place->dir) != 0 || strcmp(claim.name, file.text) == 0);
+    return count;
+}

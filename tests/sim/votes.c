@@ -1,0 +1,289 @@
+/*
+ * See votes.h. The cluster grows by up to four servers, so that it has spares now and then. Even
+ * seeds have zones, and in two of five seeds servers die for good. A server stops by the drain of
+ * the node, as it does after SIGTERM.
+ */
+#include "votes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "tests/lib/node_inspect.h"
+
+enum { INVITATION = 1, ZONES = 3, AWAY_ELECTIONS = 10, DRAIN_ELECTIONS = 15 };
+
+static bool has_zones(const struct sim *sim)
+{
+    return sim->options.seed % 2 == 0;
+}
+
+/* Half of the servers are in the first zone. */
+static unsigned zone_of(const struct sim *sim, uint64_t id)
+{
+    return (unsigned)(rng_mix(sim->options.seed + 1000 * id) % (ZONES + 1) % ZONES);
+}
+
+void votes_configure(const struct server *server, struct node_config *config)
+{
+    if (server->sim->plan.profile != PROFILE_VOTES)
+        return;
+    snprintf(config->host, sizeof(config->host), "s%" PRIu64, server->id);
+    if (has_zones(server->sim))
+        config->zone[0] = (char)('a' + zone_of(server->sim, server->id));
+}
+
+/* Faults */
+
+bool votes_operate(struct server *server, const struct raft_change *change,
+                   struct command *ret_command)
+{
+    struct sim *sim = server->sim;
+    const struct lock_table *table = node_table(node_of(server));
+    const uint64_t next = lock_table_last_member(table) + 1;
+    struct settings_view settings;
+    struct member_view record = {.id = 0};
+    unsigned members = 0;
+
+    lock_table_get_settings(table, &settings);
+    while (lock_table_next_member(table, record.id, &record))
+        members++;
+    if (settings.away_ms == 0)
+        *ret_command = (struct command){.type = COMMAND_SET_AWAY,
+                                        .cluster.away_ms = AWAY_ELECTIONS * sim->plan.election_ms};
+    else if (lock_table_check_join(table, INVITATION, 0, 0) == -ENOKEY)
+        *ret_command = (struct command){.type = COMMAND_INVITE,
+                                        .invite.number = INVITATION,
+                                        .invite.uses = UINT32_MAX,
+                                        .invite.valid_ms = INT64_MAX};
+    else if (next > sim->plan.servers && next <= sim->ids &&
+             members <= sim->plan.servers + sim->options.seed / 2 % 4)
+        *ret_command = (struct command){
+            .type = COMMAND_JOIN, .member.invitation = INVITATION, .member.identity = next};
+    else if (change->type == RAFT_CHANGE_REMOVE && rng_below(&sim->rng, 10) == 0)
+        *ret_command = (struct command){.type = COMMAND_LEAVE, .member.id = change->id};
+    else
+        return false;
+    return true;
+}
+
+/* From a reboot to an absence of twice the setting `away`. */
+static uint64_t return_us(struct sim *sim)
+{
+    const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
+
+    return sim->now_us + rng_between(&sim->rng, election_us / 2, election_us * 2 * AWAY_ELECTIONS);
+}
+
+void votes_end_stop(struct server *server)
+{
+    struct sim *sim = server->sim;
+
+    if (server->state != SERVER_UP)
+        return;
+    const struct node_server *own = node_kind_of(server);
+    const uint64_t drain_us = UINT64_C(1000) * DRAIN_ELECTIONS * sim->plan.election_ms;
+    if (own->stop_us == 0 ||
+        !(own->drained || sim->recovering || sim->now_us > own->stop_us + drain_us))
+        return;
+    sim->stats->stops_completed += own->drained;
+    server_crash(server, return_us(sim));
+}
+
+static bool is_dead(struct sim *sim, uint64_t id)
+{
+    const struct server *server = server_by_id(sim, id);
+
+    return server != NULL && server->held_down;
+}
+
+/* Whether the cluster has three voters or more, and has got over all earlier faults. A change that
+ * is under way may rightly count on a server that dies at this moment. */
+static bool must_survive_a_death(struct sim *sim)
+{
+    const struct server *leader = sim_leader(sim);
+    struct member_view record = {.id = 0};
+    struct settings_view settings;
+    size_t voters = 0;
+
+    if (leader == NULL || leader->state != SERVER_UP)
+        return false;
+    const struct node *node = node_of(leader);
+    const struct raft *raft = node_inspect_raft(node);
+    while (lock_table_next_member(node_table(node), record.id, &record)) {
+        const struct server *server = server_by_id(sim, record.id);
+        const bool votes = node_has_voter(node, record.id);
+        if (!votes && is_dead(sim, record.id))
+            continue;
+        if (server == NULL || server->state != SERVER_UP || node_kind_of(server)->stop_us != 0 ||
+            record.stops || record.leaves || !raft_has_caught_up(raft, record.id) ||
+            raft_get_commit(node_inspect_raft(node_of(server))) != raft_get_last_index(raft))
+            return false;
+        voters += votes;
+    }
+    lock_table_get_settings(node_table(node), &settings);
+    return voters >= 3 && settings.away_ms != 0;
+}
+
+static bool kill_for_good(struct sim *sim)
+{
+    if (sim->options.seed % 5 / 2 != 1 || !must_survive_a_death(sim))
+        return false;
+    struct server *victim = &sim->servers[rng_below(&sim->rng, sim->plan.servers + 4)];
+    if (victim->state != SERVER_UP)
+        return false;
+    sim->stats->dead_for_good++;
+    victim->held_down = true;
+    server_crash(victim, sim->now_us);
+    return true;
+}
+
+void votes_strike(struct sim *sim)
+{
+    if (kill_for_good(sim))
+        return;
+    const uint64_t how = rng_below(&sim->rng, 16);
+    const uint64_t chosen = rng_below(&sim->rng, sim->plan.servers + 4);
+
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++) {
+        struct server *server = &sim->servers[slot];
+        votes_end_stop(server);
+        if (server->state != SERVER_UP)
+            continue;
+        if (how == 0 || (how < 3 && rng_below(&sim->rng, 2) == 0) ||
+            (how == 3 && server_leads(server)) || (how > 3 && how < 10 && slot == chosen))
+            server_post(server, (struct item){.type = ITEM_CALL, .call = {.type = CALL_STOP}});
+        else if (how >= 10 && how < 14 && slot == chosen)
+            server_crash(server, return_us(sim));
+        else if (how >= 14 && slot == chosen)
+            adversary_isolate(server, return_us(sim));
+    }
+}
+
+/* Oracles */
+
+void oracle_votes_received(const struct server *server, const struct raft_message *message)
+{
+    struct node_server *own = node_kind_of(server);
+    const unsigned slot = server->sim->slot_of_id[message->from];
+
+    if (slot < SIM_SERVERS_MAX && message->type == RAFT_MESSAGE_APPEND_REPLY &&
+        node_is_leader(own->node) && message->term == node_term(own->node))
+        own->answered_ms[slot] = own->now_ms;
+}
+
+/* The configuration of a leader, and its records. */
+struct roll {
+    size_t voters, ready, leaving;
+    size_t gone;   /* voters that stop, or do not answer */
+    size_t spares; /* that answer, and do not stop */
+};
+
+static struct roll call_roll(const struct node *leader, uint64_t but)
+{
+    const struct raft *raft = node_inspect_raft(leader);
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    const size_t count = raft_get_members_at(raft, raft_get_last_index(raft), members);
+    struct roll roll = {.voters = 0};
+
+    for (size_t i = 0; i < count; i++) {
+        struct member_view record = {.id = 0};
+        const bool is_ready = raft_has_caught_up(raft, members[i].id);
+        if (members[i].id == but)
+            continue;
+        lock_table_get_member(node_table(leader), members[i].id, &record);
+        roll.voters += members[i].voter;
+        roll.ready += members[i].voter && is_ready;
+        roll.leaving += members[i].voter && record.leaves;
+        roll.gone += members[i].voter && (record.stops || !is_ready);
+        roll.spares += !members[i].voter && is_ready && !record.stops && !record.leaves;
+    }
+    return roll;
+}
+
+static bool is_away(const struct server *leader, uint64_t id)
+{
+    const struct sim *sim = leader->sim;
+    const struct node_server *own = node_kind_of(leader);
+
+    return sim->slot_of_id[id] == SIM_SERVERS_MAX || own->answered_ms[sim->slot_of_id[id]] == 0 ||
+           own->now_ms >= own->answered_ms[sim->slot_of_id[id]] +
+                              AWAY_ELECTIONS * (uint64_t)sim->plan.election_ms;
+}
+
+/* Returns what is wrong with it, or NULL. */
+static const char *judge_demotion(const struct server *leader, const struct member_view *record)
+{
+    struct sim_stats *stats = leader->sim->stats;
+    const struct roll others = call_roll(node_of(leader), record->id);
+    const bool is_ready = raft_has_caught_up(node_inspect_raft(node_of(leader)), record->id);
+
+    if (record->id == leader->id)
+        return "while it leads";
+    if (others.ready <= others.voters / 2 && others.ready + is_ready > (others.voters + 1) / 2)
+        return "at the cost of the majority";
+    if (has_zones(leader->sim) && is_ready && !record->stops && others.gone == 0) {
+        stats->votes_spread++;
+        return NULL;
+    }
+    if ((others.voters - others.leaving) % 2 == 0 && others.spares == 0)
+        return "and no spare can get it";
+    if (record->stops)
+        stats->votes_handed_over++;
+    else if (is_away(leader, record->id))
+        stats->votes_of_absent++;
+    else if (is_ready || others.voters + 1 < RAFT_VOTERS_MAX || others.gone == 0)
+        return "though it neither stops nor is away";
+    return NULL;
+}
+
+void oracle_votes_entry(const struct server *server, const struct raft_entry *entry)
+{
+    struct member_view record = {.id = entry->change.id};
+    const char *fault = NULL;
+
+    if (server->sim->plan.profile != PROFILE_VOTES)
+        return;
+    lock_table_get_member(node_table(node_of(server)), record.id, &record);
+    if (entry->change.type == RAFT_CHANGE_PROMOTE && record.stops)
+        sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " stops, and gets a vote", record.id);
+    if (entry->change.type == RAFT_CHANGE_DEMOTE)
+        fault = judge_demotion(server, &record);
+    if (fault != NULL)
+        sim_fail(server->sim, SIM_SAFETY, "server %" PRIu64 " loses its vote %s", record.id, fault);
+}
+
+const char *oracle_votes_unsettled(const struct server *leader)
+{
+    const struct node *node = node_of(leader);
+    struct member_view record = {.id = 0};
+    size_t members_in[ZONES] = {0};
+    size_t voters_in[ZONES] = {0};
+    size_t members = 0;
+    size_t voters = 0;
+    bool dead_one_votes = false;
+
+    while (lock_table_next_member(node_table(node), record.id, &record)) {
+        const unsigned zone = has_zones(leader->sim) ? zone_of(leader->sim, record.id) : 0;
+        if (is_dead(leader->sim, record.id)) {
+            dead_one_votes = dead_one_votes || node_has_voter(node, record.id);
+            continue;
+        }
+        if (record.stops)
+            return "a member that runs counts as stopped";
+        members++;
+        members_in[zone]++;
+        voters += node_has_voter(node, record.id);
+        voters_in[zone] += node_has_voter(node, record.id);
+    }
+    if (dead_one_votes)
+        return members > voters ? "a dead server keeps its vote from a spare" : NULL;
+    if (members_in[0] == 0 || members_in[1] == 0 || members_in[2] == 0)
+        return voters < RAFT_VOTERS_MAX && members - voters > voters % 2 ? "a spare could vote"
+                                                                         : NULL;
+    for (unsigned zone = 0; zone < ZONES; zone++)
+        if (2 * voters_in[zone] >= voters)
+            return "the loss of a zone could be survived, and is not";
+    return NULL;
+}

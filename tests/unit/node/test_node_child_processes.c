@@ -1,0 +1,158 @@
+/* A child process may release its parent's claim, and gets ESTALE for a claim that its parent has
+ * lost. */
+#include "bench_calls.h"
+#include "fs/node_internal.h"
+#include "fs/requests/requests_internal.h"
+#include "interleavings.h"
+
+enum { SHELL = 1, CHILD, STRANGER, OTHER };
+
+/* From a child of the shell. */
+static int by_child(struct bench *bench, struct node_request request)
+{
+    const struct process kin[] = {{.pid = CHILD, .start = CHILD * 10},
+                                  {.pid = SHELL, .start = SHELL * 10}};
+    request.ancestors = kin;
+    request.ancestors_count = 2;
+    return error_of(bench_request(bench, request, 4, CHILD));
+}
+
+static struct node_request unlink_of(uint64_t lock, const char *name)
+{
+    return (struct node_request){.op = NODE_OP_UNLINK, .inode = lock, .name = span_of(name)};
+}
+
+static void make(struct bench *bench, uint64_t lock, const char *name, uint32_t pid)
+{
+    tap_equal(bench_create(bench, lock, name, true, pid, NULL, NULL), 0, "%u makes %s",
+              (unsigned)pid, name);
+}
+
+static int token(struct bench *bench, uint64_t lock)
+{
+    char text[32];
+    return bench_control(bench, lock, "token", STRANGER, 0, text, sizeof text);
+}
+
+/* A claim is given back only by the process that made it. */
+static void test_is_release(void)
+{
+    uint64_t lock, inode, handle, number;
+    struct bench *bench = open_world("close", &lock);
+    const struct node_request request = unlink_of(lock, "f");
+    make(bench, lock, "f", SHELL);
+    tap_equal(error_of(bench_request(bench, request, 3, SHELL)), 0,
+              "the holder removes its own claim");
+    tap_equal(token(bench, lock), -ENODATA, "the holder's own unlink is no loss");
+    tap_equal(bench->node->requests->counts.lost_unlinked, 0, "no claim was taken from its holder");
+
+    make(bench, lock, "f", SHELL);
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", STRANGER), 0,
+              "a stranger removes the claim");
+    tap_equal(token(bench, lock), -ESTALE, "a stranger's unlink is a loss for the holder");
+    tap_equal(bench->node->requests->counts.lost_unlinked, 1,
+              "a stranger's unlink is counted as a loss");
+
+    bench_create(bench, lock, "g", true, SHELL, &inode, &handle);
+    tap_equal(by_child(bench, unlink_of(lock, "g")), 0, "a child removes what its parent has open");
+    tap_equal(bench_token(bench, inode, handle, &number), -ESTALE,
+              "the parent's handle is stale after its child's unlink");
+    bench_close(bench);
+}
+
+/* The shell's claim is lost, and its name is another one's. Returns the inode of that one. */
+static uint64_t lose(struct bench *bench, uint64_t lock)
+{
+    uint64_t inode = 0;
+    make(bench, lock, "f", SHELL);
+    bench_named(bench, NODE_OP_UNLINK, lock, "f", STRANGER);
+    tap_equal(bench_create(bench, lock, "f", true, OTHER, &inode, NULL), 0,
+              "another process claims the lost name");
+    return inode;
+}
+
+static void test_mistaken(void)
+{
+    uint64_t lock;
+    struct bench *bench = open_world("close", &lock);
+    const uint64_t file = lose(bench, lock);
+    const struct node_request requests[] = {
+        {.op = NODE_OP_SETATTR, .inode = file, .setattr = {.valid = NODE_SET_TIMES}},
+        {.op = NODE_OP_SETATTR, .inode = file, .setattr = {.valid = NODE_SET_MODE}},
+        unlink_of(lock, "f"),
+    };
+    for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
+        tap_ok(node_needs_of(bench->node, &requests[i]).ancestors,
+               "the node asks for the caller's ancestors");
+        tap_equal(by_child(bench, requests[i]), -ESTALE,
+                  "request %zu by a child of the former holder: ESTALE", i);
+        tap_equal(error_of(bench_request(bench, requests[i], 3, SHELL)), -ESTALE,
+                  "a request by the former holder: ESTALE");
+    }
+    const struct node_request reads = {.op = NODE_OP_OPEN, .inode = file};
+    tap_equal(by_child(bench, reads), 0, "a child of the former holder may open for reading");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", OTHER), 0,
+              "the new holder may remove the claim");
+    bench_close(bench);
+}
+
+/* Whoever asks for the name again knows that it was lost. What a child gets then, its parent may
+ * remove. */
+static void test_asks_anew(void)
+{
+    uint64_t lock;
+    struct bench *bench = open_world("close", &lock);
+    lose(bench, lock);
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", OTHER), 0,
+              "the new holder removes its claim");
+    const struct node_request create = {
+        .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
+    tap_ok(node_needs_of(bench->node, &create).ancestors,
+           "the node asks for the creator's ancestors");
+    tap_equal(by_child(bench, create), 0, "a child of the former holder claims the name again");
+    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", SHELL), 0,
+              "the parent may remove the child's new claim");
+    bench_close(bench);
+}
+
+/* A daemon's restart ends its claims. */
+static void test_lost_by_restart(void)
+{
+    uint64_t lock, inode, handle;
+    struct bench *bench = open_world("close", &lock);
+    bench_create(bench, lock, "f", true, SHELL, NULL, NULL);
+    bench_restart(bench, &bench_limits);
+    bench_lookup(bench, NODE_ROOT_INODE, "dir", &lock);
+    bench_create(bench, lock, "f", true, OTHER, &inode, &handle);
+    tap_equal(by_child(bench, unlink_of(lock, "f")), -ESTALE,
+              "a child of the holder before the restart cannot remove the new claim");
+    tap_ok(token_of(bench, "f") != 0, "the new claim survives the refused unlink");
+    bench_close(bench);
+}
+
+/* All nodes count the same. */
+static void test_told_elsewhere(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file;
+    for (uint32_t pid = SHELL; pid <= CHILD; pid++) {
+        rows_claim(nodes, N, "f", SHELL, &file);
+        tap_equal(nodes_unlink(nodes, N, "l", "f", pid), 0, "process %u unlinks the claim",
+                  (unsigned)pid);
+        nodes_run(nodes, 300);
+        for (uint32_t at = A; at <= N; at++)
+            tap_equal((long long)nodes_at(nodes, at)->node->requests->counts.lost_unlinked,
+                      pid - SHELL, "server %u counts the same losses", (unsigned)at);
+    }
+    nodes_close(nodes);
+}
+
+int main(void)
+{
+    test_is_release();
+    test_mistaken();
+    test_asks_anew();
+    test_lost_by_restart();
+    test_told_elsewhere();
+    return tap_done();
+}
