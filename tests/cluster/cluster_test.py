@@ -366,6 +366,8 @@ class ClusterNode(t.Node):
         name = self.path("serves-%d" % self.number)
         fd = t.outcome(self.eye().flock_file, name, t.EXCLUSIVE | t.NONBLOCK)
         if isinstance(fd, int):
+            # After a mere close, other nodes may still list the claim (rule B6).
+            t.outcome(self.eye().flock, fd, t.UNLOCK)
             self.eye().close(fd)
         return isinstance(fd, int) and self.state()["node"] == self.name
 
