@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -146,24 +147,29 @@ static int prepare_join(struct daemon *daemon)
 
 enum exit_code loop_prepare(const struct config *config)
 {
-    static struct daemon daemon;       /* as in loop_run() */
-    memset(&daemon, 0, sizeof daemon); /* a waiting daemon makes one attempt after another */
-    daemon.config = config;
+    /* The struct is large, and a process that never gets here is not charged with it. */
+    static struct daemon *daemon;
+    if (!daemon && !(daemon = malloc(sizeof *daemon))) {
+        report_error("there is not enough memory");
+        return EXIT_UNAVAILABLE;
+    }
+    memset(daemon, 0, sizeof *daemon); /* a waiting daemon makes one attempt after another */
+    daemon->config = config;
     signal(SIGPIPE, SIG_IGN);
-    int error = uv_mutex_init(&daemon.cluster_writer.mutex);
+    int error = uv_mutex_init(&daemon->cluster_writer.mutex);
     assert(!error);
     if (config->prepare == CONFIG_STEP_CHECK)
-        return prepare_check(&daemon);
+        return prepare_check(daemon);
     if (config->prepare == CONFIG_STEP_INIT)
-        error = prepare_init(&daemon);
+        error = prepare_init(daemon);
     else if (config->prepare == CONFIG_STEP_LEAVE)
-        error = prepare_leave(&daemon);
+        error = prepare_leave(daemon);
     else
-        error = prepare_join(&daemon);
-    if (daemon.data_dir_is_open)
-        data_dir_close(&daemon.data_dir);
+        error = prepare_join(daemon);
+    if (daemon->data_dir_is_open)
+        data_dir_close(&daemon->data_dir);
     if (error == -EHOSTUNREACH)
         return LOOP_TRY_AGAIN;
     /* A node that was admitted is a member, even if a later check has failed. */
-    return error && !daemon.has_joined ? EXIT_UNAVAILABLE : EXIT_DONE;
+    return error && !daemon->has_joined ? EXIT_UNAVAILABLE : EXIT_DONE;
 }

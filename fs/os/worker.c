@@ -44,8 +44,8 @@ static void free_worker(uv_handle_t *async)
 
 int worker_thread(uv_thread_t *ret_thread, void (*run_thread)(void *argument), void *argument)
 {
-    /* The usual 8 MiB would be charged in full under strict overcommit. */
-    const uv_thread_options_t options = {.flags = UV_THREAD_HAS_STACK_SIZE, .stack_size = 1 << 20};
+    const uv_thread_options_t options = {.flags = UV_THREAD_HAS_STACK_SIZE,
+                                         .stack_size = WORKER_STACK_BYTES};
     sigset_t all, before;
 
     sigfillset(&all);

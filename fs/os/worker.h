@@ -9,6 +9,9 @@
 
 #include <uv.h>
 
+/* The usual 8 MiB for a thread would be charged in full under strict overcommit. */
+enum { WORKER_STACK_BYTES = 1 << 20 };
+
 struct worker;
 
 /* The thread calls `work`, and then the loop calls `done`, both with `context`. Returns a negative
