@@ -22,10 +22,10 @@ NEW_TOOL = t.BUILD + "/lockfs"
 
 
 def release_commit():
-    """The commit that set the version to the newest one in CHANGELOG.md. Not every clone has the tags."""
-    version = re.search(r"^## (\d+\.\d+\.\d+)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)[1]
-    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", '-S"%s"' % version, "--",
-                     "fs/base/version.h"]).stdout.split()
+    """The commit that wrote the newest heading with a date into CHANGELOG.md. Not every clone has the tags."""
+    heading = re.search(r"^## \d+\.\d+\.\d+ \([-\d]+\)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)[0]
+    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", "-S" + heading, "--",
+                     "CHANGELOG.md"]).stdout.split()
     return commits[-1] if commits else None
 
 
