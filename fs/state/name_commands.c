@@ -337,7 +337,12 @@ static void replace(struct applying *applying, uint32_t target, uint32_t inode)
     lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
     list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
     dentry->inode = inode;
-    list_append(&table->dentries, in_inode, &inode_at(table, inode)->names, target);
+    /* An inode's names stay in the order of their ids, in which a snapshot restores them. The
+     * history stores the first one, so it must be the same on every member. */
+    uint32_t before = inode_at(table, inode)->names.tail;
+    while (before && dentry_at(table, before)->id > dentry->id)
+        before = dentry_at(table, before)->in_inode.prev;
+    list_insert(&table->dentries, in_inode, &inode_at(table, inode)->names, before, target);
     lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
     lock_table__name_added(applying, target);
     count_link(applying, replaced, -1);

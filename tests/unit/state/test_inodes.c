@@ -318,6 +318,30 @@ static void test_links_of_others(void)
     tap_ok(say(1, link) > 0, "the owner of a file can give it more names");
 }
 
+/* The history and the records of jobs store this name, so all members must agree on it. */
+static void test_shown_name(void)
+{
+    char claimed[INODE_LOCK_NAME_BYTES], before[LIMIT_PATH_BYTES], after[LIMIT_PATH_BYTES];
+    begin();
+    make("old");
+    const uint64_t inode = (uint64_t)make("first");
+    struct command link = on_name(COMMAND_FILE_LINK, "second");
+    link.file.linked_inode = inode;
+    const struct command rename = {.type = COMMAND_FILE_RENAME,
+                                   .inode = top,
+                                   .name = span_of("old"),
+                                   .file.old_directory = top,
+                                   .file.old_name = span_of("first")};
+    tap_ok(say(1, link) > 0 && say(1, rename) >= 0, "one of two links replaces an older name");
+
+    const struct span name = inode_lock_name(inode, claimed);
+    const size_t len = lock_table_shown_name(bench->table, name, before).len;
+    tap_ok(table_bench_restore(bench) &&
+               lock_table_shown_name(bench->table, name, after).len == len &&
+               memcmp(before, after, len) == 0,
+           "a table that is restored from a snapshot shows the file by the same name");
+}
+
 static int64_t write_piece(int64_t inode, uint64_t offset, uint32_t rest, bool follows)
 {
     return say(1, (struct command){.type = COMMAND_FILE_WRITE,
@@ -504,6 +528,7 @@ int main(void)
     test_rights();
     test_shares();
     test_links_of_others();
+    test_shown_name();
     test_random();
     table_bench_close(bench);
     return tap_done();
