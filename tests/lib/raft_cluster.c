@@ -505,7 +505,9 @@ static void read_ready(struct cluster *cluster, struct cluster_server *server,
                        const struct raft_action *action)
 {
     check(action->read_ready.id > server->reads_done && action->read_ready.id <= server->reads);
-    check(action->read_ready.index <= server->commit);
+    /* A follower may have committed an entry of this term before its leader (early_commit.c). */
+    check(action->read_ready.index <= server->commit ||
+          raft_get_term_at(server->raft, action->read_ready.index) == raft_get_term(server->raft));
     for (uint64_t id = server->reads_done + 1; id <= action->read_ready.id; id++)
         check(action->read_ready.index >= server->read_floor[id % CLUSTER_READS_MAX]);
     server->reads_done = action->read_ready.id;
