@@ -41,12 +41,14 @@ void oracle_loans_append(struct server *server, const struct raft_message *appen
     const struct raft__peer *peer = raft__peer(sim->kind->get_raft(server), append->to);
 
     if (to == NULL || peer == NULL || peer->progress != RAFT__REPLICATE ||
-        append->append.count == 0 || append->term < sim->oracles.sent[to->slot].term)
+        append->term < sim->oracles.sent[to->slot].term)
         return;
     struct sent_entries *sent = &sim->oracles.sent[to->slot];
     const uint64_t first = append->append.prev_index + 1 - sim->old.index;
     const size_t known = sent->term == append->term ? sent->capacity : 0;
 
+    if (sent->term != append->term || sent->acknowledged < peer->match)
+        sent->acknowledged = peer->match;
     sent->term = append->term;
     sent->ms = sim_grow(sent->ms, &sent->capacity, first + append->append.count, sizeof(*sent->ms));
     memset(sent->ms + known, 0, (sent->capacity - known) * sizeof(*sent->ms));
@@ -64,9 +66,11 @@ static bool may_wait_for(const struct server *leader, const struct raft__peer *p
     const uint64_t at = index - sim->old.index;
     const bool was_sent =
         sent != NULL && sent->term == raft->term && at < sent->capacity && sent->ms[at] != 0;
+    /* A borrower may have got its loan rightly, and its disk may have lost the entry since. */
+    const bool was_lost = was_sent && index <= sent->acknowledged;
 
     return peer->match < index && raft__has_loan(raft, peer) &&
-           (!was_sent || raft->now_ms < sent->ms[at] + raft__loan_ms(raft));
+           (!was_sent || was_lost || raft->now_ms < sent->ms[at] + raft__loan_ms(raft));
 }
 
 static void check_price(struct server *leader)

@@ -776,7 +776,8 @@ struct server_marks {
 /* When the leader of the latest term has first sent each entry to one server, by its own clock. */
 struct sent_entries {
     uint64_t term;
-    uint64_t *ms; /* by index */
+    uint64_t acknowledged; /* the highest match that the leader of that term has had */
+    uint64_t *ms;          /* by index */
     size_t capacity;
 };
 
