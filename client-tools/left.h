@@ -11,13 +11,13 @@ void left_adopt(void);
 /* Counts the running descendants other than `command` and `keeper`, and never reaps those two.
  * Names one of the others in `ret_name`, such as "git (1234)". */
 size_t left_count(pid_t command, pid_t keeper, char *ret_name, size_t size);
-/* Sends each of them a signal. */
+/* Sends a signal to each process that left_count() counts. */
 void left_signal(pid_t command, pid_t keeper, int number);
-/* Sends it only to those that are outside the process group of `command`. */
+/* Like left_signal(), but spares the process group of `command`. */
 void left_signal_outside_group(pid_t command, pid_t keeper, int number);
-/* Sends it to those, and to that group. */
+/* Like left_signal(), and also signals the whole process group of `command`. */
 void left_signal_with_group(pid_t command, pid_t keeper, int number);
-/* Reaps those that have ended while the command runs. */
+/* Reaps the descendants that have ended while the command runs. */
 void left_reap(pid_t command, pid_t keeper);
 
 #endif

@@ -95,9 +95,10 @@ void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int
 /* The descriptor of /dev/fuse. The mount lives as long as any process has a copy. */
 int fuse_edge_fd(const struct fuse_edge *edge);
 
-/* Right after mounting: keeps all that the next server needs in this new file, to whose mirror the
- * node has added its part. Returns 0, or a negative errno, after which the edge works without the
- * file; -ENOSYS if the kernel does not refuse a repeated reply as expected. */
+/* Call this right after mounting, when the node has added its part to the mirror of `shared`. The
+ * edge then keeps all that the next server needs in that file. Returns 0, or a negative errno,
+ * after which the edge works without the file; -ENOSYS if the kernel does not refuse a repeated
+ * reply as expected. */
 int fuse_edge_share(struct fuse_edge *edge, struct shared_file *shared);
 
 /* Call this after each step of the node. Commits the mirror, and then sends the step's replies and

@@ -30,14 +30,14 @@ int mount_point_prepare(const char *mount_point, char *message, size_t message_s
  * well. -EPERM without the privilege to mount; -EBUSY if anything else is mounted. */
 int guard_lay(const char *mount_point, bool *ret_immutable, char *message, size_t message_size);
 
-/* Like guard_lay(), for a machine that has no cluster yet. A guard that is new does not count for
- * guard_has_served() before guard_note_serving(). */
+/* Like guard_lay(), for a machine that has no cluster yet. If this call makes the guard,
+ * guard_has_served() returns false until guard_note_serving() is called. */
 int guard_lay_early(const char *mount_point, char *message, size_t message_size);
 void guard_note_serving(const char *mount_point);
 /* Reverts guard_note_serving(), unless a lockfs is mounted there. */
 void guard_note_unserved(const char *mount_point);
 
-/* Whether a node with a cluster has left a part of the guard. */
+/* Whether either part of the guard exists, and a node with a cluster has used this mount point. */
 bool guard_has_served(const char *mount_point);
 
 /* Removes the guard. -EBUSY while anything else is mounted there. Succeeds if there is no guard. */

@@ -1,7 +1,7 @@
 /*
  * The file in memory that a server leaves to the next one (rule C18). It begins with struct
  * shared_header. Behind that is room for two images of the mirror (base/mirror.h): a server that
- * takes over loads one and writes the other, so the first stays valid until the second is.
+ * takes over loads one and writes the other, so one of them is valid at all times.
  */
 #ifndef FS_MOUNT_SHARED_FILE_H
 #define FS_MOUNT_SHARED_FILE_H
@@ -25,8 +25,8 @@ struct shared_mount {
     char timeout_sysctl[64];
 };
 
-/* Any change of it needs another `version`. fuse_takeover.c describes the requests and the output.
- */
+/* Any change of this layout needs a new `version`. fuse_takeover.c describes `requests` and
+ * `output`. */
 struct shared_header {
     uint64_t version;
     volatile uint64_t current; /* the valid image, 1 or 2; 0: none */

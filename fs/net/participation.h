@@ -6,9 +6,9 @@
  *
  *     COPY_ASKS -> COPY_ACCEPTED -> COPY_ANNOUNCES -> COPY_CATCHES_UP -> ORIGINAL
  *
- * The first and the third step each need enough voters that the rest, together with the original,
- * are no majority. So an original that comes back cannot form a second majority. A learner that was
- * rolled back counts in no majority, and begins at COPY_CATCHES_UP.
+ * To leave COPY_ASKS or COPY_ANNOUNCES, the copy needs the consent of so many voters that the other
+ * voters and the original are no majority. So an original that comes back cannot form a second
+ * majority. A learner that was rolled back counts in no majority, and begins at COPY_CATCHES_UP.
  */
 #ifndef FS_NET_PARTICIPATION_H
 #define FS_NET_PARTICIPATION_H
@@ -45,9 +45,9 @@ struct assessment {
 /* All zeros describe an original that no voter has objected to. */
 struct participation {
     enum participation_state state;
-    /* A copy has forgotten the terms that its original has seen since. Every majority of the
-     * original included a voter that now knows of the copy. So the copy sends nothing in a term
-     * below the highest term of those voters, which is this one. */
+    /* The highest term of the voters that know of this copy. The copy sends nothing in a lower
+     * term, because it does not know which terms its original has seen. Every majority of the
+     * original included one of those voters. */
     uint64_t term_min;
     uint64_t abstains_until_ms;
     bool had_other_voters; /* at some time since this node started */
