@@ -3,9 +3,13 @@
 
 #include <getopt.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "fields.h"
 #include "tool.h"
+
+/* A node that starts has its connections, a leader and a session after this time. */
+enum { SETTLE_S = 3 };
 
 static const char help[] =
     "Usage: lockfs doctor [PATH]\n"
@@ -44,6 +48,25 @@ static void print_verdict(const struct verdict *verdict)
     putchar('\n');
 }
 
+/* Returns false if the facts cannot be gathered. There is only one more check, because checking
+ * until all is well would hide a fault that comes and goes. */
+static bool examine(const char *path, struct verdicts *ret_verdicts)
+{
+    struct facts *facts = doctor_gather(path);
+
+    if (facts == NULL)
+        return false;
+    doctor_judge(facts, ret_verdicts);
+    if (!ret_verdicts->may_be_transient)
+        return true;
+    tell("a node may be starting, or an election under way; checking again in %d s", SETTLE_S);
+    sleep(SETTLE_S);
+    if (!doctor_gather_again(facts))
+        return false;
+    doctor_judge(facts, ret_verdicts);
+    return true;
+}
+
 int doctor_main(int argc, char *argv[])
 {
     static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
@@ -62,12 +85,10 @@ int doctor_main(int argc, char *argv[])
     }
     if (path == NULL && place_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
         return failure_tell(&failure);
-    const struct facts *facts = doctor_gather(path);
-    if (facts == NULL) {
+    if (!examine(path, &verdicts)) {
         tell("this machine is short of memory or processes");
         return EXIT_SYSTEM;
     }
-    doctor_judge(facts, &verdicts);
     for (size_t i = 0; i < verdicts.count; i++)
         print_verdict(&verdicts.items[i]);
     if (finish_output() != 0)

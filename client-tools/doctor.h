@@ -104,7 +104,11 @@ struct facts {
 
 /* Gathers the facts about the lockfs of `path`, which may be NULL. It changes nothing, and returns
  * within seconds whatever hangs. The result is never freed. Returns NULL if memory is short. */
-const struct facts *doctor_gather(const char *path);
+struct facts *doctor_gather(const char *path);
+
+/* Gathers anew the facts that the daemon reports, and those about the ports. The mount must have
+ * answered before. Returns false if no process can be started. */
+bool doctor_gather_again(struct facts *facts);
 
 enum area { AREA_KERNEL, AREA_MOUNT, AREA_CLOCKS, AREA_DISK, AREA_PORTS, AREA_VOTES, AREA_LAYERS };
 
@@ -128,6 +132,8 @@ struct verdicts {
     struct verdict items[VERDICTS_MAX];
     size_t count;
     enum severity worst;
+    /* One of the faults also shows for a moment while a node starts or a leader is elected. */
+    bool may_be_transient;
 };
 
 /* Gives at least one verdict for each area, in their order. An area that is OK has no other. */

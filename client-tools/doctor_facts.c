@@ -629,7 +629,15 @@ static bool default_port_is_taken(void)
     return file_contains("/proc/net/tcp", v4) || file_contains("/proc/net/tcp6", v6);
 }
 
-const struct facts *doctor_gather(const char *path)
+static void ask_daemon(struct facts *facts)
+{
+    if (facts->mount.state == MOUNT_STALLS)
+        run_step(read_control_files, facts, CONTROL_FILES_MS);
+    member_list_parse(facts->members_text, &facts->members);
+    probe_ports(facts);
+}
+
+struct facts *doctor_gather(const char *path)
 {
     struct facts *facts =
         mmap(NULL, sizeof *facts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
@@ -656,13 +664,19 @@ const struct facts *doctor_gather(const char *path)
         strcpy(facts->path.name, mount->point);
         run_step(examine_path, facts, STEP_MS);
     }
-    if (mount->state == MOUNT_STALLS)
-        run_step(read_control_files, facts, CONTROL_FILES_MS);
-    member_list_parse(facts->members_text, &facts->members);
+    ask_daemon(facts);
     mount->daemon_is_remote = daemon_is_remote(facts);
     mount->default_port_is_taken = mount->state != MOUNT_ANSWERS && default_port_is_taken();
     run_step(ask_systemd, facts, STEP_MS);
     run_step(examine_disk, facts, STEP_MS);
-    probe_ports(facts);
     return fork_has_failed ? NULL : facts;
+}
+
+bool doctor_gather_again(struct facts *facts)
+{
+    facts->status[0] = facts->settings[0] = facts->metrics[0] = facts->members_text[0] = '\0';
+    memset(facts->ports, 0, sizeof facts->ports);
+    run_step(probe_mount, facts, STEP_MS);
+    ask_daemon(facts);
+    return !fork_has_failed;
 }

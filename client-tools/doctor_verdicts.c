@@ -616,12 +616,22 @@ static struct census take_census(const struct facts *facts)
     return census;
 }
 
+static bool lacks_confirmation(const struct facts *facts)
+{
+    return has_state(facts, "stalled") || has_state(facts, "voters_full") ||
+           (has_state(facts, "serving") && has_word(facts->metrics, "lockfs_serving", "0"));
+}
+
 static void judge_majority(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
     const size_t up = census->voters - census->absent_voters.count;
     const bool has_no_reserve = number_of(facts->metrics, "lockfs_failures_tolerated") == 0;
 
+    judge->verdicts->may_be_transient =
+        census->listening_voters > 0 ||
+        (up > census->voters / 2 &&
+         (!has_key(facts->status, "leader") || lacks_confirmation(facts)));
     /* A recovery beside a majority that still runs would make two clusters. */
     if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
         add(judge, SEVERITY_FAULT,
@@ -637,8 +647,7 @@ static void judge_majority(struct judge *judge, const struct census *census)
         add(judge, SEVERITY_FAULT,
             "there is no leader, although a majority of the voters is up\n"
             "an election takes seconds; if this lasts, start all voters, and: " READ_LOG);
-    else if (has_state(facts, "stalled") || has_state(facts, "voters_full") ||
-             (has_state(facts, "serving") && has_word(facts->metrics, "lockfs_serving", "0")))
+    else if (lacks_confirmation(facts))
         add(judge, SEVERITY_FAULT,
             "a majority of the voters is up, but does not confirm the requests of this node\n"
             "try again in a few seconds; if this lasts, on each voter: lockfs doctor");
@@ -861,6 +870,7 @@ void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts)
 
     ret_verdicts->count = 0;
     ret_verdicts->worst = SEVERITY_OK;
+    ret_verdicts->may_be_transient = false;
     for (enum area area = AREA_KERNEL; area <= AREA_LAYERS; area++) {
         struct judge judge = {.facts = facts, .verdicts = ret_verdicts, .area = area};
         areas[area](&judge);

@@ -3,6 +3,7 @@
 
 import os
 import re
+import signal
 
 import cluster_test as c
 import lockfs_test as t
@@ -54,12 +55,32 @@ def healthy(node):
     node.init.run("umount", "/sys/class")
 
 
+def voter_is_late(node, late):
+    """A stopped daemon accepts connections and is silent, like one that has just started far away."""
+    late.stop_clock()
+    wait_until_away(node, late)
+    finds(node, "with a voter that stays silent", r"^ports +FAULT +%s .* but is silent" % late.name)
+
+    output = t.base() + "/doctor.out"
+    t.put(output, "", t.PLAIN)
+    process = c.Process(node.init, [t.BUILD + "/lockfs", "doctor", node.mount], output, {})
+    t.wait_until(lambda: t.cat(output))
+    process.send_signal(signal.SIGSTOP)
+    late.go_on()
+    healthy(node)
+    process.send_signal(signal.SIGCONT)
+    process.wait()
+    t.same(re.findall(r"^ports +(\w+)", t.cat(output), re.M), ["ok"],
+           "a voter that answers when the doctor checks again is no fault")
+
+
 def test():
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
     leader = cluster.leader()
     one, other = cluster.others(leader)
     healthy(leader)
     healthy(one)
+    voter_is_late(leader, other)
 
     set_clock(one, 3600)
     finds(leader, "with a date that is ahead",

@@ -83,7 +83,8 @@ static void expect(enum area area, enum severity severity, const char *part)
 static void expect_quiet(const char *when)
 {
     doctor_judge(&facts, &verdicts);
-    tap_ok(verdicts.worst == SEVERITY_OK && verdicts.count == AREA_LAYERS + 1,
+    tap_ok(verdicts.worst == SEVERITY_OK && verdicts.count == AREA_LAYERS + 1 &&
+               !verdicts.may_be_transient,
            "each area has one good line %s", when);
     become_healthy();
 }
@@ -265,15 +266,19 @@ static void test_votes(void)
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[0] = PORT_ACCEPTS;
     expect(AREA_VOTES, SEVERITY_FAULT, "--recover");
+    tap_ok(!verdicts.may_be_transient, "a lost majority is reported at once");
     set_members(SELF ABSENT_B ABSENT_C);
     facts.ports[1] = PORT_ACCEPTS;
     expect(AREA_VOTES, SEVERITY_FAULT, "a majority is running\nrepair the connections");
+    tap_ok(verdicts.may_be_transient, "a voter that listens may be starting");
     prepend(facts.status, "leader -\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "there is no leader");
+    tap_ok(verdicts.may_be_transient, "an election may be under way");
     prepend(facts.status, "state stalled\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "does not confirm");
     prepend(facts.metrics, "lockfs_serving 0\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "does not confirm the requests");
+    tap_ok(verdicts.may_be_transient, "a node without a session may be starting");
     set_members(SELF VOTER_B ABSENT_C);
     prepend(facts.metrics, NO_RESERVE);
     expect(AREA_VOTES, SEVERITY_WARNING, "2 of 3 voters are up: one more failure");
