@@ -439,6 +439,7 @@ static void lead(struct cluster *cluster, struct cluster_server *server, uint64_
     must(term < CLUSTER_TERMS_MAX, "too many terms");
     check(cluster->leaders[term] == 0);
     cluster->leaders[term] = server->id;
+    server->commit_sent = 0;
     check(server->disk_term == term && server->disk_vote == server->id);
     for (uint64_t i = 1; i <= cluster->committed_last; i++) {
         const struct cluster_entry *entry = entry_at(&server->log, i);
@@ -472,6 +473,8 @@ static void send(struct cluster *cluster, struct cluster_server *server,
         break;
     case RAFT_MESSAGE_APPEND:
         check(server->role == RAFT_LEADER);
+        if (server->commit_sent < raft->append.commit)
+            server->commit_sent = raft->append.commit;
         message->entries = calloc(raft->append.count + 1, sizeof(message->entries[0]));
         for (uint32_t i = 0; i < raft->append.count; i++) {
             const struct cluster_entry *entry =
@@ -505,9 +508,9 @@ static void read_ready(struct cluster *cluster, struct cluster_server *server,
                        const struct raft_action *action)
 {
     check(action->read_ready.id > server->reads_done && action->read_ready.id <= server->reads);
-    /* A follower may have committed an entry of this term before its leader (early_commit.c). */
+    /* A follower may have committed up to the index that it was sent (early_commit.c). */
     check(action->read_ready.index <= server->commit ||
-          raft_get_term_at(server->raft, action->read_ready.index) == raft_get_term(server->raft));
+          action->read_ready.index <= server->commit_sent);
     for (uint64_t id = server->reads_done + 1; id <= action->read_ready.id; id++)
         check(action->read_ready.index >= server->read_floor[id % CLUSTER_READS_MAX]);
     server->reads_done = action->read_ready.id;

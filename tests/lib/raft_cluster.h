@@ -76,6 +76,8 @@ struct cluster_server {
     uint64_t now_ms;
     struct cluster_log log; /* as written, durable or not */
     uint64_t commit;
+    uint64_t
+        commit_sent; /* the highest commit index that it has sent since it last became leader */
     enum raft_role role;
 
     uint64_t issued;
