@@ -204,7 +204,7 @@ def screen(world):
 
 def test():
     if not os.path.exists("/usr/sbin/cron") or not shutil.which("promtool"):
-        t.ok(True, "a week of cron # SKIP cron or Prometheus is not installed")
+        t.skip("cron or Prometheus is not installed")
         return
     world = m.World("2026-10-24 00:30", "Europe/Berlin", ZONES)
     world.start(CRONTAB, SCRIPTS)

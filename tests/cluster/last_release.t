@@ -29,6 +29,17 @@ def release_commit():
     return commits[-1] if commits else None
 
 
+def build(revision):
+    """Returns the tool and the daemon of that commit."""
+    if not revision:
+        t.note("this tree has no history, as in the archive of a release, so it is upgraded to itself")
+        return NEW_TOOL, t.LOCKFSD
+    tree = t.base() + "/release"
+    revisions.unpack(revision, tree)
+    revisions.make(tree, "BUILD=build/release", "CFLAGS=-O0", "QUICK=1", "all")
+    return tree + "/build/release/lockfs", tree + "/build/release/lockfsd"
+
+
 def lock_bytes(path):
     fd = t.plain(path)
     fcntl.fcntl(fd, fcntl.F_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, os.SEEK_SET, 5, 10, 0))
@@ -133,14 +144,7 @@ def upgrade_while_stopped(old_daemon):
 
 
 def test():
-    revision = os.environ.get("REV") or release_commit()
-    if not revision:
-        t.ok(True, "# SKIP this tree has no history to build the release from")
-        return
-    tree = t.base() + "/release"
-    revisions.unpack(revision, tree)
-    revisions.make(tree, "BUILD=build/release", "CFLAGS=-O0", "QUICK=1", "all")
-    old_tool, old_daemon = (tree + "/build/release/" + name for name in ("lockfs", "lockfsd"))
+    old_tool, old_daemon = build(os.environ.get("REV") or release_commit())
     upgrade_while_stopped(old_daemon)
 
     cluster = s.cluster("--ttl", "60s", program=old_daemon)

@@ -166,7 +166,7 @@ def one_fails(cluster):
 
 def test():
     if not shutil.which("prometheus") or not shutil.which("promtool"):
-        t.ok(True, "Prometheus reads all nodes # SKIP it is not installed")
+        t.skip("Prometheus is not installed")
         return
     files_are_good()
     cluster = c.Cluster(*c.QUICK, always=("--metrics-listen", "0.0.0.0:%d" % PORT)).start()

@@ -57,7 +57,7 @@ def request_timeout():
     for name, value, wait_max_ms in (("default", 60000, 65535 * 500), ("max", 50000, 50000 * 500)):
         name = "fs.fuse.%s_request_timeout" % name
         if not os.path.exists("/proc/sys/" + name.replace(".", "/")):
-            t.ok(True, "this kernel limits no request # SKIP no " + name)
+            t.note("this kernel limits no request: it has no " + name)
             continue
         with t.setting(name, value):
             node.start()

@@ -101,6 +101,13 @@ def ok(condition, name):
     return bool(condition)
 
 
+def skip(reason):
+    """One test point that could not be checked. It counts as a failure where CI=true."""
+    global _count
+    _count += 1
+    print("ok %d # SKIP %s" % (_count, reason), flush=True)
+
+
 def same(got, wanted, name):
     if not ok(got == wanted, name):
         note("got:    %r" % (got,))
