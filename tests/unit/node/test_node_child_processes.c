@@ -10,9 +10,9 @@ enum { SHELL = 1, CHILD, STRANGER, OTHER };
 /* From a child of the shell. */
 static int by_child(struct bench *bench, struct node_request request)
 {
-    const struct process kin[] = {{.pid = CHILD, .start = CHILD * 10},
-                                  {.pid = SHELL, .start = SHELL * 10}};
-    request.ancestors = kin;
+    const struct process ancestors[] = {{.pid = CHILD, .start = CHILD * 10},
+                                        {.pid = SHELL, .start = SHELL * 10}};
+    request.ancestors = ancestors;
     request.ancestors_count = 2;
     return error_of(bench_request(bench, request, 4, CHILD));
 }
