@@ -77,6 +77,11 @@ bool lock_table__can_wait_for_range(const struct lock_table *table)
     return has_room(table, 2, false);
 }
 
+bool lock_table__can_restore_waiter(const struct lock_table *table)
+{
+    return has_room(table, 2, true);
+}
+
 void lock_table__link_piece(struct lock_table *table, uint32_t slot)
 {
     const struct piece *piece = piece_at(table, slot);

@@ -373,7 +373,7 @@ static bool restore_waiter(struct lock_table *table, const lockfs_SnapshotClaim 
     struct claim waiter;
     if (!decode_claim(table, message, &waiter) || !waiter.session || waiter.kind == CLAIM_CREATE ||
         (waiter.bypasses_queue && !waiter.may_bypass_queue) || waiter.order >= table->next_id ||
-        table->waiters.used == table->limits.waiters || !lock_table__can_wait_for_range(table))
+        table->waiters.used == table->limits.waiters || !lock_table__can_restore_waiter(table))
         return false;
     if (!has_bytes(lock_at(table, file_at(table, waiter.file)->lock)->limit) &&
         !is_whole(waiter.start, waiter.end))

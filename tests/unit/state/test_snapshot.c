@@ -4,6 +4,7 @@
  *
  * SEED repeats a run, ROUNDS says how many tables of each profile.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 #include <time.h>
@@ -12,6 +13,7 @@
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/random_commands.h"
+#include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 
 enum { STEPS_BEFORE = 1500, STEPS_AFTER = 1500, ROUNDS = 8, DAMAGES = 400, EFFECTS_MAX = 4096 };
@@ -498,6 +500,29 @@ static void test_largest(void)
     free(table.memory);
 }
 
+/* Unlocks may use room for pieces that a new waiter would not get: see fs/state/pieces.c. */
+static void test_most_holes(void)
+{
+    struct table_bench *bench = table_bench_open();
+    int error;
+
+    table_bench_start(bench, 1, 1);
+    table_bench_start(bench, 2, 2);
+    struct command command =
+        table_bench_fcntl(table_bench_mkdir(bench, "lock"), "f", 1, 1, CLAIM_EXCLUSIVE, true);
+    command.claim.range_end = UINT64_MAX;
+    table_bench_submit(bench, 1, command);
+    const bool waits = table_bench_submit(bench, 2, command).queued;
+    command.type = COMMAND_UNLOCK;
+    do {
+        command.claim.range_start += 2;
+        command.claim.range_end = command.claim.range_start;
+    } while (!(error = table_bench_submit(bench, 1, command).error));
+    tap_ok(waits && error == -ENOLCK, "unlocks use up the room for pieces while a request waits");
+    tap_ok(table_bench_restore(bench), "a table with a waiter and no room for pieces is restored");
+    table_bench_close(bench);
+}
+
 static uint64_t from_environment(const char *name, uint64_t otherwise)
 {
     const char *value = getenv(name);
@@ -515,6 +540,7 @@ int main(void)
 
     test_empty();
     test_largest();
+    test_most_holes();
     for (size_t i = 0; i < random_profiles_count; i++) {
         test_round_trips(&random_profiles[i], seed + i * 1000, rounds);
         test_damage(&random_profiles[i], seed + i * 1000 + 500);
