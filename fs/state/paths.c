@@ -57,7 +57,8 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
 {
     const uint32_t in = lock_table__inode(table, directory);
     uint32_t slot = lock_table__dentry_by_id(table, after);
-    if (!slot || dentry_at(table, slot)->directory != in)
+    /* A former name keeps its id, but has left the list of its directory. */
+    if (!slot || dentry_at(table, slot)->directory != in || dentry_at(table, slot)->is_former)
         slot = in ? inode_at(table, in)->dentries.head : 0;
     while (slot && dentry_at(table, slot)->id <= after)
         slot = dentry_at(table, slot)->siblings.next;

@@ -328,6 +328,20 @@ static void test_million_names(void)
            "a snapshot after a million names gives the same table");
 }
 
+/* A program that empties the root unlinks the names that it has read, and then reads on. */
+static void test_listing(void)
+{
+    struct dentry_view name;
+    begin();
+    root_open("first");
+    const uint64_t second = (uint64_t)root_open("second");
+    lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, 0, &name);
+    root_unlink("first");
+    tap_ok(lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, name.id, &name) &&
+               name.inode == second,
+           "a listing continues after a flock file that was unlinked meanwhile");
+}
+
 static void test_backup(void)
 {
     begin();
@@ -363,6 +377,7 @@ int main(void)
     test_idle_files();
     test_share();
     test_million_names();
+    test_listing();
     test_backup();
     tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
     root_end();
