@@ -3,11 +3,12 @@
 #include <string.h>
 #include <time.h>
 
+#include "fs/base/hash.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"
 
-enum { RUNS = 40, STEPS = 400, HANDLES = 6 };
+enum { RUNS = 40, STEPS = 400, DIGEST_STEPS = 10, HANDLES = 6 };
 
 /* The first ones are only opened, locked and removed, or taken by O_EXCL or mkdir for a moment. */
 enum { FLOCK_PATHS = 2, PATHS = 11 };
@@ -70,9 +71,18 @@ static const char *draw_path(void)
     return paths[FLOCK_PATHS + random_below(PATHS - FLOCK_PATHS)];
 }
 
+/* Gives a file one more name, as programs replace a name atomically. Independent draws seldom
+ * rename one of several links over an older name. */
+static void replace_by_link(int64_t inode, const char *path)
+{
+    const char *temporary = strchr(path, '/') ? "files/new" : "new";
+    if (root_link(inode, temporary) > 0 && root_rename(temporary, path) != 0)
+        root_unlink(temporary);
+}
+
 static void change_path(const char *path)
 {
-    switch (random_below(12)) {
+    switch (random_below(14)) {
     case 0:
     case 1:
         root_create(path);
@@ -97,6 +107,10 @@ static void change_path(const char *path)
         break;
     case 8:
         root_break(path);
+        break;
+    case 9:
+    case 10:
+        replace_by_link(root_find(draw_path()), path);
         break;
     default:
         if (root_unlink(path) != 0)
@@ -166,7 +180,21 @@ static const char *check_holders(void)
     return NULL;
 }
 
-/* Returns what went wrong, or NULL. */
+/* Adds the names by which the history would record the files. They depend on the order of each
+ * inode's names, which the digest does not cover. */
+static uint64_t mix_shown_names(uint64_t sum)
+{
+    char claimed[INODE_LOCK_NAME_BYTES], buffer[LIMIT_PATH_BYTES];
+    for (size_t i = 0; i < PATHS; i++) {
+        const struct span name = lock_table_shown_name(
+            root.bench->table, inode_lock_name((uint64_t)root_find(paths[i]), claimed), buffer);
+        sum = hash_bytes(sum, name.data, name.len);
+    }
+    return sum;
+}
+
+/* Returns what went wrong, or NULL. `ret_digest` covers the states along the way, since a
+ * difference may be gone at the end: files are removed, and the history drops its pages. */
 static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest)
 {
     struct lock_table_limits limits = table_bench_limits;
@@ -178,11 +206,14 @@ static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest
     root.skips_snapshots = skips_snapshots;
     memset(descriptors, 0, sizeof descriptors);
     memset(earlier, 0, sizeof earlier);
-    for (int i = 0; i < STEPS && !wrong; i++) {
+    *ret_digest = 0;
+    for (int i = 1; i <= STEPS && !wrong; i++) {
         step();
+        *ret_digest = mix_shown_names(*ret_digest);
+        if (i % DIGEST_STEPS == 0)
+            *ret_digest ^= lock_table_digest(root.bench->table);
         wrong = root_wrong_snapshots ? "a snapshot gives another table" : check_holders();
     }
-    *ret_digest = lock_table_digest(root.bench->table);
     if (!wrong && !(root_restore_backup() && table_bench_restore(root.bench)))
         wrong = "a backup is not restored";
     return wrong;
