@@ -132,7 +132,7 @@ struct verdicts {
     struct verdict items[VERDICTS_MAX];
     size_t count;
     enum severity worst;
-    /* One of the faults also shows for a moment while a node starts or a leader is elected. */
+    /* A healthy cluster also gets these verdicts for a moment: at a start, join or election. */
     bool may_be_transient;
 };
 

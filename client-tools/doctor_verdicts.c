@@ -580,6 +580,7 @@ static void judge_ports(struct judge *judge)
 
 struct census {
     size_t voters;
+    size_t spares;
     size_t listening_voters; /* absent, although their ports accept connections */
     bool self_votes;
     bool spare_is_up;
@@ -598,6 +599,7 @@ static struct census take_census(const struct facts *facts)
         const char *const *row = facts->members.rows[i];
         const bool is_spare = member_has(row, MEMBER_ROLE, "spare");
         census.voters += is_voter(row);
+        census.spares += is_spare;
         census.listening_voters +=
             is_voter(row) && member_is_away(row) && facts->ports[i] == PORT_ACCEPTS;
         census.self_votes |= is_voter(row) && is_self(row);
@@ -622,16 +624,22 @@ static bool lacks_confirmation(const struct facts *facts)
            (has_state(facts, "serving") && has_word(facts->metrics, "lockfs_serving", "0"));
 }
 
+static bool may_be_transient(const struct facts *facts, const struct census *census)
+{
+    const bool has_majority = census->voters - census->absent_voters.count > census->voters / 2;
+    const bool votes_are_due = census->voters < 3 && census->voters + census->spares >= 3;
+
+    if (census->listening_voters > 0 || votes_are_due)
+        return true;
+    return has_majority && (!has_key(facts->status, "leader") || lacks_confirmation(facts));
+}
+
 static void judge_majority(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
     const size_t up = census->voters - census->absent_voters.count;
     const bool has_no_reserve = number_of(facts->metrics, "lockfs_failures_tolerated") == 0;
 
-    judge->verdicts->may_be_transient =
-        census->listening_voters > 0 ||
-        (up > census->voters / 2 &&
-         (!has_key(facts->status, "leader") || lacks_confirmation(facts)));
     /* A recovery beside a majority that still runs would make two clusters. */
     if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
         add(judge, SEVERITY_FAULT,
@@ -716,6 +724,7 @@ static void judge_votes(struct judge *judge)
     const struct census census = take_census(facts);
     const struct word leader = word_of(facts->status, "leader");
     const struct word version = word_of(facts->status, "version");
+    judge->verdicts->may_be_transient = may_be_transient(facts, &census);
     judge_majority(judge, &census);
     if (census.absent_spares.count > 0)
         add(judge, SEVERITY_WARNING,

@@ -286,6 +286,10 @@ static void test_votes(void)
     expect(AREA_VOTES, SEVERITY_WARNING, "bring back c, or wait until a spare");
     set_members(SELF);
     expect(AREA_VOTES, SEVERITY_WARNING, "there is one voter");
+    tap_ok(!verdicts.may_be_transient, "a cluster of one machine is reported at once");
+    set_members(SELF "b spare follower down\nc spare follower up\n");
+    expect(AREA_VOTES, SEVERITY_WARNING, "there is one voter");
+    tap_ok(verdicts.may_be_transient, "machines that have just joined may be about to get votes");
     set_members(SELF VOTER_B);
     expect(AREA_VOTES, SEVERITY_WARNING, "there are two voters");
     prepend(facts.metrics, NO_RESERVE);
