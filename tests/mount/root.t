@@ -79,9 +79,23 @@ def two_users(node):
     second.kill()
 
 
+def removed_while_listed(node):
+    """The names are so long that the kernel asks for the listing in several parts."""
+    names = {"%0200d" % number for number in range(200)}
+    agent = t.Agent()
+    for name in names:
+        agent.close(agent.flock_file(node.path(name), t.EXCLUSIVE))
+    agent.kill()
+    for entry in os.scandir(node.mount):
+        if entry.name in names:
+            os.unlink(entry.path)
+            names.remove(entry.name)
+    t.same(len(names), 0, "a program that removes flock files while it lists the root misses none")
+
+
 def test():
     node = t.Node().start()
-    for part in (files_and_locks, removed_while_locked, two_users):
+    for part in (files_and_locks, removed_while_locked, two_users, removed_while_listed):
         t.note(part.__name__)
         part(node)
 
