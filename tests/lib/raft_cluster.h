@@ -76,8 +76,8 @@ struct cluster_server {
     uint64_t now_ms;
     struct cluster_log log; /* as written, durable or not */
     uint64_t commit;
-    uint64_t
-        commit_sent; /* the highest commit index that it has sent since it last became leader */
+    /* The highest commit index that this server has sent since it last became leader. */
+    uint64_t commit_sent;
     enum raft_role role;
 
     uint64_t issued;
