@@ -5,6 +5,7 @@ get what read(2) gets, or an error. These calls read through the kernel's cache,
 machine keeps up to date.
 """
 
+import difflib
 import mmap
 import os
 import shutil
@@ -59,13 +60,21 @@ def shape(text):
 
 
 def read_by_all(agent, path, what):
+    """
+    `metrics` gains a line at the first ping of each peer, and tail(1) stops at the length that it saw
+    first. So after a difference the programs run again, but only if the file has changed meanwhile.
+    """
     scratch = t.base() + "/copy"
-    wanted = shape(agent.cat(path))
-    got = {"shutil.copyfile": agent.copied(path, scratch)}
-    for program in PROGRAMS:
-        got[program] = agent.code_and_output(["sh", "-ec", 'rm -f "$2"; ' + program, "sh", path, scratch])[1]
-    t.same([program for program, text in got.items() if not wanted or shape(text) != wanted], [],
-           "all programs read all of " + what)
+    for _ in range(5):
+        wanted = agent.cat(path)
+        got = {"shutil.copyfile": agent.copied(path, scratch)}
+        for program in PROGRAMS:
+            got[program] = agent.code_and_output(["sh", "-ec", 'rm -f "$2"; ' + program, "sh", path, scratch])[1]
+        differences = {program: list(difflib.unified_diff(shape(wanted), shape(text), n=0, lineterm=""))[2:8]
+                       for program, text in got.items() if not shape(text) or shape(text) != shape(wanted)}
+        if not differences or agent.cat(path) == wanted:
+            break
+    t.same(differences, {}, "all programs read all of " + what)
 
 
 def control_files(node):
