@@ -67,6 +67,7 @@ static void lay_out_control(struct requests *requests, struct arena *arena)
     slab_layout(&requests->readers, arena, sizeof(struct reader), LIMIT_CONTROL_READERS);
     slab_layout(&requests->control->reader_lines, arena, LIMIT_CONTROL_LINE_BYTES,
                 LIMIT_CONTROL_READERS);
+    requests->control->line = arena_take(arena, LIMIT_CONTROL_LINE_BYTES);
 }
 
 static void lay_out_operations(struct requests *requests, struct arena *arena)

@@ -2,7 +2,7 @@
 """
 Programs that copy by sendfile(2), splice(2) or copy_file_range(2), or that go by the size of a file,
 get what read(2) gets, or an error. These calls read through the kernel's cache, which no other
-machine keeps up to date.
+machine keeps up to date. Programs that seek in a control file get whole lines while it changes.
 """
 
 import difflib
@@ -100,6 +100,29 @@ def control_files(node):
              "the size covers holders of " + what)
 
 
+def _lines_by_bash(lock, count):
+    """bash reads ahead, and seeks back after each line. Each holder releases when its line has been read."""
+    fds = [t.flock_file("%s/%s" % (lock, "x" * (number + 1)), t.SHARED) for number in range(count)]
+    before = t.cat(lock + "/holders")
+    script = 'while read -r line; do echo "$line"; flock -u "$1"; shift; done <"$0/holders"'
+    return before, t.run(["bash", "-c", script, lock, *map(str, fds)], pass_fds=fds).stdout
+
+
+t.ACTS.update(lines_by_bash=_lines_by_bash)
+
+
+def seeking_back(node):
+    agent = node.agent()
+    for count in (4, 240):  # the lines of 240 holders are more than a reader keeps
+        lock = node.path("shrinking%d" % count)
+        agent.mkdir(lock)
+        agent.put(lock + "/.limit", "unlimited")
+        before, read = agent.lines_by_bash(lock, count)
+        t.same(shape(read), shape(before), "a loop of bash reads each of %d holders while they release" % count)
+    t.same(agent.code_and_output(["sh", "-c", 'head -n 1 "$0" 2>&1 | wc -l', node.path("40", "holders")]),
+           (0, "1\n"), "head seeks back in holders without a complaint")
+
+
 def following(node):
     mount = "/proc/%d/root%s" % (node.init.pid_here, node.mount)
     for number, tail in enumerate((["tail", "-s", "0.1"], ["busybox", "tail"])):
@@ -135,6 +158,7 @@ def contents(one, two):
 def test():
     cluster = c.Cluster().start()
     control_files(cluster.followers()[0])
+    seeking_back(cluster.followers()[0])
     following(cluster.leader())
     contents(*cluster.followers())
 
