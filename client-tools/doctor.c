@@ -61,7 +61,8 @@ static bool examine(const char *path, struct verdicts *ret_verdicts)
         return true;
     tell("a node may be starting, or an election under way; checking again in %d s", SETTLE_S);
     sleep(SETTLE_S);
-    if (!doctor_gather_again(facts))
+    facts = doctor_gather(path);
+    if (facts == NULL)
         return false;
     doctor_judge(facts, ret_verdicts);
     return true;

@@ -106,10 +106,6 @@ struct facts {
  * within seconds whatever hangs. The result is never freed. Returns NULL if memory is short. */
 struct facts *doctor_gather(const char *path);
 
-/* Gathers anew the facts that the daemon reports, and those about the ports. The mount must have
- * answered before. Returns false if no process can be started. */
-bool doctor_gather_again(struct facts *facts);
-
 enum area { AREA_KERNEL, AREA_MOUNT, AREA_CLOCKS, AREA_DISK, AREA_PORTS, AREA_VOTES, AREA_LAYERS };
 
 enum severity {

@@ -160,6 +160,9 @@ static bool read_mounts(void)
     size_t lines = 1;
     char *line;
 
+    free(mounts.text);
+    free(mounts.lines);
+    memset(&mounts, 0, sizeof mounts);
     if (read_whole_file("/proc/self/mountinfo", &mounts.text) < 0)
         return true;
     for (const char *c = mounts.text; *c != '\0'; c++)
@@ -670,13 +673,4 @@ struct facts *doctor_gather(const char *path)
     run_step(ask_systemd, facts, STEP_MS);
     run_step(examine_disk, facts, STEP_MS);
     return fork_has_failed ? NULL : facts;
-}
-
-bool doctor_gather_again(struct facts *facts)
-{
-    facts->status[0] = facts->settings[0] = facts->metrics[0] = facts->members_text[0] = '\0';
-    memset(facts->ports, 0, sizeof facts->ports);
-    run_step(probe_mount, facts, STEP_MS);
-    ask_daemon(facts);
-    return !fork_has_failed;
 }

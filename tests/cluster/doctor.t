@@ -55,27 +55,44 @@ def healthy(node):
     node.init.run("umount", "/sys/class")
 
 
+def second_check(node, *actions):
+    """What the doctor says if the actions happen between its two checks."""
+    output = t.base() + "/doctor.out"
+    t.put(output, "", t.PLAIN | os.O_TRUNC)
+    process = c.Process(node.init, [t.BUILD + "/lockfs", "doctor", node.mount], output, {})
+    t.wait_until(lambda: t.cat(output))
+    process.send_signal(signal.SIGSTOP)
+    for action in actions:
+        action()
+    process.send_signal(signal.SIGCONT)
+    process.wait()
+    t.note(t.cat(output))
+    return t.cat(output)
+
+
+def daemon_stops(node, late):
+    late.stop_clock()
+    wait_until_away(node, late)
+    t.ok("its guard refuses" in second_check(node, late.go_on, node.stop),
+         "the doctor sees the guard of a daemon that has stopped between its two checks")
+    node.start()
+
+
 def voter_is_late(node, late):
     """A stopped daemon accepts connections and is silent, like one that has just started far away."""
     late.stop_clock()
     wait_until_away(node, late)
     finds(node, "with a voter that stays silent", r"^ports +FAULT +%s .* but is silent" % late.name)
 
-    output = t.base() + "/doctor.out"
-    t.put(output, "", t.PLAIN)
-    process = c.Process(node.init, [t.BUILD + "/lockfs", "doctor", node.mount], output, {})
-    t.wait_until(lambda: t.cat(output))
-    process.send_signal(signal.SIGSTOP)
-    late.go_on()
-    healthy(node)
-    process.send_signal(signal.SIGCONT)
-    process.wait()
-    t.same(re.findall(r"^ports +(\w+)", t.cat(output), re.M), ["ok"],
+    said = second_check(node, late.go_on, lambda: healthy(node))
+    t.same(re.findall(r"^ports +(\w+)", said, re.M), ["ok"],
            "a voter that answers when the doctor checks again is no fault")
 
 
 def test():
     cluster = c.Cluster(*c.QUICK, environment=environment).start()
+    daemon_stops(*cluster.followers())
+    cluster.wait_ready(*cluster)
     leader = cluster.leader()
     one, other = cluster.others(leader)
     healthy(leader)
