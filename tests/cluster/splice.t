@@ -108,7 +108,12 @@ def _lines_by_bash(lock, count):
     return before, t.run(["bash", "-c", script, lock, *map(str, fds)], pass_fds=fds).stdout
 
 
-t.ACTS.update(lines_by_bash=_lines_by_bash)
+def _seek_end(path):
+    with open(path) as file:
+        return t.outcome(os.lseek, file.fileno(), 0, os.SEEK_END)
+
+
+t.ACTS.update(lines_by_bash=_lines_by_bash, seek_end=_seek_end)
 
 
 def seeking_back(node):
@@ -121,6 +126,8 @@ def seeking_back(node):
         t.same(shape(read), shape(before), "a loop of bash reads each of %d holders while they release" % count)
     t.same(agent.code_and_output(["sh", "-c", 'head -n 1 "$0" 2>&1 | wc -l', node.path("40", "holders")]),
            (0, "1\n"), "head seeks back in holders without a complaint")
+    t.ok(isinstance(agent.seek_end(node.path("40", "holders")), int),
+         "holders allows the seek to its end that Java and tail -f need")
 
 
 def following(node):
