@@ -23,10 +23,8 @@ NEW_TOOL = t.BUILD + "/lockfs"
 
 def release_commit():
     """The commit that wrote the newest heading with a date into CHANGELOG.md. Not every clone has the tags."""
-    heading = re.search(r"^## \d+\.\d+\.\d+ \([-\d]+\)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)
-    if not heading:
-        return None
-    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", "-S" + heading[0], "--",
+    heading = re.search(r"^## \d+\.\d+\.\d+ \([-\d]+\)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)[0]
+    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", "-S" + heading, "--",
                      "CHANGELOG.md"]).stdout.split()
     return commits[0] if commits else None
 
@@ -34,7 +32,7 @@ def release_commit():
 def build(revision):
     """Returns the tool and the daemon of that commit."""
     if not revision:
-        t.note("no release is in the history, which an archive lacks, so this tree is upgraded to itself")
+        t.note("git finds no release here, so this tree is upgraded to itself")
         return NEW_TOOL, t.LOCKFSD
     tree = t.base() + "/release"
     revisions.unpack(revision, tree)
