@@ -24,15 +24,18 @@ NEW_TOOL = t.BUILD + "/lockfs"
 def release_commit():
     """The commit that wrote the newest heading with a date into CHANGELOG.md. Not every clone has the tags."""
     heading = re.search(r"^## \d+\.\d+\.\d+ \([-\d]+\)", t.cat(revisions.REPOSITORY + "/CHANGELOG.md"), re.M)[0]
-    commits = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", "-S" + heading, "--",
-                     "CHANGELOG.md"]).stdout.split()
-    return commits[0] if commits else None
+    if not os.path.exists(revisions.REPOSITORY + "/.git"):
+        return None
+    log = t.run(["git", "-C", revisions.REPOSITORY, "log", "--format=%H", "-S" + heading, "--", "CHANGELOG.md"])
+    if not log.stdout:
+        raise RuntimeError("git finds no commit that wrote '%s': %s" % (heading, log.stderr))
+    return log.stdout.split()[0]
 
 
 def build(revision):
     """Returns the tool and the daemon of that commit."""
     if not revision:
-        t.note("git finds no release here, so this tree is upgraded to itself")
+        t.note("an archive has no history, so this tree is upgraded to itself")
         return NEW_TOOL, t.LOCKFSD
     tree = t.base() + "/release"
     revisions.unpack(revision, tree)
