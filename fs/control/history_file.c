@@ -8,6 +8,7 @@
 /* Each byte of an event takes at most four as text, and the keys take the rest. */
 enum { EVENT_LINE_BYTES = 4 * LIMIT_HISTORY_PAGE_BYTES + 512 };
 static_assert(2 * (int)EVENT_LINE_BYTES <= (int)LIMIT_CONTROL_LINE_BYTES, "several lines fit");
+static_assert((int)LIMIT_CONTROL_LINE_BYTES <= (int)NODE_DATA_BYTES, "the lines fit in a reply");
 
 static void add_word(struct text *line, const char *key, const char *word)
 {
