@@ -4,7 +4,8 @@
 # A FUSE server whose files are made while they are read might open them as not seekable, so that
 # programs treat them like pipes. But they remain regular files, and head(1) then complains. The
 # server can refuse just the seek to the end instead: the kernel asks for the size with the handle,
-# which it does not for fstat(2), and hands the error to lseek(2).
+# which it does not for fstat(2), and hands the error to lseek(2). That has a price too: every
+# program that needs this seek gets the error.
 #
 #     not seekable: fstat 8, SEEK_END ESPIPE, head: mount/a: cannot seek to relative offset -4: Illegal seek
 #     GETATTR with a handle fails: fstat 8, SEEK_END ESPIPE, head is quiet

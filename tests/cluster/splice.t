@@ -2,7 +2,7 @@
 """
 Programs that copy by sendfile(2), splice(2) or copy_file_range(2), or that go by the size of a file,
 get what read(2) gets, or an error. These calls read through the kernel's cache, which no other
-machine keeps up to date. Programs that seek in a control file get whole lines while it changes.
+machine keeps up to date. A program that seeks back in a control file gets the same text again.
 """
 
 import difflib
