@@ -71,7 +71,7 @@ static bool log_command(struct session *session, const struct session_message *m
     uint64_t growth = starts ? 0 : lock_table_snapshot_growth(command);
     int error = session__request_room(session, message->command.len, growth, is_release);
     /* The sender has checked this too, unless it is a modified learner (rule C24). */
-    if (!lock_table_format_has(session->table, command->type))
+    if (!lock_table_has_format(session->table, command_since(command->type)))
         error = -EOPNOTSUPP;
     if (error == -EAGAIN) {
         await_room(session);

@@ -11,7 +11,7 @@ bool session__log(struct session *session, struct command *command)
     command->stamp_ms = session->step->wall_ms;
     size_t len = codec_encode_command(command, buffer);
     assert(command_is_leaders(command->type));
-    if (!lock_table_format_has(session->table, command->type))
+    if (!lock_table_has_format(session->table, command_since(command->type)))
         return false;
     if (!session_leads(session) || session__request_room(session, len, 0, true))
         return false;

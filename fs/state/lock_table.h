@@ -126,6 +126,7 @@
 
 #include "fs/base/text.h"
 #include "fs/wire/command.h"
+#include "fs/wire/format.h"
 
 struct lock_table;
 struct manual_view;
@@ -405,9 +406,9 @@ bool lock_table_has_session(const struct lock_table *table, uint64_t node, uint6
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 void lock_table_get_settings(const struct lock_table *table, struct settings_view *ret_view);
-/* Whether the cluster's format has this type of command. If not, the command must stay out of the
- * log, because it would stop the members that are not upgraded yet. */
-bool lock_table_format_has(const struct lock_table *table, enum command_type type);
+/* Whether the cluster has reached this format. Until then its rules must not apply, and its
+ * commands must stay out of the log, because some members are not upgraded yet. */
+bool lock_table_has_format(const struct lock_table *table, uint32_t format);
 bool lock_table_get_member(const struct lock_table *table, uint64_t id,
                            struct member_view *ret_view);
 /* The member that has this data directory. */
