@@ -48,7 +48,7 @@ def test_backup(cluster, directory):
     t.ok("lock /db 755 0 0 3 0 close 0" in lines and
          "lock /db/shard\\0401 755 0 0 1 0 close 0" in lines, "a backup has all locks, with their settings")
     t.same([line for line in lines if "held" in line], [], "a backup does not name the holders")
-    t.ok(t.wait_until(lambda: "lockfs_backup_time_seconds 0" not in one.cat(".lockfs", "metrics")),
+    t.ok(t.comes_true(lambda: "lockfs_backup_time_seconds 0" not in one.cat(".lockfs", "metrics")),
          "a metric on another node has the time of the backup")
     t.ok("backup_age_s" in one.state(), "the status on another node has the age of the backup")
 

@@ -56,7 +56,7 @@ def waiting(cluster, name, lock, unlock):
     first = a.token_of(fa)
     t.ok(lock(b, fb, False) in ("EWOULDBLOCK", "EAGAIN"), name + ": a held lock is refused on another node")
     b.begin(*lock(None, fb, True))
-    t.ok(t.wait_until(lambda: [row.node for row in two.rows("job", "waiters")] == ["node3"]),
+    t.ok(t.comes_true(lambda: [row.node for row in two.rows("job", "waiters")] == ["node3"]),
          name + ": a third node lists the waiter")
     t.ok(not b.ready(), name + ": the waiter blocks while the lock is held")
     unlock(a, fa)
@@ -64,11 +64,11 @@ def waiting(cluster, name, lock, unlock):
     t.ok(b.token_of(fb) > first, name + ": the waiter gets a larger token")
     t.same([row.node for row in one.rows("job", "holders")], ["node3"], name + ": the first node lists the new holder")
     a.begin(*lock(None, fa, True))
-    t.ok(t.wait_until(lambda: two.rows("job", "waiters")), name + ": the former holder is listed as a waiter")
+    t.ok(t.comes_true(lambda: two.rows("job", "waiters")), name + ": the former holder is listed as a waiter")
     b.kill()
     t.same(t.outcome(a.finish, 10), None, name + ": the waiter gets the lock when the holder is killed")
     a.kill()
-    t.ok(t.wait_until(lambda: two.cat("job", "holders") == ""), name + ": no holder is left after both are killed")
+    t.ok(t.comes_true(lambda: two.cat("job", "holders") == ""), name + ": no holder is left after both are killed")
 
 
 def by_flock(agent, fd, wait):
@@ -106,7 +106,7 @@ def settings(cluster):
     t.fails("EINVAL", "setting a limit below the number of holders", two.put, "1", "pool", ".limit")
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: three.cat("pool", "holders") == ""),
+    t.ok(t.comes_true(lambda: three.cat("pool", "holders") == ""),
          "the semaphore is empty after its holders are killed")
     two.eye().rmdir(two.path("pool"))
     t.same(["pool" in node.ls() for node in cluster], [False] * 3, "a removed lock is gone on all nodes")
@@ -128,7 +128,7 @@ def counts(cluster):
         said = cluster.nodes[0].cat(".lockfs", "metrics")
         return int(re.search(r"^lockfs_peer_messages_sent_total (\d+)$", said, re.M)[1])
     before = sent()
-    t.ok(before > 0 and t.wait_until(lambda: sent() > before), "messages of peers are counted")
+    t.ok(before > 0 and t.comes_true(lambda: sent() > before), "messages of peers are counted")
 
 
 def members(cluster):
@@ -142,7 +142,7 @@ def members(cluster):
     leader.wait()
     new = cluster.leader(*cluster.others(leader))
     for node in cluster.others(leader):
-        t.ok(t.wait_until(lambda: ["voter", "follower", "down"] ==
+        t.ok(t.comes_true(lambda: ["voter", "follower", "down"] ==
                           node.cat(".lockfs", "members").splitlines()[leader.number - 1]
                           .split()[1:4]), "node %d lists the killed leader as down" % node.number)
         t.same([line.split()[2] for line in node.cat(".lockfs", "members").splitlines()],

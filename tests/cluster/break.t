@@ -99,7 +99,7 @@ def wrongly_declared(cluster, one, two):
             one.cat("wrong", "holders")), (0, ""),
            "--dead does not pass the lock to a waiter on the dead machine")
     cluster.heal()
-    t.ok(t.wait_until(lambda: c.held(holder, fd) == "ESTALE"),
+    t.ok(t.comes_true(lambda: c.held(holder, fd) == "ESTALE"),
          "a machine that was declared dead and comes back tells its holder")
     cluster.wait_ready(two)
 

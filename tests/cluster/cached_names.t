@@ -35,7 +35,7 @@ def _cached_then(path, call, *args):
         if isinstance(fd, int):
             os.close(fd)
         return isinstance(fd, int)
-    cached = t.wait_until(is_cached, 10)
+    cached = t.comes_true(is_cached, 10)
     return cached, t.outcome(t.ACTS.get(call) or getattr(os, call), *args)
 
 
@@ -61,7 +61,7 @@ def requests(one):
         after = next(int(line.split()[1]) for line in lines if line.startswith("lockfs_requests"))
         count.append((after - before) / CYCLES)
         return count[-1] <= REQUESTS_MAX
-    t.ok(t.wait_until(is_cheap), "open, flock, close: at most %d requests" % REQUESTS_MAX)
+    t.ok(t.comes_true(is_cheap), "open, flock, close: at most %d requests" % REQUESTS_MAX)
     t.note("requests per cycle: %s" % count)
     agent.kill()
 
@@ -121,7 +121,7 @@ def others(one, two):
         b.close(fd)
         a.cached_then(path, "getpid")
         # Another node may see the last release some milliseconds later.
-        t.ok(t.wait_until(lambda: t.outcome(b.mkdir, target) is None),
+        t.ok(t.comes_true(lambda: t.outcome(b.mkdir, target) is None),
              "mkdir makes a lock of a cached name, " + name)
         fd = t.outcome(a.open, path, os.O_RDWR | os.O_CREAT)
         got = t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK) if isinstance(fd, int) else fd

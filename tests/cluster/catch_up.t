@@ -157,7 +157,7 @@ def test():
     mine = dead.agent()
     fd = mine.acquire(dead.path("kept", "mine"))
     first = int(dead.cat("busy", "last"))
-    t.ok(t.wait_until(lambda: int(dead.cat("busy", "last")) > first + 100),
+    t.ok(t.comes_true(lambda: int(dead.cat("busy", "last")) > first + 100),
          "the other nodes go on granting after the follower's return")
     t.ok(mine.token_of(fd) > max(numbers), "the restarted follower grants a larger token")
     c.touch(stop)
@@ -171,7 +171,7 @@ def test():
     t.same([c.held(keeper, fd) for keeper, fd in zip(keepers, fds)], numbers,
            "nobody has lost a lock meanwhile")
     indexes = [int(node.state()["applied_index"]) for node in cluster]
-    t.ok(t.wait_until(lambda: int(dead.state()["applied_index"]) >= max(indexes)),
+    t.ok(t.comes_true(lambda: int(dead.state()["applied_index"]) >= max(indexes)),
          "the restarted follower has applied all that the others have")
     c.check_equal(cluster)
     # Now its voice counts: one of those that worked dies.

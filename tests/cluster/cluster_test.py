@@ -159,7 +159,7 @@ class Process:
         return self.returncode
 
     def wait(self, timeout_s=None):
-        if not t.wait_until(lambda: self.poll() is not None, (timeout_s or 60) / t.SLOW):
+        if not t.comes_true(lambda: self.poll() is not None, (timeout_s or 60) / t.SLOW):
             raise subprocess.TimeoutExpired("lockfsd", timeout_s)
         return self.returncode
 
@@ -450,7 +450,7 @@ class Cluster:
         def invite():
             code, said = self.leader().member("add", "--print-only", *options)
             return code == 0 and said.strip()
-        found = t.wait_until(invite, 60)
+        found = t.comes_true(invite, 60)
         if not found:
             raise RuntimeError("nobody can be invited")
         return found
@@ -466,14 +466,14 @@ class Cluster:
             node.start()
         self.wait_ready(*nodes)
         voters = min(7, len(new) - 1 + len(new) % 2)
-        if not t.wait_until(lambda: all(len(node.voters()) >= voters for node in new), 60):
+        if not t.comes_true(lambda: all(len(node.voters()) >= voters for node in new), 60):
             raise RuntimeError("the nodes do not vote")
         return self
 
     def wait_ready(self, *nodes):
         """Waits until these nodes serve, by default all."""
         for node in nodes or self.nodes:
-            if not t.wait_until(node.serves, 60):
+            if not t.comes_true(node.serves, 60):
                 raise RuntimeError("node %d does not serve" % node.number)
         return self
 
@@ -484,7 +484,7 @@ class Cluster:
             leading = [(int(state["term"]), node) for node, state in states
                        if state["role"] == "leader"]
             return max(leading, key=lambda one: one[0])[1] if leading else None
-        found = t.wait_until(find, timeout_s)
+        found = t.comes_true(find, timeout_s)
         if not found:
             raise RuntimeError("nobody leads")
         return found
@@ -598,7 +598,7 @@ def check_equal(cluster):
             return ["not applied everywhere"]
         return [name for name in ("token", "locks", "claims", "waiters", "contents_bytes")
                 if len({state[name] for state in states}) > 1]
-    equal = t.wait_until(lambda: differs() == [], 20)
+    equal = t.comes_true(lambda: differs() == [], 20)
     return t.same([] if equal else differs(), [], "all nodes have the same applied index and the same state")
 
 

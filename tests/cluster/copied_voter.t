@@ -39,7 +39,7 @@ def with_a_later_start(cluster, victim):
     t.same((code, "older copy" in said), (t.EXIT_REFUSED, True),
            "a start without -f is told of a refusal before it goes to the background")
     refused(cluster, victim, copy, "a copy from before the last start", "older copy")
-    t.ok(t.wait_until(lambda: any("older copy" in node.log() for node in cluster.others(victim))),
+    t.ok(t.comes_true(lambda: any("older copy" in node.log() for node in cluster.others(victim))),
          "another node logs that it has refused an older copy")
     shutil.rmtree(victim.data)
     shutil.move(last, victim.data)
@@ -61,7 +61,7 @@ def with_later_entries(cluster, leader, victim):
     copy = copy_of_running(cluster, victim)
     last = victim.data + ".last"
     leader.eye().mkdir(leader.path("later"))
-    t.ok(t.wait_until(lambda: "later" in victim.ls()), "the voter has applied an entry since the copy was made")
+    t.ok(t.comes_true(lambda: "later" in victim.ls()), "the voter has applied an entry since the copy was made")
     victim.stop()
     shutil.copytree(victim.data, last)
     refused(cluster, victim, copy, "a copy of the last start's", "older copy")
@@ -99,7 +99,7 @@ def beside_the_node(cluster, victim):
     copy = copy_of_running(cluster, victim)
     t.same((start_copy(victim, copy).wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
            "a copy of a node that runs is refused, and stops")
-    t.ok(t.wait_until(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
+    t.ok(t.comes_true(lambda: any("still runs" in node.log() for node in cluster.others(victim))),
          "another node logs that it has refused the copy")
     t.ok(victim.lives(), "a refused copy does not end the original")
     victim.stop()
@@ -184,9 +184,9 @@ def one_member_is_wrong(cluster, liar, what):
     raise_starts_of_others(liar)
     lengths = [len(node.log()) for node in others]
     liar.start()
-    t.ok(t.wait_until(lambda: all("older copy" in node.said(since) for node, since in zip(others, lengths))),
+    t.ok(t.comes_true(lambda: all("older copy" in node.said(since) for node, since in zip(others, lengths))),
          "the voters log that %s calls their data outdated" % what)
-    t.ok(all(node.lives() and t.wait_until(node.serves) for node in others),
+    t.ok(all(node.lives() and t.comes_true(node.serves) for node in others),
          "the voters go on serving although %s calls their data outdated" % what)
     liar.kill()
     for node in others:

@@ -54,7 +54,7 @@ def write(path, text, mode=0o644):
 
 
 def must(condition, what):
-    found = t.wait_until(condition, 60)
+    found = t.comes_true(condition, 60)
     if not found:
         raise RuntimeError("this does not happen: " + what)
     return found

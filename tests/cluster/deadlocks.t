@@ -58,7 +58,7 @@ def broken(cluster, length, at_once):
     how = "fcntl, %d processes%s: " % (length, ", at once" if at_once else "")
     for i in range(length):
         if i == length - 1 and not at_once:
-            t.ok(t.wait_until(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
+            t.ok(t.comes_true(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
                  how + "all but one process wait before the cycle is closed")
         ring.want(i)
     t.wait_until(ring.ready)
@@ -67,7 +67,7 @@ def broken(cluster, length, at_once):
            how + "exactly one process gets EDEADLK")
     if not at_once:
         t.same(victims, [length - 1], how + "EDEADLK goes to the process that closed the cycle")
-    t.ok(t.wait_until(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
+    t.ok(t.comes_true(lambda: len(ring.waiters()) == length - 1) and not ring.ready(),
          how + "the other processes go on waiting after EDEADLK")
     t.same(ring.unwind(victims[0]), [None] * (length - 1),
            how + "the other processes get their locks when the victim ends")
@@ -78,7 +78,7 @@ def told(cluster, length):
     how = "flock, %d processes: " % length
     for i in range(length):
         ring.want(i)
-    t.ok(t.wait_until(lambda: len(ring.waiters()) == length), how + "all processes of the cycle wait")
+    t.ok(t.comes_true(lambda: len(ring.waiters()) == length), how + "all processes of the cycle wait")
     for node in cluster:
         t.same([row.marks for row in node.rows("waiters")], [["deadlock"]] * length,
                how + "node %d marks all waiters as deadlocked" % node.number)

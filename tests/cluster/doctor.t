@@ -34,7 +34,7 @@ def finds(node, when, *patterns):
     def found():
         said = doctor(node)[1]
         return all(re.search(pattern, said, re.M) for pattern in patterns)
-    t.ok(t.wait_until(found, 60), "%s, the doctor says %s" % (when, " and ".join(patterns)))
+    t.ok(t.comes_true(found, 60), "%s, the doctor says %s" % (when, " and ".join(patterns)))
 
 
 def wait_until_away(node, *others):
@@ -51,7 +51,7 @@ def healthy(node):
         # The disk of the test may really be slow, or be that of a container.
         others = re.findall(r"^(?!disk)\w+ +(\w+)", said, re.M)
         return others == ["ok"] * 6 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
-    t.ok(t.wait_until(is_quiet), "on %s of a healthy cluster all is ok, with status 0" % node.name)
+    t.ok(t.comes_true(is_quiet), "on %s of a healthy cluster all is ok, with status 0" % node.name)
     node.init.run("umount", "/sys/class")
 
 

@@ -133,7 +133,7 @@ def lost(one, two):
     fd = a.acquire(one.path("job", "x"))
     a.on_loss(fd, signal.SIGUSR1)
     t.same(t.outcome(b.force, two.path("job", "x")), None, "another node revokes a claim")
-    t.ok(t.wait_until(lambda: "process %d (errors.t) on %s revoked" % (b.pid, two.name)
+    t.ok(t.comes_true(lambda: "process %d (errors.t) on %s revoked" % (b.pid, two.name)
                       in one.log()), "the log of the holder's node names who revoked the claim")
     t.same([t.outcome(a.token_of, fd), t.outcome(a.lease_of, fd), t.outcome(a.write, fd, b"x"),
             t.outcome(a.flock, fd, t.EXCLUSIVE | t.NONBLOCK),
@@ -153,19 +153,19 @@ def waits_for_long(one, two):
     t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]),
            ("%d" % (WAIT_MAX_S * 1000), "fs.fuse.max_request_timeout"),
            "the status shows the longest wait and the sysctl that it follows from")
-    t.ok(t.wait_until(lambda: "fs.fuse.max_request_timeout" in one.log()),
+    t.ok(t.comes_true(lambda: "fs.fuse.max_request_timeout" in one.log()),
          "the log names fs.fuse.max_request_timeout at the start")
     t.ok("wait_max_ms" not in two.state(), "a node without that sysctl has no longest wait")
     fd = a.flock_file(two.path("job", "x"), t.EXCLUSIVE)
     c.begin("shell", "'%s/lockfs' run '%s' -- echo done" % (t.BUILD, one.path("job")))
-    t.ok(t.wait_until(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run waits")
+    t.ok(t.comes_true(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run waits")
     t.fails("ENOLCK", "a flock that waits longer than the kernel allows",
             b.flock_file, one.path("job", "y"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: "(errors.t) has waited for too long" in one.log()),
+    t.ok(t.comes_true(lambda: "(errors.t) has waited for too long" in one.log()),
          "the log names the process that has waited for too long")
-    t.ok(t.wait_until(lambda: "(echo) has waited for too long" in one.log()),
+    t.ok(t.comes_true(lambda: "(echo) has waited for too long" in one.log()),
          "the log names the command of lockfs run that has waited for too long")
-    t.ok(t.wait_until(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run queues again after ENOLCK")
+    t.ok(t.comes_true(lambda: len(one.rows("job", "waiters")) == 1), "lockfs run queues again after ENOLCK")
     a.close(fd)
     t.same(c.finish().stdout, "done\n", "lockfs run gets the lock after it has queued again")
     for agent in (a, b, c):

@@ -15,9 +15,9 @@ def test_join():
     cluster.start(near)
     cluster.set_round_trip(800, far)
     far.spawn("--join", near.member("add", "--learner", "--print-only")[1].strip())
-    t.ok(t.wait_until(lambda: "joins the cluster" in near.said(), 60),
+    t.ok(t.comes_true(lambda: "joins the cluster" in near.said(), 60),
          "a machine is taken in whose round trip is longer than the default election timeout")
-    t.wait_until(lambda: "has joined" in far.said(), 90)
+    t.comes_true(lambda: "has joined" in far.said(), 90)
     t.ok("has joined. " in far.said() and "NAT" not in far.said(),
          "a far machine waits until it has caught up, and does not blame NAT for the delay")
     far.die()
@@ -30,7 +30,7 @@ def test_warning():
     far.kill()
     cluster.set_round_trip(550, far)
     far.spawn()
-    t.ok(t.wait_until(lambda: WARNING in one.said(), 60),
+    t.ok(t.comes_true(lambda: WARNING in one.said(), 60),
          "a voter warns when a round trip takes more than half of the election timeout")
     found = re.findall(r"to node (\S+) takes (\d+) ms.* needs --election-ms (\d+) --ttl (\d+)",
                        one.said())

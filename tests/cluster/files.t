@@ -141,7 +141,7 @@ def lock_times(one, two):
     root.mkdir(one.path("timed"))
     for ns in (0, 1234567890123456789, -5000000000):
         sh(one, "touch -d @%d.%09d ../timed" % divmod(ns, 10**9))
-        t.ok(t.wait_until(lambda: other.stat(two.path("timed")).st_mtime_ns == ns),
+        t.ok(t.comes_true(lambda: other.stat(two.path("timed")).st_mtime_ns == ns),
              "a lock keeps the modification time %d ns, also on another node" % ns)
     root.chmod(one.path("timed"), 0o755)
     t.fails("EACCES", "touching a lock without the right to write", user.utime, one.path("timed"))

@@ -111,7 +111,7 @@ class Fleet:
             leader = self.cluster.leader(*self.servers)
             return (sorted(set(leader.voters()) - {node.name for node in self.servers}),
                     leader.state().get("zone_loss"))
-        t.wait_until(lambda: state() == wanted, 90)
+        t.comes_true(lambda: state() == wanted, 90)
         if not t.same(state(), wanted, name):
             raise RuntimeError(self.servers[0].member()[1])
 
@@ -164,7 +164,7 @@ def test():
 
     def left():
         return [name for name in fleet.cluster.leader(*fleet.servers).members() if name.startswith("vm")]
-    t.wait_until(lambda: not left(), 90)
+    t.comes_true(lambda: not left(), 90)
     t.same(left(), [], "no ephemeral machine is still a member")
     t.note("%d grants; the leader has %d KiB" %
            (len(grants), int(t.cat("/proc/%d/statm" % fleet.cluster.leader().server_pid()).split()[1]) * 4))

@@ -66,10 +66,10 @@ def full(cluster, victim, name):
     own_fd = own.acquire(victim.unlimited("own"))
     filler = victim.agent()
     filling = filler.begin("fill", victim.data + "/filler")
-    t.ok(t.wait_until(lambda: victim.eye().is_full(victim.data)), name + ": the disk is filled")
+    t.ok(t.comes_true(lambda: victim.eye().is_full(victim.data)), name + ": the disk is filled")
     error, done = a.begin("write_all", others[0].unlimited("big"), WRITES).finish(200)
     t.same(error, None, name + ": the other nodes go on, with %d writes" % done)
-    t.ok(t.wait_until(lambda: cluster.leader() in others), name + ": a node with room is the leader")
+    t.ok(t.comes_true(lambda: cluster.leader() in others), name + ": a node with room is the leader")
     b = others[1].agent()
     fd, took = c.acquires_within(b, others[1].unlimited("more"), c.FAILOVER_S)
     t.ok(isinstance(fd, int), name + ": a node with room grants a lock, after %.2f s" % took)
@@ -78,20 +78,20 @@ def full(cluster, victim, name):
     tool = "%s/lockfs " % t.BUILD
     result = victim.eye().shell(tool + "run -n %s true" % victim.path("refused"))
     t.ok(result.returncode == 69 and "lockfs doctor" in result.stderr, name + ": " + result.stderr.strip())
-    t.ok(t.wait_until(lambda: victim.state()["state"] == "disk_full"), name + ": the status says disk_full")
-    t.ok(t.wait_until(lambda: "this node's disk is full: make room" in
+    t.ok(t.comes_true(lambda: victim.state()["state"] == "disk_full"), name + ": the status says disk_full")
+    t.ok(t.comes_true(lambda: "this node's disk is full: make room" in
                       victim.eye().shell(tool + "top --mount " + victim.mount).stdout),
          name + ": lockfs top says that the disk is full")
-    t.ok(t.wait_until(lambda: "\nlockfs_failures_tolerated 0\n" in victim.cat(".lockfs", "metrics")),
+    t.ok(t.comes_true(lambda: "\nlockfs_failures_tolerated 0\n" in victim.cat(".lockfs", "metrics")),
          name + ": the metrics of the full node say that no failure is tolerated")
     t.note(name + ": it says: " + "; ".join(victim.log().splitlines()[-2:]))
     t.same(t.outcome(own.close, own_fd), None, name + ": a claim can be closed on the full node")
-    t.ok(t.wait_until(lambda: "own" not in [row.file for row in others[0].rows(t.UNLIMITED, "holders")]),
+    t.ok(t.comes_true(lambda: "own" not in [row.file for row in others[0].rows(t.UNLIMITED, "holders")]),
          name + ": the other nodes see the release on the full node")
     victim.init.run("rm", victim.data + "/filler")
     filling.finish()
-    t.ok(t.wait_until(victim.serves, 60), name + ": the node serves when its disk has room again")
-    t.ok(t.wait_until(lambda: victim.state()["applied_index"] >= others[0].state()["commit_index"]
+    t.ok(t.comes_true(victim.serves, 60), name + ": the node serves when its disk has room again")
+    t.ok(t.comes_true(lambda: victim.state()["applied_index"] >= others[0].state()["commit_index"]
                       or victim.state()["applied_index"] == others[0].state()["applied_index"]),
          name + ": the node catches up when its disk has room again")
     for agent in (a, b, keeper, own, filler):
@@ -127,13 +127,13 @@ def all_followers_full(cluster):
                 return True
             write()
             return condition()
-        return t.wait_until(attempt, 60)
+        return t.comes_true(attempt, 60)
 
     def metrics_say_so():
         metrics = leader.cat(".lockfs", "metrics")
         return "\nlockfs_failures_tolerated 0\n" in metrics and "\nlockfs_serving 0\n" in metrics
 
-    t.ok(t.wait_until(write, 60), "writes fail when the disks of both followers are full")
+    t.ok(t.comes_true(write, 60), "writes fail when the disks of both followers are full")
     t.ok(in_the_end(lambda: leads_with(leader, "voters_full")),
          "the leader's status says that the voters' disks are full")
     t.ok(in_the_end(metrics_say_so),
@@ -146,7 +146,7 @@ def all_followers_full(cluster):
         node.init.run("rm", node.data + "/filler")
         filling.finish()
     cluster.wait_ready()
-    t.ok(t.wait_until(lambda: all(node.state()["state"] == "serving" for node in cluster)),
+    t.ok(t.comes_true(lambda: all(node.state()["state"] == "serving" for node in cluster)),
          "with room again, all nodes say serving")
 
 

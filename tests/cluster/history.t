@@ -99,7 +99,7 @@ def flood(one, three):
     for agent in [user] * 60 + [one.eye()]:
         agent.put(one.path("flood.pid"), "77", t.CLAIM)
         agent.break_lockfile(one.mount, one.path("flood.pid"))
-    t.ok(t.wait_until(lambda: broken_by(0) > before), "a user's flood does not keep root's break from the log")
+    t.ok(t.comes_true(lambda: broken_by(0) > before), "a user's flood does not keep root's break from the log")
     t.ok(0 < broken_by(NOBODY) < 60, "the log has only a part of the flood")
 
 
@@ -157,7 +157,7 @@ def reboots(cluster, one, two, three):
     before = history(one)
     for node in (one, two, three):
         reboot(cluster, node)
-    t.ok(t.wait_until(lambda: has(history(one), event="lost", path="/held", node="node3", cause="lease")),
+    t.ok(t.comes_true(lambda: has(history(one), event="lost", path="/held", node="node3", cause="lease")),
          "the claim of a machine that has booted again is told as lost")
     for node in (one, three):
         t.ok(node.says("on node3 loses the claim"), "the log of %s has that loss" % node.name)
@@ -182,11 +182,11 @@ def test():
     cluster.always = ("--op-timeout", "2")
     learner.start("--join", one.member("add", "--learner", "--print-only")[1].strip())
     cluster.wait_ready(learner)
-    t.ok(t.wait_until(lambda: len({history(node) for node in cluster}) == 1) and
+    t.ok(t.comes_true(lambda: len({history(node) for node in cluster}) == 1) and
          has(history(learner), event="revoked", path="/db"),
          "all nodes have the same history, also one that has joined later")
     cluster.isolate(learner)
-    t.ok(t.wait_until(lambda: history(learner).startswith("kind=stale age_ms=")) and
+    t.ok(t.comes_true(lambda: history(learner).startswith("kind=stale age_ms=")) and
          has(history(learner), event="revoked", path="/db"),
          "a node without a majority tells what it knows, and that this may be old")
 

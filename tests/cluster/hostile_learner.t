@@ -67,7 +67,7 @@ def hostile(voters, learner, holder, fds):
     learner.program = HOSTILE
     learner.environment = {"SEED": str(c.seed()), "FORGED_PER_MS": os.environ.get("FORGED_PER_MS", "2")}
     learner.spawn()
-    t.ok(t.wait_until(lambda: applied() >= first + ENTRIES, 120 + ENTRIES / 1000),
+    t.ok(t.comes_true(lambda: applied() >= first + ENTRIES, 120 + ENTRIES / 1000),
          "the modified daemon gets %d commands into the log" % ENTRIES)
     t.same(sh(voters[2], "lockfs run fresh -- true").returncode, 0,
            "a voter takes a lock while the modified daemon runs")
@@ -79,7 +79,7 @@ def hostile(voters, learner, holder, fds):
     growth = max(resident_kib(node) - kib for node, kib in zip(voters, memory))
     t.ok(growth < GROWTH_KIB, "the memory of a voter has grown by %d KiB at most" % growth)
     line = "ls -lR . && lockfs backup --mount %s -" % voters[1].mount
-    t.wait_until(lambda: sh(voters[1], line).returncode == 0, 10)
+    t.comes_true(lambda: sh(voters[1], line).returncode == 0, 10)
     result = sh(voters[1], line)
     t.same((result.returncode, result.stderr), (0, ""), "a voter lists all names, and makes a backup")
 

@@ -22,7 +22,7 @@ def hold(node):
 
 
 def is_replaced(node):
-    return t.wait_until(lambda: s.starts(node) > 1, 20)
+    return t.comes_true(lambda: s.starts(node) > 1, 20)
 
 
 def test():

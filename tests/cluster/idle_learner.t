@@ -40,7 +40,7 @@ def test():
     # The first seconds cost more, and so does an election on a machine that is overloaded.
     t.ok(any(measure(learner) <= BYTES_A_SECOND for _ in range(TRIES)),
          "an idle learner sends and receives at most %d bytes a second" % BYTES_A_SECOND)
-    t.ok(t.wait_until(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
+    t.ok(t.comes_true(lambda: all_are_up(cluster), 30), "no member takes another one for silent")
     holder = voters[0].agent()
     t.eventually(holder.acquire, voters[0].unlimited("x"))
     t.ok("x" in t.eventually(learner.ls, t.UNLIMITED), "the learner lists a new claim at the first read")

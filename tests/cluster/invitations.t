@@ -20,7 +20,7 @@ def several_voters(cluster):
            "the name of --address comes first in an invitation, and does not become the voter's address")
     three.kill()
     spare.start("--join", invitation)
-    t.ok(t.wait_until(spare.serves, 60), "a machine joins although the voter that invited it is dead")
+    t.ok(t.comes_true(spare.serves, 60), "a machine joins although the voter that invited it is dead")
 
     hosts = t.base() + "/hosts"
     with open(hosts, "w") as file:
@@ -30,7 +30,7 @@ def several_voters(cluster):
     late.environment = {"RESOLV_HOST_CONF": hosts + ".conf"}
     late.init.run("mount", "--bind", hosts, "/etc/hosts")
     late.start("--join", addresses(by_name)[0] + "/" + by_name.split("/", 1)[1])
-    t.ok(t.wait_until(late.serves, 60), "a name is enough, even if it leads only to a dead voter and a spare")
+    t.ok(t.comes_true(late.serves, 60), "a name is enough, even if it leads only to a dead voter and a spare")
 
 
 def ipv6_alone(cluster):

@@ -61,12 +61,12 @@ def second_node(cluster):
     given_up(two, invitation, signal.SIGINT)
     before = len(two.log())
     two.spawn("--join", invitation)
-    t.ok(t.wait_until(lambda: "cannot be reached" in two.said(before)),
+    t.ok(t.comes_true(lambda: "cannot be reached" in two.said(before)),
          "a new node waits for the first")
     t.ok(invitation[-12:] not in t.cat("/proc/%d/cmdline" % two.process.pid),
          "the secret of an invitation is not in the daemon's command line")
     one.start()
-    t.ok(t.wait_until(lambda: two.is_up() and "has joined" in two.log(), 60),
+    t.ok(t.comes_true(lambda: two.is_up() and "has joined" in two.log(), 60),
          "a waiting node joins when the first one is back")
     cluster.wait_ready(two)
     t.same((one.voters(), two.state()["ttl_ms"]), (["node1"], "3000"),
@@ -90,7 +90,7 @@ def third_node(cluster, used):
     t.same(sorted(os.listdir(three.data)), files, "a refused data directory is left unchanged")
     shutil.rmtree(three.data)
     refused(three, "an invitation that was used", "used up", "--join", used)
-    t.ok(t.wait_until(lambda: three.address() + " is refused" in one.log()),
+    t.ok(t.comes_true(lambda: three.address() + " is refused" in one.log()),
          "the inviting node logs a refused invitation")
     refused(three, "an invitation that has expired", "has expired", "--join",
             one.invite("add", "--valid", "1ms"))
@@ -98,7 +98,7 @@ def third_node(cluster, used):
     t.same(len(one.members()), 2, "no refused invitation has made a member")
     with standard_input(three, good):
         three.start("--join", "-")
-    t.ok(t.wait_until(lambda: all(len(node.voters()) == 3 for node in cluster)),
+    t.ok(t.comes_true(lambda: all(len(node.voters()) == 3 for node in cluster)),
          "an invitation from standard input is accepted, and three nodes vote")
     three.stop()
     with standard_input(three, foreign):
@@ -144,12 +144,12 @@ def other_settings(cluster):
     for option, value in (("--ttl", "6"), ("--election-ms", "100"), ("--max-drift", "4")):
         refused(two, "a restart with another " + option, option, option, value)
     two.start(*two.options)
-    t.ok(t.wait_until(two.serves), "a restart may repeat the options that the cluster began with")
+    t.ok(t.comes_true(two.serves), "a restart may repeat the options that the cluster began with")
 
 
 def all_connected(cluster):
     expected = [(True, "%s:%d" % (node.address(), c.PORT)) for node in cluster]
-    return t.wait_until(lambda: all(
+    return t.comes_true(lambda: all(
         [(row[2] in ("self", "up"), row[3]) for row in node.members().values()] == expected
         for node in cluster), 60)
 
@@ -185,7 +185,7 @@ def was_away():
     cluster.wait_ready(four)
     one.kill()
     three.start()
-    t.ok(t.wait_until(three.serves, 60), "a voter that was away elects a leader of which it has no record")
+    t.ok(t.comes_true(three.serves, 60), "a voter that was away elects a leader of which it has no record")
 
 
 def test():

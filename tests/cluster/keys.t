@@ -27,9 +27,9 @@ def cannot_store(cluster, one, odd):
 def kept_out(cluster, odd):
     others = cluster.others(odd)
     words = "node %s (%s:%d) has another key" % (odd.name, odd.address(), c.PORT)
-    t.ok(t.wait_until(lambda: all(logs(node, words) for node in others)), "the others say: " + words)
-    t.ok(t.wait_until(lambda: words in others[0].member()[1]), "lockfs member says that a node has another key")
-    t.ok(t.wait_until(lambda: logs(odd, "has another key")),
+    t.ok(t.comes_true(lambda: all(logs(node, words) for node in others)), "the others say: " + words)
+    t.ok(t.comes_true(lambda: words in others[0].member()[1]), "lockfs member says that a node has another key")
+    t.ok(t.comes_true(lambda: logs(odd, "has another key")),
          "a node with the old key logs that the others have another key")
     t.same(c.tries(odd.eye(), odd.path("x")), "ETIMEDOUT", "a node with the old key grants nothing")
 
@@ -52,7 +52,7 @@ def test():
     t.ok(any(one.member("add")[0] for _ in range(100)), "the number of open invitations is limited")
     cannot_store(cluster, one, odd)
     t.same(two.member("rekey")[0], 0, "any voter makes a new key")
-    t.ok(t.wait_until(lambda: all(logs(node, "has a new key") for node in cluster)),
+    t.ok(t.comes_true(lambda: all(logs(node, "has a new key") for node in cluster)),
          "all nodes log that they use the new key")
     odd.kill()
     cluster.start(odd).wait_ready()
@@ -71,7 +71,7 @@ def test():
     t.same((code, "rekey" in said), (t.EXIT_REFUSED, True), "an invitation from before a rekey is refused")
     t.same(one.member("add")[0], 0, "a rekey frees the places of the open invitations")
     odd.start("--join", one.invite("replace", odd.name))
-    t.ok(t.wait_until(odd.serves), "a node with the old key comes back by a new invitation")
+    t.ok(t.comes_true(odd.serves), "a node with the old key comes back by a new invitation")
     t.ok(isinstance(c.held(holder, fd), int), "a claim outlasts two changes of the key")
     t.wait_until(lambda: len(one.voters()) == len(one.members()) == 3, 60)
     t.wait_until(lambda: all(row[2] in ("self", "up") for row in one.members().values()), 60)

@@ -135,7 +135,7 @@ def upgrade_while_stopped(old_daemon):
     names = ["lock%d" % number for number in range(100)]
     for name in names:
         node.eye().mkdir(node.path(name))
-    t.ok(t.wait_until(lambda: "lockfs_snapshots_total 0" not in node.cat(".lockfs", "metrics")),
+    t.ok(t.comes_true(lambda: "lockfs_snapshots_total 0" not in node.cat(".lockfs", "metrics")),
          "the release makes a snapshot")
     node.eye().mkdir(node.path("in-the-log"))
     node.stop()

@@ -14,7 +14,7 @@ OPTIONS = ("--ttl", "10", "--election-ms", "300", "--heartbeat-ms", "50")
 
 
 def has_left(voter, node):
-    return t.wait_until(lambda: node.name not in voter.members(), 60)
+    return t.comes_true(lambda: node.name not in voter.members(), 60)
 
 
 def metric(node, name):
@@ -23,8 +23,8 @@ def metric(node, name):
 
 def starts_over(node, why):
     """Returns whether the daemon logs `why`, and then grants locks."""
-    return (t.wait_until(lambda: why in node.log(), 60) and
-            t.wait_until(lambda: t.outcome(node.serves) is True, 60))
+    return (t.comes_true(lambda: why in node.log(), 60) and
+            t.comes_true(lambda: t.outcome(node.serves) is True, 60))
 
 
 def ephemeral(cluster, voter, node):

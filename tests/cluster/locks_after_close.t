@@ -39,12 +39,12 @@ def without_majority(cluster, node):
     cluster.isolate(node)
     holder.begin("close", fds.pop())
     victim.kill()
-    t.ok(t.wait_until(lambda: has_closed_all(victim)) and not holder.ready(),
+    t.ok(t.comes_true(lambda: has_closed_all(victim)) and not holder.ready(),
          "a killed process does not wait for the commit, while close(2) does")
     t.same([t.outcome(holder.finish), t.outcome(holder.close, fds.pop())], [None, None],
            "without a majority close(2) returns, and does not fail")
     cluster.heal()
-    t.ok(t.wait_until(lambda: not cluster.leader().rows("holders")),
+    t.ok(t.comes_true(lambda: not cluster.leader().rows("holders")),
          "the locks that were closed without a majority end when it is back")
     holder.kill()
 

@@ -48,7 +48,7 @@ def grant(node, name):
 
 
 def says(node, since, text):
-    return t.wait_until(lambda: text in node.log()[since:])
+    return t.comes_true(lambda: text in node.log()[since:])
 
 
 def beside_a_lagging_voter(cluster):
@@ -64,7 +64,7 @@ def beside_a_lagging_voter(cluster):
         since = len(victim.log())
         victim.start()
         t.ok(says(victim, since, LACKS), "a flipped bit is reported at the %s start" % turn)
-        t.ok(not t.wait_until(lambda: any(node.state()["role"] == "leader" for node in (victim, lagging)), 3),
+        t.ok(not t.comes_true(lambda: any(node.state()["role"] == "leader" for node in (victim, lagging)), 3),
              "the voters that lack the grant elect nobody after the %s start" % turn)
         if turn == "first":
             victim.kill()
@@ -114,7 +114,7 @@ def alone():
     node.start()
     t.ok(says(node, since, "no other voter"), "the only voter reports what it may have lost")
     t.ok(grant(node, "job4")[1] > token, "the only voter comes back by itself, and repeats no token")
-    t.ok(t.wait_until(lambda: c.held(learner.eye(), forgotten) != token),
+    t.ok(t.comes_true(lambda: c.held(learner.eye(), forgotten) != token),
          "the holder of a grant that the only voter has forgotten is told")
     t.ok(learner.wait() and "the voters have lost" in learner.log(),
          "a learner that has applied what the voters have lost stops, and says why")

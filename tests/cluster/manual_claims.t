@@ -92,7 +92,7 @@ def learner(cluster, node, voter):
     t.same(give_back(node, ("db", "a"), b"ops"), "EPERM", "a learner does not end what a voter has kept")
     token = take(node, ("reboot",), b"web3")
     node.stop()
-    t.ok(t.wait_until(lambda: node.name not in voter.members(), 60), "an ephemeral member with a manual claim leaves")
+    t.ok(t.comes_true(lambda: node.name not in voter.members(), 60), "an ephemeral member with a manual claim leaves")
     join_anew()
     t.same(give_back(node, ("reboot",), b"web3"), token,
            "a machine gives its manual claim back after it has joined anew")
@@ -107,7 +107,7 @@ def expiry(cluster):
     take(node, ("timed", "a"), b"ops", b"", 3000)
     leader.kill()
     waiter = node.agent()
-    got = t.wait_until(lambda: isinstance(t.outcome(waiter.flock_file, node.path("timed", "b"), t.EXCLUSIVE), int), 60)
+    got = t.comes_true(lambda: isinstance(t.outcome(waiter.flock_file, node.path("timed", "b"), t.EXCLUSIVE), int), 60)
     t.ok(got and time.monotonic() - began > 2.9, "a claim ends under the next leader, and not before its time")
     waiter.kill()
     cluster.start(leader)
@@ -119,7 +119,7 @@ def unnamed(node):
     t.put(early, "node 7\nunnamed 1\n", t.PLAIN)
     node.init.run("mount", "--bind", early, status)
     pid = node.init.spawn([t.BUILD + "/lockfs", "lock", "--reason", "x", node.path("new")], t.base() + "/said", {})
-    t.wait_until(lambda: node.init.poll_child(pid) is not None, 0.5)
+    t.comes_true(lambda: node.init.poll_child(pid) is not None, 0.5)  # times out unless the tool is wrong
     node.init.run("umount", "--lazy", status)
     t.wait_until(lambda: node.init.poll_child(pid) is not None)
     t.same(node.rows("holders")[0].marks[-1], "holder=root@" + node.name, "lockfs lock waits for the name of its node")

@@ -30,7 +30,7 @@ def wait_for(node, *expected):
     def found():
         return {name: (row[0], row[3].split(":")[0]) for name, row in node.members().items()}
     wanted = {other.name: ("voter", other.address()) for other in expected}
-    t.wait_until(lambda: found() == wanted, 30)
+    t.comes_true(lambda: found() == wanted, 30)
     t.same(found(), wanted, "%s vote" % ", ".join(wanted))
 
 
@@ -40,7 +40,7 @@ def ends_removed(node, what):
 
 def hangs(one, three):
     three.stop_clock()
-    t.ok(t.wait_until(lambda: "silent" in one.member()[1]), "a daemon that hangs is shown as silent")
+    t.ok(t.comes_true(lambda: "silent" in one.member()[1]), "a daemon that hangs is shown as silent")
     t.note(one.member()[1])
     t.ok("One more loss stops all grants. To replace node3" in one.member()[1],
          "lockfs member says how to replace a silent voter")
@@ -76,12 +76,12 @@ def comes_back(four, data):
 
 def is_replaced_alive(cluster, one, two, three, four):
     invitation = one.invite("replace", "node2")
-    t.ok(t.wait_until(two.serves), "a member serves until its successor has come")
+    t.ok(t.comes_true(two.serves), "a member serves until its successor has come")
     holder = two.agent()
     fd = holder.acquire(two.unlimited("waited-for"))
     four.name = "node2"
     four.start("--join", invitation)
-    t.ok(t.wait_until(lambda: "leaving" in one.member()[1]),
+    t.ok(t.comes_true(lambda: "leaving" in one.member()[1]),
          "a replaced member is listed as leaving while it holds a lock")
     t.ok("add a third" not in one.member()[1], "lockfs member does not ask for a third voter during a replacement")
     holder.close(fd)
@@ -91,7 +91,7 @@ def is_replaced_alive(cluster, one, two, three, four):
 
 
 def leader_is_removed(cluster, one, three, four):
-    t.ok(t.wait_until(lambda: one.member("lead", "node3")[0] == 0, 60), "leadership is handed over")
+    t.ok(t.comes_true(lambda: one.member("lead", "node3")[0] == 0, 60), "leadership is handed over")
     cluster.wait_ready(one, three, four)
     holder, waiter, operator = three.agent(), three.agent(), one.agent()
     fd = holder.acquire(three.unlimited("drained"))
@@ -103,9 +103,9 @@ def leader_is_removed(cluster, one, three, four):
            "a member that is to leave refuses new claims with ENOLCK")
     code, said = three.eye().code_and_output([t.BUILD + "/lockfs", "run", three.path("new"), "true"])
     t.same((code, "removed" in said), (69, True), "lockfs run names the removal as a possible reason")
-    t.ok(t.wait_until(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
+    t.ok(t.comes_true(lambda: three.eye().health() == (503, "This node is being removed from the cluster.\n")),
          "/healthz says that the node is being removed")
-    t.ok(not t.wait_until(operator.ready, 2) and isinstance(c.held(holder, fd), int),
+    t.ok(not t.comes_true(operator.ready, 2) and isinstance(c.held(holder, fd), int),
          "a removal waits for the claims of the member")
     holder.close(fd)
     code, said = operator.finish()

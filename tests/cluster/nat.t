@@ -27,7 +27,7 @@ def copy_beside_original(node):
     t.list_process(process.pid)
     t.same((process.wait(), "still runs" in t.cat(copy + ".log")), (t.EXIT_REFUSED, True),
            "a copy of a learner that runs is refused, and stops")
-    t.ok(t.wait_until(node.serves), "a learner goes on serving after its copy was refused")
+    t.ok(t.comes_true(node.serves), "a learner goes on serving after its copy was refused")
 
 
 def test():
@@ -55,7 +55,7 @@ def test():
 
     since = len(one.log())
     nat.forget()
-    t.ok(t.wait_until(lambda: "is lost" in one.said(since)), "a learner notices that the router has forgotten it")
+    t.ok(t.comes_true(lambda: "is lost" in one.said(since)), "a learner notices that the router has forgotten it")
     cluster.wait_ready(one, two)
     t.same(c.held(holder, fd), token, "a learner behind NAT connects again before its claim is lost")
     s.crash(one)

@@ -27,26 +27,26 @@ def test():
 
     second.start("--join", cluster.invitation())
     cluster.wait_ready(second)
-    t.ok(t.wait_until(lambda: states(cut_off).get(second.name) == "-" and states(second).get(cut_off.name) == "-"),
+    t.ok(t.comes_true(lambda: states(cut_off).get(second.name) == "-" and states(second).get(cut_off.name) == "-"),
          "a learner and a spare do not connect, and neither lists the other as down")
     cluster.isolate(cut_off)
     t.same(first.member("remove", first.name)[0], 0, "the only voter leaves its vote to the spare")
     t.same(first.wait(60), t.EXIT_REMOVED, "the removed only voter exits as removed")
-    t.ok(t.wait_until(present.serves, 60), "a learner follows the vote")
+    t.ok(t.comes_true(present.serves, 60), "a learner follows the vote")
     cluster.heal()
-    t.ok(t.wait_until(cut_off.serves, 60), "a learner that was cut off finds the former spare")
+    t.ok(t.comes_true(cut_off.serves, 60), "a learner that was cut off finds the former spare")
 
     t.put(hosts, "%s locks.example\n" % second.address())
     down.start()
-    t.ok(t.wait_until(down.serves, 60),
+    t.ok(t.comes_true(down.serves, 60),
          "a learner that knows no present member finds one by the name in its invitation")
 
     lost.start()
-    t.ok(t.wait_until(lambda: "no member of the cluster answers" in lost.log(), 60),
+    t.ok(t.comes_true(lambda: "no member of the cluster answers" in lost.log(), 60),
          "a learner that knows no address of a present member logs that")
     lost.stop()
     lost.start("--join", cluster.invitation("--learner"))
-    t.ok(t.wait_until(lost.serves, 60), "a learner finds the cluster again by a new invitation")
+    t.ok(t.comes_true(lost.serves, 60), "a learner finds the cluster again by a new invitation")
 
 
 t.main(test)

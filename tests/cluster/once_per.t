@@ -45,13 +45,13 @@ def test():
     doomed, other = cluster.followers()
     start(doomed, "%s/lockfs run --ttl %d /locks/short.lock sleep 1000" % (t.BUILD, TTL_S))
     start(doomed, "%s/lockfs run /locks/long.lock sleep 1000" % t.BUILD)
-    t.ok(t.wait_until(lambda: len(leader.rows("holders")) == 2), "a machine holds two locks, one with --ttl")
+    t.ok(t.comes_true(lambda: len(leader.rows("holders")) == 2), "a machine holds two locks, one with --ttl")
     leader.put("ttl %d" % TTL_S, ".lockfs", "settings")
 
     start(doomed, line)
-    t.ok(t.wait_until(lambda: os.path.exists(t.base() + "/first")), "the first machine begins the job of README's line")
+    t.ok(t.comes_true(lambda: os.path.exists(t.base() + "/first")), "the first machine begins the job of README's line")
     others = [start(node, line) for node in (leader, other)]
-    t.ok(t.wait_until(lambda: len(leader.rows("waiters")) == 2), "the two other machines wait for the job")
+    t.ok(t.comes_true(lambda: len(leader.rows("waiters")) == 2), "the two other machines wait for the job")
     doomed.die()
     t.same(sorted(wait() for wait in others), [(0, ""), (75, "")],
            "one machine takes over from the dead one, and cron has nothing to mail")
@@ -59,7 +59,7 @@ def test():
     t.same(t.cat(t.base() + "/ran"), "\n\n", "the job was started twice")
     t.same(re.findall(r" end=(\w+)", leader.cat(".lockfs", "jobs")), ["machine_lost", "exit"],
            "`jobs` records a lost machine and then an exit")
-    t.ok(t.wait_until(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
+    t.ok(t.comes_true(lambda: "short.lock" not in leader.cat("holders")), "the claim with --ttl has expired")
     t.ok("long.lock" in leader.cat("holders"), "a claim without --ttl keeps the TTL that the cluster had at its grant")
     success_in_doubt(cluster, other)
 

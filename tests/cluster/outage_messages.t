@@ -18,7 +18,7 @@ def end_growth(node):
     The log gets no third segment, since a directory has its name. On disks that are really full, as in
     full_disk.t, a log may get the room that a snapshot frees, and the others could not follow it.
     """
-    t.ok(t.wait_until(lambda: os.path.exists(node.data + "/log-%016d" % 2)), node.name + " has its spare segment")
+    t.ok(t.comes_true(lambda: os.path.exists(node.data + "/log-%016d" % 2)), node.name + " has its spare segment")
     obstacle = node.data + "/log-%016d.new" % 3
     os.mkdir(obstacle)
     return obstacle
@@ -56,7 +56,7 @@ def comes(where, *texts, look=top):
     def there():
         shown[:] = [look(where)]
         return all(text in shown[0] for text in texts)
-    if t.wait_until(there):
+    if t.comes_true(there):
         return True
     t.note("it says: " + shown[0])
     return False
@@ -98,7 +98,7 @@ def elections(cluster):
          "during an election top says that its screen is old, and why")
     node.stop_clock()
     terminal.shell(tmux + "send-keys -t quits: q")
-    t.ok(t.wait_until(lambda: screen("quits") == ""), "q ends top, although the daemon hangs with its request")
+    t.ok(t.comes_true(lambda: screen("quits") == ""), "q ends top, although the daemon hangs with its request")
     node.go_on()
     code, said = run(node, "-w 1s", node.path("elected"), "true")
     t.ok(code == 69 and "an election" in said, "run -w does not take the lock for held: " + said)
@@ -106,10 +106,10 @@ def elections(cluster):
     cluster.heal()
     result = waits.finish()
     t.same((result.returncode, result.stdout), (0, "ran\n"), "run waits for the end of an election")
-    t.ok(t.wait_until(lambda: "serving; leader %s; 3 voters; down: %s"
+    t.ok(t.comes_true(lambda: "serving; leader %s; 3 voters; down: %s"
                       % (cluster.leader(node, other).name, old.name) in screen()),
          "top names the new leader, and the node that is down")
-    t.ok(t.wait_until(lambda: screen().splitlines()[2] == ""), "top shows no trouble after the election")
+    t.ok(t.comes_true(lambda: screen().splitlines()[2] == ""), "top shows no trouble after the election")
     terminal.shell(tmux + "kill-server")
     terminal.kill()
     waits.kill()
@@ -167,12 +167,12 @@ def full_disks(cluster):
         def refused():
             code, said = run(each, "-n", each.path("free"), "true")
             return code == 69 and "disk is full" in said
-        t.ok(t.wait_until(refused), "run -n exits with 69, and says that the disk is full")
+        t.ok(t.comes_true(refused), "run -n exits with 69, and says that the disk is full")
     for obstacle in obstacles:
         os.rmdir(obstacle)
     for each in cluster:
         t.ok(comes(each, "serving; leader"), "%s sees the room before anybody asks for a lock" % each.name)
-    t.ok(t.wait_until(lambda: run(node, "-n", node.path("free"), "true")[0] == 0, 60),
+    t.ok(t.comes_true(lambda: run(node, "-n", node.path("free"), "true")[0] == 0, 60),
          "run succeeds when the disks have room again")
 
 

@@ -77,7 +77,7 @@ def minority(cluster, alone, name):
     blocker = others[1].agent()
     fb = blocker.flock_file(others[1].path("queue"), t.EXCLUSIVE)
     waiter.begin("flock", fw, t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: others[0].rows("waiters")), name + ": a waiter is queued before the cut")
+    t.ok(t.comes_true(lambda: others[0].rows("waiters")), name + ": a waiter is queued before the cut")
     b = others[1].agent()
     # Nothing but renewals must be what keeps it: the grant is longer ago than a TTL.
     granted = time.monotonic()
@@ -116,20 +116,20 @@ def minority(cluster, alone, name):
     t.ok("lockfs_leader 0" in alone.cat(".lockfs", "metrics"), name + ": the metrics can be read without a majority")
     t.ok(not waiter.ready(), name + ": a flock waiter goes on waiting without a majority")
 
-    t.ok(t.wait_until(lambda: all(misses(alone, other) for other in others)),
+    t.ok(t.comes_true(lambda: all(misses(alone, other) for other in others)),
          name + ": the cut-off node logs that it cannot reach the others")
     cluster.heal()
-    t.ok(t.wait_until(alone.serves, 30), name + ": the node serves again after the cut")
-    t.ok(t.wait_until(lambda: "answered again" in alone.log().rpartition("no majority")[2]),
+    t.ok(t.comes_true(alone.serves, 30), name + ": the node serves again after the cut")
+    t.ok(t.comes_true(lambda: "answered again" in alone.log().rpartition("no majority")[2]),
          name + ": the log says that the majority has answered again")
-    t.ok(t.wait_until(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
+    t.ok(t.comes_true(lambda: not any(misses(a, b) for a in cluster for b in cluster)),
          name + ": all nodes log that they reach each other again")
     t.same(holder.says(), "ESTALE", name + ": a lost claim stays lost after the cut")
     t.fails("ESTALE", name + ": the loser's read of `token` after the cut",
             holder.agent.cat, alone.path("job", "token"))
     t.same([row.node for row in alone.rows("job", "holders")], [others[1].name],
            name + ": the node lists the new holder after the cut")
-    fd = t.wait_until(lambda: _locks(b, others[1].path("ghost")))
+    fd = t.comes_true(lambda: _locks(b, others[1].path("ghost")))
     t.ok(fd, name + ": a lock whose request timed out is free after the cut")
     t.same(c.held(ghost, fg), "ENODATA", name + ": the handle of a request that timed out holds nothing")
     ghost.kill()
@@ -162,7 +162,7 @@ def short(cluster):
         holder = Holder(alone, "job", "x")
     t.ok(kept, "a short cut: the lease is kept")
     t.same(got, "ETIMEDOUT", "a non-blocking flock during a short cut times out")
-    fd = t.wait_until(lambda: _locks(b, other.path("ghost")), 10)
+    fd = t.comes_true(lambda: _locks(b, other.path("ghost")), 10)
     t.ok(fd, "a lock whose request timed out in a short cut is free afterwards")
     t.same(c.held(ghost, fg), "ENODATA", "the handle of a request that timed out in a short cut holds nothing")
     for agent in (ghost, b):
@@ -180,7 +180,7 @@ def nobody_left(cluster):
     cluster.isolate(one)
     cluster.cut(two, three)
     began = time.monotonic()
-    t.ok(t.wait_until(lambda: [holder.says() for holder in holders] == ["ESTALE"] * 3),
+    t.ok(t.comes_true(lambda: [holder.says() for holder in holders] == ["ESTALE"] * 3),
          "all holders get ESTALE when all nodes are cut apart")
     t.note("after %.2f s" % (time.monotonic() - began))
     waiter.begin("flock", fw, t.EXCLUSIVE)
@@ -196,7 +196,7 @@ def nobody_left(cluster):
     for holder in holders:
         holder.end()
     waiter.kill()
-    t.ok(t.wait_until(lambda: not one.rows("holders") + one.rows(t.UNLIMITED, "holders")),
+    t.ok(t.comes_true(lambda: not one.rows("holders") + one.rows(t.UNLIMITED, "holders")),
          "no holder is left after the full partition")
 
 
@@ -247,7 +247,7 @@ def one_way(cluster, hears):
     holder.check_loss(name)
     t.same(far.says(), far.number, name + ": the other nodes lose no claim")
     cluster.heal()
-    t.ok(t.wait_until(odd.serves, 30), name + ": the follower serves again after the cut")
+    t.ok(t.comes_true(odd.serves, 30), name + ": the follower serves again after the cut")
     for one in (holder, far):
         one.end()
     b.kill()

@@ -54,13 +54,13 @@ def test():
 
     cluster.isolate(node)
     set_rtc(node.number, -7200 + 200)
-    t.ok(t.wait_until(lambda: holder[0].lease_of(holder[1]) < (TTL_S - 200) * 1000, 5), "a short pause is taken off the lease")
+    t.ok(t.comes_true(lambda: holder[0].lease_of(holder[1]) < (TTL_S - 200) * 1000, 5), "a short pause is taken off the lease")
     cluster.heal()
-    t.ok(t.wait_until(lambda: holder[0].lease_of(holder[1]) > (TTL_S - 100) * 1000), "a renewal restores the lease")
+    t.ok(t.comes_true(lambda: holder[0].lease_of(holder[1]) > (TTL_S - 100) * 1000), "a renewal restores the lease")
 
     set_rtc(node.number, -7200 + 200 + TTL_S)
-    t.ok(t.wait_until(holder[0].signals_seen, 5), "after a pause of a TTL the holder gets its signal without any call")
-    t.ok(c.held(*holder) == "ESTALE" and t.wait_until(lambda: NOTICED in node.log(), 5),
+    t.ok(t.comes_true(holder[0].signals_seen, 5), "after a pause of a TTL the holder gets its signal without any call")
+    t.ok(c.held(*holder) == "ESTALE" and t.comes_true(lambda: NOTICED in node.log(), 5),
          "a pause of a TTL ends the claim, and the log says why")
 
     holder = hold(node)
@@ -71,8 +71,8 @@ def test():
 
     holder = hold(leader)
     set_rtc(leader.number, 3 * TTL_S)
-    t.ok(t.wait_until(holder[0].signals_seen, 5), "a leader loses its own claim by a pause")
-    t.ok(t.wait_until(leader.serves) and isinstance(c.held(*bystander), int),
+    t.ok(t.comes_true(holder[0].signals_seen, 5), "a leader loses its own claim by a pause")
+    t.ok(t.comes_true(leader.serves) and isinstance(c.held(*bystander), int),
          "a paused leader serves again, and has ended no claim of another node")
 
 

@@ -73,7 +73,7 @@ def side_by_side(rows, start, has_ended):
         while left and len(running) < AT_ONCE:
             row = left.pop(0)
             running.append((row, start(row)))
-        ended = t.wait_until(lambda: [pair for pair in running if has_ended(*pair)], 150)
+        ended = t.comes_true(lambda: [pair for pair in running if has_ended(*pair)], 150)
         if not ended:
             raise TimeoutError("these hang: %s" % [row.way.label for row, _ in running])
         for pair in ended:
@@ -116,7 +116,7 @@ def expect(rows, node, part, when, wanted):
             if run.got():
                 del refused[row]
         return not refused
-    t.wait_until(all_are_free, 60)
+    t.comes_true(all_are_free, 60)
     for row in rows:
         if wanted(row) == "free" and not t.ok(row not in refused, "%s is free %s" % (row.way.label, when)):
             t.note(refused[row].said())

@@ -78,7 +78,7 @@ def committers(one, two):
 def ping_pong(one, two):
     way = p.Way("ping_pong", 'exec stdbuf -o0 ping_pong -rw "$F" 3')
     runs = [way.start(node, node.path("files", "ping-pong")) for node in (one, two)]
-    t.ok(t.wait_until(lambda: all("data increment = 2" in run.said() for run in runs)),
+    t.ok(t.comes_true(lambda: all("data increment = 2" in run.said() for run in runs)),
          "ping_pong: data increment = 2 on both nodes")
     for run in runs:
         run.kill()

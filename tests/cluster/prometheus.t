@@ -85,18 +85,18 @@ def same_on_all(cluster, value):
 
 
 def scraped(cluster):
-    t.ok(t.wait_until(lambda: values(cluster, 'up{job="lockfs"}') == same_on_all(cluster, 1)),
+    t.ok(t.comes_true(lambda: values(cluster, 'up{job="lockfs"}') == same_on_all(cluster, 1)),
          "Prometheus reads all nodes")
-    t.ok(t.wait_until(lambda: values(cluster, "lockfs_serving") == same_on_all(cluster, 1)),
+    t.ok(t.comes_true(lambda: values(cluster, "lockfs_serving") == same_on_all(cluster, 1)),
          "lockfs_serving is 1 on all nodes")
-    t.ok(t.wait_until(lambda: values(cluster, "lockfs_failures_tolerated") == same_on_all(cluster, 1)),
+    t.ok(t.comes_true(lambda: values(cluster, "lockfs_failures_tolerated") == same_on_all(cluster, 1)),
          "lockfs_failures_tolerated is 1 on all nodes")
     # The samples of the nodes are of different moments.
-    t.ok(t.wait_until(lambda: values(cluster, "sum(lockfs_leader)") == {"": 1}),
+    t.ok(t.comes_true(lambda: values(cluster, "sum(lockfs_leader)") == {"": 1}),
          "lockfs_leader is 1 on exactly one node")
     t.same(values(cluster, "count by (instance) (lockfs_peer_round_trip_seconds < 1)"), same_on_all(cluster, 2),
            "each node reports the round trip to both peers")
-    t.ok(t.wait_until(lambda: values(cluster, "count(lockfs_round_trip_seconds_count > 0)") == {"": 3}),
+    t.ok(t.comes_true(lambda: values(cluster, "count(lockfs_round_trip_seconds_count > 0)") == {"": 3}),
          "each node has a histogram of round trips")
 
 
@@ -110,7 +110,7 @@ def dashboard(cluster):
     # One byte that Prometheus does not accept would end all scrapes.
     agent.code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day",
                            cluster.nodes[1].path('a "b"\\\n\udcffä'), "--", "true"])
-    t.ok(t.wait_until(lambda: [one["metric"]["path"] for one in query(cluster, "job_path:lockfs_job_deadline:seconds")] ==
+    t.ok(t.comes_true(lambda: [one["metric"]["path"] for one in query(cluster, "job_path:lockfs_job_deadline:seconds")] ==
                       [r'/a "b"\134\012\377ä']), "a job with an odd name has one deadline for all nodes")
 
     def use():
@@ -141,7 +141,7 @@ def dashboard(cluster):
         left[:] = [one for one in left if is_empty(one)]
         return not left
 
-    t.ok(t.wait_until(look), "all %d expressions of the dashboard have values" % len(expressions))
+    t.ok(t.comes_true(look), "all %d expressions of the dashboard have values" % len(expressions))
     for one in left:
         t.note("%s: %s" % (one, query(cluster, one)))
     agent.kill()
@@ -151,16 +151,16 @@ def dashboard(cluster):
 def one_fails(cluster):
     one, two, three = cluster
     three.kill()
-    t.ok(t.wait_until(lambda: values(cluster, "lockfs_failures_tolerated") == {one.address(): 0, two.address(): 0}),
+    t.ok(t.comes_true(lambda: values(cluster, "lockfs_failures_tolerated") == {one.address(): 0, two.address(): 0}),
          "lockfs_failures_tolerated is 0 after a node has failed")
-    t.ok(t.wait_until(lambda: [alert["metric"]["alertname"] for alert in
+    t.ok(t.comes_true(lambda: [alert["metric"]["alertname"] for alert in
                                query(cluster, 'ALERTS{alertname=~"Lockfs(Down|NoSpareNode)"}')].count("LockfsNoSpareNode") == 2),
          "the alert LockfsNoSpareNode is pending after a node has failed")
     two.kill()
-    t.ok(t.wait_until(lambda: one.eye().fetch("http://%s:%d/healthz" % (one.address(), PORT))[0] == 503),
+    t.ok(t.comes_true(lambda: one.eye().fetch("http://%s:%d/healthz" % (one.address(), PORT))[0] == 503),
          "without a majority /healthz says 503")
     t.note(one.eye().fetch("http://%s:%d/healthz" % (one.address(), PORT))[1].strip())
-    t.ok(t.wait_until(lambda: values(cluster, "lockfs_serving") == {one.address(): 0}),
+    t.ok(t.comes_true(lambda: values(cluster, "lockfs_serving") == {one.address(): 0}),
          "lockfs_serving is 0 without a majority")
 
 

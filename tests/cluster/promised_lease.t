@@ -88,7 +88,7 @@ def test():
     t.ok(not is_free(other, "promised"), "a claim whose lease was promised outlasts the restart")
     t.ok(is_free(other, "silent"), "a claim whose holder has not asked ends at once")
     t.ok(is_free(other, "dead"), "a promised claim whose holder has died ends at once")
-    t.ok(t.wait_until(lambda: is_free(other, "short", "b")) and time.monotonic() > promised_until,
+    t.ok(t.comes_true(lambda: is_free(other, "short", "b")) and time.monotonic() > promised_until,
          "a promised claim ends when its lease has run out, and not before")
     die_and_start(node)
     t.ok(not is_free(other, "promised"), "a promised claim outlasts a second restart")

@@ -58,7 +58,7 @@ def test():
     t.ok('lockfs_quota_refusals_total{what="contents_bytes"} %d\n' % WRITERS in one.cat(".lockfs", "metrics"),
          "a metric counts the refusals")
     line = "user %d has %d bytes of contents" % (GREEDY, SHARE)
-    t.ok(t.wait_until(lambda: line in one.log()) and one.log().count(line) < WRITERS,
+    t.ok(t.comes_true(lambda: line in one.log()) and one.log().count(line) < WRITERS,
          "the log names the greedy user, but not at each refusal")
     writers[0].unlink(one.unlimited("0-0"))
     t.same(writes(greedy, two.unlimited("again")), 1, "the greedy user can write again after removing a file")

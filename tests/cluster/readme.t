@@ -160,7 +160,7 @@ def by_hand(machines):
     for machine in machines[1:]:
         said = machine.run("mkdir /locks; " + join.replace("INVITATION", invitation), "a daemon joins by hand")
         t.ok("has joined" in said, "lockfsd says that it has joined")
-    t.ok(all(t.wait_until(machine.serves) for machine in machines),
+    t.ok(all(t.comes_true(machine.serves) for machine in machines),
          "all three machines that were started by hand grant locks")
 
 

@@ -98,14 +98,14 @@ def body():
         return t.outcome(ill.node.cat, lock, name).count("\n")
 
     def reboot_next(among):
-        due = t.wait_until(lambda: [machine for machine in down() if machine in among and machine.boots == 0], 60)
+        due = t.comes_true(lambda: [machine for machine in down() if machine in among and machine.boots == 0], 60)
         if not due:
             raise RuntimeError("no machine reboots: " + "".join(t.outcome(t.cat, m.file("said")) for m in among))
         due[0].reboot()
 
     for machine in voters[:2]:
         ask(machine)
-    t.ok(t.wait_until(lambda: lines("reboot-voter", "waiters") == 1 and down()), "two voters get the two slots")
+    t.ok(t.comes_true(lambda: lines("reboot-voter", "waiters") == 1 and down()), "two voters get the two slots")
     t.same(len(down()), 1, "the second voter waits for the first although it has a slot")
     first = down()[0]
     t.ok(first.ends_well(first.start_service()) and lines("reboot", "holders") == 2,
@@ -115,7 +115,7 @@ def body():
     t.put(ill.file("ill"), "", t.PLAIN)
     for count, machine in enumerate((ill, other, voters[2]), 1):
         ask(machine)
-        t.ok(t.wait_until(lambda: lines("reboot", "waiters") == count), machine.node.name + " waits for a slot")
+        t.ok(t.comes_true(lambda: lines("reboot", "waiters") == count), machine.node.name + " waits for a slot")
     reboot_next(voters)
     reboot_next([ill])
     for _ in range(3):

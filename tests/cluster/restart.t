@@ -24,7 +24,7 @@ def test():
             agent.put(node.path(node.name + ".lock"), str(agent.pid), t.CLAIM)
         waiter = one.agent()
         waiter.begin("flock_file", one.unlimited("of-2"), t.EXCLUSIVE)
-        t.ok(t.wait_until(lambda: one.rows(t.UNLIMITED, "waiters")),
+        t.ok(t.comes_true(lambda: one.rows(t.UNLIMITED, "waiters")),
              name + ": a waiter is queued before the daemons are killed")
         t.ok(min(numbers) > highest, name + ": tokens are larger than all before")
         highest = max(numbers)
@@ -41,7 +41,7 @@ def test():
             node.spawn()
         cluster.wait_ready()
         three = cluster.nodes[2]
-        t.ok(t.wait_until(lambda: not three.rows(t.UNLIMITED, "holders"), 3 * c.TTL_S),
+        t.ok(t.comes_true(lambda: not three.rows(t.UNLIMITED, "holders"), 3 * c.TTL_S),
              name + ": the claims have ended after the restart")
         t.same([sorted((row.node, row.file) for row in node.rows("holders") if row.mode == "lockfile")
                 for node in cluster], [[(node.name, node.name + ".lock") for node in cluster]] * 3,
@@ -55,7 +55,7 @@ def test():
         for agent in agents:
             agent.kill()
         waiter.kill()
-        t.ok(t.wait_until(lambda: not three.rows("holders") + three.rows(t.UNLIMITED, "holders")),
+        t.ok(t.comes_true(lambda: not three.rows("holders") + three.rows(t.UNLIMITED, "holders")),
              name + ": all claims and lockfiles can be released")
     c.check_equal(cluster)
 

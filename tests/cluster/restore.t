@@ -41,11 +41,11 @@ def quarantine(node):
     t.ok(3000000 < int(node.state()["quarantine_ms"]) <= 3600000, "the quarantine of an hour outlasts a restart")
     waiter = node.agent()
     call = waiter.begin("flock_file", node.path("free"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: node.state()["waiters"] == "1"), "a request can wait in the quarantine")
+    t.ok(t.comes_true(lambda: node.state()["waiters"] == "1"), "a request can wait in the quarantine")
     said = t.base() + "/run.log"
     run = c.Process(node.init, [t.BUILD + "/lockfs", "run", node.path("other"), "true"], said, {})
     why = "lockfs: waiting for %s: the cluster was restored, and waits: see lockfs(7)\n" % node.path("other")
-    t.ok(t.wait_until(lambda: why in t.cat(said)), "lockfs run says why it waits, without a terminal too")
+    t.ok(t.comes_true(lambda: why in t.cat(said)), "lockfs run says why it waits, without a terminal too")
     node.put("quarantine 0\n", ".lockfs", "settings")
     t.ok(waiter.token_of(call.finish(30)) > max(numbers), "a waiter is granted when the operator ends the quarantine")
     t.same((run.wait(), t.cat(said)), (0, why), "lockfs run runs its command after the quarantine, and prints no more")
@@ -126,7 +126,7 @@ def old_copies(cluster):
         put_back(node)
     for node in cluster:
         node.start()
-    t.ok(t.wait_until(lambda: all("both copies" in node.log() for node in cluster)),
+    t.ok(t.comes_true(lambda: all("both copies" in node.log() for node in cluster)),
          "old copies of all nodes refuse each other")
     t.same(c.tries(two.eye(), two.path("x")), "ETIMEDOUT", "old copies of all nodes grant nothing")
     for node in cluster:
@@ -209,7 +209,7 @@ def restore(cluster, backup):
     one.start("--restore", backup)
     for node in cluster.others(one):
         join_again(node, one)
-    t.ok(t.wait_until(lambda: len(two.voters()) == 3, 60), "machines can join during the quarantine")
+    t.ok(t.comes_true(lambda: len(two.voters()) == 3, 60), "machines can join during the quarantine")
     t.same(c.tries(two.eye(), two.unlimited("free")), "EEXIST", "a machine that has joined is in the quarantine too")
     two.put("quarantine 0\n", ".lockfs", "settings")
     cluster.wait_ready()

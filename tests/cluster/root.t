@@ -101,7 +101,7 @@ def with_its_machine(cluster, dying, living):
     began = time.monotonic()
     dying.die()
     t.same(existing(living, LOCKFILES), list(LOCKFILES), "lockfiles outlast a restart of the daemon")
-    t.ok(t.wait_until(lambda: time.sleep(0.2) or not existing(living, LOCKFILES), 90),
+    t.ok(t.comes_true(lambda: time.sleep(0.2) or not existing(living, LOCKFILES), 90),
          "lockfiles are removed when their machine is dead")
     t.ok(time.monotonic() - began > GRACE_S + TTL_S / 2,
          "the lockfiles of a dead machine stay for the TTL and 15 seconds")

@@ -86,7 +86,7 @@ def recording(cluster, nodes):
             for name in least:
                 least[name] = min(least[name], seconds(name, place) / round_trip_s)
             return max(least.values()) < least[everyday.RUN] + 1.5
-        t.ok(t.wait_until(is_cheap, TRYING_S), "on a %s, recording costs one more round trip" % place)
+        t.ok(t.comes_true(is_cheap, TRYING_S), "on a %s, recording costs one more round trip" % place)
         t.note("round trips on a %s: %s" % (place, {name: round(count, 1) for name, count in least.items()}))
 
 

@@ -49,7 +49,7 @@ def begin(cluster, rng):
         for node in cluster:
             commands.append(Command(node, "run-%d-%d" % (node.number, i)))
             time.sleep(rng.uniform(0, 0.1))
-    t.ok(t.wait_until(lambda: all(command.begun() for command in commands)),
+    t.ok(t.comes_true(lambda: all(command.begun() for command in commands)),
          "%d commands run" % len(commands))
     return commands
 
@@ -124,7 +124,7 @@ def test():
     for_long(cluster, commands)
     for command in commands:
         command.process.terminate()
-    t.ok(t.wait_until(lambda: all(command.process.poll() is not None for command in commands)),
+    t.ok(t.comes_true(lambda: all(command.process.poll() is not None for command in commands)),
          "each lockfs run ends after SIGTERM")
 
 

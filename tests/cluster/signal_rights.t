@@ -26,9 +26,9 @@ def check(node, sender, lose):
     user = holder(node, names[1], (USER, USER, USER), (USER, USER, USER))
     root = holder(node, names[2], (0, USER, 0), (0, 0, 0))
     lose(names)
-    t.ok(t.wait_until(user.signals_seen), "the %s signals an ordinary user's process" % sender)
-    t.ok(t.wait_until(root.signals_seen), "the %s signals root's process that asked under another effective user" % sender)
-    t.ok(t.wait_until(lambda: "process %d gets no signal" % became_root.getpid() in node.log(), 5) and
+    t.ok(t.comes_true(user.signals_seen), "the %s signals an ordinary user's process" % sender)
+    t.ok(t.comes_true(root.signals_seen), "the %s signals root's process that asked under another effective user" % sender)
+    t.ok(t.comes_true(lambda: "process %d gets no signal" % became_root.getpid() in node.log(), 5) and
          not became_root.signals_seen(), "the %s does not signal a process that has become root, and says so" % sender)
 
 

@@ -99,7 +99,7 @@ def without_answers(cluster, node):
                                 (writer, signal.SIGKILL, "a write")):
         t.ok(not agent.ready(), "a handled signal does not end " + what)
         agent.signal(number)
-        t.ok(t.wait_until(lambda: has_ended(agent), 15),
+        t.ok(t.comes_true(lambda: has_ended(agent), 15),
              "%s after a handled signal ends %s" % (number.name, what))
     s.send(node, node.server(), signal.SIGKILL)
     cluster.heal()

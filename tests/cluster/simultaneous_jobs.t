@@ -36,7 +36,7 @@ def first_entries(node):
         return int(node.state()["applied_index"]) - before
 
     # The cluster may log something of its own meanwhile.
-    t.ok(t.wait_until(lambda: count() == 5, 20),
+    t.ok(t.comes_true(lambda: count() == 5, 20),
          "a first job logs its file, the grant, the run's beginning and end, and the release")
 
 

@@ -30,14 +30,14 @@ def test():
     cluster.wait_ready(other)
     t.ok(True, "another node restarts and serves while the leader's fsync hangs")
     leader.put("ttl 7\n", ".lockfs", "settings")
-    t.ok(t.wait_until(lambda: "ttl 7" in third.cat(".lockfs", "settings")),
+    t.ok(t.comes_true(lambda: "ttl 7" in third.cat(".lockfs", "settings")),
          "the TTL can be changed while the leader's fsync hangs")
     t.ok(isinstance(c.tries(agent, leader.unlimited("x")), int), "the leader grants locks while its fsync hangs")
     t.ok(isinstance(c.held(agent, fd), int), "the leader keeps its claim while its fsync hangs")
     t.same(cluster.leader().number, leader.number, "the leader stays the leader while its fsync hangs")
     before = known(leader)
     os.unlink(flag(leader.number))
-    t.ok(t.wait_until(lambda: known(leader) != before), "the leader writes its file `cluster` when fsync works again")
+    t.ok(t.comes_true(lambda: known(leader) != before), "the leader writes its file `cluster` when fsync works again")
     agent.kill()
 
 

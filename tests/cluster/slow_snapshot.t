@@ -72,7 +72,7 @@ def test():
     cluster.heal()
     longest, whole = watcher.finish(60)
     os.unlink(flag(follower.number))
-    t.ok(t.wait_until(lambda: "a snapshot up to entry" in follower.said(before)),
+    t.ok(t.comes_true(lambda: "a snapshot up to entry" in follower.said(before)),
          "a follower is sent a snapshot")
     t.ok(longest < whole / 4, "a follower answers while it reads a snapshot: the longest wait took %.2f of %.2f s" %
          (longest, whole))

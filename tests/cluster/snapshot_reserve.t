@@ -34,7 +34,7 @@ def test():
     def size():
         return os.stat(away.data + "/reserve").st_size
 
-    t.ok(t.wait_until(lambda: size() < RESERVE_MAX), "the reserve is small again after a node has caught up")
+    t.ok(t.comes_true(lambda: size() < RESERVE_MAX), "the reserve is small again after a node has caught up")
     t.note("the reserve has %d bytes" % size())
 
 

@@ -138,7 +138,7 @@ def following(node):
             process = subprocess.Popen([*tail, "-f", mount + "/.lockfs/events"], stdout=out)
         t.wait_until(lambda: t.cat(seen))
         os.mkdir("%s/followed%d" % (mount, number))
-        t.ok(t.wait_until(lambda: "followed%d" % number in t.cat(seen)), tail[0] + " -f shows a new event")
+        t.ok(t.comes_true(lambda: "followed%d" % number in t.cat(seen)), tail[0] + " -f shows a new event")
         process.kill()
         process.wait()
 

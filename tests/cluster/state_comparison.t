@@ -80,17 +80,17 @@ def test():
         return
     t.same(contents(sound), [RIGHT] * 2, "the sound nodes return the right data")
 
-    if not t.ok(t.wait_until(lambda: any(accusations(node) for node in cluster), COMPARISON_S),
+    if not t.ok(t.comes_true(lambda: any(accusations(node) for node in cluster), COMPARISON_S),
                 "a comparison finds a difference"):
         return
     for node in cluster:
-        t.ok(t.wait_until(lambda: "node %s %s" % (victim.name, DIFFERS) in node.log()),
+        t.ok(t.comes_true(lambda: "node %s %s" % (victim.name, DIFFERS) in node.log()),
              "the log of %s names the damaged node" % node.name)
         t.ok(differences(node) > 0, "a node that has logged the difference counts it in its metric")
     t.ok(contents([victim]) != [WRONG], "a node that knows of its damage shows it to nobody")
-    t.ok(t.wait_until(lambda: SNAPSHOT in victim.said(before[victim])),
+    t.ok(t.comes_true(lambda: SNAPSHOT in victim.said(before[victim])),
          "the damaged node gets a snapshot from the leader")
-    t.ok(t.wait_until(lambda: "is repaired" in victim.log()), "the damaged node logs that it is repaired")
+    t.ok(t.comes_true(lambda: "is repaired" in victim.log()), "the damaged node logs that it is repaired")
     t.same(contents(cluster), [RIGHT] * 3, "all nodes return the right data again")
 
     t.same(c.held(holder, fd), token, "the claim is still held, with the same token")

@@ -43,7 +43,7 @@ class Lone(c.ClusterNode):
 
     def start(self, *options):
         self.spawn(*options)
-        if not t.wait_until(lambda: starts(self)):
+        if not t.comes_true(lambda: starts(self)):
             raise RuntimeError("lockfsd does not serve")
         return self
 
@@ -73,7 +73,7 @@ def send(node, pid, number):
 
 
 def crash(node):
-    """Kills the server. Returns whether another one serves."""
+    """Kills the server, and waits until another one serves."""
     before = starts(node)
     send(node, node.server(), signal.SIGKILL)
     return t.wait_until(lambda: starts(node) > before)

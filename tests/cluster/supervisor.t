@@ -30,7 +30,7 @@ class Holder:
         return c.held(self.agent, self.fd) == self.token and not self.agent.signals_seen()
 
     def check_told(self):
-        t.ok(t.wait_until(self.agent.signals_seen), "the holder gets its signal without any call")
+        t.ok(t.comes_true(self.agent.signals_seen), "the holder gets its signal without any call")
         t.fails(("ECONNABORTED", "ENOTCONN"), "a waiter's call when the mount is given up", self.waiter.finish)
         t.fails("ENOTCONN", "the ioctl for the token when the mount is given up", self.agent.token_of, self.fd)
 
@@ -69,7 +69,7 @@ def between_servers():
     killed.signal(signal.SIGKILL)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.fails("EINTR", "a wait is interrupted while nobody serves", holder.waiter.finish)
-    t.ok(t.wait_until(lambda: not node.rows("job", "waiters")),
+    t.ok(t.comes_true(lambda: not node.rows("job", "waiters")),
          "an interrupted and a killed waiter leave the queue after a takeover")
     s.stall(node)()
     node.process.terminate()
@@ -100,11 +100,11 @@ def no_successor():
     holder = Holder(node)
     s.stall(node)()
     holder.check_told()
-    t.ok(t.wait_until(lambda: "no server has taken over in time" in node.log()),
+    t.ok(t.comes_true(lambda: "no server has taken over in time" in node.log()),
          "the log says that no server has taken over within the lease")
     other.agent().flock_file(other.path("job", "c"), t.EXCLUSIVE)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(t.wait_until(node.serves), "the next server starts over")
+    t.ok(t.comes_true(node.serves), "the next server starts over")
 
 
 def in_container():
@@ -150,7 +150,7 @@ def deaths():
     holder.waiter.kill()
     holder.agent.kill()
     s.send(node, node.server(), signal.SIGTERM)
-    t.ok(t.wait_until(lambda: not node.processes()), "SIGTERM to the server ends both")
+    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the server ends both")
 
 
 def death_of_a_supervisor_at_work():
@@ -161,7 +161,7 @@ def death_of_a_supervisor_at_work():
     new = int(re.search(r"process (\d+) takes its place", node.log())[1])
     files = "/proc/%d/root/proc/%d/fd/" % (node.init.pid_here, new)
     t.wait_until(lambda: any("signalfd" in t.outcome(os.readlink, files + name) for name in os.listdir(files)))
-    t.ok(t.wait_until(lambda: s.reload(node, new) == 0) and holder.holds(),
+    t.ok(t.comes_true(lambda: s.reload(node, new) == 0) and holder.holds(),
          "the next supervisor finds a server that its predecessor was starting")
 
     def kill_supervisor():
@@ -216,9 +216,9 @@ def in_background():
     for pid in node.processes():
         s.send(node, pid, signal.SIGHUP)
     s.send(node, node.server(), signal.SIGKILL)
-    t.ok(t.wait_until(lambda: locks(node)), "SIGHUP does nothing, and a dead server is replaced")
+    t.ok(t.comes_true(lambda: locks(node)), "SIGHUP does nothing, and a dead server is replaced")
     s.send(node, min(node.processes()), signal.SIGTERM)
-    t.ok(t.wait_until(lambda: not node.processes()), "SIGTERM to the supervisor ends both")
+    t.ok(t.comes_true(lambda: not node.processes()), "SIGTERM to the supervisor ends both")
 
 
 def test():

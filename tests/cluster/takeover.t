@@ -101,7 +101,7 @@ t.ACTS.update(begin_programs=programs.begin, changed=programs.changed, end_progr
 def leave(node):
     before = s.starts(node)
     s.send(node, node.server(), signal.SIGUSR1)
-    return t.wait_until(lambda: s.starts(node) > before)
+    return t.comes_true(lambda: s.starts(node) > before)
 
 
 def restarts(node, agent, role, take_role):
@@ -123,7 +123,7 @@ def upgrade(node, agent):
     t.ok(s.crash(node) and agent.changed() == (0, 0), "a build with another layout survives its own crash")
     s.install(node, t.LOCKFSD)
     t.same((s.reload(node), agent.changed()), (t.EXIT_REFUSED, (0, 0)), "a reload back to the older layout is refused")
-    t.ok(t.wait_until(lambda: "cannot read the state of the server" in node.log()),
+    t.ok(t.comes_true(lambda: "cannot read the state of the server" in node.log()),
          "the log says that the older build cannot read the state")
 
 
@@ -137,7 +137,7 @@ def under_load(node, roles, then=lambda node, agent: None):
     cycles, queues = agent.end_programs()
     t.ok(cycles > 0, "%d grants during the takeovers, without an error or a second holder" % cycles)
     t.same(queues, [sorted(queue) for queue in queues], "the waiters are granted in their order")
-    t.ok(t.wait_until(lambda: node.state()["claims"] == "0"), "no claim is left over")
+    t.ok(t.comes_true(lambda: node.state()["claims"] == "0"), "no claim is left over")
 
 
 def test():
@@ -149,7 +149,7 @@ def test():
 
     def lead(leader):
         command = "%s/lockfs member --mount %s lead %s" % (t.BUILD, other.mount, leader.name)
-        if not t.wait_until(lambda: leader.state()["role"] == "leader" or
+        if not t.comes_true(lambda: leader.state()["role"] == "leader" or
                             other.eye().shell(command).returncode == 0, 60):
             raise RuntimeError(leader.name + " does not become the leader")
     under_load(node, {"follower": lambda: lead(other), "leader": lambda: lead(node)}, upgrade)

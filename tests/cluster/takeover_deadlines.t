@@ -35,7 +35,7 @@ def stopped_server(node):
     (long, long_fd), (short, short_fd) = hold(node, t.UNLIMITED, "long"), hold(node, "short", "a")
     s.stall(node)
     s.send(node, node.server(), signal.SIGSTOP)
-    t.ok(t.wait_until(short.signals_seen), "a holder gets its signal while no server makes a step")
+    t.ok(t.comes_true(short.signals_seen), "a holder gets its signal while no server makes a step")
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.fails("ESTALE", "the next server's answer to a holder that the supervisor has signalled",
             short.token_of, short_fd)
@@ -53,7 +53,7 @@ def death_before_the_signal(node, other):
     t.wait_until(lambda: t.cat(flag) not in ("", server))
     kill()
     kill()
-    t.ok(t.wait_until(agent.signals_seen), "a signal that the server was about to send comes from the supervisor")
+    t.ok(t.comes_true(agent.signals_seen), "a signal that the server was about to send comes from the supervisor")
 
 
 def new_key(node, other):
@@ -83,7 +83,7 @@ def successor_without_supervisor(cluster, node):
         shutil.copyfile(copy, path)
     node.process.kill()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    t.ok(t.wait_until(agent.signals_seen), "the supervisor dies while a successor waits: the holder is told")
+    t.ok(t.comes_true(agent.signals_seen), "the supervisor dies while a successor waits: the holder is told")
     t.fails("ENOTCONN", "the holder's call after the supervisor has died", agent.token_of, fd)
     node.die()
 
@@ -97,7 +97,7 @@ def crash_loop():
             agent.token_of(fd)
         s.send(node, node.server(), signal.SIGALRM)  # like a failed assertion, without a core dump
         t.wait_until(lambda: s.starts(node) > before or not node.lives())
-    t.ok(not node.lives() and s.starts(node) >= 20 and t.wait_until(agent.signals_seen),
+    t.ok(not node.lives() and s.starts(node) >= 20 and t.comes_true(agent.signals_seen),
          "servers that answer and then crash are not started for ever")
 
 
@@ -113,7 +113,7 @@ def wrong_options_and_no_server():
     node.eye().shell(start)
     t.ok(agent.token_of(fd), "a restart with wrong options ends no lock while the server lives")
     s.send(node, node.server(), signal.SIGKILL)
-    t.ok(t.wait_until(lambda: node.eye().shell(start) and agent.signals_seen()),
+    t.ok(t.comes_true(lambda: node.eye().shell(start) and agent.signals_seen()),
          "a restart with wrong options and no server signals the holder")
     t.same(node.is_up(), False, "a restart with wrong options and no server gives the mount up")
     node.die()

@@ -32,7 +32,7 @@ def go_on(node):
     """Lets a stalled server run. Returns whether it serves."""
     before = s.starts(node)
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
-    return t.wait_until(lambda: s.starts(node) > before)
+    return t.comes_true(lambda: s.starts(node) > before)
 
 
 class Holder:
@@ -126,7 +126,7 @@ def peers_wait():
     cluster = s.cluster("--ttl", "120s", "--election-ms", "200", "--heartbeat-ms", "40", environment=s.stallable)
     node = cluster.followers()[0]
     check_port_is_kept(node, Holder(node), "on a node that has joined", gap_s=3)
-    t.ok(t.wait_until(node.serves), "the other nodes reach the next server after a long gap")
+    t.ok(t.comes_true(node.serves), "the other nodes reach the next server after a long gap")
     c.check_equal(cluster)
 
 

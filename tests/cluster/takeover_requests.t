@@ -125,13 +125,13 @@ def what_callers_wait_for():
     interrupted.signal(signal.SIGINT)
     t.fails("EINTR", "a signal interrupts a wait", interrupted.finish)
     killed.kill()
-    t.ok(t.wait_until(lambda: len(node.rows("lock", "waiters")) == 1), "a killed waiter leaves the queue")
+    t.ok(t.comes_true(lambda: len(node.rows("lock", "waiters")) == 1), "a killed waiter leaves the queue")
     node.eye().force(node.path("lock", "held"))
     t.same(holder.finish(), select.POLLERR | select.POLLHUP, "a poll(2) from before is woken by a loss")
     t.ok(patient.token_of(patient.finish()), "a waiter from before the takeovers gets the lock")
     t.same(reader.signals_seen(), [], "a takeover sends no signal of a loss")
     node.eye().force(node.unlimited("signalled"))
-    t.ok(t.wait_until(reader.signals_seen), "a signal that was asked for before a takeover comes with the loss")
+    t.ok(t.comes_true(reader.signals_seen), "a signal that was asked for before a takeover comes with the loss")
     s.crash(node)
     t.fails("ESTALE", "the ioctl for the token of a lost claim after a takeover", holder.token_of, fd)
 
@@ -182,7 +182,7 @@ def shared_file_in_use():
         os.unlink(node.environment["LOCKFS_TEST_FLAG"])
         t.fails(("ECONNABORTED", "ENOTCONN"), "no server takes over while another process has locked the shared file",
                 agent.token_of, fd)
-    t.ok(node.says("the last server still runs") and t.wait_until(lambda: s.starts(node) == 2),
+    t.ok(node.says("the last server still runs") and t.comes_true(lambda: s.starts(node) == 2),
          "a server starts over if the shared file stays locked")
 
 

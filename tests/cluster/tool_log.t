@@ -46,12 +46,12 @@ def following(cluster, one, two):
 
     def arrives(name):
         make(name)
-        return t.wait_until(lambda: '"/%s"' % name in t.cat(out))
+        return t.comes_true(lambda: '"/%s"' % name in t.cat(out))
 
     t.ok(arrives("f") and arrives("f/1"), "--follow flushes each event into a pipe")
     t.ok(s.reload(two) == 0 and arrives("f/2"), "--follow survives a reload")
     two.stop()
-    t.ok(t.wait_until(lambda: "waiting" in t.cat(err)), "--follow says that the daemon is gone")
+    t.ok(t.comes_true(lambda: "waiting" in t.cat(err)), "--follow says that the daemon is gone")
     make("f/3")
     two.start("--op-timeout", "2")  # so that it is soon stalled in stale()
     t.ok(arrives("f/4"), "--follow survives a restart")

@@ -87,7 +87,7 @@ def one_by_one(victim, stranger, hello):
         t.ok(answer is not None, what + ": the daemon hangs up")
         if parts != [hello]:
             t.ok(not answer or answer[0] != HANDSHAKE, "the daemon answers a stranger with no handshake")
-        lines = t.wait_until(lambda: lines_about(victim, source)) or [""]
+        lines = t.wait_until(lambda: lines_about(victim, source))
         t.ok(why in lines[0], "the daemon logs the stranger's address: " + lines[0])
 
 
@@ -96,7 +96,7 @@ def many(victim, stranger, hello):
     began = time.monotonic()
     call = stranger.agent().begin("flood", victim.address(), hello)
     served = [victim.serves()]
-    while not t.wait_until(call.ready, 0.1):
+    while not t.comes_true(call.ready, 0.1):
         served.append(victim.serves())
     call.finish()
     t.ok(all(served), "all %d requests are granted during %d connections" % (len(served), CONNECTIONS))
@@ -104,7 +104,7 @@ def many(victim, stranger, hello):
     t.note("the daemon has grown by %d KiB" % growth_kib)
     if not os.environ.get("SANITIZE"):  # which keeps freed memory
         t.ok(growth_kib < GROWTH_MAX_KIB, "the daemon's memory stays bounded under a flood of connections")
-    t.wait_until(lambda: lines_about(victim, "10.77.0.239"), 5)
+    t.comes_true(lambda: lines_about(victim, "10.77.0.239"), 5)  # the log may leave this address out
     most = max(len(lines_about(victim, "10.77.0.%d" % (200 + i))) for i in range(40))
     t.ok(1 <= most <= 1 + (time.monotonic() - began) // 60, "an address is logged once a minute")
 
@@ -121,7 +121,7 @@ def test():
     cluster.start(victim)
     t.wait_until(lambda: one.member("lead", one.name)[0] == 0, 60)
     changes = leader_changes(victim)
-    t.ok(t.wait_until(lambda: one.member("lead", victim.name)[0] == 0, 60),
+    t.ok(t.comes_true(lambda: one.member("lead", victim.name)[0] == 0, 60),
          "the node that will be attacked becomes the leader")
     t.ok(leader_changes(victim) > changes, "a metric counts the change of the leader")
     holder = one.agent()

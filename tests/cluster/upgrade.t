@@ -12,7 +12,7 @@ def test():
     one, two, three, four = cluster
     nodes = [one, two, three]
     cluster.start(*nodes)
-    t.ok(t.wait_until(lambda: one.state()["format"] != "0"), "a new cluster has a format")
+    t.ok(t.comes_true(lambda: one.state()["format"] != "0"), "a new cluster has a format")
     old = int(one.state()["format"])
     holder = one.agent()
     holder.put(one.path("job.lock"), str(holder.pid), t.CLAIM)
@@ -26,7 +26,7 @@ def test():
         cluster.wait_ready(*nodes)
         t.same([t.outcome(each.eye().acquire, each.path("job.lock")) for each in nodes],
                ["EEXIST"] * 3, "node %d is new, and the lockfile is there" % node.number)
-    t.ok(t.wait_until(lambda: [int(each.state()["format"]) for each in nodes] == [old + 1] * 3),
+    t.ok(t.comes_true(lambda: [int(each.state()["format"]) for each in nodes] == [old + 1] * 3),
          "when the last one is new, all use the new format")
     t.same([(row.node, row.pid) for row in two.rows("holders") if row.file == "job.lock"],
            [(one.name, holder.pid)], "the lockfile still belongs to its maker")
@@ -34,7 +34,7 @@ def test():
 
     four.unmount()
     four.spawn()
-    t.ok(t.wait_until(lambda: "lockfsd is too old" in four.log()),
+    t.ok(t.comes_true(lambda: "lockfsd is too old" in four.log()),
          "an older version cannot join: it is told why")
     four.kill()
 

@@ -57,12 +57,12 @@ def oldest_are_stopped(cluster):
     t.same(last.member("add", "--print-only")[0], 0, "root on a spare may invite")
     holder, fd, token = hold(last)
     stop(*oldest)
-    t.ok(t.wait_until(lambda: set(names(*others)) < set(last.voters()), 60),
+    t.ok(t.comes_true(lambda: set(names(*others)) < set(last.voters()), 60),
          "the four oldest are stopped at once, and the six others vote")
     cluster.wait_ready(*others)
     t.same(c.held(holder, fd), token, "a lock stays held when the four oldest voters stop")
     t.ok(any("has handed its vote over" in node.log() for node in oldest), "a daemon says what became of its vote")
-    t.ok(t.wait_until(lambda: "lockfs member remove node" in last.member()[1]),
+    t.ok(t.comes_true(lambda: "lockfs member remove node" in last.member()[1]),
          "`lockfs member` says how to remove the spares that are down")
     t.same(last.member("rekey")[0], 0, "spares that are down do not prevent a new key")
     gone = next(node.name for node in oldest if node.name not in last.voters())
@@ -78,19 +78,19 @@ def voter_reboots(cluster):
     stop(one)
     t.ok(vote(four, two, three, four), "a leader that stops hands its vote to the spare")
     start(cluster, one)
-    t.ok(vote(one, two, three, four) and not t.wait_until(lambda: one.name in one.voters(), 1.5),
+    t.ok(vote(one, two, three, four) and not t.comes_true(lambda: one.name in one.voters(), 1.5),
          "a voter that has handed its vote over returns as a spare, and stays one")
 
 
 def voter_is_away(cluster):
     one, two, three, four = cluster
     two.kill()
-    t.ok(t.wait_until(lambda: "A spare gets the vote of node2 after 5 min" in one.member()[1], 30),
+    t.ok(t.comes_true(lambda: "A spare gets the vote of node2 after 5 min" in one.member()[1], 30),
          "`lockfs member` says that a silent voter need not be replaced")
     before = len(three.log())
     t.eventually(one.put, "away %d\n" % AWAY_S, ".lockfs", "settings")
     t.ok(vote(four, one, three, four), "a voter that has died loses its vote after `away`")
-    t.ok(t.wait_until(lambda: "the voters are now node1 " in three.said(before), 30), "the log says who votes now")
+    t.ok(t.comes_true(lambda: "the voters are now node1 " in three.said(before), 30), "the log says who votes now")
     start(cluster, two)
     t.ok(vote(two, one, three, four), "a voter that was away learns at its return that it has lost its vote")
     t.eventually(one.put, "away 5m\n", ".lockfs", "settings")
@@ -105,7 +105,7 @@ def all_are_stopped(cluster):
     before = len(one.log())
     one.start()
     two.start()
-    t.ok(t.wait_until(lambda: "no lock is granted until 2 of these voters" in one.said(before), 30) and
+    t.ok(t.comes_true(lambda: "no lock is granted until 2 of these voters" in one.said(before), 30) and
          four.address() in one.said(before), "the machines that were stopped first name the voters that they need")
     start(cluster, four)
     start(cluster, three)
@@ -132,13 +132,13 @@ def zones(cluster):
     zone_a, (in_b, in_c) = cluster.nodes[:3], cluster.nodes[3:]
     for node, zone in zip(cluster, "aaabc"):
         if node is in_c:
-            t.ok(t.wait_until(lambda: in_b.name in in_b.voters() and len(in_b.voters()) == 3, 60),
+            t.ok(t.comes_true(lambda: in_b.name in in_b.voters() and len(in_b.voters()) == 3, 60),
                  "a vote moves to a second zone")
-            t.ok(t.wait_until(lambda: "The loss of zone a stops" in in_b.member()[1]) and zone_loss(in_b) == "0",
+            t.ok(t.comes_true(lambda: "The loss of zone a stops" in in_b.member()[1]) and zone_loss(in_b) == "0",
                  "`lockfs member` and the metrics say that two zones are too few")
         node.start(*node.first_options(), *OPTIONS, "--zone", zone)
         cluster.wait_ready(node)
-    t.ok(t.wait_until(lambda: "The loss of any one zone is survived" in in_c.member()[1] and
+    t.ok(t.comes_true(lambda: "The loss of any one zone is survived" in in_c.member()[1] and
                       len(in_c.voters()) == 3 and zone_loss(in_c) == "1", 60),
          "`lockfs member` and the metrics say that three zones are enough")
     t.note(in_c.member()[1])
@@ -155,7 +155,7 @@ def third_without_mount(cluster):
     one, two, third = cluster
     start(cluster, one)
     start(cluster, two)
-    t.ok(t.wait_until(lambda: "Only node1 votes" in one.member()[1]), "`lockfs member` says that two are too few")
+    t.ok(t.comes_true(lambda: "Only node1 votes" in one.member()[1]), "`lockfs member` says that two are too few")
     program = shutil.copy(t.LOCKFSD, t.base())
     shutil.chown(third.data, "nobody")
     third.argv = lambda *options: ["setpriv", "--reuid=nobody", "--regid=nogroup", "--clear-groups", program,
@@ -172,7 +172,7 @@ def third_without_mount(cluster):
     t.ok(third.server() != server and "stopping" not in third.log(),
          "a reload of a node without a mount replaces the server without a stop")
     third.eye().code_and_output(["kill", "-%d" % signal.SIGKILL, str(third.server())])
-    t.ok(t.wait_until(lambda: "without a mount, data in" in third.log().partition("has died")[2], 30),
+    t.ok(t.comes_true(lambda: "without a mount, data in" in third.log().partition("has died")[2], 30),
          "the supervisor of a node without a mount replaces a dead server")
     one.kill()
     t.ok(cluster.wait_ready(two), "one of the two machines fails, and the other grants locks")

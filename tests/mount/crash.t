@@ -68,7 +68,7 @@ def test():
     try:
         for _ in range(KILLS):
             first = int(t.cat(node.path("lock", "last")))
-            if not t.wait_until(lambda: int(t.cat(node.path("lock", "last"))) >=
+            if not t.comes_true(lambda: int(t.cat(node.path("lock", "last"))) >=
                                 first + GRANTS_PER_ROUND, 30):
                 idle_rounds += 1
             time.sleep(rng.random() * 0.1)  # not to synchronise: any moment is a good one

@@ -199,7 +199,7 @@ def start_stands_still():
     os.set_blocking(write, True)
     node = t.Node()
     pid = t.outcome(in_background, node, stderr=write)
-    t.ok(t.wait_until(node.is_up), "the daemon starts although nobody reads syslog or stderr")
+    t.ok(t.comes_true(node.is_up), "the daemon starts although nobody reads syslog or stderr")
     t.ok(log.has("serves " + node.mount), "syslog gets the message of the start once it is read")
     t.same([line for line in log.lines if "is new" in line and node.data in line],
            [node.data + " is new: this node begins a cluster of its own, whose tokens begin at 1. "
@@ -257,7 +257,7 @@ def broken_assertion():
         t.ok(ended(pid), "a broken assertion ends the server, be its log read or not")
         if reads:
             t.ok(log.has("please report it: tests/mount/preload/break_assertion.c:"), "a broken assertion is logged")
-        t.ok(t.wait_until(lambda: node.server_pid() != pid and node.is_up()),
+        t.ok(t.comes_true(lambda: node.server_pid() != pid and node.is_up()),
              "another server takes over after a broken assertion")
         os.kill(node.server_pid(), signal.SIGTERM)
         t.wait_until(lambda: not t.daemon_pids(node.data), 60)
@@ -279,7 +279,7 @@ def resolver_stands_still():
     node.member("move", name, "node2.lockfs.test:7101")
     node.stop()
     node.spawn()
-    t.ok(t.wait_until(node.is_up), "the daemon starts while the name server hangs")
+    t.ok(t.comes_true(node.is_up), "the daemon starts while the name server hangs")
     t.ok(t.select.select([server], [], [], 20 * t.SLOW)[0], "the daemon has asked the name server")
     node.process.terminate()
     t.same(node.wait(20), 0, "the daemon ends while the name server hangs")

@@ -92,7 +92,7 @@ def refusals(node):
     t.ok(isinstance(fo, int), "a lock with `.delay` 0 is granted at once after a crash")
     c.close(fo)
     c.begin("flock", fd, t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: t.pids(path + "/waiters") == [c.pid]) and not c.ready(),
+    t.ok(t.comes_true(lambda: t.pids(path + "/waiters") == [c.pid]) and not c.ready(),
          "a blocking flock waits during a delay")
     c.signal(2)
     t.same(t.outcome(c.finish), "EINTR", "a signal interrupts the wait for a delay")

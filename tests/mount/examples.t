@@ -29,7 +29,7 @@ def cron_once(node, methods):
         first = t.wait_until(lambda: [job for job in jobs if job.poll() is not None])
         t.same([job.returncode for job in first], [75], title + "one of the two jobs ends with 75")
         t.same([job.stderr.read() for job in first], [""], title + "the refused job prints nothing for cron to mail")
-        t.ok(t.wait_until(lambda: os.path.exists(ran)), title + "the other runs the job")
+        t.ok(t.comes_true(lambda: os.path.exists(ran)), title + "the other runs the job")
     finally:
         open(end, "w").close()
     codes = sorted(job.wait(60) for job in jobs)
@@ -218,7 +218,7 @@ def three_nodes():
     t.same(result.returncode, 0, "three-nodes.sh starts three nodes")
     pids = pids_of_cluster(directory)
     mounts = ["%s/%d" % (directory, number) for number in (1, 2, 3)]
-    t.ok(t.wait_until(lambda: all(len(members(mount)[0]) == 1 and len(members(mount)[1]) == 3
+    t.ok(t.comes_true(lambda: all(len(members(mount)[0]) == 1 and len(members(mount)[1]) == 3
                                   for mount in mounts)), "three-nodes.sh: each node knows one leader and all members")
     # As it says itself.
     os.mkdir(mounts[0] + "/backup")
@@ -228,7 +228,7 @@ def three_nodes():
     holder = subprocess.Popen(["flock", locks[0] + "/web1", "sleep", "1000"],
                               stdout=subprocess.DEVNULL, start_new_session=True)
     try:
-        t.ok(t.wait_until(lambda: t.rows(locks[1] + "/holders")), "three-nodes.sh: node 2 lists the holder on node 1")
+        t.ok(t.comes_true(lambda: t.rows(locks[1] + "/holders")), "three-nodes.sh: node 2 lists the holder on node 1")
         t.same(t.run(["flock", "-n", locks[1] + "/web2", "echo"]).returncode, 1,
                "three-nodes.sh: node 2 is refused the lock that node 1 holds")
         os.kill(pids[0], signal.SIGKILL)

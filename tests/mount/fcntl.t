@@ -55,7 +55,7 @@ class Lock:
     def enqueue(self, agent, name, *args):
         before = len(self.waiters())
         agent.begin(name, *args)
-        if not t.wait_until(lambda: len(self.waiters()) > before and agent.pid in self.waiters()):
+        if not t.comes_true(lambda: len(self.waiters()) > before and agent.pid in self.waiters()):
             t.ok(False, "an agent gets into the queue")
 
 
@@ -420,10 +420,10 @@ def queue(node):
     t.same(t.outcome(b.finish), "EINTR", "a signal interrupts F_SETLKW")
     c.signal(signal.SIGINT)
     t.same(t.outcome(c.finish), "EINTR", "a signal interrupts F_OFD_SETLKW")
-    t.ok(t.wait_until(lambda: not lock_.waiters()), "interrupted waiters leave the queue")
+    t.ok(t.comes_true(lambda: not lock_.waiters()), "interrupted waiters leave the queue")
     lock_.enqueue(b, "lock", fb, WAIT, WRITE)
     b.kill()
-    t.ok(t.wait_until(lambda: not lock_.waiters()), "a killed waiter leaves the queue")
+    t.ok(t.comes_true(lambda: not lock_.waiters()), "a killed waiter leaves the queue")
     a.lock(fa, TRY, FREE)
     t.same(lock_.holders(), [], "no interrupted or killed waiter gets the lock later")
     t.same(t.outcome(c.lock, fc, TRY, WRITE), (WRITE, 0, 0, 0), "an interrupted waiter can lock again")
@@ -471,7 +471,7 @@ def interrupted_often(node):
         got = t.outcome(b.finish)
         counts[got] = counts.get(got, 0) + 1
         wanted = ["exclusive"] if got != "EINTR" else ["shared"] if upgrade else []
-        if not t.wait_until(lambda: (lock_.modes(), lock_.waiters()) == (wanted, []), 5):
+        if not t.comes_true(lambda: (lock_.modes(), lock_.waiters()) == (wanted, []), 5):
             wrong.append((turn, got, lock_.modes(), lock_.waiters()))
         b.lock(fb, TRY, FREE)
     t.same(wrong, [], "60 signals at the moment of the grant leave the lock as fcntl has reported")
@@ -527,7 +527,7 @@ def inheritance(node):
     t.same(lock_.holders(), [a.pid], "a child's death does not release its parent's POSIX lock")
     child = a.child()
     child.begin("lock", fd, WAIT, WRITE)
-    t.ok(t.wait_until(lambda: lock_.waiters() == [child.pid] or child.ready()) and
+    t.ok(t.comes_true(lambda: lock_.waiters() == [child.pid] or child.ready()) and
          not child.ready(), "a child waits for its parent through what it inherited")
     a.lock(fd, TRY, FREE)
     child.finish()
@@ -536,14 +536,14 @@ def inheritance(node):
     a.kill()
     t.fails("EAGAIN", "F_SETLK while a child holds whose parent has died", b.lock, fb, TRY, WRITE)
     child.kill()
-    t.ok(t.wait_until(lambda: lock_.holders() == []), "a child's POSIX lock ends with the child")
+    t.ok(t.comes_true(lambda: lock_.holders() == []), "a child's POSIX lock ends with the child")
 
     a = t.Agent()
     fd = a.plain(lock_.file)
     a.lock(fd, TRY, WRITE)
     child = a.child()
     a.kill()
-    t.ok(t.wait_until(lambda: lock_.holders() == []),
+    t.ok(t.comes_true(lambda: lock_.holders() == []),
          "a POSIX lock ends with its process, although a child has the descriptor")
     child.kill()
 
@@ -560,7 +560,7 @@ def inheritance(node):
     t.same(t.outcome(b.lock, fb, OFD_TRY, READ), (READ, 0, 0, 0), "a child can downgrade an inherited OFD lock")
     b.lock(fb, OFD_TRY, FREE)
     child.kill()
-    t.ok(t.wait_until(lambda: lock_.holders() == []), "an OFD lock ends with the last process that has its file open")
+    t.ok(t.comes_true(lambda: lock_.holders() == []), "an OFD lock ends with the last process that has its file open")
     close_all(b)
 
 
@@ -600,7 +600,7 @@ def inherited_claim(node):
     child = a.child()
     t.fails("EAGAIN", "a child's F_SETLK of its parent's pid file", child.lock, fd, TRY, WRITE)
     a.kill()
-    t.ok(t.wait_until(lambda: len(lock_.holders()) == 1, 5), "the POSIX lock of a pid file ends with the parent")
+    t.ok(t.comes_true(lambda: len(lock_.holders()) == 1, 5), "the POSIX lock of a pid file ends with the parent")
     t.same(t.outcome(child.lock, fd, TRY, WRITE), (WRITE, 0, 0, 0),
            "the child locks the pid file after its parent's death")
     child.unlink(lock_.file)
@@ -944,7 +944,7 @@ def limits(node):
     close_all(*agents)
     t.same(lock_.holders(), [], "no holder is left after 20 readers are killed")
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
-    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items(), 10),
+    t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items(), 10),
          "nothing is left of the whole test")
 
 

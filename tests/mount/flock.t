@@ -30,7 +30,7 @@ class Lock:
     def enqueue(self, agent, fd, operation):
         """The agent begins to wait, and is in the queue when this returns."""
         agent.begin("flock", fd, operation)
-        if not t.wait_until(lambda: agent.pid in self.waiters()):
+        if not t.comes_true(lambda: agent.pid in self.waiters()):
             t.ok(False, "an agent gets into the queue")
 
 
@@ -139,14 +139,14 @@ def ends(node):
     for agent, fd_ in ((b, fb), (c, fc), (d, fd)):
         lock.enqueue(agent, fd_, t.EXCLUSIVE)
     c.kill()
-    t.ok(t.wait_until(lambda: lock.waiters() == [b.pid, d.pid]),
+    t.ok(t.comes_true(lambda: lock.waiters() == [b.pid, d.pid]),
          "kill -9 of a waiter takes it out of the queue")
     a.kill()
     b.finish()
     t.same(lock.holders(), [b.pid], "kill -9 of the holder grants the next")
     d.signal(signal.SIGINT)
     t.same(t.outcome(d.finish), "EINTR", "a signal interrupts a wait")
-    t.ok(t.wait_until(lambda: lock.waiters() == []), "an interrupted waiter leaves the queue")
+    t.ok(t.comes_true(lambda: lock.waiters() == []), "an interrupted waiter leaves the queue")
     t.same(lock.holders(), [b.pid], "an interrupted wait leaves the holder alone")
     b.flock(fb, t.UNLOCK)
     t.same(lock.holders(), [], "an interrupted waiter is not granted later")
@@ -176,7 +176,7 @@ def interrupted_often(node):
             granted += 1
             wrong += [] if lock.holders() == [b.pid] else ["granted, and not held"]
             b.flock(fb, t.UNLOCK)
-        if not t.wait_until(lambda: lock.holders() == [] and lock.waiters() == []):
+        if not t.comes_true(lambda: lock.holders() == [] and lock.waiters() == []):
             wrong.append("%s, and something is left" % got)
             break
     t.same(wrong, [], "%d signals at the moment of the grant leave the lock as flock has reported" % ROUNDS)
@@ -201,7 +201,7 @@ def killed_often(node):
         time.sleep(rng.random() * 0.01)  # not to synchronise: any moment will do
         a.kill()
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
-    if not t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items(), 10),
+    if not t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items(), 10),
                 "nothing is left after 40 processes were killed while they repeated their flock"):
         t.note(t.status(node))
     a = t.Agent()
@@ -239,7 +239,7 @@ def crosswise(node):
     t.same([line.split()[-1] for line in lines], ["deadlock"], ".lockfs/locks marks the deadlock")
     t.same([(event["lock"], event["file"], event["kind"], event["pid"]) for event in told()],
            [("/cross\\040a", "x", "flock", b.pid)], "`events` has the deadlock")
-    t.ok(t.wait_until(lambda: "cross a/x: process %d (" % b.pid in node.log()) and
+    t.ok(t.comes_true(lambda: "cross a/x: process %d (" % b.pid in node.log()) and
          node.log().count("a deadlock") == 1, "the log reports the deadlock once")
     shown = t.run([LOCKFS, "status", first.path]).stdout
     t.same([line.split()[-1] for line in shown.splitlines() if " %d " % b.pid in line],
@@ -303,7 +303,7 @@ def conversion(node):
     b.begin("flock", fb, t.EXCLUSIVE)
     c.finish()
     t.same(lock.holders(), [c.pid], "a conversion that waits lets go, and the queue moves on")
-    t.ok(t.wait_until(lambda: lock.waiters() == [a.pid, b.pid]), "a waiting conversion is at the tail of the queue")
+    t.ok(t.comes_true(lambda: lock.waiters() == [a.pid, b.pid]), "a waiting conversion is at the tail of the queue")
     c.flock(fc, t.UNLOCK)
     a.finish()
     a.flock(fa, t.UNLOCK)
@@ -329,7 +329,7 @@ def inheritance(node):
     a.kill()
     t.same(len(lock.holders()), 1, "the death of the parent does not release a child's")
     child.kill()
-    t.ok(t.wait_until(lambda: lock.holders() == []), "a flock ends with the last process that has its file open")
+    t.ok(t.comes_true(lambda: lock.holders() == []), "a flock ends with the last process that has its file open")
 
     a = t.Agent()
     fd = a.acquire(lock.file)

@@ -28,7 +28,7 @@ class Lock:
 
     def enqueue(self, agent, name, *args):
         agent.begin(name, *args)
-        if not t.wait_until(lambda: agent.pid in self.waiters()):
+        if not t.comes_true(lambda: agent.pid in self.waiters()):
             t.ok(False, "an agent gets into the queue")
 
 
@@ -59,13 +59,13 @@ def of_all_kinds(node):
         t.same(lock.holders(), [b.pid], name + ": the waiter is granted after a force")
         t.ok(b.token_of(fb) > token, name + ": the holder after a force gets a larger token")
         lost(a, fd, name)
-        t.ok(t.wait_until(lambda: signal.SIGUSR1 in a.signals_seen()), name + ": the revoked holder gets its signal")
+        t.ok(t.comes_true(lambda: signal.SIGUSR1 in a.signals_seen()), name + ": the revoked holder gets its signal")
         t.fails("ESTALE", name + ": the revoked holder's read of `token`", a.cat, lock.path + "/token")
         t.same(int(b.cat(lock.path + "/token")), b.token_of(fb),
                name + ": the new holder reads its own token from `token`")
         t.fails("ESTALE", name + ": a bystander's read of `token` while the lost handle is open", t.cat,
                 lock.path + "/token")
-        t.ok(t.wait_until(lambda: "%s/x: process %d (force.t) revoked the claim %d of process %d"
+        t.ok(t.comes_true(lambda: "%s/x: process %d (force.t) revoked the claim %d of process %d"
                           % (lock.name, os.getpid(), token, a.pid) in node.log()),
              name + ": the log names who revoked whose claim")
         a.close(fd)
@@ -130,7 +130,7 @@ def who(node):
            "a claim outlasts forces without permission")
     t.same(t.outcome(owner.force, lock.file), None, "the owner of the lock may force")
     t.fails("ESTALE", "the ioctl for the token after the owner's force", holder.token_of, fd)
-    t.ok(t.wait_until(lambda: "process %d (force.t) revoked" % owner.pid in node.log()),
+    t.ok(t.comes_true(lambda: "process %d (force.t) revoked" % owner.pid in node.log()),
          "the log names the owner's process")
     holder.close(fd)
     fd = holder.acquire(lock.file)
@@ -226,11 +226,11 @@ def of_token(node):
     t.fails("ESTALE", "the revoked process's read of `token`", a.cat, lock.path + "/token")
     t.fails("ESTALE", "a bystander's read of `token` while the revoked process lives", t.cat, lock.path + "/token")
     t.same(int(b.cat(lock.path + "/token")), b.token_of(fb), "the new holder reads its own token")
-    t.ok(t.wait_until(lambda: "revoked the claim %d of process %d" % (token, a.pid) in node.log()),
+    t.ok(t.comes_true(lambda: "revoked the claim %d of process %d" % (token, a.pid) in node.log()),
          "the log names the revoked claim")
     a.kill()
     t.same(lock.holders(), [b.pid], "the death of the revoked process leaves the new holder alone")
-    t.ok(t.wait_until(lambda: t.outcome(t.cat, lock.path + "/token") == "%d\n" % b.token_of(fb)),
+    t.ok(t.comes_true(lambda: t.outcome(t.cat, lock.path + "/token") == "%d\n" % b.token_of(fb)),
          "a bystander reads `token` again after the revoked process has died")
     b.kill()
 
@@ -245,7 +245,7 @@ def of_token(node):
     t.fails("ESTALE", "a read of `token` by a process that has lost one of two claims", a.cat, lock.path + "/token")
     a.kill()
     wanted = {"claims": "0", "claims_of_this_node": "0", "waiters": "0"}
-    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()),
+    t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items()),
          "no claim and no waiter is left after the forces")
 
 

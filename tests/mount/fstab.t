@@ -42,7 +42,7 @@ def use_and_unmount(node):
     held = t.acquire(node.make_unlimited().unlimited("a"))
     t.same(t.run(["umount", node.mount]).returncode, 32, "umount fails while a lock is held")
     os.close(held)
-    t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds after the release")
+    t.ok(t.comes_true(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds after the release")
     t.ok(select.select([daemon], [], [], 60)[0], "umount ends the daemon")
     t.same(t.mounts(node.mount), [t.GUARD], "the guard stays after umount")
 
@@ -59,7 +59,7 @@ def test():
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount -t fuse.lockfs succeeds")
     t.fails("ENONET", "O_EXCL on a new mount, which begins no cluster", t.acquire, node.path("a"))
     waiting = os.pidfd_open(int(t.status(node)["pid"]))
-    t.ok(t.wait_until(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds without a cluster")
+    t.ok(t.comes_true(lambda: t.run(["umount", node.mount]).returncode == 0), "umount succeeds without a cluster")
     t.ok(select.select([waiting], [], [], 60)[0], "umount ends a daemon that waits for a cluster")
     t.same(mount("-o", "ttl=20s", *by_hand), 0, "mount succeeds again after umount")
     t.same(t.run([t.BUILD + "/lockfs", "init", "--mount", node.mount]).returncode, 0, "lockfs init --mount succeeds")

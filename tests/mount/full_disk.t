@@ -113,7 +113,7 @@ def full(node, disk):
     disk.fill()
     users, error = use_up(node)
     t.same(error, "ENOSPC", "a claim on the full disk fails with ENOSPC")
-    t.ok(t.wait_until(lambda: SAYS_FULL.search(node.log())), "the log says that the disk is full")
+    t.ok(t.comes_true(lambda: SAYS_FULL.search(node.log())), "the log says that the disk is full")
     t.note("it says: " + node.log().strip().splitlines()[-1])
     t.fails("ENOSPC", "flock on the full disk", t.flock_file, node.path("other"), t.EXCLUSIVE | t.NONBLOCK)
     t.fails("ENOSPC", "mkdir on the full disk", os.mkdir, node.path("new"))
@@ -135,7 +135,7 @@ def full(node, disk):
     t.same(holders_of(node), [], "the last release works on the full disk")
     t.same(node.process.poll(), None, "the daemon survives the full disk")
     disk.free()
-    t.ok(t.wait_until(lambda: t.outcome(os.mkdir, node.path("new")) is None),
+    t.ok(t.comes_true(lambda: t.outcome(os.mkdir, node.path("new")) is None),
          "mkdir succeeds when the disk has room again")
     for agent in holders + [waiter]:
         agent.kill()
@@ -174,7 +174,7 @@ def restarts(node, disk):
         t.ok(os.path.isdir(node.path("busy")), how + ": every lock is there")
         if os.path.exists(disk.path + "/filler"):
             disk.free()
-        t.ok(t.wait_until(lambda: isinstance(t.outcome(_once, node, numbers), int)),
+        t.ok(t.comes_true(lambda: isinstance(t.outcome(_once, node, numbers), int)),
              how + ": locks are granted when the disk has room again")
     t.same(numbers, sorted(set(numbers)), "tokens grow across restarts on the full disk")
 

@@ -177,9 +177,9 @@ def background():
     t.same(code, 0, "in the background: the command returns 0")
     t.ok(node.is_up(), "lockfs is mounted when a start without -f returns")
     os.close(t.acquire(node.make_unlimited().unlimited("x")))
-    t.ok(t.wait_until(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
+    t.ok(t.comes_true(lambda: len(t.daemon_pids(node.mount)) == 2), "one supervisor and one server run")
     os.kill(node.server_pid(), signal.SIGTERM)
-    t.ok(t.wait_until(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and server")
+    t.ok(t.comes_true(lambda: not t.daemon_pids(node.mount), 60), "SIGTERM ends supervisor and server")
     t.same(t.mounts(node.mount), [t.GUARD], "SIGTERM unmounts a daemon in the background")
 
 

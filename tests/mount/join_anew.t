@@ -112,7 +112,7 @@ def alone(voter):
     voter.restart()
     voter.member("remove", "--force", "alone")
     os.kill(pid, signal.SIGCONT)
-    t.ok(t.wait_until(lambda: "alone" in roles(voter) and
+    t.ok(t.comes_true(lambda: "alone" in roles(voter) and
                       t.run([t.BUILD + "/lockfs", "run", "-n", node.path("x"), "true"]).returncode == 0),
          "a daemon in the background joins anew without a supervisor, and with a relative path")
     t.outcome(os.kill, pid, signal.SIGTERM)

@@ -43,7 +43,7 @@ def overlay():
         if mask:
             t.same(result.returncode, 0, "a kernel before Linux 6.9 mounts an overlay filesystem")
         if result.returncode == 0:
-            t.ok(t.wait_until(lambda: "overlay" in node.log()[before:]),
+            t.ok(t.comes_true(lambda: "overlay" in node.log()[before:]),
                  "the log warns that the kernel allows overlay filesystems")
         else:
             t.ok("overlay" not in node.log()[before:],
@@ -64,7 +64,7 @@ def request_timeout():
         state = dict(line.split(None, 1) for line in t.cat(node.path(".lockfs/status")).splitlines())
         t.same((state["wait_max_ms"], state["wait_max_ms_follows_from"]), (str(wait_max_ms), name),
                name + " limits how long one may wait, as status says")
-        t.ok(t.wait_until(lambda: "with the setting " + name in node.log()),
+        t.ok(t.comes_true(lambda: "with the setting " + name in node.log()),
              "the log names the sysctl that limits waits")
         os.close(t.flock_file(node.path("x"), t.EXCLUSIVE))
         node.stop()

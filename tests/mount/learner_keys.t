@@ -104,7 +104,7 @@ def wearing_out(impostor, voter, learner):
 def removal(impostor, voter):
     key = key_of(voter)
     t.same(voter.member("remove", "--force", str(impostor.id))[0], 0, "a learner is removed")
-    t.ok(t.wait_until(lambda: impostor.connect().close().refusal == i.REFUSED_REMOVED) and key_of(voter) == key,
+    t.ok(t.comes_true(lambda: impostor.connect().close().refusal == i.REFUSED_REMOVED) and key_of(voter) == key,
          "the key of a removed learner gets only the refusal, though the cluster has no new key")
 
 
@@ -132,12 +132,12 @@ def new_key(impostor, voters, learner):
     t.same((code, "connect: %d\n" % impostor.id in said), (0, True),
            "a learner that answers and does not confirm a new key is named, and does not prevent it")
     new = key_of(voters[0])
-    t.ok(new != old and t.wait_until(lambda: all(key_of(node) == new for node in voters)),
+    t.ok(new != old and t.comes_true(lambda: all(key_of(node) == new for node in voters)),
          "all voters have the new key")
     t.ok(i.derive(new, "lockfs-1 learner %d" % impostor.id) in connection.received and
          new not in connection.received and old not in connection.received,
          "a learner is sent its own next key, and no key of the cluster")
-    t.ok(t.wait_until(lambda: not files_with(learner, own)) and not files_with(learner, new),
+    t.ok(t.comes_true(lambda: not files_with(learner, own)) and not files_with(learner, new),
          "an honest learner has forgotten its old key, and lacks the new one of the cluster")
     t.same(impostor.connect().close().received, b"", "the old key of a learner is void")
 
@@ -168,7 +168,7 @@ def test():
     t.ok(isinstance(t.outcome(t.token_of, held), int), "the claim of the honest learner has lasted")
     os.close(held)
     learner.kill()
-    t.ok(t.wait_until(lambda node=learner.start(): serves(node), 60),
+    t.ok(t.comes_true(lambda node=learner.start(): serves(node), 60),
          "a learner connects with its new key after a restart")
     t.ok(all(node.process.poll() is None and " error: " not in node.log() for node in voters), "no voter has failed")
     new_key_while_leaving(first, learner)

@@ -30,7 +30,7 @@ def join(nodes, invitation):
         for node in group:
             node.spawn("--join", invitation)
         for node in group:
-            if not t.wait_until(node.is_up, 120):
+            if not t.comes_true(node.is_up, 120):
                 raise RuntimeError(node.mount + " does not join")
 
 
@@ -56,11 +56,11 @@ def test():
     t.ok("used up" in t.attempt(late, "--join", invitation).stderr, "an invitation is refused after its last use")
     join(voters[1:], first.invite("add", "--uses", "2"))
     expected = ["voter"] + ["learner"] * LEARNERS + ["voter"] * 2
-    t.ok(t.wait_until(lambda: all(roles(node) == expected for node in nodes[:-1]), 120),
+    t.ok(t.comes_true(lambda: all(roles(node) == expected for node in nodes[:-1]), 120),
          "all members list %d learners, and the voters that came after them" % LEARNERS)
-    t.ok(t.wait_until(lambda: {peers_up(node) for node in learners} == {VOTERS}, 120),
+    t.ok(t.comes_true(lambda: {peers_up(node) for node in learners} == {VOTERS}, 120),
          "a learner is connected to the voters only")
-    t.ok(t.wait_until(lambda: peers_up(voters[2]) == len(expected) - 1, 120), "a voter is connected to all members")
+    t.ok(t.comes_true(lambda: peers_up(voters[2]) == len(expected) - 1, 120), "a voter is connected to all members")
     take_turns(learners, "under the first leader")
     first.stop()
     take_turns(learners, "under the second leader")

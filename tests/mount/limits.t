@@ -74,13 +74,13 @@ def contents(node):
     agents[1].close(results[1][0][0])
     t.same(os.pwrite(fd, b"z" * CONTENT, 0), CONTENT, "a release makes room")
     t.same(t.outcome(os.unlink, node.path("many2", "0")), None, "unlink succeeds when the room for contents is used up")
-    t.ok(t.wait_until(lambda: free_blocks(node) > 0), "unlink makes room for contents")
+    t.ok(t.comes_true(lambda: free_blocks(node) > 0), "unlink makes room for contents")
     other = t.flock_file(node.path("empty"), t.EXCLUSIVE | t.NONBLOCK)
     os.close(other)
     os.close(fd)
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: t.status(node)["contents_bytes"] == "0"),
+    t.ok(t.comes_true(lambda: t.status(node)["contents_bytes"] == "0"),
          "all contents are freed when their holders are killed")
     t.same(t.status(node)["claims"], "0", "no claim is left after the holders of contents are killed")
 
@@ -115,7 +115,7 @@ def handles(node):
     os.close(fd)
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: t.outcome(lambda: t.status(node)["open_handles"]) == "1"),
+    t.ok(t.comes_true(lambda: t.outcome(lambda: t.status(node)["open_handles"]) == "1"),
          "all handles of killed programs are closed")
 
 
@@ -211,7 +211,7 @@ def file_size():
     t.same(error, errno.ENOSPC, "claims get ENOSPC when the file size limit keeps the reserve from growing")
     t.ok(len(fds) > 1000, "over a thousand claims fit under the file size limit")
     user.kill()
-    t.ok(t.wait_until(lambda: t.status(node)["claims"] == "0", 10), "claims end under the file size limit")
+    t.ok(t.comes_true(lambda: t.status(node)["claims"] == "0", 10), "claims end under the file size limit")
     os.close(t.acquire(node.unlimited("size")))
     t.same(node.stop(), 0, "the daemon stops with 0 after it has reached the file size limit")
 

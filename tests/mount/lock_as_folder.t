@@ -18,7 +18,7 @@ def warns(node, lock, words, act):
     def warned():
         act(node.path(lock))
         return any(words in line for line in warnings(node, lock))
-    t.ok(t.wait_until(warned), "%s: the log says '%s', and names files" % (lock, words))
+    t.ok(t.comes_true(warned), "%s: the log says '%s', and names files" % (lock, words))
 
 
 def holding(act):

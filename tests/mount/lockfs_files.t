@@ -134,7 +134,7 @@ def story(node):
     t.same({key: granted[0][key] for key in ("token", "kind", "mode", "node", "pid", "uid")},
            {"token": number, "kind": "create", "mode": "exclusive", "node": HOST, "pid": a.pid,
             "uid": 0}, "a grant names the claim and the process")
-    t.ok(t.wait_until(lambda: some(node, lock=shown, event="released", token=number)), "a release is an event")
+    t.ok(t.comes_true(lambda: some(node, lock=shown, event="released", token=number)), "a release is an event")
     t.ok(abs(granted[0]["time"] - os.stat(file(node, "events")).st_mtime) < 60,
          "the time of an event is that of the wall clock")
     t.same([event["pid"] for event in some(node, lock=shown, event="mkdir")], [os.getpid()],
@@ -144,9 +144,9 @@ def story(node):
     fb = b.open(path + b"/f", t.PLAIN)
     a.flock(fa, t.SHARED)
     b.begin("flock", fb, t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: some(node, lock=shown, event="queued", pid=b.pid)), "a wait is an event")
+    t.ok(t.comes_true(lambda: some(node, lock=shown, event="queued", pid=b.pid)), "a wait is an event")
     b.signal(signal.SIGKILL)
-    t.ok(t.wait_until(lambda: some(node, lock=shown, event="unqueued", pid=b.pid,
+    t.ok(t.comes_true(lambda: some(node, lock=shown, event="unqueued", pid=b.pid,
                                    cause="cancelled")), "the end of a killed waiter is an event")
     b.kill()
     t.same([(event["kind"], event["mode"]) for event in some(node, lock=shown, event="granted",
@@ -186,7 +186,7 @@ def story(node):
             ("mode", "0750"), ("uid", "1"), ("gid", "2")], "each change of a setting is an event, with its value")
 
     os.mkdir(node.path("short"))
-    t.ok(t.wait_until(lambda: wrong_idiom(a, node.path("short", "x")) or
+    t.ok(t.comes_true(lambda: wrong_idiom(a, node.path("short", "x")) or
                       some(node, event="short_claim", lock="/short", file="x", pid=a.pid)),
          "a claim that is closed at once is an event")
 
@@ -201,9 +201,9 @@ def story(node):
            "the beginning of a delay is an event")
     t.same(len(some(node, event="restart")), 1, "a restart is an event")
     t.ok(min(event["index"] for event in events(node)) > last, "the events from before a restart are not repeated")
-    t.ok(t.wait_until(lambda: some(node, event="delay_ended", lock=shown)), "the end of a delay is an event")
+    t.ok(t.comes_true(lambda: some(node, event="delay_ended", lock=shown)), "the end of a delay is an event")
     a.kill()
-    t.ok(t.wait_until(lambda: t.outcome(os.rmdir, path) is None), "rmdir of the lock with the odd name succeeds")
+    t.ok(t.comes_true(lambda: t.outcome(os.rmdir, path) is None), "rmdir of the lock with the odd name succeeds")
     t.same(len(some(node, event="rmdir", lock=shown)), 1, "rmdir is an event")
     os.rmdir(os.path.dirname(path))
     os.rmdir(node.path("short"))
@@ -273,17 +273,17 @@ class Follower:
 def follow(node):
     node.make_unlimited()
     follower = Follower(node, "-n", "1", "-f", "-s", "0.05")
-    t.ok(t.wait_until(lambda: follower.text().count("\n") == 1), "tail -f of `events` begins with the last event")
+    t.ok(t.comes_true(lambda: follower.text().count("\n") == 1), "tail -f of `events` begins with the last event")
     for name in ("one", "two", "three"):
         os.close(t.acquire(node.unlimited(name)))
-        t.ok(t.wait_until(lambda: '"file":"%s"' % name in follower.text()),
+        t.ok(t.comes_true(lambda: '"file":"%s"' % name in follower.text()),
              "tail -f shows the event of the file " + name)
 
     # So many that the ring wraps while it is read.
     size = os.stat(file(node, "events")).st_size
     churn(node, 6000)
     os.close(t.acquire(node.unlimited("final")))
-    t.ok(t.wait_until(lambda: '"file":"final"' in follower.text()), "tail -f shows new events after a storm")
+    t.ok(t.comes_true(lambda: '"file":"final"' in follower.text()), "tail -f shows new events after a storm")
     follower.stop()
     lines = follower.text().splitlines()
     indexes = [json.loads(line)["index"] for line in lines]
@@ -341,7 +341,7 @@ def locks(node):
     a.close(held)
     b.close(root)
     c.finish()
-    t.ok(t.wait_until(lambda: len(t.cat(path).splitlines()) == 2),
+    t.ok(t.comes_true(lambda: len(t.cat(path).splitlines()) == 2),
          ".lockfs/locks lists only the former waiter after the releases")
     for agent in agents:
         agent.kill()
@@ -452,7 +452,7 @@ def metrics(node):
     t.same(sum(name == "lockfs_limit" for name, _ in after),
            sum(name == "lockfs_used" for name, _ in after), "each lockfs_used has its lockfs_limit")
     key = "lockfs_short_claims_total", None
-    t.ok(t.wait_until(lambda: wrong_idiom(a, node.path("m", "w")) or
+    t.ok(t.comes_true(lambda: wrong_idiom(a, node.path("m", "w")) or
                       parse_metrics(t.cat(path))[0][key] > after[key]),
          "the metrics count claims that are closed at once")
     t.wait_until(lambda: t.cat(node.path("m", "holders")) == "")
@@ -471,7 +471,7 @@ def delays(node):
         agent.acquire(node.path(name, "fi le"))
     node.kill()
     node.start()
-    t.ok(t.wait_until(lambda: re.search(r"warning: one/fi.*le: the claim \d+ of process %d " % agent.pid,
+    t.ok(t.comes_true(lambda: re.search(r"warning: one/fi.*le: the claim \d+ of process %d " % agent.pid,
                                         node.log())),
          "the log names the claims that a restart has ended")
     agent.kill()

@@ -84,12 +84,23 @@ def _call_sites():
             if frame.filename != __file__ and frame.name != "<module>"]
 
 
+def _is_errno_name(value):
+    return isinstance(value, str) and value.startswith("E") and value in vars(errno)
+
+
+def _refuse_errno_name(condition):
+    """The outcome() of a failed call is a string, and would count as true."""
+    if _is_errno_name(condition):
+        raise TypeError("the condition is the error %s, which is neither true nor false" % condition)
+
+
 def ok(condition, name):
     """
     One test point. Returns whether it holds. A failure is read alone, so `name` is a whole statement
     with its subject, and the place of the check is printed below it.
     """
     global _count, _failed
+    _refuse_errno_name(condition)
     _count += 1
     if not condition:
         _failed += 1
@@ -133,14 +144,15 @@ def outcome(call, *args, **named):
 
 
 def eventually(call, *args, timeout_s=30):
-    """Like outcome(), but a call that fails is repeated for as long as wait_until() waits."""
+    """Repeats a call until it succeeds, and returns its result. Raises when the time is over."""
     last = None
 
     def succeeds():
         nonlocal last
         last = outcome(call, *args)
-        return not isinstance(last, str)
-    wait_until(succeeds, timeout_s)
+        return not _is_errno_name(last)
+    if not comes_true(succeeds, timeout_s):
+        raise WaitTimeout("the call still fails with " + last)
     return last
 
 
@@ -152,14 +164,30 @@ def fails(errnos, name, call, *args, **named):
         note("got: %r" % (got,))
 
 
-def wait_until(condition, timeout_s=30):
-    """Calls condition() until it is true or the time is over. Returns its last value."""
+class WaitTimeout(Exception):
+    """Unlike TimeoutError this is no OSError, which outcome() would catch."""
+
+
+def comes_true(condition, timeout_s=30):
+    """
+    Calls condition() until it is true or the time is over, and returns its last value. This is for
+    callers that judge the result, or that expect a timeout. All others use wait_until().
+    """
     end = time.monotonic() + timeout_s * SLOW
     while True:
         value = condition()
+        _refuse_errno_name(value)
         if value or time.monotonic() > end:
             return value
         time.sleep(0.01)
+
+
+def wait_until(condition, timeout_s=30):
+    """Calls condition() until it is true, and returns that value. Raises when the time is over."""
+    value = comes_true(condition, timeout_s)
+    if not value:
+        raise WaitTimeout("the condition is still %r after %g seconds" % (value, timeout_s * SLOW))
+    return value
 
 
 # ---- programs
@@ -382,9 +410,11 @@ class Node:
         with open(self.log_path, errors="replace") as file:
             return file.read()
 
-    def says(self, text):
-        """Waits for the text in the log. The daemon may write it after it has answered the call."""
-        return wait_until(lambda: text in self.log(), 60)
+    def says(self, text, timeout_s=60):
+        """Waits for the text in the log, or raises. The daemon may write it after it has answered the call."""
+        if not comes_true(lambda: text in self.log(), timeout_s):
+            raise WaitTimeout("%s does not say %r" % (os.path.basename(self.log_path), text))
+        return True
 
     def argv(self, *options):
         return [LOCKFSD, "-f", *self.alone, "--data", self.data, *self.options, *options, self.mount]
@@ -427,7 +457,7 @@ class Node:
 
     def start(self, *options):
         self.spawn(*options)
-        wait_until(lambda: self.is_up() or self.process.poll() is not None, 60)
+        comes_true(lambda: self.is_up() or self.process.poll() is not None, 60)
         if self.process.poll() is not None:
             raise RuntimeError("lockfsd ended with %r at its start" % self.process.returncode)
         if not self.is_up():
@@ -449,7 +479,7 @@ class Node:
     def begin_drain(self):
         """Sends SIGTERM, and returns when the daemon drains, which means that it refuses new claims."""
         self.process.terminate()
-        if not wait_until(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
+        if not comes_true(lambda: "\nstate draining\n" in self.cat(".lockfs", "status")):
             raise RuntimeError("lockfsd does not drain")
 
     def server_pid(self):
@@ -895,7 +925,8 @@ def _end_daemons():
 
 
 def _end_processes():
-    wait_until(_end_daemons, 10)
+    """Raises at no timeout, since the rest of the clean-up must follow."""
+    comes_true(_end_daemons, 10)
     try:
         with open(_base + "/.pids") as file:
             listed = [line.split() for line in file]
@@ -907,7 +938,7 @@ def _end_processes():
             os.kill(pid, signal.SIGKILL)
         except ProcessLookupError:
             pass
-    wait_until(lambda: not any(_lives(*one) and _state(one[0]) != "Z" for one in left), 10)
+    comes_true(lambda: not any(_lives(*one) and _state(one[0]) != "Z" for one in left), 10)
 
 
 def _state(pid):

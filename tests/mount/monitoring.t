@@ -28,7 +28,7 @@ def answers(node, port):
     status, served = ask(port, "/metrics")
     t.same((status, names(served)), (200, names(t.cat(node.path(".lockfs", "metrics")))),
            "/metrics has the samples of .lockfs/metrics")
-    t.ok(t.wait_until(lambda: ask(port, "/healthz") == (200, "This node can grant locks.\n")),
+    t.ok(t.comes_true(lambda: ask(port, "/healthz") == (200, "This node can grant locks.\n")),
          "/healthz answers 200 on a node that serves")
     t.same(ask(port, "/metrics", "HEAD"), (200, ""), "HEAD of /metrics answers 200 without a body")
     t.same((ask(port, "/")[0], ask(port, "/metrics", "POST")[0]), (404, 405),
@@ -55,7 +55,7 @@ def bad_clients(node, port):
         agent.close(agent.acquire(node.unlimited("lock")))
     t.note("200 locks took %.3f s" % (time.monotonic() - begun))
     t.ok(int(node.status("VmRSS").split()[0]) - before < 4096, "bad HTTP clients do not make the daemon grow")
-    t.ok(t.wait_until(lambda: t.outcome(ask, port, "/healthz") == (200, "This node can grant locks.\n")),
+    t.ok(t.comes_true(lambda: t.outcome(ask, port, "/healthz") == (200, "This node can grant locks.\n")),
          "idle connections end, and others are served")
     for client in clients:
         client.close()
@@ -66,7 +66,7 @@ def stopping(node, port):
     agent = t.Agent()
     agent.acquire(node.unlimited("held"))
     node.process.terminate()
-    t.ok(t.wait_until(lambda: ask(port, "/healthz") == (503, "This node is being stopped.\n")),
+    t.ok(t.comes_true(lambda: ask(port, "/healthz") == (503, "This node is being stopped.\n")),
          "/healthz answers 503 while the node is being stopped")
     agent.kill()
     t.same(node.wait(), 0, "a daemon that serves metrics stops with 0")

@@ -10,7 +10,7 @@ import lockfs_test as t
 def vote(observer, *names):
     def voters():
         return [line.split()[0] for line in observer.cat(".lockfs", "members").splitlines() if " voter " in line]
-    return t.wait_until(lambda: voters() == list(names), 30)
+    return t.comes_true(lambda: voters() == list(names), 30)
 
 
 def grants(node):

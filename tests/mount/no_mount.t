@@ -76,7 +76,7 @@ def is_ready(manager):
 
 
 def reloads(service):
-    return t.wait_until(lambda: t.run([t.LOCKFSD, "--reload", str(service.pid)]).returncode == 0)
+    return t.comes_true(lambda: t.run([t.LOCKFSD, "--reload", str(service.pid)]).returncode == 0)
 
 
 def while_it_waits(first, manager):
@@ -110,7 +110,7 @@ def without_daemon(first):
     tiny = Machine(7112)
     tiny.configure("no-mount")
     t.same(tiny.lockfs("join", first.invite())[0], 0, "lockfs join starts a daemon without a mount if none waits")
-    t.ok(t.wait_until(lambda: first.member()[1].count("voter") == 3, 60), "both machines get votes")
+    t.ok(t.comes_true(lambda: first.member()[1].count("voter") == 3, 60), "both machines get votes")
 
 
 def twice_at_once(first):

@@ -57,7 +57,7 @@ def ends(node):
         if "kill" in how:
             process.kill()
         process.communicate(b"\n")
-        t.ok(t.wait_until(lambda: not lockers()), "%s: the lock ends with its process" % how)
+        t.ok(t.comes_true(lambda: not lockers()), "%s: the lock ends with its process" % how)
 
     # A process that has ended and that nobody has waited for is an ended one.
     pid = os.fork()
@@ -65,7 +65,7 @@ def ends(node):
         os.lockf(fd, os.F_TLOCK, 0)
         os._exit(0)
     os.waitid(os.P_PID, pid, os.WEXITED | os.WNOWAIT)
-    t.ok(t.wait_until(lambda: not lockers()), "a zombie holds nothing")
+    t.ok(t.comes_true(lambda: not lockers()), "a zombie holds nothing")
     os.waitpid(pid, 0)
     os.close(fd)
 
@@ -83,18 +83,18 @@ def wrong_idiom(node):
     def none(name, what):
         a = t.Agent()
         make(a, node.path("idiom", "after-" + name))
-        t.ok(t.wait_until(lambda: warned("after-" + name)), "a later claim that is closed at once gets its warning")
+        t.ok(t.comes_true(lambda: warned("after-" + name)), "a later claim that is closed at once gets its warning")
         t.ok(not warned(name), what + ": no warning")
         a.kill()
 
     a = t.Agent()
     make(a, node.path("idiom", "x"))
-    t.ok(t.wait_until(lambda: warned("x")), "a claim that is closed at once gets a warning in the log")
+    t.ok(t.comes_true(lambda: warned("x")), "a claim that is closed at once gets a warning in the log")
     t.ok(any("idiom/x:" in line and "process %d (process_exit.t)" % a.pid in line and "files" in line
              for line in node.log().splitlines()), "the warning names the program and the directory for files")
     result = t.shell('set -C; : > "$f"; read line < /dev/null; sleep 0.2',
                      f=node.path("idiom", "s"))
-    t.ok(result.returncode == 0 and t.wait_until(lambda: warned("s")), "`: > file` of a shell gets the warning")
+    t.ok(result.returncode == 0 and t.comes_true(lambda: warned("s")), "`: > file` of a shell gets the warning")
 
     a.kill()
     a = t.Agent()
@@ -111,7 +111,7 @@ def wrong_idiom(node):
     none("long", "a claim of more than a second")
     a.flock(late, t.EXCLUSIVE)
     a.close(late)
-    t.ok(t.wait_until(lambda: not os.path.exists(node.unlimited("late"))),
+    t.ok(t.comes_true(lambda: not os.path.exists(node.unlimited("late"))),
          "a long claim ends with its close, also after a late flock")
     fd = a.acquire(node.path("idiom", "unlinked"))
     a.unlink(node.path("idiom", "unlinked"))
@@ -143,7 +143,7 @@ def many_processes():
            "the daemon watches more processes than it has descriptors")
     for process in processes:
         process.communicate()
-    t.ok(t.wait_until(lambda: not lockers()), "the locks of many watched processes all end with them")
+    t.ok(t.comes_true(lambda: not lockers()), "the locks of many watched processes all end with them")
     os.close(fd)
     t.same(node.stop(), 0, "the daemon stops with 0 after it has watched many processes")
 

@@ -74,7 +74,7 @@ def files(node, root, other):
     t.ok(metric(node, "lockfs_quota_refusals_total", "open_handles") > 0, "a metric counts the refusals of open files")
     for agent in greedy:
         agent.kill()
-    t.ok(t.wait_until(lambda: used(node, "open_handles") == 1),
+    t.ok(t.comes_true(lambda: used(node, "open_handles") == 1),
          "the greedy user's handles are closed when the processes end")
 
 
@@ -93,7 +93,7 @@ def control_files(node, root, other):
     line = "user %d has %d open control files" % (GREEDY, share(CONTROL_READERS))
     t.same(node.says(line) and node.log().count(line), 1, "the log reports the user's control files once a minute")
     greedy.kill()
-    t.ok(t.wait_until(lambda: used(node, "control_readers") == 1),
+    t.ok(t.comes_true(lambda: used(node, "control_readers") == 1),
          "the greedy user's control files are closed when the process ends")
 
 
@@ -102,7 +102,7 @@ def names(node, root, other):
     greedy = t.Agent(uid=GREEDY)
     t.same(greedy.begin("open_names", node.unlimited("name"), REMEMBERED).finish(200), None,
            "%d names are opened, and closed" % REMEMBERED)
-    t.ok(t.wait_until(lambda: used(node, "inodes") < REMEMBERED, 120),
+    t.ok(t.comes_true(lambda: used(node, "inodes") < REMEMBERED, 120),
          "the kernel forgets names that were opened and closed")
     greedy.kill()
 
@@ -122,7 +122,7 @@ def byte_ranges(node, root, other):
     works(node, root, "root")
     works(node, other, "another user")
     greedy.kill()
-    t.ok(t.wait_until(lambda: used(node, "commands") == 0),
+    t.ok(t.comes_true(lambda: used(node, "commands") == 0),
          "the greedy user's byte locks are freed when the process ends")
 
 

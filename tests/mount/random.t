@@ -285,7 +285,7 @@ def test():
     t.same((result.returncode, left), (0, set()), "rm -rf removes all locks after the random calls")
     wanted = dict.fromkeys(("locks", "claims", "waiters", "claims_of_this_node"), "0")
     # One handle reads the status.
-    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()
+    t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items()
                       and int(t.status(node)["open_handles"]) <= 1),
          "the daemon has no lock, claim, waiter or handle left")
     t.note(t.status(node))

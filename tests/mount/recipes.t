@@ -48,16 +48,16 @@ def leader(node):
         t.wait_until(lambda: len(t.rows(node.path("waiters"))) == "abc".index(name))
     holder, = t.pids(node.path("holders"))
     os.kill(holder, signal.SIGTERM)
-    t.ok(t.wait_until(lambda: lines_of(ending)), "leader.sh: SIGTERM to the holder reaches the service")
+    t.ok(t.comes_true(lambda: lines_of(ending)), "leader.sh: SIGTERM to the holder reaches the service")
     t.same((t.pids(node.path("holders")), len(lines_of(log))), ([holder], 1),
            "leader.sh: the holder leads until its service has ended")
     open(may_end, "w").close()
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 2), "leader.sh: the next candidate leads after the handover")
-    t.ok(t.wait_until(lambda: len(t.rows(node.path("waiters"))) == 2), "leader.sh: the former leader waits again")
+    t.ok(t.comes_true(lambda: len(lines_of(log)) == 2), "leader.sh: the next candidate leads after the handover")
+    t.ok(t.comes_true(lambda: len(t.rows(node.path("waiters"))) == 2), "leader.sh: the former leader waits again")
     os.killpg(candidates["b"].pid, signal.SIGKILL)
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 3), "leader.sh: a killed leader gets a successor")
+    t.ok(t.comes_true(lambda: len(lines_of(log)) == 3), "leader.sh: a killed leader gets a successor")
     t.run([LOCKFS, "break", lock])
-    t.ok(t.wait_until(lambda: len(lines_of(log)) == 4), "leader.sh: a leader whose lock is broken gets a successor")
+    t.ok(t.comes_true(lambda: len(lines_of(log)) == 4), "leader.sh: a leader whose lock is broken gets a successor")
     seen = [line.split(":") for line in lines_of(log)]
     t.same([name for name, _ in seen], ["a", "b", "c", "a"],
            "leader.sh: candidates lead in the order in which they have waited")
@@ -105,7 +105,7 @@ class Postgres:
                                        stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
         t.list_process(self.server.pid)
         self.psql = ["psql", "-qAt", "-v", "ON_ERROR_STOP=1", "-h", self.data, "-U", "postgres"]
-        t.ok(t.wait_until(lambda: self.ask("SELECT 1").stdout == "1\n"), "PostgreSQL runs")
+        t.ok(t.comes_true(lambda: self.ask("SELECT 1").stdout == "1\n"), "PostgreSQL runs")
 
     @staticmethod
     def user(*command):

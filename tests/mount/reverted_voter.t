@@ -23,7 +23,7 @@ def hand_over():
     shutil.copytree(old.data, old.data + ".saved")
     old.resume()
     old.stop()
-    t.ok(t.wait_until(lambda: voters(new) == ["new"]), "the only voter stops, and hands its vote over")
+    t.ok(t.comes_true(lambda: voters(new) == ["new"]), "the only voter stops, and hands its vote over")
     return old, new
 
 

@@ -38,7 +38,7 @@ def held(node):
     t.fails("ESTALE", "the holder's ftruncate after rm -rf", a.ftruncate, fd, 0)
     t.fails("ESTALE", "the holder's flock after rm -rf", a.flock, fd, t.EXCLUSIVE | t.NONBLOCK)
     t.fails("ESTALE", "the ioctl for the token after rm -rf", a.token_of, fd)
-    t.ok(t.wait_until(lambda: "rm" in node.log()[before:]), "the log names the rm that has ended a claim")
+    t.ok(t.comes_true(lambda: "rm" in node.log()[before:]), "the log names the rm that has ended a claim")
     t.ok(str(number) in node.log()[before:], "the log names the token that rm has ended")
     t.note("it says: " + node.log()[before:].strip())
     t.same(t.outcome(waiter.close, reader), None, "a reader's handle can be closed after rm -rf")

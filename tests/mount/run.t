@@ -77,7 +77,7 @@ class Beats:
         return [word for word, _ in self.read()]
 
     def has(self, word):
-        return t.wait_until(lambda: word in self.words())
+        return t.comes_true(lambda: word in self.words())
 
     def when(self, word):
         return [time_s for got, time_s in self.read() if got == word][0]
@@ -258,17 +258,17 @@ def waiting(node):
     spent_s = time.monotonic() - started
     t.same((result.returncode, result.stdout), (75, ""), "lockfs run exits with 75 after --timeout")
     t.ok(0.7 <= spent_s < 0.7 + 3 * t.SLOW, "--timeout 0.7 ends the wait in time: %.2f s" % spent_s)
-    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "a run that has timed out leaves the queue")
+    t.ok(t.comes_true(lambda: t.cat(lock + "/waiters") == ""), "a run that has timed out leaves the queue")
 
     second, third = (subprocess.Popen([LOCKFS, "run", "--timeout", "60", lock, "--", "true"])
                      for _ in range(2))
-    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 2), "two runs wait for the held lock")
+    t.ok(t.comes_true(lambda: len(t.rows(lock + "/waiters")) == 2), "two runs wait for the held lock")
     second.terminate()
     t.same(second.wait(), -signal.SIGTERM, "SIGTERM ends a run that waits")
-    t.ok(t.wait_until(lambda: len(t.rows(lock + "/waiters")) == 1), "a run that SIGTERM has ended leaves the queue")
+    t.ok(t.comes_true(lambda: len(t.rows(lock + "/waiters")) == 1), "a run that SIGTERM has ended leaves the queue")
     os.kill(third.pid, signal.SIGKILL)
     third.wait()
-    t.ok(t.wait_until(lambda: t.cat(lock + "/waiters") == ""), "a run that SIGKILL has ended leaves the queue")
+    t.ok(t.comes_true(lambda: t.cat(lock + "/waiters") == ""), "a run that SIGKILL has ended leaves the queue")
 
     beats = Beats("waiting")
     process = subprocess.Popen([LOCKFS, "run", lock, "--", sys.executable, "-c", BEATER,
@@ -315,7 +315,7 @@ def waiting(node):
         time.sleep((10 + i) / 1000)
         os.close(a_hold)
         counts[process.wait()] += 1
-        if not t.wait_until(lambda: free(lock)):
+        if not t.comes_true(lambda: free(lock)):
             break
     t.note("acquired: %d, in time: not %d" % (counts[0], counts[75]))
     t.ok(free(lock) and sum(counts.values()) == 40, "timeouts against grants: never left held")
@@ -332,9 +332,9 @@ def signals(node):
     t.same(process.poll(), None, "lockfs run goes on while its command catches the signals")
     child = command_of(process)
     process.send_signal(signal.SIGTSTP)
-    t.ok(t.wait_until(lambda: processes()[child][1] == "T"), "SIGTSTP stops the command")
+    t.ok(t.comes_true(lambda: processes()[child][1] == "T"), "SIGTSTP stops the command")
     process.send_signal(signal.SIGCONT)
-    t.ok(t.wait_until(lambda: processes()[child][1] != "T"), "SIGCONT continues the command")
+    t.ok(t.comes_true(lambda: processes()[child][1] != "T"), "SIGCONT continues the command")
     t.same(os.getpgid(child), child, "the command has a process group of its own")
     os.kill(child, signal.SIGKILL)
     t.same(code_of(process), 128 + 9, "lockfs run exits with 137 when its command is killed")
@@ -485,9 +485,9 @@ def stopped_daemon(node):
         t.same(node.process.poll(), None, "the daemon still hangs when the commands have ended")
     finally:
         node.resume()
-    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "all locks are free when the daemon resumes")
+    t.ok(t.comes_true(lambda: t.rows(node.path("holders")) == []), "all locks are free when the daemon resumes")
     t.same(lockfs("run", "--try", lock, "--", "true").returncode, 0, "lockfs run works when the daemon has resumed")
-    t.ok(t.wait_until(lambda: not keepers_on(node)), "no keeper is left")
+    t.ok(t.comes_true(lambda: not keepers_on(node)), "no keeper is left")
 
 
 def killed_runner(node):
@@ -522,7 +522,7 @@ def killed_runner(node):
     for number in (signal.SIGSTOP, signal.SIGKILL):
         for pid in both:
             os.kill(pid, number)
-    t.ok(t.wait_until(lambda: not lives(child)), "kill -9 of lockfs and its keeper at once ends the command")
+    t.ok(t.comes_true(lambda: not lives(child)), "kill -9 of lockfs and its keeper at once ends the command")
     process.communicate()
     process = beater(lock, Beats("terminated"))
     os.kill(keeper_of(process), signal.SIGTERM)
@@ -592,7 +592,7 @@ def cut_short(node):
     def is_passed_on():
         process.send_signal(signal.SIGUSR1)
         return select.select([process.stdout], [], [], 0.2)[0]
-    t.ok(t.wait_until(is_passed_on), "--wait-all passes signals on")
+    t.ok(t.comes_true(is_passed_on), "--wait-all passes signals on")
     process.terminate()
     t.same((process.wait(20 * t.SLOW), lockfs("run", *once, "true").returncode),
            (128 + signal.SIGTERM, 0), "background work that SIGTERM has ended does not count as done")
@@ -663,7 +663,7 @@ def grace(node):
     # Without --grace there are 0.45 seconds between the signals.
     t.ok(beats.last() - beats.when("TERM") > 0.6, "--grace lets SIGTERM come earlier")
     t.ok(beats.last() < stopped + TTL_S, "with --grace the command does not outlive the TTL")
-    t.ok(t.wait_until(lambda: lockfs("run", "-n", lock, "true").returncode == 0),
+    t.ok(t.comes_true(lambda: lockfs("run", "-n", lock, "true").returncode == 0),
          "the lock is free again after a run with --grace")
 
 
@@ -671,7 +671,7 @@ def slots(node):
     lock = node.path("pool")
     crowd = [subprocess.Popen([LOCKFS, "run", "--slots", "3", lock, "--", "sleep", "1000"])
              for _ in range(3)]
-    t.ok(t.wait_until(lambda: os.path.isdir(lock) and len(t.rows(lock + "/holders")) == 3),
+    t.ok(t.comes_true(lambda: os.path.isdir(lock) and len(t.rows(lock + "/holders")) == 3),
          "three runs with --slots 3 that begin at once have a slot each")
     t.same(lockfs("run", "-n", "--slots", "3", lock, "true").returncode, 75,
            "a fourth run with --slots 3 exits with 75")

@@ -33,11 +33,11 @@ class Lock:
 
     def enqueue(self, agent, fd, operation=t.EXCLUSIVE):
         agent.begin("flock", fd, operation)
-        if not t.wait_until(lambda: agent.pid in self.waiters()):
+        if not t.comes_true(lambda: agent.pid in self.waiters()):
             t.ok(False, "an agent gets into the queue")
 
     def idle(self):
-        return t.wait_until(lambda: not self.holders() and not self.waiters())
+        return t.comes_true(lambda: not self.holders() and not self.waiters())
 
 
 def close_all(agents):
@@ -66,8 +66,8 @@ def by_creating(node):
     fd = agents[3].acquire(lock.file("d"))
     t.same(lock.holders(), [agents[i].pid for i in (0, 2, 3)], "a close frees one slot of a semaphore")
     agents[2].kill()
-    fd = t.wait_until(lambda: t.outcome(agents[1].acquire, lock.file("c")) not in ("EEXIST",))
-    t.same(bool(fd) and len(lock.holders()), 3, "kill -9 of a holder frees one slot of a semaphore")
+    t.wait_until(lambda: t.outcome(agents[1].acquire, lock.file("c")) != "EEXIST")
+    t.same(len(lock.holders()), 3, "kill -9 of a holder frees one slot of a semaphore")
     agents[0].unlink(lock.file("a"))
     t.same(t.outcome(os.close, t.outcome(t.acquire, lock.file("e"))), None, "unlink frees one slot of a semaphore")
     close_all(agents)

@@ -146,11 +146,11 @@ def while_held(node):
     t.same([put(path, ".limit", value) for value in ("3", "9", "4")], [2] * 3,
            "any limit that covers the holders can be set")
     agents[0].close(fds[0])
-    t.ok(t.wait_until(lambda: put(path, ".limit", "2") == 2), "the limit can be lowered after a release")
+    t.ok(t.comes_true(lambda: put(path, ".limit", "2") == 2), "the limit can be lowered after a release")
     refused(path, ".limit", "EINVAL", ("1", "unlimited"))
     agents[1].close(fds[1])
     agents[2].close(fds[2])
-    t.ok(t.wait_until(lambda: put(path, ".limit", "unlimited") == 10),
+    t.ok(t.comes_true(lambda: put(path, ".limit", "unlimited") == 10),
          "a lock without holders can become unlimited")
     fd = agents[0].acquire(path + "/x")
     agents[1].acquire(path + "/y")
@@ -158,7 +158,7 @@ def while_held(node):
     t.same(put(path, ".limit", "unlimited"), 10, "`unlimited` to `unlimited` is no change")
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: put(path, ".limit", "1") == 2), "an unlimited lock without holders can become a mutex")
+    t.ok(t.comes_true(lambda: put(path, ".limit", "1") == 2), "an unlimited lock without holders can become a mutex")
 
     # A queue is not empty while nobody holds only for a moment: so it is made behind a holder.
     a, b, c = agents = [t.Agent() for _ in range(3)]
@@ -203,7 +203,7 @@ def restarts(node):
     t.fails("EEXIST", "a seventh claim under a limit of 6", t.acquire, path + "/y")
     for agent in agents:
         agent.kill()
-    t.ok(t.wait_until(lambda: t.outcome(os.rmdir, path) is None),
+    t.ok(t.comes_true(lambda: t.outcome(os.rmdir, path) is None),
          "rmdir succeeds after the holders of the semaphore are killed")
     os.rmdir(node.path("free"))
 
@@ -223,7 +223,7 @@ def lease(node):
     os.mkdir(path)
 
     def lasts(fd, ttl, name, agent=t):
-        t.ok(t.wait_until(is_lease(lambda: agent.lease_of(fd), ttl), 30), name)
+        t.ok(t.comes_true(is_lease(lambda: agent.lease_of(fd), ttl), 30), name)
 
     first = t.acquire(path + "/x")
     lasts(first, 10, "the lease of a new lock is that of --ttl")

@@ -60,7 +60,7 @@ def inheritance(node):
     child = int(result.stdout)
     t.same(t.shell(NOCLOBBER, LOCK=lock).returncode, 75, "a background child keeps the lock")
     os.kill(child, signal.SIGKILL)
-    t.ok(t.wait_until(lambda: t.cat(node.path("inherit", "holders")) == ""),
+    t.ok(t.comes_true(lambda: t.cat(node.path("inherit", "holders")) == ""),
          "the end of the background child releases the lock")
 
 
@@ -99,7 +99,7 @@ def flock_program(node):
     child = int(result.stdout)
     t.same(shell('flock -n "$F" true').returncode, 1, "flock: a child that goes on keeps the lock")
     os.kill(child, signal.SIGKILL)
-    t.ok(t.wait_until(lambda: shell('flock -n "$F" true').returncode == 0),
+    t.ok(t.comes_true(lambda: shell('flock -n "$F" true').returncode == 0),
          "the end of flock's child releases the lock")
     result = shell('flock -o "$F" sh -c "sleep 1000 >&- 2>&- & echo \\$!"')
     t.same(shell('flock -n "$F" true').returncode, 0, "a child of flock -o does not keep the lock")
@@ -115,7 +115,7 @@ def waiting(node):
 
     def wait_for_it():
         process = subprocess.Popen(["flock", lock, "true"], process_group=0)
-        if not t.wait_until(lambda: process.pid in t.pids(waiters)):
+        if not t.comes_true(lambda: process.pid in t.pids(waiters)):
             t.note("no such waiter: " + t.cat(waiters))
         return process
 
@@ -123,12 +123,12 @@ def waiting(node):
     t.ok(process.poll() is None, "flock waits, and `waiters` names it")
     os.killpg(process.pid, signal.SIGINT)
     t.same(process.wait(30), -signal.SIGINT, "ctrl-C ends a waiting flock")
-    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "a flock that ctrl-C has ended leaves the queue")
+    t.ok(t.comes_true(lambda: t.cat(waiters) == ""), "a flock that ctrl-C has ended leaves the queue")
 
     process = wait_for_it()
     process.kill()
     t.same(process.wait(30), -signal.SIGKILL, "kill -9 ends a waiting flock")
-    t.ok(t.wait_until(lambda: t.cat(waiters) == ""), "a flock that kill -9 has ended leaves the queue")
+    t.ok(t.comes_true(lambda: t.cat(waiters) == ""), "a flock that kill -9 has ended leaves the queue")
 
     process = wait_for_it()
     holder.close(fd)
@@ -156,7 +156,7 @@ def refusals(node):
         result = t.run(["flock", "-n", node.path(where), "true"])
         t.ok(result.returncode not in (0, None), "`flock DIRECTORY` is refused (%s)" % where)
         t.ok("supported" in result.stderr, "`flock DIRECTORY` reports EOPNOTSUPP")
-    t.ok(t.wait_until(lambda: "'dir/' as if to flock it" in node.log()),
+    t.ok(t.comes_true(lambda: "'dir/' as if to flock it" in node.log()),
          "the log names the directory that flock has tried")
     t.ok("lock a file in it, such as 'dir/lock'" in node.log(),
          "the log names the file to lock instead of the directory")

@@ -81,7 +81,7 @@ def bounded():
     t.ok(len(seen) >= 5, "there were many snapshots")
     t.ok(logs(node)[0] != "log-0000000000000001", "the log was cut off at its front")
     t.ok(most < 6 * SEGMENT, "the data directory stays below six segments")
-    t.ok(t.wait_until(lambda: len(snapshots(node)) == 1), "one snapshot is kept")
+    t.ok(t.comes_true(lambda: len(snapshots(node)) == 1), "one snapshot is kept")
     last = last_number(node)
     for how in ("stop", "kill"):
         getattr(node, how)()

@@ -215,7 +215,7 @@ def served():
     """A second daemon names the first one, which may be stopped and must not be unmounted."""
     node = t.Node().start()
     refused(t.Node(mount=node.mount), "a mount point that is served", "the file 'lock'", "stop", "--drain-timeout")
-    t.ok(t.wait_until(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
+    t.ok(t.comes_true(lambda: set(t.daemon_pids(node.data)) == {node.process.pid, node.server_pid()}),
          "the file 'lock' has the pid of the server")
     node.stop()
 
@@ -244,7 +244,7 @@ def children_ignored():
         return any(name.startswith("snapshot-") and not name.endswith(".new")
                    for name in os.listdir(node.data))
 
-    t.ok(t.wait_until(has_snapshot), "SIGCHLD ignored by the starter: a snapshot is written")
+    t.ok(t.comes_true(has_snapshot), "SIGCHLD ignored by the starter: a snapshot is written")
     os.close(t.acquire(node.unlimited("x")))
     t.ok(node.is_up(), "the daemon goes on after a snapshot with SIGCHLD ignored")
     end(node)

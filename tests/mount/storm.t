@@ -86,9 +86,9 @@ def test():
     t.ok(total["fine"] > 1000 and total["EINTR"] > 20 and total["EAGAIN"] > 0,
          "the storm has had enough successes, interruptions and refusals")
     wanted = {"claims": "0", "waiters": "0", "claims_of_this_node": "0"}
-    t.ok(t.wait_until(lambda: wanted.items() <= t.status(node).items()),
+    t.ok(t.comes_true(lambda: wanted.items() <= t.status(node).items()),
          "no claim and no waiter is left")
-    t.ok(t.wait_until(lambda: int(t.status(node)["open_handles"]) <= 1), "no handle is left after the storm")
+    t.ok(t.comes_true(lambda: int(t.status(node)["open_handles"]) <= 1), "no handle is left after the storm")
     t.note(t.status(node))
     for agent in agents:
         agent.kill()

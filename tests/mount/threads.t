@@ -35,7 +35,7 @@ def lock_in_thread(agent, path):
     def attempt():
         offer_number()
         return agent.in_thread("lock_as_number", [path])
-    if not t.wait_until(attempt):
+    if not t.comes_true(attempt):
         raise TimeoutError("no thread gets the number")
 
 

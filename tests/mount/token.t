@@ -93,7 +93,7 @@ def bystanders(node):
     a.kill()
     t.same(lock.holders()[0].pid, a.pid, "a claim outlives its process while a child has the handle")
     child.kill()
-    t.ok(t.wait_until(lambda: len(lock.holders()) == 1), "the claim ends when the last child with the handle dies")
+    t.ok(t.comes_true(lambda: len(lock.holders()) == 1), "the claim ends when the last child with the handle dies")
     lines = lines.splitlines()[1] + "\n"
     t.same((t.outcome(orphan.cat, lock.token), stranger.cat(lock.token)), (lines, lines),
            "a descendant that outlives the holder is a bystander")
@@ -251,7 +251,7 @@ def columns(node):
            (b.pid, True, "y", command), "a line of `waiters` has pid, user, file and command")
     t.ok(holder.mode != waiter.mode, "the modes of an exclusive holder and a shared waiter differ")
     t.same((holder.node, waiter.node), (t.status(node)["node"],) * 2, "`holders` and `waiters` name the node")
-    t.ok(t.wait_until(lambda: int(lock.holders()[0].seconds) >= 1), "the seconds in `holders` grow")
+    t.ok(t.comes_true(lambda: int(lock.holders()[0].seconds) >= 1), "the seconds in `holders` grow")
     named = t.Agent()
     named.put("/proc/self/comm", "its own name")
     fn = named.flock_file(node.path("named"), t.EXCLUSIVE)
@@ -299,7 +299,7 @@ def ioctls(node):
     a.on_loss(fd, signal.SIGUSR1)
     t.same(a.poll_loss(fd, 0), 0, "poll sees no loss")
     b.unlink(lock.file)
-    t.ok(t.wait_until(lambda: a.signals_seen() == [signal.SIGUSR1]), "ON_LOSS: the signal comes")
+    t.ok(t.comes_true(lambda: a.signals_seen() == [signal.SIGUSR1]), "ON_LOSS: the signal comes")
     t.fails("ESTALE", "TOKEN after the loss", a.token_of, fd)
     t.fails("ESTALE", "LEASE after the loss", a.lease_of, fd)
     t.same(a.poll_loss(fd, 20000) & LOSS, LOSS, "poll sees POLLERR and POLLHUP")

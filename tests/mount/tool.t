@@ -478,7 +478,7 @@ def ended_holder(node):
          "status tells an ordinary user that root can see who has the file open")
     nobody.kill()
     os.kill(pid, 9)
-    t.ok(t.wait_until(lambda: "has ended" not in lockfs("status", path).stdout),
+    t.ok(t.comes_true(lambda: "has ended" not in lockfs("status", path).stdout),
          "status shows no ended holder once the last process is killed")
     result = lockfs("ls", "/nope")
     t.same((result.returncode, result.stderr), (69, "lockfs: /nope: there is no such file or directory\n"),

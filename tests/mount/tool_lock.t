@@ -36,7 +36,7 @@ class Started:
         t.list_process(self.process.pid)
 
     def says(self, text):
-        return t.wait_until(lambda: text in t.cat(self.log))
+        return t.comes_true(lambda: text in t.cat(self.log))
 
     def end(self):
         out = self.process.communicate(timeout=60 * t.SLOW)[0]
@@ -121,7 +121,7 @@ def leftovers(node):
         lockfs(end, path)
         t.ok(not is_excluded(), "O_EXCL gets the name after " + end)
     lock(path, "--for", "100ms")
-    t.ok(t.wait_until(lambda: not is_excluded()), "O_EXCL gets the name when the time is over")
+    t.ok(t.comes_true(lambda: not is_excluded()), "O_EXCL gets the name when the time is over")
     lockfs("run", path, "true")
     lock(path)
     lockfs("unlock", path)
@@ -206,7 +206,7 @@ def halfway(node):
     lockfs("unlock", path)
     first = start_first()
     second = start_lock(path, "--timeout", "1s")
-    t.wait_until(lambda: claims(path, "waiters"), 3)  # a busy machine may miss the whole wait
+    t.comes_true(lambda: claims(path, "waiters"), 3)  # a busy machine may miss the whole wait
     t.wait_until(lambda: not claims(path, "waiters"))
     os.unlink(flag)
     t.same([first.end(), second.end()], [(0, "%d\n" % claims(path)[0]["token"])] * 2,

@@ -39,7 +39,7 @@ class Follower:
     def shows_history(self, label):
         """Everything that the present history has follows what was shown before."""
         self.wanted += t.run(self.program, user=self.uid).stdout
-        t.wait_until(lambda: len(t.cat(self.out)) >= len(self.wanted))
+        t.comes_true(lambda: len(t.cat(self.out)) >= len(self.wanted))
         t.same(t.cat(self.out), self.wanted, "--follow of user %d shows %s" % (self.uid, label))
 
 

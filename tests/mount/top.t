@@ -31,7 +31,7 @@ class Screen:
         def there():
             shown = "\n".join(self.lines())
             return all(text in shown for text in texts)
-        come = t.wait_until(there)
+        come = t.comes_true(there)
         if not come:
             for line in self.lines():
                 t.note("| " + line)
@@ -107,7 +107,7 @@ def test():
     try:
         t.ok(screen.shows("No answer for", "lockfsd hangs"), "top reports a daemon that hangs")
         screen.type("q")
-        t.ok(t.wait_until(lambda: screen.lines() == []), "q ends top while the daemon hangs")
+        t.ok(t.comes_true(lambda: screen.lines() == []), "q ends top while the daemon hangs")
     finally:
         node.resume()
     t.same(t.run([LOCKFS, "top", "--mount", t.base()]).returncode, 69, "top exits with 69 outside a lockfs")

@@ -57,14 +57,14 @@ def work(node):
     a, b = t.Agent(), t.Agent()
     fd = a.flock_file(node.path("a.lock"), t.EXCLUSIVE)
     b.begin("flock_file", node.path("a.lock"), t.EXCLUSIVE)
-    t.ok(t.wait_until(lambda: t.rows(node.path("waiters"))), "a waiter is queued for the trace")
+    t.ok(t.comes_true(lambda: t.rows(node.path("waiters"))), "a waiter is queued for the trace")
     t.run(["flock", "-w", "0.1", node.path("a.lock"), "true"])
     a.close(fd)
     b.finish()
     b.kill()
     a.flock_file(node.path("odd \u4e2d\n"), t.EXCLUSIVE)
     t.force(node.path("odd \u4e2d\n"))
-    t.ok(t.wait_until(lambda: t.rows(node.path("holders")) == []), "all traced locks are free")
+    t.ok(t.comes_true(lambda: t.rows(node.path("holders")) == []), "all traced locks are free")
     a.kill()
 
 
@@ -94,8 +94,8 @@ def shown(node):
     for pid in tmux("display-message", "-p", "#{pid} #{pane_pid}").split():
         t.list_process(int(pid))
     command = [TRACE, "--once", "--to", "http://127.0.0.1:14318", node.mount]
-    t.ok(t.wait_until(lambda: t.run(command).returncode == 0), "a real collector accepts the spans")
-    t.ok(t.wait_until(lambda: "hold /a.lock" in tmux("capture-pane", "-p")), "a real collector shows the spans")
+    t.ok(t.comes_true(lambda: t.run(command).returncode == 0), "a real collector accepts the spans")
+    t.ok(t.comes_true(lambda: "hold /a.lock" in tmux("capture-pane", "-p")), "a real collector shows the spans")
     for line in tmux("capture-pane", "-p").splitlines()[:12]:
         t.note(line)
 
@@ -116,7 +116,7 @@ def test():
     t.list_process(follower.pid)
     t.wait_until(lambda: Collector.refused)
     Collector.status = 200
-    t.ok(t.wait_until(lambda: Collector.requests), "lockfs-trace retries a collector that answers nonsense")
+    t.ok(t.comes_true(lambda: Collector.requests), "lockfs-trace retries a collector that answers nonsense")
     follower.kill()
     follower.wait()
     t.same(t.run([*command, "--once"]).returncode, 0, "--once ends when all is sent")

@@ -179,7 +179,7 @@ def content(node):
     t.same(t.outcome(os.utime, path, (0, 0)), None, "utimes by path succeeds with a claim on this node")
     first = os.stat(path).st_mtime
     t.ok(abs(time.time() - first) < 60, "the mtime of a claim is fresh")
-    t.ok(t.wait_until(lambda: os.stat(path).st_mtime > first + 1),
+    t.ok(t.comes_true(lambda: os.stat(path).st_mtime > first + 1),
          "the mtime of a claim stays fresh although nobody touches it")
     t.same(t.outcome(os.fsync, fd), None, "fsync of a claim succeeds")
     os.chmod(path, 0o600)
@@ -200,7 +200,7 @@ def times(node):
     fd = t.acquire(path + "/x")
     other = t.flock_file(path + "/y", t.EXCLUSIVE)
     first = os.stat(path + "/x"), os.stat(path + "/y"), os.fstat(other)
-    t.ok(t.wait_until(lambda: os.stat(path + "/x").st_mtime > first[0].st_mtime + 1),
+    t.ok(t.comes_true(lambda: os.stat(path + "/x").st_mtime > first[0].st_mtime + 1),
          "a claim looks fresh")
     t.same(os.stat(path + "/x").st_ctime_ns, first[0].st_ctime_ns, "the ctime of a claim stands still")
     t.ok(abs(first[0].st_ctime - time.time()) < 3600, "the ctime of a claim is the time of its grant")

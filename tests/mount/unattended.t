@@ -51,7 +51,7 @@ def name_of(node):
 
 
 def grants(node):
-    return t.wait_until(lambda: node.is_up() and t.run([LOCKFS, "run", "-n", node.path("x"), "true"]).returncode == 0,
+    return t.comes_true(lambda: node.is_up() and t.run([LOCKFS, "run", "-n", node.path("x"), "true"]).returncode == 0,
                         60)
 
 
@@ -74,11 +74,11 @@ def cluster_comes_late(first, invitation):
     code, said = t.code_and_output([LOCKFS, "init", "--mount", node.mount])
     t.same((code, "is to join" in said), (t.EXIT_REFUSED, True), "lockfs init is refused on a machine that is to join")
     by_hand = node.join(LOCKFS_INVITATION=invitation)
-    t.ok(t.wait_until(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
+    t.ok(t.comes_true(lambda: "LOCKFS_INVITATION=xxx" in t.cat("/proc/%d/environ" % by_hand.pid)),
          "lockfs join wipes the invitation from its environment")
     first.start()
     t.same(by_hand.wait(), 0, "lockfs join succeeds beside the daemon's own attempts")
-    t.ok(grants(node) and t.wait_until(lambda: names(first)[1:] == ["late"]),
+    t.ok(grants(node) and t.comes_true(lambda: names(first)[1:] == ["late"]),
          "the machine has joined once, with the name and the mount point of its configuration")
     return node
 
@@ -132,7 +132,7 @@ def cut_off(first):
     """The invitation comes from the environment, and outlasts a reload."""
     invitation = first.invite("add", "--ephemeral", "--uses", "2")
     node = Machine("name brief", environment={"LOCKFS_INVITATION": invitation}).start()
-    t.ok(grants(node) and t.wait_until(lambda: "brief" in names(first)), "LOCKFS_INVITATION lets a machine join")
+    t.ok(grants(node) and t.comes_true(lambda: "brief" in names(first)), "LOCKFS_INVITATION lets a machine join")
     t.same(t.run([t.LOCKFSD, "--reload", str(node.process.pid)]).returncode, 0,
            "a machine that has joined by LOCKFS_INVITATION can be reloaded")
     pids = [node.process.pid, node.server_pid()]

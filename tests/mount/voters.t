@@ -20,7 +20,7 @@ def begin(nodes):
     invitation = nodes[0].start().invite("add", "--uses", "9")
     for node in nodes[1:]:
         node.start("--join", invitation)
-    t.ok(t.wait_until(lambda: all(t.cat(node.path(".lockfs", "members")).count(" voter ") == VOTERS
+    t.ok(t.comes_true(lambda: all(t.cat(node.path(".lockfs", "members")).count(" voter ") == VOTERS
                                   for node in nodes)), "all three nodes become voters")
     return invitation
 
@@ -101,12 +101,12 @@ def not_removed():
 
     nodes = voters()
     nodes[0].start()
-    t.ok(t.wait_until(lambda: "the only member" in refusal(names()[0])), "the only member is not removed")
+    t.ok(t.comes_true(lambda: "the only member" in refusal(names()[0])), "the only member is not removed")
     stop_all(nodes[:1])
     begin(nodes)
     nodes[2].kill()
     t.wait_until(lambda: "One more loss" in nodes[0].member()[1])
-    t.ok(t.wait_until(lambda: "first remove or replace" in refusal(names()[0])),
+    t.ok(t.comes_true(lambda: "first remove or replace" in refusal(names()[0])),
          "one of the last two living voters is not removed")
     nodes[1].kill()
     t.wait_until(lambda: "No majority" in nodes[0].member()[1])
@@ -148,11 +148,11 @@ def tries_again():
         fill(full.data)
         before = len(full.log())
         full.spawn()
-        t.ok(t.wait_until(lambda: refusals(full) > 0), "the leader's snapshot finds no room")
+        t.ok(t.comes_true(lambda: refusals(full) > 0), "the leader's snapshot finds no room")
         t.time.sleep(3)
         t.ok(refusals(full) <= 3, "a snapshot that found no room is not sent again without a pause")
         os.remove(os.path.join(full.data, "junk"))
-        t.ok(t.wait_until(lambda: "has come from the leader" in full.log()[before:]),
+        t.ok(t.comes_true(lambda: "has come from the leader" in full.log()[before:]),
              "the leader's snapshot arrives once there is room")
         stop_all(nodes)
     finally:

@@ -73,7 +73,7 @@ class Container:
         os.mkdir(self.group_path)
         argv = ["unshare", "--mount", "sh", "-c", BOOT, "sh", self.root, self.group]
         self.process = c.Process(self.node.init, argv, self.node.log_path, {})
-        if not t.wait_until(self._is_up, 60):
+        if not t.comes_true(self._is_up, 60):
             raise RuntimeError("the container does not boot")
 
     def _is_up(self):
@@ -108,7 +108,7 @@ class Container:
         return result.stdout
 
     def soon(self, script, name):
-        t.wait_until(lambda: self.run(script).returncode == 0)
+        t.comes_true(lambda: self.run(script).returncode == 0)
         self.check(script, name)
 
 

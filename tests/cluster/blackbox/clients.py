@@ -408,7 +408,7 @@ def read_back(number, paths, plan, keys):
     """After the faults, all that was acknowledged must still be there. Returns the unread keys."""
     client = Client(number, paths, plan)
     unread = next((keys[i:] for i, key in enumerate(keys)
-                   if not t.wait_until(lambda key=key: client.read_back(*key), 60)), [])
+                   if not t.comes_true(lambda key=key: client.read_back(*key), 60)), [])
     client.close()
     return unread
 

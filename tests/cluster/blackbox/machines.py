@@ -203,7 +203,7 @@ class Machine:
 
 def patiently(condition, timeout_s):
     """wait_until() for a condition that is costly to test."""
-    return t.wait_until(lambda: condition() or time.sleep(0.2), timeout_s)
+    return t.comes_true(lambda: condition() or time.sleep(0.2), timeout_s)
 
 
 class Fleet:
