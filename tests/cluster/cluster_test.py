@@ -148,6 +148,7 @@ class Process:
 
     def __init__(self, init, argv, log_path, environment):
         self.init = init
+        self.program = argv[0]
         self.number = init.spawn(argv, log_path, environment)
         self.pid = t.pid_here(init.pid_here, self.number)
         self.returncode = None
@@ -156,6 +157,7 @@ class Process:
     def poll(self):
         if self.returncode is None:
             self.returncode = self.init.poll_child(self.number)
+            t.report_fatal_signal(self.program, self.returncode)
         return self.returncode
 
     def wait(self, timeout_s=None):

@@ -12,6 +12,7 @@ Environment: LOCKFSD (the daemon; build/gcc/lockfsd), BUILD (the folder that has
 import ctypes
 import errno
 import fcntl
+import glob
 import ipaddress
 import os
 import pickle
@@ -192,6 +193,23 @@ def wait_until(condition, timeout_s=30):
 
 # ---- programs
 
+with open(REPOSITORY + "/tests/lib/crash_patterns") as _file:
+    _CRASH = re.compile("|".join(_file.read().splitlines()))
+
+
+def _report_crash(source, text):
+    """Copies the first report of a crash in the text to stderr, where run_test looks for it."""
+    found = _CRASH.search(text)
+    if found:
+        lines = text[text.rfind("\n", 0, found.start()) + 1:].splitlines()
+        print("%s: %s" % (source, "\n".join(lines[:40])), file=sys.stderr, flush=True)
+
+
+def report_fatal_signal(source, returncode):
+    """A program without a supervisor may crash without any message."""
+    if returncode is not None and returncode < 0:
+        _report_crash(source, "the process has died (%s)" % signal.strsignal(-returncode))
+
 
 def run(argv, timeout_s=60, **named):
     """Runs a program to its end. A program that hangs is killed, and its returncode is None."""
@@ -206,6 +224,9 @@ def run(argv, timeout_s=60, **named):
         process.kill()
         out, err = process.communicate()
         code = None
+    _report_crash(argv[0], (out or "") + (err or ""))
+    if os.path.basename(argv[0]).startswith("lockfs"):
+        report_fatal_signal(argv[0], code)
     return subprocess.CompletedProcess(argv, code, out, err)
 
 
@@ -357,6 +378,7 @@ def check(result):
 # ---- nodes
 
 _nodes = []
+_daemons = []
 _base = None
 
 
@@ -430,6 +452,7 @@ class Node:
                                             env=dict(os.environ, **self.environment),
                                             preexec_fn=lambda: enter_uptime(self.ahead_s))
         list_process(self.process.pid)
+        _daemons.append(self.process)
 
     def member_argv(self, *words):
         return [BUILD + "/lockfs", "member", "--mount", self.mount, *words]
@@ -864,8 +887,8 @@ ACTS = {
 
 class setting:
     """
-    Sets a value under /proc/sys for the time of a `with`. Other tests that change the same setting
-    wait meanwhile.
+    Sets a value under /proc/sys for the time of a `with`. run_test runs a file that uses this alone.
+    Tests of other builds that change the same setting wait meanwhile.
     """
 
     def __init__(self, name, value):
@@ -968,6 +991,13 @@ def _remove_all():
     shutil.rmtree(_base, ignore_errors=True)
 
 
+def _report_daemon_crashes():
+    for path in filter(os.path.isfile, glob.glob(_base + "/*.log")):
+        _report_crash(os.path.basename(path), cat(path))
+    for process in _daemons:
+        report_fatal_signal("lockfsd", process.poll())
+
+
 def _janitor(test_pid, limit_s):
     """Waits for the end of the test, and ends it when it takes too long."""
     os.setsid()
@@ -977,6 +1007,7 @@ def _janitor(test_pid, limit_s):
     if not select.select([pidfd], [], [], limit_s)[0]:
         note("the test has not ended within %d seconds; what it started is killed" % limit_s)
         _end_processes()
+        _report_daemon_crashes()
         if not select.select([pidfd], [], [], 60)[0]:
             os.kill(test_pid, signal.SIGKILL)
             select.select([pidfd], [], [], 10)
@@ -1068,6 +1099,7 @@ def main(body, limit_s=240, old=0):
     finally:
         if os.getpid() == test_pid:
             _end_processes()
+            _report_daemon_crashes()
             _remove_all()
     sys.exit(1 if _failed else 0)
 
