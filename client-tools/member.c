@@ -789,7 +789,8 @@ struct progress {
 };
 
 static struct progress check_removal(const struct options *options,
-                                     const struct member_list *members, bool names_claims)
+                                     const struct member_list *members, bool names_claims,
+                                     int64_t waited_ms)
 {
     struct progress progress = {.leaving = NULL};
 
@@ -798,7 +799,11 @@ static struct progress check_removal(const struct options *options,
         if (row == NULL)
             continue;
         progress.leaving = *name;
-        if (options->force || member_has(row, MEMBER_CLAIMS, "0") || member_is_away(row))
+        if (options->force || member_has(row, MEMBER_CLAIMS, "0"))
+            continue;
+        /* A leader removes a silent member at once, unless its lockfiles must expire first. */
+        if (member_is_away(row) &&
+            (waited_ms < CHANGE_MS / 2 || member_has(row, MEMBER_LEADS, "-")))
             continue;
         progress.has_claims = true;
         if (names_claims)
@@ -811,13 +816,15 @@ static int await_removal(const struct options *options, const char *answer)
 {
     struct member_list members = {.text = NULL};
     struct progress progress = {.leaving = NULL};
-    int64_t end_ms = now_ms() + CHANGE_MS;
+    const int64_t began_ms = now_ms();
+    int64_t end_ms = began_ms + CHANGE_MS;
     bool has_named = false;
     int error;
 
     (void)answer;
     while ((error = read_members(options, &members)) == 0 &&
-           (progress = check_removal(options, &members, !has_named)).leaving != NULL &&
+           (progress = check_removal(options, &members, !has_named, now_ms() - began_ms)).leaving !=
+               NULL &&
            now_ms() < end_ms) {
         has_named = has_named || progress.has_claims;
         if (progress.has_claims)

@@ -116,7 +116,8 @@ void loop__note_refusal(struct daemon *daemon, enum peer_refusal refusal, const 
         daemon->search.key = KEY_REFUSED;
 }
 
-/* A claim that is still held may yet be saved by a voter that comes back. */
+/* A claim that is still held may yet be saved by a voter that comes back. Lockfiles outlast a
+ * restart. */
 static void doubt_key(struct daemon *daemon)
 {
     if (reaches_member(daemon) || node_claims_held(daemon->node) || daemon->drain != DRAIN_NONE)

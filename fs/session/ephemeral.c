@@ -22,7 +22,7 @@ bool session_ask_to_leave(struct session *session)
     if (!lock_table_get_member(session->table, id, &record) || !record.ephemeral || record.leaves)
         return false;
     if (!session->leave_end_ms) {
-        if (lock_table_count_lockfiles_of(session->table, id) ||
+        if (lock_table_held_by(session->table, id).lockfiles ||
             session_propose(session, &command, false, true) != 0)
             return false;
         session->leave_end_ms =
@@ -39,8 +39,7 @@ static void forget_lessees(struct session *session)
     for (uint32_t i = leader->lessees_count; i-- > 0;) {
         const uint64_t id = leader->lessees[i].node;
         if (id != session->step->config.id && session_member_has_left(session, id) &&
-            !lock_table_count_claims_of(session->table, id) &&
-            !lock_table_count_lockfiles_of(session->table, id))
+            !lock_table_held_by(session->table, id).all)
             leader->lessees[i] = leader->lessees[--leader->lessees_count];
     }
 }

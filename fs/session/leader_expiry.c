@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "fs/state/inodes.h"
+#include "fs/wire/format.h"
 #include "session_internal.h"
 
 /* No TTL is shorter: rule B4. */
@@ -136,6 +137,16 @@ static uint64_t suspect_after_ms(const struct session *session, uint64_t ttl_ms)
     return ttl_ms * 2 / 3 * (1000 + drift) / 1000 + step_election_ms(session->step);
 }
 
+/* From when the lifetime of a session's lockfiles counts. A daemon of an older format renews no
+ * more often for a lockfile, so it is silent only once its next renewal is due. */
+static uint64_t silent_from(const struct session *session, const struct lessee *lessee,
+                            const struct session_view *view)
+{
+    const uint64_t heard_ms = latest(lessee->received_ms, lessee->restarting_ms);
+    return latest(latest(counts_from(session, lessee), session->leader.awake_ms), heard_ms) +
+           (view->format && view->format < FORMAT_0_10 ? lessee->ttl_ms / RENEWALS_PER_TTL : 0);
+}
+
 /* Logs the end of the lockfiles of a session that has been silent since `silent_ms`, if their time
  * is over (rule C21). Returns when that is to be checked next. */
 static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee, uint64_t silent_ms)
@@ -147,8 +158,7 @@ static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee,
                               .session.silent_ms = lock_table_lockfiles_lifetime_ms(
                                   session->table, lessee->node, lessee->incarnation)};
     /* One millisecond is added because the start time was rounded down. */
-    const uint64_t due_ms =
-        latest(silent_ms, session->leader.awake_ms) + command.session.silent_ms + 1;
+    const uint64_t due_ms = silent_ms + command.session.silent_ms + 1;
     if (now_ms < due_ms)
         return due_ms;
     if (session__log(session, &command))
@@ -178,7 +188,8 @@ static uint64_t expire_session(struct session *session, const struct session_vie
     struct expiries claims = expire_claims(session, lessee, from_ms);
     uint64_t next_ms = claims.due_ms;
     if (view->lockfiles_count)
-        next_ms = shorter(next_ms, expire_lockfiles(session, lessee, received_ms));
+        next_ms =
+            shorter(next_ms, expire_lockfiles(session, lessee, silent_from(session, lessee, view)));
     if (!view->current || view->ended)
         return next_ms;
     if (!view->claims_count &&

@@ -4,7 +4,9 @@
  */
 #include <assert.h>
 #include <errno.h>
+#include <string.h>
 
+#include "fs/state/inodes.h"
 #include "session_internal.h"
 
 /* Notes that a message has arrived from a session. If the session was suspect, SOUND is logged
@@ -59,6 +61,14 @@ static void await_room(struct session *session)
     step_arm_timer(session->step, session->step->now_ms + ROOM_PAUSE_MS);
 }
 
+/* The sender may not know yet that it is to leave, while its removal has begun (rule C15). */
+static bool is_late_lockfile(const struct session *session, const struct command *command)
+{
+    struct member_view record;
+    return command_may_make_lockfile(command) &&
+           lock_table_get_member(session->table, command->node, &record) && record.leaves;
+}
+
 /* Logs the next command of a session, or its refusal. Returns false if it must be sent again. */
 static bool log_command(struct session *session, const struct session_message *message,
                         struct lessee *lessee, const struct command *command)
@@ -73,6 +83,8 @@ static bool log_command(struct session *session, const struct session_message *m
     /* The sender has checked this too, unless it is a modified learner (rule C24). */
     if (!lock_table_has_format(session->table, command_since(command->type)))
         error = -EOPNOTSUPP;
+    if (is_late_lockfile(session, command))
+        error = -ENOLCK;
     if (error == -EAGAIN) {
         await_room(session);
         return false;
@@ -116,6 +128,17 @@ static bool log_learners_command(struct session *session, const struct session_m
     return false;
 }
 
+/* A daemon may have to catch up for long before its INCARNATION succeeds. Each attempt shows that
+ * the machine lives, so the lockfiles of the same boot stay (rule C21). */
+static void note_restart(struct session *session, const struct command *command)
+{
+    struct session_view view;
+    struct lessee *older = session__lessee_of(session, command->node);
+    if (older && lock_table_get_session(session->table, command->node, &view) &&
+        memcmp(view.boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0)
+        older->restarting_ms = session->step->now_ms;
+}
+
 /* Returns true if the command is in the log, whether by this call or an earlier one. */
 static bool take_command(struct session *session, const struct session_message *message,
                          struct lessee *lessee)
@@ -144,6 +167,8 @@ static bool take_command(struct session *session, const struct session_message *
     if (!codec_decode_command(message->command, &session->leader.taken_storage, &command) ||
         !is_sound(&command, message))
         return false;
+    if (starts)
+        note_restart(session, &command);
     return session_trusts(session, lessee->node)
                ? log_command(session, message, lessee, &command)
                : log_learners_command(session, message, lessee, &command);

@@ -55,7 +55,7 @@ static uint64_t read_for_renewal(struct session *session, const struct lessee *l
 {
     const struct raft *raft = replica_raft(session->replica);
     if (!raft_is_quiet(raft, lessee->node) ||
-        lock_table_count_claims_of(session->table, lessee->node))
+        lock_table_held_by(session->table, lessee->node).claims)
         return session_read(session, true);
     if (!session->leader.shared_read_ms)
         session->leader.shared_read_ms = raft_get_heartbeat_ms(raft);

@@ -27,18 +27,14 @@ struct lessee *session__lessee_of(const struct session *session, uint64_t id)
                                                              : NULL;
 }
 
-/* Returns a free record, or reuses that of a replaced session which has no claims left. */
+/* Returns a free record, or reuses that of a session which the lock table does not have. */
 static struct lessee *make_room(struct session *session)
 {
-    struct session_view view;
-    struct claim_view claim;
     if (session->leader.lessees_count < session->step->limits.table.sessions)
         return &session->leader.lessees[session->leader.lessees_count++];
     for (uint32_t i = 0; i < session->leader.lessees_count; i++) {
         struct lessee *lessee = &session->leader.lessees[i];
-        if ((!lock_table_get_session(session->table, lessee->node, &view) ||
-             view.incarnation != lessee->incarnation) &&
-            !lock_table_next_claim_of(session->table, lessee->node, lessee->incarnation, 0, &claim))
+        if (!lock_table_has_session(session->table, lessee->node, lessee->incarnation))
             return lessee;
     }
     return NULL;

@@ -19,12 +19,19 @@ enum { RESTART_ELECTIONS = 4 };
 
 /* The input for votes.c */
 
-/* Whether a member is to leave, and its claims are not waited for any longer. */
+/* A silent member's claims are not waited for, since their holders learn of the loss. The holder of
+ * a lockfile would not, so it keeps the time in which its machine may come back (rule C21). */
+static bool is_drained(const struct session *session, uint64_t id)
+{
+    const struct held_counts held = lock_table_held_by(session->table, id);
+    return !(step_silent_ms(session->step, id) ? held.lockfiles : held.all);
+}
+
+/* Whether a member is to leave, and what it holds is not waited for any longer. */
 static bool leaves_now(const struct session *session, const struct member_view *record)
 {
     return record->leaves && !session__is_learning_of_leave(session, record->id) &&
-           (!record->drains || !lock_table_count_claims_of(session->table, record->id) ||
-            step_silent_ms(session->step, record->id) ||
+           (!record->drains || is_drained(session, record->id) ||
             !raft_get_member(replica_raft(session->replica), record->id));
 }
 
@@ -41,8 +48,10 @@ static bool may_have_restarted(const struct session *session, uint64_t id)
 static enum member_wanted wanted_by(const struct session *session, const struct member_view *record)
 {
     struct member_view replaced;
+    if (leaves_now(session, record))
+        return MEMBER_LEAVES;
     if (record->leaves)
-        return leaves_now(session, record) ? MEMBER_LEAVES : MEMBER_UNKNOWN;
+        return session__is_away(session, record->id) ? MEMBER_IS_AWAY : MEMBER_UNKNOWN;
     const bool awaits_vote = lock_table_get_member(session->table, record->replaces, &replaced) &&
                              !leaves_now(session, &replaced);
     /* Where zones are used, that of a new member must be known before it gets a vote. */

@@ -74,9 +74,14 @@ static uint64_t renewal_due_ms(const struct session *session)
         return 0;
     if (own->shortest_ms && own->shortest_ms < ttl_ms)
         ttl_ms = own->shortest_ms;
-    if (session__refuses_all(session) && step_election_ms(session->step) < ttl_ms / 10)
+    /* The TTL of a lockfile's directory may be lowered at any time, but its grace remains. */
+    if (ttl_ms > LIMIT_LOCKFILE_GRACE_MS &&
+        lock_table_held_by(session->table, session->step->config.id).lockfiles)
+        ttl_ms = LIMIT_LOCKFILE_GRACE_MS;
+    if (session__refuses_all(session) &&
+        step_election_ms(session->step) < ttl_ms / RENEWALS_PER_TTL)
         return own->renewed_ms + step_election_ms(session->step);
-    return own->renewed_ms + ttl_ms / 10;
+    return own->renewed_ms + ttl_ms / RENEWALS_PER_TTL;
 }
 
 bool session_renewal_is_due(const struct session *session)

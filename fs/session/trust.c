@@ -65,7 +65,7 @@ bool session__spares_reserve(const struct session *session, uint64_t id, size_t 
     struct session_view view = {.waiters_count = 0};
     lock_table_get_session(session->table, id, &view);
     const uint64_t own =
-        (uint64_t)lock_table_count_claims_of(session->table, id) + view.waiters_count;
+        (uint64_t)lock_table_held_by(session->table, id).claims + view.waiters_count;
     return session->step->log_room + own * LIMIT_RELEASE_BYTES + LIMIT_LOG_RESERVE_BYTES / 2 >=
            session_log_reserve(session) + len + LIMIT_RECORD_OVERHEAD_BYTES;
 }

@@ -85,6 +85,10 @@ struct lockfile_view {
 
 /* Whether a name is that of a lockfile, if O_EXCL, link, symlink or mkdir makes it. */
 bool lockfile_has_name(struct span name);
+static inline bool command_may_make_lockfile(const struct command *command)
+{
+    return command_can_be_undone(command) && lockfile_has_name(command->name);
+}
 /* The first lockfile of a lock (0: of any) with an id above `after`. Fast if that still exists. */
 bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct lockfile_view *ret_view);

@@ -447,10 +447,13 @@ bool lock_table_is_learner(const struct lock_table *table, uint64_t id);
 bool lock_table_member_drains(const struct lock_table *table, uint64_t id);
 /* Whether a member is ephemeral, is not leaving yet, and has neither claims nor lockfiles. */
 bool lock_table_member_can_expire(const struct lock_table *table, uint64_t id);
-/* Counts the lockfiles of all sessions of a node. */
-uint32_t lock_table_count_lockfiles_of(const struct lock_table *table, uint64_t node);
-/* The claims of all incarnations of a node. */
-uint32_t lock_table_count_claims_of(const struct lock_table *table, uint64_t node);
+/* What the sessions of a node hold. Manual claims belong to no node. */
+struct held_counts {
+    uint32_t claims;
+    uint32_t lockfiles;
+    uint32_t all;
+};
+struct held_counts lock_table_held_by(const struct lock_table *table, uint64_t node);
 /* How often a record of a member was changed. */
 uint64_t lock_table_member_changes(const struct lock_table *table);
 /* A file exists while it has a claim. Waiters alone do not make it exist. */

@@ -82,8 +82,7 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
     if (must_stay(inode) || inode->type == FILE_DIRECTORY ||
         dentry_at(table, above)->lockfile.session != applying->session)
         lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
-    if (applying->session && command_can_be_undone(command) && lockfile_has_name(command->name) &&
-        !must_stay(inode))
+    if (applying->session && command_may_make_lockfile(command) && !must_stay(inode))
         lock_table__put_lockfile(table, slot,
                                  &(struct lockfile){.session = applying->session,
                                                     .stamp_ms = command->stamp_ms,

@@ -58,20 +58,15 @@ uint32_t lock_table__count_sessions(const struct lock_table *table, uint64_t nod
     return count;
 }
 
-uint32_t lock_table_count_claims_of(const struct lock_table *table, uint64_t node)
+struct held_counts lock_table_held_by(const struct lock_table *table, uint64_t node)
 {
-    uint32_t count = 0;
-    for (uint32_t slot = 0; (slot = lock_table__next_session_of(table, node, slot));)
-        count += session_at(table, slot)->claims_count;
-    return count;
-}
-
-uint32_t lock_table_count_lockfiles_of(const struct lock_table *table, uint64_t node)
-{
-    uint32_t count = 0;
-    for (uint32_t slot = 0; (slot = lock_table__next_session_of(table, node, slot));)
-        count += session_at(table, slot)->lockfiles_count;
-    return count;
+    struct held_counts held = {.all = 0};
+    for (uint32_t slot = 0; (slot = lock_table__next_session_of(table, node, slot));) {
+        held.claims += session_at(table, slot)->claims_count;
+        held.lockfiles += session_at(table, slot)->lockfiles_count;
+    }
+    held.all = held.claims + held.lockfiles;
+    return held;
 }
 
 uint32_t lock_table__put_session(struct lock_table *table, const struct table_session *from)

@@ -172,7 +172,7 @@ bool lock_table__leaves_room(const struct applying *applying, enum table_pool po
         return true;
     /* The table records the node of each claim and waiter, so each learner has its own share of
      * these. */
-    const uint64_t own = pool == POOL_CLAIMS    ? lock_table_count_claims_of(table, session->node)
+    const uint64_t own = pool == POOL_CLAIMS    ? lock_table_held_by(table, session->node).claims
                          : pool == POOL_WAITERS ? session->waiters_count
                                                 : 0;
     return table->used[pool] + own + count <= open;

@@ -143,7 +143,8 @@ bool members_operate(struct server *server, const struct raft_change *change,
         *ret_command =
             (struct command){.type = COMMAND_LEAVE,
                              .member.id = change->id,
-                             .member.drains = is_operator && rng_below(&sim->rng, 3) == 0};
+                             .member.drains = sim->plan.profile == PROFILE_ROOT ||
+                                              (is_operator && rng_below(&sim->rng, 3) == 0)};
         return true;
     }
     if (is_operator) {
@@ -222,7 +223,7 @@ static void check_expired(struct sim *sim, const struct lock_table *table, uint6
 
     sim->stats->members_expired++;
     if (!lock_table_get_member(table, id, &record) || !record.ephemeral ||
-        lock_table_count_claims_of(table, id) > 0 || lock_table_count_lockfiles_of(table, id) > 0)
+        lock_table_held_by(table, id).all > 0)
         sim_fail(sim, SIM_SAFETY,
                  "server %" PRIu64 " expires, and is not ephemeral or holds something", id);
 }
@@ -335,7 +336,7 @@ static uint64_t only_dead_voter(const struct node *node)
     struct member_view record;
 
     return lock_table_get_member(node_table(node), dead, &record) && record.leaves &&
-                   (!record.drains || lock_table_count_claims_of(node_table(node), dead) == 0)
+                   (!record.drains || lock_table_held_by(node_table(node), dead).all == 0)
                ? dead
                : 0;
 }
@@ -380,7 +381,7 @@ static const char *left_to_do(struct sim *sim, const struct node *leader)
     for (; lock_table_next_member(table, record.id, &record); records++) {
         const struct raft_member *member = raft_get_member(node_inspect_raft(leader), record.id);
         /* Callers leave some claims behind on purpose, and the removal waits for these. */
-        if (record.drains && lock_table_count_claims_of(table, record.id) > 0)
+        if (record.drains && lock_table_held_by(table, record.id).all > 0)
             return NULL;
         if (member == NULL || record.leaves)
             return "a member is not added, or not removed";

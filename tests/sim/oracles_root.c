@@ -8,6 +8,7 @@
  *    For a directory the same holds of the file in it.
  *  - A lockfile stays for the TTL and 15 seconds, in true time, after its maker asked for it and
  *    after its machine last reached the leader, by any daemon of the same boot.
+ *  - No member is removed without force while it has a lockfile.
  *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
  *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
  */
@@ -230,6 +231,17 @@ static void note_within(const struct root_oracle *oracle, const struct lock_tabl
     name->within = within;
 }
 
+static void check_left(struct sim *sim, uint64_t node)
+{
+    const struct root_oracle *oracle = oracle_of(sim);
+
+    for (unsigned i = 0; i < ROOT_NAMES; i++)
+        if (oracle->names[i].type == NAME_LOCKFILE &&
+            oracle->boots[oracle->names[i].boot].node == node)
+            sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " is removed, and has lockfile %u", node,
+                     i);
+}
+
 void oracle_root_entry(struct sim *sim, const struct lock_table *table,
                        const struct command *command, const struct command_result *result)
 {
@@ -239,6 +251,9 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
     if (command->type == COMMAND_INCARNATION && result->error == 0)
         oracle->logged_boots[command->node] =
             find_boot(oracle, command->node, command->start.boot_id);
+    /* Other profiles remove members by force. */
+    if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT)
+        check_left(sim, command->member.id);
     if (command->type == COMMAND_ACQUIRE)
         note_acquire(sim, inode_of_lock_name(command->name), result->error);
     for (unsigned i = 0; i < ROOT_NAMES; i++) {

@@ -157,6 +157,7 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                        [FAULT_ONE_WAY_CUT] = 2,
                        [FAULT_SNAPSHOT] = 4},
     [PROFILE_ROOT] = {[FAULT_ABSENCE] = 6,
+                      [FAULT_CHANGE] = 4,
                       [FAULT_LONG_PAUSE] = 1,
                       [FAULT_LONG_CUT] = 2,
                       [FAULT_RESTART_DAEMON] = 4,

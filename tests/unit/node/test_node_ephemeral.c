@@ -151,11 +151,11 @@ static void test_lockfile(void)
     nodes_run(nodes, 2 * AWAY_MS);
     nodes_start(nodes, N);
     nodes_run(nodes, 2 * LOCKFILE_MS);
-    tap_ok(is_staying(nodes, N) && lock_table_count_lockfiles_of(table_of(nodes), N),
+    tap_ok(is_staying(nodes, N) && lock_table_held_by(table_of(nodes), N).lockfiles,
            "the member and its lockfile survive a restart");
     nodes_crash(nodes, N, true);
     tap_ok(leaves_within(nodes, N, LOCKFILE_MS + SLACK_MS) &&
-               !lock_table_count_lockfiles_of(table_of(nodes), N),
+               !lock_table_held_by(table_of(nodes), N).lockfiles,
            "the member leaves when its lockfile has ended");
     nodes_close(nodes);
 }

@@ -1,6 +1,7 @@
 /* Lockfiles in a cluster (rule C19): when the lockfiles of a silent machine expire, and who may
  * remove a lockfile. */
 #include "bench_calls.h"
+#include "fs/wire/format.h"
 #include "interleavings.h"
 
 enum {
@@ -10,6 +11,7 @@ enum {
     CONTAINER = 30,
     SILENCE_MS = NODES_TTL_MS + 15000, /* after which a node loses its lockfiles */
     SLACK_MS = 1000,
+    LONG_TTL_MS = 600 * 1000,
 };
 
 static int ask(struct nodes *nodes, uint32_t at, struct node_request request, uint32_t pid,
@@ -60,9 +62,9 @@ static int lookup(struct nodes *nodes, const char *name)
 }
 
 /* N has the lockfile `j.lock` and the ordinary file `data` in the directory for files `l`. */
-static struct nodes *begin_with(uint32_t voters)
+static struct nodes *begin_with(uint32_t voters, uint32_t ttl_ms)
 {
-    struct nodes *nodes = nodes_open(voters, N - voters, NODES_TTL_MS);
+    struct nodes *nodes = nodes_open(voters, N - voters, ttl_ms);
     nodes_lead(nodes, A);
     nodes_mkdir(nodes, A, "l");
     nodes_set(nodes, A, "l", ".release", "never");
@@ -74,7 +76,7 @@ static struct nodes *begin_with(uint32_t voters)
 
 static struct nodes *begin(void)
 {
-    return begin_with(3);
+    return begin_with(3, NODES_TTL_MS);
 }
 
 /* Checks that the lockfile goes `after_ms` from now, and ends the test. */
@@ -127,7 +129,7 @@ static void test_new_leader(void)
 /* All voters are paused together. If there is only one, it still leads afterwards. */
 static void test_paused_leader(uint32_t voters)
 {
-    struct nodes *nodes = begin_with(voters);
+    struct nodes *nodes = begin_with(voters, NODES_TTL_MS);
     nodes_cut(nodes, N);
     for (uint32_t at = A; at <= voters; at++)
         nodes_stop(nodes, at);
@@ -155,7 +157,47 @@ static void test_restart(void)
     check_goes(nodes, SILENCE_MS, "after a reboot");
 }
 
-static void test_removed_member(void)
+static void test_shorter_than_cluster(void)
+{
+    struct nodes *nodes = begin_with(3, LONG_TTL_MS);
+    nodes_set(nodes, A, "l", ".ttl", "10");
+    nodes_run(nodes, 3 * (uint64_t)SILENCE_MS);
+    tap_equal(lookup(nodes, "j.lock"), 0,
+              "a connected node keeps its lockfile where the TTL is far below the cluster's");
+    rows_renew(nodes, N, A);
+    nodes_crash(nodes, N, true);
+    check_goes(nodes, SILENCE_MS, "under a TTL below the cluster's");
+}
+
+static void test_older_daemon(void)
+{
+    struct nodes *nodes = begin_with(3, LONG_TTL_MS);
+    nodes_set(nodes, A, "l", ".ttl", "10");
+    nodes_crash(nodes, N, false);
+    nodes_at(nodes, N)->format = FORMAT_OLDEST;
+    nodes_start(nodes, N);
+    nodes_run(nodes, 3 * SLACK_MS);
+    rows_renew(nodes, N, A);
+    nodes_cut(nodes, N);
+    check_goes(nodes, LONG_TTL_MS / 10 + SILENCE_MS, "for a daemon that renews seldom");
+}
+
+static void test_slow_start_over(bool reboots)
+{
+    struct nodes *nodes = begin();
+    nodes_crash(nodes, N, reboots);
+    nodes_drop_log(nodes, N);
+    nodes_at(nodes, N)->holds_snapshots = true;
+    nodes_make_snapshot(nodes, A);
+    nodes_start(nodes, N);
+    nodes_run(nodes, 2 * (uint64_t)SILENCE_MS);
+    tap_equal(lookup(nodes, "j.lock"), reboots ? -ENOENT : 0,
+              "a learner that takes long to catch up %s",
+              reboots ? "loses the lockfile of its last boot" : "keeps its lockfile");
+    nodes_close(nodes);
+}
+
+static struct nodes *begin_with_records(void)
 {
     struct nodes *nodes = begin();
     for (uint32_t at = A; at <= N; at++) { /* the leader then logs a record of each member */
@@ -164,10 +206,63 @@ static void test_removed_member(void)
     }
     nodes_run(nodes, NODES_TTL_MS);
     rows_renew(nodes, N, A);
-    nodes_crash(nodes, N, true);
-    const struct command leave = {.type = COMMAND_LEAVE, .member.id = N};
+    return nodes;
+}
+
+static void remove_member(struct nodes *nodes, bool drains)
+{
+    const struct command leave = {.type = COMMAND_LEAVE, .member.id = N, .member.drains = drains};
     nodes_event(nodes, A,
                 &(struct node_event){.type = NODE_EVENT_MEMBER_COMMAND, .member_command = &leave});
+}
+
+static bool has_left(struct nodes *nodes, const void *context)
+{
+    (void)context;
+    return node_member_has_left(nodes_at(nodes, A)->node, N);
+}
+
+static void test_removal_waits(void)
+{
+    struct nodes *nodes = begin_with_records();
+    const struct node_request mkdir = named(nodes, N, NODE_OP_MKDIR, "k.lock");
+    nodes_hold(nodes, N, A, NODES_COMMANDS);
+    const uint32_t late = nodes_ask(nodes, N, mkdir, MAKER);
+    remove_member(nodes, true);
+    nodes_run(nodes, NODES_HEARTBEAT_MS);
+    nodes_let_go_all(nodes);
+    tap_equal(nodes_wait(nodes, N, late, SLACK_MS), -ENOLCK,
+              "a lockfile that reaches the leader after the removal is refused");
+    tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * (uint64_t)SILENCE_MS),
+           "a removal waits for a lockfile");
+    tap_equal(ask(nodes, N, mkdir, MAKER, NULL), -ENOLCK, "a leaving member gets no lockfile");
+    make(nodes, N, "more-data", MAKER);
+    nodes_cut(nodes, N);
+    nodes_at(nodes, A)->peers[N - 1].heard_ms = nodes_at(nodes, A)->now_ms;
+    tap_ok(!nodes_run_until(nodes, has_left, NULL, 2 * LIMIT_SILENT_MS),
+           "a short silence does not end the wait for a lockfile");
+    nodes_heal(nodes, N);
+    nodes_at(nodes, A)->peers[N - 1].heard_ms = 0;
+    tap_equal(remove_name(nodes, N, "j.lock", MAKER), 0, "a leaving member removes its lockfile");
+    tap_ok(nodes_run_until(nodes, has_left, NULL, 2 * SLACK_MS),
+           "a member leaves after its last lockfile");
+    nodes_close(nodes);
+}
+
+static void test_stop(void)
+{
+    struct nodes *nodes = begin();
+    nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
+    tap_equal(ask(nodes, N, named(nodes, N, NODE_OP_MKDIR, "k.lock"), MAKER, NULL), -ENOLCK,
+              "a node that stops gets no lockfile");
+    nodes_close(nodes);
+}
+
+static void test_removed_member(bool drains)
+{
+    struct nodes *nodes = begin_with_records();
+    nodes_crash(nodes, N, true);
+    remove_member(nodes, drains);
     nodes_run(nodes, SILENCE_MS + SLACK_MS);
     tap_equal(lookup(nodes, "j.lock"), -ENOENT, "the lockfile of a removed member goes");
     tap_ok(node_member_has_left(nodes_at(nodes, A)->node, N),
@@ -262,7 +357,14 @@ int main(void)
     test_paused_leader(1);
     test_paused_leader(3);
     test_restart();
-    test_removed_member();
+    test_shorter_than_cluster();
+    test_older_daemon();
+    test_slow_start_over(false);
+    test_slow_start_over(true);
+    test_removal_waits();
+    test_stop();
+    test_removed_member(false);
+    test_removed_member(true);
     test_protection();
     test_liblockfile(N);
     test_liblockfile(B);

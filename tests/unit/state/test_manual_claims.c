@@ -109,7 +109,7 @@ static void test_life(void)
     table_bench_start(root.bench, 1, 1);
     tap_ok(keeps_all_out("db/b") && claim("db/b", OTHER, CLAIM_CREATE, false) == -EEXIST,
            "a manual claim excludes flock, fcntl and O_EXCL after a close and a restart");
-    tap_equal(lock_table_count_claims_of(root.bench->table, 1), 0,
+    tap_equal(lock_table_held_by(root.bench->table, 1).claims, 0,
               "a manual claim is no claim of its node");
     tap_equal(root_submit((struct command){.type = COMMAND_EXPIRE_CLAIM, .token = (uint64_t)token}),
               -ESTALE, "a manual claim has no lease that could expire");
