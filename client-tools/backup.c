@@ -67,6 +67,32 @@ static int catch_up(const char *mount)
     return lstat(path, &status) == 0 || errno == ENOENT ? 0 : -errno;
 }
 
+/* Like read_whole_file(), but it may take any time while the daemon keeps answering. */
+static ssize_t read_backup(const char *path, char **ret_text)
+{
+    static char part[64 << 10];
+    size_t length = 0;
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+
+    if (fd < 0)
+        return -errno;
+    FILE *text = open_memstream(ret_text, &length);
+    int error = text != NULL ? 0 : -ENOMEM;
+    for (ssize_t got; error == 0 && (got = read(fd, part, sizeof part)) != 0;) {
+        if (got < 0)
+            error = -errno;
+        else if (fwrite(part, (size_t)got, 1, text) != 1)
+            error = -ENOMEM;
+        expect_more_answers();
+    }
+    close(fd);
+    if (text != NULL && fclose(text) != 0)
+        error = -ENOMEM;
+    if (text != NULL && error != 0)
+        free(*ret_text);
+    return error != 0 ? error : (ssize_t)length;
+}
+
 /* A complete backup ends with a line that begins with "end ". */
 static bool is_whole(const char *text, size_t length)
 {
@@ -141,7 +167,7 @@ static void note_saved(const char *mount)
 static int save(const char *mount, const char *file)
 {
     char path[PATH_MAX + sizeof "/.lockfs/backup"];
-    char *text;
+    char *text = NULL;
     struct stat status;
 
     /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
@@ -151,9 +177,13 @@ static int save(const char *mount, const char *file)
     }
     snprintf(path, sizeof path, "%s/.lockfs/backup", mount);
     const int behind = catch_up(mount);
-    const ssize_t length = behind != 0 ? behind : read_whole_file(path, &text);
+    const ssize_t length = behind != 0 ? behind : read_backup(path, &text);
     have_answers();
     if (length < 0) {
+        if (length == -ESTALE) {
+            tell("lockfsd was restarted meanwhile, or has dropped this backup: try again");
+            return EXIT_UNAVAILABLE;
+        }
         tell("%s: %s", path, explain((int)-length));
         return exit_code_of((int)-length);
     }

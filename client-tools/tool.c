@@ -179,14 +179,16 @@ void status_value(const char *text, const char *key, char *ret_value, size_t siz
 }
 
 static atomic_bool answered;
+static atomic_bool progressed;
 
 static void *wait_for_answers(void *context)
 {
-    struct timespec pause = {.tv_sec = ANSWER_MS / 1000};
-
     (void)context;
-    while (nanosleep(&pause, &pause) != 0)
-        continue;
+    do {
+        struct timespec pause = {.tv_sec = ANSWER_MS / 1000};
+        while (nanosleep(&pause, &pause) != 0)
+            continue;
+    } while (atomic_exchange(&progressed, false));
     if (atomic_load(&answered))
         return NULL;
     tell("lockfsd does not answer");
@@ -200,6 +202,11 @@ void expect_answers(void)
     /* If the thread cannot be created, the tool runs without a timeout. */
     if (pthread_create(&thread, NULL, wait_for_answers, NULL) == 0)
         pthread_detach(thread);
+}
+
+void expect_more_answers(void)
+{
+    atomic_store(&progressed, true);
 }
 
 void have_answers(void)

@@ -35,7 +35,7 @@
     X(METRICS, "metrics", 0444, .next_line = control__next_metric) \
     X(SETTINGS, "settings", 0644, .show = control__show_settings, .write = control__write_settings) \
     X(MEMBERS, "members", 0644, .next_line = control__next_member, .write = control__write_members) \
-    X(BACKUP, "backup", 0400, .next_line = next_of_backup) \
+    X(BACKUP, "backup", 0400, .next_line = next_of_backup, .read = control__read_backup) \
     X(USERS, "users", 0444, .next_line = next_user) \
     X(JOBS, "jobs", 0666, .next_line = control__next_of_jobs, .write = control__write_jobs) \
     X(HISTORY, "history", 0666, .read = control__read_history, .write = control__write_history)

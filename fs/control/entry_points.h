@@ -6,6 +6,8 @@
 
 /* Handles NODE_EVENT_MEMBER_ANSWER. */
 void requests_member_answer(struct requests *requests, const struct node_event *event);
+/* Handles NODE_EVENT_BACKUP_ANSWER. */
+void requests_backup_answer(struct requests *requests, const struct node_event *event);
 
 /* fs/node.h describes these. */
 size_t requests_write_metrics(const struct requests *requests, char *buffer);

@@ -180,6 +180,9 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_MEMBER_TASK:
         daemon->member_task = action->member_task;
         break;
+    case NODE_ACTION_BACKUP_TASK:
+        daemon->backup_task = action->backup_task;
+        break;
     case NODE_ACTION_DRAINED:
         loop__note_leaving(daemon);
         loop__stop(daemon, EXIT_DONE);

@@ -11,6 +11,7 @@ enum backup_part {
     PART_TIME,
     PART_SETTINGS,
     PART_LOCKS,
+    PART_FILES, /* a restore counts these as PART_LOCKS */
     PART_MANUALS,
     PART_JOBS,
     PART_END,
@@ -85,24 +86,23 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
     text_field(line, (struct span){buffer, path.len});
 }
 
-/* Names that are made during the backup are left out. Otherwise a user who keeps making names could
- * keep it from ending. */
-static bool is_older(const struct lock_table *table, const struct backup_cursor *cursor,
-                     uint32_t dentry)
+/* Lockfiles and what is in them are left out, since no machine of the old cluster would ever remove
+ * them. */
+static bool is_saved(const struct lock_table *table, uint32_t slot)
 {
-    return dentry && dentry_at(table, dentry)->id < cursor->next_id;
+    const struct dentry *dentry = dentry_at(table, slot);
+    const uint32_t above = inode_at(table, dentry->directory)->names.head;
+    return !dentry->is_former && !dentry->lockfile.session &&
+           !dentry_at(table, above)->lockfile.session;
 }
 
-/* The first name of an inode, starting at `slot`, that belongs in a backup. Lockfiles and what is
- * in them are left out, since no machine of the old cluster would ever remove them. */
-static uint32_t saved_name_from(const struct lock_table *table, uint32_t slot)
+/* The next or the previous name of the same inode that belongs in a backup; 0: there is none. */
+static uint32_t saved_name_beside(const struct lock_table *table, uint32_t slot, bool is_next)
 {
-    for (; slot; slot = dentry_at(table, slot)->in_inode.next) {
-        const struct dentry *dentry = dentry_at(table, slot);
-        const uint32_t above = inode_at(table, dentry->directory)->names.head;
-        if (!dentry->lockfile.session && !dentry_at(table, above)->lockfile.session)
-            break;
-    }
+    do {
+        const struct link link = dentry_at(table, slot)->in_inode;
+        slot = is_next ? link.next : link.prev;
+    } while (slot && !is_saved(table, slot));
     return slot;
 }
 
@@ -118,27 +118,27 @@ static bool add_rest_of_file(const struct lock_table *table, struct backup_curso
     const size_t len = lock_table_read_inode(table, inode_at(table, dentry->inode)->id,
                                              cursor->offset, data, sizeof data);
     cursor->offset = len == sizeof data ? cursor->offset + (uint32_t)len : LIMIT_FILE_BYTES;
-    const uint32_t link = saved_name_from(table, dentry->in_inode.next);
-    const bool has_link = is_older(table, cursor, link);
+    const uint32_t link = len ? 0 : saved_name_beside(table, slot, true);
     if (len) {
         text_string(line, "data ");
         text_field(line, (struct span){data, len});
-    } else if (has_link) {
+    } else if (link) {
         cursor->link = dentry_at(table, link)->id;
         add_file_path(table, "link ", link, line);
     }
-    return len || has_link;
+    return len || link;
 }
 
 static bool add_next_file(const struct lock_table *table, struct backup_cursor *cursor,
                           struct text *line)
 {
     uint32_t slot = lock_table__dentry_by_id(table, cursor->file);
-    for (slot = slot ? slot : table->dentries_in_order.head; is_older(table, cursor, slot);
+    for (slot = slot ? slot : table->dentries_in_order.head; slot;
          slot = dentry_at(table, slot)->in_order.next) {
         const struct dentry *dentry = dentry_at(table, slot);
         const struct inode *inode = inode_at(table, dentry->inode);
-        if (dentry->id <= cursor->file || saved_name_from(table, inode->names.head) != slot)
+        if (dentry->id <= cursor->file || !is_saved(table, slot) ||
+            saved_name_beside(table, slot, false))
             continue;
         cursor->file = cursor->link = dentry->id;
         cursor->offset = 0;
@@ -161,17 +161,15 @@ static void add_text(struct text *line, const char *string)
     text_field(line, (struct span){string, strlen(string)});
 }
 
-/* Claims that are granted meanwhile are left out, so all in a backup were held at one moment. */
 static bool add_next_manual(const struct lock_table *table, struct backup_cursor *cursor,
                             struct text *line)
 {
-    uint32_t slot = table->manual_claims.head;
+    const uint32_t last = lock_table__claim(table, cursor->manual);
+    const uint32_t slot = last ? claim_at(table, last)->in_session.next : table->manual_claims.head;
     struct claim_view claim;
     struct lock_view lock;
     char name[LIMIT_PATH_BYTES];
-    while (slot && claim_at(table, slot)->order <= cursor->manual)
-        slot = claim_at(table, slot)->in_session.next;
-    if (!slot || claim_at(table, slot)->order > cursor->token)
+    if (!slot)
         return false;
     lock_table__view_claim(table, claim_at(table, slot), false, &claim);
     lock_table_get_lock(table, claim.lock, &lock);
@@ -209,7 +207,6 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
                  struct text *line)
 {
     const size_t start = line->len;
-    uint64_t lock;
     switch ((enum backup_part)cursor->part) {
     case PART_VERSION:
         text_string(line, "lockfs-backup");
@@ -226,14 +223,17 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
         cursor->part = PART_LOCKS;
         break;
     case PART_LOCKS:
-        if ((lock = lock_table_walk(table, &cursor->lock))) {
-            add_lock(table, lock, line);
-            cursor->next_id = table->next_id;
+        cursor->lock = cursor->lock ? lock_table__walk(table, cursor->lock)
+                                    : lock_table__lock(table, LOCK_TABLE_ROOT);
+        if (cursor->lock) {
+            add_lock(table, lock_at(table, cursor->lock)->id, line);
             break;
         }
+        cursor->part = PART_FILES;
+        /* fall through */
+    case PART_FILES:
         if (add_rest_of_file(table, cursor, line) || add_next_file(table, cursor, line))
             break;
-        cursor->token = table->token;
         cursor->part = PART_MANUALS;
         /* fall through */
     case PART_MANUALS:
@@ -244,7 +244,6 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
     case PART_JOBS:
         if (lock_table__back_up_jobs(table, cursor, line))
             break;
-        /* Last, so that it counts all grants that came before. */
         text_string(line, "token");
         text_next_number(line, table->token);
         cursor->part = PART_END;
@@ -260,6 +259,25 @@ bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, i
     text_string(line, "\n");
     cursor->sum = hash_bytes(cursor->sum, line->data + start, line->len - start);
     return true;
+}
+
+void backup_read(const struct lock_table *table, struct backup_reader *reader, int64_t wall_ms,
+                 uint64_t offset, struct text *text)
+{
+    if (offset < reader->offset)
+        memset(reader, 0, sizeof *reader);
+    while (text->len < text->size) {
+        struct text line = {.data = reader->line, .size = sizeof reader->line};
+        const uint64_t at = offset + text->len - reader->offset;
+        if (at < reader->len) {
+            text_add(text, (struct span){reader->line + at, reader->len - (size_t)at});
+        } else if (backup_save(table, &reader->cursor, wall_ms, &line)) {
+            reader->offset += reader->len;
+            reader->len = line.len;
+        } else {
+            return;
+        }
+    }
 }
 
 /* Reading */
@@ -627,9 +645,9 @@ static bool is_checksum(struct span field, uint64_t sum)
     return field.len == sizeof buffer && memcmp(field.data, buffer, sizeof buffer) == 0;
 }
 
-/* The table may have changed between two lines, so that they contradict each other or do not all
- * fit. Such a line is left out instead of failing the whole restore. Real damage is detected by the
- * checksum. */
+/* In release 0.9.0 the table may have changed between two lines, so that they contradict each other
+ * or do not all fit. Such a line is left out instead of failing the whole restore. Real damage is
+ * detected by the checksum. */
 static bool count_line(struct backup_restoring *restoring, bool is_restored)
 {
     if (!is_restored) {
@@ -683,6 +701,7 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
         return (count == 6 || count == 7) && text_equals(fields[0], "settings") &&
                restore_settings(table, &fields[1], count - 1);
     case PART_LOCKS:
+    case PART_FILES:
     case PART_JOBS:
     case PART_MANUALS:
         cursor->part = PART_END;

@@ -8,12 +8,12 @@
  *     settings 10000 500 100 50 1 60000                as struct settings_view; the last one is
  *                                                      `away`, and is missing if it was never set
  *     lock /backup 755 0 0 1 0 close 0                 path, mode, uid, gid, limit, ttl_ms,
- *                                                      release, delay_ms; in no particular order
+ *                                                      release, delay_ms
  *     token 4711                                       the highest that was granted
  *     end 8c73e7a9a2a1b0cd                             a checksum of all that is above
  *
- * Locks may be made and removed between two lines. So the backup may have a lock that was removed
- * meanwhile, and a lock may come before its parent.
+ * A backup shows the state after one entry of the log. One that release 0.9.0 has written may mix
+ * several states, so its lines may contradict each other, and a lock may come before its parent.
  *
  * What is in file directories follows the locks:
  *
@@ -26,9 +26,6 @@
  *     manual /db web1.77 7 0 1766484000000 0 0 web1 ops freeze
  *         lock, file, token, uid, time of the grant, ms that are left (0: it has no time),
  *         whether it is a learner's, node, holder, reason
- *
- * As in any copy of a disk that is in use, files that change meanwhile may be inconsistent, and
- * those that are made or renamed meanwhile may be missing.
  *
  * Jobs come last, with the members of jobs.h that saved_jobs.c lists:
  *
@@ -46,21 +43,33 @@
 /* Where a backup is being written or read. All zeros at first. */
 struct backup_cursor {
     uint32_t part;
-    uint32_t lock; /* of lock_table_walk() */
+    uint32_t lock; /* the slot of the last `lock` line */
     uint64_t file; /* the id of the name of the last `file` line, and of the last `link` line */
     uint64_t link;
-    uint32_t offset;  /* in the content of that file */
-    uint64_t sum;     /* of the lines so far */
-    uint64_t next_id; /* of the table at the last `lock` line */
-    uint64_t job;     /* the ids of the last `job` line, and of the last `run` line behind it */
+    uint32_t offset; /* in the content of that file */
+    uint64_t sum;    /* of the lines so far */
+    uint64_t job;    /* the ids of the last `job` line, and of the last `run` line behind it */
     uint64_t run;
-    uint64_t manual; /* the token of the last `manual` line */
-    uint64_t token;  /* of the table before the first one */
+    uint64_t manual;   /* the token of the last `manual` line */
+    uint64_t spare[2]; /* the mirror fixes the size of this struct */
 };
 
-/* Adds the next line of a backup. False after the last one. */
+/* Adds the next line of a backup. False after the last one. The table must not change between
+ * the first line and the last. */
 bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, int64_t wall_ms,
                  struct text *line);
+
+/* The line that backup_read() has rendered last. All zeros at first. */
+struct backup_reader {
+    struct backup_cursor cursor;
+    uint64_t offset;
+    size_t len;
+    char line[LIMIT_CONTROL_LINE_BYTES];
+};
+
+/* Fills `text` with the bytes of a backup from `offset` on, as far as there are any. */
+void backup_read(const struct lock_table *table, struct backup_reader *reader, int64_t wall_ms,
+                 uint64_t offset, struct text *text);
 
 /* What was read of a backup. All zeros at first. */
 struct backup_restoring {

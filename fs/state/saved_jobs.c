@@ -222,16 +222,15 @@ static void add_run(const struct run *from, struct text *line)
     RUN_TEXTS(ADD_TEXT)
 }
 
-/* Jobs and runs that begin meanwhile are left out, or they could keep a backup from ending. */
 bool lock_table__back_up_jobs(const struct lock_table *table, struct backup_cursor *cursor,
                               struct text *line)
 {
     const struct job *job = lock_table_get_job(table, cursor->job);
     const struct run *run = job ? lock_table_next_run(table, job, cursor->run) : NULL;
-    if (run && run->id < cursor->next_id) {
+    if (run) {
         cursor->run = run->id;
         add_run(run, line);
-    } else if ((job = lock_table_next_job(table, cursor->job)) && job->id < cursor->next_id) {
+    } else if ((job = lock_table_next_job(table, cursor->job))) {
         cursor->job = job->id;
         cursor->run = 0;
         add_job(table, job, line);

@@ -9,11 +9,11 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/pidfd.h>
-#include <sys/prctl.h>
 #include <sys/resource.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fs/os/child.h"
 #include "snapshot_file_internal.h"
 
 enum {
@@ -131,8 +131,6 @@ __attribute__((format(printf, 2, 3))) static void give_up(struct snapshot_writer
     snapshot__finish(writer, SNAPSHOT__GIVE_UP);
 }
 
-static void write_in_child(struct snapshot_writer *writer, const struct node *node, pid_t parent,
-                           const char *path);
 static int watch(struct snapshot_writer *writer, pid_t pid);
 
 /* Writes the snapshot into the reserve file, if there is one. */
@@ -151,8 +149,6 @@ static int write_current(struct snapshot_writer *writer, const struct node *node
 static void begin(struct snapshot_writer *writer, const struct node *node)
 {
     struct snapshot__path path = snapshot__path(writer->directory, writer->current.index, ".new");
-    pid_t parent = getpid();
-    sigset_t all, before;
 
     writer->stage = SNAPSHOT__WRITING;
     if (writer->options.in_process) {
@@ -163,34 +159,14 @@ static void begin(struct snapshot_writer *writer, const struct node *node)
             snapshot__finish_written(writer);
         return;
     }
-    /* Signals are blocked, because libuv's handlers would write to the parent's descriptors from
-     * the child. SIGSEGV stays unblocked for os/lazy_memory.h. */
-    sigfillset(&all);
-    sigdelset(&all, SIGSEGV);
-    pthread_sigmask(SIG_SETMASK, &all, &before);
-    pid_t pid = writer->options.fork ? writer->options.fork() : fork();
-    int error = pid < 0 ? -errno : 0;
-    if (pid == 0)
-        write_in_child(writer, node, parent, path.text);
-    pthread_sigmask(SIG_SETMASK, &before, NULL);
-    if (!error)
-        error = watch(writer, pid);
+    const pid_t pid = child_fork(writer->options.fork ? writer->options.fork : fork, -1);
+    if (pid == 0) {
+        setpriority(PRIO_PROCESS, 0, CHILD_NICE); /* a failure does no harm */
+        _exit(-write_current(writer, node, path.text));
+    }
+    const int error = pid < 0 ? pid : watch(writer, pid);
     if (error)
         give_up(writer, "cannot make a process for it: %s", strerror(-error));
-}
-
-/* The parent has threads, so only async-signal-safe functions may be called here. All descriptors
- * are closed first, so that the child cannot keep the mount, the log or the lock of the data
- * directory open after the daemon has died. */
-static void write_in_child(struct snapshot_writer *writer, const struct node *node, pid_t parent,
-                           const char *path)
-{
-    if (close_range(0, ~0U, 0) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
-        _exit(errno);
-    if (getppid() != parent)
-        _exit(ECANCELED);
-    setpriority(PRIO_PROCESS, 0, CHILD_NICE); /* a failure does no harm */
-    _exit(-write_current(writer, node, path));
 }
 
 static void on_child_end(uv_poll_t *poll, int status, int events);

@@ -10,6 +10,7 @@ import cluster_test as c
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
+LIMIT_BACKUPS = 16
 
 
 def backup(node, path):
@@ -60,10 +61,43 @@ def test_backup(cluster, directory):
     holder.kill()
 
 
+def rest_of(agent, fd):
+    return b"".join(iter(lambda: agent.read(fd, 65536), b""))
+
+
+def test_one_moment(cluster):
+    node, other = cluster.followers()
+    reader, path = node.agent(), node.path(".lockfs", "backup")
+    begun = []
+    for letter in "AB":
+        other.eye().put(other.path("files", "new"), letter * 100000, t.PLAIN)
+        other.eye().rename(other.path("files", "new"), other.path("files", "state"))
+        node.eye().mkdir(node.path("with" + letter))
+        fd = reader.open(path, os.O_RDONLY)
+        begun.append((fd, reader.read(fd, 30000), node.cat(".lockfs", "backup")))
+    node.eye().unlink(node.path("files", "state"))
+    for letter, (fd, head, whole) in zip("AB", begun):
+        lines = (head + rest_of(reader, fd)).decode().splitlines()
+        t.ok(lines[2:-1] == whole.splitlines()[2:-1] and whole.count(letter) > 100000,
+             "a reader that pauses gets the moment at which it began: " + letter)
+        reader.close(fd)
+
+    stalled = [reader.open(path, os.O_RDONLY) for _ in range(LIMIT_BACKUPS + 1)]
+    for fd in stalled:
+        reader.read(fd, 10)
+    t.fails("ESTALE", "the oldest of too many backups", reader.read, stalled[0], 10)
+    t.ok(all(b"\nend " in rest_of(reader, fd) for fd in stalled[1:]), "the other backups are complete")
+    pid = node.state()["pid"]
+    children = "/proc/%s/task/%s/children" % (pid, pid)
+    reader.kill()
+    t.ok(t.comes_true(lambda: not node.eye().cat(children)), "no process is left when the readers have ended")
+
+
 def test():
     directory = tempfile.mkdtemp(dir=t.base())
     cluster = c.Cluster(*c.QUICK).start()
     test_backup(cluster, directory)
+    test_one_moment(cluster)
 
 
 t.main(test)

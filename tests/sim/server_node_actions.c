@@ -131,6 +131,7 @@ void node_kind_sink(void *context, const struct node_action *action)
         kept->message =
             node_kind_session(server, action->send_session.to, action->send_session.bytes);
         break;
+    case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_TRIM:
         break;
@@ -322,6 +323,7 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_WRITE_DEFERRED:
         node_kind_flush(server);
         break;
+    case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_TRIM: /* no kernel, and so none that forgets */
         break;

@@ -3,6 +3,7 @@
  * counter of tokens, and a backup that was damaged or cut off anywhere is refused.
  */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -133,7 +134,7 @@ static void test_same(void)
     struct lock_view lock;
     struct settings_view settings;
     struct lock_table_counts counts;
-    tap_ok(strstr(text, "/within") < strstr(text, " 1770 "), "a lock may come before its parent");
+    tap_ok(strstr(text, "/within") > strstr(text, " 1770 "), "a lock follows its parent");
     tap_ok(restore(twin, text), "a backup is restored");
     tap_ok(lock_table_next_lock(twin, LOCK_TABLE_ROOT, 0, &lock) && lock.mode == 01770 &&
                lock.uid == 7 && lock.gid == UINT32_MAX && lock.limit == 1 &&
@@ -178,20 +179,12 @@ static void test_damage(void)
     free(table);
 }
 
-/* Users who change the table between two lines of a backup. They are given the last line. */
-
 static void give_files(struct lock_table *table, uint64_t lock)
 {
     apply(table, (struct command){.type = COMMAND_SET_LOCK,
                                   .lock = lock,
                                   .set.attributes = ATTRIBUTE_RELEASE,
                                   .set.release = RELEASE_NEVER});
-}
-
-static void remove_lock(struct lock_table *table, uint64_t parent, const char *name)
-{
-    apply(table,
-          (struct command){.type = COMMAND_RMDIR, .lock = parent, .name = {name, strlen(name)}});
 }
 
 static uint64_t find(const struct lock_table *table, const char *name)
@@ -203,97 +196,81 @@ static struct command_result on_file(struct lock_table *table, struct command co
                                      const char *name)
 {
     command.name = (struct span){name, strlen(name)};
-    const uint64_t files = find(table, "files");
-    command.inode = command.type == COMMAND_FILE_SETATTR
-                        ? lock_table_look_up(table, files, command.name)
-                        : files;
+    command.inode = find(table, "files");
     return apply(table, command);
 }
 
-static void resize(struct lock_table *table, const char *name, uint64_t size)
+static void test_pieces(void)
 {
-    on_file(table,
-            (struct command){.type = COMMAND_FILE_SETATTR,
-                             .file.set.attributes = ATTRIBUTE_SIZE,
-                             .file.set.size = size},
-            name);
-}
-
-static void puts_lock_in_place_of_files(struct lock_table *table, const char *line)
-{
-    if (strncmp(line, "lock /empty ", strlen("lock /empty ")) != 0)
-        return;
-    remove_lock(table, LOCK_TABLE_ROOT, "empty");
-    make(table, make(table, LOCK_TABLE_ROOT, "empty"), "within");
-}
-
-static void moves_bytes_ahead(struct lock_table *table, const char *line)
-{
-    if (strncmp(line, "file /files/b ", strlen("file /files/b ")) != 0)
-        return;
-    resize(table, "a", 0);
-    resize(table, "b", limits.file_bytes);
-}
-
-static void renames_ahead(struct lock_table *table, const char *line)
-{
-    const char from[] = {line[strlen("file /files/")], '\0'};
-    const char to[] = {(char)(from[0] ^ ('a' ^ 'A')), '\0'};
-    if (strncmp(line, "file ", strlen("file ")) == 0)
-        on_file(table,
-                (struct command){.type = COMMAND_FILE_RENAME,
-                                 .file.old_directory = find(table, "files"),
-                                 .file.old_name = {from, 1}},
-                to);
-}
-
-static void links_ahead(struct lock_table *table, const char *line)
-{
-    static const char *const names[] = {"x", "y", "z"};
-    const uint64_t inode = lock_table_look_up(table, find(table, "files"), (struct span){"a", 1});
-    if (strncmp(line, "link ", strlen("link ")) == 0)
-        on_file(table, (struct command){.type = COMMAND_FILE_UNLINK},
-                names[(line[strlen("link /files/")] - 'x' + 2) % 3]);
-    for (size_t i = 0; i < 3; i++)
-        on_file(table, (struct command){.type = COMMAND_FILE_LINK, .file.linked_inode = inode},
-                names[i]);
-}
-
-static void withstands(void (*user)(struct lock_table *, const char *), const char *what)
-{
-    enum { LINES_MAX = 1000 };
-    static char buffer[LIMIT_CONTROL_LINE_BYTES];
-    struct lock_table *table = table_new();
-    struct lock_table *twin = table_new();
-    struct backup_cursor cursor = {0};
-    struct backup_restoring restoring = {0};
-    struct text line = {.data = buffer, .size = sizeof buffer - 1};
+    static struct backup_reader reader;
     seq = 0;
-    apply(table, (struct command){.type = COMMAND_INCARNATION});
-    give_files(table, make(table, LOCK_TABLE_ROOT, "files"));
-    give_files(table, make(table, LOCK_TABLE_ROOT, "empty"));
-    make(table, LOCK_TABLE_ROOT, "last");
-    on_file(table, (struct command){.type = COMMAND_FILE_CREATE}, "a");
-    on_file(table, (struct command){.type = COMMAND_FILE_CREATE}, "b");
-    resize(table, "a", limits.file_bytes);
-    for (int i = 0; i < LINES_MAX && backup_save(table, &cursor, TIME_MS, &line) &&
-                    backup_restore(twin, &restoring, (struct span){buffer, line.len});
-         i++, line.len = 0) {
-        buffer[line.len] = '\0';
-        user(table, buffer);
+    struct lock_table *table = table_with_locks();
+    char *whole = save(table);
+    const size_t len = strlen(whole);
+    size_t wrong = 0;
+    for (size_t i = 0; i < 4 * len; i++) {
+        char buffer[50];
+        struct text piece = {.data = buffer, .size = sizeof buffer};
+        const size_t offset = i * 37 % (len + 9);
+        backup_read(table, &reader, TIME_MS, offset, &piece);
+        wrong += piece.len != strnlen(whole + offset, sizeof buffer) ||
+                 memcmp(buffer, whole + offset, piece.len) != 0;
     }
-    tap_ok(restoring.is_whole && find(twin, "last"), "%s", what);
+    tap_equal(wrong, 0, "reads at any offsets, in any order, return parts of one text");
+    free(whole);
     free(table);
-    free(twin);
 }
 
-static void test_changes_meanwhile(void)
+/* Backups of release 0.9.0 */
+
+static void feed(struct lock_table *table, struct backup_restoring *restoring, const char *line)
 {
-    withstands(puts_lock_in_place_of_files,
-               "a backup is restored whose locks contradict each other");
-    withstands(moves_bytes_ahead, "a backup is restored that has more bytes than fit");
-    withstands(renames_ahead, "a user who renames files does not keep a backup from ending");
-    withstands(links_ahead, "a user who links files does not keep a backup from ending");
+    if (!backup_restore(table, restoring, (struct span){line, strlen(line)}))
+        tap_ok(false, "this line is restored: %s", line);
+}
+
+static void test_mixed_moments(void)
+{
+    enum { LINKS = 2000 };
+    static const char *const lines[] = {"lockfs-backup 1\n",
+                                        "time 1\n",
+                                        "settings 0 0 0 0 0\n",
+                                        "lock /late/child 755 0 0 1 0 close 0\n",
+                                        "lock /late 700 0 0 1 0 close 0\n",
+                                        "lock /empty 755 0 0 0 0 never 0\n",
+                                        "lock /empty/within 755 0 0 1 0 close 0\n",
+                                        "lock /files 755 0 0 0 0 never 0\n",
+                                        "file /files/a plain 644 7 7 0\n",
+                                        "data 1234\n",
+                                        "file /files/b plain 644 7 7 0\n",
+                                        "data 5678\n",
+                                        "file /files/c plain 644 7 7 0\n"};
+    struct lock_table_limits room = limits;
+    room.files = 2 * LINKS;
+    room.file_bytes = 4;
+    struct lock_table *table = lock_table_init(calloc(1, lock_table_size(&room)), &room);
+    struct backup_restoring restoring = {0};
+    struct lock_view lock;
+    struct inode_view file = {.links = 0};
+    char line[64];
+    for (size_t i = 0; i < sizeof lines / sizeof *lines; i++)
+        feed(table, &restoring, lines[i]);
+    for (int i = 1; i < LINKS; i++) {
+        snprintf(line, sizeof line, "link /files/%d\n", i);
+        feed(table, &restoring, line);
+    }
+    feed(table, &restoring, "token 1\n");
+    snprintf(line, sizeof line, "end %016llx\n", (unsigned long long)restoring.cursor.sum);
+    feed(table, &restoring, line);
+    tap_ok(restoring.is_whole && restoring.left_out == 1,
+           "a backup is restored whose locks contradict each other, and whose bytes do not fit");
+    tap_ok(lock_table_get_lock(table, find(table, "late"), &lock) && lock.mode == 0700 &&
+               lock.locks_count == 1,
+           "a lock may come before its parent");
+    lock_table_get_inode(
+        table, lock_table_look_up(table, find(table, "files"), (struct span){"c", 1}), &file);
+    tap_equal(file.links, LINKS, "a file keeps all its names, however many it has");
+    free(table);
 }
 
 static struct lock_table_counts begin_cluster(uint64_t token, uint32_t delay_ms, int64_t age_ms,
@@ -453,7 +430,8 @@ int main(void)
 {
     test_same();
     test_damage();
-    test_changes_meanwhile();
+    test_pieces();
+    test_mixed_moments();
     test_new_cluster();
     test_quarantine_of_files();
     test_delay_after_quarantine(1, COMMAND_QUARANTINE_LEFT);

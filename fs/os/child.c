@@ -1,0 +1,50 @@
+/* See child.h. */
+#include "child.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+/* Linux 5.8 and some seccomp profiles lack close_range(2). */
+static int close_from(unsigned first)
+{
+    struct rlimit limit;
+
+    if (close_range(first, ~0U, 0) == 0)
+        return 0;
+    if (getrlimit(RLIMIT_NOFILE, &limit) < 0)
+        return -1;
+    for (rlim_t file = first; file < limit.rlim_cur; file++)
+        close((int)file);
+    return 0;
+}
+
+static void set_up(pid_t parent, int input)
+{
+    if ((input >= 0 && dup2(input, STDIN_FILENO) < 0) ||
+        close_from(input >= 0 ? STDIN_FILENO + 1 : 0) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
+        _exit(errno);
+    if (getppid() != parent)
+        _exit(ECANCELED);
+}
+
+pid_t child_fork(pid_t (*do_fork)(void), int input)
+{
+    const pid_t parent = getpid();
+    sigset_t all, before;
+
+    /* Signals are blocked, because libuv's handlers would write to the parent's descriptors from
+     * the child. SIGSEGV stays unblocked for lazy_memory.h. */
+    sigfillset(&all);
+    sigdelset(&all, SIGSEGV);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    const pid_t pid = do_fork();
+    const int error = errno;
+    if (pid == 0)
+        set_up(parent, input);
+    else
+        pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return pid < 0 ? -error : pid;
+}

@@ -1,0 +1,17 @@
+/* A child process that works on a copy of the server's memory. */
+#ifndef FS_OS_CHILD_H
+#define FS_OS_CHILD_H
+
+#include <sys/types.h>
+
+/*
+ * Calls `do_fork`, which is fork(2) except in tests. Returns the pid, 0 in the child, or a negative
+ * errno. The child dies with its parent. If it cannot be set up, it exits with an errno.
+ *
+ * The child has `input` as its standard input, unless that is -1, and no other descriptor. So it
+ * cannot keep the mount, the log or the lock of the data directory open. The parent has threads, so
+ * the child may call only async-signal-safe functions.
+ */
+pid_t child_fork(pid_t (*do_fork)(void), int input);
+
+#endif
