@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -54,7 +55,7 @@ void fuse_edge__init(void *userdata, struct fuse_conn_info *conn)
     conn->congestion_threshold = LIMIT_MAX_BACKGROUND;
 }
 
-void fuse_edge__read_offer(struct fuse_edge *edge, const char *request, size_t size)
+static void read_offer(struct fuse_edge *edge, const char *request, size_t size)
 {
     struct fuse_init_in init = {.flags = 0};
     const size_t head = sizeof(struct fuse_in_header);
@@ -99,14 +100,13 @@ static struct fuse_request_timeout agree_on_timeout(uint32_t default_s, uint32_t
     return (struct fuse_request_timeout){0, NULL};
 }
 
-void fuse_edge__complete_answer(struct fuse_edge *edge, struct iovec *part)
+/* Adds to libfuse's answer what libfuse leaves out. */
+static void complete_answer(struct fuse_edge *edge, struct fuse_init_out *answer)
 {
-    struct fuse_init_out *answer = part->iov_base;
-    char *bytes = part->iov_base;
+    char *bytes = (char *)answer;
     uint64_t flags = edge->offered & FUSE_PARALLEL_DIROPS;
     bool ask;
 
-    assert(part->iov_len >= sizeof *answer);
     /* Claiming the maximum stack depth keeps overlayfs from being mounted on top of lockfs. It
      * would grant flock and fcntl locks locally. */
     if (edge->offered & OFFER_PASSTHROUGH) {
@@ -128,4 +128,63 @@ void fuse_edge__complete_answer(struct fuse_edge *edge, struct iovec *part)
         answer->flags |= FUSE_INIT_EXT;
         answer->flags2 |= (uint32_t)(flags >> 32);
     }
+}
+
+struct init_reply {
+    struct fuse_out_header head;
+    struct fuse_init_out answer; /* a refusal has none */
+};
+
+/* Passes FUSE_INIT to libfuse, whose descriptor is a pipe meanwhile, so that its reply does not
+ * reach the kernel. Returns 0 or a negative errno. */
+static int capture_reply(struct fuse_edge *edge, const struct fuse_buf *request,
+                         struct init_reply *ret_reply)
+{
+    const int fd = fuse_session_fd(edge->session);
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC | O_NONBLOCK) == -1)
+        return -errno;
+    const int device = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+    int error = device == -1 || dup3(ends[1], fd, O_CLOEXEC) == -1 ? -errno : 0;
+    if (error == 0) {
+        fuse_session_process_buf(edge->session, request);
+        const ssize_t got = read(ends[0], ret_reply, sizeof *ret_reply);
+        if (dup3(device, fd, O_CLOEXEC) == -1)
+            error = -errno;
+        else if (got < (ssize_t)sizeof ret_reply->head || (size_t)got != ret_reply->head.len)
+            error = -EPROTO;
+    }
+    if (device != -1)
+        close(device);
+    close(ends[0]);
+    close(ends[1]);
+    return error;
+}
+
+int fuse_edge__answer_init(struct fuse_edge *edge)
+{
+    struct init_reply reply = {.head.len = 0};
+    const int error = capture_reply(edge, &edge->buffer, &reply);
+
+    if (error != 0)
+        return error;
+    read_offer(edge, edge->buffer.mem, edge->buffer.size);
+    if (reply.head.len == sizeof reply)
+        complete_answer(edge, &reply.answer);
+    fuse_edge__write(edge, &(struct iovec){&reply, reply.head.len}, 1, FUSE_NO_SLOT);
+    return 0;
+}
+
+int fuse_edge__repeat_init(struct fuse_edge *edge)
+{
+    struct shared_mount *mount = &edge->shared->header->mount;
+    struct fuse_in_header init;
+    struct init_reply unused;
+
+    memcpy(&init, mount->init, sizeof init);
+    snprintf(edge->mount_point, PATH_MAX, "%s", mount->point);
+    edge->mount_id = mount->id;
+    edge->request_timeout = (struct fuse_request_timeout){mount->timeout_s, mount->timeout_sysctl};
+    return capture_reply(edge, &(struct fuse_buf){.mem = mount->init, .size = init.len}, &unused);
 }

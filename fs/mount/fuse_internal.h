@@ -86,6 +86,7 @@ struct fuse_edge {
 
     struct fuse_session *session;
     struct fuse_buf buffer; /* the request that was read last */
+    void *own_buffer;       /* the memory of `buffer` while there is no shared file */
     struct process_cache processes;
     struct accounts accounts;
     gid_t groups[FUSE_EDGE_GROUPS];
@@ -97,7 +98,6 @@ struct fuse_edge {
 
     bool init_seen;    /* the kernel's offer was read */
     bool init_refused; /* the offer lacks something that lockfs needs */
-    bool init_answered;
     uint64_t offered;  /* the kernel's flags */
     bool caches_names; /* the kernel may cache free names, because it can be told to forget a file's
                           size */
@@ -133,12 +133,10 @@ struct fuse_edge {
     struct shared_file *shared; /* NULL: no other server will take over */
     struct mirror_array *slots_mirrored;
     struct mirror_array *pollers_mirrored;
-    void *own_buffer; /* libfuse's, while `buffer` is in the shared file */
     uint64_t requests_handled;
     uint32_t group_requests; /* the requests of this group that were read */
     size_t group_words;      /* their size in the shared file */
     uint64_t outputs;
-    uint32_t answering; /* the slot whose reply libfuse is about to write, or FUSE_NO_SLOT */
     struct fuse_slot *reviving;
     bool holds_output;
     bool in_group;   /* requests were handled that are not committed yet */
@@ -154,10 +152,11 @@ extern const struct fuse_lowlevel_ops fuse_edge__ops;
 /* fuse_init.c */
 
 void fuse_edge__init(void *userdata, struct fuse_conn_info *conn);
-/* Notes what the kernel offers with its first request. */
-void fuse_edge__read_offer(struct fuse_edge *edge, const char *request, size_t size);
-/* Adds to libfuse's answer what libfuse leaves out. */
-void fuse_edge__complete_answer(struct fuse_edge *edge, struct iovec *part);
+/* Answers the FUSE_INIT in `buffer`. Returns 0 or a negative errno. */
+int fuse_edge__answer_init(struct fuse_edge *edge);
+/* Tells libfuse and the edge what the first server has agreed on with the kernel. Returns 0 or a
+ * negative errno. */
+int fuse_edge__repeat_init(struct fuse_edge *edge);
 
 /* fuse_requests.c */
 
@@ -205,6 +204,20 @@ void fuse_edge__deallocate(struct fuse_edge *edge);
 /* The id of the topmost mount on a path, or FUSE_NO_MOUNT. */
 int fuse_edge__topmost_mount(const char *path);
 
+/* fuse_reply.c */
+
+/* The errno that the caller is told. For fcntl(2), ENOLCK becomes ETIMEDOUT: some programs, such as
+ * apt, take ENOLCK for a filesystem without locks and go on without one. */
+int fuse_edge__errno(enum node_op op, int error);
+
+/* Sends the answer and ends the request. The slot may be free afterwards. */
+void fuse_edge__send(struct fuse_edge *edge, struct fuse_slot *slot,
+                     const struct node_reply *reply);
+/* Answers the request in `buffer`, which has no slot, with 0 or a positive errno. */
+void fuse_edge__send_status(fuse_req_t request, int error);
+/* Sends a notification. `code` is an enum fuse_notify_code. */
+void fuse_edge__notify(struct fuse_edge *edge, int code, void *notice, size_t len);
+
 /* fuse_takeover.c */
 
 void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror);
@@ -217,10 +230,9 @@ void fuse_edge__begin_group(struct fuse_edge *edge);
 ssize_t fuse_edge__read_shared(struct fuse_edge *edge, int fd);
 /* Whether one more request may be read before the next commit. */
 bool fuse_edge__group_has_room(const struct fuse_edge *edge);
-/* As writev(2) to the kernel. With a shared file, the bytes are held until the next commit. */
-ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count);
-/* Tells libfuse and the edge what the first server has agreed on with the kernel. */
-void fuse_edge__repeat_init(struct fuse_edge *edge);
+/* Writes to the kernel, and then calls fuse_edge__answered() unless `slot` is FUSE_NO_SLOT. With a
+ * shared file, both wait for the next commit. */
+void fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count, uint32_t slot);
 /* Whether `buffer` has a request that the last server has read, and that is still to be handled. */
 bool fuse_edge__find_unhandled(struct fuse_edge *edge);
 
@@ -236,15 +248,5 @@ void fuse_edge__queue_slot(struct fuse_edge *edge, struct fuse_slot *slot);
 /* The answer of a slot was written to the kernel. `arrived`: the kernel has accepted the answer. */
 void fuse_edge__answered(struct fuse_edge *edge, struct fuse_slot *slot, bool arrived);
 void fuse_edge__on_interrupt(fuse_req_t request, void *data);
-
-/* fuse_reply.c */
-
-/* The errno that the caller is told. For fcntl(2), ENOLCK becomes ETIMEDOUT: some programs, such as
- * apt, take ENOLCK for a filesystem without locks and go on without one. */
-int fuse_edge__errno(enum node_op op, int error);
-
-/* Sends the answer and ends the request. Returns a negative errno if it reached nobody. */
-int fuse_edge__send(struct fuse_edge *edge, const struct fuse_slot *slot,
-                    const struct node_reply *reply);
 
 #endif

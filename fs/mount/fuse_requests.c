@@ -88,7 +88,7 @@ static struct fuse_slot *admit(struct fuse_edge *edge, fuse_req_t request,
 
     fuse_edge__forget_size(edge, asked->handle);
     if (slot == NULL) {
-        fuse_reply_err(request, fuse_edge__errno(asked->op, -ENOLCK));
+        fuse_edge__send_status(request, fuse_edge__errno(asked->op, -ENOLCK));
         return NULL;
     }
     fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
@@ -167,7 +167,7 @@ void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
 
     /* The text of a control file depends on the moment and on the caller, so it is never cached. */
     if (tree_is_control(asked->inode)) {
-        fuse_reply_err(request, EINVAL);
+        fuse_edge__send_status(request, EINVAL);
         return;
     }
     struct fuse_slot *slot = admit(edge, request, asked, asked->read.size);
@@ -330,19 +330,13 @@ void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply)
     count_grant(edge, slot, reply);
     edge->late_replies += !edge->working;
     mirror_mark(edge->slots_mirrored, reply->slot);
-    edge->answering = reply->slot;
-    int error = fuse_edge__send(edge, slot, reply);
-    const bool is_held = edge->answering == FUSE_NO_SLOT;
-    edge->answering = FUSE_NO_SLOT;
-    slot->request = NULL;
     fuse_edge__set_state(slot, FUSE_SLOT_ANSWERED);
     slot->gives = reply->type != NODE_REPLY_ERROR && has_something_to_give_back(slot);
     if (reply->type == NODE_REPLY_ENTRY || reply->type == NODE_REPLY_CREATED)
         slot->inode = reply->inode;
     if (slot->op != NODE_OP_FLOCK && slot->op != NODE_OP_SETLK)
         slot->handle = reply->handle;
-    if (!is_held)
-        fuse_edge__answered(edge, slot, error == 0);
+    fuse_edge__send(edge, slot, reply);
 }
 
 /* Polling */
@@ -359,12 +353,12 @@ static struct fuse_poller *poller_of(struct fuse_edge *edge, uint64_t handle)
  * size and times only. */
 void fuse_edge__forget_size(struct fuse_edge *edge, uint64_t handle)
 {
-    struct fuse_bufvec nothing = FUSE_BUFVEC_INIT(0);
     struct fuse_poller *poller;
 
     if (!fuse_edge__is_handle(edge, handle) || !(poller = poller_of(edge, handle))->cached)
         return;
-    fuse_lowlevel_notify_store(edge->session, poller->cached, (off_t)1 << 40, &nothing, 0);
+    struct fuse_notify_store_out nothing = {.nodeid = poller->cached, .offset = UINT64_C(1) << 40};
+    fuse_edge__notify(edge, FUSE_NOTIFY_STORE, &nothing, sizeof nothing);
     poller->cached = 0;
 }
 
@@ -391,9 +385,7 @@ void fuse_edge_lost(struct fuse_edge *edge, uint64_t handle)
     struct fuse_poller *poller = poller_of(edge, handle);
 
     struct fuse_notify_poll_wakeup_out wakeup = {.kh = poller->kernel_handle};
-    struct fuse_out_header head = {.len = sizeof head + sizeof wakeup, .error = FUSE_NOTIFY_POLL};
-    const struct iovec parts[] = {{&head, sizeof head}, {&wakeup, sizeof wakeup}};
 
     if (poller->handle == handle)
-        fuse_edge__write(edge, parts, 2);
+        fuse_edge__notify(edge, FUSE_NOTIFY_POLL, &wakeup, sizeof wakeup);
 }

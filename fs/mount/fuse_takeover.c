@@ -58,7 +58,6 @@ int fuse_edge_fd(const struct fuse_edge *edge)
 void fuse_edge__use_shared(struct fuse_edge *edge, struct shared_file *shared)
 {
     edge->shared = shared;
-    edge->own_buffer = edge->buffer.mem;
     edge->buffer.mem = shared->header->requests;
 }
 
@@ -178,13 +177,20 @@ bool fuse_edge__find_unhandled(struct fuse_edge *edge)
                      "fails with EIO",
                      request.pid, request.opcode);
         edge->requests_handled++;
-        fuse_edge__write(edge, &(struct iovec){&reply, sizeof reply}, 1);
+        fuse_edge__write(edge, &(struct iovec){&reply, sizeof reply}, 1, FUSE_NO_SLOT);
         fuse_edge_commit(edge);
     }
     return false;
 }
 
 /* Output */
+
+static void write_now(struct fuse_edge *edge, const struct iovec *parts, int count, uint32_t slot)
+{
+    const bool arrived = writev(fuse_edge_fd(edge), parts, count) != -1;
+    if (slot != FUSE_NO_SLOT)
+        fuse_edge__answered(edge, &edge->slots[slot], arrived);
+}
 
 /* `own`: the slots that the output names are those of this server. */
 static void send_output(struct fuse_edge *edge, bool own)
@@ -202,9 +208,7 @@ static void send_output(struct fuse_edge *edge, bool own)
                            held.sender);
             continue;
         }
-        const bool arrived = writev(fuse_edge_fd(edge), &bytes, 1) != -1;
-        if (own && held.slot != FUSE_NO_SLOT)
-            fuse_edge__answered(edge, &edge->slots[held.slot], arrived);
+        write_now(edge, &bytes, 1, own ? held.slot : FUSE_NO_SLOT);
     }
     edge->holds_output = false;
 }
@@ -231,18 +235,18 @@ static void hold(struct fuse_edge *edge, const struct held *held, const struct i
     header->output_len = (uint64_t)(at - header->output);
 }
 
-ssize_t fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count)
+void fuse_edge__write(struct fuse_edge *edge, const struct iovec *parts, int count, uint32_t slot)
 {
-    struct held held = {.slot = edge->answering};
-    if (!edge->shared)
-        return writev(fuse_edge_fd(edge), parts, count);
+    struct held held = {.slot = slot};
+    if (!edge->shared) {
+        write_now(edge, parts, count, slot);
+        return;
+    }
     for (int i = 0; i < count; i++)
         held.len += (uint32_t)parts[i].iov_len;
-    /* The only reply before the takeover is that to INIT, which the kernel has long had. */
+    /* Until the takeover, the output in the shared file is the last server's. */
     if (!edge->catches_up)
         hold(edge, &held, parts, count);
-    edge->answering = FUSE_NO_SLOT;
-    return held.len;
 }
 
 void fuse_edge_signal(struct fuse_edge *edge, const struct process *process, int number,
@@ -267,21 +271,8 @@ void fuse_edge_commit(struct fuse_edge *edge)
 
 /* Taking over */
 
-void fuse_edge__repeat_init(struct fuse_edge *edge)
-{
-    struct shared_mount *mount = &edge->shared->header->mount;
-    struct fuse_in_header init;
-    memcpy(&init, mount->init, sizeof init);
-    edge->init_answered = true;
-    fuse_session_process_buf(edge->session,
-                             &(struct fuse_buf){.mem = mount->init, .size = init.len});
-    snprintf(edge->mount_point, PATH_MAX, "%s", mount->point);
-    edge->mount_id = mount->id;
-    edge->request_timeout = (struct fuse_request_timeout){mount->timeout_s, mount->timeout_sysctl};
-}
-
-/* libfuse replies only to requests that it has seen, but needs nothing of them except their number.
- * So it is shown a STATFS with that number, whose handler puts it into the slot. */
+/* libfuse reports interrupts only of requests that it has seen, but needs nothing of them except
+ * their number. So it is shown a STATFS with that number, whose handler puts it into the slot. */
 static void revive(struct fuse_edge *edge, struct fuse_slot *slot)
 {
     struct fuse_in_header request = {

@@ -16,7 +16,7 @@ void fuse_edge__deallocate(struct fuse_edge *edge)
     free(edge->requests_memory);
     free(edge->pollers);
     free(edge->mount_point);
-    free(edge->shared ? edge->own_buffer : edge->buffer.mem);
+    free(edge->own_buffer);
     free(edge);
 }
 
@@ -85,6 +85,8 @@ void fuse_edge__unmount_now(struct fuse_edge *edge)
     uv_poll_stop(&edge->readable);
     uv_idle_stop(&edge->giving_back);
     take_mount_away(edge);
+    /* Otherwise libfuse would write to stderr about each reply that fails. */
+    fuse_session_exit(edge->session);
     for (uint32_t i = 0; i < edge->slots_touched; i++) {
         if (fuse_edge__is_unanswered(&edge->slots[i]))
             fuse_reply_err(edge->slots[i].request, ECONNABORTED);

@@ -54,17 +54,19 @@ struct item {
     mode_t mode;
 };
 
+/* The reply to a create, or to a flock if `entry.ino` is 0. */
+struct reply {
+    fuse_req_t request;
+    struct fuse_entry_param entry;
+    struct fuse_file_info file;
+};
+
 struct server {
     struct item items[ITEMS];
-    bool init_answered;
     int log; /* -1: there is none */
     size_t log_at;
-    bool holds_next; /* the next reply waits for the log */
     size_t held_count;
-    struct {
-        size_t len;
-        char bytes[256];
-    } held[HELD_MAX];
+    struct reply held[HELD_MAX];
 };
 
 static const char zeros[HELD_MAX * RECORD_BYTES];
@@ -182,6 +184,22 @@ static void op_mkdir(fuse_req_t request, fuse_ino_t parent, const char *name, mo
     fuse_reply_entry(request, &entry);
 }
 
+static void send_reply(const struct reply *reply)
+{
+    if (reply->entry.ino != 0)
+        fuse_reply_create(reply->request, &reply->entry, &reply->file);
+    else
+        fuse_reply_err(reply->request, 0);
+}
+
+static void send_or_hold(struct server *server, const struct reply *reply, bool needs_log)
+{
+    if (needs_log && server->log >= 0)
+        server->held[server->held_count++] = *reply;
+    else
+        send_reply(reply);
+}
+
 static void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, mode_t mode,
                       struct fuse_file_info *file)
 {
@@ -202,8 +220,7 @@ static void op_create(fuse_req_t request, fuse_ino_t parent, const char *name, m
     struct fuse_entry_param entry = entry_of(server, inode);
     entry.attr_timeout = (exclusive ? NODE_CREATE_ATTR_VALID_MS : NODE_NAME_CACHED_MS) / 1000.0;
     entry.entry_timeout = exclusive ? 0 : entry.attr_timeout;
-    server->holds_next = exclusive;
-    fuse_reply_create(request, &entry, file);
+    send_or_hold(server, &(struct reply){request, entry, *file}, exclusive);
 }
 
 static void op_open(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file)
@@ -234,8 +251,7 @@ static void op_flock(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info
 
     (void)file;
     item_at(server, inode)->held = (how & ~LOCK_NB) != LOCK_UN;
-    server->holds_next = true;
-    fuse_reply_err(request, 0);
+    send_or_hold(server, &(struct reply){.request = request}, true);
 }
 
 static void op_setlk(fuse_req_t request, fuse_ino_t inode, struct fuse_file_info *file,
@@ -263,34 +279,23 @@ static const struct fuse_lowlevel_ops ops = {
 
 /* The session */
 
-static ssize_t read_request(int fd, void *buffer, size_t size, void *userdata)
+/* libfuse 3.14 leaves FUSE_PARALLEL_DIROPS out of its reply to INIT. So this reply is sent first,
+ * and the kernel ignores libfuse's. */
+static void answer_init(int fd, const struct fuse_in_header *request)
 {
-    (void)userdata;
-    return read(fd, buffer, size);
-}
+    const struct {
+        struct fuse_out_header head;
+        struct fuse_init_out answer;
+    } reply = {
+        {.len = sizeof reply, .unique = request->unique},
+        {.major = FUSE_KERNEL_VERSION,
+         .minor = FUSE_KERNEL_MINOR_VERSION,
+         .flags = FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_PARALLEL_DIROPS,
+         .max_background = LIMIT_MAX_BACKGROUND,
+         .congestion_threshold = LIMIT_MAX_BACKGROUND}};
 
-/* As the daemon does: libfuse 3.14 leaves this bit out of its first reply. */
-static ssize_t write_reply(int fd, struct iovec *parts, int count, void *userdata)
-{
-    struct server *server = userdata;
-
-    if (!server->init_answered && count == 2 &&
-        parts[1].iov_len >= offsetof(struct fuse_init_out, flags) + sizeof(uint32_t)) {
-        struct fuse_init_out *answer = parts[1].iov_base;
-        answer->flags |= FUSE_PARALLEL_DIROPS;
-        server->init_answered = true;
-    }
-    const bool holds = server->holds_next && server->log >= 0;
-    server->holds_next = false;
-    if (!holds)
-        return writev(fd, parts, count);
-    size_t len = 0;
-    for (int i = 0; i < count; len += parts[i++].iov_len) {
-        assert(len + parts[i].iov_len <= sizeof server->held[0].bytes);
-        memcpy(server->held[server->held_count].bytes + len, parts[i].iov_base, parts[i].iov_len);
-    }
-    server->held[server->held_count++].len = len;
-    return (ssize_t)len;
+    if (request->opcode == FUSE_INIT && write(fd, &reply, sizeof reply) < 0)
+        stopped = 1;
 }
 
 static void write_log(struct server *server, size_t len)
@@ -305,13 +310,12 @@ static void write_log(struct server *server, size_t len)
     server->log_at += len;
 }
 
-static void send_held(struct server *server, int fd)
+static void send_held(struct server *server)
 {
     if (server->held_count)
         write_log(server, server->held_count * RECORD_BYTES);
     for (size_t i = 0; i < server->held_count; i++)
-        if (write(fd, server->held[i].bytes, server->held[i].len) < 0 && errno != ENOENT)
-            stopped = 1;
+        send_reply(&server->held[i]);
     server->held_count = 0;
 }
 
@@ -329,9 +333,11 @@ static void serve(struct server *server, struct fuse_session *session)
             continue;
         int size = -EAGAIN;
         while (server->held_count < HELD_MAX &&
-               (size = fuse_session_receive_buf(session, &buffer)) > 0)
+               (size = fuse_session_receive_buf(session, &buffer)) > 0) {
+            answer_init(fd, buffer.mem);
             fuse_session_process_buf(session, &buffer);
-        send_held(server, fd);
+        }
+        send_held(server);
         if (size <= 0 && size != -EAGAIN && size != -EINTR)
             break;
     }
@@ -342,14 +348,11 @@ static void serve(struct server *server, struct fuse_session *session)
 /* Mounts and serves. Returns an exit status. */
 static int run(struct server *server, struct fuse_session *session, const char *mount)
 {
-    static const struct fuse_custom_io io = {.read = read_request, .writev = write_reply};
-
     if (fuse_session_mount(session, mount) != 0)
         return 1;
     int fd = fuse_session_fd(session);
     int status = 1;
-    if (fcntl(fd, F_SETFL, O_RDWR | O_NONBLOCK) == 0 &&
-        fuse_session_custom_io(session, &io, fd) == 0) {
+    if (fcntl(fd, F_SETFL, O_RDWR | O_NONBLOCK) == 0) {
         serve(server, session);
         status = 0;
     }

@@ -1,5 +1,5 @@
 /*
- * Requests in the kernel's format, through the custom I/O, libfuse and fs/mount to a node. A socket
+ * Requests in the kernel's format, through libfuse and fs/mount to a node. A socket
  * takes the place of /dev/fuse. Each `struct record` of the input becomes a request that a kernel
  * could send: on an inode that it knows, of the right type, and through a handle that is open.
  *

@@ -7,7 +7,7 @@ from system_test import t
 ENTER = 'mount --rbind /dev "$0/dev" && mount -t proc proc "$0/proc" && exec chroot "$0" sh -ec "$1"'
 # No systemd starts the daemon here, so nobody may get a lock.
 INSTALL = "rm -rf /locks; apt-get -y install --reinstall ./build/lockfs_*.deb e2fsprogs; ! flock /locks/x true"
-# A takeover relies on how libfuse reads and replies, and Debian 13 has another version of it.
+# A takeover relies on how libfuse treats requests, and Debian 13 has another version of it.
 TAKEOVER = """cd "$(mktemp -d)"; mkdir locks; lockfsd --unguarded --data data locks
 trap 'exec 9>&-; kill $(cat data/lock)' EXIT
 exec 9>locks/x; flock 9; before=$(lockfs token 9); kill -9 $(cat data/lock)
