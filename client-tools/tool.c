@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -315,6 +316,20 @@ static ssize_t read_up_to(int fd, char *buffer, size_t size)
         length += (size_t)got;
     }
     return (ssize_t)length;
+}
+
+int stat_by_lookup(int directory, const char *path, struct stat *ret_status)
+{
+    const int flags = AT_STATX_DONT_SYNC | AT_SYMLINK_NOFOLLOW | AT_EMPTY_PATH;
+    struct statx found;
+
+    if (statx(directory, path, flags, STATX_TYPE | STATX_UID | STATX_INO, &found) != 0)
+        return -1;
+    *ret_status = (struct stat){.st_dev = makedev(found.stx_dev_major, found.stx_dev_minor),
+                                .st_ino = found.stx_ino,
+                                .st_mode = found.stx_mode,
+                                .st_uid = found.stx_uid};
+    return 0;
 }
 
 ssize_t read_file(const char *path, char *buffer, size_t size)
