@@ -118,7 +118,8 @@ const char *explain(int error)
     case EOPNOTSUPP:
         return "this version of lockfsd cannot do that";
     case EDQUOT:
-        return "this user has his share of the cluster (.lockfs/users tells who has what)";
+        return "this user has his share of the cluster, or this learner has its share "
+               "(.lockfs/users tells who has what)";
     case ENOSPC:
         return "lockfsd has no room for it: the leader's disk is full, or there are too many locks "
                "(lockfs top tells)";

@@ -37,7 +37,7 @@ static bool admit_grant(struct applying *applying, const struct claim *request, 
 }
 
 /* The grant of a waiter does not check the quota. So the user's share of claims must have room now
- * for all of that user's waiters. */
+ * for all of that user's waiters, and a learner's share for all of its own. */
 static bool admit_wait(struct applying *applying)
 {
     const struct lock_table *table = applying->table;
@@ -45,7 +45,10 @@ static bool admit_wait(struct applying *applying)
     return table->waiters.used < table->limits.waiters &&
            table->claims.used + table->waiters.used < table->claims.capacity &&
            lock_table__can_wait_for_range(table) && lock_table__admit(applying, POOL_WAITERS, 1) &&
-           lock_table__admit(applying, POOL_CLAIMS, waiting + 1);
+           lock_table__admit(applying, POOL_CLAIMS, waiting + 1) &&
+           (!lock_table__sender(applying).learner ||
+            lock_table__admit_for(applying, 0, POOL_CLAIMS,
+                                  session_at(table, applying->session)->waiters_count + 1));
 }
 
 /* Returns the file of a request, and makes it if it is new. Returns 0 if there is no room for its
@@ -55,7 +58,7 @@ static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint3
     const struct span name = applying->command->name;
     if (file || !lock_table__admit(applying, POOL_NAMES, name.len))
         return file;
-    return lock_table__make_file(applying->table, lock, name, applying->command->account);
+    return lock_table__make_file(applying->table, lock, name, lock_table__sender(applying));
 }
 
 /* The request that the command describes. The caller adds the name of the process. */
@@ -73,7 +76,7 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
         .pid = command->process.pid,
         .opener_pid = command->claim.opener.pid,
         .uid = command->uid,
-        .account = command->account,
+        .payer = lock_table__sender(applying),
         .ttl_ms = command->claim.ttl_ms,
         .ttl_is_chosen =
             command->claim.ttl_is_chosen && is_valid_ttl(applying->table, command->claim.ttl_ms),

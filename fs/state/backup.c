@@ -406,7 +406,7 @@ static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct
     if (!read_release(fields[6], lock->parent && !numbers[2] && !lock->locks_count, &release))
         return false;
     if (lock->parent)
-        lock_table__set_lock_account(table, lock, (uint32_t)numbers[0]);
+        lock_table__set_lock_payer(table, lock, (struct payer){.account = (uint32_t)numbers[0]});
     lock->mode = mode;
     lock->uid = (uint32_t)numbers[0];
     lock->gid = (uint32_t)numbers[1];
@@ -493,7 +493,7 @@ static bool restore_file(struct lock_table *table, struct backup_restoring *rest
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
     inode->mode = command.file.mode;
-    inode->account = inode->uid = (uint32_t)numbers[0];
+    inode->payer.account = inode->uid = (uint32_t)numbers[0];
     inode->gid = (uint32_t)numbers[1];
     inode->mtime_ns = (int64_t)numbers[2];
     lock_table__end_change(table, slot);
@@ -560,7 +560,7 @@ static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct sp
     const uint32_t file = lock_table__file(table, lock, name);
     if (file)
         return has_bytes(lock_at(table, lock)->limit) ? 0 : file;
-    return lock_table__make_file(table, lock, name, claim->account);
+    return lock_table__make_file(table, lock, name, claim->payer);
 }
 
 static bool put_manual_claim(struct lock_table *table, uint32_t lock, struct span name,
@@ -600,7 +600,7 @@ static bool restore_manual(struct lock_table *table, struct backup_restoring *re
     const struct claim claim = {.order = numbers[0],
                                 .handle = numbers[0],
                                 .uid = (uint32_t)numbers[1],
-                                .account = (uint32_t)numbers[1],
+                                .payer.account = (uint32_t)numbers[1],
                                 .stamp_ms = (int64_t)numbers[2],
                                 .end = UINT64_MAX,
                                 .kind = CLAIM_FLOCK,

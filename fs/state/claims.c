@@ -148,7 +148,7 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
                      lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
     lock_table__drop_label(table, claim->label);
     if (claim->manual) {
-        lock_table__refund(table, claim->account, POOL_MANUAL_CLAIMS, 1);
+        lock_table__refund(table, claim->payer, POOL_MANUAL_CLAIMS, 1);
         slab_give(&table->manuals, claim->manual);
     }
     claim->kind = 0;
@@ -184,7 +184,7 @@ void lock_table__remove_waiter(struct applying *applying, uint32_t slot)
                  lock_table__handle_hash(waiter->session, waiter->handle, waiter->kind), slot);
     index_remove(&table->waiters_by_actor, lock_table__actor_hash(waiter), slot);
     lock_table__remove_waiting_piece(table, waiter);
-    lock_table__refund(table, waiter->account, POOL_WAITERS, 1);
+    lock_table__refund(table, waiter->payer, POOL_WAITERS, 1);
     table->closers -= waiter->deadlock;
     waiter->kind = 0;
     slab_give(&table->waiters, slot);
@@ -219,7 +219,7 @@ uint32_t lock_table__put_waiter(struct lock_table *table, const struct claim *fr
               lock_table__handle_hash(waiter->session, waiter->handle, waiter->kind), slot);
     index_add(&table->waiters_by_actor, lock_table__actor_hash(waiter), slot);
     lock_table__add_waiting_piece(table, slot);
-    lock_table__charge(table, waiter->account, POOL_WAITERS, 1);
+    lock_table__charge(table, waiter->payer, POOL_WAITERS, 1);
     table->closers += waiter->deadlock;
     return slot;
 }

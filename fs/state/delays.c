@@ -34,7 +34,7 @@ uint32_t lock_table__put_delay(struct lock_table *table, const struct delay *fro
     if (delay->file) {
         file_at(table, delay->file)->fcntl_queue.delay = slot;
         /* A delay keeps its file, and there are only as many files as claims and waiters. */
-        lock_table__charge(table, file_at(table, delay->file)->account, POOL_CLAIMS, 1);
+        lock_table__charge(table, file_at(table, delay->file)->payer, POOL_CLAIMS, 1);
     }
     lock->delays_count++;
     return slot;
@@ -50,7 +50,7 @@ static struct queue *remove_delay(struct lock_table *table, uint32_t slot)
     queue->delay = 0;
     if (delay->file) {
         file_at(table, delay->file)->fcntl_queue.delay = 0;
-        lock_table__refund(table, file_at(table, delay->file)->account, POOL_CLAIMS, 1);
+        lock_table__refund(table, file_at(table, delay->file)->payer, POOL_CLAIMS, 1);
     }
     lock->delays_count--;
     list_remove(&table->delays, offsetof(struct delay, links), &table->delays_in_order, slot);

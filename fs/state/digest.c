@@ -80,7 +80,7 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
         mix(digest, (uint64_t)claim->ttl_is_chosen << 18 | (uint64_t)claim->bypasses_queue << 17 |
                         (uint64_t)claim->deadlock << 16 | (uint64_t)claim->revoked << 1 |
                         claim->may_bypass_queue);
-    digest = mix(digest, claim->account);
+    digest = mix(digest, payer_number(claim->payer));
     digest = mix(digest, lock_table__since_of(table, claim));
     for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {
         const struct piece *piece = piece_at(table, slot);
@@ -101,9 +101,16 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
     return mix(digest, hash_bytes(0, claim->comm, sizeof claim->comm));
 }
 
+static uint64_t mix_learner(uint64_t digest, struct payer payer)
+{
+    return payer.learner ? mix(digest, payer_number(payer)) : digest;
+}
+
 static uint64_t mix_file(const struct lock_table *table, uint64_t digest, const struct file *file)
 {
-    digest = mix(mix(digest, file->id), (uint64_t)file->account << 32 | file->content_account);
+    digest = mix(mix(digest, file->id),
+                 (uint64_t)file->payer.account << 32 | file->content_payer.account);
+    digest = mix_learner(mix_learner(digest, file->payer), file->content_payer);
     digest = mix_chunks(table, digest, file->name, file->name_len);
     digest = mix_chunks(table, digest, file->content, file->content_len);
     if (!file->create_claim)
@@ -136,7 +143,8 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(mix(digest, (uint64_t)inode->stamp_ms), inode->lock);
         digest = mix(mix(digest, inode->maker), inode->last_use);
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
-        digest = mix(digest, (uint64_t)inode->account << 32 | inode->losses);
+        digest = mix(digest, (uint64_t)inode->payer.account << 32 | inode->losses);
+        digest = mix_learner(digest, inode->payer);
         digest = mix(digest, (uint64_t)inode->role << 1 | inode->was_locked);
         char page[LIMIT_CONTENT_BYTES];
         for (size_t at = 0, len = sizeof page; len == sizeof page; at += len) {
@@ -167,7 +175,8 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
     digest = mix(mix(digest, (uint64_t)lock->stamp_ms), (uint64_t)lock->mtime_ns);
     digest = mix(mix(digest, lock->maker_incarnation), lock->maker_seq);
     digest = mix(digest, (uint64_t)lock->ttl_ms << 32 | lock->delay_ms);
-    digest = mix(digest, (uint64_t)lock->account << 32 | lock->release);
+    digest = mix(digest, (uint64_t)lock->payer.account << 32 | lock->release);
+    digest = mix_learner(digest, lock->payer);
     for (uint32_t slot = lock->files.head; slot; slot = file_at(table, slot)->siblings.next)
         digest = mix_file(table, digest, file_at(table, slot));
     for (uint32_t slot = lock->claims.head; slot; slot = claim_at(table, slot)->in_lock.next)

@@ -24,7 +24,7 @@ uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct 
 }
 
 uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct span name,
-                              uint64_t id, uint32_t account)
+                              uint64_t id, struct payer payer)
 {
     uint32_t chunks;
     /* There are as many files as claims and waiters; delays keep some of them. */
@@ -36,8 +36,8 @@ uint32_t lock_table__put_file(struct lock_table *table, uint32_t lock, struct sp
     file->lock = lock;
     file->name = chunks;
     file->name_len = (uint32_t)name.len;
-    file->account = account;
-    lock_table__charge(table, account, POOL_NAMES, name.len);
+    file->payer = payer;
+    lock_table__charge(table, payer, POOL_NAMES, name.len);
     file->locks_inode = inode_of_lock_name(name) != 0;
     index_add(&table->files_by_id, hash_number(file->id), slot);
     index_add(&table->files_by_name, file_hash(table, lock, name), slot);
@@ -58,7 +58,7 @@ void lock_table__drop_file(struct lock_table *table, uint32_t slot, struct span 
     index_remove(&table->files_by_name, file_hash(table, file->lock, name), slot);
     list_remove(&table->files, offsetof(struct file, siblings), &lock_at(table, file->lock)->files,
                 slot);
-    lock_table__refund(table, file->account, POOL_NAMES, file->name_len);
+    lock_table__refund(table, file->payer, POOL_NAMES, file->name_len);
     lock_table__free_name(table, &file->name, file->name_len);
     slab_give(&table->files, slot);
 }
@@ -74,20 +74,20 @@ int lock_table__resize_content(struct lock_table *table, uint32_t slot, uint64_t
     bool fits = chunks_resize(&table->chunks, &file->content, file->content_len, (size_t)len);
     assert(fits); /* the store is laid out for the limit */
     table->contents_bytes = table->contents_bytes - file->content_len + len;
-    lock_table__refund(table, file->content_account, POOL_CONTENTS, file->content_len);
-    lock_table__charge(table, file->content_account, POOL_CONTENTS, len);
+    lock_table__refund(table, file->content_payer, POOL_CONTENTS, file->content_len);
+    lock_table__charge(table, file->content_payer, POOL_CONTENTS, len);
     if (!len)
-        file->content_account = 0;
+        file->content_payer = (struct payer){0};
     file->content_len = (uint32_t)len;
     return 0;
 }
 
-void lock_table__set_content_account(struct lock_table *table, uint32_t slot, uint32_t account)
+void lock_table__set_content_payer(struct lock_table *table, uint32_t slot, struct payer payer)
 {
     struct file *file = file_at(table, slot);
-    lock_table__refund(table, file->content_account, POOL_CONTENTS, file->content_len);
-    file->content_account = file->content_len ? account : 0;
-    lock_table__charge(table, account, POOL_CONTENTS, file->content_len);
+    lock_table__refund(table, file->content_payer, POOL_CONTENTS, file->content_len);
+    file->content_payer = file->content_len ? payer : (struct payer){0};
+    lock_table__charge(table, payer, POOL_CONTENTS, file->content_len);
 }
 
 uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode *inode)

@@ -97,7 +97,7 @@ void lock_table__list_if_idle(struct lock_table *table, uint32_t slot)
     inode->is_idle = is_only_for_locking(inode) && !lock_table__locks_of(table, inode);
     if (!inode->is_idle)
         return;
-    struct usage *usage = lock_table__usage(table, inode->account);
+    struct usage *usage = lock_table__usage(table, inode->payer.account);
     list_append(&table->inodes, in_idle, &usage->idle_files, slot);
     usage->idle_count++;
 }
@@ -107,7 +107,7 @@ void lock_table__unlist_if_idle(struct lock_table *table, uint32_t slot)
     const struct inode *inode = inode_at(table, slot);
     if (!inode->is_idle)
         return;
-    struct usage *usage = lock_table__usage(table, inode->account);
+    struct usage *usage = lock_table__usage(table, inode->payer.account);
     list_remove(&table->inodes, in_idle, &usage->idle_files, slot);
     usage->idle_count--;
 }
@@ -120,7 +120,7 @@ uint32_t lock_table__idle_file_to_remove(struct applying *applying)
     /* The idle files may be outside the path to which a learner is confined. */
     if (!usage->idle_count || (applying->learner && applying->learner->only[0]))
         return 0;
-    const bool has_room = !lock_table__check_file_room(applying, account, 1, 0);
+    const bool has_room = !lock_table__check_file_room(applying, 1, 0);
     applying->over_quota = 0; /* nothing was refused yet */
     return has_room && usage->idle_count < table->limits.idle_files
                ? 0

@@ -287,7 +287,8 @@ static void record_run(struct lock_table *table, const struct job *job, const st
         add_number(&draft, HISTORY_OVERTIME, 1);
     /* `run->node` is 0 once that node has reported the end; it is then the sender of this
      * command. */
-    count_for(table, &draft, run->node ? run->node : table->history.command->node, run->account);
+    count_for(table, &draft, run->node ? run->node : table->history.command->node,
+              run->payer.account);
     draft.place.kind = HISTORY_PLAIN;
     draft.place.lane = LANE_RUNS;
     finish(table, &draft);

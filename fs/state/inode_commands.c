@@ -8,7 +8,7 @@ int lock_table__make_top(struct applying *applying, struct lock *lock)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    const int error = lock_table__check_file_room(applying, command->account, 1, 0);
+    const int error = lock_table__check_file_room(applying, 1, 0);
     if (error)
         return error;
     const uint32_t slot = lock_table__make_inode(table, lock->id);
@@ -16,7 +16,7 @@ int lock_table__make_top(struct applying *applying, struct lock *lock)
     top->lock = lock->id;
     top->type = FILE_DIRECTORY;
     top->links = 1;
-    top->account = command->account;
+    top->payer = lock_table__sender(applying);
     lock_table__touch_inode(top, command);
     lock_table__end_change(table, slot);
     lock->release = RELEASE_NEVER;
@@ -31,19 +31,19 @@ int lock_table__check_lockable(struct applying *applying, const struct lock *loc
     if (!id)
         return lock->release == RELEASE_NEVER ? -ESTALE : 0;
     const uint32_t slot = lock_table__inode(applying->table, id);
-    const struct inode *inode = inode_at(applying->table, slot);
+    struct inode *inode = inode_at(applying->table, slot);
     if (!slot || inode->lock != lock->id || lock->limit || command->claim.kind == CLAIM_CREATE)
         return -ESTALE;
     if (inode->role == ROLE_SUPERSEDED && inode->list != INODES_IN_USE)
         return -ESTALE;
     /* A locked inode cannot be deleted for room, so it is charged to its owner again. */
     if (inode->list != INODES_IN_USE &&
-        lock_table__check_file_room(applying, inode->account, 1, inode->content_len))
+        lock_table__admit_growth(applying, inode, 1, inode->content_len))
         return -ENOLCK;
     return 0;
 }
 
-static int check_size(struct applying *applying, const struct inode *inode, uint64_t size)
+static int check_size(struct applying *applying, struct inode *inode, uint64_t size)
 {
     if (inode->type != FILE_PLAIN)
         return inode->type == FILE_DIRECTORY ? -EISDIR : -EINVAL;
@@ -52,7 +52,7 @@ static int check_size(struct applying *applying, const struct inode *inode, uint
     if (size <= inode->content_len)
         return 0;
     const uint32_t counted = inode->list == INODES_IN_USE ? inode->content_len : 0;
-    return lock_table__check_file_room(applying, inode->account, 0, (uint32_t)size - counted);
+    return lock_table__admit_growth(applying, inode, 0, (uint32_t)size - counted);
 }
 
 int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
@@ -97,7 +97,7 @@ int lock_table__write_file(struct applying *applying)
     int error = find_writable(applying, &slot);
     if (error || !command->file.data.len)
         return error;
-    const struct inode *inode = inode_at(table, slot);
+    struct inode *inode = inode_at(table, slot);
     const uint64_t offset = command->file.append ? inode->content_len : command->file.offset;
     if (offset > LIMIT_FILE_BYTES)
         return -EFBIG;
@@ -126,18 +126,26 @@ int lock_table__set_file(struct applying *applying)
         return error;
     struct inode *inode = inode_at(table, slot);
     const struct permissions permissions = {inode->mode, inode->uid, inode->gid};
-    if (!lock_table__may_set(permissions, inode->account, change, command->account))
+    if (!lock_table__may_set(permissions, inode->payer.account, change, command->account))
         return -EPERM;
     if (!(change->attributes & ATTRIBUTE_SIZE) && lock_table__is_protected(applying, inode))
         return -EBUSY;
+    /* Only root gives a file to another user's share. The users of a container have one share. */
+    const bool changes_payer =
+        change->attributes & ATTRIBUTE_UID && change->uid != inode->uid && !command->account;
+    const uint32_t size =
+        change->attributes & ATTRIBUTE_SIZE ? (uint32_t)change->size : inode->content_len;
+    if (changes_payer &&
+        (!lock_table__admit_chown(applying, change->uid, POOL_FILES, files_of(inode)) ||
+         !lock_table__admit_chown(applying, change->uid, POOL_FILE_BYTES, size)))
+        return -EDQUOT;
     if (change->attributes & ATTRIBUTE_SIZE)
         error = lock_table__truncate(applying, slot, change->size);
     if (error)
         return error;
     lock_table__begin_change(table, slot);
-    /* Only root gives a file to another user's share. The users of a container have one share. */
-    if (change->attributes & ATTRIBUTE_UID && change->uid != inode->uid && !command->account)
-        inode->account = change->uid;
+    if (changes_payer)
+        inode->payer = lock_table__sender_as(applying, change->uid);
     lock_table__set_attributes(change, &inode->mode, &inode->uid, &inode->gid);
     if (change->attributes & ATTRIBUTE_MTIME)
         inode->mtime_ns = change->mtime_ns;

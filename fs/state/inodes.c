@@ -117,21 +117,50 @@ void lock_table__write_pages(struct lock_table *table, const struct inode *inode
                      (struct span){data.data + (at - offset), len});
 }
 
-int lock_table__check_file_room(struct applying *applying, uint32_t account, uint32_t files,
-                                uint32_t bytes)
+static bool has_room(const struct lock_table *table, uint32_t files, uint32_t bytes)
 {
-    const struct lock_table *table = applying->table;
     const struct inode_list *in_use = &table->inode_lists[INODES_IN_USE];
-    if (files > table->limits.files - in_use->files ||
-        bytes > table->limits.file_bytes - in_use->bytes)
+    return files <= table->limits.files - in_use->files &&
+           bytes <= table->limits.file_bytes - in_use->bytes;
+}
+
+static bool admit(struct applying *applying, uint32_t account, uint32_t files, uint32_t bytes)
+{
+    return lock_table__admit_for(applying, account, POOL_FILES, files) &&
+           lock_table__admit_for(applying, account, POOL_FILE_BYTES, bytes);
+}
+
+int lock_table__check_file_room(struct applying *applying, uint32_t files, uint32_t bytes)
+{
+    if (!has_room(applying->table, files, bytes))
         return -ENOSPC;
-    /* Root may exceed anybody's share. Nobody else may use up the part that is reserved for root,
-     * not even by links to root's files. */
-    if (!account || !applying->command->account)
-        account = applying->command->account;
-    if (!lock_table__admit_for(applying, account, POOL_FILES, files) ||
-        !lock_table__admit_for(applying, account, POOL_FILE_BYTES, bytes))
+    return admit(applying, applying->command->account, files, bytes) ? 0 : -EDQUOT;
+}
+
+int lock_table__admit_growth(struct applying *applying, struct inode *inode, uint32_t files,
+                             uint32_t bytes)
+{
+    struct lock_table *table = applying->table;
+    const struct payer payer = lock_table__sender_as(applying, inode->payer.account);
+    const bool moves =
+        inode->list == INODES_IN_USE && payer_number(payer) != payer_number(inode->payer);
+    const uint32_t moved_files = moves ? files_of(inode) : 0;
+    const uint32_t moved_bytes = moves ? inode->content_len : 0;
+    /* Root may exceed anybody's share, except on a learner. Nobody else may use up the part that is
+     * reserved for root, not even by links to root's files. */
+    const uint32_t caller = applying->command->account;
+    const uint32_t account = payer.account && (caller || payer.learner) ? payer.account : caller;
+    if (!has_room(table, files, bytes))
+        return -ENOSPC;
+    if (!admit(applying, account, files, bytes) ||
+        (payer.learner && !admit(applying, 0, files + moved_files, bytes + moved_bytes)))
         return -EDQUOT;
+    /* The charges come first, so that the account keeps its record and its list of idle files. */
+    lock_table__charge(table, payer, POOL_FILES, moved_files);
+    lock_table__charge(table, payer, POOL_FILE_BYTES, moved_bytes);
+    lock_table__refund(table, inode->payer, POOL_FILES, moved_files);
+    lock_table__refund(table, inode->payer, POOL_FILE_BYTES, moved_bytes);
+    inode->payer = payer;
     return 0;
 }
 

@@ -233,7 +233,7 @@ uint32_t lock_table__put_job(struct lock_table *table, const struct job *from)
     list_append(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_add(&table->jobs_by_id, hash_number(job->id), slot);
     index_add(&table->jobs_by_path, path_hash(path_of(job)), slot);
-    lock_table__charge(table, job->account, POOL_JOBS, 1);
+    lock_table__charge(table, job->payer, POOL_JOBS, 1);
     return slot;
 }
 
@@ -245,7 +245,7 @@ static void count_run(struct lock_table *table, uint32_t slot, int change)
         (change > 0 ? index_add : index_remove)(&table->runs_by_token, hash_number(run->token),
                                                 slot);
     if (run->end == RUN_UNDER_WAY)
-        (change > 0 ? lock_table__charge : lock_table__refund)(table, run->account, POOL_RUNS, 1);
+        (change > 0 ? lock_table__charge : lock_table__refund)(table, run->payer, POOL_RUNS, 1);
 }
 
 static void remove_run(struct lock_table *table, uint32_t slot)
@@ -287,7 +287,7 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     const struct job *job = job_at(table, slot);
     while (job->kept_runs.head)
         remove_run(table, job->kept_runs.head);
-    lock_table__refund(table, job->account, POOL_JOBS, 1);
+    lock_table__refund(table, job->payer, POOL_JOBS, 1);
     list_remove(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_remove(&table->jobs_by_id, hash_number(job->id), slot);
     index_remove(&table->jobs_by_path, path_hash(path_of(job)), slot);
@@ -359,6 +359,15 @@ static int64_t periods_end_s(const struct job *job)
     return end_s;
 }
 
+/* Whether a job was left by a former learner of the sender's invitation. Such jobs would otherwise
+ * fill the share of machines that come back under new ids. */
+static bool is_inherited(const struct applying *applying, const struct job *job)
+{
+    return job->learner && job->payer.invitation &&
+           job->payer.invitation == lock_table__sender(applying).invitation &&
+           !lock_table__member(applying->table, job->learner);
+}
+
 /* Chooses the job to drop for a new one. Candidates are idle jobs whose periods are over, if they
  * are the sender's own or have been unused for LIMIT_JOB_IDLE_S. The least recently used one is
  * chosen. Returns 0 if there is none. */
@@ -374,8 +383,9 @@ static uint32_t job_to_drop(const struct applying *applying)
         const struct job *job = job_at(table, slot);
         const int64_t used_s =
             later(periods_end_s(job), run_at(table, job->kept_runs.tail)->start_ms / 1000);
-        const bool is_own = job->account == command->account &&
-                            (!applying->learner || job->learner == command->node);
+        const bool is_own =
+            job->payer.account == command->account &&
+            (!applying->learner || job->learner == command->node || is_inherited(applying, job));
         if (used_s < best_s && periods_end_s(job) <= now_s &&
             (is_own || used_s <= now_s - LIMIT_JOB_IDLE_S) && is_idle(table, job)) {
             best = slot;
@@ -394,7 +404,7 @@ static int make_room_for_job(struct applying *applying)
     const bool has_share =
         quota_is_share(table->limits.jobs, table->used[POOL_JOBS],
                        lock_table_used_by(table, command->account, POOL_JOBS) + 1) &&
-        lock_table__leaves_room(applying, POOL_JOBS, table->limits.jobs, 1);
+        lock_table__leaves_room(applying, command->account, POOL_JOBS, 1);
     const uint32_t slot = has_share ? 0 : job_to_drop(applying);
     if (slot) {
         table->jobs_dropped_s = later(table->jobs_dropped_s, periods_end_s(job_at(table, slot)));
@@ -519,7 +529,7 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
                       .incarnation = command->incarnation,
                       .begin_seq = command->seq,
                       .uid = command->uid,
-                      .account = command->account,
+                      .payer = lock_table__sender(applying),
                       .due_s = begin->due_s,
                       .period_begin_s = begin->period_begin_s,
                       .period_end_s = begin->period_end_s,
@@ -564,7 +574,7 @@ int lock_table__begin_run(struct applying *applying)
     uint32_t slot = lock_table__job(table, (struct span){subject.path, subject.path_len});
     struct job fresh = {.learner = applying->learner ? command->node : 0,
                         .uid = subject.uid ? subject.uid : command->uid,
-                        .account = command->account,
+                        .payer = lock_table__sender(applying),
                         .first_ms = command->stamp_ms,
                         .known_from_s = table->jobs_dropped_s,
                         .path_len = (uint32_t)subject.path_len};

@@ -11,6 +11,7 @@
 
 #include "fs/base/memory.h"
 #include "lock_table.h"
+#include "payer.h"
 
 /* The attempts that were made with the same bounds. Times are Unix seconds. */
 struct job_tally {
@@ -32,7 +33,7 @@ struct job {
     uint64_t lock;
     uint64_t learner; /* the only node that has run it, if that is a learner; else 0 */
     uint32_t uid;
-    uint32_t account;
+    struct payer payer;
     bool is_shared; /* its owner's latest run accepted other users */
     int64_t first_ms;
     int64_t last_success_ms; /* when that run ended; 0: there was none */
@@ -63,7 +64,7 @@ struct run {
     uint64_t incarnation;
     uint64_t begin_seq; /* of its BEGIN_RUN, by which that session names it */
     uint32_t uid;
-    uint32_t account;
+    struct payer payer;
     int64_t due_s;
     int64_t period_begin_s; /* both are 0 if it is no attempt */
     int64_t period_end_s;

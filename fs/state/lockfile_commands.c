@@ -69,7 +69,7 @@ int lock_table__break_lockfile(struct applying *applying)
     if (!slot || inode->lock != command->lock)
         return -ENODATA;
     if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
-        !lock_table__is_owner(inode->uid, inode->account, command->uid, command->account))
+        !lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account))
         return -EPERM;
     end_lockfile(applying, slot, CAUSE_FORCED);
     return 0;

@@ -29,20 +29,20 @@ uint32_t lock_table__child(const struct lock_table *table, uint32_t parent, stru
 
 static void charge_lock(struct lock_table *table, const struct lock *lock)
 {
-    lock_table__charge(table, lock->account, POOL_LOCKS, 1);
-    lock_table__charge(table, lock->account, POOL_NAMES, lock->name_len);
+    lock_table__charge(table, lock->payer, POOL_LOCKS, 1);
+    lock_table__charge(table, lock->payer, POOL_NAMES, lock->name_len);
 }
 
 static void refund_lock(struct lock_table *table, const struct lock *lock)
 {
-    lock_table__refund(table, lock->account, POOL_LOCKS, 1);
-    lock_table__refund(table, lock->account, POOL_NAMES, lock->name_len);
+    lock_table__refund(table, lock->payer, POOL_LOCKS, 1);
+    lock_table__refund(table, lock->payer, POOL_NAMES, lock->name_len);
 }
 
-void lock_table__set_lock_account(struct lock_table *table, struct lock *lock, uint32_t account)
+void lock_table__set_lock_payer(struct lock_table *table, struct lock *lock, struct payer payer)
 {
     refund_lock(table, lock);
-    lock->account = account;
+    lock->payer = payer;
     charge_lock(table, lock);
 }
 

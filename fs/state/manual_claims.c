@@ -55,7 +55,7 @@ bool lock_table__put_manual(struct lock_table *table, uint32_t claim, const stru
     claim_at(table, claim)->manual = slot;
     *manual_at(table, slot) = *from;
     manual_at(table, slot)->view.token = claim_at(table, claim)->order;
-    lock_table__charge(table, claim_at(table, claim)->account, POOL_MANUAL_CLAIMS, 1);
+    lock_table__charge(table, claim_at(table, claim)->payer, POOL_MANUAL_CLAIMS, 1);
     return true;
 }
 
@@ -98,7 +98,7 @@ static int make_manual(struct applying *applying, uint32_t slot)
         return -EBUSY;
     if (table->manuals.used == table->manuals.capacity)
         return -ENOSPC;
-    if (!lock_table__admit_for(applying, claim->account, POOL_MANUAL_CLAIMS, 1))
+    if (!lock_table__admit_for(applying, claim->payer.account, POOL_MANUAL_CLAIMS, 1))
         return -EDQUOT;
     if (inode && !lock_table__ensure_name(applying, inode))
         return -ESTALE;

@@ -164,7 +164,7 @@ static void describe_inode(struct applying *applying, struct inode *inode,
         inode->mode |= above.mode & MODE_SETGID;
     inode->lock = directory->lock;
     inode->maker = command->node;
-    inode->account = command->account;
+    inode->payer = lock_table__sender(applying);
 }
 
 /* Makes a new file, or reuses the flock file `slot`, which keeps its owner. */
@@ -222,8 +222,7 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
     if (!former || again->list != INODES_IN_USE) {
         for (uint32_t idle; (idle = lock_table__idle_file_to_remove(applying));)
             remove_name(applying, idle, true);
-        error = lock_table__check_file_room(applying, command->account, 1,
-                                            (uint32_t)command->file.data.len);
+        error = lock_table__check_file_room(applying, 1, (uint32_t)command->file.data.len);
     }
     if (error)
         return error;
@@ -246,9 +245,9 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     if (inode->type == FILE_DIRECTORY)
         return -EPERM;
     const uint32_t account = applying->command->account;
-    if (account && account != inode->account && inode->links >= LIMIT_LINKS_BY_OTHERS)
+    if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
         return -EDQUOT;
-    int error = lock_table__check_file_room(applying, inode->account, 1, 0);
+    int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
     if (!error)
         error = lock_table__drop_former_name(applying, directory);
     if (error)
@@ -269,7 +268,7 @@ static bool may_remove(const struct applying *applying, uint32_t slot)
         lock_table__permissions(table, inode_at(table, dentry_at(table, slot)->directory));
     const uint32_t uid = applying->command->uid;
     return !(directory.mode & MODE_STICKY) || uid == directory.uid ||
-           lock_table__is_owner(inode->uid, inode->account, uid, applying->command->account);
+           lock_table__is_owner(inode->uid, inode->payer.account, uid, applying->command->account);
 }
 
 /* Whether a name is another node's lockfile (rule C21), or leads to a manual claim (C27). */

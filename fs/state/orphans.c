@@ -6,11 +6,6 @@
 
 static const size_t in_list = offsetof(struct inode, in_list);
 
-static uint32_t files_of(const struct inode *inode)
-{
-    return inode->links ? inode->links : 1;
-}
-
 void lock_table__list_inode(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);
@@ -24,8 +19,8 @@ void lock_table__list_inode(struct lock_table *table, uint32_t slot)
     list->files += files_of(inode);
     list->bytes += inode->content_len;
     if (inode->list == INODES_IN_USE) {
-        lock_table__charge(table, inode->account, POOL_FILES, files_of(inode));
-        lock_table__charge(table, inode->account, POOL_FILE_BYTES, inode->content_len);
+        lock_table__charge(table, inode->payer, POOL_FILES, files_of(inode));
+        lock_table__charge(table, inode->payer, POOL_FILE_BYTES, inode->content_len);
     }
     lock_table__list_if_idle(table, slot);
 }
@@ -40,8 +35,8 @@ void lock_table__begin_change(struct lock_table *table, uint32_t slot)
     list->files -= files_of(inode);
     list->bytes -= inode->content_len;
     if (inode->list == INODES_IN_USE) {
-        lock_table__refund(table, inode->account, POOL_FILES, files_of(inode));
-        lock_table__refund(table, inode->account, POOL_FILE_BYTES, inode->content_len);
+        lock_table__refund(table, inode->payer, POOL_FILES, files_of(inode));
+        lock_table__refund(table, inode->payer, POOL_FILE_BYTES, inode->content_len);
     }
 }
 
@@ -103,9 +98,9 @@ void lock_table__locks_changed(struct lock_table *table, struct span name)
 }
 
 uint32_t lock_table__make_file(struct lock_table *table, uint32_t lock, struct span name,
-                               uint32_t account)
+                               struct payer payer)
 {
-    uint32_t slot = lock_table__put_file(table, lock, name, table->next_id, account);
+    uint32_t slot = lock_table__put_file(table, lock, name, table->next_id, payer);
     table->next_id += slot != 0;
     lock_table__locks_changed(table, name);
     return slot;

@@ -88,7 +88,7 @@ void lock_table__link_piece(struct lock_table *table, uint32_t slot)
     const struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial += !is_whole(piece->range.start, piece->range.end);
-    lock_table__charge(table, claim->account, POOL_CLAIMS, 1);
+    lock_table__charge(table, claim->payer, POOL_CLAIMS, 1);
     ranges_insert(&table->pieces, RANGE_OF_QUEUE, &queue->pieces, slot);
     if (claim->holding)
         ranges_insert(&table->pieces, RANGE_OF_OWNER, &holding_at(table, claim->holding)->pieces,
@@ -101,7 +101,7 @@ void lock_table__unlink_piece(struct lock_table *table, uint32_t slot)
     const struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial -= !is_whole(piece->range.start, piece->range.end);
-    lock_table__refund(table, claim->account, POOL_CLAIMS, 1);
+    lock_table__refund(table, claim->payer, POOL_CLAIMS, 1);
     ranges_remove(&table->pieces, RANGE_OF_QUEUE, &queue->pieces, slot);
     if (claim->holding)
         ranges_remove(&table->pieces, RANGE_OF_OWNER, &holding_at(table, claim->holding)->pieces,

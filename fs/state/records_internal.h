@@ -9,6 +9,7 @@
 #include "jobs.h"
 #include "lock_table.h"
 #include "manual_claims.h"
+#include "payer.h"
 
 enum { MODE_SETUID = 04000, MODE_SETGID = 02000, MODE_STICKY = 01000, MODE_GROUP_EXECUTES = 010 };
 enum { MODE_OTHERS_READ = 044 }; /* the read bits of the group and of others */
@@ -95,8 +96,8 @@ struct lock {
     uint32_t mode;
     uint32_t uid;
     uint32_t gid;
-    uint32_t account; /* of its creator, or of the user to whom root has given it */
-    uint32_t limit;   /* 0: unlimited */
+    struct payer payer; /* its creator, or the user to whom root has given it */
+    uint32_t limit;     /* 0: unlimited */
     uint32_t ttl_ms;
     uint32_t delay_ms;
     enum release_mode release;
@@ -152,7 +153,7 @@ struct inode {
     struct link in_list;
     uint32_t links; /* how many names; 1 for a top directory */
     uint32_t subdirectories;
-    uint32_t account; /* the user in whose share it counts */
+    struct payer payer;
     uint32_t losses;
     uint32_t pages; /* chunks: the heads of the pages that follow `content`, see inodes.c */
 };
@@ -214,15 +215,15 @@ struct file {
     struct list claims; /* in order of token */
     uint32_t claims_count;
     uint32_t waiters_count;
-    uint32_t account;               /* to which its name is charged */
+    struct payer payer;             /* of its name */
     uint32_t create_claim;          /* 0: none */
     struct permissions permissions; /* of the claim by creating, as is the time */
     int64_t stamp_ms;
     uint32_t content; /* chunks */
     uint32_t content_len;
-    uint32_t content_account; /* 0 while the content is empty */
-    bool unsettled;           /* see struct applying */
-    bool locks_inode;         /* the name stands for the locks of an ordinary file */
+    struct payer content_payer; /* 0 while the content is empty */
+    bool unsettled;             /* see struct applying */
+    bool locks_inode;           /* the name stands for the locks of an ordinary file */
     struct link in_unsettled;
     struct queue queue;       /* where the lock is unlimited */
     struct queue fcntl_queue; /* with `locks_inode`, where `queue` is for flock alone */
@@ -254,7 +255,7 @@ struct holding {
 
 /* See labels.c. */
 struct label_record {
-    uint32_t account;
+    struct payer payer;
     uint8_t command_len;
     uint8_t reason_len;
     char command[LIMIT_LABEL_COMMAND_BYTES];
@@ -302,7 +303,7 @@ struct claim {
     uint32_t pid;
     uint32_t opener_pid; /* 0: `pid` has opened the file itself */
     uint32_t uid;
-    uint32_t account;
+    struct payer payer;
     uint32_t ttl_ms;
     uint32_t label; /* 0: none */
     uint16_t session;
@@ -317,10 +318,13 @@ struct claim {
     char comm[LIMIT_COMM_BYTES + 1];
 };
 
-/* How much of each pool one account uses, see usage.c. */
+enum usage_kind { USAGE_OF_ACCOUNT, USAGE_OF_LEARNER, USAGE_OF_INVITATION };
+
+/* How much of each pool one account, learner or invitation uses, see usage.c. */
 struct usage {
-    uint32_t account;
-    uint32_t total; /* of all pools; 0: no account is in this slot */
+    enum usage_kind kind;
+    uint32_t who;   /* the member of struct payer that `kind` names */
+    uint32_t total; /* of all pools; 0: this slot is free */
     uint32_t used[TABLE_POOLS];
     struct chain by_account;
     struct list idle_files; /* inodes, the least recently locked one first */
@@ -434,6 +438,12 @@ static inline struct file *file_at(const struct lock_table *table, uint32_t slot
 static inline struct inode *inode_at(const struct lock_table *table, uint32_t slot)
 {
     return SLAB_ITEM(struct inode, &table->inodes, slot);
+}
+
+/* How much an inode counts in the limit of files. */
+static inline uint32_t files_of(const struct inode *inode)
+{
+    return inode->links ? inode->links : 1;
 }
 
 /* The largest content of an ordinary file, by its enum file_type. */

@@ -186,7 +186,7 @@ static uint32_t place_lock(struct lock_table *table, struct lock_table_restoring
     lock->id = message->id;
     lock->parent = parent;
     lock->depth = lock_at(table, parent)->depth + 1;
-    lock->account = message->account;
+    lock->payer = payer_from_number(message->account);
     lock->name = chunks;
     lock->name_len = (uint32_t)name.len;
     lock_table__add_lock(table, slot, name);
@@ -232,12 +232,13 @@ static bool restore_file(struct lock_table *table, const lockfs_SnapshotFile *me
     uint32_t last = lock_at(table, lock)->files.tail;
     if (message->id <= (last ? file_at(table, last)->id : 0))
         return false;
-    uint32_t slot = lock_table__put_file(table, lock, name, message->id, message->name_account);
+    uint32_t slot = lock_table__put_file(table, lock, name, message->id,
+                                         payer_from_number(message->name_account));
     if (!slot || lock_table__resize_content(table, slot, content.len))
         return false;
     struct file *file = file_at(table, slot);
     chunks_write(&table->chunks, file->content, 0, content);
-    lock_table__set_content_account(table, slot, message->content_account);
+    lock_table__set_content_payer(table, slot, payer_from_number(message->content_account));
     file->permissions = (struct permissions){message->mode, message->uid, message->gid};
     file->stamp_ms = (int64_t)message->stamp_ms;
     return true;
@@ -262,7 +263,7 @@ static bool restore_label(struct lock_table *table, const lockfs_SnapshotClaim *
     if (!FLAT_BYTES_FIT(message->label_command) || !FLAT_BYTES_FIT(message->label_reason) ||
         !text_is_plain(label.command) || !text_is_plain(label.reason))
         return false;
-    claim->label = lock_table__put_label(table, label, claim->account);
+    claim->label = lock_table__put_label(table, label, claim->payer);
     return claim->label != 0;
 }
 
@@ -293,7 +294,7 @@ static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *m
         .pid = message->pid,
         .opener_pid = message->opener_pid,
         .uid = message->uid,
-        .account = message->account,
+        .payer = payer_from_number(message->account),
         .ttl_ms = message->ttl_ms,
         .session = (uint16_t)session,
         .kind = (uint8_t)message->kind,

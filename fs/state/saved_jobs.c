@@ -19,8 +19,8 @@
     X(code) X(is_overtime)
 #define RUN_TEXTS(X) X(node_name) X(command) X(reason)
 /* The members that have a meaning only within one cluster, and so are in no backup. */
-#define JOB_IDS(X) X(id) X(lock) X(learner) X(account)
-#define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq) X(account)
+#define JOB_IDS(X) X(id) X(lock) X(learner)
+#define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq)
 /* clang-format on */
 
 /* Sets a member, and yields whether the number fits into it. */
@@ -82,6 +82,7 @@ bool lock_table__save_job(const struct lock_table *table, struct lock_table_curs
         return false;
     const struct job *from = job_at(table, cursor->slot);
     JOB_IDS(SAVE_NUMBER)
+    to->account = payer_number(from->payer);
     JOB_NUMBERS(SAVE_NUMBER)
     JOB_TEXTS(COPY_TEXT)
     for (uint32_t i = 0; i < from->tallies_count; i++)
@@ -106,6 +107,7 @@ bool lock_table__save_run(const struct lock_table *table, struct lock_table_curs
     const struct run *from = run_at(table, cursor->slot);
     to->job = job_at(table, from->job)->id;
     RUN_IDS(SAVE_NUMBER)
+    to->account = payer_number(from->payer);
     RUN_NUMBERS(SAVE_NUMBER)
     RUN_TEXTS(COPY_TEXT)
     return true;
@@ -124,6 +126,7 @@ bool lock_table__restore_job(struct lock_table *table, const lockfs_SnapshotJob 
     struct job *to = &job;
     bool fits = from->path.size <= sizeof job.path;
     JOB_IDS(RESTORE_NUMBER)
+    to->payer = payer_from_number(from->account);
     JOB_NUMBERS(RESTORE_NUMBER)
     JOB_TEXTS(COPY_TEXT)
     for (uint32_t i = 0; i < job.tallies_count; i++)
@@ -141,6 +144,7 @@ bool lock_table__restore_run(struct lock_table *table, const lockfs_SnapshotRun 
     struct run *to = &run;
     bool fits = true;
     RUN_IDS(RESTORE_NUMBER)
+    to->payer = payer_from_number(from->account);
     RUN_NUMBERS(RESTORE_NUMBER)
     RUN_TEXTS(COPY_TEXT)
     if (!fits || !run.job || !is_run(&run) || run.id >= table->next_id ||
@@ -165,6 +169,7 @@ static uint64_t mix_tally(uint64_t digest, const struct job_tally *from)
 static uint64_t mix_run(uint64_t digest, const struct run *from)
 {
     RUN_IDS(MIX_NUMBER)
+    digest = hash_number(digest ^ payer_number(from->payer)) + 1;
     RUN_NUMBERS(MIX_NUMBER)
     RUN_TEXTS(MIX_TEXT)
     return digest;
@@ -176,6 +181,7 @@ uint64_t lock_table__mix_jobs(const struct lock_table *table, uint64_t digest)
     for (const struct job *from = lock_table_next_job(table, 0); from;
          from = lock_table_next_job(table, from->id)) {
         JOB_IDS(MIX_NUMBER)
+        digest = hash_number(digest ^ payer_number(from->payer)) + 1;
         JOB_NUMBERS(MIX_NUMBER)
         JOB_TEXTS(MIX_TEXT)
         digest = hash_bytes(digest, from->path, from->path_len);
@@ -313,7 +319,7 @@ static bool take_job(struct lock_table *table, struct backup_cursor *cursor, str
     JOB_TEXTS(TAKE_TEXT)
     for (uint32_t i = 0; i < job.tallies_count && i < LIMIT_JOB_PERIODS; i++)
         fits &= take_tally(line, &job.tallies[i]);
-    job.account = job.uid;
+    job.payer.account = job.uid;
     cursor->job = job.id;
     return fits && is_job(&job) && !lock_table__job(table, (struct span){job.path, job.path_len}) &&
            lock_table__put_job(table, &job);

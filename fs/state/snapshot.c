@@ -227,7 +227,7 @@ static void save_lock(const struct lock_table *table, const struct lock *lock,
     ret_message->mode = lock->mode;
     ret_message->uid = lock->uid;
     ret_message->gid = lock->gid;
-    ret_message->account = lock->account;
+    ret_message->account = payer_number(lock->payer);
     ret_message->limit = lock->limit;
     ret_message->ttl_ms = lock->ttl_ms;
     ret_message->release = lock->release;
@@ -245,7 +245,7 @@ static void save_file(const struct lock_table *table, uint32_t slot,
 {
     const struct file *file = file_at(table, slot);
     ret_message->id = file->id;
-    ret_message->name_account = file->account;
+    ret_message->name_account = payer_number(file->payer);
     ret_message->lock = lock_at(table, file->lock)->id;
     ret_message->name.size = (pb_size_t)file->name_len;
     chunks_read(&table->chunks, file->name, 0, (char *)ret_message->name.bytes, file->name_len);
@@ -253,7 +253,7 @@ static void save_file(const struct lock_table *table, uint32_t slot,
     ret_message->mode = file->permissions.mode;
     ret_message->uid = file->permissions.uid;
     ret_message->gid = file->permissions.gid;
-    ret_message->content_account = file->content_account;
+    ret_message->content_account = payer_number(file->content_payer);
     ret_message->content.size = (pb_size_t)file->content_len;
     chunks_read(&table->chunks, file->content, 0, (char *)ret_message->content.bytes,
                 file->content_len);
@@ -302,7 +302,7 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     ret_message->bypasses_queue = claim->bypasses_queue;
     ret_message->revoked = claim->revoked;
     ret_message->uid = claim->uid;
-    ret_message->account = claim->account;
+    ret_message->account = payer_number(claim->payer);
     ret_message->pid = claim->pid;
     ret_message->process_start = claim->process_start;
     ret_message->opener_pid = claim->opener_pid;

@@ -20,7 +20,7 @@ bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cu
     ret_message->mode = inode->mode;
     ret_message->uid = inode->uid;
     ret_message->gid = inode->gid;
-    ret_message->account = inode->account;
+    ret_message->account = payer_number(inode->payer);
     ret_message->links = inode->links;
     ret_message->losses = inode->losses;
     ret_message->maker = inode->maker;
@@ -95,7 +95,7 @@ static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *mess
     inode->mode = message->mode;
     inode->uid = message->uid;
     inode->gid = message->gid;
-    inode->account = message->account;
+    inode->payer = payer_from_number(message->account);
     inode->links = message->links;
     inode->losses = message->losses;
     inode->maker = message->maker;

@@ -1,12 +1,14 @@
 /*
- * The lock table: how much of each pool each user has, and who may have more (rule C17).
+ * The lock table: how much of each pool each user and each learner has, and who may have more
+ * (rules C17 and C24).
  *
- * Each lock, claim, waiter, name and content records the account for which it counts. The sums here
+ * Each lock, claim, waiter, name and content records its payer. The sums here
  * follow from these records, so they are in no snapshot.
  */
 #include <assert.h>
 
 #include "fs/base/quota.h"
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const struct pool_names pools[TABLE_POOLS] = {
@@ -64,17 +66,34 @@ static struct usage *usage_at(const struct lock_table *table, uint32_t slot)
     return SLAB_ITEM(struct usage, &table->usages, slot);
 }
 
-static uint32_t find(const struct lock_table *table, uint32_t account)
+static uint64_t hash_of(enum usage_kind kind, uint32_t who)
 {
-    uint32_t slot = index_first(&table->usages_by_account, hash_number(account));
-    while (slot && usage_at(table, slot)->account != account)
+    return hash_number((uint64_t)kind << 32 | who);
+}
+
+static uint32_t find(const struct lock_table *table, enum usage_kind kind, uint32_t who)
+{
+    uint32_t slot = index_first(&table->usages_by_account, hash_of(kind, who));
+    while (slot && (usage_at(table, slot)->kind != kind || usage_at(table, slot)->who != who))
         slot = index_next(&table->usages_by_account, slot);
     return slot;
 }
 
+static uint32_t used_by(const struct lock_table *table, enum usage_kind kind, uint32_t who,
+                        enum table_pool pool)
+{
+    const uint32_t slot = find(table, kind, who);
+    return slot ? usage_at(table, slot)->used[pool] : 0;
+}
+
+static bool is_of_account(const struct usage *usage)
+{
+    return usage->total && usage->kind == USAGE_OF_ACCOUNT;
+}
+
 struct usage *lock_table__usage(const struct lock_table *table, uint32_t account)
 {
-    return usage_at(table, find(table, account));
+    return usage_at(table, find(table, USAGE_OF_ACCOUNT, account));
 }
 
 uint64_t lock_table_used(const struct lock_table *table, enum table_pool pool)
@@ -84,19 +103,33 @@ uint64_t lock_table_used(const struct lock_table *table, enum table_pool pool)
 
 uint32_t lock_table_used_by(const struct lock_table *table, uint32_t account, enum table_pool pool)
 {
-    const uint32_t slot = find(table, account);
-    return slot ? usage_at(table, slot)->used[pool] : 0;
+    return used_by(table, USAGE_OF_ACCOUNT, account, pool);
 }
 
 bool lock_table_walk_accounts(const struct lock_table *table, uint32_t *cursor,
                               uint32_t *ret_account)
 {
     while (*cursor < table->usages.touched)
-        if (usage_at(table, ++*cursor)->total) {
-            *ret_account = usage_at(table, *cursor)->account;
+        if (is_of_account(usage_at(table, ++*cursor))) {
+            *ret_account = usage_at(table, *cursor)->who;
             return true;
         }
     return false;
+}
+
+struct payer lock_table__sender_as(const struct applying *applying, uint32_t account)
+{
+    const struct member_view *learner = applying->learner;
+    if (!learner || !lock_table_has_format(applying->table, FORMAT_0_10))
+        return (struct payer){.account = account};
+    return (struct payer){.account = account,
+                          .learner = (uint16_t)(1 + learner->id % LIMIT_LEARNER_SHARES),
+                          .invitation = (uint16_t)(1 + learner->invitation % LIMIT_LEARNER_SHARES)};
+}
+
+struct payer lock_table__sender(const struct applying *applying)
+{
+    return lock_table__sender_as(applying, applying->command->account);
 }
 
 bool lock_table__admit(struct applying *applying, enum table_pool pool, uint64_t count)
@@ -109,7 +142,7 @@ bool lock_table__admit_for(struct applying *applying, uint32_t account, enum tab
 {
     const struct lock_table *table = applying->table;
     const uint64_t capacity = lock_table_capacity(table, pool);
-    if (!count || (lock_table__leaves_room(applying, pool, capacity, count) &&
+    if (!count || (lock_table__leaves_room(applying, account, pool, count) &&
                    (!account || quota_is_share(capacity, table->used[pool],
                                                lock_table_used_by(table, account, pool) + count))))
         return true;
@@ -117,38 +150,66 @@ bool lock_table__admit_for(struct applying *applying, uint32_t account, enum tab
     return false;
 }
 
-void lock_table__charge(struct lock_table *table, uint32_t account, enum table_pool pool,
-                        uint64_t count)
+bool lock_table__admit_chown(struct applying *applying, uint32_t account, enum table_pool pool,
+                             uint64_t count)
 {
-    if (!count)
-        return;
-    uint32_t slot = find(table, account);
+    return !lock_table__sender(applying).learner ||
+           lock_table__admit_for(applying, account, pool, count);
+}
+
+static void add(struct lock_table *table, enum usage_kind kind, uint32_t who, enum table_pool pool,
+                uint64_t count)
+{
+    uint32_t slot = find(table, kind, who);
     if (!slot) {
         slot = slab_take(&table->usages);
-        assert(slot); /* there are as many as records that name an account */
-        usage_at(table, slot)->account = account;
-        index_add(&table->usages_by_account, hash_number(account), slot);
+        assert(slot); /* there are enough for all records that name a payer */
+        usage_at(table, slot)->kind = kind;
+        usage_at(table, slot)->who = who;
+        index_add(&table->usages_by_account, hash_of(kind, who), slot);
     }
     usage_at(table, slot)->used[pool] += (uint32_t)count;
     usage_at(table, slot)->total += (uint32_t)count;
-    table->used[pool] += count;
 }
 
-void lock_table__refund(struct lock_table *table, uint32_t account, enum table_pool pool,
-                        uint64_t count)
+static void subtract(struct lock_table *table, enum usage_kind kind, uint32_t who,
+                     enum table_pool pool, uint64_t count)
 {
-    if (!count)
-        return;
-    const uint32_t slot = find(table, account);
+    const uint32_t slot = find(table, kind, who);
     struct usage *usage = usage_at(table, slot);
     assert(slot && usage->used[pool] >= count);
     usage->used[pool] -= (uint32_t)count;
     usage->total -= (uint32_t)count;
-    table->used[pool] -= count;
     if (usage->total)
         return;
-    index_remove(&table->usages_by_account, hash_number(account), slot);
+    index_remove(&table->usages_by_account, hash_of(kind, who), slot);
     slab_give(&table->usages, slot);
+}
+
+void lock_table__charge(struct lock_table *table, struct payer payer, enum table_pool pool,
+                        uint64_t count)
+{
+    if (!count)
+        return;
+    table->used[pool] += count;
+    add(table, USAGE_OF_ACCOUNT, payer.account, pool, count);
+    if (payer.learner) {
+        add(table, USAGE_OF_LEARNER, payer.learner, pool, count);
+        add(table, USAGE_OF_INVITATION, payer.invitation, pool, count);
+    }
+}
+
+void lock_table__refund(struct lock_table *table, struct payer payer, enum table_pool pool,
+                        uint64_t count)
+{
+    if (!count)
+        return;
+    table->used[pool] -= count;
+    subtract(table, USAGE_OF_ACCOUNT, payer.account, pool, count);
+    if (payer.learner) {
+        subtract(table, USAGE_OF_LEARNER, payer.learner, pool, count);
+        subtract(table, USAGE_OF_INVITATION, payer.invitation, pool, count);
+    }
 }
 
 uint64_t lock_table__usage_digest(const struct lock_table *table)
@@ -156,24 +217,37 @@ uint64_t lock_table__usage_digest(const struct lock_table *table)
     uint64_t sum = 0; /* a sum does not depend on the order of the slots */
     for (uint32_t slot = 1; slot <= table->usages.touched; slot++) {
         const struct usage *usage = usage_at(table, slot);
-        for (uint64_t pool = 0; usage->total && pool < TABLE_POOLS; pool++)
-            sum += hash_number((pool + 1) << 32 | usage->account) * usage->used[pool];
+        for (uint64_t pool = 0; is_of_account(usage) && pool < TABLE_POOLS; pool++)
+            sum += hash_number((pool + 1) << 32 | usage->who) * usage->used[pool];
     }
     return sum;
 }
 
-bool lock_table__leaves_room(const struct applying *applying, enum table_pool pool,
-                             uint64_t capacity, uint64_t count)
+/* How much a learner must leave free. The shares are nested: an invitation has one of the pool, a
+ * learner one of its invitation's, and a user one of the learner's. Each term of the sum is room
+ * that remains for those who have only the other terms in common with the sender. The account
+ * counts half, since another learner may have named it falsely. */
+static uint64_t room_to_leave(const struct applying *applying, uint32_t account,
+                              enum table_pool pool)
 {
     const struct lock_table *table = applying->table;
     const struct table_session *session = session_at(table, applying->session);
-    const uint64_t open = capacity - capacity / LIMIT_TRUSTED_PART;
+    const struct payer payer = lock_table__sender(applying);
+    if (!lock_table_has_format(table, FORMAT_0_10))
+        return pool == POOL_CLAIMS    ? lock_table_held_by(table, session->node).claims
+               : pool == POOL_WAITERS ? session->waiters_count
+                                      : 0;
+    return (uint64_t)used_by(table, USAGE_OF_INVITATION, payer.invitation, pool) +
+           used_by(table, USAGE_OF_LEARNER, payer.learner, pool) +
+           (account ? used_by(table, USAGE_OF_ACCOUNT, account, pool) / 2 : 0);
+}
+
+bool lock_table__leaves_room(const struct applying *applying, uint32_t account,
+                             enum table_pool pool, uint64_t count)
+{
     if (!applying->learner)
         return true;
-    /* The table records the node of each claim and waiter, so each learner has its own share of
-     * these. */
-    const uint64_t own = pool == POOL_CLAIMS    ? lock_table_held_by(table, session->node).claims
-                         : pool == POOL_WAITERS ? session->waiters_count
-                                                : 0;
-    return table->used[pool] + own + count <= open;
+    const uint64_t capacity = lock_table_capacity(applying->table, pool);
+    return applying->table->used[pool] + count + room_to_leave(applying, account, pool) <=
+           capacity - capacity / LIMIT_TRUSTED_PART;
 }

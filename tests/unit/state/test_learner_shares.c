@@ -1,0 +1,203 @@
+/* Each learner has a share of every pool, whichever accounts it names (rule C24). */
+#include <errno.h>
+
+#include "fs/wire/format.h"
+#include "tests/lib/root_rig.h"
+#include "tests/lib/span_of.h"
+#include "tests/lib/tap.h"
+
+/* GREEDY and SIBLING have joined by one invitation, and STRANGER by another. */
+enum { VOTER = 1, STRANGER, SIBLING, GREEDY };
+enum { FLEET = 77, USER = 1000, ROOM = 96, UNIT = 100, PLENTY = 4096 };
+
+static uint64_t handles;
+static uint64_t names; /* a lock whose limit is unlimited */
+
+static void be(uint64_t node, uint32_t user)
+{
+    root.node = node;
+    root.user = user;
+}
+
+static void join_fleet(uint64_t id)
+{
+    root_submit((struct command){
+        .type = COMMAND_JOIN, .member.invitation = FLEET, .member.identity = 10 + id});
+}
+
+/* Begins a cluster in which `pool` runs out first. */
+static void begin(enum table_pool pool, uint32_t format)
+{
+    struct lock_table_limits limits = table_bench_limits;
+    limits.locks = limits.waiters = limits.labels = ROOM;
+    limits.jobs = pool == POOL_RUNS ? ROOM / LIMIT_RUNS_UNDER_WAY_PER_JOB : ROOM;
+    limits.claims = pool == POOL_CLAIMS ? ROOM : 4 * LIMIT_MANUAL_CLAIMS;
+    limits.files = pool == POOL_FILES ? ROOM : PLENTY;
+    limits.names_bytes = (uint64_t)UNIT * (pool == POOL_NAMES ? ROOM : 4 * PLENTY);
+    limits.contents_bytes = limits.file_bytes = UNIT * ROOM;
+    root_begin(&limits);
+    root.skips_snapshots = true;
+    be(VOTER, 0);
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = format});
+    root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = VOTER, .identity = 1}});
+    root_add_learner(STRANGER, "");
+    root_submit((struct command){.type = COMMAND_INVITE,
+                                 .invite = {.number = FLEET,
+                                            .uses = INVITATION_ANY_USES,
+                                            .valid_ms = INVITATION_FOR_EVER,
+                                            .ephemeral = true}});
+    join_fleet(SIBLING);
+    join_fleet(GREEDY);
+    table_bench_start(root.bench, GREEDY, GREEDY);
+    names = (uint64_t)root_mkdir("names");
+    root_submit((struct command){
+        .type = COMMAND_SET_LOCK, .lock = names, .set.attributes = ATTRIBUTE_LIMIT});
+    root_submit(table_bench_acquire(names, "held", ++handles, CLAIM_FLOCK, CLAIM_SHARED, false));
+}
+
+static const char *new_name(void)
+{
+    static char name[UNIT + 1];
+    snprintf(name, sizeof name, "%0*d", UNIT, (int)++handles);
+    return name;
+}
+
+static void take_with_claim(enum table_pool pool, const char *name)
+{
+    struct command claim =
+        table_bench_acquire(names, name, handles, CLAIM_FLOCK,
+                            pool == POOL_RUNS ? CLAIM_SHARED : CLAIM_EXCLUSIVE, true);
+    claim.claim.label.reason = span_of(pool == POOL_LABELS ? "why" : "");
+    const uint64_t token = (uint64_t)root_submit(claim);
+    if (pool == POOL_CONTENTS)
+        root_submit(
+            (struct command){.type = COMMAND_TRUNCATE, .handle = handles, .set.size = UNIT});
+    if (pool == POOL_JOBS || pool == POOL_RUNS)
+        root_submit((struct command){
+            .type = COMMAND_BEGIN_RUN,
+            .token = token,
+            .begin = {.due_s = root.now_ms / 1000, .flags = RUN_MAY_WRITE | RUN_ANY_OWNER}});
+    if (pool == POOL_MANUAL_CLAIMS)
+        root_submit((struct command){.type = COMMAND_KEEP,
+                                     .lock = names,
+                                     .name = claim.name,
+                                     .handle = handles,
+                                     .token = token,
+                                     .manual.holder = span_of("me")});
+}
+
+/* Returns whether the user on that node has got more of the pool. */
+static bool take(uint64_t node, uint32_t user, enum table_pool pool)
+{
+    const uint64_t before = lock_table_used(root.bench->table, pool);
+    const char *name = new_name();
+    be(node, user);
+    if (pool == POOL_LOCKS)
+        root_mkdir(name);
+    else if (pool == POOL_FILES || pool == POOL_FILE_BYTES)
+        root_truncate(root_create(name), pool == POOL_FILES ? 0 : UNIT);
+    else
+        take_with_claim(pool, pool == POOL_WAITERS || pool == POOL_RUNS ? "held" : name);
+    return lock_table_used(root.bench->table, pool) > before;
+}
+
+static void fill(uint64_t node, uint32_t user, enum table_pool pool)
+{
+    while (take(node, user, pool))
+        continue;
+}
+
+static bool others_get_some(enum table_pool pool)
+{
+    return take(SIBLING, 0, pool) && take(STRANGER, USER, pool) && take(VOTER, USER, pool);
+}
+
+static void test_pool(enum table_pool pool)
+{
+    tap_note("%s", lock_table_pool_names(pool)->words);
+    begin(pool, FORMAT);
+    fill(GREEDY, USER, pool);
+    tap_ok(take(GREEDY, USER + 1, pool), "a user leaves some of a learner's share to other users");
+    for (uint32_t user = 0; user < 20; user++)
+        fill(GREEDY, user, pool);
+    const uint64_t percent = 100 * lock_table_used(root.bench->table, pool) /
+                             lock_table_capacity(root.bench->table, pool);
+    tap_ok(percent > 25 && percent < 34, "a learner gets a third of seven eighths");
+    tap_ok(table_bench_restore(root.bench) && !take(GREEDY, 0, pool),
+           "a snapshot keeps what the learner has");
+    tap_ok(others_get_some(pool) && take(SIBLING, USER, pool),
+           "other learners get some, and so does a user whom the learner has named");
+}
+
+static void test_files_of_others(enum table_pool pool)
+{
+    int64_t files[16];
+    begin(pool, FORMAT);
+    for (size_t i = 0; i < 16; i++)
+        files[i] = root_create(new_name());
+    be(GREEDY, 0);
+    for (size_t i = 0; i < 16; i++)
+        for (uint64_t size = UNIT; size <= (uint64_t)8 * UNIT; size += UNIT)
+            (void)(pool == POOL_FILES ? root_link(files[i], new_name())
+                                      : root_truncate(files[i], size));
+    tap_ok(!take(GREEDY, 0, pool) && others_get_some(pool),
+           "what a learner adds to the files of others counts for the learner");
+    be(VOTER, 0);
+    struct dentry_view dentry = {.id = 0};
+    while (lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, dentry.id, &dentry))
+        root_submit((struct command){.type = COMMAND_FILE_UNLINK,
+                                     .inode = LOCK_TABLE_ROOT,
+                                     .name = {dentry.name, dentry.name_len}});
+    tap_ok(take(GREEDY, 0, pool), "the learner has room again when the files are removed");
+}
+
+static void test_chown(void)
+{
+    int error = 0;
+    begin(POOL_FILE_BYTES, FORMAT);
+    for (int i = 0; i < ROOM / 2; i++) {
+        const int64_t file = root_create(new_name());
+        root_truncate(file, UNIT);
+        const struct command chown = {.type = COMMAND_FILE_SETATTR,
+                                      .inode = (uint64_t)file,
+                                      .file.set = {.attributes = ATTRIBUTE_UID, .uid = USER}};
+        error = table_bench_submit(root.bench, GREEDY, chown).error;
+    }
+    tap_ok(error == -EDQUOT && others_get_some(POOL_FILE_BYTES),
+           "a learner cannot use up a user's share by chown");
+}
+
+static void test_new_ids(void)
+{
+    begin(POOL_FILES, FORMAT);
+    for (uint64_t id = GREEDY + 1; id < 30; id++) {
+        struct command command = {.type = COMMAND_INCARNATION, .node = id, .incarnation = id};
+        join_fleet(id);
+        for (uint64_t seq = 1; !table_bench_apply(root.bench, &command).error; seq++) {
+            command = root_naming(COMMAND_FILE_CREATE, new_name());
+            command.node = command.incarnation = id;
+            command.seq = seq;
+        }
+        root_submit((struct command){.type = COMMAND_LEFT, .member.id = id});
+        table_bench_restore(root.bench);
+    }
+    tap_equal(lock_table_used(root.bench->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
+              "a learner that joins again and again gets the share of its invitation");
+    tap_ok(take(STRANGER, USER, POOL_FILES), "a learner of another invitation gets some");
+}
+
+int main(void)
+{
+    for (enum table_pool pool = 0; pool < TABLE_POOLS; pool++)
+        test_pool(pool);
+    test_files_of_others(POOL_FILES);
+    test_files_of_others(POOL_FILE_BYTES);
+    test_chown();
+    test_new_ids();
+    begin(POOL_FILES, FORMAT_OLDEST);
+    fill(GREEDY, 0, POOL_FILES);
+    tap_equal(lock_table_used(root.bench->table, POOL_FILES), ROOM * 7 / 8,
+              "in the format of 0.9.0 one learner gets all that learners share");
+    root_end();
+    return tap_done();
+}
