@@ -120,24 +120,28 @@ void session__manual_times_changed(struct session *session)
     wake_at(session, session->step->now_ms);
 }
 
-/* Logs the measured time if it `counts`, and begins a new measurement. That also covers the claims
- * that have become manual since the last one began. */
-static void log_passed_time(struct session *session, uint64_t passed_ms, bool counts)
+static uint64_t next_id(const struct session *session)
+{
+    struct lock_table_counts counts;
+    lock_table_get_counts(session->table, &counts);
+    return counts.next_id;
+}
+
+/* The next check follows when the entry is applied. */
+static void log_passed_time(struct session *session, uint64_t passed_ms)
 {
     struct manual_timer *timer = &session->leader.manual;
     struct command command = {.type = COMMAND_COUNT_TIME, .count = {passed_ms, timer->before_id}};
-    struct lock_table_counts table;
-    if (counts && !session__log(session, &command)) {
+    if (!session__log(session, &command)) {
         timer->due_ms = session->step->now_ms + RETRY_MS;
         return;
     }
-    lock_table_get_counts(session->table, &table);
-    /* One millisecond is added because now_ms was rounded down. */
-    *timer = (struct manual_timer){.from_ms = session->step->now_ms + 1,
-                                   .before_id = table.next_id,
-                                   .due_ms = session->step->now_ms + 1};
-    if (counts)
-        timer->index = raft_get_last_index(replica_raft(session->replica));
+    timer->logged_ms += passed_ms;
+    timer->index = raft_get_last_index(replica_raft(session->replica));
+    if (timer->batch.before_id && timer->logged_ms >= timer->batch.at_ms) {
+        timer->before_id = timer->batch.before_id;
+        timer->batch.before_id = 0;
+    }
 }
 
 /* A change of the leader adds at most one step to a claim, so short claims get short steps. */
@@ -156,23 +160,35 @@ static void count_manual_time(struct session *session)
     if (timer->index > replica_applied(session->replica))
         return;
     const struct manual_times times = lock_table_manual_times(session->table, timer->before_id);
-    /* At least `passed_ms` have passed on every node's clock, even if the leader's is the
+    if (!times.shortest_ms) {
+        /* One millisecond is added because now_ms was rounded down. */
+        if (times.has_later)
+            *timer = (struct manual_timer){
+                .from_ms = now_ms + 1, .before_id = next_id(session), .due_ms = now_ms + 1};
+        return;
+    }
+    /* At least `total_ms` have passed on every node's clock, even if the leader's is the
      * fastest. */
     const uint64_t rate = 1000 + (uint64_t)step_max_drift_permille(session->step);
-    const uint64_t passed_ms =
-        now_ms > timer->from_ms ? (now_ms - timer->from_ms) * 1000 / rate : 0;
+    const uint64_t total_ms = now_ms > timer->from_ms ? (now_ms - timer->from_ms) * 1000 / rate : 0;
+    const uint64_t passed_ms = total_ms - timer->logged_ms;
     const uint64_t step_ms = step_for(session, times.shortest_ms);
-    if (!times.shortest_ms && !times.has_later)
-        return;
-    /* An entry that ends no claim must not use the room that is reserved for releases (rule
+    if (times.has_later && !timer->batch.before_id) {
+        timer->batch.before_id = next_id(session);
+        timer->batch.at_ms = total_ms + LIMIT_MANUAL_BATCH_MS;
+    }
+    uint64_t needed_ms = times.shortest_ms;
+    if (timer->batch.before_id && timer->batch.at_ms - timer->logged_ms < needed_ms)
+        needed_ms = timer->batch.at_ms - timer->logged_ms;
+    /* An entry that only records progress must not use the room that is reserved for releases (rule
      * C10). */
-    if (times.has_later || passed_ms >= times.shortest_ms ||
+    if (passed_ms >= needed_ms ||
         (passed_ms >= step_ms && session__has_room(session, LIMIT_COMMAND_BYTES))) {
-        log_passed_time(session, passed_ms, times.shortest_ms != 0);
+        log_passed_time(session, passed_ms);
         return;
     }
     const uint64_t next_ms = (passed_ms / step_ms + 1) * step_ms;
-    const uint64_t until_ms = next_ms < times.shortest_ms ? next_ms : times.shortest_ms;
+    const uint64_t until_ms = timer->logged_ms + (next_ms < needed_ms ? next_ms : needed_ms);
     timer->due_ms = timer->from_ms + (until_ms * rate + 999) / 1000;
 }
 

@@ -55,6 +55,31 @@ static void test_time(void)
     nodes_close(nodes);
 }
 
+static void test_renewals_of_another_claim(uint32_t pause_ms, uint64_t other_ms)
+{
+    enum { TIME_MS = MINUTE_MS / 60, END_MS = STRETCHED_MS / 60 };
+    struct nodes_file file;
+    struct nodes_file other;
+    struct nodes *nodes = begin(A, &file);
+    nodes_mkdir(nodes, A, "other");
+    nodes_open_file(nodes, A, "other", "a", 7, &other);
+    nodes_flock(nodes, &other, NODE_FLOCK_EXCLUSIVE, false, 7);
+    call(nodes, &other, NODE_OP_IOC_KEEP, MINUTE_MS);
+    nodes_run(nodes, 500);
+    const uint64_t began_ms = nodes->true_ms;
+    call(nodes, &file, NODE_OP_IOC_KEEP, TIME_MS);
+    while (!is_free(nodes, NULL) && nodes->true_ms < began_ms + END_MS + TIME_MS / 4) {
+        call(nodes, &other, NODE_OP_IOC_KEEP, other_ms);
+        nodes_run(nodes, pause_ms);
+    }
+    const uint64_t took_ms = nodes->true_ms - began_ms;
+    tap_ok(took_ms >= END_MS && took_ms <= END_MS + 3 * LIMIT_MANUAL_BATCH_MS,
+           "a claim ends on time while another one is renewed every %u ms", pause_ms);
+    tap_ok(nodes_logged(nodes, A, COMMAND_COUNT_TIME, 0) <= took_ms / LIMIT_MANUAL_BATCH_MS + 1,
+           "renewals share their COUNT_TIME entries");
+    nodes_close(nodes);
+}
+
 static void test_elections(void)
 {
     struct nodes_file file;
@@ -165,6 +190,8 @@ static void test_revoked(void)
 int main(void)
 {
     test_time();
+    test_renewals_of_another_claim(1, MINUTE_MS);
+    test_renewals_of_another_claim(7, 30);
     test_elections();
     test_full_disks(0);
     test_full_disks(MINUTE_MS);
