@@ -9,6 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "fs/base/machine_tags.h"
 #include "fs/base/text.h"
 #include "rows.h"
 
@@ -39,9 +40,14 @@ const char *manual_explain(int error)
     }
 }
 
+struct machine {
+    char name[LIMIT_MEMBER_NAME_BYTES + 1];
+    char tags[MACHINE_TAGS_BYTES];
+};
+
 /* A new member has only its number for a moment. This waits for its name, since a later unlock
  * would not match a holder that has the number. Returns 0 or a positive errno. */
-static int read_node_name(const struct place *place, char *ret_name, size_t size)
+static int read_machine(const struct place *place, struct machine *ret_machine)
 {
     const int64_t end_ms = now_ms() + NAME_MS;
     char status[4096];
@@ -50,7 +56,10 @@ static int read_node_name(const struct place *place, char *ret_name, size_t size
         const ssize_t length = place_read_status(place, status, sizeof status);
         if (length < 0)
             return (int)-length;
-        status_value(status, "node", ret_name, size);
+        status_value(status, "node", ret_machine->name, sizeof ret_machine->name);
+        status_value(status, "machine_tags", ret_machine->tags, sizeof ret_machine->tags);
+        if (strcmp(ret_machine->tags, "-") == 0)
+            strcpy(ret_machine->tags, MACHINE_TAG_PLAIN);
         if (strstr(status, "\nunnamed ") == NULL)
             return 0;
         if (now_ms() >= end_ms)
@@ -59,20 +68,68 @@ static int read_node_name(const struct place *place, char *ret_name, size_t size
     }
 }
 
+/* Splits the holder of a row into its name and its machine's tag, and returns the tag, which may be
+ * MACHINE_TAG_PLAIN. The name is empty unless the claim is manual. */
+static const char *split_holder(const struct row *row, char ret_name[ROWS_WORDS_BYTES])
+{
+    snprintf(ret_name, ROWS_WORDS_BYTES, "%s", row_is_manual(row) ? row->holder : "");
+    field_decode(ret_name);
+    char *mark = strrchr(ret_name, '#');
+    if (mark == NULL || strlen(mark + 1) != MACHINE_TAG_DIGITS ||
+        strspn(mark + 1, "0123456789abcdef") != MACHINE_TAG_DIGITS)
+        return MACHINE_TAG_PLAIN;
+    *mark = '\0';
+    return mark + 1;
+}
+
+/* Returns false if the holder is too long. `tags` begins with the tag to use. */
+static bool set_holder(struct lockfs_manual *claim, const char *name, const char *tags)
+{
+    const bool is_plain = strcmp(tags, MACHINE_TAG_PLAIN) == 0;
+
+    return snprintf(claim->holder, sizeof claim->holder, "%s%s%.*s", name, is_plain ? "" : "#",
+                    is_plain ? 0 : MACHINE_TAG_DIGITS, tags) < (int)sizeof claim->holder;
+}
+
+/* If the caller has taken the lock on this machine under an earlier name or tag, the claim gets
+ * that holder. `own_name` is USER@NODE. Returns 0 or a positive errno. */
+static int resume_holder(struct lockfs_manual *claim, const struct place *place,
+                         const char *own_name, const char *tags)
+{
+    struct rows holders;
+    const int error = -rows_read_holders(place, &holders);
+
+    if (error != 0)
+        return error == EACCES ? 0 : error;
+    for (size_t i = 0; i < holders.count; i++) {
+        char name[ROWS_WORDS_BYTES];
+        const char *tag = split_holder(&holders.rows[i], name);
+        if (row_is_of_user(&holders.rows[i], geteuid()) && strstr(tags, tag) != NULL &&
+            (strcmp(tag, MACHINE_TAG_PLAIN) != 0 || strcmp(name, own_name) == 0))
+            set_holder(claim, name, tag);
+    }
+    rows_free(&holders);
+    return 0;
+}
+
 int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
                        struct failure *ret_failure)
 {
-    char node[80];
+    struct machine machine;
+    char name[ROWS_WORDS_BYTES];
 
     if (claim->holder[0] != '\0')
         return 0;
-    const int error = read_node_name(place, node, sizeof node);
+    int error = read_machine(place, &machine);
     if (error != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE, "%s: the name of this node cannot be read: %s",
                     place->directory, explain(error));
-    if (snprintf(claim->holder, sizeof claim->holder, "%s@%s", user_name(geteuid()), node) >=
-        (int)sizeof claim->holder)
+    snprintf(name, sizeof name, "%s@%s", user_name(geteuid()), machine.name);
+    if (!set_holder(claim, name, machine.tags))
         return fail(ret_failure, EXIT_USAGE, "the names of user and node are long: use --holder");
+    error = resume_holder(claim, place, name, machine.tags);
+    if (error != 0)
+        return fail(ret_failure, exit_code_of(error), "%s: %s", place->directory, explain(error));
     return 0;
 }
 

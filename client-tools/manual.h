@@ -17,8 +17,8 @@ bool manual_parse_text(const char *option, const char *text, char *ret_text, siz
 /* Like explain(), for LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
 const char *manual_explain(int error);
 
-/* Gives the claim the holder USER@NODE if it has none. Unlike the name of a host, that of a node is
- * unique in the cluster. Returns 0 or an exit code. */
+/* Gives the claim the holder USER@NODE#TAG if it has none. The name of a node is not enough, since
+ * it passes to another machine when the node leaves. Returns 0 or an exit code. */
 int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
                        struct failure *ret_failure);
 /* If the place is the directory of a lock, names the file of this user and holder in it. Two

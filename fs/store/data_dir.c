@@ -378,9 +378,9 @@ static bool is_of_member(const char *name)
  * files in it is somebody else's: a mistake on the command line. */
 static int check_is_new(const struct opening *opening, const char *missing)
 {
-    static const char *const expected[] = {".",        "..",       "lock",       "identity.new",
-                                           "promises", "original", "lost+found", "identity",
-                                           "invited",  "losers",   "unserved",   NULL};
+    static const char *const expected[] = {
+        ".",        "..",      "lock",   "identity.new", "promises", "original", "lost+found",
+        "identity", "invited", "losers", "unserved",     "tags",     NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -460,8 +460,8 @@ static int delete_files(int directory, const char *path, bool (*is_chosen)(const
 static int set_aside(const struct opening *opening, uint64_t identity, const char *keep)
 {
     static const char prefix[] = "abandoned-";
-    const char *const stay[] = {".",        "..",         "lock", "identity",
-                                "original", "lost+found", keep,   NULL};
+    const char *const stay[] = {".",          "..",   "lock", "identity", "original",
+                                "lost+found", "tags", keep,   NULL};
     char folder[32];
     char moved[sizeof folder + NAME_MAX + 1];
     const struct dirent *entry;
@@ -483,17 +483,64 @@ static int set_aside(const struct opening *opening, uint64_t identity, const cha
     return error;
 }
 
+/* Returns false if the directory has no tags. */
+static bool load_tags(int directory, char ret_tags[MACHINE_TAGS_BYTES])
+{
+    const int file = openat(directory, "tags", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    const ssize_t len = file < 0 ? 0 : read(file, ret_tags, MACHINE_TAGS_BYTES - 1);
+    if (file >= 0)
+        close(file);
+    ret_tags[len > 0 ? len : 0] = '\0';
+    ret_tags[strspn(ret_tags, "0123456789abcdef," MACHINE_TAG_PLAIN)] = '\0';
+    return ret_tags[0] != '\0';
+}
+
+/* Puts the tag of `identity` before the `earlier` ones, of which the oldest may be dropped. */
+static void format_tags(uint64_t identity, const char *earlier, char ret_tags[MACHINE_TAGS_BYTES])
+{
+    snprintf(ret_tags, MACHINE_TAGS_BYTES, "%08" PRIx32 "%s%.*s", (uint32_t)identity,
+             earlier[0] ? "," : "", (int)(MACHINE_TAGS_BYTES - sizeof "01234567,"), earlier);
+}
+
+void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
+                        char ret_tags[MACHINE_TAGS_BYTES])
+{
+    if (load_tags(data_dir->directory, ret_tags))
+        return;
+    if (is_first)
+        strcpy(ret_tags, MACHINE_TAG_PLAIN);
+    else
+        format_tags(data_dir->identity, MACHINE_TAG_PLAIN, ret_tags);
+}
+
+/* Stores the tag of the new identity. `former` is the identity of the member that the directory has
+ * been, or 0. A copy may be one of many clones, and so inherits no tag. */
+static int add_tag(const struct data_dir *data_dir, uint64_t former)
+{
+    char earlier[MACHINE_TAGS_BYTES] = "";
+    char tags[MACHINE_TAGS_BYTES];
+    if (!data_dir->is_copy && !load_tags(data_dir->directory, earlier) && former)
+        format_tags(former, MACHINE_TAG_PLAIN, earlier);
+    format_tags(data_dir->identity, earlier, tags);
+    return disk_replace_file(data_dir->directory, "tags", "identity.new", tags, strlen(tags));
+}
+
 int data_dir_begin_anew(struct data_dir *data_dir, const char *path, const char *keep,
                         char *message, size_t size)
 {
     const struct opening opening = {
         .path = path, .directory = data_dir->directory, .message = message, .size = size};
-    const int error = set_aside(&opening, data_dir->identity, keep);
+    const uint64_t former = data_dir->has_log ? data_dir->identity : 0;
+    int error = set_aside(&opening, data_dir->identity, keep);
     if (error)
         return refuse(&opening, error, "cannot be emptied: %s", strerror(-error));
     data_dir->has_log = false;
     unlinkat(data_dir->directory, "original", 0); /* the next start makes it */
-    return make_identity(&opening, &data_dir->identity);
+    error = make_identity(&opening, &data_dir->identity);
+    if (error || !former)
+        return error;
+    error = add_tag(data_dir, former);
+    return error ? refuse(&opening, error, "cannot be written: %s", strerror(-error)) : 0;
 }
 
 /* The cluster admits a node before that node stores its file `cluster`, so a trial write comes
@@ -530,16 +577,23 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
 
 int data_dir_finish_join(struct data_dir *data_dir, const char *path)
 {
-    const struct opening opening = {.path = path, .directory = data_dir->directory};
+    char unused[1];
+    const struct opening opening = {
+        .path = path, .directory = data_dir->directory, .message = unused, .size = sizeof unused};
+    uint64_t former = 0;
+    int error = data_dir->has_old_data ? read_identity(&opening, &former) : 0;
+    if (!error)
+        error = add_tag(data_dir, former);
+    if (error)
+        return error;
     if (data_dir->has_old_data) {
-        const int error = data_dir->discards_old_data
-                              ? delete_files(data_dir->directory, path, is_of_member)
-                              : set_aside(&opening, data_dir->identity, "invited");
+        error = data_dir->discards_old_data ? delete_files(data_dir->directory, path, is_of_member)
+                                            : set_aside(&opening, data_dir->identity, "invited");
         if (error)
             return error;
         data_dir->has_old_data = data_dir->has_log = false;
     }
-    const int error = store_identity(data_dir->directory, data_dir->identity);
+    error = store_identity(data_dir->directory, data_dir->identity);
     if (!error)
         data_dir_mark_original(data_dir);
     return error;
@@ -570,6 +624,7 @@ static int delete_node(int directory, const char *path)
     if (error)
         return error;
     unlinkat(directory, "promises", 0);
+    unlinkat(directory, "tags", 0);
     unlinkat(directory, "original", 0);
     unlinkat(directory, "identity", 0);
     return set_mark(directory, "unserved", false);

@@ -7,6 +7,7 @@
  *     original  when the file `identity` was created and written, which differs in a copy; and the
  *               machine-id(5), which differs in a clone of the whole disk. Or it says that the
  *               directory was rolled back
+ *     tags      see base/machine_tags.h
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
  *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
@@ -23,6 +24,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#include "fs/base/machine_tags.h"
 
 struct data_dir {
     int directory;
@@ -69,6 +72,10 @@ int data_dir_begin_join(struct data_dir *data_dir, const char *path, char *messa
 /* When the node is admitted: moves old data into a new folder "abandoned-...", and stores the new
  * identity. Returns 0 or a negative errno. */
 int data_dir_finish_join(struct data_dir *data_dir, const char *path);
+
+/* Reads the tags of this machine. `is_first` says that it is the first node of its cluster. */
+void data_dir_read_tags(const struct data_dir *data_dir, bool is_first,
+                        char ret_tags[MACHINE_TAGS_BYTES]);
 
 /* Deletes all files of lockfs, as far as it can. Only data_dir_close() may follow. */
 void data_dir_discard(const struct data_dir *data_dir, const char *path);

@@ -99,6 +99,45 @@ def learner(cluster, node, voter):
     node.kill()
 
 
+def namesakes(cluster, node, voter):
+    """One node plays several machines of one name, each with its own data directory."""
+    def boot(data):
+        os.rename(data, node.data)
+        node.start("--name", "app", "--join", cluster.invitation("--ephemeral"))
+        cluster.wait_ready(node)
+
+    def halt(data):
+        node.stop()
+        t.wait_until(lambda: "app" not in voter.members(), 60)
+        os.rename(node.data, data)
+
+    def tool(*words):
+        return node.eye().code_and_output([t.BUILD + "/lockfs", *words, node.path("slot")])
+
+    node.name = "app"
+    lock = ("lock", "--try", "--reason", "reboots")
+    first, fresh, clone = (node.data + suffix for suffix in (".first", ".fresh", ".clone"))
+    shutil.rmtree(node.data)
+    os.mkdir(first, 0o700)
+    os.mkdir(fresh, 0o700)
+    boot(first)
+    taken = tool(*lock)
+    halt(first)
+    shutil.copytree(first, clone)
+    for data, what in ((fresh, "a new machine"), (clone, "a clone")):
+        boot(data)
+        t.same((tool(*lock)[0], tool("unlock")[0]), (75, 75), what + " with the holder's name neither gets nor ends its lock")
+        halt(data)
+    boot(first)
+    t.same((tool(*lock), tool("unlock")[0]), (taken, 0), "a machine that has joined anew renews its lock and gives it back")
+    taken = tool(*lock, "--holder", "root@app")
+    halt(first)
+    os.unlink(first + "/tags")
+    boot(first)
+    t.same((tool(*lock), tool("unlock")[0]), (taken, 0), "a machine from before tags renews its lock and gives it back")
+    node.kill()
+
+
 def expiry(cluster):
     leader = cluster.leader()
     node = cluster.others(leader)[0]
@@ -156,6 +195,7 @@ def test():
     cluster.wait_ready(one, two)
     t.same((manual(two), two.rows("db", "holders")[0].node), (tokens, three.name), "manual claims outlive their member")
     learner(cluster, three, one)
+    namesakes(cluster, three, one)
 
     backup = t.base() + "/backup"
     one.init.run(t.BUILD + "/lockfs", "backup", "--mount", one.mount, backup)

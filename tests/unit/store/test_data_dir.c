@@ -291,6 +291,23 @@ static void remove_all(void)
     tap_ok(rmdir(scratch) == 0, "no other file was left");
 }
 
+static void test_tags(void)
+{
+    struct data_dir data_dir;
+    char tags[MACHINE_TAGS_BYTES];
+    int error = try_open("tagged", &data_dir);
+    for (data_dir.identity = 1; !error && data_dir.identity <= LIMIT_MACHINE_TAGS + 1;
+         data_dir.identity++)
+        error = data_dir_finish_join(&data_dir, in_scratch("tagged"));
+    data_dir_read_tags(&data_dir, false, tags);
+    tap_ok(!error && strtol(tags, NULL, 16) == LIMIT_MACHINE_TAGS + 1 &&
+               strcmp(strrchr(tags, ','), ",00000002") == 0,
+           "a join beyond LIMIT_MACHINE_TAGS drops the oldest tag");
+    data_dir_discard(&data_dir, in_scratch("tagged"));
+    data_dir_close(&data_dir);
+    tap_equal(rmdir(in_scratch("tagged")), 0, "a directory that is discarded loses its tags");
+}
+
 int main(void)
 {
     if (!mkdtemp(scratch))
@@ -300,6 +317,7 @@ int main(void)
     test_lock();
     test_identity();
     test_not_new();
+    test_tags();
     test_not_fit();
     remove_all();
     return tap_done();
