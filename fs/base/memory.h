@@ -31,6 +31,7 @@ void mirror_mark(struct mirror_array *array, uint32_t item);
 struct slab {
     char *items;
     struct mirror_array *mirrored; /* NULL: it has no mirror */
+    uint64_t *visits;              /* counts each access to an item; NULL: they are not counted */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;
@@ -48,11 +49,14 @@ static inline void *slab_at(const struct slab *slab, uint32_t slot)
 {
     if (slab->mirrored)
         mirror_mark(slab->mirrored, slot);
+    if (slab->visits)
+        ++*slab->visits;
     return slab->items + (size_t)slot * slab->item_bytes;
 }
 
-/* Like slab_at(), but faster, for a slab without a mirror whose items are of this type. */
-#define SLAB_ITEM(type, slab, slot) ((type *)(void *)(slab)->items + (slot))
+/* Like slab_at(), but faster, for a slab with `visits` and without a mirror whose items are of this
+ * type. */
+#define SLAB_ITEM(type, slab, slot) (++*(slab)->visits, (type *)(void *)(slab)->items + (slot))
 
 /* Doubly linked lists through items of a slab. `offset` is the position of a struct link in the
  * item. */

@@ -146,6 +146,7 @@ struct lock_table_limits {
     uint32_t idle_files;    /* of each user */
     uint32_t jobs;          /* see jobs.h */
     uint32_t history_pages; /* 0: no history is kept; else at least 3 */
+    uint32_t batch;         /* 0: LIMIT_BATCH */
     uint64_t names_bytes;
     uint64_t contents_bytes;
 };
@@ -153,6 +154,10 @@ struct lock_table_limits {
 extern const struct lock_table_limits lock_table_limits_default;
 
 size_t lock_table_size(const struct lock_table_limits *limits);
+
+/* Counts the visits of records. The difference across a command or a query is its *work* (rule
+ * C28). It differs a little between nodes, so no result may depend on it. */
+uint64_t lock_table_work(const struct lock_table *table);
 
 /* Makes a table that has only the root. `memory` has lock_table_size() bytes, all zero, is aligned
  * to 16, and remains the caller's. */

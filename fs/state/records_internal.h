@@ -406,6 +406,7 @@ struct lock_table {
     struct index runs_by_token;
     int64_t jobs_dropped_s; /* the periods of all dropped jobs had ended by then */
     uint64_t *marks;        /* a bit for each claim, used within one query; not part of the state */
+    uint64_t *work;         /* see lock_table_work(); not part of the state */
     struct history history;
 };
 

@@ -53,6 +53,8 @@ void table_bench_close(struct table_bench *bench)
 static void on_effect(void *context, const struct effect *effect)
 {
     struct table_bench *bench = context;
+    if (bench->drops_effects && bench->effects_count == TABLE_BENCH_EFFECTS)
+        return;
     assert(bench->effects_count < TABLE_BENCH_EFFECTS);
     bench->effects[bench->effects_count] = *effect;
     bench->effects[bench->effects_count++].name = (struct span){0};
@@ -61,7 +63,12 @@ static void on_effect(void *context, const struct effect *effect)
 struct command_result table_bench_apply(struct table_bench *bench, const struct command *command)
 {
     bench->effects_count = 0;
-    return lock_table_apply(bench->table, command, on_effect, bench);
+    const uint64_t before = lock_table_work(bench->table);
+    const struct command_result result = lock_table_apply(bench->table, command, on_effect, bench);
+    const uint64_t work = lock_table_work(bench->table) - before;
+    if (work > bench->most_work)
+        bench->most_work = work;
+    return result;
 }
 
 struct command_result table_bench_submit(struct table_bench *bench, uint64_t node,

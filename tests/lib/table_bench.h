@@ -16,6 +16,8 @@ struct table_bench {
     uint64_t seqs[TABLE_BENCH_NODES + 1];
     struct effect effects[TABLE_BENCH_EFFECTS]; /* of the last command, without names */
     uint32_t effects_count;
+    bool drops_effects; /* those beyond TABLE_BENCH_EFFECTS are no error */
+    uint64_t most_work; /* of one command */
 };
 
 struct table_bench *table_bench_open(void);
