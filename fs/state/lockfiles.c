@@ -122,8 +122,14 @@ static bool is_protected(const struct applying *applying, uint32_t slot)
         return false;
     /* The two times are of different clocks, so the age may be negative. */
     const uint64_t age_ms = (uint64_t)command->stamp_ms - (uint64_t)lockfile->stamp_ms;
-    return names_process(table, inode_at(table, dentry_at(table, slot)->inode),
-                         age_ms < LIMIT_LOCKFILE_EMPTY_MS || -age_ms < LIMIT_LOCKFILE_EMPTY_MS);
+    struct inode *inode = inode_of_dentry(table, slot);
+    if (inode->type == FILE_DIRECTORY && inode->unprotected_in == table->commands)
+        return false;
+    if (names_process(table, inode,
+                      age_ms < LIMIT_LOCKFILE_EMPTY_MS || -age_ms < LIMIT_LOCKFILE_EMPTY_MS))
+        return true;
+    inode->unprotected_in = table->commands;
+    return false;
 }
 
 bool lock_table__is_name_protected(const struct applying *applying, uint32_t slot)

@@ -156,6 +156,10 @@ struct inode {
     struct payer payer;
     uint32_t losses;
     uint32_t pages; /* chunks: the heads of the pages that follow `content`, see inodes.c */
+    /* Many names can lead to one inode, which a command must examine only once. These two are
+     * values of the table's `commands`, and no part of the state. */
+    uint64_t unprotected_in; /* lockfiles.c has found no process number in this directory */
+    uint64_t walked_in;      /* trust.c has examined it */
 };
 
 /* The creator of a lockfile. */
@@ -374,6 +378,7 @@ struct lock_table {
     /* The number of places where pieces begin or end, counted once where two pieces touch, over all
      * owners and files. There are never more pieces than that, see pieces.c. */
     uint64_t edges;
+    uint64_t commands;      /* applied to this memory; not part of the state */
     uint64_t searches;      /* searches for deadlocks so far; not part of the state */
     uint32_t locks_held;    /* see struct lock_table_counts */
     uint32_t locks_awaited; /* see struct lock_table_counts */

@@ -151,9 +151,12 @@ static bool others_rely_on(const struct applying *applying, const struct inode *
     if (others_hold(applying, lock_table__locks_of(table, inode)) ||
         lock_table__is_protected_from_node(applying, inode))
         return true;
-    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
-        if (others_rely_on(applying, inode_at(table, dentry_at(table, slot)->inode)))
+    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next) {
+        struct inode *below = inode_of_dentry(table, slot);
+        if (below->walked_in != table->commands && others_rely_on(applying, below))
             return true; /* LIMIT_DEPTH deep at most */
+        below->walked_in = table->commands;
+    }
     return false;
 }
 
