@@ -79,8 +79,8 @@ static void cut(struct applying *applying, uint32_t slot, uint64_t start, uint64
     lock_table__unsettle(applying, claim->file);
     if (!claim->pieces.head)
         lock_table__end_claim(applying, claim_slot, cause);
-    else if (claim->mixed)
-        lock_table__update_mode(table, claim);
+    else
+        lock_table__update_mode(claim);
 }
 
 /* Collects the pieces of a grant, which are in no tree yet. */
@@ -209,7 +209,7 @@ void lock_table__cancel_range(struct applying *applying, uint32_t claim_slot)
     }
     join_pieces(table, claim);
     table->edges += lock_table__edges_within(table, claim->holding, start, end) - edges;
-    lock_table__update_mode(table, claim);
+    lock_table__update_mode(claim);
     lock_table__count_owner(queue, counted, lock_table__counted_mode(table, claim, claim->file));
     lock_table__unsettle(applying, claim->file);
 }

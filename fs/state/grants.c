@@ -137,7 +137,7 @@ static void downgrade(struct applying *applying, struct claim *claim)
     struct lock_table *table = applying->table;
     const uint8_t before = lock_table__counted_mode(table, claim, claim->file);
     lock_table__share_piece(table, claim->pieces.head);
-    lock_table__update_mode(table, claim);
+    lock_table__update_mode(claim);
     lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
                             lock_table__counted_mode(table, claim, claim->file));
     lock_table__unsettle(applying, claim->file);

@@ -42,12 +42,14 @@ uint32_t lock_table__enter_holding(struct lock_table *table, const struct claim 
                   lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
     }
     holding_at(table, slot)->claims_count++;
+    holding_at(table, slot)->handles = HANDLES_UNKNOWN;
     return slot;
 }
 
 void lock_table__leave_holding(struct lock_table *table, uint32_t slot)
 {
     struct holding *holding = holding_at(table, slot);
+    holding->handles = HANDLES_UNKNOWN;
     if (--holding->claims_count)
         return;
     assert(!holding->pieces);

@@ -1,6 +1,4 @@
 /* The lock table: queries about which claims conflict with a request. */
-#include <string.h>
-
 #include "lock_table_internal.h"
 
 bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint64_t start,
@@ -168,9 +166,11 @@ static uint8_t accepted_mode(const struct lock_table *table, const struct queue 
     return mode;
 }
 
-static void clear_marks(const struct lock_table *table)
+static void clear_marks(const struct lock_table *table, uint32_t lock)
 {
-    memset(table->marks, 0, (table->claims.touched / 64 + 1) * sizeof *table->marks);
+    for (uint32_t slot = lock_at(table, lock)->claims.head; slot;
+         slot = claim_at(table, slot)->in_lock.next)
+        table->marks[slot / 64] = 0;
 }
 
 struct queue lock_table__count_owners(const struct lock_table *table, uint32_t lock,
@@ -178,7 +178,7 @@ struct queue lock_table__count_owners(const struct lock_table *table, uint32_t l
 {
     const struct queue *queue = &lock_at(table, lock)->queue;
     struct queue count = {0};
-    clear_marks(table);
+    clear_marks(table, lock);
     for (uint32_t of = lock_at(table, lock)->claims.head; of;
          of = claim_at(table, of)->in_lock.next) {
         uint8_t mode = 0;
@@ -227,7 +227,7 @@ bool lock_table_fits_beside(const struct lock_table *table, uint64_t lock, struc
     const bool exclusive = request.mode == CLAIM_EXCLUSIVE;
     /* An exclusive request conflicts with every claim that is not its own. */
     request.mode = CLAIM_EXCLUSIVE;
-    clear_marks(table);
+    clear_marks(table, lock_slot);
     for (uint32_t slot = lock_at(table, lock_slot)->claims.head; slot;
          slot = claim_at(table, slot)->in_lock.next) {
         if (is_marked(table, slot))

@@ -162,9 +162,8 @@ uint32_t lock_table__next_of_owner(const struct lock_table *table, const struct 
                                    const struct queue *queue, uint32_t slot)
 {
     do
-        slot = who->kind == CLAIM_FCNTL
-                   ? fcntl_of(table, who->session, who->owner, who->file, slot)
-                   : lock_table__claim_of(table, who->session, who->handle, slot);
+        slot = who->kind == CLAIM_FCNTL ? fcntl_of(table, who->session, who->owner, who->file, slot)
+                                        : next_but_fcntl(table, who->session, who->handle, slot);
     while (slot && (!is_same_owner(claim_at(table, slot), who) ||
                     lock_table__queue_of(table, claim_at(table, slot)->file,
                                          claim_at(table, slot)->kind) != queue));
@@ -229,11 +228,13 @@ bool lock_table__is_obstacle(const struct claim *claim, const struct claim *requ
 static bool is_of_handle_only(const struct lock_table *table, const struct claim *who,
                               const struct queue *queue)
 {
-    uint32_t slot = 0;
-    while ((slot = lock_table__next_of_owner(table, who, queue, slot)))
-        if (claim_at(table, slot)->handle != who->handle)
-            return false;
-    return true;
+    struct holding *holding = holding_at(table, who->holding);
+    for (uint32_t slot = 0; holding->handles == HANDLES_UNKNOWN;) {
+        slot = lock_table__next_of_owner(table, who, queue, slot);
+        if (!slot || claim_at(table, slot)->handle != who->handle)
+            holding->handles = slot ? HANDLES_SEVERAL : HANDLES_ONE;
+    }
+    return holding->handles == HANDLES_ONE;
 }
 
 bool lock_table__is_other(const struct lock_table *table, const struct queue *queue,
@@ -255,7 +256,9 @@ static bool leave_out_own(const struct lock_table *table, const struct queue *qu
     lock_table__count_owner(count, own, 0);
     uint32_t slot = 0;
     bool handle_counted = request->kind != CLAIM_FCNTL;
-    while ((slot = lock_table__claim_of(table, request->session, request->handle, slot))) {
+    while ((slot = request->kind == CLAIM_FCNTL
+                       ? next_but_fcntl(table, request->session, request->handle, slot)
+                       : lock_table__claim_of(table, request->session, request->handle, slot))) {
         const struct claim *claim = claim_at(table, slot);
         if (is_same_owner(claim, request) || !is_own(claim, request) ||
             (claim->kind != CLAIM_FCNTL && handle_counted))

@@ -85,9 +85,11 @@ bool lock_table__can_restore_waiter(const struct lock_table *table)
 void lock_table__link_piece(struct lock_table *table, uint32_t slot)
 {
     const struct piece *piece = piece_at(table, slot);
-    const struct claim *claim = claim_at(table, piece->claim);
+    struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial += !is_whole(piece->range.start, piece->range.end);
+    claim->pieces_count++;
+    claim->exclusive_count += piece->range.exclusive;
     lock_table__charge(table, claim->payer, POOL_CLAIMS, 1);
     ranges_insert(&table->pieces, RANGE_OF_QUEUE, &queue->pieces, slot);
     if (claim->holding)
@@ -98,9 +100,11 @@ void lock_table__link_piece(struct lock_table *table, uint32_t slot)
 void lock_table__unlink_piece(struct lock_table *table, uint32_t slot)
 {
     const struct piece *piece = piece_at(table, slot);
-    const struct claim *claim = claim_at(table, piece->claim);
+    struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial -= !is_whole(piece->range.start, piece->range.end);
+    claim->pieces_count--;
+    claim->exclusive_count -= piece->range.exclusive;
     lock_table__refund(table, claim->payer, POOL_CLAIMS, 1);
     ranges_remove(&table->pieces, RANGE_OF_QUEUE, &queue->pieces, slot);
     if (claim->holding)
@@ -161,15 +165,14 @@ void lock_table__remove_waiting_piece(struct lock_table *table, struct claim *wa
 
 void lock_table__remove_pieces(struct lock_table *table, struct claim *claim)
 {
-    if (!claim->pieces.head)
-        return;
-    uint64_t start = piece_at(table, claim->pieces.head)->range.start;
-    uint64_t end = piece_at(table, claim->pieces.tail)->range.end;
-    uint64_t edges =
-        claim->holding ? lock_table__edges_within(table, claim->holding, start, end) : 2;
-    while (claim->pieces.head)
+    while (claim->pieces.head) {
+        const uint64_t start = piece_at(table, claim->pieces.head)->range.start;
+        const uint64_t end = piece_at(table, claim->pieces.head)->range.end;
+        const uint64_t edges =
+            claim->holding ? lock_table__edges_within(table, claim->holding, start, end) : 2;
         lock_table__remove_piece(table, claim->pieces.head);
-    table->edges -= edges - lock_table__edges_within(table, claim->holding, start, end);
+        table->edges -= edges - lock_table__edges_within(table, claim->holding, start, end);
+    }
 }
 
 void lock_table__share_piece(struct lock_table *table, uint32_t slot)
@@ -179,11 +182,7 @@ void lock_table__share_piece(struct lock_table *table, uint32_t slot)
     lock_table__link_piece(table, slot);
 }
 
-void lock_table__update_mode(struct lock_table *table, struct claim *claim)
+void lock_table__update_mode(struct claim *claim)
 {
-    bool modes[CLAIM_EXCLUSIVE + 1] = {false};
-    for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next)
-        modes[range_mode(&piece_at(table, slot)->range)] = true;
-    claim->mode = modes[CLAIM_EXCLUSIVE] ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
-    claim->mixed = modes[CLAIM_EXCLUSIVE] && modes[CLAIM_SHARED];
+    claim->mode = claim->exclusive_count ? CLAIM_EXCLUSIVE : CLAIM_SHARED;
 }

@@ -246,6 +246,8 @@ struct piece {
 
 static_assert(offsetof(struct piece, range) == 0, "see base/range_tree.h");
 
+enum holding_handles { HANDLES_UNKNOWN, HANDLES_ONE, HANDLES_SEVERAL };
+
 /* All that one fcntl owner holds on one file. */
 struct holding {
     uint64_t owner;
@@ -254,7 +256,8 @@ struct holding {
     uint32_t session;
     uint32_t file;
     uint32_t claims_count;
-    uint32_t pieces; /* a tree: none overlaps another one */
+    uint32_t pieces;              /* a tree: none overlaps another one */
+    enum holding_handles handles; /* of its claims; a cache, and no part of the state */
 };
 
 /* See labels.c. */
@@ -284,7 +287,9 @@ struct claim {
     int64_t stamp_ms;
     uint64_t start; /* of a request or waiter: the bytes that it asks for */
     uint64_t end;
-    struct list pieces; /* in order of their bytes */
+    struct list pieces;    /* in order of their bytes */
+    uint32_t pieces_count; /* of a claim; and how many of them are exclusive */
+    uint32_t exclusive_count;
     /* The next four members are scratch space of a deadlock search, see deadlock.c. */
     uint64_t search;
     uint64_t excluded;
@@ -316,7 +321,6 @@ struct claim {
     bool may_bypass_queue; /* of a waiter: counted in `bypass_count` of its queue */
     bool bypasses_queue;   /* of a waiter: it ignores FIFO order, see deadlock.c */
     bool ttl_is_chosen;    /* of a waiter: `ttl_ms` overrides the cluster's TTL */
-    bool mixed;            /* its pieces have both modes */
     bool deadlock;         /* of a waiter: it closed a cycle when it was queued */
     bool revoked;          /* of a claim */
     char comm[LIMIT_COMM_BYTES + 1];

@@ -329,7 +329,7 @@ static bool restore_piece(struct lock_table *table, const lockfs_SnapshotClaim *
         !lock_table__can_cut(table, claim->holding, piece.range.start, piece.range.end, true))
         return false;
     lock_table__add_piece(table, slot, &piece);
-    lock_table__update_mode(table, claim);
+    lock_table__update_mode(claim);
     return true;
 }
 
