@@ -203,10 +203,13 @@ static void end_old_orphans(struct session *session)
                               .orphans.before_id = leader->orphan_checks[0]};
     struct lock_table_counts counts;
     const uint64_t oldest = lock_table_oldest_orphan(session->table);
-    if (oldest && oldest < command.orphans.before_id &&
-        session__has_room(session, LIMIT_COMMAND_BYTES))
-        session__log(session, &command);
     lock_table_get_counts(session->table, &counts);
+    if (oldest && oldest < command.orphans.before_id &&
+        session__has_room(session, LIMIT_COMMAND_BYTES) && session__log(session, &command) &&
+        counts.orphans > lock_table_batch(session->table)) {
+        leader->orphans_ms = session->step->now_ms + RETRY_MS; /* for the next batch */
+        return;
+    }
     memmove(leader->orphan_checks, leader->orphan_checks + 1,
             sizeof leader->orphan_checks - sizeof *leader->orphan_checks);
     leader->orphan_checks[LIMIT_ORPHAN_CHECKS - 1] = counts.next_id;

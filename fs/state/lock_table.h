@@ -158,6 +158,8 @@ size_t lock_table_size(const struct lock_table_limits *limits);
 /* Counts the visits of records. The difference across a command or a query is its *work* (rule
  * C28). It differs a little between nodes, so no result may depend on it. */
 uint64_t lock_table_work(const struct lock_table *table);
+/* The value of LIMIT_BATCH that is in force. */
+uint32_t lock_table_batch(const struct lock_table *table);
 
 /* Makes a table that has only the root. `memory` has lock_table_size() bytes, all zero, is aligned
  * to 16, and remains the caller's. */

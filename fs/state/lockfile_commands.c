@@ -49,9 +49,11 @@ int lock_table__expire_lockfiles(struct applying *applying)
         lock_table__session_of(table, command->session.node, command->session.incarnation);
     if (!session)
         return -ESTALE;
+    const uint32_t names = table->dentries.used;
     /* From the newest to the oldest: removing a directory also removes the names in it, which are
      * newer. */
-    for (uint32_t slot = table->lockfiles.tail, older; slot; slot = older) {
+    for (uint32_t slot = table->lockfiles.tail, older;
+         slot && names - table->dentries.used < lock_table_batch(table); slot = older) {
         older = dentry_at(table, slot)->in_lockfiles.prev;
         if (dentry_at(table, slot)->lockfile.session == session &&
             lifetime_ms(table, slot, table->settings.ttl_ms) <= command->session.silent_ms)

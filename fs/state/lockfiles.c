@@ -73,6 +73,16 @@ void lock_table__review_lockfiles(struct lock_table *table, const struct inode *
     }
 }
 
+/* Whether a lockfile is a directory with so many names that it is data. */
+static bool has_many_names(const struct lock_table *table, uint32_t slot)
+{
+    uint32_t count = 0;
+    for (slot = inode_of_dentry(table, slot)->dentries.head; slot && count <= LIMIT_LOCKFILE_NAMES;
+         slot = dentry_at(table, slot)->siblings.next)
+        count++;
+    return lock_table__exceeds(table, count, LIMIT_LOCKFILE_NAMES);
+}
+
 void lock_table__name_added(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -80,7 +90,8 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
     const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
     const uint32_t above = name_above(table, slot);
     if (must_stay(inode) || inode->type == FILE_DIRECTORY ||
-        dentry_at(table, above)->lockfile.session != applying->session)
+        dentry_at(table, above)->lockfile.session != applying->session ||
+        has_many_names(table, above))
         lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
     if (applying->session && command_may_make_lockfile(command) && !must_stay(inode))
         lock_table__put_lockfile(table, slot,

@@ -220,7 +220,8 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
     if (former && again->uid != command->uid && !may_surely_open(again, command))
         return -EACCES;
     if (!former || again->list != INODES_IN_USE) {
-        for (uint32_t idle; (idle = lock_table__idle_file_to_remove(applying));)
+        for (uint32_t idle, left = lock_table_batch(table);
+             left && (idle = lock_table__idle_file_to_remove(applying)); left--)
             remove_name(applying, idle, true);
         error = lock_table__check_file_room(applying, 1, (uint32_t)command->file.data.len);
     }
@@ -247,6 +248,8 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     const uint32_t account = applying->command->account;
     if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
         return -EDQUOT;
+    if (lock_table__exceeds(table, inode->links + 1, LIMIT_LINKS))
+        return -EMLINK;
     int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
     if (!error)
         error = lock_table__drop_former_name(applying, directory);

@@ -81,8 +81,9 @@ uint64_t lock_table_oldest_orphan(const struct lock_table *table)
 
 void lock_table__end_orphans(struct lock_table *table, uint64_t used_before)
 {
-    uint32_t slot;
-    while ((slot = oldest_orphan(table)) && inode_at(table, slot)->last_use < used_before)
+    for (uint32_t slot, left = lock_table_batch(table);
+         left && (slot = oldest_orphan(table)) && inode_at(table, slot)->last_use < used_before;
+         left--)
         lock_table__end_inode(table, slot);
 }
 

@@ -383,6 +383,7 @@ struct lock_table {
      * owners and files. There are never more pieces than that, see pieces.c. */
     uint64_t edges;
     uint64_t commands;      /* applied to this memory; not part of the state */
+    uint64_t walked;        /* within a command: the records that trust.c has examined */
     uint64_t searches;      /* searches for deadlocks so far; not part of the state */
     uint32_t locks_held;    /* see struct lock_table_counts */
     uint32_t locks_awaited; /* see struct lock_table_counts */

@@ -65,9 +65,17 @@ static bool covers_inode(const struct applying *applying, const struct inode *in
 
 /* What belongs to other nodes */
 
+/* Counts a record. Whatever is too large to examine is assumed to be in use by others (rule C28).
+ */
+static bool is_too_much(const struct applying *applying)
+{
+    return lock_table__exceeds(applying->table, ++applying->table->walked, LIMIT_WALK_STEPS);
+}
+
 static bool is_others(const struct applying *applying, uint32_t session)
 {
-    return session_at(applying->table, session)->node != applying->command->node;
+    return session_at(applying->table, session)->node != applying->command->node ||
+           is_too_much(applying);
 }
 
 static bool others_hold(const struct applying *applying, uint32_t file)
@@ -121,7 +129,7 @@ static bool others_use_below(const struct applying *applying, const struct lock 
 {
     const struct lock_table *table = applying->table;
     for (uint32_t slot = lock->locks.head; slot; slot = lock_at(table, slot)->siblings.next)
-        if (others_hold_or_wait(applying, lock_at(table, slot)) ||
+        if (is_too_much(applying) || others_hold_or_wait(applying, lock_at(table, slot)) ||
             others_use_below(applying, lock_at(table, slot)))
             return true; /* LIMIT_DEPTH deep at most */
     return false;
@@ -136,8 +144,8 @@ static bool others_use(const struct applying *applying, const struct lock *lock)
     for (uint32_t slot = lock->release == RELEASE_NEVER ? table->lockfiles.head : 0; slot;
          slot = dentry_at(table, slot)->in_lockfiles.next) {
         const struct dentry *dentry = dentry_at(table, slot);
-        if (is_others(applying, dentry->lockfile.session) &&
-            inode_at(table, dentry->inode)->lock == lock->id)
+        if (inode_at(table, dentry->inode)->lock == lock->id &&
+            is_others(applying, dentry->lockfile.session))
             return true;
     }
     return false;
@@ -153,7 +161,8 @@ static bool others_rely_on(const struct applying *applying, const struct inode *
         return true;
     for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next) {
         struct inode *below = inode_of_dentry(table, slot);
-        if (below->walked_in != table->commands && others_rely_on(applying, below))
+        if (is_too_much(applying) ||
+            (below->walked_in != table->commands && others_rely_on(applying, below)))
             return true; /* LIMIT_DEPTH deep at most */
         below->walked_in = table->commands;
     }
@@ -536,6 +545,7 @@ bool lock_table__authorize(struct applying *applying)
     if (!member)
         return command->node > table->last_member || command->type == COMMAND_INCARNATION ||
                command->type == COMMAND_REFUSED;
+    applying->table->walked = 0;
     applying->learner = member->learner ? member : NULL;
     return !applying->learner || (has_valid_owner(command) && is_allowed(applying));
 }
@@ -547,7 +557,7 @@ bool lock_table__may_bypass_queue(const struct applying *applying, uint32_t lock
         return applying->command->claim.bypasses_queue;
     uint32_t slot = session_at(table, applying->session)->claims.tail;
     while (slot && file_at(table, claim_at(table, slot)->file)->lock != lock)
-        slot = claim_at(table, slot)->in_session.prev;
+        slot = is_too_much(applying) ? 0 : claim_at(table, slot)->in_session.prev;
     return slot;
 }
 
