@@ -19,9 +19,12 @@ static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint6
 static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t holding)
 {
     const struct lock_table *table = applying->table;
-    return (holding && !lock_table__new_edges(table, holding, request->start, request->end) &&
-            lock_table__frees_a_claim(table, holding, request->start, request->end)) ||
-           lock_table__admit(applying, POOL_CLAIMS, 1);
+    const bool converts = holding &&
+                          !lock_table__new_edges(table, holding, request->start, request->end) &&
+                          lock_table__frees_a_claim(table, holding, request->start, request->end);
+    return (request->kind != CLAIM_FCNTL ||
+            lock_table__file_has_room(table, request->file, !converts)) &&
+           (converts || lock_table__admit(applying, POOL_CLAIMS, 1));
 }
 
 static bool admit_grant(struct applying *applying, const struct claim *request, uint32_t file)
@@ -103,7 +106,8 @@ static struct command_result find_held(struct applying *applying, uint32_t held,
     if (request->kind == CLAIM_FCNTL &&
         (!lock_table__can_cut(table, claim->holding, request->start, request->end, false) ||
          (lock_table__new_edges(table, claim->holding, request->start, request->end) &&
-          !lock_table__admit(applying, POOL_CLAIMS, 1))))
+          (!lock_table__file_has_room(table, claim->file, 1) ||
+           !lock_table__admit(applying, POOL_CLAIMS, 1)))))
         return (struct command_result){.error = -ENOLCK};
     lock_table__confirm_held(applying, held, request);
     struct command_result result = result_of(claim);
@@ -152,7 +156,8 @@ static struct command_result wait_in_line(struct applying *applying, struct clai
     const uint32_t waiting = limit           ? lock_at(table, lock)->waiters_count
                              : request->file ? file_at(table, request->file)->waiters_count
                                              : 0;
-    if (waiting >= LIMIT_RANGE_WAITERS && has_ranges(queue, limit, request))
+    if ((waiting >= LIMIT_RANGE_WAITERS && has_ranges(queue, limit, request)) ||
+        (request->kind == CLAIM_FCNTL && !lock_table__file_has_room(table, request->file, 1)))
         return (struct command_result){.error = -ENOLCK};
     if (in_cycle && request->kind == CLAIM_FCNTL &&
         lock_table__closes_cycle(table, queue, lock, request, CYCLE_BY_FCNTL))

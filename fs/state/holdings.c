@@ -81,6 +81,15 @@ bool lock_table__leaves_hole(const struct lock_table *table, uint32_t holding, u
            piece_at(table, slot)->range.end > end;
 }
 
+bool lock_table__cuts_piece(const struct lock_table *table, uint32_t holding, uint64_t start,
+                            uint64_t end)
+{
+    const uint32_t first = lock_table__next_piece(table, holding, 0, start, start);
+    const uint32_t last = lock_table__next_piece(table, holding, 0, end, end);
+    return (first && piece_at(table, first)->range.start < start) ||
+           (last && piece_at(table, last)->range.end > end);
+}
+
 uint32_t lock_table__held_by_one(const struct lock_table *table, uint32_t holding,
                                  const struct claim *request)
 {

@@ -278,6 +278,7 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
                            uint64_t start, uint64_t end)
 {
     uint32_t slot = 0;
+    uint32_t pieces = 0;
     if (request->file && separates_kinds(table, file_at(table, request->file)))
         return false; /* flock and fcntl have different resources there */
     if (next_but_fcntl(table, request->session, request->handle, 0))
@@ -286,7 +287,9 @@ static bool owns_by_handle(const struct lock_table *table, const struct claim *r
         return false; /* what its owner has by fcntl is found by its bytes */
     while ((slot = lock_table__claim_of(table, request->session, request->handle, slot))) {
         const struct claim *claim = claim_at(table, slot);
-        if (is_whole(start, end))
+        pieces += claim->pieces_count;
+        /* The answer decides only about the order of waiters, so a wrong yes is safe. */
+        if (is_whole(start, end) || lock_table__exceeds(table, pieces, LIMIT_RANGES_BESIDE_FLOCK))
             return true;
         for (uint32_t piece = claim->pieces.head; piece;
              piece = piece_at(table, piece)->in_claim.next)

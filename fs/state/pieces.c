@@ -72,6 +72,11 @@ bool lock_table__can_cut(const struct lock_table *table, uint32_t holding, uint6
     return has_room(table, lock_table__new_edges(table, holding, start, end), is_release);
 }
 
+bool lock_table__file_has_room(const struct lock_table *table, uint32_t file, uint32_t ranges)
+{
+    return !lock_table__exceeds(table, file_at(table, file)->ranges + ranges, LIMIT_FILE_RANGES);
+}
+
 bool lock_table__can_wait_for_range(const struct lock_table *table)
 {
     return has_room(table, 2, false);
@@ -88,6 +93,7 @@ void lock_table__link_piece(struct lock_table *table, uint32_t slot)
     struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial += !is_whole(piece->range.start, piece->range.end);
+    file_at(table, claim->file)->ranges += claim->kind == CLAIM_FCNTL;
     claim->pieces_count++;
     claim->exclusive_count += piece->range.exclusive;
     lock_table__charge(table, claim->payer, POOL_CLAIMS, 1);
@@ -103,6 +109,7 @@ void lock_table__unlink_piece(struct lock_table *table, uint32_t slot)
     struct claim *claim = claim_at(table, piece->claim);
     struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
     queue->partial -= !is_whole(piece->range.start, piece->range.end);
+    file_at(table, claim->file)->ranges -= claim->kind == CLAIM_FCNTL;
     claim->pieces_count--;
     claim->exclusive_count -= piece->range.exclusive;
     lock_table__refund(table, claim->payer, POOL_CLAIMS, 1);
@@ -150,6 +157,7 @@ void lock_table__add_waiting_piece(struct lock_table *table, uint32_t waiter)
                                          .exclusive = claim->mode == CLAIM_EXCLUSIVE},
                                .claim = waiter});
     list_append(&table->pieces, in_claim, &claim->pieces, slot);
+    file_at(table, claim->file)->ranges += claim->kind == CLAIM_FCNTL;
     lock_table__queue_of(table, claim->file, claim->kind)->partial +=
         !is_whole(claim->start, claim->end);
 }
@@ -157,6 +165,7 @@ void lock_table__add_waiting_piece(struct lock_table *table, uint32_t waiter)
 void lock_table__remove_waiting_piece(struct lock_table *table, struct claim *waiter)
 {
     uint32_t slot = waiter->pieces.head;
+    file_at(table, waiter->file)->ranges -= waiter->kind == CLAIM_FCNTL;
     lock_table__queue_of(table, waiter->file, waiter->kind)->partial -=
         !is_whole(waiter->start, waiter->end);
     list_remove(&table->pieces, in_claim, &waiter->pieces, slot);

@@ -220,6 +220,7 @@ struct file {
     uint32_t claims_count;
     uint32_t waiters_count;
     struct payer payer;             /* of its name */
+    uint32_t ranges;                /* the pieces of its fcntl claims, and its fcntl waiters */
     uint32_t create_claim;          /* 0: none */
     struct permissions permissions; /* of the claim by creating, as is the time */
     int64_t stamp_ms;

@@ -17,9 +17,12 @@ int lock_table__unlock_range(struct applying *applying, uint64_t owner, uint32_t
     uint32_t holding = lock_table__holding(table, applying->session, owner, file);
     if (!lock_table__holds_some(table, holding, start, end))
         return 0;
+    const bool leaves_hole = lock_table__leaves_hole(table, holding, start, end);
+    /* Even a shortened piece leaves a gap, which becomes a piece if a waiter is granted it. */
     if (!lock_table__can_cut(table, holding, start, end, true) ||
-        (lock_table__leaves_hole(table, holding, start, end) &&
-         !lock_table__admit(applying, POOL_CLAIMS, 1)))
+        (!lock_table__file_has_room(table, file, leaves_hole) &&
+         lock_table__cuts_piece(table, holding, start, end)) ||
+        (leaves_hole && !lock_table__admit(applying, POOL_CLAIMS, 1)))
         return -ENOLCK;
     lock_table__cut_out(applying, holding, start, end);
     return 0;
