@@ -40,8 +40,7 @@ uint32_t lock_table__put_delay(struct lock_table *table, const struct delay *fro
     return slot;
 }
 
-/* Returns the queue that was delayed. */
-static struct queue *remove_delay(struct lock_table *table, uint32_t slot)
+struct queue *lock_table__remove_delay(struct lock_table *table, uint32_t slot)
 {
     const struct delay *delay = delay_at(table, slot);
     struct lock *lock = lock_at(table, delay->lock);
@@ -91,7 +90,7 @@ static void begin_delay(struct applying *applying, const struct claim *claim)
     /* Each unclean end counts in full, so a new delay replaces an older one. */
     const uint64_t replaced = queue->delay ? delay_at(table, queue->delay)->id : 0;
     if (queue->delay)
-        remove_delay(table, queue->delay);
+        lock_table__remove_delay(table, queue->delay);
     const struct table_session *session = session_at(table, claim->session);
     add_delay(applying, lock_slot, lock->limit ? 0 : claim->file,
               (struct effect){.node = session->node,
@@ -117,23 +116,4 @@ void lock_table__end_unclean(struct applying *applying, uint32_t slot, enum effe
     lock_table__count_loss(applying->table, claim_at(applying->table, slot));
     begin_delay(applying, claim_at(applying->table, slot));
     lock_table__remove_claim(applying, slot, cause, true, same_boot);
-}
-
-void lock_table__end_delay(struct applying *applying, uint64_t id)
-{
-    struct lock_table *table = applying->table;
-    uint32_t slot = lock_table__delay_by_id(table, id);
-    if (!slot)
-        return;
-    struct delay delay = *delay_at(table, slot);
-    struct queue *queue = remove_delay(table, slot);
-    const struct lock *lock = lock_at(table, delay.lock);
-    if (delay.file) {
-        lock_table__unsettle(applying, delay.file);
-    } else if (lock->limit) {
-        lock_table__grant_waiters(applying, queue);
-    } else {
-        for (slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
-            lock_table__unsettle(applying, waiter_at(table, slot)->file);
-    }
 }

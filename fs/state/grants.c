@@ -253,7 +253,8 @@ static bool advance_ranges(struct applying *applying, const struct queue *queue,
     return false;
 }
 
-void lock_table__grant_waiters(struct applying *applying, struct queue *queue)
+/* Grants the waiters of one queue, in order, until none can be granted. */
+static void grant_waiters(struct applying *applying, struct queue *queue)
 {
     struct lock_table *table = applying->table;
     while (queue->waiters.head) {
@@ -282,8 +283,8 @@ void lock_table__settle(struct applying *applying)
     for (slot = applying->unsettled.head; slot; slot = file_at(table, slot)->in_unsettled.next)
         drop_ownerless_content(table, slot);
     while ((slot = applying->unsettled.head)) {
-        lock_table__grant_waiters(applying, lock_table__queue_of(table, slot, CLAIM_FLOCK));
-        lock_table__grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
+        grant_waiters(applying, lock_table__queue_of(table, slot, CLAIM_FLOCK));
+        grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
         list_remove(&table->files, in_unsettled, &applying->unsettled, slot);
         file_at(table, slot)->unsettled = false;
         lock_table__drop_file_if_unused(table, slot);
@@ -294,5 +295,24 @@ void lock_table__limit_raised(struct applying *applying, uint32_t lock)
 {
     /* A resource that is a file has no limit to raise. */
     if (lock_at(applying->table, lock)->limit)
-        lock_table__grant_waiters(applying, &lock_at(applying->table, lock)->queue);
+        grant_waiters(applying, &lock_at(applying->table, lock)->queue);
+}
+
+void lock_table__end_delay(struct applying *applying, uint64_t id)
+{
+    struct lock_table *table = applying->table;
+    uint32_t slot = lock_table__delay_by_id(table, id);
+    if (!slot)
+        return;
+    struct delay delay = *delay_at(table, slot);
+    struct queue *queue = lock_table__remove_delay(table, slot);
+    const struct lock *lock = lock_at(table, delay.lock);
+    if (delay.file) {
+        lock_table__unsettle(applying, delay.file);
+    } else if (lock->limit) {
+        grant_waiters(applying, queue);
+    } else {
+        for (slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
+            lock_table__unsettle(applying, waiter_at(table, slot)->file);
+    }
 }
