@@ -11,7 +11,7 @@
 
 /* The trees that one range can be in at the same time. */
 enum range_tree {
-    RANGE_OF_QUEUE, /* everything held of a resource, or all requests that wait for it */
+    RANGE_OF_QUEUE, /* everything held of a resource */
     RANGE_OF_OWNER, /* what one owner holds of a file */
     RANGE_TREES,
 };

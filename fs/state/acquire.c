@@ -115,20 +115,12 @@ static struct command_result find_held(struct applying *applying, uint32_t held,
     return result;
 }
 
-/* Whether an earlier waiter for bytes comes before a request. */
-static bool is_before(const struct lock_table *table, const struct queue *queue,
-                      const struct claim *waiter, const struct claim *request)
-{
-    return ranges_overlap(waiter->start, waiter->end, request->start, request->end) &&
-           (request->mode == CLAIM_EXCLUSIVE || waiter->mode == CLAIM_EXCLUSIVE) &&
-           !lock_table__owns_within(table, queue, request, waiter->start, waiter->end);
-}
-
 /* FIFO order for a new request: whether no waiter comes before it, apart from waiters that wait for
  * the request's own claims. next_in_turn() in grants.c keeps the order among waiters. */
-static bool is_in_turn(const struct lock_table *table, const struct queue *queue, uint32_t limit,
+static bool is_in_turn(struct applying *applying, const struct queue *queue, uint32_t limit,
                        const struct claim *request, bool may_bypass, bool waits)
 {
+    const struct lock_table *table = applying->table;
     if (request->kind == CLAIM_CREATE)
         return !may_bypass && !lock_table__has_active_waiters(table, queue);
     if (request->bypasses_queue)
@@ -138,12 +130,7 @@ static bool is_in_turn(const struct lock_table *table, const struct queue *queue
         return true;
     if (!has_ranges(queue, limit, request))
         return may_bypass || !lock_table__has_active_waiters(table, queue);
-    for (uint32_t slot = queue->waiters.head; slot; slot = waiter_at(table, slot)->in_queue.next) {
-        const struct claim *waiter = waiter_at(table, slot);
-        if (!lock_table__is_skipped(table, waiter) && is_before(table, queue, waiter, request))
-            return false;
-    }
-    return true;
+    return !lock_table__is_behind(applying, queue, request, 0);
 }
 
 /* Queues a request, unless its owner would wait for itself. `in_cycle` means that the request
@@ -174,15 +161,16 @@ static struct command_result wait_in_line(struct applying *applying, struct clai
 }
 
 /* Whether a request is granted. `check` is that of lock_table__check_grant(). */
-static bool is_free(const struct lock_table *table, const struct queue *queue, uint32_t lock,
+static bool is_free(struct applying *applying, const struct queue *queue, uint32_t lock,
                     const struct claim *request, struct grant_check check, bool waits)
 {
+    const struct lock_table *table = applying->table;
     const uint32_t limit = lock_at(table, lock)->limit;
     bool creates = request->kind == CLAIM_CREATE;
     /* A claimed file exists, so it cannot be created. */
     bool exists = creates && request->file && file_at(table, request->file)->claims_count;
     return check.compatible && !exists && !is_delayed(table, lock, queue) &&
-           is_in_turn(table, queue, limit, request, check.may_bypass_queue, waits);
+           is_in_turn(applying, queue, limit, request, check.may_bypass_queue, waits);
 }
 
 struct command_result lock_table__acquire(struct applying *applying)
@@ -220,7 +208,7 @@ struct command_result lock_table__acquire(struct applying *applying)
     const struct queue *queue = lock_table__queue_for(table, lock, file, request.kind);
     request.file = file;
     struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
-    bool free = is_free(table, queue, lock, &request, check, command->claim.wait);
+    bool free = is_free(applying, queue, lock, &request, check, command->claim.wait);
     /* A request that only the FIFO order blocks is granted if the waiters before it wait for its
      * own actor. */
     bool in_cycle = !free && request.kind != CLAIM_CREATE &&

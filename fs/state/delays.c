@@ -59,13 +59,14 @@ struct queue *lock_table__remove_delay(struct lock_table *table, uint32_t slot)
 }
 
 /* Delays a file of a lock, or the whole lock if `file` is 0. Completes and reports `effect`. */
-static void add_delay(struct applying *applying, uint32_t lock, uint32_t file, struct effect effect)
+static void add_delay(struct applying *applying, uint32_t lock, uint32_t file, uint32_t delay_ms,
+                      struct effect effect)
 {
     struct lock_table *table = applying->table;
     const struct delay delay = {
         .id = table->next_id++,
         .stamp_ms = applying->command->stamp_ms,
-        .delay_ms = lock_at(table, lock)->delay_ms,
+        .delay_ms = delay_ms,
         .lock = lock,
         .file = file,
     };
@@ -92,10 +93,20 @@ static void begin_delay(struct applying *applying, const struct claim *claim)
     if (queue->delay)
         lock_table__remove_delay(table, queue->delay);
     const struct table_session *session = session_at(table, claim->session);
-    add_delay(applying, lock_slot, lock->limit ? 0 : claim->file,
+    add_delay(applying, lock_slot, lock->limit ? 0 : claim->file, lock->delay_ms,
               (struct effect){.node = session->node,
                               .incarnation = session->incarnation,
                               .replaced_delay = replaced});
+}
+
+void lock_table__defer_grants(struct applying *applying, uint32_t file)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t lock = file_at(table, file)->lock;
+    const struct queue *queue = lock_table__queue_of(table, file, CLAIM_FLOCK);
+    if ((queue->waiters.head || file_at(table, file)->waiters_count) &&
+        !is_delayed(table, lock, queue))
+        add_delay(applying, lock, limit_of_file(table, file) ? 0 : file, 1, (struct effect){0});
 }
 
 void lock_table__count_quarantine(struct applying *applying, uint32_t left_ms)
@@ -105,7 +116,7 @@ void lock_table__count_quarantine(struct applying *applying, uint32_t left_ms)
         for (uint32_t slot = lock_table__lock(table, LOCK_TABLE_ROOT); slot;
              slot = lock_table__walk(table, slot))
             if (lock_at(table, slot)->delay_ms && !lock_at(table, slot)->queue.delay)
-                add_delay(applying, slot, 0, (struct effect){0});
+                add_delay(applying, slot, 0, lock_at(table, slot)->delay_ms, (struct effect){0});
     }
     lock_table__shorten_quarantine(applying, left_ms);
 }

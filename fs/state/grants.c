@@ -1,7 +1,22 @@
-/* The lock table: grants claims, and decides which waiter is next (FIFO order). */
+/*
+ * The lock table: grants claims, and decides which waiter is next (FIFO order).
+ *
+ * The work is counted in steps, which depend only on the state (rule C28). A command that has taken
+ * LIMIT_GRANT_STEPS defers its further grants. One pass over a queue also ends after that many, and
+ * the waiters that it has not reached wait until earlier ones have left.
+ */
 #include "lock_table_internal.h"
 
 static const size_t in_unsettled = offsetof(struct file, in_unsettled);
+
+/* Passing a waiter takes one step, and a search in a tree or an index this many. */
+enum { SEARCH_STEPS = 16 };
+
+/* Whether too many steps were taken since their count was `from`. */
+static bool is_spent(const struct applying *applying, uint64_t from)
+{
+    return lock_table__exceeds(applying->table, applying->grant_steps - from, LIMIT_GRANT_STEPS);
+}
 
 static void allow_bypass(struct applying *applying, struct claim *waiter)
 {
@@ -21,6 +36,7 @@ void lock_table__bypass(struct applying *applying, uint32_t slot)
  * waits in another queue. */
 static bool mark_holder(struct applying *applying, struct claim *waiter, const struct queue *queue)
 {
+    applying->grant_steps += SEARCH_STEPS / 4;
     if (lock_table__queue_of(applying->table, waiter->file, waiter->kind) != queue)
         return false;
     allow_bypass(applying, waiter);
@@ -96,20 +112,43 @@ bool lock_table__has_active_waiters(const struct lock_table *table, const struct
     return slot != 0;
 }
 
+/* Calls lock_table__check_grant(), and counts the waiter's own pieces, which that has to pass. */
+static struct grant_check check_waiter(struct applying *applying, const struct queue *queue,
+                                       const struct claim *waiter)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t ranges = file_at(table, waiter->file)->ranges;
+    uint64_t pieces = 1;
+    if (waiter->kind == CLAIM_FCNTL) {
+        const uint32_t holding =
+            lock_table__holding(table, waiter->session, waiter->owner, waiter->file);
+        for (uint32_t slot = 0;
+             (slot = lock_table__next_piece(table, holding, slot, waiter->start, waiter->end));)
+            pieces += 2;
+    } else if (ranges && lock_table__claim_of(table, waiter->session, waiter->handle, 0)) {
+        pieces += ranges;
+    }
+    applying->grant_steps += SEARCH_STEPS * pieces;
+    return lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
+}
+
 /* FIFO order among waiters: the first one that can be granted now, or 0. If the head of the queue
  * must wait, only waiters that may bypass it are considered. Waiters of suspect sessions are
  * skipped. */
-static uint32_t next_in_turn(const struct lock_table *table, const struct queue *queue)
+static uint32_t next_in_turn(struct applying *applying, const struct queue *queue)
 {
+    const struct lock_table *table = applying->table;
+    const uint64_t from = applying->grant_steps;
     bool head = true;
-    for (uint32_t slot = queue->waiters.head; slot && (head || queue->bypass_count);
+    for (uint32_t slot = queue->waiters.head;
+         slot && (head || queue->bypass_count) && !is_spent(applying, from);
          slot = waiter_at(table, slot)->in_queue.next) {
         const struct claim *waiter = waiter_at(table, slot);
+        applying->grant_steps++;
         if (lock_table__is_skipped(table, waiter))
             continue;
         if (head || waiter->may_bypass_queue) {
-            struct grant_check check =
-                lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
+            struct grant_check check = check_waiter(applying, queue, waiter);
             if (check.compatible && (head || check.may_bypass_queue || waiter->bypasses_queue))
                 return slot;
         }
@@ -191,6 +230,8 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
     struct lock_table *table = applying->table;
     struct claim request = *waiter_at(table, slot);
     bool replaces_flock = false;
+    const uint64_t steps = LIMIT_GRANT_STEPS / lock_table_batch(table);
+    applying->grant_steps += steps;
     lock_table__remove_waiter(applying, slot);
     uint32_t held = lock_table__held_already(table, &request, request.file);
     if (held) {
@@ -209,68 +250,78 @@ static bool grant_waiter(struct applying *applying, uint32_t slot)
     }
     const int64_t queued_ms = request.stamp_ms;
     request.stamp_ms = applying->command->stamp_ms;
+    const uint32_t claims = table->claims.used + 1;
     struct granted granted = lock_table__grant(applying, &request);
+    applying->grant_steps += steps * (claims - table->claims.used); /* for replaced claims */
     emit_granted(applying, claim_at(table, granted.slot), queued_ms, granted.converted);
     return granted.may_unblock || replaces_flock;
 }
 
-/* Whether a waiter must stay behind an earlier one. `tree` has the ranges of the earlier waiters
- * that remain in the queue. */
-static bool is_behind(const struct lock_table *table, const struct queue *queue, uint32_t tree,
-                      const struct claim *waiter)
+bool lock_table__is_behind(struct applying *applying, const struct queue *queue,
+                           const struct claim *request, uint32_t own_slot)
 {
-    uint32_t slot = 0;
-    while (!waiter->bypasses_queue &&
-           (slot = ranges_next(&table->pieces, RANGE_OF_QUEUE, tree, slot, waiter->start,
-                               waiter->end, waiter->mode == CLAIM_SHARED))) {
-        const struct range *range = &piece_at(table, slot)->range;
-        if (!lock_table__owns_within(table, queue, waiter, range->start, range->end))
+    const struct lock_table *table = applying->table;
+    for (uint32_t slot = queue->waiters.head; slot != own_slot;) {
+        const struct claim *earlier = waiter_at(table, slot);
+        slot = earlier->in_queue.next;
+        applying->grant_steps++;
+        if (!ranges_overlap(earlier->start, earlier->end, request->start, request->end) ||
+            (request->mode == CLAIM_SHARED && earlier->mode == CLAIM_SHARED) ||
+            lock_table__is_skipped(table, earlier))
+            continue;
+        applying->grant_steps += SEARCH_STEPS;
+        if (!lock_table__owns_within(table, queue, request, earlier->start, earlier->end))
             return true;
     }
     return false;
 }
 
 /* Grants waiters for ranges of bytes, in order. Returns true if it must be called again, because a
- * grant may have unblocked earlier waiters. */
-static bool advance_ranges(struct applying *applying, const struct queue *queue, uint32_t limit)
+ * grant may have unblocked earlier waiters, or because the steps ran out after a grant. */
+static bool advance_ranges(struct applying *applying, const struct queue *queue)
 {
-    struct lock_table *table = applying->table;
-    uint32_t tree = 0;
+    const struct lock_table *table = applying->table;
+    const uint64_t from = applying->grant_steps;
+    bool has_granted = false;
     uint32_t next;
     for (uint32_t slot = queue->waiters.head; slot; slot = next) {
         const struct claim *waiter = waiter_at(table, slot);
         next = waiter->in_queue.next;
-        if (lock_table__is_skipped(table, waiter))
+        if (is_spent(applying, has_granted ? 0 : from))
+            return has_granted;
+        applying->grant_steps++;
+        if (lock_table__is_skipped(table, waiter) ||
+            !check_waiter(applying, queue, waiter).compatible ||
+            (!waiter->bypasses_queue && lock_table__is_behind(applying, queue, waiter, slot)))
             continue;
-        if (lock_table__check_grant(table, queue, limit, waiter).compatible &&
-            !is_behind(table, queue, tree, waiter)) {
-            if (grant_waiter(applying, slot))
-                return true;
-            continue;
-        }
-        ranges_insert(&table->pieces, RANGE_OF_QUEUE, &tree, waiter->pieces.head);
+        if (grant_waiter(applying, slot))
+            return true;
+        has_granted = true;
     }
     return false;
 }
 
-/* Grants the waiters of one queue, in order, until none can be granted. */
+/* Grants the waiters of one queue, in order, until none can be granted. It defers the rest only
+ * after a grant, so that the end of that delay makes progress. */
 static void grant_waiters(struct applying *applying, struct queue *queue)
 {
     struct lock_table *table = applying->table;
     while (queue->waiters.head) {
         const struct claim *head = waiter_at(table, queue->waiters.head);
-        if (is_delayed(table, file_at(table, head->file)->lock, queue))
+        const uint32_t file = head->file;
+        if (is_delayed(table, file_at(table, file)->lock, queue))
             return;
-        uint32_t limit = limit_of_file(table, head->file);
-        if (has_ranges(queue, limit, head)) {
-            if (!advance_ranges(applying, queue, limit))
+        if (has_ranges(queue, limit_of_file(table, file), head)) {
+            if (!advance_ranges(applying, queue))
                 return;
-            continue;
+        } else {
+            const uint32_t slot = next_in_turn(applying, queue);
+            if (!slot)
+                return;
+            grant_waiter(applying, slot);
         }
-        uint32_t slot = next_in_turn(table, queue);
-        if (!slot)
-            return;
-        grant_waiter(applying, slot);
+        if (is_spent(applying, 0))
+            lock_table__defer_grants(applying, file);
     }
 }
 
@@ -283,6 +334,8 @@ void lock_table__settle(struct applying *applying)
     for (slot = applying->unsettled.head; slot; slot = file_at(table, slot)->in_unsettled.next)
         drop_ownerless_content(table, slot);
     while ((slot = applying->unsettled.head)) {
+        if (is_spent(applying, 0))
+            lock_table__defer_grants(applying, slot);
         grant_waiters(applying, lock_table__queue_of(table, slot, CLAIM_FLOCK));
         grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
         list_remove(&table->files, in_unsettled, &applying->unsettled, slot);

@@ -433,8 +433,9 @@ struct applying {
     /* Files on which something has ended. Waiters are granted only after everything that the
      * command ends has ended. */
     struct list unsettled;
-    bool is_numbered;    /* the command has a number in its session, so its result is kept */
-    uint32_t over_quota; /* see struct command_result */
+    uint64_t grant_steps; /* see grants.c */
+    bool is_numbered;     /* the command has a number in its session, so its result is kept */
+    uint32_t over_quota;  /* see struct command_result */
 };
 
 static inline struct lock *lock_at(const struct lock_table *table, uint32_t slot)
