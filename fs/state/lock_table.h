@@ -60,7 +60,7 @@
  * nothing and has no other one before it, and repeats this until there is none. Two threads may
  * wait through one handle: if the waiter then finds its lock held, as in step 2, that claim stays,
  * and the effect has `already_held`, with its token. A shared flock claim ends before an exclusive
- * one is granted, as converted.
+ * one is granted, as converted. grants.c bounds the work of all this.
  *
  * CANCEL ends the claim that its target was granted, if it was by creating or by flock. Of an fcntl
  * claim, it takes back those bytes that the owner has neither locked again nor unlocked since. They
@@ -90,6 +90,8 @@
  *  - Otherwise the claims stay until their leases run out, one by one. The older session is no
  *    longer current: its commands are ignored, and only commands of a leader and FORCE affect its
  *    claims.
+ *
+ * At most LIMIT_BATCH claims end at once, the oldest ones. The others stay as in the last case.
  *
  * An INCARNATION that is current already, or that replaces another one than the current, changes
  * nothing (ESTALE). EXPIRE_SESSION leaves a record of the session, marked as `ended`. Its waits are

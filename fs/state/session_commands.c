@@ -52,10 +52,22 @@ static bool stays(const struct applying *applying, const struct claim *claim)
     return !command->start.lapsed && promised_has(command->start.promised, claim->handle);
 }
 
-static bool any_stays(const struct applying *applying, const struct table_session *session)
+/* The first claim that is beyond the batch of an INCARNATION (rule C28), or 0. It and all later
+ * ones stay until their leases run out. */
+static uint32_t beyond_batch(const struct lock_table *table, const struct table_session *session)
 {
     uint32_t slot = session->claims.head;
-    while (slot && !stays(applying, claim_at(applying->table, slot)))
+    for (uint32_t pieces = 0; slot && pieces < lock_table_batch(table);
+         slot = claim_at(table, slot)->in_session.next)
+        pieces += claim_at(table, slot)->pieces_count;
+    return slot;
+}
+
+static bool any_stays(const struct applying *applying, const struct table_session *session)
+{
+    const uint32_t end = beyond_batch(applying->table, session);
+    uint32_t slot = session->claims.head;
+    while (slot != end && !stays(applying, claim_at(applying->table, slot)))
         slot = claim_at(applying->table, slot)->in_session.next;
     return slot;
 }
@@ -108,8 +120,9 @@ static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_ol
     const struct command *command = applying->command;
     struct table_session *session = session_at(table, slot);
     bool same_boot = memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
+    const uint32_t end = beyond_batch(table, session);
     uint32_t next;
-    for (uint32_t claim = session->claims.head; claim; claim = next) {
+    for (uint32_t claim = session->claims.head; claim != end; claim = next) {
         next = claim_at(table, claim)->in_session.next;
         if (stays(applying, claim_at(table, claim)))
             continue;
@@ -146,9 +159,9 @@ int lock_table__incarnation(struct applying *applying)
     bool dead = proves_dead(session, command);
     const bool keeps_lockfiles =
         memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
-    const bool keeps_older =
-        (dead ? any_stays(applying, session) : session->claims_count && !command->start.lapsed) ||
-        (session->lockfiles_count && !keeps_lockfiles);
+    const bool keeps_older = (dead || command->start.lapsed ? any_stays(applying, session)
+                                                            : session->claims_count != 0) ||
+                             (session->lockfiles_count && !keeps_lockfiles);
     if (keeps_older && !lock_table__may_keep_session(applying))
         return -EAGAIN;
     if (keeps_older && !dead && !command->start.lapsed) {
