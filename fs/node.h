@@ -125,6 +125,8 @@ bool node_accepts_stranger(const struct node *node, uint64_t id);
 /* The largest size that a snapshot file can have once all commands under way are applied. New work
  * is refused before this exceeds snapshot_room. Releases do not increase it. */
 uint64_t node_snapshot_bytes(const struct node *node);
+/* The work of all entries that this node has applied, as lock_table_work() counts it. */
+uint64_t node_applied_work(const struct node *node);
 /* About how much of a snapshot the history takes now. */
 uint64_t node_history_bytes(const struct node *node);
 

@@ -21,6 +21,7 @@ struct node {
         uint64_t term;
         bool led_alone; /* this node was the leader, and the only voter */
     } mirrored;
+    uint64_t applied_work;
     uint64_t advanced;  /* the applied index at the last advance() */
     bool is_unfinished; /* the last event has left finish_step() to the next one */
 };

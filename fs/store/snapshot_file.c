@@ -20,6 +20,8 @@ enum {
     /* While a snapshot is being sent, the log may grow this many times as much before the next
      * one. */
     SENDING_FACTOR = 4,
+    /* See is_dear_to_replay(). */
+    WORK_PER_BYTE = 2,
     /* The child has a lower priority than the event loop. */
     CHILD_NICE = 5,
 };
@@ -61,6 +63,15 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     return 0;
 }
 
+/* Small entries can take long to apply (rule C28). Each byte of the last snapshot allows as much
+ * more work as ordinary entries take, so that a large state is not written again and again. */
+static bool is_dear_to_replay(const struct snapshot_writer *writer, const struct node *node)
+{
+    const uint64_t work = node_applied_work(node) - writer->last_work;
+    const uint64_t enough = LIMIT_REPLAY_WORK + WORK_PER_BYTE * writer->last.bytes;
+    return work > enough && (work > SENDING_FACTOR * enough || !node_is_sending_snapshot(node));
+}
+
 /* Whether the log has grown enough for a snapshot. On a full disk one segment is enough. */
 static bool is_due(const struct snapshot_writer *writer, const struct node *node,
                    uint64_t written_bytes, bool short_of_room)
@@ -80,7 +91,7 @@ static bool is_due(const struct snapshot_writer *writer, const struct node *node
         enough = LIMIT_SEGMENT_BYTES;
     else if (since > enough && node_is_sending_snapshot(node))
         enough *= SENDING_FACTOR;
-    return since > enough || node_wants_snapshot(node);
+    return since > enough || is_dear_to_replay(writer, node) || node_wants_snapshot(node);
 }
 
 void snapshot_writer_consider(struct snapshot_writer *writer, const struct node *node,
@@ -99,6 +110,7 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
         node_get_applied(node, &writer->current.index, &writer->current.term);
         if (writer->current.index > writer->last.index) {
             writer->current_written_bytes = written_bytes;
+            writer->current_work = node_applied_work(node);
             begin(writer, node);
             return;
         }

@@ -180,6 +180,8 @@ struct snapshot_writer {
     enum snapshot__stage stage;
     struct snapshot_info current;
     uint64_t current_written_bytes;
+    uint64_t current_work; /* node_applied_work() when `current` was begun */
+    uint64_t last_work;    /* the same for the last snapshot that this node has written */
     struct snapshot__child *child;
     struct snapshot__finishing *finishing;
     bool rename_waits; /* renaming waits until a received snapshot is renamed */

@@ -19,6 +19,7 @@ void snapshot__set_last(struct snapshot_writer *writer, const struct snapshot_in
     writer->last = *info;
     writer->last_ms = snapshot__now_ms();
     writer->last_written_bytes = written_bytes;
+    writer->last_work = writer->current_work;
 }
 
 bool snapshot__is_renaming_received(const struct snapshot_writer *writer)
