@@ -224,6 +224,11 @@ void supervised_next_step(uint64_t due_ms)
         atomic_store_explicit(&supervision.record->step_due_ms, due_ms, memory_order_relaxed);
 }
 
+volatile uint64_t *supervised_applying_index(void)
+{
+    return supervision.record ? &supervision.record->applying_index : NULL;
+}
+
 struct rtc_watch *supervised_rtc(void)
 {
     static struct rtc_watch without_supervisor;

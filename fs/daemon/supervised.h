@@ -48,6 +48,9 @@ void supervised_lease(const struct node_lease *lease);
  * this. */
 void supervised_next_step(uint64_t due_ms);
 
+/* The value for `applying_index` in struct node_config. */
+volatile uint64_t *supervised_applying_index(void);
+
 /* The last reading of the RTC, by this server or an earlier one. */
 struct rtc_watch *supervised_rtc(void);
 

@@ -83,7 +83,9 @@ struct supervision_record {
     _Atomic uint64_t shortest_lease_ms;
     _Atomic uint64_t step_due_ms; /* see supervised_next_step() */
     struct rtc_watch rtc;
-    char reserved[4032]; /* zeros, for later versions */
+    volatile uint64_t applying_index; /* the entry that the server is applying; 0: none */
+    uint64_t hung_index; /* the entry at which a server was killed as hung; 0: none was */
+    char reserved[4016]; /* zeros, for later versions */
     _Atomic uint32_t loss_signals_used;
     struct loss_signal loss_signals[]; /* one for each slot of a handle */
 };

@@ -10,6 +10,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
@@ -48,11 +49,13 @@ struct supervisor {
     uint64_t ready_ms;
     uint64_t kill_at_ms; /* for the checker, or else for the server that was told to leave */
     uint64_t let_go_at_ms;
-    uint64_t watched_ms;  /* when the server's steps were last checked */
-    uint64_t step_due_ms; /* the value in the record at that time */
-    uint64_t overdue_ms;  /* for how long this process has seen that step overdue */
-    unsigned deaths;      /* consecutive deaths of servers that were not useful */
-    unsigned faults;      /* crashes other than SIGKILL since a server last lived long */
+    uint64_t watched_ms;     /* when the server's steps were last checked */
+    uint64_t step_due_ms;    /* the value in the record at that time */
+    uint64_t applying_index; /* likewise */
+    uint64_t awaited_index;  /* the last entry that was reported as slow */
+    uint64_t overdue_ms;     /* for how long this process has seen that step overdue */
+    unsigned deaths;         /* consecutive deaths of servers that were not useful */
+    unsigned faults;         /* crashes other than SIGKILL since a server last lived long */
     bool has_store;
     bool starts_over; /* when the present server has ended */
     bool stops;
@@ -136,6 +139,7 @@ static void start_server(struct supervisor *self)
     record->end = END_CRASHED;
     record->has_answered = 0;
     record->step_due_ms = 0;
+    record->applying_index = 0;
     self->ready_ms = 0;
     self->starts_over = false;
     if (!self->stops)
@@ -274,22 +278,45 @@ static bool server_hangs(const struct supervisor *self)
            (self->overdue_ms > half_ms / 2 && !process_is_busy(self->record->server_pid));
 }
 
+/* No committed entry is ever skipped, so each successor would meet the same entry. One successor is
+ * tried, since the cause may lie in the server's memory. From then on, a server that computes gets
+ * all the time that an entry needs (rule C28). */
+static bool waits_for_entry(struct supervisor *self)
+{
+    const uint64_t index = self->applying_index;
+
+    if (!index || !self->record->hung_index || !process_is_busy(self->record->server_pid))
+        return false;
+    if (self->awaited_index != index)
+        report_warning(
+            "entry %" PRIu64
+            " of the log takes long to apply: the server is given the time, and calls wait",
+            index);
+    self->awaited_index = index;
+    return true;
+}
+
 /* Only time in which the supervisor ran counts. If the machine has slept, or both processes were
  * stopped, the server has had no chance to make its step. */
 static void watch_steps(struct supervisor *self, uint64_t now_ms)
 {
     const uint64_t due_ms = self->record->step_due_ms;
+    const uint64_t index = self->record->applying_index;
     const bool serves =
         self->ready_ms && !self->let_go_at_ms && !self->starts_over && keeps_mount(self);
 
-    if (serves && due_ms && due_ms == self->step_due_ms && now_ms > due_ms)
+    if (serves && due_ms && due_ms == self->step_due_ms && index == self->applying_index &&
+        now_ms > due_ms)
         self->overdue_ms += MIN(now_ms - MAX(self->watched_ms, due_ms), 2 * (uint64_t)IDLE_TICK_MS);
     else
         self->overdue_ms = 0;
     self->step_due_ms = due_ms;
     self->watched_ms = now_ms;
-    if (!server_hangs(self))
+    self->applying_index = index;
+    if (!server_hangs(self) || waits_for_entry(self))
         return;
+    if (index)
+        self->record->hung_index = index;
     report_error("the server, process %u, has hung for %.1f s, and is killed",
                  self->record->server_pid, (double)self->overdue_ms / 1000);
     signal_server(self, SIGKILL);
