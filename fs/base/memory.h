@@ -32,6 +32,7 @@ struct slab {
     char *items;
     struct mirror_array *mirrored; /* NULL: it has no mirror */
     uint64_t *visits;              /* counts each access to an item; NULL: they are not counted */
+    uint64_t secret;               /* see range_tree.h */
     uint32_t item_bytes;
     uint32_t capacity;
     uint32_t used;

@@ -20,9 +20,9 @@ static bool is_before(const struct slab *slab, uint32_t a, uint32_t b)
     return a_start < b_start || (a_start == b_start && a < b);
 }
 
-static bool is_above(uint32_t a, uint32_t b)
+static bool is_above(const struct slab *slab, uint32_t a, uint32_t b)
 {
-    return hash_number(a) > hash_number(b);
+    return hash_number(a ^ slab->secret) > hash_number(b ^ slab->secret);
 }
 
 static void reach_of(struct range_node *node, const struct range_node *child)
@@ -53,7 +53,7 @@ static uint32_t merge(const struct slab *slab, enum range_tree tree, uint32_t le
 {
     if (!left || !right)
         return left ? left : right;
-    if (is_above(left, right)) {
+    if (is_above(slab, left, right)) {
         struct range_node *node = node_at(slab, tree, left);
         node->right = merge(slab, tree, node->right, right);
         sum_up(slab, tree, left);
@@ -86,7 +86,7 @@ static void split(const struct slab *slab, enum range_tree tree, uint32_t root, 
 
 static uint32_t insert(const struct slab *slab, enum range_tree tree, uint32_t root, uint32_t slot)
 {
-    if (!root || is_above(slot, root)) {
+    if (!root || is_above(slab, slot, root)) {
         struct range_node *added = node_at(slab, tree, slot);
         split(slab, tree, root, slot, &added->left, &added->right);
         sum_up(slab, tree, slot);

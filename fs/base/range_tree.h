@@ -1,8 +1,8 @@
 /*
  * Ranges of bytes in search trees. These are treaps (Aragon and Seidel 1989) whose priorities are
- * hashes of slot numbers, and whose nodes store the last byte of their subtrees. Finding an
- * overlapping range takes a logarithmic number of steps. Which ranges are found does not depend on
- * their slots, but the order of those that begin at the same byte does.
+ * hashes of slot numbers and the slab's `secret`, and whose nodes store the last byte of their
+ * subtrees. Finding an overlapping range takes a logarithmic number of steps. Which ranges are
+ * found does not depend on their slots, but the order of those that begin at the same byte does.
  */
 #ifndef FS_BASE_RANGE_TREE_H
 #define FS_BASE_RANGE_TREE_H

@@ -7,7 +7,7 @@
 
 static uint64_t file_hash(const struct lock_table *table, uint32_t lock, struct span name)
 {
-    return hash_bytes(lock_at(table, lock)->id, name.data, name.len);
+    return hash_keyed(table->limits.secret, lock_at(table, lock)->id, name.data, name.len);
 }
 
 uint32_t lock_table__file(const struct lock_table *table, uint32_t lock, struct span name)

@@ -151,6 +151,9 @@ struct lock_table_limits {
     uint32_t batch;         /* 0: LIMIT_BATCH */
     uint64_t names_bytes;
     uint64_t contents_bytes;
+    /* A random number that keeps users from choosing the shape of indexes and trees. It changes no
+     * result, so each node has its own. */
+    uint64_t secret;
 };
 
 extern const struct lock_table_limits lock_table_limits_default;

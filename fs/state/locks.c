@@ -10,7 +10,7 @@ uint32_t lock_table__lock(const struct lock_table *table, uint64_t id)
 
 static uint64_t child_hash(const struct lock_table *table, uint32_t parent, struct span name)
 {
-    return hash_bytes(lock_at(table, parent)->id, name.data, name.len);
+    return hash_keyed(table->limits.secret, lock_at(table, parent)->id, name.data, name.len);
 }
 
 uint32_t lock_table__child(const struct lock_table *table, uint32_t parent, struct span name)

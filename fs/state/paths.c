@@ -1,16 +1,18 @@
 /* The lock table: looks up the names of ordinary files, and writes paths. */
 #include "lock_table_internal.h"
 
-uint64_t lock_table__dentry_hash(uint32_t directory, struct span name)
+uint64_t lock_table__dentry_hash(const struct lock_table *table, uint32_t directory,
+                                 struct span name)
 {
-    return hash_bytes(directory, name.data, name.len);
+    return hash_keyed(table->limits.secret, directory, name.data, name.len);
 }
 
 /* A name is either in use or a former name, never both. */
 static uint32_t find(const struct lock_table *table, uint32_t directory, struct span name,
                      bool is_former)
 {
-    uint32_t slot = index_first(&table->dentries_by_name, lock_table__dentry_hash(directory, name));
+    uint32_t slot =
+        index_first(&table->dentries_by_name, lock_table__dentry_hash(table, directory, name));
     for (; slot; slot = index_next(&table->dentries_by_name, slot)) {
         const struct dentry *dentry = dentry_at(table, slot);
         if (dentry->directory == directory &&
