@@ -1,0 +1,336 @@
+/*
+ * No command takes more than LIMIT_COMMAND_WORK, whatever a user has made (rule C28), and each
+ * limit that ensures this gives its answer. Work is counted. The processor time of each dear
+ * command is only printed. An argument picks one scene by its name.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "tests/lib/greedy_user.h"
+#include "tests/lib/tap.h"
+
+/* About a user's share of the waiters, and of the ordinary files. */
+enum { WAITERS = 60000, FILES = 120000 };
+
+static clock_t began;
+
+static int64_t report(const char *what, int64_t result)
+{
+    tap_note("%6.1f ms: %s", (double)(clock() - began) * 1000 / CLOCKS_PER_SEC, what);
+    return result;
+}
+
+#define TIMED(what, call) (began = clock(), report(what, (call)))
+#define LOCK(...)         greedy_lock((struct greedy_request){.lock = lock, __VA_ARGS__})
+#define UNLOCK(...)       greedy_unlock((struct greedy_request){.lock = lock, __VA_ARGS__})
+
+static int64_t close_handle(uint64_t handle)
+{
+    root_close(handle);
+    return 0;
+}
+
+/* Each event in the history has the path of its lock, so the longest one costs most. */
+static int64_t make_deep_lock(void)
+{
+    int64_t lock = LOCK_TABLE_ROOT;
+    for (int i = 0; i < LIMIT_DEPTH; i++)
+        lock = greedy_make_lock(lock, greedy_path("%0*d", LIMIT_NAME_BYTES, i));
+    return lock;
+}
+
+/* Ordinary files */
+
+/* Returns the result of the last link. */
+static int64_t fill_with_links(int count)
+{
+    root_mkdir("files/x.lock");
+    const int64_t file = root_create("files/x.lock/f");
+    int64_t result = root_write(file, "x");
+    for (int i = 1; i < count; i++)
+        result = root_link(file, greedy_path("files/x.lock/%d", i));
+    return result;
+}
+
+static void old_links_in_lockfile(void)
+{
+    tap_ok(fill_with_links(FILES) > 0 && root_is_lockfile("files/x.lock"),
+           "the format of 0.9.0 limits neither links nor the names in a lockfile");
+    root.node = GREEDY_LEARNER;
+    tap_equal(
+        TIMED("write to a file with 120,000 names", root_write(root_find("files/x.lock/f"), "y")),
+        0, "another node writes the file");
+    tap_equal(
+        TIMED("rename of their directory on a learner", root_rename("files/x.lock", "files/y")), 0,
+        "a learner renames the directory");
+}
+
+static void links(void)
+{
+    tap_ok(fill_with_links(LIMIT_LOCKFILE_NAMES) > 0 && root_is_lockfile("files/x.lock"),
+           "a directory with LIMIT_LOCKFILE_NAMES names is a lockfile");
+    const int64_t file = root_find("files/x.lock/f");
+    root_link(file, "files/x.lock/more");
+    tap_ok(!root_is_lockfile("files/x.lock"), "one more name makes it an ordinary directory");
+    int64_t result = 1;
+    for (int i = 0; result > 0 && i < FILES; i++)
+        result = root_link(file, greedy_path("files/%d", i));
+    tap_ok(result == -EMLINK && root_stat(file).links == LIMIT_LINKS,
+           "a file gets LIMIT_LINKS names, and then EMLINK");
+}
+
+static void large_tree(void)
+{
+    root_mkdir("files/a");
+    root_mkdir("files/b");
+    for (int i = 0; i < FILES; i++)
+        root_mkdir(greedy_path("files/a/%d", i));
+    root.node = GREEDY_LEARNER;
+    tap_equal(TIMED("rename of a large tree on a learner", root_rename("files/a", "files/b/a")),
+              -EPERM, "a learner cannot rename more than LIMIT_WALK_STEPS names");
+    root.node = 1;
+    tap_equal(TIMED("rename of a large tree", root_rename("files/a", "files/b/a")), 0,
+              "a voter can");
+}
+
+static void lockfiles_and_orphans(void)
+{
+    for (int i = 0; i < FILES; i++)
+        root_create(greedy_path("%0200d.lock", i));
+    const uint32_t files = root_counts().files;
+    TIMED("expiry of lockfiles", root_expire(1, UINT32_MAX));
+    tap_equal(files - root_counts().files, LIMIT_BATCH, "one expiry removes a batch of lockfiles");
+    for (int i = 0; i < FILES / LIMIT_BATCH; i++)
+        root_expire(1, UINT32_MAX);
+    tap_equal(root_counts().orphans, FILES, "further expiries remove the rest");
+    root_submit((struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX});
+    tap_equal(root_counts().orphans, FILES - LIMIT_BATCH, "one command ends a batch of orphans");
+}
+
+static void growth_among_orphans(void)
+{
+    for (int i = 0; i < LIMIT_FILES - 100; i++) {
+        root_write(root_create("files/small"), "x");
+        root_unlink("files/small");
+    }
+    for (int i = 1; i < LIMIT_ALL_FILES_BYTES / LIMIT_FILE_BYTES; i++) {
+        root_truncate(root_create("files/large"), LIMIT_FILE_BYTES);
+        root_unlink("files/large");
+    }
+    const int64_t file = root_create("files/large");
+    tap_equal(TIMED("truncate among 262,000 tiny orphans", root_truncate(file, LIMIT_FILE_BYTES)),
+              0, "a file grows at the cost of orphans");
+}
+
+/* Claims */
+
+/* Locks every second byte through handle 1. Returns the result of the last request. */
+static int64_t lock_ranges(int64_t lock, uint32_t file, uint64_t count)
+{
+    int64_t result = 0;
+    for (uint64_t i = 0; i < count; i++)
+        result = LOCK(.file = file, .handle = 1 + file, .owner = 1, .start = 2 * i, .bytes = 1,
+                      .is_shared = true);
+    return result;
+}
+
+static void many_ranges(void)
+{
+    const int64_t lock = make_deep_lock();
+    LOCK(.handle = 1, .owner = 1, .start = 1000000, .bytes = 3);
+    tap_ok(lock_ranges(lock, 0, LIMIT_FILE_RANGES - 1) > 0,
+           "a file takes LIMIT_FILE_RANGES ranges");
+    tap_equal(LOCK(.handle = 2, .owner = 2, .start = 1, .bytes = 1), -ENOLCK,
+              "one more is refused");
+    tap_equal(LOCK(.handle = 2, .owner = 2, .waits = true), -ENOLCK, "a wait is refused");
+    tap_equal(UNLOCK(.handle = 1, .owner = 1, .start = 1000001, .bytes = 1), -ENOLCK,
+              "a hole is refused");
+    tap_ok(LOCK(.handle = 1, .owner = 1, .bytes = 1) > 0, "a range can still change its mode");
+    tap_ok(TIMED("flock beside all ranges", LOCK(.handle = 1)) > 0, "their handle gets a flock");
+    TIMED("close with all ranges", close_handle(1));
+    lock_ranges(lock, 0, LIMIT_FILE_RANGES);
+    tap_ok(TIMED("lock over all ranges",
+                 LOCK(.handle = 1, .owner = 1, .bytes = 2 * LIMIT_FILE_RANGES - 1)) > 0,
+           "one range replaces them all");
+    TIMED("unlock of that", UNLOCK(.handle = 1, .owner = 1));
+    tap_equal(root_counts().claims, 0, "no claim is left");
+}
+
+static void old_ranges(void)
+{
+    const int64_t lock = make_deep_lock();
+    tap_ok(lock_ranges(lock, 0, LIMIT_FILE_RANGES + 1) > 0,
+           "the format of 0.9.0 takes more ranges");
+    for (uint64_t i = 0; i <= LIMIT_BATCH; i++)
+        LOCK(.handle = 2 + i, .is_shared = i > 0, .waits = true);
+    LOCK(.handle = 9999, .is_shared = true, .waits = true);
+    close_handle(2);
+    tap_equal(root_counts().waiters, 0, "it grants all waiters at once");
+    table_bench_start(root.bench, 1, 1);
+    tap_equal(root_counts().claims, 0, "it ends all claims of a dead daemon at once");
+}
+
+/* Each claim lies in a hole of the one before it. */
+static void nested_ranges(void)
+{
+    const int64_t lock = make_deep_lock();
+    for (uint64_t i = 0; i < LIMIT_FILE_RANGES / 2 - 1; i++)
+        LOCK(.handle = 1 + i % 2, .owner = 1, .start = i, .bytes = LIMIT_FILE_RANGES - 2 * i,
+             .is_shared = i % 2);
+    TIMED("close with nested ranges", close_handle(1));
+}
+
+static void many_grants(void)
+{
+    const int64_t lock = make_deep_lock();
+    LOCK(.handle = 1);
+    for (uint64_t i = 0; i < WAITERS; i++)
+        LOCK(.handle = 2 + i, .is_shared = true, .waits = true);
+    TIMED("release before 60,000 shared waiters", close_handle(1));
+    tap_ok(root_counts().claims > LIMIT_BATCH / 2 && root_counts().claims <= LIMIT_BATCH,
+           "a release grants a batch of waiters");
+    tap_equal(LOCK(.handle = 1, .is_shared = true), -EWOULDBLOCK, "nobody passes the others");
+    tap_ok(table_bench_restore(root.bench), "a snapshot restores that state");
+    tap_ok(greedy_end_delays() && root_counts().claims == WAITERS,
+           "the ends of delays grant the rest");
+    tap_equal(greedy_force(lock, 0), -ENOLCK, "so many claims cannot be revoked at once");
+    tap_equal(TIMED("limit of a lock with 60,000 claims", greedy_set_limit(lock, 2)), 0,
+              "their limit can be raised");
+    greedy_set_limit(lock, 1);
+    for (uint64_t i = WAITERS; i <= LIMIT_WALK_STEPS; i++)
+        LOCK(.handle = 2 + i, .is_shared = true);
+    tap_equal(greedy_set_limit(lock, 2), -EINVAL,
+              "that of more than LIMIT_WALK_STEPS claims cannot");
+    TIMED("restart of their daemon", table_bench_start(root.bench, 1, 1));
+    tap_equal(root_counts().claims, LIMIT_WALK_STEPS + 1 - LIMIT_BATCH,
+              "a restart ends a batch of claims, and leaves the rest to their leases");
+}
+
+static void waiters_on_many_files(void)
+{
+    const int64_t lock = make_deep_lock();
+    LOCK(.handle = 1);
+    root.node = 3;
+    for (uint32_t i = 0; i < WAITERS; i++)
+        LOCK(.file = i, .handle = 1 + i, .waits = true);
+    TIMED("suspicion of 60,000 waiters", (greedy_suspect(3, true), 0));
+    root.node = 1;
+    LOCK(.handle = 2, .waits = true);
+    close_handle(1);
+    greedy_end_delays();
+    tap_equal(root_counts().waiters, WAITERS, "a waiter passes those of a suspect");
+    TIMED("restart of their daemon", table_bench_start(root.bench, 3, 3));
+}
+
+static void waiters_of_one_handle(void)
+{
+    const int64_t lock = make_deep_lock();
+    greedy_set_limit(lock, 0);
+    LOCK(.handle = 1);
+    for (uint64_t i = 0; i < WAITERS; i++)
+        LOCK(.handle = 2, .owner = i < LIMIT_FILE_RANGES / 4 ? 1 + i : 0, .is_shared = true,
+             .waits = true);
+    TIMED("release before 60,000 waiters of one handle", close_handle(1));
+    TIMED("close of that handle", close_handle(2));
+}
+
+/* Each waiter is compared with all ranges of its owner before the one in its way is found. */
+static void waiters_with_ranges(void)
+{
+    const int64_t lock = make_deep_lock();
+    const uint64_t ranges = LIMIT_FILE_RANGES - LIMIT_RANGE_WAITERS;
+    lock_ranges(lock, 0, ranges);
+    LOCK(.handle = 2, .owner = 2, .start = 2 * ranges, .bytes = 2);
+    for (uint64_t i = 1; i < LIMIT_RANGE_WAITERS; i++)
+        LOCK(.handle = 1, .owner = i % 2, .waits = true);
+    TIMED("unlock before waiters with many ranges",
+          UNLOCK(.handle = 2, .owner = 2, .start = 2 * ranges, .bytes = 1));
+    TIMED("release before them", close_handle(2));
+    greedy_end_delays();
+    tap_equal(root_counts().waiters, 0, "all of these waiters are granted");
+}
+
+/* Each grant is a downgrade that frees the bytes of the waiter before it. */
+static void chain_of_grants(void)
+{
+    const int64_t lock = make_deep_lock();
+    for (uint64_t i = 1; i <= LIMIT_RANGE_WAITERS; i++)
+        LOCK(.handle = i, .owner = i, .start = i, .bytes = 1);
+    for (uint64_t i = 1; i < LIMIT_RANGE_WAITERS; i++)
+        LOCK(.handle = i, .owner = i, .start = i, .bytes = 2, .is_shared = true, .waits = true);
+    TIMED("release before a chain of downgrades", close_handle(LIMIT_RANGE_WAITERS));
+    greedy_end_delays();
+    tap_equal(root_counts().waiters, 0, "the whole chain is granted");
+}
+
+/* The claims of the searching owner have many pieces, and each waiter is compared with them. */
+static void search_for_deadlock(void)
+{
+    const int64_t lock = make_deep_lock();
+    const uint64_t bytes = LIMIT_FILE_RANGES;
+    for (uint32_t file = 0; file < 16; file++) {
+        LOCK(.file = file, .handle = 1 + file, .owner = 1, .bytes = bytes, .is_shared = true);
+        for (uint64_t i = 1; i < bytes; i += 2)
+            UNLOCK(.file = file, .handle = 1 + file, .owner = 1, .start = i, .bytes = 1);
+    }
+    for (uint64_t i = 0; i < LIMIT_RANGE_WAITERS; i++)
+        LOCK(.handle = 100 + i, .owner = 100 + i, .start = bytes, .bytes = 1, .waits = true);
+    TIMED("search for a deadlock",
+          LOCK(.handle = 1, .owner = 1, .start = bytes, .bytes = 1, .waits = true));
+}
+
+static void many_locks(void)
+{
+    root.node = GREEDY_LEARNER;
+    const int64_t lock = greedy_make_lock(LOCK_TABLE_ROOT, "top");
+    tap_equal(greedy_chmod(lock, 0755), 0, "a learner changes the mode of its lock");
+    for (int i = 0; i <= LIMIT_WALK_STEPS; i++)
+        greedy_make_lock(lock, greedy_path("%d", i));
+    tap_equal(TIMED("chmod above many locks on a learner", greedy_chmod(lock, 0700)), -EPERM,
+              "it cannot above more than LIMIT_WALK_STEPS locks");
+}
+
+#define SCENE(function, format)                                                                    \
+    {                                                                                              \
+#function, function, format                                                                \
+    }
+
+static const struct {
+    const char *name;
+    void (*run)(void);
+    uint32_t format;
+} scenes[] = {
+    SCENE(old_links_in_lockfile, FORMAT_OLDEST),
+    SCENE(links, FORMAT),
+    SCENE(large_tree, FORMAT),
+    SCENE(lockfiles_and_orphans, FORMAT),
+    SCENE(growth_among_orphans, FORMAT),
+    SCENE(many_ranges, FORMAT),
+    SCENE(old_ranges, FORMAT_OLDEST),
+    SCENE(nested_ranges, FORMAT),
+    SCENE(many_grants, FORMAT),
+    SCENE(waiters_on_many_files, FORMAT),
+    SCENE(waiters_of_one_handle, FORMAT),
+    SCENE(waiters_with_ranges, FORMAT),
+    SCENE(chain_of_grants, FORMAT),
+    SCENE(search_for_deadlock, FORMAT),
+    SCENE(many_locks, FORMAT),
+};
+
+int main(int argc, char **argv)
+{
+    for (size_t i = 0; i < sizeof scenes / sizeof *scenes; i++) {
+        if (argc > 1 && strcmp(argv[1], scenes[i].name) != 0)
+            continue;
+        greedy_begin(scenes[i].format);
+        scenes[i].run();
+        tap_ok(root.bench->most_work <= LIMIT_COMMAND_WORK,
+               "%s: the work of each command is bounded: %" PRIu64, scenes[i].name,
+               root.bench->most_work);
+    }
+    root_end();
+    return tap_done();
+}
