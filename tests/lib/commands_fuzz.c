@@ -13,6 +13,8 @@
 #include "fuzz.h"
 
 enum { NODES = 3 };
+/* No field of a command may choose its work, so in this small table each one is cheap. */
+enum { WORK_MAX = 1 << 16 };
 
 static const struct lock_table_limits limits = {
     .locks = 16,
@@ -77,7 +79,9 @@ void fuzz_commands(const uint8_t *data, size_t size)
         const size_t len = wanted < size - 2 ? wanted : size - 2;
         if (codec_decode_command((struct span){(const char *)data + 2, len}, &storage, &command)) {
             make_next(table, &command);
+            const uint64_t before = lock_table_work(table);
             lock_table_apply(table, &command, ignore, NULL);
+            assert(lock_table_work(table) - before <= WORK_MAX);
         }
         data += 2 + len;
         size -= 2 + len;

@@ -13,11 +13,19 @@ unsigned int __wrap_crc32_iscsi(unsigned char *bytes, int len, unsigned int befo
 static const struct {
     const char *name;
     fuzz_part *part;
-} parts[] = {
-    {"frames", fuzz_frames},       {"hello", fuzz_hello},       {"invitation", fuzz_invitation},
-    {"handshake", fuzz_handshake}, {"control", fuzz_control},   {"backup", fuzz_backup},
-    {"fuse", fuzz_fuse},           {"log", fuzz_log},           {"snapshot", fuzz_snapshot},
-    {"commands", fuzz_commands},   {"requests", fuzz_requests}, {"learner", fuzz_learner}};
+} parts[] = {{"frames", fuzz_frames},
+             {"hello", fuzz_hello},
+             {"invitation", fuzz_invitation},
+             {"handshake", fuzz_handshake},
+             {"control", fuzz_control},
+             {"backup", fuzz_backup},
+             {"fuse", fuzz_fuse},
+             {"log", fuzz_log},
+             {"snapshot", fuzz_snapshot},
+             {"commands", fuzz_commands},
+             {"requests", fuzz_requests},
+             {"learner", fuzz_learner},
+             {"work", fuzz_work}};
 
 static bool checksums_ignored;
 

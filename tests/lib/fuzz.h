@@ -25,6 +25,8 @@ fuzz_part fuzz_log;
 fuzz_part fuzz_snapshot;
 /* Commands of other nodes, applied to a lock table: commands_fuzz.c. */
 fuzz_part fuzz_commands;
+/* Calls of a greedy user, in search of the dearest command: work_fuzz.c. */
+fuzz_part fuzz_work;
 /* Messages of a learner with a modified daemon, to a cluster of nodes: learner_fuzz.c. */
 fuzz_part fuzz_learner;
 /* Requests of programs, control files included: requests_fuzz.c. */

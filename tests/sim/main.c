@@ -144,8 +144,12 @@ static void begin_run(struct program *program, struct job *job, uint64_t seed)
     program->runs_begun++;
 }
 
-static void add_stats(struct sim_stats *sum, const struct sim_stats *stats)
+static void add_stats(struct sim_stats *sum, const struct sim_stats *stats, uint64_t seed)
 {
+    if (stats->dearest.work > sum->dearest.work) {
+        sum->dearest = stats->dearest;
+        sum->dearest.seed = seed;
+    }
 #define X(name, wanted) sum->name += stats->name;
     SIM_COUNTERS(X)
 #undef X
@@ -183,7 +187,7 @@ static void end_run(struct program *program, struct job *job, int status)
 
     job->pid = 0;
     program->runs_done++;
-    add_stats(&program->stats, sim_shared_stats(job->shared));
+    add_stats(&program->stats, sim_shared_stats(job->shared), job->seed);
     if (WIFEXITED(status) && (WEXITSTATUS(status) == SIM_OK || WEXITSTATUS(status) == SIM_SAFETY ||
                               WEXITSTATUS(status) == SIM_LIVENESS))
         result = (enum sim_exit)WEXITSTATUS(status);
@@ -247,6 +251,11 @@ static void print_stats(const struct program *program)
 #undef X
     if (column % 2 != 0)
         printf("\n");
+    if (program->stats.dearest.work != 0)
+        printf("the dearest command has the type %u and the work %" PRIu64
+               ", with the seed %" PRIu64 "\n",
+               program->stats.dearest.type, program->stats.dearest.work,
+               program->stats.dearest.seed);
     printf("%" PRIu64 " runs, %" PRIu64 " failed, %" PRIu64
            " events in %.1f s: %.0f events/s with %u at a time\n",
            program->runs_done, program->runs_failed, program->stats.steps, seconds,

@@ -228,7 +228,15 @@ enum sim_exit {
     X(steps, 1)                                                                                    \
     X(virtual_ms, 1)
 
+/* The command that has taken the most work. */
+struct sim_dearest {
+    uint64_t work;
+    uint64_t seed;
+    unsigned type;
+};
+
 struct sim_stats {
+    struct sim_dearest dearest;
 #define X(name, wanted) uint64_t name;
     SIM_COUNTERS(X)
 #undef X
