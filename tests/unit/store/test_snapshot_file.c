@@ -342,6 +342,41 @@ static void test_age(uint32_t old_ms, bool is_old)
     powerless_disk_free(disk);
 }
 
+static void test_work(void)
+{
+    const struct snapshot_options options = {.ahead_bytes = 100000, .in_process = true};
+    struct powerless_disk *disk = powerless_disk_new(1);
+    struct rig rig;
+    uint64_t file, handle;
+    uint64_t size = 0;
+
+    rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
+    bench_mkdir(rig.bench, NODE_ROOT_INODE, "files", &file);
+    const uint64_t directory = file;
+    bench_lookup(rig.bench, directory, ".release", &file);
+    handle = bench_request(
+                 rig.bench,
+                 (struct node_request){.op = NODE_OP_OPEN, .inode = file, .open.write = true}, 0, 1)
+                 ->handle;
+    bench_write(rig.bench, file, handle, "never\n");
+    bench_create(rig.bench, directory, "data", false, 1, &file, &handle);
+    for (int i = 0;
+         i < BENCH_ENTRIES / 2 && node_applied_work(rig.bench->node) < LIMIT_REPLAY_WORK * 5ULL / 4;
+         i++) {
+        size = size ? 0 : bench_limits.table.file_bytes;
+        bench_request(rig.bench,
+                      (struct node_request){.op = NODE_OP_SETATTR,
+                                            .inode = file,
+                                            .setattr = {.valid = NODE_SET_SIZE, .size = size}},
+                      0, 1);
+        rig_grow(&rig, 0, false);
+    }
+    tap_equal(rig.done, 1,
+              "entries that take LIMIT_REPLAY_WORK need one snapshot, however small they are");
+    rig_close(&rig);
+    powerless_disk_free(disk);
+}
+
 static void test_failures(const char *directory, pid_t (*fork_call)(void), const char *what)
 {
     const struct snapshot_options options = {.log_bytes = 1000, .fork = fork_call};
@@ -511,6 +546,7 @@ int main(void)
     test_names();
     test_damage();
     test_writer(directory);
+    test_work();
     test_age(1, true);
     test_age(UINT32_MAX, false);
     test_failures(directory, fork_fails, "no process can be made");
