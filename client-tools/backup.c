@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "mount_path.h"
 #include "tool.h"
 
 static const char help[] =
@@ -51,7 +52,7 @@ int backup_main(int argc, char *argv[])
         tell("the name of one file is needed");
         return usage_error(argv[0]);
     }
-    if (mount[0] == '\0' && place_find_mount(mount, sizeof mount, &failure) != 0)
+    if (mount_path_choose(mount, &failure) != 0)
         return failure_tell(&failure);
     return save(mount, argv[optind]);
 }

@@ -66,7 +66,7 @@ int check_main(int argc, char *argv[])
     }
     int error = place.file[0] != '\0' && place.unlimited ? find_claim(&place, token) : 0;
     if (error == 0)
-        error = write_file(path, number);
+        error = place.route == ROUTE_IN_PART ? -PART_ONLY_ERROR : write_file(path, number);
     if (error == -ESTALE)
         return EXIT_NOT_HELD;
     if (error != 0) {

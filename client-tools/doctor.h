@@ -135,7 +135,4 @@ struct verdicts {
 /* Gives at least one verdict for each area, in their order. An area that is OK has no other. */
 void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts);
 
-/* Whether `path` is `directory` or lies below it. Both are absolute. */
-bool path_is_within(const char *path, const char *directory);
-
 #endif

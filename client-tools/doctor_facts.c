@@ -29,9 +29,8 @@
 #include "fs/base/defaults.h"
 #include "local_daemon.h"
 #include "mount_path.h"
+#include "mount_table.h"
 #include "tool.h"
-
-#define LOCKFS_TYPE "fuse.lockfs"
 
 enum {
     STEP_MS = 4000,
@@ -129,61 +128,8 @@ static int64_t number_in(const char *text, const char *key)
 
 /* ---- The table of mounts */
 
-struct mount_line {
-    const char *root; /* the directory of the filesystem that is mounted */
-    const char *point;
-    const char *flags;
-    const char *type;
-    const char *source;
-    const char *options;
-};
-
-static struct {
-    char *text;
-    struct mount_line *lines;
-    size_t count;
-} mounts;
-
-static const char *take_field(char **line)
-{
-    char *field = strsep(line, " ");
-
-    if (field == NULL)
-        return "";
-    field_decode(field);
-    return field;
-}
-
-/* proc(5) describes the format. Without /proc the table stays empty. */
-static bool read_mounts(void)
-{
-    size_t lines = 1;
-    char *line;
-
-    free(mounts.text);
-    free(mounts.lines);
-    memset(&mounts, 0, sizeof mounts);
-    if (read_whole_file("/proc/self/mountinfo", &mounts.text) < 0)
-        return true;
-    for (const char *c = mounts.text; *c != '\0'; c++)
-        lines += *c == '\n';
-    mounts.lines = calloc(lines, sizeof *mounts.lines);
-    if (mounts.lines == NULL)
-        return false;
-    for (char *rest = mounts.text; (line = strsep(&rest, "\n")) != NULL && *line != '\0';) {
-        struct mount_line *mount = &mounts.lines[mounts.count++];
-        for (int field = 0; field < 4; field++)
-            mount->root = take_field(&line);
-        mount->point = take_field(&line);
-        mount->flags = take_field(&line);
-        while (line != NULL && strcmp(take_field(&line), "-") != 0)
-            continue;
-        mount->type = take_field(&line);
-        mount->source = take_field(&line);
-        mount->options = take_field(&line);
-    }
-    return true;
-}
+/* Without /proc the table is empty. */
+static struct mount_table mounts;
 
 static bool is_guard(const struct mount_line *mount)
 {
@@ -193,19 +139,6 @@ static bool is_guard(const struct mount_line *mount)
 static bool is_lockfs_or_guard(const struct mount_line *mount)
 {
     return strcmp(mount->type, LOCKFS_TYPE) == 0 || is_guard(mount);
-}
-
-/* The topmost mount that contains a path without symbolic links. */
-static const struct mount_line *mount_of(const char *path)
-{
-    static const struct mount_line none = {"/", "", "", "unknown", "", ""};
-    const struct mount_line *found = &none;
-
-    for (size_t i = 0; i < mounts.count; i++)
-        if (path_is_within(path, mounts.lines[i].point) &&
-            strlen(mounts.lines[i].point) >= strlen(found->point))
-            found = &mounts.lines[i];
-    return found;
 }
 
 /* Whether a list such as "lowerdir=/a:/b,ro" has `directory`, or a path below it. */
@@ -234,11 +167,11 @@ static bool go_up(char *path)
 /* Resolves as much of `name` as exists, but looks up nothing within a lockfs. */
 static void resolve(const char *name, char ret_path[PATH_MAX])
 {
-    struct mount_path on_lockfs;
+    struct location on_lockfs;
     char whole[2 * PATH_MAX] = "";
 
     if (mount_path_follow(name, &on_lockfs)) {
-        strcpy(ret_path, on_lockfs.mount);
+        strcpy(ret_path, on_lockfs.point);
         return;
     }
     if (name[0] != '/' && getcwd(whole, PATH_MAX) == NULL)
@@ -278,7 +211,7 @@ static const struct mount_line *examine(struct path_facts *path)
 
     path->kind = PATH_NO_ANSWER;
     resolve(path->name, real);
-    const struct mount_line *mount = mount_of(real);
+    const struct mount_line *mount = mount_table_find(&mounts, real);
     snprintf(path->type, sizeof path->type, "%s", mount->type);
     if (is_lockfs_or_guard(mount))
         path->kind = PATH_ON_LOCKFS;
@@ -296,8 +229,14 @@ static void examine_path(struct facts *facts, size_t row)
     const struct mount_line *mount = examine(&facts->path);
 
     (void)row;
-    if (facts->path.kind == PATH_ON_LOCKFS)
-        snprintf(facts->mount.point, PATH_MAX, "%s", mount->point);
+    if (facts->path.kind != PATH_ON_LOCKFS)
+        return;
+    /* Only the whole tree has the control files. A read-only mount is a fault of its own. */
+    const bool is_usable_part =
+        strcmp(mount->root, "/") != 0 && strncmp(mount->flags, "ro", 2) != 0;
+    const struct mount_line *best = is_usable_part ? mount_table_best(&mounts, mount) : NULL;
+    snprintf(facts->mount.point, PATH_MAX, "%s",
+             best != NULL && strcmp(best->root, "/") == 0 ? best->point : mount->point);
 }
 
 static void examine_working_directory(struct facts *facts, size_t row)
@@ -424,7 +363,7 @@ static void choose_mount(struct facts *facts, size_t row)
 static void probe_mount(struct facts *facts, size_t row)
 {
     struct mount_facts *mount = &facts->mount;
-    const struct mount_line *top = mount_of(mount->point);
+    const struct mount_line *top = mount_table_find(&mounts, mount->point);
     struct statfs filesystem;
 
     (void)row;
@@ -645,7 +584,8 @@ struct facts *doctor_gather(const char *path)
     struct facts *facts =
         mmap(NULL, sizeof *facts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
 
-    if (facts == MAP_FAILED || !read_mounts())
+    mount_table_free(&mounts);
+    if (facts == MAP_FAILED || mount_table_read(&mounts) == -ENOMEM)
         return NULL;
     struct mount_facts *mount = &facts->mount;
     signal(SIGCHLD, SIG_DFL); /* if it is ignored, the exit status of a program is lost */

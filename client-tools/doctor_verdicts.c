@@ -748,15 +748,6 @@ static void judge_votes(struct judge *judge)
 
 /* ---- Layers above the mount */
 
-bool path_is_within(const char *path, const char *directory)
-{
-    size_t length = strlen(directory);
-
-    while (length > 0 && directory[length - 1] == '/')
-        length--;
-    return strncmp(path, directory, length) == 0 && (path[length] == '/' || path[length] == '\0');
-}
-
 /* Copies the path at the beginning of `text`, which is in quotes or ends before one of `ends`. */
 static void copy_path(const char *text, const char *ends, char ret_path[PATH_MAX])
 {

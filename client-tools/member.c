@@ -13,6 +13,7 @@
 
 #include "fs/base/limits.h"
 #include "member_list.h"
+#include "mount_path.h"
 #include "rows.h"
 #include "tool.h"
 
@@ -122,8 +123,7 @@ int member_main(int argc, char *argv[])
 
     if (code >= 0)
         return code;
-    if (options.mount[0] == '\0' &&
-        place_find_mount(options.mount, sizeof options.mount, &failure) != 0)
+    if (mount_path_choose(options.mount, &failure) != 0)
         return failure_tell(&failure);
     if (options.action != NULL && options.action->finish == await_removal)
         prepare_removal(&options);
@@ -202,11 +202,12 @@ static bool set_only(struct options *options, const char *path)
 /* The daemon takes the path from the mount point on. People also type it with the mount point. */
 static bool add_only(struct options *options)
 {
-    const size_t len = strlen(options->mount);
     const char *path = options->only;
+    struct mount_path found;
+    struct failure failure;
 
-    if (strncmp(path, options->mount, len) == 0 && (path[len] == '/' || path[len] == '\0'))
-        path += len;
+    if (path[0] == '/' && mount_path_find(options->mount, path, &found, &failure) == 0)
+        path = found.path;
     if (path[strspn(path, "/")] == '\0') {
         tell("--only: '%s' is the whole tree, and would confine nothing", options->only);
         return false;

@@ -1,7 +1,6 @@
 /* How long `lockfs run` waits for a call on the mount. See patience.h. */
 #include "patience.h"
 
-#include <mntent.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,30 +11,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "mount_table.h"
 #include "tool.h"
 
 /* A probe begins after 1/PROBE_PARTS of the allowed silence, and has the rest for its answer. */
 enum { PROBE_PARTS = 3 };
-
-/* Whether a path without symbolic links is in a lockfs. Writes its mount point. */
-static bool find_mount_point(const char *path, char *ret_point)
-{
-    FILE *mounts = setmntent("/proc/self/mounts", "re");
-    const struct mntent *entry;
-    bool found = false;
-
-    while (!found && mounts != NULL && (entry = getmntent(mounts)) != NULL) {
-        const size_t length = strlen(entry->mnt_dir);
-        found = strcmp(entry->mnt_type, "fuse.lockfs") == 0 &&
-                strncmp(path, entry->mnt_dir, length) == 0 &&
-                (path[length] == '\0' || path[length] == '/');
-        if (found)
-            snprintf(ret_point, PATH_MAX, "%s", entry->mnt_dir);
-    }
-    if (mounts != NULL)
-        endmntent(mounts);
-    return found;
-}
 
 /* The path is followed only until it enters a lockfs, since a lookup there may be queued behind
  * others. */
@@ -43,15 +23,15 @@ static bool node_answers(const char *path)
 {
     char begun[PATH_MAX];
     char real[PATH_MAX];
-    char point[PATH_MAX];
+    struct location location;
     size_t length = 0;
 
     for (;;) {
         snprintf(begun, sizeof begun, "%s%.*s", path[0] == '/' ? "/" : "./", (int)length, path);
         if (realpath(begun, real) == NULL)
             return false;
-        if (find_mount_point(real, point))
-            return listxattr(point, NULL, 0) >= 0;
+        if (location_find(real, &location))
+            return listxattr(location_top(&location), NULL, 0) >= 0;
         if (path[length] == '\0')
             return false;
         length += strspn(path + length, "/");

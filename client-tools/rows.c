@@ -45,6 +45,8 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
     struct stat own = {.st_nlink = 0};
     size_t lines = 1;
 
+    if (place->route == ROUTE_IN_PART)
+        return -PART_ONLY_ERROR;
     if (!place_join(place, name, path, sizeof path))
         return -ENAMETOOLONG;
     ssize_t length = read_whole_file(path, &rows.text);

@@ -53,6 +53,9 @@ int setting_write(const struct place *place, const char *name, const char *value
     char path[PATH_MAX];
     char text[64];
 
+    if (place->route == ROUTE_IN_PART)
+        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", place->directory,
+                    explain(PART_ONLY_ERROR));
     if (!path_of(place, name, path, sizeof path))
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", place->directory, explain(ENAMETOOLONG));
     int length = snprintf(text, sizeof text, "%s\n", value);
@@ -87,6 +90,8 @@ int setting_read(const struct place *place, const char *name, char *buffer, size
 {
     char path[PATH_MAX];
 
+    if (place->route == ROUTE_IN_PART)
+        return -PART_ONLY_ERROR;
     if (!path_of(place, name, path, sizeof path))
         return -ENAMETOOLONG;
     ssize_t length = read_file(path, buffer, size);

@@ -102,6 +102,8 @@ const char *explain(int error)
         return NO_CLUSTER_REASON;
     case ENOTTY:
         return "this is not on a lockfs";
+    case PART_ONLY_ERROR:
+        return "only a part of this lockfs is mounted here: run this where all of it is";
     case ETIMEDOUT:
         return "no majority of the nodes, or no disk, has answered in time; nothing was done "
                "(lockfs doctor tells why)";
@@ -317,6 +319,15 @@ static ssize_t read_up_to(int fd, char *buffer, size_t size)
         length += (size_t)got;
     }
     return (ssize_t)length;
+}
+
+bool path_is_within(const char *path, const char *directory)
+{
+    size_t length = strlen(directory);
+
+    while (length > 0 && directory[length - 1] == '/')
+        length--;
+    return strncmp(path, directory, length) == 0 && (path[length] == '/' || path[length] == '\0');
 }
 
 int stat_by_lookup(int directory, const char *path, struct stat *ret_status)

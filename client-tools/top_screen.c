@@ -13,6 +13,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "mount_path.h"
 #include "settings.h"
 #include "tool.h"
 #include "top.h"
@@ -411,7 +412,7 @@ int top_main(int argc, char *argv[])
         tell("it takes no path; --mount names a lockfs");
         return usage_error(argv[0]);
     }
-    if (mount[0] == '\0' && place_find_mount(mount, sizeof mount, &failure) != 0)
+    if (mount_path_choose(mount, &failure) != 0)
         return failure_tell(&failure);
     int error = read_texts(mount, &texts);
     if (error != 0) {

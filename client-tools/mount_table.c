@@ -1,0 +1,222 @@
+/* The mounts that this process sees. See mount_table.h. */
+#include "mount_table.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fields.h"
+#include "fs/base/defaults.h"
+#include "tool.h"
+
+/* A mount without a daemon fails at once, so one that is silent for this long has a daemon. */
+enum { PROBE_MS = 1000 };
+
+static const char *take_field(char **line)
+{
+    char *field = strsep(line, " ");
+
+    if (field == NULL)
+        return "";
+    field_decode(field);
+    return field;
+}
+
+/* proc(5) describes the format. */
+static void parse_line(char *line, struct mount_line *ret_mount)
+{
+    ret_mount->id = take_field(&line);
+    ret_mount->parent = take_field(&line);
+    ret_mount->device = take_field(&line);
+    ret_mount->root = take_field(&line);
+    ret_mount->point = take_field(&line);
+    ret_mount->flags = take_field(&line);
+    while (line != NULL && strcmp(take_field(&line), "-") != 0)
+        continue;
+    ret_mount->type = take_field(&line);
+    ret_mount->source = take_field(&line);
+    ret_mount->options = take_field(&line);
+}
+
+int mount_table_read(struct mount_table *ret_table)
+{
+    struct mount_table table = {.count = 0};
+    size_t lines = 1;
+    char *line;
+
+    *ret_table = table;
+    const ssize_t length = read_whole_file("/proc/self/mountinfo", &table.text);
+    if (length < 0)
+        return (int)length;
+    for (const char *c = table.text; *c != '\0'; c++)
+        lines += *c == '\n';
+    table.lines = reallocarray(NULL, lines, sizeof *table.lines);
+    if (table.lines == NULL) {
+        free(table.text);
+        return -ENOMEM;
+    }
+    for (char *rest = table.text; (line = strsep(&rest, "\n")) != NULL && *line != '\0';)
+        parse_line(line, &table.lines[table.count++]);
+    *ret_table = table;
+    return 0;
+}
+
+void mount_table_free(struct mount_table *table)
+{
+    free(table->text);
+    free(table->lines);
+    *table = (struct mount_table){.count = 0};
+}
+
+/* The first mount that `path` enters after `parent`, or the very first one if that is NULL. */
+static const struct mount_line *next_on_path(const struct mount_table *table,
+                                             const struct mount_line *parent, const char *path)
+{
+    const struct mount_line *next = NULL;
+
+    for (size_t i = 0; i < table->count; i++) {
+        const struct mount_line *mount = &table->lines[i];
+        /* No path enters a mount that covers the root directory of the process. */
+        if (parent != NULL &&
+            (strcmp(mount->parent, parent->id) != 0 || strcmp(mount->point, "/") == 0))
+            continue;
+        if (path_is_within(path, mount->point) &&
+            (next == NULL || strlen(mount->point) < strlen(next->point) ||
+             strcmp(next->parent, mount->id) == 0))
+            next = mount;
+    }
+    return next;
+}
+
+/* The order of the lines does not tell which mount covers which, since mounts can be moved. */
+const struct mount_line *mount_table_find(const struct mount_table *table, const char *path)
+{
+    static const struct mount_line none = {"", "", "", "/", "", "", "unknown", "", ""};
+    const struct mount_line *found = &none;
+    const struct mount_line *next = NULL;
+
+    for (size_t i = 0; i < table->count && (next = next_on_path(table, next, path)) != NULL; i++)
+        found = next;
+    return found;
+}
+
+enum rank { RANK_COVERED, RANK_FORBIDDEN, RANK_PART, RANK_READ_ONLY, RANK_WHOLE };
+
+static enum rank rank_of(const struct mount_table *table, const struct mount_line *mount)
+{
+    struct stat status;
+
+    if (mount_table_find(table, mount->point) != mount)
+        return RANK_COVERED;
+    if (stat_by_lookup(AT_FDCWD, mount->point, &status) != 0 && errno == EACCES)
+        return RANK_FORBIDDEN;
+    if (strcmp(mount->root, "/") != 0)
+        return RANK_PART;
+    return strncmp(mount->flags, "ro", 2) == 0 ? RANK_READ_ONLY : RANK_WHOLE;
+}
+
+const struct mount_line *mount_table_best(const struct mount_table *table,
+                                          const struct mount_line *mount)
+{
+    const struct mount_line *best = NULL;
+    enum rank best_rank = RANK_COVERED;
+
+    for (size_t i = 0; i < table->count && best_rank != RANK_WHOLE; i++) {
+        if (strcmp(table->lines[i].device, mount->device) != 0)
+            continue;
+        const enum rank rank = rank_of(table, &table->lines[i]);
+        if (rank > best_rank) {
+            best = &table->lines[i];
+            best_rank = rank;
+        }
+    }
+    return best;
+}
+
+bool location_find(const char *path, struct location *ret_location)
+{
+    struct mount_table table;
+
+    mount_table_read(&table);
+    const struct mount_line *mount = mount_table_find(&table, path);
+    const bool is_whole = strcmp(mount->root, "/") == 0;
+    const bool is_found =
+        strcmp(mount->type, LOCKFS_TYPE) == 0 &&
+        snprintf(ret_location->path, PATH_MAX, "%s%s", is_whole ? "" : mount->root,
+                 path + strnlen(path, strlen(mount->point))) < PATH_MAX;
+    if (is_found) {
+        const struct mount_line *best = is_whole ? mount : mount_table_best(&table, mount);
+        snprintf(ret_location->point, PATH_MAX, "%s", mount->point);
+        snprintf(ret_location->whole, PATH_MAX, "%s",
+                 best != NULL && strcmp(best->root, "/") == 0 ? best->point : "");
+        snprintf(ret_location->device, sizeof ret_location->device, "%s", mount->device);
+    }
+    mount_table_free(&table);
+    return is_found;
+}
+
+const char *location_top(const struct location *location)
+{
+    return location->whole[0] != '\0' ? location->whole : location->point;
+}
+
+/* The kernel does not learn of a rename on another machine, so the name that it lists for the root
+ * of a bind mount may be another file's by now. */
+bool path_in_whole(const char *path, char ret_path[PATH_MAX])
+{
+    struct location location;
+    struct stat bound;
+    struct stat named;
+    char root[PATH_MAX];
+
+    if (!location_find(path, &location) || location.whole[0] == '\0' ||
+        snprintf(ret_path, PATH_MAX, "%s%s", location.whole, location.path) >= PATH_MAX)
+        return false;
+    strcpy(root, ret_path);
+    root[strlen(root) - strlen(path + strlen(location.point))] = '\0';
+    return lstat(location.point, &bound) == 0 && lstat(root, &named) == 0 &&
+           bound.st_dev == named.st_dev && bound.st_ino == named.st_ino;
+}
+
+/* The probe is a process, because a call on a daemon that hangs cannot be interrupted. */
+static bool is_dead(const char *point)
+{
+    struct statfs filesystem;
+    bool dead = false;
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return false;
+    const pid_t probe = fork();
+    if (probe == 0) {
+        dup2(ends[1], 0);
+        close_range(1, ~0U, 0);
+        dead = statfs(point, &filesystem) != 0 && errno == ENOTCONN;
+        _exit(write(0, &dead, sizeof dead) < 0);
+    }
+    struct pollfd answer = {.fd = ends[0], .events = POLLIN};
+    if (probe > 0 && poll(&answer, 1, PROBE_MS) == 1 && read(ends[0], &dead, sizeof dead) > 0)
+        waitpid(probe, NULL, 0);
+    else if (probe > 0)
+        kill(probe, SIGKILL);
+    close(ends[0]);
+    close(ends[1]);
+    return dead;
+}
+
+bool mount_is_stale(const struct mount_table *table, const struct mount_line *mount)
+{
+    /* A mount on a guard is a daemon's own, and that daemon may be about to start again. */
+    for (size_t i = 0; i < table->count; i++)
+        if (strcmp(table->lines[i].id, mount->parent) == 0 &&
+            strcmp(table->lines[i].source, GUARD_SOURCE) == 0)
+            return false;
+    return is_dead(mount->point);
+}

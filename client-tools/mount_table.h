@@ -1,0 +1,59 @@
+/* The mounts that this process sees. A lockfs may appear in several of them: a bind mount shows the
+ * whole tree, or only a part of it, which then has no `.lockfs`. */
+#ifndef MOUNT_TABLE_H
+#define MOUNT_TABLE_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+
+#define LOCKFS_TYPE "fuse.lockfs"
+
+/* A line of /proc/self/mountinfo. */
+struct mount_line {
+    const char *id;
+    const char *parent;
+    const char *device; /* the same in all mounts of one daemon */
+    const char *root;   /* the directory of the filesystem that is mounted */
+    const char *point;
+    const char *flags;
+    const char *type;
+    const char *source;
+    const char *options;
+};
+
+struct mount_table {
+    char *text;
+    struct mount_line *lines;
+    size_t count;
+};
+
+/* Returns 0, or a negative errno and an empty table. */
+int mount_table_read(struct mount_table *ret_table);
+void mount_table_free(struct mount_table *table);
+/* The mount that a path without symbolic links leads into. It is never NULL. */
+const struct mount_line *mount_table_find(const struct mount_table *table, const char *path);
+/* The mount that shows the most of the same filesystem, or NULL if all are covered by others. */
+const struct mount_line *mount_table_best(const struct mount_table *table,
+                                          const struct mount_line *mount);
+
+/* Where a path lies in a lockfs. */
+struct location {
+    char point[PATH_MAX]; /* of the mount that the path leads into */
+    char whole[PATH_MAX]; /* a mount point of the whole tree, `point` if possible; empty: none */
+    char path[PATH_MAX];  /* from the root of the tree, which is the empty path */
+    char device[24];
+};
+
+/* Returns false if a path without symbolic links is not in a lockfs. Does not ask its daemon. */
+bool location_find(const char *path, struct location *ret_location);
+/* Returns `whole`, or else `point`. */
+const char *location_top(const struct location *location);
+/* Writes the name that a path without symbolic links has in a mount of the whole tree. Returns
+ * false if there is none. */
+bool path_in_whole(const char *path, char ret_path[PATH_MAX]);
+
+/* Whether a mount was left by a daemon that has ended, as a bind mount is by a restart. */
+bool mount_is_stale(const struct mount_table *table, const struct mount_line *mount);
+
+#endif
