@@ -366,6 +366,28 @@ static size_t judge_dates(struct judge *judge)
     return compared;
 }
 
+/* Returns whether a date is so wrong that jobs are refused (rule C29). */
+static bool judge_wrong_dates(struct judge *judge)
+{
+    const char *status = judge->facts->status;
+    const struct word wrong = word_of(status, "wrong_dates");
+
+    if (!has_key(status, "wrong_dates"))
+        return false;
+    if (has_word(status, "date", "disputed"))
+        add(judge, SEVERITY_FAULT,
+            "the date here differs from that of %s, and no majority of the voters tells which is "
+            "right, so --once-per is refused\non the machine whose date is wrong: timedatectl "
+            "set-ntp true",
+            wrong.text);
+    else
+        add(judge, SEVERITY_FAULT,
+            "the date of %s is more than %d minutes off the voters' median, so --once-per is "
+            "refused there\non the machine whose date is wrong: timedatectl set-ntp true",
+            wrong.text, LIMIT_DATE_ERROR_MS / 60000);
+    return true;
+}
+
 static void judge_clocks(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
@@ -387,6 +409,8 @@ static void judge_clocks(struct judge *judge)
                 "/sys/devices/system/clocksource/clocksource0/current_clocksource",
                 row[MEMBER_NAME], strtod(row[MEMBER_CLOCK], NULL) / 10);
     }
+    if (judge_wrong_dates(judge))
+        return;
     const size_t compared = judge_dates(judge);
     if (facts->members.count == 1)
         add(judge, SEVERITY_OK, "there is no other node to compare with");

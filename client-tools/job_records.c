@@ -103,6 +103,9 @@ bool job_is_overdue(const struct job *job, int64_t now_ms)
     if (!period_parse(fields_text(&job->line, "period", ""), &period))
         return false;
     const int64_t length_ms = (period.months * INT64_C(31) * 86400 + period.seconds) * 1000;
+    /* A success that a wrong clock has dated far ahead must not hide that none follows. */
+    if (deadline_ms > now_ms + length_ms + leeway_ms)
+        return true;
     if (deadline_ms > 0) {
         deadline_ms += length_ms + (job->running > 0 ? length_ms / 2 : 0);
         deadline_ms += length_ms > hour_ms ? hour_ms : 0;
@@ -166,8 +169,13 @@ void job_strip(const struct job *job, const struct period *period, int64_t now_m
 
     ret_strip->has_periods = period != NULL && find_range(job, period, &oldest, &newest);
     if (ret_strip->has_periods) {
-        /* The clock of this machine may be behind that of the latest run. */
-        int64_t at = now_ms / 1000 > newest ? now_ms / 1000 : newest;
+        /* The latest run may be a little early. One that is far ahead would hide all real periods.
+         */
+        int64_t at = now_ms / 1000;
+        const struct interval present = period_around(period, (time_t)at);
+        if (newest > at &&
+            (oldest > at || (newest - at) / (present.end - present.begin) < STRIP_MAX / 2))
+            at = newest;
         /* If runs were dropped, the oldest period may have lost its first attempts. */
         if (record_number(&job->line, "runs", 0) > (int64_t)job->runs_count && !job->is_damaged &&
             oldest < newest)

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster_date.h"
 #include "job_report.h"
 #include "mount_path.h"
 #include "rows.h"
@@ -63,9 +64,8 @@ static int forget(const struct mount_path *where)
     return exit_code_of(error);
 }
 
-static void show_all(const struct jobs *jobs, bool as_json)
+static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
 {
-    const int64_t now = wall_ms();
     struct json json = json_to_stdout();
 
     if (as_json) {
@@ -83,9 +83,8 @@ static void show_all(const struct jobs *jobs, bool as_json)
     }
 }
 
-static void show_one(const struct job *job, bool as_json)
+static void show_one(const struct job *job, int64_t now, bool as_json)
 {
-    const int64_t now = wall_ms();
     const char *zone = fields_text(&job->line, "zone", NULL);
     struct json json = json_to_stdout();
     struct period period;
@@ -108,6 +107,7 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
     struct jobs jobs;
     char *text;
     const int error = record_file_read(where->mount, "jobs", NULL, &text);
+    const int64_t now = wall_ms() - cluster_date_ahead_ms(where->mount);
     int code = 0;
 
     have_answers();
@@ -116,11 +116,11 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
     if (!jobs_parse(text, where->path, where->listed, &jobs)) {
         code = record_file_fail(where->mount, "jobs", -ENOMEM);
     } else if (!is_named) {
-        show_all(&jobs, as_json);
+        show_all(&jobs, now, as_json);
     } else {
         const struct job *job = jobs_find(&jobs, where->path);
         if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL)
-            show_one(job, as_json);
+            show_one(job, now, as_json);
         else
             code = no_such_job(where);
     }

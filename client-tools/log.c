@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster_date.h"
 #include "display.h"
 #include "log_report.h"
 #include "mount_path.h"
@@ -217,6 +218,7 @@ int log_main(int argc, char *argv[])
     struct log_reader reader = {.out = stdout, .path = where.path};
     struct json json = json_to_stdout();
     const char *mount = NULL;
+    const char *since = NULL;
     bool follows = false;
     int option;
 
@@ -224,6 +226,7 @@ int log_main(int argc, char *argv[])
     while ((option = getopt_long(argc, argv, "fh", long_options, NULL)) != -1) {
         switch (option) {
         case 's':
+            since = optarg;
             if (log_parse_since(optarg, wall_ms(), &reader.since_ms))
                 break;
             tell("--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
@@ -248,5 +251,7 @@ int log_main(int argc, char *argv[])
     }
     if (mount_path_find(mount, argv[optind], &where, &failure) != 0)
         return failure_tell(&failure);
+    if (since != NULL) /* events have the cluster's date */
+        log_parse_since(since, wall_ms() - cluster_date_ahead_ms(where.mount), &reader.since_ms);
     return show(&where, &reader, follows);
 }

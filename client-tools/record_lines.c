@@ -10,7 +10,8 @@
 #include "display.h"
 #include "tool.h"
 
-/* The end of the year 9999 in milliseconds. */
+/* The end of the year 9999 in milliseconds. A later time counts as unknown. It is no damage, since
+ * a wrong clock or any user can record one. */
 #define TIME_MAX UINT64_C(253402300799999)
 
 /* The greatest value of a key that is a number; 0: it is a text. */
@@ -20,9 +21,9 @@ static uint64_t maximum_of(const char *key)
         const char *keys;
         uint64_t maximum;
     } numbers[] = {
-        {" time since start stop first last_success plain notable age_ms ", TIME_MAX},
-        {" due period_begin period_end ", TIME_MAX / 1000},
-        {" uid by_uid pid by_pid code attempts overtime done by_others ", UINT32_MAX},
+        {" time since start stop first last_success plain notable age_ms ", UINT64_MAX},
+        {" due period_begin period_end ", UINT64_MAX},
+        {" uid by_uid pid by_pid code attempts overtime done done_early by_others ", UINT32_MAX},
         {" id seq token runs failures ", UINT64_MAX},
     };
     char word[FIELD_KEY_MAX + 3];

@@ -8,6 +8,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "cluster_date.h"
 #include "fields.h"
 #include "fs/base/reserved_names.h"
 #include "zone.h"
@@ -20,7 +21,8 @@ struct record {
     uint64_t period_begin;                                      /* of the latest attempt */
     uint64_t period_end;
     bool is_done;
-    bool is_own; /* no other user has made an attempt in that period */
+    bool is_done_early; /* the present period was done before it began */
+    bool is_own;        /* no other user has made an attempt in that period */
 };
 
 /* Returns 0 or a positive errno. */
@@ -54,6 +56,7 @@ static int read_record(const struct place *place, struct record *ret_record)
     fields_number(&fields, "period_begin", &ret_record->period_begin);
     fields_number(&fields, "period_end", &ret_record->period_end);
     ret_record->is_done = fields_has(&fields, "done", "1");
+    ret_record->is_done_early = fields_has(&fields, "done_early", "1");
     ret_record->is_own = uid == geteuid() && !fields_has(&fields, "by_others", "1");
     return 0;
 }
@@ -104,6 +107,14 @@ static enum schedule_verdict explain_done(const struct schedule *schedule,
 {
     static const char advice[] = "if that is another job, give each a lock of its own";
 
+    if (record->is_done_early) {
+        fail(
+            ret_failure, EXIT_NOT_DONE,
+            "%s: not run: %s is recorded as done, but a clock was wrong, so that run may have come "
+            "too early ('lockfs jobs' shows its machine, and --forget lets the job run again)",
+            schedule->path, period_words(schedule));
+        return SCHEDULE_REFUSED;
+    }
     if (record->period[0] != '\0' && strcmp(record->period, schedule->run.period) != 0)
         fail(ret_failure, EXIT_NOT_DONE, "%s: not run: what runs once per %s has succeeded; %s",
              schedule->path, record->period, advice);
@@ -144,6 +155,8 @@ enum schedule_verdict schedule_plan(struct schedule *schedule, struct failure *r
                                         (request->zone != NULL ? LOCKFS_RUN_SETS_ZONE : 0)};
     if (!request->has_period)
         return SCHEDULE_DUE;
+    if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
+        return SCHEDULE_REFUSED;
     const int error = read_record(schedule->place, &record);
     if (error != 0)
         fail(ret_failure, exit_code_of(error), "%s: the job's record cannot be read: %s",
@@ -175,8 +188,8 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
         break;
     case ETIME:
         fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: the cluster no longer knows whether %s was done; is this machine's "
-             "clock right?",
+             "%s: not run: %s has not come yet, or the cluster no longer knows whether it was "
+             "done; is this machine's clock right?",
              path, period_words(schedule));
         break;
     case EXDEV:
@@ -222,6 +235,11 @@ enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct f
 {
     int error = ask_to_begin(schedule, fd);
 
+    if (error == ETIME) {
+        if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
+            return SCHEDULE_REFUSED;
+        error = ask_to_begin(schedule, fd);
+    }
     /* The job has got its zone while this process waited for the lock. */
     if (error == EXDEV) {
         const enum schedule_verdict verdict = schedule_plan(schedule, ret_failure);

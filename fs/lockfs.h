@@ -75,10 +75,11 @@ struct lockfs_run {
 
 /* Records that a run begins under this handle's claim. EALREADY: a run that was due in the period
  * has succeeded. ECANCELED: the attempts of the period are used up. EBUSY: such a run is under way.
- * ETIME: the period is so long past that it is not known any more. EXDEV: the job remembers another
- * zone. EPERM: the job, or a run in the period, belongs to another user. EACCES: the caller may
- * only read the file. EMLINK: the file has several names. ENOSPC, EDQUOT: there is no room for
- * another job. ESTALE and ENODATA as above. A request that fails costs no attempt. */
+ * ETIME: the period is so long past that it is not known any more; or it has not come yet, or this
+ * machine's date is not known to be right. EXDEV: the job remembers another zone. EPERM: the job,
+ * or a run in the period, belongs to another user. EACCES: the caller may only read the file.
+ * EMLINK: the file has several names. ENOSPC, EDQUOT: there is no room for another job. ESTALE and
+ * ENODATA as above. A request that fails costs no attempt. */
 #define LOCKFS_IOC_BEGIN_RUN _IOW('L', 8, struct lockfs_run)
 
 /* Records how that run has ended: by an exit status from 0 to 255, or by LOCKFS_END_SIGNAL with the

@@ -110,6 +110,10 @@ bool node_is_only_voter(const struct node *node);
  * committed or not. */
 bool node_is_alone(const struct node *node);
 bool node_has_voter(const struct node *node, uint64_t id);
+/* The cluster's date (rule C29) at a time since the last step. */
+int64_t node_date_ms(const struct node *node, uint64_t now_ms);
+/* See session_date_error_s(). */
+int64_t node_date_error_s(const struct node *node, uint64_t id);
 /* Whether a drain still waits for a spare to take the vote of this node. That wait is bounded. */
 bool node_hands_vote_over(const struct node *node);
 /* Whether a leader is known, or a majority of the voters is connected. */

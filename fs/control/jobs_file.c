@@ -38,7 +38,7 @@ static const char *done_by(const struct lock_table *table, const struct job *job
                                                                                    : "";
 }
 
-void control__add_job(const struct lock_table *table, const struct job *job, struct text *line)
+void control__add_job(const struct requests *requests, const struct job *job, struct text *line)
 {
     text_string(line, "kind=job path=");
     text_field(line, (struct span){job->path, job->path_len});
@@ -50,8 +50,10 @@ void control__add_job(const struct lock_table *table, const struct job *job, str
         add_count(line, "attempts", job_attempts(job));
     if (job_is_done(job)) {
         add_count(line, "done", 1);
-        add_word(line, "done_by", done_by(table, job));
+        add_word(line, "done_by", done_by(requests->table, job));
     }
+    if (job_was_done_early(job, requests->step->wall_ms / 1000))
+        add_count(line, "done_early", 1);
     if (job_is_by_others(job))
         add_count(line, "by_others", 1);
     add_count(line, "first", (uint64_t)job->first_ms);
@@ -119,7 +121,7 @@ bool control__next_of_jobs(const struct rendering *file, struct text *line)
         reader->key = job->id;
     } while (!control__may_see_job(requests, requests->control->read, job));
     reader->run = 0;
-    control__add_job(requests->table, job, line);
+    control__add_job(requests, job, line);
     return true;
 }
 

@@ -161,7 +161,7 @@ static void add_for_voters(const struct requests *requests, struct text *text,
         struct text labels = {.data = buffer, .size = sizeof buffer - 1};
         if (peer->id == requests->step->config.id ||
             !session_is_voter(requests->session, peer->id) ||
-            (gauge != VOTER_SILENCE && !peer->up) || (gauge == VOTER_DATE && !peer->has_date) ||
+            (gauge != VOTER_SILENCE && !peer->up) || (gauge == VOTER_DATE && !peer->dated_ms) ||
             (gauge == VOTER_ROUND_TRIP && !peer->round_trip_us))
             continue;
         text_string(&labels, "peer=\"");
@@ -171,7 +171,7 @@ static void add_for_voters(const struct requests *requests, struct text *text,
         if (gauge == VOTER_LAG)
             add_sample(text, "gauge", name, help, buffer, peer->behind);
         else if (gauge == VOTER_DATE)
-            add_signed(text, name, help, buffer, peer->date_ahead_s);
+            add_signed(text, name, help, buffer, step_date_ahead_ms(requests->step, peer) / 1000);
         else
             add_seconds(text, name, help, buffer,
                         gauge == VOTER_SILENCE ? step_silent_ms(requests->step, peer->id) * 1000

@@ -98,7 +98,8 @@ void loop__admit(struct daemon *daemon, const char *from, const struct peer_hell
     if (problem)
         return; /* this node's lock table may be out of date */
     snprintf(address, sizeof address, "%.*s", (int)hello->carried.len, hello->carried.data);
-    int error = lock_table_check_join(table, hello->credential, hello->identity, clock_wall_ms());
+    int error = lock_table_check_join(table, hello->credential, hello->identity,
+                                      node_date_ms(daemon->node, clock_ms()));
     const bool is_learner = lock_table_joins_as_learner(table, hello->credential, hello->identity);
     if (is_learner)
         loop__host_of(from, address);

@@ -55,6 +55,29 @@ static void sample_round_trips(struct daemon *daemon)
     }
 }
 
+/* A date must be wrong at two checks in a row, because clocks that are all set at once disagree
+ * until their pings have arrived. */
+static void warn_of_dates(struct daemon *daemon, uint64_t now_ms)
+{
+    enum { REPEAT_MS = 3600 * 1000 };
+    for (size_t i = 0; i < daemon->cluster.members_count; i++) {
+        struct contact *contact = &daemon->contacts[i];
+        const uint64_t id = daemon->cluster.members[i].id;
+        const int64_t error_s = node_date_error_s(daemon->node, id);
+        if (!error_s) {
+            contact->date_warning_ms =
+                MAX(contact->date_warning_ms, now_ms + 3 * LIMIT_PING_MS / 2);
+        } else if (now_ms >= contact->date_warning_ms) {
+            contact->date_warning_ms = now_ms + REPEAT_MS;
+            report_warning("the clock of node %s is %" PRId64
+                           " s %s the voters' median, so that node runs no job with --once-per. "
+                           "'lockfs doctor' tells more",
+                           cluster_name(&daemon->cluster, id).text, MAX(error_s, -error_s),
+                           error_s > 0 ? "ahead of" : "behind");
+        }
+    }
+}
+
 void loop__on_ping_timer(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
@@ -68,6 +91,7 @@ void loop__on_ping_timer(uv_timer_t *timer)
         loop__watch_majority(daemon);
         loop__rekey_advance(daemon);
         sample_round_trips(daemon);
+        warn_of_dates(daemon, now_ms);
     }
     const uint64_t pause_ms = send_due_pings(daemon, now_ms) - now_ms;
     uv_timer_start(timer, loop__on_ping_timer, MAX(pause_ms, PING_SLACK_MS), 0);
@@ -127,9 +151,8 @@ void loop__on_ping(void *context, uint64_t from, const struct peer_ping *ping)
     daemon->edge_peers[at].heard_ms = clock_ms();
     daemon->edge_peers[at].behind = applied > ping->applied ? applied - ping->applied : 0;
     daemon->edge_peers[at].disk = ping->disk;
-    daemon->edge_peers[at].has_date = ping->date_s != 0;
-    daemon->edge_peers[at].date_ahead_s =
-        (int64_t)(ping->date_s - (uint64_t)clock_wall_ms() / 1000);
+    daemon->edge_peers[at].date_ms = ping->date_ms;
+    daemon->edge_peers[at].dated_ms = ping->date_ms ? daemon->edge_peers[at].heard_ms : 0;
     const bool has_new_key = ping->newest_key > contact->newest_key;
     contact->newest_key = ping->newest_key;
     contact->seeks = ping->seeks;

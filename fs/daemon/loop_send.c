@@ -57,7 +57,7 @@ void loop__ping_at(struct daemon *daemon, size_t at)
                              .key = cluster->keys.items[0].number,
                              .newest_key = peer_keys_newest(&cluster->keys),
                              .disk = node_disk_health(daemon->node),
-                             .date_s = (uint64_t)clock_wall_ms() / 1000,
+                             .date_ms = clock_wall_ms(),
                              .offer = loop__rekey_offer(daemon, &cluster->members[at]),
                              .seeks = seeks_member(daemon)};
     if (cluster->members[at].learner)

@@ -224,11 +224,22 @@ void loop__commit(struct daemon *daemon)
     fuse_edge_commit(daemon->fuse);
 }
 
+/* Other nodes learn at once that the wall clock was set, since their dates depend on it (rule C29).
+ */
+static void announce_date(struct daemon *daemon, const struct node_event *event)
+{
+    const int64_t leap_ms = event->wall_ms - (int64_t)event->now_ms - daemon->wall_origin_ms;
+    daemon->wall_origin_ms += leap_ms;
+    if (MAX(leap_ms, -leap_ms) > LIMIT_DATE_SLACK_MS && daemon->peers && !daemon->stopping)
+        loop__ping(daemon, 0);
+}
+
 void loop__step_once(struct daemon *daemon, struct node_event *event)
 {
     daemon->step_ns = clock_ns();
     event->now_ms = daemon->step_ns / 1000000;
     event->wall_ms = clock_wall_ms();
+    announce_date(daemon, event);
     event->paused_ms = check_pause(daemon);
     event->log_room = daemon->wal ? wal_room(daemon->wal) : 0;
     event->log_grows = daemon->wal && !wal_is_short_of_room(daemon->wal);

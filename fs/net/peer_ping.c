@@ -25,7 +25,8 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
                        .newest_key = ping->newest_key,
                        .disk = ping->disk,
                        .seeks = ping->seeks,
-                       .date_s = ping->date_s,
+                       .date_s = (uint64_t)ping->date_ms / 1000,
+                       .date_fraction = (uint32_t)((uint64_t)ping->date_ms % 1000 + 1),
                        .leader = ping->leader,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
@@ -44,6 +45,14 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
     return sizeof mark + stream.bytes_written;
 }
 
+/* The date is bounded, so that no arithmetic on it overflows. */
+static int64_t date_of(const lockfs_Ping *ping)
+{
+    const int64_t date_s =
+        ping->date_s < LIMIT_JOB_TIME_S ? (int64_t)ping->date_s : LIMIT_JOB_TIME_S;
+    return date_s ? date_s * 1000 + (ping->date_fraction ? ping->date_fraction - 1 : 500) : 0;
+}
+
 bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
 {
     lockfs_Ping in;
@@ -58,7 +67,7 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
                                    .newest_key = in.newest_key,
                                    .disk = (enum disk_health)in.disk,
                                    .seeks = in.seeks,
-                                   .date_s = in.date_s,
+                                   .date_ms = date_of(&in),
                                    .leader = in.leader,
                                    .offer.number = in.offer.number,
                                    .contacts_count = in.contacts_count};

@@ -17,7 +17,7 @@ struct peer_ping {
     enum disk_health disk; /* of the sender */
     struct peer_key offer; /* the next key of the receiver; its number is 0 if there is none */
     bool seeks;            /* the sender does not reach some member that may vote */
-    uint64_t date_s;       /* the Unix time of the sender, only for diagnosis; 0: not sent */
+    int64_t date_ms;       /* the wall clock of the sender; 0: not sent */
     uint64_t leader;       /* to a learner: the one that the sender knows of, or 0 */
     /* The voters that the sender reaches, so that two members that have both moved find each other,
      * and a learner finds new voters. They are left out for a receiver whose last ping did not have

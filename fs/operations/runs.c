@@ -52,6 +52,8 @@ int requests__begin_run(struct requests *requests, const struct node_request *re
         return -ENODATA;
     if (handle->run == handle->token)
         return -EBUSY;
+    if (!session_date_allows(requests->session, &command.begin))
+        return -ETIME;
     if (may_write(requests, request, handle))
         command.begin.flags |= RUN_MAY_WRITE;
     error = requests__submit(requests, request, &command, handle->number, false);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "fs/base/quota.h"
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_order = offsetof(struct job, in_order);
@@ -197,7 +198,8 @@ static void merge_tallies(struct job *job, int64_t due_s)
                                .success_due_s = (gone->is_done ? gone : kept)->success_due_s,
                                .attempts = TALLY_MERGED,
                                .is_done = kept->is_done || gone->is_done,
-                               .by_others = kept->by_others || gone->by_others};
+                               .by_others = kept->by_others || gone->by_others,
+                               .is_early = kept->is_early && gone->is_early};
     remove_tally(job, gone);
 }
 
@@ -217,8 +219,47 @@ static void count_attempt(struct job *job, const struct run *run)
     tally.first_due_s = earlier(tally.first_due_s, run->due_s);
     tally.last_due_s = later(tally.last_due_s, run->due_s);
     tally.attempts++;
+    tally.is_early = false;
     tally.by_others |= run->uid && run->uid != job->uid;
     job->tallies[job->tallies_count++] = tally;
+}
+
+/* Early periods. The wrong clock of an only voter, or of a node that runs 0.9.0, can record a
+ * period that has not come. That shows only while the date is right again and the period is still
+ * ahead. */
+
+static void note_tallies(struct lock_table *table, const struct job *job)
+{
+    for (uint32_t i = 0; i < job->tallies_count; i++)
+        if (!job->tallies[i].is_early)
+            table->tallies_begin_s = later(table->tallies_begin_s, job->tallies[i].begin_s);
+}
+
+/* Other commands may come from a node that does not know the cluster's date yet. The margin is
+ * twice that by which a run may be early, so that no caller can cause a search. */
+void lock_table__mark_early_periods(struct lock_table *table, const struct command *command)
+{
+    const int64_t latest_s = command->stamp_ms / 1000 + 2 * LIMIT_DATE_ERROR_MS / 1000;
+    if (table->tallies_begin_s <= latest_s || !lock_table_has_format(table, FORMAT_0_10) ||
+        (command->type != COMMAND_ACQUIRE && !command_is_leaders(command->type)))
+        return;
+    table->tallies_begin_s = INT64_MIN;
+    for (uint32_t slot = table->jobs_in_order.head; slot;
+         slot = job_at(table, slot)->in_order.next) {
+        struct job *job = job_at(table, slot);
+        for (uint32_t i = 0; i < job->tallies_count; i++)
+            job->tallies[i].is_early |= job->tallies[i].begin_s > latest_s;
+        note_tallies(table, job);
+    }
+}
+
+bool job_was_done_early(const struct job *job, int64_t at_s)
+{
+    for (const struct job_tally *tally = job->tallies; tally < job->tallies + job->tallies_count;
+         tally++)
+        if (tally->is_early && tally->is_done && tally->begin_s <= at_s && at_s < tally->end_s)
+            return true;
+    return false;
 }
 
 /* Adding and removing records */
@@ -230,6 +271,7 @@ uint32_t lock_table__put_job(struct lock_table *table, const struct job *from)
         return 0;
     struct job *job = job_at(table, slot);
     *job = *from;
+    note_tallies(table, job);
     list_append(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_add(&table->jobs_by_id, hash_number(job->id), slot);
     index_add(&table->jobs_by_path, path_hash(path_of(job)), slot);
@@ -546,6 +588,7 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
     if (!begin->period_end_s)
         return;
     count_attempt(job, &run);
+    note_tallies(table, job);
     job->period_begin_s = begin->period_begin_s;
     job->period_end_s = begin->period_end_s;
     lock_table__set_text(job->period, sizeof job->period, begin->period);

@@ -23,6 +23,7 @@ struct job_tally {
     uint32_t attempts;     /* TALLY_MERGED: it stands for several old periods */
     bool is_done;
     bool by_others; /* a user other than root and the job's owner made an attempt */
+    bool is_early;  /* after its last attempt, the cluster's date was before its beginning */
 };
 
 #define TALLY_MERGED UINT32_MAX
@@ -100,6 +101,9 @@ const struct run *lock_table_previous_run(const struct lock_table *table, const 
 bool job_is_done(const struct job *job);
 bool job_is_by_others(const struct job *job);
 uint64_t job_attempts(const struct job *job);
+
+/* Whether a wrong clock has used up the period around this time before it began. */
+bool job_was_done_early(const struct job *job, int64_t at_s);
 
 bool run_has_succeeded(const struct run *run);
 /* The name of an end, as `.lockfs/jobs` shows it. */

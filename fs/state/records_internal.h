@@ -415,6 +415,9 @@ struct lock_table {
     struct index jobs_by_id;
     struct index jobs_by_path;
     struct index runs_by_token;
+    /* No tally begins later, unless it is early. This only saves searches, and is in no snapshot.
+     */
+    int64_t tallies_begin_s;
     int64_t jobs_dropped_s; /* the periods of all dropped jobs had ended by then */
     uint64_t *marks;        /* a bit for each claim, used within one query; not part of the state */
     uint64_t *work;         /* see lock_table_work(); not part of the state */

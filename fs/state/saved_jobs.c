@@ -71,6 +71,7 @@ static bool is_run(const struct run *run)
 static void save_tally(const struct job_tally *from, lockfs_SnapshotTally *to)
 {
     TALLY_NUMBERS(SAVE_NUMBER)
+    to->is_early = from->is_early;
 }
 
 bool lock_table__save_job(const struct lock_table *table, struct lock_table_cursor *cursor,
@@ -117,6 +118,7 @@ static bool restore_tally(const lockfs_SnapshotTally *from, struct job_tally *to
 {
     bool fits = true;
     TALLY_NUMBERS(RESTORE_NUMBER)
+    to->is_early = from->is_early;
     return fits;
 }
 
@@ -163,7 +165,7 @@ bool lock_table__restore_run(struct lock_table *table, const lockfs_SnapshotRun 
 static uint64_t mix_tally(uint64_t digest, const struct job_tally *from)
 {
     TALLY_NUMBERS(MIX_NUMBER)
-    return digest;
+    return digest + from->is_early;
 }
 
 static uint64_t mix_run(uint64_t digest, const struct run *from)

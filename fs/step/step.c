@@ -46,6 +46,13 @@ const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id
     return NULL;
 }
 
+/* The peer's date is carried forward by the clock of leases, so a step of this machine's wall clock
+ * shows at once. */
+int64_t step_date_ahead_ms(const struct step *step, const struct node_edge_peer *peer)
+{
+    return peer->date_ms + (int64_t)(step->now_ms - peer->dated_ms) - step->own_wall_ms;
+}
+
 bool step_peer_is_up(const struct step *step, uint64_t id)
 {
     const struct node_edge_peer *peer = step_edge_peer(step, id);

@@ -13,7 +13,8 @@ struct step {
     struct node_config config;
     /* These come from the event of the current step. */
     uint64_t now_ms;
-    int64_t wall_ms;
+    int64_t own_wall_ms; /* by this machine's clock */
+    int64_t wall_ms;     /* the cluster's date (rule C29) */
     uint64_t log_room;
     uint64_t snapshot_room;
     bool log_grows;
@@ -59,6 +60,8 @@ void step_fail_outdated(struct step *step);
 
 /* What the edges know of the connection to another node, or NULL. */
 const struct node_edge_peer *step_edge_peer(const struct step *step, uint64_t id);
+/* By how much the date of a peer that has sent one is ahead of this machine's. */
+int64_t step_date_ahead_ms(const struct step *step, const struct node_edge_peer *peer);
 /* Whether a node is this one, or is connected and not silent. */
 bool step_peer_is_up(const struct step *step, uint64_t id);
 /* For how long nothing was received from another node; 0 if that is less than LIMIT_SILENT_MS. */

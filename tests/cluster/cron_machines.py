@@ -170,6 +170,7 @@ class World:
             self.scrape()
             self.now = min(end, self.now - self.now % HOUR_S + HOUR_S)
             write(self.shared + "/clock", "%d\n" % self.now)
+            must(lambda: all(machine.node.state()["date_ahead_ms"] == "0" for machine in self.up()), "the dates agree")
             for machine in self.up():
                 before = machine.last_pid()
                 machine.wake_cron()

@@ -100,9 +100,12 @@ def test():
     voter_is_late(leader, other)
 
     set_clock(one, 3600)
-    finds(leader, "with a date that is ahead",
-          r"^clocks +warning +the date here is 3[56]\d\d s behind that of %s," % one.name)
-    finds(one, "on the machine whose date is ahead", r"^clocks +warning .* ahead of that of node. node.,")
+    for node, where in ((leader, "with a date that is ahead"), (one, "on the machine whose date is ahead")):
+        finds(node, where, r"^clocks +FAULT +the date of %s is more than" % one.name)
+    code, said = one.eye().code_and_output([t.BUILD + "/lockfs", "run", "--once-per", "day", "--time-zone", "UTC",
+                                            one.path("job"), "true"])
+    t.same((code, "the clock of this machine, %s, is" % one.name in said), (76, True), "lockfs run names the wrong clock")
+    t.ok(t.wait_until(lambda: "the clock of node %s is" % one.name in leader.log()), "the log names the wrong clock")
     set_clock(one, 0)
 
     other.stop()

@@ -238,11 +238,16 @@ static void sink(void *context, const struct node_action *action)
 
 /* Steps */
 
+int64_t nodes_date_ms(const struct nodes *nodes)
+{
+    return (int64_t)(1700000000000 + nodes->true_ms);
+}
+
 static void step(struct nodes *nodes, struct nodes_server *server, struct node_event *event)
 {
     struct sinking sinking = {nodes, server};
     event->now_ms = server->stale_ms ? server->stale_ms : server->now_ms;
-    event->wall_ms = (int64_t)(1700000000000 + nodes->true_ms);
+    event->wall_ms = nodes_date_ms(nodes) + server->wall_ahead_ms;
     event->log_room = server->log_room;
     event->log_grows = server->log_grows;
     event->snapshot_room = server->snapshot_room;
@@ -544,6 +549,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .file_inode = server->file_inode,
         .edge_peers = server->peers,
         .edge_peers_count = NODES_MAX,
+        .compares_dates = server->compares_dates,
     };
     server->memory = calloc(1, node_size(&nodes->limits)); /* what is not touched costs nothing */
     assert(server->memory);

@@ -121,8 +121,10 @@ struct nodes_server {
     uint32_t format; /* the latest one that its daemon knows */
     uint64_t compare_ms;
     bool creates_default_directory;
+    bool compares_dates; /* from its next start on; the test notes the dates in `peers` */
     /* The peers as the network layer reports them. They are up unless the test changes that. */
     struct node_edge_peer peers[NODES_MAX];
+    int64_t wall_ahead_ms;
     bool stopped; /* like SIGSTOP */
     bool cut;     /* its messages are lost, both ways */
     bool holds_writes;
@@ -356,5 +358,8 @@ uint32_t nodes_claims(const struct nodes *nodes, uint32_t at, const char *lock, 
 uint32_t nodes_waiters(const struct nodes *nodes, uint32_t at, const char *lock, uint64_t node);
 uint64_t nodes_applied(const struct nodes *nodes, uint32_t at);
 bool nodes_noticed(const struct nodes *nodes, uint32_t at, enum node_notice_type type);
+
+/* The true Unix time. */
+int64_t nodes_date_ms(const struct nodes *nodes);
 
 #endif

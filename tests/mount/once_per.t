@@ -10,7 +10,7 @@ import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
 DAY = ("--once-per", "day")
-NOON = "2026-06-10 12:00:00"
+NOON = "2020-06-10 12:00:00"
 
 
 class Machine:
@@ -82,7 +82,7 @@ def once(node):
     os.close(holder)
     os.unlink(job[-1])
     t.same(machine.run(*job, "test"), (75, ""), "the record outlasts the file")
-    t.same(Machine("2026-06-11 00:00:00").run(*job, "test", "x"), (0, ""), "the job runs again on the next day")
+    t.same(Machine("2020-06-11 00:00:00").run(*job, "test", "x"), (0, ""), "the job runs again on the next day")
     t.same(machine.run(*job, "test"), (75, ""), "a machine whose clock is behind still finds its day done")
     crowd = [machine.start(*DAY, node.path("crowd"), "echo", "ran") for _ in range(6)]
     t.same(sorted(map(finish, crowd)), [(0, "ran\n")] + [(75, "")] * 5, "of six at once, one runs")
@@ -115,7 +115,7 @@ def names(node):
 
 
 def early(node):
-    result = Machine("2026-06-10 23:59:58").run("--timeout", "1s", *DAY, node.path("early"), "date", "+%d")
+    result = Machine("2020-06-10 23:59:58").run("--timeout", "1s", *DAY, node.path("early"), "date", "+%d")
     t.same(result, (0, "11\n"), "a start that counts for the next period waits for it, apart from --timeout")
 
 
@@ -160,7 +160,7 @@ def record(node):
 
 def zones(node):
     # It is the 10th in Los Angeles, and the 11th in Tokyo.
-    now = "2026-06-10 20:00:00"
+    now = "2020-06-10 20:00:00"
     west, east = Machine(now, "America/Los_Angeles"), Machine(now, "Asia/Tokyo")
     job = (*DAY, node.path("zones"))
     holder = t.flock_file(job[-1], t.EXCLUSIVE)
@@ -171,13 +171,13 @@ def zones(node):
     os.close(holder)
     t.same([finish(first), finish(second)], [(0, "America/Los_Angeles\n"), (75, "")],
            "two machines whose dates differ run a new job once")
-    east.set("2026-06-11 08:00:00")
+    east.set("2020-06-11 08:00:00")
     t.same(east.run(*job, "-c", "echo $TZ"), (0, "Asia/Tokyo\n"),
            "the next day begins in the job's zone, and the command keeps its own TZ")
     says(Machine(now, TZDIR=t.base()).run(*job, "true"), 69, "tzdata", "a machine without the job's zone refuses")
-    east.set("2026-06-12 08:00:00")
+    east.set("2020-06-12 08:00:00")
     east.run("--time-zone", "Europe/Berlin", *job, "true")
-    says(east.run("--verbose", *job, "true"), 75, "2026-06-12 00:00:00 CEST", "--time-zone replaces the job's zone")
+    says(east.run("--verbose", *job, "true"), 75, "2020-06-12 00:00:00 CEST", "--time-zone replaces the job's zone")
     says(Machine(zone="Europe/Berlinn").run(*DAY, node.path("typo"), "true"), 69, "--time-zone",
          "an unknown TZ is not taken for UTC")
 
@@ -192,13 +192,13 @@ def periods_end(node):
              "a waiter behind an earlier period's run reports that its period is over")):
         waiter = machine.start(*job, "echo", "ran")
         await_waiters(node, 1)
-        machine.set("2026-06-%s 00:00:00" % day)
+        machine.set("2020-06-%s 00:00:00" % day)
         result = finish(waiter)
         says(result, code, words or result[1] and "nothing", label)
         await_waiters(node, 0)
     waiter = machine.start(*job, "echo", "ran")
     await_waiters(node, 1)
-    machine.set("2026-06-13 00:00:00")
+    machine.set("2020-06-13 00:00:00")
     t.same((finish(hung, "0")[0], finish(waiter)[0], ends(node, "hung")), (0, 76, ["exit 0"]),
            "a waiter that is granted the lock after its period does not run")
     t.same(machine.run(*job, "true"), (0, ""),
@@ -206,8 +206,25 @@ def periods_end(node):
 
     waiter = machine.start("--verbose", "--retry-every", "100ms", *DAY, t.base() + "/nowhere", "true")
     waiter.stdout.readline()
-    machine.set("2026-06-15 00:00:00")
+    machine.set("2020-06-15 00:00:00")
     t.same(finish(waiter)[0], 69, "--retry-every ends with the period, too")
+
+
+def wrong_dates(node):
+    says(Machine("2200-01-01 12:00:00").run(*DAY, node.path("ahead"), "true"), 76, "clock",
+         "a period that has not come is refused")
+    Machine("9999-12-31 23:59:60").run("--record", node.path("absurd"), "true")
+    t.same([t.run([LOCKFS, command, "--mount", node.mount]).returncode for command in ("jobs", "log")], [0, 0],
+           "a run with an absurd date spoils no report")
+
+    machine = Machine("2020-06-11 03:00:00")
+    alone = t.Node(environment=dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=machine.clock)).start()
+    job = (*DAY, alone.path("nightly"), "true")
+    machine.run(*job)
+    machine.set(NOON)
+    machine.run(*job)
+    machine.set("2020-06-11 03:00:00")
+    says(machine.run("-E", "0", *job), 76, "a clock was wrong", "a day that the only voter has run early is not skipped silently")
 
 
 def usage(node):
@@ -220,7 +237,7 @@ def usage(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, names, early, attempts, record, zones, periods_end, usage):
+    for part in (once, names, early, attempts, record, zones, periods_end, wrong_dates, usage):
         t.note(part.__name__)
         part(node)
 

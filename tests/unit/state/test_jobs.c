@@ -8,6 +8,7 @@
 #include "fs/state/backup.h"
 #include "fs/state/jobs.h"
 #include "fs/state/snapshot.h"
+#include "fs/wire/format.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
@@ -160,6 +161,26 @@ static void test_periods(void)
     tap_equal(run("a", TODAY + 3652, 0), -ETIME, "merged old periods do not run again");
     tap_ok(run("a", TODAY, 0) < 0, "merging periods keeps today's success");
     tap_equal(run("a", TODAY + 1, 0), 0, "merging periods leaves tomorrow open");
+}
+
+static void test_early_periods(void)
+{
+    const int64_t tomorrow_s = on_day(TODAY + 1).due_s;
+    begin_test();
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10 - 1});
+    run("a", TODAY + 1, 0);
+    run("a", TODAY, 0);
+    tap_ok(!job_was_done_early(job_of("a"), tomorrow_s), "the format of 0.9.0 marks no period");
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10});
+    tap_ok(job_was_done_early(job_of("a"), tomorrow_s) &&
+               !job_was_done_early(job_of("a"), tomorrow_s - DAY_S),
+           "the upgrade marks the periods that have not come");
+    run("b", TODAY + 1, 1);
+    run("b", TODAY, 0);
+    root.now_ms += DAY_S * INT64_C(1000);
+    tap_equal(run("a", TODAY + 1, 0), -EALREADY, "an early period does not run twice");
+    tap_ok(run("b", TODAY + 1, 0) == 0 && !job_was_done_early(job_of("b"), tomorrow_s),
+           "a success in time after an early failure is not early");
 }
 
 static void test_ends(void)
@@ -578,6 +599,7 @@ int main(void)
     const char *seed = getenv("SEED");
     const char *rounds = getenv("ROUNDS");
     test_periods();
+    test_early_periods();
     test_ends();
     test_many_at_once();
     test_owners();

@@ -191,6 +191,8 @@ static void test_clocks(void)
     prepend(facts.metrics, "lockfs_peer_date_ahead_seconds{peer=\"b\"} -60\n"
                            "lockfs_peer_date_ahead_seconds{peer=\"c\"} -59\n");
     expect(AREA_CLOCKS, SEVERITY_WARNING, "60 s ahead of that of b c,");
+    prepend(facts.status, "date disputed\nwrong_dates b\n");
+    expect(AREA_CLOCKS, SEVERITY_FAULT, "that of b, and no majority");
     strcpy(facts.metrics, "lockfs_serving 1\n");
     expect(AREA_CLOCKS, SEVERITY_UNCHECKED, "no other voter has sent");
     prepend(facts.status, "role follower\nleader b\n");

@@ -171,7 +171,8 @@ static void damaged_jobs(void)
     add("kind=later a=1\nkind=job path=/o\033ther\n");
     add_run(3, "end=exit code=7");
     add("kind=job path=/%080d\nkind=run start=99999999999999999 end=killed\nkind=job path=/cu", 0);
-    tap_equal(report(false, midnight(2)), 4, "damaged lines are counted, and unknown ones not");
+    tap_equal(report(false, midnight(2)), 3,
+              "damaged lines are counted, but neither unknown ones nor absurd dates");
     shows("#?#", "a damaged run is no gap");
     shows("\\033c\\302\\233\303\244\n", "control characters are escaped, and letters are not");
     check(false, "exit 7", "the runs of a damaged job are not given to the one before it");

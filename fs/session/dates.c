@@ -1,0 +1,140 @@
+/*
+ * The cluster's date is the median of the voters' wall clocks (rule C29). Each node finds it by
+ * itself, from the dates in pings, so the leader's clock counts no more than that of another voter.
+ */
+#include "session_internal.h"
+
+/* The dates of some members minus this machine's, in ascending order. */
+struct offsets {
+    size_t count;
+    int64_t ms[RAFT_VOTERS_MAX + LIMIT_DATE_WITNESSES];
+};
+
+static bool is_error(int64_t offset_ms)
+{
+    return offset_ms > LIMIT_DATE_ERROR_MS || offset_ms < -LIMIT_DATE_ERROR_MS;
+}
+
+/* Returns false if the member has sent no date lately. */
+static bool find_offset(const struct step *step, uint64_t id, int64_t *ret_ms)
+{
+    const struct node_edge_peer *peer = step_edge_peer(step, id);
+    *ret_ms = 0;
+    if (id == step->config.id)
+        return true;
+    if (!peer || !peer->dated_ms || step->now_ms >= peer->dated_ms + LIMIT_SILENT_MS)
+        return false;
+    /* Clocks that agree correct nothing, or stamps would vary with the delays of pings. */
+    const int64_t ahead_ms = step_date_ahead_ms(step, peer);
+    if (ahead_ms < -LIMIT_DATE_SLACK_MS || peer->date_ms - step->own_wall_ms > LIMIT_DATE_SLACK_MS)
+        *ret_ms = ahead_ms;
+    return true;
+}
+
+static void add_offset(struct offsets *offsets, int64_t ms)
+{
+    size_t at = offsets->count++;
+    for (; at && offsets->ms[at - 1] > ms; at--)
+        offsets->ms[at] = offsets->ms[at - 1];
+    offsets->ms[at] = ms;
+}
+
+/* The distance between the two in the middle; 0 if their number is odd. */
+static int64_t middle_gap_ms(const struct offsets *offsets)
+{
+    return offsets->ms[offsets->count / 2] - offsets->ms[(offsets->count - 1) / 2];
+}
+
+/* Of two in the middle, this takes the one that is nearer to this machine's date. */
+static int64_t median_ms(const struct offsets *offsets)
+{
+    const int64_t low_ms = offsets->ms[(offsets->count - 1) / 2];
+    const int64_t high_ms = offsets->ms[offsets->count / 2];
+    return low_ms + high_ms > 0 ? low_ms : high_ms;
+}
+
+/* A tie is broken by the spares, and by the last dates of silent members. Learners are not trusted
+ * with that (rule C24). */
+static void add_witnesses(const struct session *session, struct offsets *offsets)
+{
+    const struct step *step = session->step;
+    const struct node_edge_peer *peers = step->config.edge_peers;
+    const size_t most = offsets->count + LIMIT_DATE_WITNESSES;
+    for (size_t i = 0; i < step->config.edge_peers_count && peers[i].id && offsets->count < most;
+         i++) {
+        int64_t ms;
+        if (peers[i].learner)
+            continue;
+        const bool is_recent = find_offset(step, peers[i].id, &ms);
+        if (is_recent && !session_is_voter(session, peers[i].id))
+            add_offset(offsets, ms);
+        else if (!is_recent && peers[i].dated_ms)
+            add_offset(offsets, step_date_ahead_ms(step, &peers[i]));
+    }
+}
+
+static enum date_verdict compare_dates(const struct session *session, int64_t *ret_offset_ms)
+{
+    struct offsets offsets = {.count = 0};
+    uint64_t voters[RAFT_VOTERS_MAX];
+    const size_t count = raft_get_voters(replica_raft(session->replica), voters);
+    for (size_t i = 0; i < count; i++) {
+        int64_t ms;
+        if (find_offset(session->step, voters[i], &ms))
+            add_offset(&offsets, ms);
+    }
+    /* A node that has just started waits for a majority. Later any other voter must do, since a
+     * node can work while it reaches only the leader. */
+    const bool is_new = session->step->now_ms < session->dates.first_ms + LIMIT_SILENT_MS;
+    const size_t others = offsets.count - session_is_voter(session, session->step->config.id);
+    *ret_offset_ms = 0;
+    if (offsets.count <= count / 2 && (is_new || !others))
+        return DATE_UNKNOWN;
+    if (middle_gap_ms(&offsets) > LIMIT_DATE_SLACK_MS)
+        add_witnesses(session, &offsets);
+    *ret_offset_ms = median_ms(&offsets);
+    if (is_error(middle_gap_ms(&offsets)))
+        return DATE_DISPUTED;
+    return is_error(*ret_offset_ms) ? DATE_WRONG : DATE_RIGHT;
+}
+
+int64_t session_judge_date(struct session *session)
+{
+    const struct step *step = session->step;
+    struct dates *dates = &session->dates;
+    if (!step->started || !step->config.compares_dates)
+        return step->own_wall_ms;
+    if (!dates->first_ms)
+        dates->first_ms = step->now_ms;
+    /* The steps of one millisecond share a comparison. */
+    if (dates->at_ms != step->now_ms || dates->own_wall_ms != step->own_wall_ms) {
+        dates->at_ms = step->now_ms;
+        dates->own_wall_ms = step->own_wall_ms;
+        dates->verdict = compare_dates(session, &dates->offset_ms);
+    }
+    return step->own_wall_ms + dates->offset_ms;
+}
+
+enum date_verdict session_date_verdict(const struct session *session)
+{
+    return session->dates.verdict;
+}
+
+int64_t session_date_error_s(const struct session *session, uint64_t id)
+{
+    int64_t ms;
+    if (session->dates.verdict == DATE_UNKNOWN || !find_offset(session->step, id, &ms))
+        return 0;
+    ms -= session->dates.offset_ms;
+    return is_error(ms) ? ms / 1000 : 0;
+}
+
+/* The caller may have read the clock before it was set right, so `due_s` is checked too. A run may
+ * be late, since it may have waited for its lock. */
+bool session_date_allows(const struct session *session, const struct run_begin *begin)
+{
+    if (!begin->period_end_s || !session->step->config.compares_dates)
+        return true;
+    return session->dates.verdict == DATE_RIGHT &&
+           begin->due_s <= (session->step->wall_ms + LIMIT_DATE_ERROR_MS) / 1000;
+}
