@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
 """
-Clients use locks and files on real daemons with their supervisors, under random faults, and all that
-they are told is linearizable. blackbox/README.md describes the test, and its environment variables.
+Clients use locks, files, lockfiles, jobs and backups on real daemons with their supervisors, under random
+faults. All that they are told is linearizable, and what is no longer held comes free.
+blackbox/README.md describes the test, and its environment variables.
 
 With the directory of a round that has failed as its argument, it judges that round again.
 """
@@ -16,7 +17,7 @@ import time
 
 import cluster_test as c
 import lockfs_test as t
-from blackbox import clients, faults, judge, lies, machines
+from blackbox import backups, clients, faults, judge, lasting, lies, machines, models
 
 FAULTS_S = 60 * float(os.environ.get("MINUTES") or 1)
 FAULTS = (os.environ.get("FAULTS") or "network,process,members").split(",")
@@ -30,88 +31,138 @@ STEADY_CALLS = 20
 STEADY_MAX_S = 90
 TAKEOVERS = 8
 OPTIONS = ("--snapshot-log-bytes", "131072")
+# An idle machine would lose its lockfile after a minute of silence, which no load explains.
+IDLE_TTL_S = 45
+WORK = clients.FILE_WORK + clients.LOCK_WORK + clients.LASTING_WORK
+
+now = clients.clock()
 
 
 class Rounds:
     """Each round has keys of its own, and is judged and removed before the next one begins. So a
     long run needs no more memory than a short one."""
 
-    def __init__(self, fleet, seed, steady):
-        self.fleet, self.seed, self.steady = fleet, seed, steady
+    def __init__(self, fleet, seed):
+        self.fleet, self.seed = fleet, seed
         self.token, self.counts, self.granted = 0, collections.Counter(), set()
         self.everywhere = {m.number: m.outside(m.node.mount) for m in fleet.machines}
         self.clients = []
-        for work in clients.FILE_WORK + clients.LOCK_WORK:
-            self.clients += [(m.node.agent(), {m.number: m.node.mount}, work) for m in fleet.machines]
+        for work in WORK:
+            if work not in clients.ROAMING_WORK:
+                self.clients += [(m.node.agent(), {m.number: m.node.mount}, work) for m in fleet.machines]
             if work not in clients.RESIDENT_WORK:
                 self.clients.append((t.Agent(), self.everywhere, work))
         self.reader = t.Agent()
 
     def shell(self, script):
-        """Runs the script in the root of a mount, again and again until it succeeds."""
-        machine = self.fleet.members[0]
-        if not machines.patiently(lambda: machine.shell(60, script)[0] == 0, 60):
-            raise RuntimeError("%s: %r" % (script, machine.shell(60, script)))
+        """Runs the script in the root of a mount until it succeeds, and returns its output. A learner
+        could not remove the locks of others."""
+        machine, tries = self.fleet.may_vote()[0], []
+        if not machines.patiently(lambda: tries.append(machine.shell(60, script)) or tries[-1][0] == 0, 60):
+            raise RuntimeError("%s: %r" % (script, tries[-1]))
+        return tries[-1][1]
 
-    def record(self, directory, name, seconds, injector, is_enough):
-        """Runs the clients and the faults, and reads all files once more."""
-        made = clients.directories(name, seconds)
-        self.shell("for d in %s; do test -d $d || mkdir $d; done; " % " ".join(made) +
-                   "".join("echo %s >|%s/.limit; " % (limit, path) for path, limit in made.items() if limit))
-        began = clients.clock()()
-        plan = dict(name=name, directory=directory, seed=self.seed, steady=self.steady, began=began,
-                    end=began + int(seconds) * clients.SECOND, long_s=0.1 if self.steady else TTL_S,
-                    token_before=self.token)
+    def prepare(self, name, seconds, steady, **more):
+        directory = "%s/%s" % (t.base(), name)
+        os.mkdir(directory)
+        self.shell(clients.preparation(name, seconds))
+        began = now()
+        plan = dict(name=name, directory=directory, seed=self.seed, steady=steady, began=began,
+                    end=began + int(seconds) * clients.SECOND, long_s=0.1 if steady else TTL_S,
+                    token_before=self.token, ttl_s=TTL_S, **more)
         with open(directory + "/round.json", "w") as file:
             json.dump(plan, file)
-        for number, (agent, paths, work) in enumerate(self.clients, 1):
-            agent.begin("run_client", number, paths, plan, work)
+        return plan
+
+    def record(self, plan, injector, is_enough, works):
+        """Runs the clients and the faults, and reads all files once more."""
+        directory = plan["directory"]
+        running = [agent.begin("run_client", number, paths, plan, work)
+                   for number, (agent, paths, work) in enumerate(self.clients, 1) if work in works]
         try:
-            injector.run(directory + "/faults.log", lambda: is_enough(directory) or clients.clock()() > plan["end"])
+            injector.run(directory, lambda: is_enough(directory) or now() > plan["end"])
             self.fleet.settle()
         finally:
             c.touch(directory + "/stop")
-        for agent, _, _ in self.clients:
+        for agent in running:
             agent.finish(machines.SETTLE_S)
-        keys = {(r["model"], key) for r in judge.load(directory)[1] for key in r["keys"] if r["model"] != "lock"}
+        keys = {(r["model"], key) for r in judge.load(directory)[1] for key in r["keys"]
+                if r["model"] in models.FILE_MODELS}
         paths = {m.number: self.everywhere[m.number] for m in self.fleet.members}
         unread = self.reader.begin("read_back", len(self.clients) + 1, paths, plan, sorted(keys)).finish(300)
         if unread:
             raise RuntimeError("%s cannot be read after the faults" % unread[0][1])
+        if os.path.exists(directory + "/backup"):
+            clients.note_of_operator(directory, "restore", now(), differences=backups.restore(directory + "/backup"))
+
+    def left(self):
+        """What is held. The write brings the node up to date, and only `status` counts the claims
+        that their own node has given up."""
+        text = self.shell("echo >|files/probe; cat .lockfs/status .lockfs/locks")
+        rows = [line.split() for line in text.splitlines()]
+        held = {mode: [os.path.join(row[1], row[8])[1:] for row in rows if row[0] == "holder" and row[3] == mode]
+                for mode in ("lockfile", "manual")}
+        counts = {row[0]: int(row[1]) for row in rows if row[0] in ("claims", "waiters")}
+        return dict(held, **counts, boots=[machine.boot for machine in self.fleet.members])
+
+    def await_freeing(self, directory):
+        history = lasting.History(*judge.load(directory))
+        machines.patiently(
+            lambda: not history.overdue(clients.note_of_operator(directory, "left", now(), **self.left())),
+            machines.SETTLE_S)
 
     def check(self, name, description, records):
         findings, counts = judge.judge(description, records)
-        t.note("%s: %s" % (name, dict(counts)))
+        t.note("%s, after %d s: %s" % (name, (now() - description["began"]) // clients.SECOND, dict(counts)))
         self.counts += counts
         self.token = max([self.token] + [r["token"] for r in records if "token" in r])
         self.granted |= {(r["node"], r["kind"]) for r in records if "token" in r}
-        held = [report(name, findings),
-                t.same(self.fleet.complaints(), [], name + ": no daemon has crashed or given up")]
-        nodes = [machine.node for machine in self.fleet.members]
+        return all([report(name, findings),
+                    t.same(self.fleet.complaints(), [], name + ": no daemon has crashed or given up"),
+                    c.check_equal([machine.node for machine in self.fleet.members])])
 
-        def left():
-            return {what: count for what in ("claims", "waiters") if (count := nodes[0].state()[what]) != "0"}
-        machines.patiently(lambda: not left(), machines.SETTLE_S)
-        held.append(t.same(left(), {}, name + ": no claim and no waiter is left"))
-        held.append(c.check_equal(nodes))
-        return all(held)
+    def clean_up(self, name):
+        left, lockfs = self.left(), t.for_all_users(t.BUILD + "/lockfs")
+        held = " ".join(left["lockfile"] + left["manual"])
+        # The script may be repeated, and a job may never have run.
+        self.shell("for f in %s; do %s break $PWD/$f || true; done; " % (held, lockfs) +
+                   "for f in %s.job.*; do echo forget /$f >|.lockfs/jobs || true; done; " % name +
+                   "%s; rm -rf files/%s; for f in %s.*; do if test -d $f; then rmdir $f; else rm -f $f; fi; done" %
+                   (faults.DROP_BALLAST, name, name))
 
-    def play(self, name, seconds, injector, is_enough):
-        """Returns the history of a round, or None if the round has failed."""
-        directory = "%s/%s" % (t.base(), name)
-        os.mkdir(directory)
-        history = None
+    def conclude(self, plan, record):
+        """Calls record() and judges the round. Returns its history, or None if it has failed."""
+        name, directory, history = plan["name"], plan["directory"], None
         try:
-            self.record(directory, name, seconds, injector, is_enough)
+            record()
+            self.await_freeing(directory)
             loaded = judge.load(directory)
             history = loaded if self.check(name, *loaded) else None
         finally:
             if history is None:
                 self.keep(directory, name)
         shutil.rmtree(directory)
-        self.shell("%s; rm -rf files/%s; for f in %s.*; do if test -d $f; then rmdir $f; else rm -f $f; fi; done" %
-                   (faults.DROP_BALLAST, name, name))
+        self.clean_up(name)
         return history
+
+    def play(self, name, seconds, injector, is_enough, steady=False, works=WORK):
+        plan = self.prepare(name, seconds, steady)
+        return self.conclude(plan, lambda: self.record(plan, injector, is_enough, works))
+
+    def idle(self, meanwhile):
+        """Each machine takes a lockfile and a lock by hand, and one loses power. Then nobody makes a call,
+        so that only the daemons show that their machines live."""
+        plan = self.prepare("idle", 0, steady=True, idle=True)
+        victim = self.fleet.members[-1]
+        for machine in self.fleet.members:
+            machine.node.eye().take_and_keep(machine.number, {machine.number: machine.node.mount}, plan,
+                                             machine is victim)
+        # Each election restarts the count, so the lockfile that must expire gets a short time.
+        self.shell("echo %d >|.ttl" % TTL_S)
+        victim.lose_power()
+        victim.get_power()
+        self.fleet.settle()
+        return self.conclude(plan, meanwhile)
 
     def keep(self, directory, name):
         kept = "%s/blackbox/%d-%s" % (t.BUILD, self.seed, name)
@@ -151,21 +202,26 @@ def all_have_called(directory):
     return journals and all(t.cat(path).count("\n") >= STEADY_CALLS for path in journals)
 
 
-def steady(seed):
+def steady(seed, meanwhile):
     """Nothing may fail here, so no timeout is short enough for a busy machine to reach it."""
-    fleet = machines.Fleet(3, 0, ("--ttl", "120s"), (*OPTIONS, "--op-timeout", "120s"))
-    rounds = Rounds(fleet, seed, steady=True)
-    calm = rounds.play("calm", STEADY_MAX_S, faults.Faults(fleet, [], seed, 0), all_have_called)
-    takeovers = faults.Faults(fleet, ["takeovers"], seed, 0.5)
-    rounds.play("takeovers", STEADY_MAX_S, takeovers, lambda _: takeovers.counts.total() >= TAKEOVERS)
-    rounds.finish("without faults")
+    fleet = machines.Fleet(3, 0, ("--ttl", "1h"), (*OPTIONS, "--op-timeout", "120s"))
+    rounds = Rounds(fleet, seed)
+    calm = rounds.play("calm", STEADY_MAX_S, faults.Faults(fleet, [], seed, 0), all_have_called, steady=True)
     if calm:
         check_lies(*calm)
+    takeovers = faults.Faults(fleet, ["takeovers"], seed, 0.5)
+    rounds.play("takeovers", STEADY_MAX_S, takeovers, lambda _: takeovers.counts.total() >= TAKEOVERS, steady=True)
+    rounds.shell("for f in .ttl files/.ttl; do echo %d >|$f; done" % IDLE_TTL_S)
+    drain = faults.Faults(fleet, ["drain"], seed, 0.5)
+    rounds.play("removal", STEADY_MAX_S, drain, lambda directory: "begin" in t.cat(directory + "/faults.log"),
+                works=["lockfiles"])
+    rounds.idle(meanwhile)
+    rounds.finish("without faults")
 
 
 def stormy(seed):
     fleet = machines.Fleet(VOTERS, 2, ("--ttl", str(TTL_S)), (*OPTIONS, "--op-timeout", "2"))
-    rounds, injector = Rounds(fleet, seed, steady=False), faults.Faults(fleet, FAULTS, seed, TTL_S)
+    rounds, injector = Rounds(fleet, seed), faults.Faults(fleet, FAULTS, seed, TTL_S)
     end, number = time.monotonic() + FAULTS_S, 0
     while time.monotonic() < end:
         number += 1
@@ -184,8 +240,7 @@ def test():
         report(sys.argv[1], judge.judge(*judge.load(sys.argv[1]))[0])
         return
     seed = c.seed()
-    steady(seed)
-    stormy(seed)
+    steady(seed, meanwhile=lambda: stormy(seed))
 
 
 t.main(test, limit_s=900 + FAULTS_S, old=62)

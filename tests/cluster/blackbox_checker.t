@@ -4,12 +4,13 @@ The checker of blackbox.t by itself, without daemons. Its search agrees with try
 allows what a call without an answer may have done and no more, and it says when it gives up.
 """
 
+import functools
 import itertools
 import random
 
 import cluster_test as c
 import lockfs_test as t
-from blackbox import judge, models
+from blackbox import judge, lasting, models
 from blackbox.search import NEVER, Verdict, search
 
 CASES = 1500
@@ -55,8 +56,8 @@ def test_search(rng):
     t.ok(CASES / 5 < sum(verdicts) < CASES * 4 / 5, "many random histories are legal, and many are not")
 
 
-def broken(*records, steady=False, **limits):
-    description = {"steady": steady, "token_before": 0}
+def broken(*records, steady=False, idle=False, **limits):
+    description = {"steady": steady, "token_before": 0, "ttl_s": 5, "idle": idle}
     return {finding.rule for finding in judge.judge(description, sorted(records, key=lambda r: r["t0"]), **limits)[0]}
 
 
@@ -116,6 +117,114 @@ def test_locks():
     rejects("a claim is lost without a fault", claim(0, 1, 1, lost="ESTALE"), rule=judge.NO_FAILURES, steady=True)
 
 
+def at(second, model, op, result="ok", node=1, seconds=0.1, **more):
+    return call(model, op, second * lasting.SECOND, (second + seconds) * lasting.SECOND, result, node,
+                holder=node, boot=node) | more
+
+
+def lockfile(second, op, *args, **more):
+    return at(second, "lockfile", op, *args, **more)
+
+
+def pulse(second, *args, **more):
+    return lockfile(second, "pulse", *args, keys=["pulse"], **more)
+
+
+def by_hand(second, ms, *args, **more):
+    return at(second, "manual", "take", *args, ms=ms, **more)
+
+
+def left(second, **more):
+    return at(second, "operator", "left", keys=[], lockfile=[], manual=[], claims=0, waiters=0, boots=[1]) | more
+
+
+def backup(second, **more):
+    return at(second, "backup", "backup", seconds=5, keys=[], files={}, manual=[], last_token=0) | more
+
+
+def test_lockfiles():
+    wrong = functools.partial(rejects, rule=lasting.LOCKFILES)
+    take, rival = lockfile(0, "take"), lockfile(30, "take", node=2)
+    wrong("two machines make one lockfile at once", take, lockfile(0, "take", node=2))
+    wrong("a lockfile expires early", take, lockfile(19, "take", node=2))
+    accepts("the lockfile of a silent machine expires", take, pulse(15, "ETIMEDOUT"), rival)
+    wrong("the lockfile of a living machine expires", take, pulse(15), rival)
+    accepts("a sign of life is answered too late", take, pulse(15, seconds=6), rival)
+    accepts("a lockfile expires after a reboot", take, pulse(15, boot=3), rival)
+    accepts("a removal that timed out takes effect", take, pulse(15), lockfile(16, "release", "ETIMEDOUT"), rival)
+    accepts("a slow call gets a lockfile after its removal",
+            take, lockfile(1, "take", node=2, seconds=3), lockfile(2, "release"))
+    wrong("another machine removes a lockfile", take, lockfile(1, "release", node=2))
+    wrong("the maker of a lockfile does not find it", take, lockfile(1, "release", "ENOENT"))
+    wrong("an idle machine loses its lockfile", take, left(100), idle=True)
+    accepts("an idle machine dies and loses its lockfile", take, left(100, boots=[]), idle=True)
+
+
+def test_locks_by_hand():
+    wrong = functools.partial(rejects, rule=lasting.MANUAL)
+    wrong("a lock by hand ends early", by_hand(0, 3000), by_hand(2, 3000, node=2))
+    accepts("a lock by hand ends in time", by_hand(0, 3000), by_hand(3, 3000, node=2))
+    accepts("a lock by hand has ended before its answer", by_hand(0, 1000, seconds=3), by_hand(2, 3000, node=2))
+    accepts("a lock by hand is given back", by_hand(0, 0), at(1, "manual", "release"), by_hand(2, 0, node=2))
+    wrong("a lock by hand ends with its machine", by_hand(0, 0), left(100, boots=[]))
+    wrong("a backup lacks a lock by hand", by_hand(0, 0), backup(1))
+
+
+def test_freeing():
+    wrong = functools.partial(rejects, rule=lasting.FREED)
+    wrong("a closed claim stays", left(200, claims=1))
+    wrong("a waiter stays", left(200, waiters=1))
+    accepts("a closed claim comes free late", left(100, claims=1), left(200))
+    take, stays = lockfile(0, "take"), left(200, lockfile=["key"])
+    accepts("the lockfile of a living machine stays", take, stays)
+    wrong("the lockfile of a dead machine stays", take, lockfile(1, "take", "EEXIST", 2), dict(stays, boots=[2]))
+    wrong("a removed lockfile stays", take, lockfile(1, "release"), stays)
+    stays = left(200, manual=["key"], claims=1)
+    accepts("a lock by hand stays although its call timed out", by_hand(0, 0, "ETIMEDOUT"), stays)
+    wrong("a lock by hand outlasts its time", by_hand(0, 3000), stays)
+
+
+def test_removals():
+    removal = at(2, "operator", "drain", seconds=2, keys=[], leads_since=lasting.SECOND / 2)
+    take, alive = lockfile(0, "take"), [pulse(1), pulse(2), pulse(3)]
+    rejects("a living member is removed with its lockfile", take, *alive, removal, rule=lasting.REMOVALS)
+    accepts("a member is removed after its lockfile", take, *alive, lockfile(3.5, "release"), removal)
+    accepts("a member that may have been silent is removed with its lockfile", take, pulse(1), pulse(3), removal)
+
+
+def test_jobs():
+    def begin(second, result="ok"):
+        return at(second, "job", "begin", result)
+
+    def end(second, status, result="ok"):
+        return at(second, "job", "end", result, status=status)
+    wrong = functools.partial(rejects, rule=lasting.JOBS)
+    accepts("a job uses up its attempts", begin(0), end(1, 1), begin(2), begin(3, "ECANCELED"))
+    wrong("a job has one attempt too many", begin(0), begin(1), begin(2))
+    wrong("a job runs after its success", begin(0), end(1, 0), begin(2))
+    unknown = [begin(0), end(1, 0, "ETIMEDOUT")]
+    accepts("a job runs after a success that timed out", *unknown, begin(2))
+    wrong("a job runs after it was reported as done", *unknown, begin(2, "EALREADY"), begin(3))
+    wrong("a job that has failed counts as done", begin(0), end(1, 1), begin(2, "EALREADY"))
+    wrong("a job is refused its second attempt", begin(0), begin(1, "ECANCELED"))
+    accepts("a beginning without an answer costs an attempt", begin(0), begin(1, "ENOTCONN"), begin(2, "ECANCELED"))
+
+
+def test_backups():
+    wrong = functools.partial(rejects, rule=lasting.BACKUPS)
+    first = at(1, "contents", "append", keys=["first"], value="x")
+    last = at(2, "contents", "append", keys=["last"], value="y")
+    accepts("a backup has only the earlier of two changes", first, last, backup(0, files={"first": "x"}))
+    torn = backup(0, files={"last": "y"})
+    wrong("a backup has only the later of two changes", first, last, torn)
+    accepts("a backup lacks a change that timed out", dict(first, result="ETIMEDOUT"), last, torn)
+    wrong("a backup lacks what was written before it began", first, backup(2))
+    wrong("a backup lacks an earlier token", claim(0, 1, 1), backup(2))
+    wrong("a backup has a lockfile", lockfile(0, "take"), backup(1, files={"key": ""}))
+    rejects("a restore loses a file", at(0, "operator", "restore", keys=[], differences=["file /a"]),
+            rule=lasting.RESTORES)
+
+
 def test_giving_up():
     writes = [call("contents", "write", 0, 1, value=str(i)) for i in range(8)]
     history = [*writes, call("contents", "read", 2, 3, seen="never written")]
@@ -127,6 +236,12 @@ def test():
     test_search(random.Random(c.seed()))
     test_files()
     test_locks()
+    test_lockfiles()
+    test_locks_by_hand()
+    test_freeing()
+    test_removals()
+    test_jobs()
+    test_backups()
     test_giving_up()
 
 

@@ -11,8 +11,6 @@ import urllib.request
 
 import lockfs_test as t
 
-IOC_BEGIN_RUN = 1 << 30 | 112 << 16 | ord("L") << 8 | 8
-IOC_END_RUN = 1 << 30 | 4 << 16 | ord("L") << 8 | 9
 SETS_ZONE, ANY_OWNER = 1, 2
 SIGNAL, OVERTIME, LOST = 0x100, 0x200, 0x400
 METRICS_JOBS = 1024
@@ -21,12 +19,12 @@ ALICE, BOB, TEAM = 1, 65534, 4100
 
 
 def begin(fd, flags=0, zone=b"UTC", due=NOW, period=b"20s"):
-    fcntl.ioctl(fd, IOC_BEGIN_RUN,
+    fcntl.ioctl(fd, t.IOC_BEGIN_RUN,
                 struct.pack("qqqII16s64s", due, NOW - 10, NOW + 10, 2, flags, period, zone))
 
 
 def end(fd, how):
-    fcntl.ioctl(fd, IOC_END_RUN, struct.pack("I", how))
+    fcntl.ioctl(fd, t.IOC_END_RUN, struct.pack("I", how))
 
 
 def run(path, how=0, flags=0, zone=b"UTC"):

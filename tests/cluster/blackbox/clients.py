@@ -10,9 +10,13 @@ a lock from the request to the release, and has in addition, if the lock was gra
   lost      the errno with which the node has stopped saying so
   relied    until this time the client has relied on the promise, since nobody told it of the loss
   release   how the client has given the lock up, with the result in `released`, at the time `t2`
+
+A lockfile or a manual claim has the calls "take" and "release", with their `holder`. The calls of a
+client that stays on one machine have the `boot` id of that machine.
 """
 
 import ctypes
+import errno
 import fcntl
 import json
 import os
@@ -23,20 +27,28 @@ import time
 
 import lockfs_test as t
 
+from . import backups
+from .lasting import ATTEMPTS, SECOND
 from .models import NAMES, REFUSALS, is_answered
 
-SECOND = 10**9
 # Clients wake at the same instants, so that few calls make many races.
 TICK_NS = SECOND // 8
 # New keys are used so often, which keeps each search short.
 FILE_PERIOD_S, LOCK_PERIOD_S = 3, 15
 LIMITS = {"one": 1, "two": 2}
 LOSS_SIGNAL = signal.SIGUSR2
+JOB_PERIOD_S = 2
+# A client keeps its lockfiles for so long after it has seen that its machine is to leave.
+LINGER_S = 2
+# A larger backup has the ballast of full disks, and is abandoned.
+BACKUP_MAX_BYTES = 4 << 20
 
 FILE_WORK = ("register", "log", "names")
 LOCK_WORK = ("short_lock", "root_lock", "claim", "directory_lock", "byte_range", "counter", "long_lock")
-# A client that goes from node to node has no process number there, which these need.
-RESIDENT_WORK = ("claim", "long_lock")
+LASTING_WORK = ("lockfiles", "by_hand", "job", "backup")
+# A client that goes from node to node has neither a process number nor a machine, which these need.
+RESIDENT_WORK = ("claim", "long_lock", "lockfiles", "by_hand")
+ROAMING_WORK = ("backup",)
 
 _FLOCK = {"ex": t.EXCLUSIVE, "sh": t.SHARED, "un": t.UNLOCK}
 _FCNTL = {"ex": fcntl.F_WRLCK, "sh": fcntl.F_RDLCK, "un": fcntl.F_UNLCK}
@@ -51,7 +63,7 @@ def clock():
     return lambda: time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW) - ahead
 
 
-def directories(name, seconds):
+def _directories(name, seconds):
     """What must exist before a round of this length begins: paths, and the limits of the locks."""
     made = {"files/" + name: None, name + ".unlimited": "unlimited"}
     for period in range(int(seconds) // FILE_PERIOD_S + 1):
@@ -59,6 +71,22 @@ def directories(name, seconds):
     for period in range(int(seconds) // LOCK_PERIOD_S + 1):
         made.update({"%s.%s.%d" % (name, lock, period): limit for lock, limit in LIMITS.items()})
     return made
+
+
+def preparation(name, seconds):
+    """The script that prepares a round. The padding makes a backup take several reads from `first` to `last`."""
+    made = _directories(name, seconds)
+    return ("for d in %s; do test -d $d || mkdir $d; done; " % " ".join(made) +
+            "".join("echo %s >|%s/.limit; " % (limit, path) for path, limit in made.items() if limit) +
+            "cd files/%s; touch first; head -c 32768 /dev/zero >|padding; touch last" % name)
+
+
+def note_of_operator(directory, op, t0, **more):
+    """Adds to the history what the test itself has done or seen since `t0`, and returns that record."""
+    record = dict(model="operator", keys=[], op=op, t0=t0, t1=clock()(), result="ok") | more
+    with open(directory + "/client0.jsonl", "a") as journal:
+        journal.write(json.dumps(record) + "\n")
+    return record
 
 
 def _attempt(action, *args):
@@ -102,6 +130,8 @@ class Mount:
         except OSError:
             os.close(self.fd)
             raise
+        # If the machine has booted since the open(2), no call on this mount succeeds.
+        self.boot = t.cat("/proc/sys/kernel/random/boot_id").strip()
 
     def open(self, name, flags):
         return os.open(name, flags, 0o666, dir_fd=self.fd)
@@ -113,12 +143,19 @@ class Mount:
             self.files[name] = self.open(name, flags)
         return self.files[name]
 
-    def holders(self, lock):
-        fd = self.open(lock + "/holders", os.O_RDONLY)
+    def use(self, name, flags, action):
+        fd = self.open(name, flags)
         try:
-            return [int(line.split()[0]) for line in os.read(fd, 65536).splitlines()]
+            return action(fd)
         finally:
             t.outcome(os.close, fd)
+
+    def holders(self, lock):
+        return [int(line.split()[0]) for line in self.use(lock + "/holders", os.O_RDONLY, _read).splitlines()]
+
+    def is_leaving(self):
+        rows = map(str.split, self.use(".lockfs/members", os.O_RDONLY, _read).splitlines())
+        return any((row[1], row[3]) == ("leaving", "self") for row in rows)
 
     def _close_files(self):
         while self.files:
@@ -145,9 +182,15 @@ class Client:
         self.node = self.mount = None
         # Each change without an answer doubles the search, so a client makes one for each key.
         self.spoiled = set()
+        # What the client has taken to keep it, and all lockfiles that it has ever asked for.
+        self.kept, self.lockfile_keys = set(), set()
+        self.stays_until = 0
+
+    def is_stopped(self):
+        return os.path.exists(self.plan["directory"] + "/stop")
 
     def is_over(self):
-        return self.now() >= self.plan["end"] or os.path.exists(self.plan["directory"] + "/stop")
+        return self.now() >= self.plan["end"] or self.is_stopped()
 
     def close(self):
         for mount in self.mounts.values():
@@ -201,6 +244,8 @@ class Client:
         record = dict(model=model, keys=[key], op=op, t0=t0, t1=self.now(), result=result, **more)
         if isinstance(seen, (str, list)):
             record["seen"] = seen
+        if self.is_resident:
+            record["boot"] = self.mount.boot
         self.note(record)
         if not is_answered(record):
             self.back_off()
@@ -393,11 +438,138 @@ class Client:
                 self.call("contents", key, "swap", lambda: os.pwrite(fd, value.encode(), 0), value=value, old=old)
         self.hold([key], key, [kind], 0, work=update)
 
+    # ---- lockfiles
+
+    def on_lockfile(self, key, op, action):
+        """Returns whether the call has succeeded."""
+        self.lockfile_keys.add(key)
+        return self.choose_node() and self.call("lockfile", key, op, action, holder=self.number)["result"] == "ok"
+
+    def remove_lockfile(self, key):
+        """It begins with a digit or has a name of its own, so this removes none of another machine."""
+        self.on_lockfile(key, "release", lambda: os.unlink(key, dir_fd=self.mount.fd))
+
+    def keep_lockfile(self, in_root=False):
+        """Each boot of a machine makes one lockfile, which it removes only to leave the cluster."""
+        key = ("%s.%s.pid" if in_root else "files/%s/%s.pid") % (self.plan["name"], self.mount.boot)
+        if key in self.kept:
+            self.on_lockfile(key, "stat", lambda: os.lstat(key, dir_fd=self.mount.fd))
+        elif self.on_lockfile(key, "take", lambda: self.mount.use(key, t.CLAIM, lambda fd: None)):
+            self.kept.add(key)
+
+    def lockfiles(self):
+        if not self.choose_node():
+            return
+        # A write that is answered proves that the leader has heard from this machine.
+        pulse = "files/%s/pulse%d" % (self.plan["name"], self.number)
+        self.call("lockfile", pulse, "pulse", lambda: os.pwrite(self.mount.kept_open(pulse, t.PLAIN), b"x", 0))
+        if not self.choose_node() or (is_leaving := self.prepare(self.mount.is_leaving)) is None:
+            return
+        if is_leaving:
+            if self.now() > self.stays_until:
+                for key in sorted(self.lockfile_keys):
+                    self.remove_lockfile(key)
+            return
+        self.stays_until = self.now() + LINGER_S * SECOND
+        self.keep_lockfile()
+        key = self.key("%s.short", LOCK_PERIOD_S) + ".lock"
+        if self.on_lockfile(key, "take", lambda: os.symlink(self.unique(), key, dir_fd=self.mount.fd)):
+            time.sleep(self.rng.random() * 0.1)
+        self.remove_lockfile(key)
+
+    # ---- locks by hand
+
+    def on_manual(self, key, op, holder, action, **more):
+        """Returns whether the call has succeeded."""
+        return self.choose_node() and self.call("manual", key, op, lambda: self.mount.use(key, t.PLAIN, action),
+                                                holder=holder, **more)["result"] == "ok"
+
+    def take_by_hand(self, key, holder, ms):
+        def take(fd):
+            _lock(fd, "flock", "ex")
+            t.keep(fd, holder.encode(), b"test", ms)
+        return self.on_manual(key, "take", holder, take, ms=ms)
+
+    def keep_by_hand(self):
+        """This lock has no time, so it outlasts all faults and its machine."""
+        key = "%s.kept%d" % (self.plan["name"], self.number)
+        if key not in self.kept and self.take_by_hand(key, self.unique(), 0):
+            self.kept.add(key)
+
+    def by_hand(self):
+        self.keep_by_hand()
+        key, holder = self.key("%s.manual", LOCK_PERIOD_S), self.unique()
+        if self.take_by_hand(key, holder, self.rng.choice([200, 1000, 3000])) and self.rng.random() < 0.6:
+            time.sleep(self.rng.random() * 0.3)
+            self.on_manual(key, "release", holder, lambda fd: t.give_back(fd, holder.encode()))
+
+    # ---- jobs
+
+    def job(self):
+        """Each period is a key. Some runs fail, and some end only with their claim."""
+        name, status = self.key("%s.job", LOCK_PERIOD_S), self.rng.choice([0, 0, 1, 1, None])
+
+        def end(fd):
+            fcntl.ioctl(fd, t.IOC_END_RUN, struct.pack("I", status))
+            # The end is not waited for, but it is committed before a later write (rule C6).
+            os.pwrite(fd, b"x", 0)
+
+        def run(fd):
+            due = int(time.time())
+            begin = due - due % JOB_PERIOD_S
+            key = "%s@%d" % (name, begin)
+            asked = struct.pack("qqqII16s64s", due, begin, begin + JOB_PERIOD_S, ATTEMPTS, 0,
+                                b"%ds" % JOB_PERIOD_S, b"UTC")
+            begun = self.call("job", key, "begin", lambda: fcntl.ioctl(fd, t.IOC_BEGIN_RUN, asked))
+            if begun["result"] == "ok" and status is not None:
+                time.sleep(self.rng.random() * 0.1)
+                self.call("job", key, "end", lambda: end(fd), status=status)
+        self.hold([name], name, ["flock"], 0, work=run)
+
+    # ---- backups
+
+    def mark(self):
+        for name in ("first", "last"):
+            key, value = "files/%s/%s" % (self.plan["name"], name), self.unique()
+            if self.choose_node() and (fd := self.prepare(self.mount.kept_open, key, t.PLAIN | os.O_APPEND)):
+                self.call("contents", key, "append", lambda: os.write(fd, value.encode()), value=value)
+
+    def backup(self):
+        """Reads a backup, and changes two files when it is between them."""
+        def read(fd):
+            text, is_marked = b"", False
+            while len(text) < BACKUP_MAX_BYTES and (piece := os.read(fd, 65536 if is_marked else 4096)):
+                text += piece
+                if not is_marked and b"/padding " in text:
+                    self.mark()
+                    is_marked = True
+            return text.decode()
+
+        def catch_up_and_read():
+            # As in `lockfs backup`, reading `jobs` brings the node up to date.
+            if self.mount.use(".lockfs/jobs", os.O_RDONLY, lambda fd: os.read(fd, 64)).startswith(b"kind=stale"):
+                raise OSError(errno.ETIMEDOUT, "no majority")
+            return self.mount.use(".lockfs/backup", os.O_RDONLY, read)
+        if not self.choose_node():
+            return
+        t0, node = self.now(), self.node
+        result, text = _attempt(catch_up_and_read)
+        record, self.node = dict(model="backup", keys=[], op="backup", t0=t0, t1=self.now(), result=result), node
+        if result != "ok":
+            self.note(record)
+            self.back_off()
+        elif len(text) < BACKUP_MAX_BYTES:
+            self.note(record | backups.summary(text))
+            t.put(self.plan["directory"] + "/backup", text, t.PLAIN | os.O_TRUNC)
+        time.sleep(self.rng.random() * min(1, self.plan["long_s"]))
+
 
 def run_client(number, paths, plan, work):
     signal.pthread_sigmask(signal.SIG_BLOCK, [LOSS_SIGNAL])
     client = Client(number, paths, plan)
-    while not client.is_over():
+    # The removal of a member waits for its lockfiles, also after the time of the round.
+    is_over = client.is_stopped if work == "lockfiles" else client.is_over
+    while not is_over():
         getattr(client, work)()
         ticks = client.rng.choice((1, 1, 2, 3))
         time.sleep((ticks * TICK_NS - client.now() % TICK_NS) / SECOND)
@@ -413,4 +585,13 @@ def read_back(number, paths, plan, keys):
     return unread
 
 
-t.ACTS.update(run_client=run_client, read_back=read_back)
+def take_and_keep(number, paths, plan, in_root):
+    """Takes a lockfile and a lock by hand."""
+    client = Client(number, paths, plan)
+    if client.choose_node():
+        client.keep_lockfile(in_root)
+        client.keep_by_hand()
+    client.close()
+
+
+t.ACTS.update(run_client=run_client, take_and_keep=take_and_keep, read_back=read_back)

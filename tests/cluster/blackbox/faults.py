@@ -12,7 +12,7 @@ import traceback
 import lockfs_test as t
 import supervised_test
 
-from .clients import clock
+from .clients import clock, note_of_operator
 from .machines import patiently
 
 GROUPS = {
@@ -20,7 +20,7 @@ GROUPS = {
     "process": ["pause_server", "pause_both", "kill_server", "kill_server_often", "kill_all_servers",
                 "kill_supervisor", "kill_both", "kill_everything", "stop", "reload", "freeze_disk",
                 "fill_disks", "power", "power_all"],
-    "members": ["add", "add_learner", "remove", "replace", "lead", "rekey", "change_ttl", "damage_log",
+    "members": ["add", "add_learner", "remove", "drain", "replace", "lead", "rekey", "change_ttl", "damage_log",
                 "damage_snapshot"],
     # No caller may notice these.
     "takeovers": ["take_over"],
@@ -41,14 +41,15 @@ class Faults:
         self.decks = {group: [] for group in GROUPS}
         self.all_rngs = {group: random.Random("%d.%s" % (seed, group)) for group in GROUPS}
         self.counts, self.errors = collections.Counter(), []
-        self.ended, self.now, self.log = threading.Event(), clock(), None
+        self.ended, self.now, self.log, self.directory = threading.Event(), clock(), None, None
 
-    def run(self, log_path, is_enough):
+    def run(self, directory, is_enough):
         """Injects faults until is_enough(), and undoes the last ones."""
         self.ended.clear()
+        self.directory = directory
         threads = [threading.Thread(target=self._inject, name=group, args=(group,), daemon=True)
                    for group, faults in self.groups.items() if faults]
-        with open(log_path, "w", buffering=1) as self.log:
+        with open(directory + "/faults.log", "w", buffering=1) as self.log:
             for thread in threads:
                 thread.start()
             while not is_enough() and not self.errors:
@@ -313,6 +314,22 @@ class Faults:
     def rekey(self):
         """A member that misses the new key is locked out."""
         return self.alone(lambda: self.leader().member("rekey")[0] == 0)
+
+    def drain(self):
+        """Removes a member that is well, so that the removal must wait for its lockfiles."""
+        def remove():
+            leader, rows = self.fleet.view()
+            if not (term := leader and leader.term_as_leader()):
+                return False
+            row, since = self.rng.choice([row for row in rows if row[3] != "self"]), self.now()
+            # The judge needs a call of that member in this term.
+            time.sleep(1)
+            t0, code, t1 = self.now(), leader.member("remove", row[0])[0], self.now()
+            if code == 0 and leader.term_as_leader() == term:
+                note_of_operator(self.directory, "drain", t0, t1=t1, leads_since=since,
+                                 boot=self.fleet.machine_of(row).boot)
+            return True
+        return self.alone(remove)
 
     def flip_bit(self, pattern):
         machine = self.victim()

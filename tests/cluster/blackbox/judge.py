@@ -4,7 +4,7 @@ import collections
 import glob
 import json
 
-from . import models
+from . import lasting, models
 from .search import CONFIGURATIONS_MAX, Verdict, search
 
 # What a finding contradicts.
@@ -15,7 +15,7 @@ LINEARIZABLE = "locks, contents and names are linearizable (B5 to B7)"
 DECIDED = "the checker has not given up on any key"
 UNLOCKS = "no unlock is refused because its lock was lost"
 NO_FAILURES = "no call fails and no claim is lost, unless a fault explains it"
-RULES = (EXCLUSION, TOKENS, LEASES, LINEARIZABLE, DECIDED, UNLOCKS, NO_FAILURES)
+RULES = (EXCLUSION, TOKENS, LEASES, LINEARIZABLE, DECIDED, UNLOCKS, NO_FAILURES, *lasting.RULES)
 
 Finding = collections.namedtuple("Finding", "rule where records")
 
@@ -88,14 +88,18 @@ def judge(description, records, configurations_max=CONFIGURATIONS_MAX):
             operations, state = lock.operations()
             findings += _exclusion(key, lock.claims.values())
             counts["answers not judged"] += lock.not_judged
-        else:
+        elif model in models.FILE_MODELS:
             operations, state = {"contents": models.contents, "names": models.names}[model](part)
+        else:
+            continue
         counts["operations judged"] += len(operations)
         verdict, pending = search(operations, state, configurations_max)
         if verdict != Verdict.LINEARIZABLE:
             findings.append(Finding(DECIDED if verdict == Verdict.GAVE_UP else LINEARIZABLE, key,
                                     [operation.record for operation in pending]))
-    return findings, counts
+    history = lasting.History(description, records)
+    findings += map(Finding._make, history.findings())
+    return findings, counts + history.counts
 
 
 def describe(finding):

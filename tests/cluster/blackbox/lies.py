@@ -2,12 +2,14 @@
 Ways to falsify the history of a round without faults, each of which the judge must notice.
 
 A lie gets the records of one key. It yields lists of records, each a history that cannot have
-happened whatever the timing was, or nothing if this key offers no place for it.
+happened whatever the timing was, or nothing if this key offers no place for it. A lie whose model is
+EVERYTHING gets the whole history.
 """
 
-from . import judge
+from . import judge, lasting
 
 LIES = []
+EVERYTHING = None
 
 
 def _lie(model, *rules):
@@ -156,8 +158,49 @@ def an_unlock_is_refused(records):
         yield _changed(records, claim, release="unlock", released="ESTALE")
 
 
+def _last(records, op):
+    return [r for r in records if r["op"] == op and r["result"] == "ok"][-1]
+
+
+@_lie("lockfile", lasting.LOCKFILES)
+def a_lockfile_is_made_twice(records):
+    for take, in _successive(records, _is("take")):
+        yield records + [dict(take, holder=0)]
+
+
+@_lie("lockfile", lasting.LOCKFILES)
+def a_lockfile_vanishes(records):
+    for take, in _successive(records, _is("take")):
+        yield records + [_call(take, take["t1"] + 1, "stat", "ENOENT")]
+
+
+@_lie(EVERYTHING, lasting.MANUAL)
+def a_lock_by_hand_vanishes(records):
+    yield _changed(records, _last(records, "left"), manual=[], claims=0)
+
+
+@_lie(EVERYTHING, lasting.FREED)
+def the_lockfiles_of_dead_machines_stay(records):
+    yield _changed(records, _last(records, "left"), boots=[])
+
+
+@_lie("job", lasting.JOBS)
+def a_job_has_too_many_attempts(records):
+    for run, in _successive(records, _is("begin")):
+        yield records + lasting.ATTEMPTS * [run]
+
+
+@_lie(EVERYTHING, lasting.BACKUPS)
+def a_backup_has_a_later_change_without_an_earlier_one(records):
+    backup = _last(records, "backup")
+    append = _last([r for r in records if r.get("client") == backup["client"]], "append")
+    yield _changed(records, backup, files={append["keys"][0]: append["value"]})
+
+
 def falsified(records, lie, model):
     """The false histories that this lie makes, at most one of each key."""
+    if model is EVERYTHING:
+        return list(lie(records))
     parts = {}
     for r in records:
         if r["model"] == model and len(r["keys"]) == 1:

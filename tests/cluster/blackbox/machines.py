@@ -102,6 +102,11 @@ class Machine:
         code, text = self.run(3, "cat", self.node.path(".lockfs", "members"))
         return [line.split() for line in text.splitlines()] if code == 0 else []
 
+    def term_as_leader(self):
+        """None if the machine does not lead."""
+        status = self.run(10, "cat", self.node.path(".lockfs", "status"))[1]
+        return re.search(r"(?m)^role leader$", status) and re.search(r"(?m)^term (\d+)$", status)[1]
+
     def serves(self):
         return self.shell(10, "flock -n probe.%s true" % self)[0] == 0
 
@@ -161,6 +166,11 @@ class Machine:
         self.must("rm", "-rf", self.node.data)
         self.must("mkdir", "-m700", self.node.data)
         self.log_begins = len(self.node.log())
+        self.new_boot()
+
+    def new_boot(self):
+        self.boot = str(uuid.uuid4())
+        t.put(self.boot_id, self.boot + "\n", t.PLAIN)
 
     def lose_power(self):
         """What was not synced is gone."""
@@ -174,7 +184,7 @@ class Machine:
 
     def get_power(self):
         """The daemon knows by the new boot id that it cannot trust the files that it never syncs."""
-        t.put(self.boot_id, "%s\n" % uuid.uuid4(), t.PLAIN)
+        self.new_boot()
         self.must("mount", self.device, self.disk)
 
     def while_frozen(self, *argv):

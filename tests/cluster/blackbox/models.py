@@ -12,7 +12,10 @@ from .search import NEVER, Operation
 REFUSALS = ("EAGAIN", "EEXIST")
 # The results that are answers. After any other result the outcome of a call is unknown.
 _ANSWERS = {"hold": ("ok", *REFUSALS), "symlink": ("ok", "EEXIST"), "unlink": ("ok", "ENOENT"),
-            "rename": ("ok", "ENOENT"), "readlink": ("ok", "ENOENT"), "stat": ("ok", "ENOENT")}
+            "rename": ("ok", "ENOENT"), "readlink": ("ok", "ENOENT"), "stat": ("ok", "ENOENT"),
+            "take": ("ok", *REFUSALS), "release": ("ok", "ENOENT", "EBUSY", "ENODATA"),
+            "begin": ("ok", "EALREADY", "ECANCELED", "ETIME"), "backup": ("ok", "ESTALE")}
+FILE_MODELS = ("contents", "names")
 NAMES = "abc"
 # Within a call that takes so long, a claim may have been granted, lost and asked for again.
 SLOW_CALL_NS = 500 * 10**6

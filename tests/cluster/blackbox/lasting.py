@@ -1,0 +1,170 @@
+"""
+Judges what outlasts a descriptor: lockfiles, manual claims, the records of jobs, and backups.
+
+No verdict assumes that anything is fast. Under faults, a node counts as alive only for as long as its
+answered calls prove it, so on a busy machine less is judged, and nothing is judged wrongly.
+"""
+
+import collections
+
+from .models import is_answered
+from .search import NEVER
+
+LOCKFILES = "a living machine keeps its lockfile until it removes it (C21)"
+MANUAL = "a lock by hand stays for its time, or until it is given back (C27)"
+FREED = "closed claims, waits, lockfiles of dead machines and locks whose time is over come free (B4, C21, C27)"
+REMOVALS = "a living member is not removed while it has a lockfile (C15)"
+JOBS = "a job runs until it has succeeded or used up its attempts, and no more often (C25)"
+BACKUPS = "a backup shows one moment, and has no lockfiles"
+RESTORES = "a restored cluster has what its backup had (C14)"
+RULES = (LOCKFILES, MANUAL, FREED, REMOVALS, JOBS, BACKUPS, RESTORES)
+
+SECOND = 10**9
+# A lockfile outlasts the TTL by so much.
+GRACE_NS = 15 * SECOND
+# A member is silent three seconds after its last ping, which may be a second older than its last command.
+NOT_SILENT_NS = 3 * SECOND // 2
+ATTEMPTS = 2
+
+
+def _ok(records):
+    return [r for r in records if r["result"] == "ok"]
+
+
+def _key(record):
+    return record["keys"][0]
+
+
+class History:
+    """`records` are in the order in which the calls began. Each verdict yields a rule, a place and records."""
+
+    def __init__(self, description, records):
+        self.description, self.counts = description, collections.Counter()
+        self.by_op, self.by_key = collections.defaultdict(list), collections.defaultdict(list)
+        self.signs_of_life = collections.defaultdict(list)
+        for r in records:
+            self.by_op[r["op"]].append(r)
+            for key in r["keys"]:
+                self.by_key[key].append(r)
+        for r in _ok(self.by_op["pulse"]):
+            self.signs_of_life[r["boot"]].append(r)
+
+    def _heard_until(self, first, silence_ns):
+        """From the call `first` until this time, the leader has never missed its machine for so long."""
+        end = first["t0"] + silence_ns
+        for r in self.signs_of_life[first["boot"]]:
+            if r["t1"] < end:
+                end = max(end, r["t0"] + silence_ns)
+        return end
+
+    def _releases(self, take):
+        return [r for r in self.by_key[_key(take)]
+                if r["op"] == "release" and r["holder"] == take["holder"] and r["t0"] > take["t0"]]
+
+    def _may_expire(self, take):
+        if take["model"] == "manual":
+            return take["t0"] + take["ms"] * 10**6 if take["ms"] else NEVER
+        # Nothing proves that an idle machine lives. Its lockfile's time is longer than any stall.
+        if self.description.get("idle") and take["boot"] in self.by_op["left"][-1]["boots"]:
+            return NEVER
+        return self._heard_until(take, self.description["ttl_s"] * SECOND + GRACE_NS)
+
+    def held_until(self, take):
+        """What a call has taken is certainly held from its answer until this time."""
+        return min([self._may_expire(take)] + [r["t0"] for r in self._releases(take)])
+
+    def _contradictions(self, take):
+        key, end = _key(take), self.held_until(take)
+        for r in self.by_key[key] + self.by_op["left"] + _ok(self.by_op["backup"]):
+            if not take["t1"] <= r["t1"] < end:
+                continue
+            began_later = r["t0"] > take["t1"]
+            if r["op"] in ("left", "backup"):
+                is_wanted = r["op"] == "left" or take["model"] == "manual"
+                is_wrong = is_wanted and began_later and key not in r[take["model"]]
+            elif r["op"] == "stat":
+                is_wrong = began_later and r["result"] == "ENOENT"
+            else:
+                is_wrong = r["result"] == "ok" and r["holder"] != take["holder"] and (
+                    began_later or (r["op"] == "take" and r["t1"] < self.held_until(r)))
+            if is_wrong:
+                yield r
+        for r in self._releases(take)[:1]:
+            if r["result"] != "ok" and is_answered(r) and r["t1"] < self._may_expire(take):
+                yield r
+
+    def _holders(self):
+        for take in _ok(self.by_op["take"]):
+            rule, name = (MANUAL, "locks by hand") if take["model"] == "manual" else (LOCKFILES, "lockfiles")
+            self.counts[name] += 1
+            if wrong := list(self._contradictions(take)):
+                yield rule, _key(take), [take, *wrong]
+
+    def overdue(self, left):
+        """What must still come free of all that is `left` after the faults and the clients have ended."""
+        def may_stay(take):
+            if (take["result"] != "ok" and is_answered(take)) or _ok(self._releases(take)):
+                return False
+            return not take["ms"] if take["model"] == "manual" else take["boot"] in left["boots"]
+        found = [key for key in left["lockfile"] + left["manual"]
+                 if not any(r["op"] == "take" and may_stay(r) for r in self.by_key[key])]
+        return found + ["a claim"] * (left["claims"] > len(left["manual"])) + ["a waiter"] * (left["waiters"] > 0)
+
+    def _freed(self):
+        for left in self.by_op["left"][-1:]:
+            self.counts["lockfiles of dead machines"] += sum(
+                r["model"] == "lockfile" and r["boot"] not in left["boots"] and not _ok(self._releases(r))
+                for r in _ok(self.by_op["take"]))
+            for what in self.overdue(left):
+                yield FREED, what, [left]
+
+    def _removals(self):
+        """A silent member leaves at once. Only calls that went to the same leader prove that it was not."""
+        for removal in _ok(self.by_op["drain"]):
+            before = [r for r in self.signs_of_life[removal["boot"]]
+                      if removal["leads_since"] < r["t0"] and r["t1"] < removal["t0"]]
+            if not before or self._heard_until(before[-1], NOT_SILENT_NS) < removal["t1"]:
+                continue
+            self.counts["removals judged"] += 1
+            for take in _ok(self.by_op["take"]):
+                if (take["model"], take["boot"]) == ("lockfile", removal["boot"]) and \
+                        take["t1"] < removal["t0"] and removal["t1"] < self.held_until(take):
+                    yield REMOVALS, _key(take), [take, removal]
+
+    def _jobs(self):
+        for key in {_key(r) for r in self.by_op["begin"]}:
+            begins = [r for r in self.by_key[key] if r["op"] == "begin"]
+            successes = [r for r in self.by_key[key] if r["op"] == "end" and r["status"] == 0]
+            runs = _ok(begins)
+            self.counts["runs of jobs"] += len(runs)
+            done = _ok(successes) + [r for r in begins if r["result"] == "EALREADY"]
+            if len(runs) > ATTEMPTS or any(r["t1"] < run["t0"] for r in done for run in runs):
+                yield JOBS, key + " ran too often", runs + done
+            reasons = {"EALREADY": (successes, 1),
+                       "ECANCELED": (runs + [r for r in begins if not is_answered(r)], ATTEMPTS)}
+            for refusal in begins:
+                calls, needed = reasons.get(refusal["result"], ([], 0))
+                if sum(r["t0"] < refusal["t1"] for r in calls) < needed:
+                    yield JOBS, key + " was skipped", [refusal, *calls]
+
+    def _backups(self):
+        """The moment of a backup is after the beginning of all that it has, and before the answer to all
+        that it lacks."""
+        grants = [r for r in self.by_op["hold"] if "token" in r]
+        lockfiles = {_key(r) for r in self.by_op["take"] if r["model"] == "lockfile"}
+        for backup in _ok(self.by_op["backup"]):
+            self.counts["backups"] += 1
+            calls = [(r, r["value"] in backup["files"].get(_key(r), "")) for r in self.by_op["append"]]
+            calls += [(r, r["token"] <= backup["last_token"]) for r in grants]
+            latest = max([backup] + [r for r, has in calls if has], key=lambda r: r["t0"])
+            earliest = min([backup] + _ok(r for r, has in calls if not has), key=lambda r: r["t1"])
+            if earliest["t1"] < latest["t0"]:
+                yield BACKUPS, "it lacks the first call, which ended before the second", [earliest, latest, backup]
+            for key in lockfiles.intersection(backup["files"]):
+                yield BACKUPS, key, [backup]
+        for restore in self.by_op["restore"]:
+            if restore["differences"]:
+                yield RESTORES, "the last backup", [restore]
+
+    def findings(self):
+        return [*self._holders(), *self._freed(), *self._removals(), *self._jobs(), *self._backups()]
