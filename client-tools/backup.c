@@ -57,15 +57,22 @@ int backup_main(int argc, char *argv[])
     return save(mount, argv[optind]);
 }
 
-/* The files in `.lockfs` show only what their node knows. Looking up a free name is a linearizable
- * read, so afterwards the node has applied all earlier commits. Returns 0 or a negative errno. */
+/* `.lockfs/backup` shows only what its node knows. The first read of `.lockfs/jobs` waits until the
+ * node has applied all earlier commits. A lookup would wait only for those that concern its name
+ * (rule C12). Returns 0 or a negative errno. */
 static int catch_up(const char *mount)
 {
-    char path[PATH_MAX + 32];
-    struct stat status;
+    static const char stale[] = "kind=stale ";
+    char path[PATH_MAX + sizeof "/.lockfs/jobs"];
+    char start[sizeof stale] = "";
 
-    snprintf(path, sizeof path, "%s/backup-%ld", mount, (long)getpid());
-    return lstat(path, &status) == 0 || errno == ENOENT ? 0 : -errno;
+    snprintf(path, sizeof path, "%s/.lockfs/jobs", mount);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    if (fd < 0)
+        return -errno;
+    const int error = read(fd, start, sizeof start - 1) < 0 ? -errno : 0;
+    close(fd);
+    return strcmp(start, stale) == 0 ? -ETIMEDOUT : error;
 }
 
 /* Like read_whole_file(), but it may take any time while the daemon keeps answering. */
@@ -89,15 +96,15 @@ static ssize_t read_backup(const char *path, char **ret_text)
     close(fd);
     if (text != NULL && fclose(text) != 0)
         error = -ENOMEM;
-    if (text != NULL && error != 0)
+    if (text != NULL && error < 0)
         free(*ret_text);
-    return error != 0 ? error : (ssize_t)length;
+    return error < 0 ? error : (ssize_t)length;
 }
 
 /* A complete backup ends with a line that begins with "end ". */
 static bool is_whole(const char *text, size_t length)
 {
-    if (length == 0 || text[length - 1] != '\n')
+    if (text == NULL || length == 0 || text[length - 1] != '\n')
         return false;
     const char *last = text + length - 1;
     while (last > text && last[-1] != '\n')
@@ -178,7 +185,7 @@ static int save(const char *mount, const char *file)
     }
     snprintf(path, sizeof path, "%s/.lockfs/backup", mount);
     const int behind = catch_up(mount);
-    const ssize_t length = behind != 0 ? behind : read_backup(path, &text);
+    const ssize_t length = behind < 0 ? behind : read_backup(path, &text);
     have_answers();
     if (length < 0) {
         if (length == -ESTALE) {

@@ -93,11 +93,25 @@ def test_one_moment(cluster):
     t.ok(t.comes_true(lambda: not node.eye().cat(children)), "no process is left when the readers have ended")
 
 
+def test_up_to_date(directory):
+    """A spare that reads has a loan, and learns of a commit later than the writer does (rule C12)."""
+    cluster = c.Cluster("--election-ms", "2000", "--ttl", "60", "--op-timeout", "60", count=4, slow=True).start()
+    leader = cluster.leader()
+    spare, = (node for node in cluster if node.name not in leader.voters())
+    path, fd = directory + "/latest", leader.eye().plain(leader.path("files", "state"))
+    cluster.set_round_trip(200)
+    for _ in range(5):
+        spare.ls()
+    leader.eye().write(fd, b"latest")
+    t.ok(backup(spare, path) is None and "data latest" in read(path), "a backup has a write that has just ended")
+
+
 def test():
     directory = tempfile.mkdtemp(dir=t.base())
     cluster = c.Cluster(*c.QUICK).start()
     test_backup(cluster, directory)
     test_one_moment(cluster)
+    test_up_to_date(directory)
 
 
 t.main(test)
