@@ -376,7 +376,7 @@ static void test_held_replies(struct fuse_edge *edge, const struct shared_file *
         signals = 0;
         fuse_edge_signal(edge, &self, SIGUSR1, 0);
         const size_t len = sizeof reply - 3 * file->header->output_len + (size_t)beyond;
-        fuse_edge__write(edge, &(struct iovec){reply, len}, 1);
+        fuse_edge__write(edge, &(struct iovec){reply, len}, 1, FUSE_NO_SLOT);
         fuse_edge_signal(edge, &self, SIGUSR1, 0);
         tap_equal(signals, beyond, "%s",
                   beyond ? "held replies are sent early if they exceed the limit"
