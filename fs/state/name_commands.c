@@ -248,7 +248,8 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
     const uint32_t account = applying->command->account;
     if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
         return -EDQUOT;
-    if (lock_table__exceeds(table, inode->links + 1, LIMIT_LINKS))
+    /* A restore has no session, and a backup of release 0.9.0 may have more names. */
+    if (applying->session && lock_table__exceeds(table, inode->links + 1, LIMIT_LINKS))
         return -EMLINK;
     int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
     if (!error)
