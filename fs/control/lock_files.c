@@ -95,10 +95,8 @@ static bool add_delay_line(const struct requests *requests, const struct lock_vi
     struct delay_view delay = {.id = *key >= DELAY_KEY ? *key - DELAY_KEY : 0};
     if (!lock->delays_count)
         return false; /* avoids a walk over the delays of other locks */
-    do {
-        if (!lock_table_next_delay(requests->table, delay.id, &delay))
-            return false;
-    } while (delay.lock != lock->id);
+    if (!lock_table_next_delay_in(requests->table, lock->id, delay.id, &delay))
+        return false;
     *key = DELAY_KEY | delay.id;
     control__add_delay(requests, line, &delay);
     return true;

@@ -32,6 +32,18 @@ static void note_for_requests_of(struct requests *requests, uint32_t inode, uint
             note(requests, requests__handle(requests, request->handle), &request->process);
 }
 
+/* This is true for exactly one of the records that an owner has through a handle. */
+static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
+{
+    const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+    while ((slot = requests__next_fcntl(requests, record->inode, record->owner, slot))) {
+        const struct fcntl_record *other = slab_at(&requests->fcntl_records, slot);
+        if (other->handle == record->handle)
+            return false;
+    }
+    return true;
+}
+
 void requests__promise_lease(struct requests *requests, struct handle *handle,
                              const struct process *asker)
 {
@@ -40,7 +52,8 @@ void requests__promise_lease(struct requests *requests, struct handle *handle,
         return;
     for (uint32_t slot = handle->fcntl.head; slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-        note_for_requests_of(requests, handle->inode, record->owner);
+        if (is_last_of_owner(requests, slot))
+            note_for_requests_of(requests, handle->inode, record->owner);
         slot = record->in_handle.next;
     }
 }

@@ -56,6 +56,8 @@ static void lay_out_pending(struct requests *requests, struct arena *arena,
                         offsetof(struct request, by_handle));
     index_layout_shared(&requests->pending->requests_by_owner, arena, &requests->slots,
                         offsetof(struct request, by_owner));
+    index_layout_shared(&requests->pending->granted_by_token, arena, &requests->slots,
+                        offsetof(struct request, by_token));
     chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
                   limits->pending_bytes / CHUNK_DATA_BYTES);
     requests->pending->run_ends =
@@ -122,5 +124,8 @@ void requests_init(struct requests *requests, struct step *step, struct lock_tab
     requests->lost = replica_lost_processes(replica);
     requests->reads->next_round = NODE_NUMBERS_BEGIN;
     requests->generation = NODE_GENERATIONS - 64;
+    requests->handles.visits = requests->fcntl_records.visits = &requests->visits;
+    requests->slots.visits = requests->pending->undos.visits = &requests->visits;
+    requests->lost->slots.visits = &requests->visits;
     tree_init(&requests->tree, LOCK_TABLE_ROOT);
 }

@@ -97,7 +97,8 @@ static bool is_surely_own(const struct requests *requests, const struct claim_vi
 static bool is_own_file(const struct requests *requests, uint64_t lock, struct span name)
 {
     struct claim_view claim = {.token = 0};
-    while (lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim))
+    const struct claim_selection own = {.node = requests->step->config.id};
+    while (lock_table_prev_selected(requests->table, lock, name, own, claim.token, &claim))
         if (is_surely_own(requests, &claim))
             return true;
     return false;

@@ -55,7 +55,9 @@ const struct job *lock_table_next_job(const struct lock_table *table, uint64_t a
 const struct run *lock_table_next_run(const struct lock_table *table, const struct job *job,
                                       uint64_t after)
 {
-    uint32_t slot = job->kept_runs.head;
+    uint32_t slot = index_find(&table->runs_by_id, offsetof(struct run, id), after);
+    if (!slot || job_at(table, run_at(table, slot)->job) != job)
+        slot = job->kept_runs.head;
     while (slot && run_at(table, slot)->id <= after)
         slot = run_at(table, slot)->in_job.next;
     return slot ? run_at(table, slot) : NULL;
@@ -294,6 +296,7 @@ static void remove_run(struct lock_table *table, uint32_t slot)
 {
     count_run(table, slot, -1);
     list_remove(&table->runs, in_job, &job_at(table, run_at(table, slot)->job)->kept_runs, slot);
+    index_remove(&table->runs_by_id, run_at(table, slot)->by_id.hash, slot);
     slab_give(&table->runs, slot);
 }
 
@@ -320,6 +323,7 @@ void lock_table__put_run(struct lock_table *table, const struct run *from)
     const uint32_t slot = slab_take(&table->runs);
     assert(slot); /* for LIMIT_JOB_RUNS of each job, and for all that are under way */
     *run_at(table, slot) = *from;
+    index_add(&table->runs_by_id, hash_number(from->id), slot);
     list_append(&table->runs, in_job, &job->kept_runs, slot);
     count_run(table, slot, 1);
 }

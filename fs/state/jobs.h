@@ -79,6 +79,7 @@ struct run {
     char reason[LIMIT_REASON_BYTES + 1];
     uint32_t job;
     struct link in_job;
+    struct chain by_id;
     struct chain by_token; /* while it has a `node` */
 };
 

@@ -414,6 +414,9 @@ bool lock_table_get_session(const struct lock_table *table, uint64_t node,
                             struct session_view *ret_view);
 /* Whether there is a session of this incarnation, current or not. */
 bool lock_table_has_session(const struct lock_table *table, uint64_t node, uint64_t incarnation);
+/* Whether that session began during the boot with this id. */
+bool lock_table_is_of_boot(const struct lock_table *table, uint64_t node, uint64_t incarnation,
+                           const uint8_t *boot_id);
 /* The result of command `seq` of a node's current session, if it is still kept. */
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
@@ -528,10 +531,26 @@ bool lock_table_find_token(const struct lock_table *table, uint64_t token,
 bool lock_table_prev_claim_on(const struct lock_table *table, uint64_t lock, struct span name,
                               uint64_t before_token, struct claim_view *ret_view);
 
+/* Claims that a walk is to find. Members that are 0 select all. */
+struct claim_selection {
+    uint64_t node;
+    const uint64_t *fcntl_owner;
+    bool is_abandoned; /* manual, revoked, or of a session that is suspect or not current */
+};
+
+/* Like lock_table_prev_claim_on(). Skipping a claim here costs far less than viewing it. */
+bool lock_table_prev_selected(const struct lock_table *table, uint64_t lock, struct span name,
+                              struct claim_selection selection, uint64_t before_token,
+                              struct claim_view *ret_view);
+bool lock_table_is_oldest_revoked(const struct lock_table *table, uint64_t lock, struct span name);
+
 /* All delays of all locks, in the order in which they began. This is fast if `after` still exists,
  * or is one less than the next. */
 bool lock_table_next_delay(const struct lock_table *table, uint64_t after,
                            struct delay_view *ret_view);
+/* The same for the delays of one lock; 0: of any. */
+bool lock_table_next_delay_in(const struct lock_table *table, uint64_t lock, uint64_t after,
+                              struct delay_view *ret_view);
 /* The id of the next lock of the table, in no particular order; 0 at the end. `cursor` is 0 at
  * first. */
 uint64_t lock_table_walk(const struct lock_table *table, uint32_t *cursor);
@@ -598,6 +617,9 @@ struct fcntl_request {
 bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
                              const struct fcntl_request *request, const struct claim_view *after,
                              struct claim_view *ret_view);
+/* Whether there is any such range, which takes less time to find out. */
+bool lock_table_has_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
+                             const struct fcntl_request *by);
 
 /* Decides whether a claim counts. The caller may know more than the table. */
 typedef bool claim_filter(const void *context, const struct claim_view *claim);

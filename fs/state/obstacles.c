@@ -22,26 +22,23 @@ bool lock_table_next_range(const struct lock_table *table, uint64_t token, uint6
     return true;
 }
 
+/* The piece in which an owner holds a byte in this mode, or NULL. */
+static const struct range *held_at(const struct lock_table *table, uint32_t holding, uint64_t byte,
+                                   enum claim_mode mode)
+{
+    const uint32_t slot = lock_table__next_piece(table, holding, 0, byte, byte);
+    const struct range *range = &piece_at(table, slot)->range;
+    return slot && range_mode(range) == mode ? range : NULL;
+}
+
 /* Extends a range over the adjacent bytes that its owner holds in the same mode. */
 static void widen(const struct lock_table *table, uint32_t holding, struct range_view *view)
 {
-    const struct holding *of = holding_at(table, holding);
-    bool wider = holding != 0;
-    while (wider) {
-        uint64_t from = view->start ? view->start - 1 : 0;
-        uint64_t to = view->end < UINT64_MAX ? view->end + 1 : view->end;
-        uint32_t slot = 0;
-        wider = false;
-        while ((slot = ranges_next(&table->pieces, RANGE_OF_OWNER, of->pieces, slot, from, to,
-                                   view->mode == CLAIM_EXCLUSIVE))) {
-            const struct range *range = &piece_at(table, slot)->range;
-            if (range_mode(range) != view->mode)
-                continue;
-            wider = wider || range->start < view->start || range->end > view->end;
-            view->start = range->start < view->start ? range->start : view->start;
-            view->end = range->end > view->end ? range->end : view->end;
-        }
-    }
+    const struct range *range;
+    while (view->start && (range = held_at(table, holding, view->start - 1, view->mode)))
+        view->start = range->start;
+    while (view->end < UINT64_MAX && (range = held_at(table, holding, view->end + 1, view->mode)))
+        view->end = range->end;
 }
 
 static struct claim request_by(const struct lock_table *table, uint32_t file,
@@ -89,6 +86,17 @@ static void view_conflict(const struct lock_table *table, uint32_t slot,
     ret_view->claim_mode = view.mode;
     ret_view->range_start = view.start;
     ret_view->range_end = view.end;
+}
+
+bool lock_table_has_obstacle(const struct lock_table *table, uint64_t lock, struct span name,
+                             const struct fcntl_request *by)
+{
+    const uint32_t lock_slot = lock_table__lock(table, lock);
+    const uint32_t file = lock_slot ? lock_table__file(table, lock_slot, name) : 0;
+    const struct claim request = request_by(table, file, by);
+    return lock_slot && !lock_table__fits(table, lock_slot, file, &request) &&
+           next_conflict(table, lock_table__queue_for(table, lock_slot, file, CLAIM_FCNTL), 0,
+                         &request);
 }
 
 bool lock_table_get_obstacle(const struct lock_table *table, uint64_t lock, struct span name,

@@ -414,6 +414,7 @@ struct lock_table {
     struct list jobs_in_order;
     struct index jobs_by_id;
     struct index jobs_by_path;
+    struct index runs_by_id;
     struct index runs_by_token;
     /* No tally begins later, unless it is early. This only saves searches, and is in no snapshot.
      */

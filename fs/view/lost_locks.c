@@ -93,8 +93,9 @@ const struct handle *requests__nearest_holder(const struct requests *requests,
     const struct handle *nearest = NULL;
     size_t generations = SIZE_MAX;
     struct claim_view claim = {.token = 0};
+    const struct claim_selection own = {.node = requests->step->config.id};
     while (generations &&
-           lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim)) {
+           lock_table_prev_selected(requests->table, lock, name, own, claim.token, &claim)) {
         const struct handle *handle =
             requests__has_claim(requests, &claim) ? requests__handle(requests, claim.handle) : NULL;
         if (handle && generations_to_user(request, handle) < generations) {

@@ -23,8 +23,10 @@ void tree_init(struct tree *tree, uint64_t root_lock)
     tree_pin(tree, slot);
 }
 
-static uint64_t key_hash(uint64_t lock, struct span name)
+static uint64_t key_hash(const struct tree *tree, uint64_t lock, struct span name)
 {
+    if (tree->secret && name.len)
+        return hash_keyed(tree->secret, lock, name.data, name.len);
     return hash_bytes(hash_number(lock), name.data, name.len);
 }
 
@@ -35,7 +37,7 @@ static uint64_t file_hash(uint32_t name, uint64_t claim)
 
 static uint32_t find(const struct tree *tree, uint64_t lock, struct span name)
 {
-    uint32_t slot = index_first(&tree->by_key, key_hash(lock, name));
+    uint32_t slot = index_first(&tree->by_key, key_hash(tree, lock, name));
     for (; slot; slot = index_next(&tree->by_key, slot)) {
         const struct kernel_inode *inode = tree_at(tree, slot);
         if (inode->lock == lock && !inode->is_file &&
@@ -74,7 +76,7 @@ static uint32_t make(struct tree *tree, uint64_t lock, uint32_t parent, struct s
                                                  .name = chunks,
                                                  .name_len = (uint32_t)name.len};
     quota_take(&tree->quota, tree->account, cost(name.len));
-    index_add(&tree->by_key, key_hash(lock, name), slot);
+    index_add(&tree->by_key, key_hash(tree, lock, name), slot);
     return slot;
 }
 
@@ -181,7 +183,7 @@ void tree_drop_unused(struct tree *tree, uint32_t slot)
     const struct copied_name copy = tree_name(tree, inode);
     index_remove(&tree->by_key,
                  inode->is_file ? file_hash(inode->parent, inode->claim)
-                                : key_hash(inode->lock, span_of_name(&copy)),
+                                : key_hash(tree, inode->lock, span_of_name(&copy)),
                  slot);
     chunks_resize(&tree->chunks, &inode->name, inode->name_len, 0);
     quota_give(&tree->quota, inode->account, cost(inode->name_len));

@@ -88,6 +88,9 @@ struct tree {
     struct slab inodes;
     struct slab chunks;
     struct index by_key;
+    /* For the hashes of names. It is 0, and they are not keyed, on a mount that release 0.9.0 has
+     * made. */
+    uint64_t secret;
     struct quota quota;
     uint32_t account; /* the user in whose share new inodes count; 0: no share is limited */
     bool refused;     /* an inode was not made because its user's share was used up */

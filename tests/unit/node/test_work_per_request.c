@@ -4,7 +4,8 @@
  *
  * The pure part of the daemon is built so that it counts the basic blocks it goes through. Each
  * case makes `n` things, then `10 n`, and compares what the same requests cost; time is not
- * measured.
+ * measured. Some requests may visit each thing once, and LIMIT_READ_WORK bounds how many of those
+ * one step serves.
  */
 #include <assert.h>
 #include <errno.h>
@@ -12,7 +13,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/lockfs.h"
 #include "fs/node.h"
+#include "fs/state/backup.h"
+#include "interleavings.h"
 #include "tests/lib/tap.h"
 
 void __sanitizer_cov_trace_pc(void);
@@ -32,6 +36,7 @@ enum {
     USER = 1000,
     /* Trees and hash tables may take a little longer with more in them. */
     GROWTH_MAX = 3,
+    LINEAR_GROWTH_MAX = 20,
     NOISE_BLOCKS = 3000,
     CROSSWISE = 50,
     /* A request that is about to wait, with the searches for a deadlock that it causes. */
@@ -202,21 +207,29 @@ static void flush(struct fixture *fixture, uint64_t handle, uint64_t owner)
                               .fcntl = {.owner = owner}});
 }
 
-/* Opens a control file, reads its first page, and closes it. */
-static void read_control(struct fixture *fixture, uint64_t lock, const char *name, uint32_t pid)
+/* Opens a control file, reads a page, and closes it. Returns 0 or a negative errno. */
+static int read_control_at(struct fixture *fixture, uint64_t lock, const char *name, uint32_t pid,
+                           uint64_t offset)
 {
     const uint64_t inode = lookup(fixture, lock, name);
     const struct process reader = {.pid = pid, .start = pid};
     const uint64_t handle =
         ask(fixture, PROBE, pid, (struct node_request){.op = NODE_OP_OPEN, .inode = inode})->handle;
-    ask(fixture, PROBE, pid,
-        (struct node_request){.op = NODE_OP_READ,
-                              .inode = inode,
-                              .handle = handle,
-                              .ancestors = &reader,
-                              .ancestors_count = 1,
-                              .read = {0, 4096}});
+    const int error = ask(fixture, PROBE, pid,
+                          (struct node_request){.op = NODE_OP_READ,
+                                                .inode = inode,
+                                                .handle = handle,
+                                                .ancestors = &reader,
+                                                .ancestors_count = 1,
+                                                .read = {offset, 4096}})
+                          ->error;
     release(fixture, handle);
+    return error;
+}
+
+static void read_control(struct fixture *fixture, uint64_t lock, const char *name, uint32_t pid)
+{
+    read_control_at(fixture, lock, name, pid, 0);
 }
 
 static void list(struct fixture *fixture, uint64_t inode)
@@ -436,11 +449,10 @@ static void make_and_remove(struct fixture *fixture, uint32_t count)
         (struct node_request){.op = NODE_OP_RMDIR, .inode = fixture->lock, .name = {"n7", 2}});
 }
 
-static void set_limit(struct fixture *fixture, uint32_t limit)
+static void set(struct fixture *fixture, const char *setting, const char *text)
 {
-    char text[16];
-    const size_t len = (size_t)snprintf(text, sizeof text, "%u", limit);
-    const uint64_t inode = lookup(fixture, fixture->lock, ".limit");
+    const size_t len = strlen(text);
+    const uint64_t inode = lookup(fixture, fixture->lock, setting);
     const uint64_t handle =
         ask(fixture, PROBE, 1, (struct node_request){.op = NODE_OP_OPEN, .inode = inode})->handle;
     const struct node_reply *reply = ask(
@@ -449,6 +461,13 @@ static void set_limit(struct fixture *fixture, uint32_t limit)
             .op = NODE_OP_WRITE, .inode = inode, .handle = handle, .write = {.data = {text, len}}});
     assert(reply->type == NODE_REPLY_WRITTEN);
     release(fixture, handle);
+}
+
+static void set_limit(struct fixture *fixture, uint32_t limit)
+{
+    char text[16];
+    snprintf(text, sizeof text, "%u", limit);
+    set(fixture, ".limit", text);
 }
 
 static void begin_semaphore(struct fixture *fixture)
@@ -549,7 +568,158 @@ static void write_token(struct fixture *fixture, uint32_t count)
     release(fixture, handle);
 }
 
+static void lock_next_byte(struct fixture *fixture, uint32_t i)
+{
+    const int error = setlk(fixture, PROBE, NODE_OP_SETLK, 7, NODE_FLOCK_EXCLUSIVE, false, i, i);
+    assert(!error);
+}
+
+static void getlk_adjacent(struct fixture *fixture, uint32_t count)
+{
+    getlk_byte(fixture, count / 2);
+}
+
+static void wait_often(struct fixture *fixture, uint32_t count)
+{
+    setlk(fixture, PROBE, NODE_OP_SETLK, 8, NODE_FLOCK_EXCLUSIVE, false, 1, 1);
+    for (uint32_t i = 0; i < count / 50; i++)
+        setlk(fixture, i, NODE_OP_SETLK, 7, NODE_FLOCK_EXCLUSIVE, true, 1, 1);
+}
+
+static void ask_lease(struct fixture *fixture, uint32_t count)
+{
+    (void)count;
+    ask(fixture, PROBE, 7,
+        (struct node_request){.op = NODE_OP_IOC_LEASE, .handle = fixture->handles[0]});
+}
+
+/* The older half of these locks end with their process, since a copy of their descriptor was
+ * closed. */
+static void lock_own_file(struct fixture *fixture, uint32_t i)
+{
+    char name[16];
+    fixture->handles[0] = fixture->handles[i] =
+        create(fixture, fixture->lock, numbered(name, i), false, 777);
+    const int error = setlk(fixture, PROBE, NODE_OP_SETLK, 777, NODE_FLOCK_EXCLUSIVE, false, 0, 0);
+    assert(!error);
+    if (i < fixture->count / 2)
+        flush(fixture, fixture->handles[i], 9);
+}
+
+static void end_locker(struct fixture *fixture, uint32_t count)
+{
+    end_process(fixture, count);
+}
+
+static void wait_by_fcntl(struct fixture *fixture, uint32_t count)
+{
+    setlk(fixture, count, NODE_OP_SETLK, 8, NODE_FLOCK_EXCLUSIVE, true, 0, UINT64_MAX);
+    step(fixture, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = count}});
+}
+
+static void remove_file(struct fixture *fixture, uint32_t count)
+{
+    (void)count;
+    ask(fixture, PROBE, 5,
+        (struct node_request){.op = NODE_OP_UNLINK, .inode = fixture->lock, .name = {"f", 1}});
+}
+
+static void list_behind_removed(struct fixture *fixture, uint32_t count)
+{
+    (void)count;
+    ask(fixture, PROBE, 1,
+        (struct node_request){
+            .op = NODE_OP_READDIR, .inode = fixture->lock, .readdir = {(UINT64_C(2) << 60) - 1}});
+}
+
+static void stat_backup(struct fixture *fixture, uint32_t count)
+{
+    const uint64_t inode = lookup(fixture, lookup(fixture, NODE_ROOT_INODE, ".lockfs"), "backup");
+    (void)count;
+    ask(fixture, PROBE, 1, (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
+}
+
+static void back_up_and_restore(struct fixture *fixture, uint32_t count)
+{
+    static char buffer[LIMIT_CONTROL_LINE_BYTES];
+    const struct lock_table_limits *limits = &node_limits_default.table;
+    struct lock_table *copy = lock_table_init(calloc(1, lock_table_size(limits)), limits);
+    struct text line = {.data = buffer, .size = sizeof buffer};
+    struct backup_cursor cursor = {0};
+    struct backup_restoring restoring = {0};
+    (void)count;
+    while (backup_save(node_table(fixture->node), &cursor, 1, &line) &&
+           backup_restore(copy, &restoring, (struct span){buffer, line.len}))
+        line.len = 0;
+    assert(restoring.is_whole && !restoring.left_out);
+    free(copy);
+}
+
+static void begin_ordinary(struct fixture *fixture)
+{
+    fixture->lock = make_lock(fixture, NODE_ROOT_INODE, "files", 0777);
+    set(fixture, ".release", "never");
+}
+
+/* Each file gets as many names as it may have, and half of them are lockfiles. */
+static void add_name(struct fixture *fixture, uint32_t i)
+{
+    char buffer[32];
+    const struct span name = {buffer,
+                              (size_t)snprintf(buffer, sizeof buffer, "%u%s", i,
+                                               i % LIMIT_LINKS < LIMIT_LINKS / 2 ? ".lock" : "")};
+    const struct node_reply *reply =
+        ask(fixture, PROBE, 1,
+            i % LIMIT_LINKS
+                ? (struct node_request){.op = NODE_OP_LINK,
+                                        .inode = fixture->lock,
+                                        .name = name,
+                                        .link = {fixture->inode}}
+                : (struct node_request){
+                      .op = NODE_OP_MKNOD, .inode = fixture->lock, .name = name, .mknod = {true}});
+    assert(!reply->error);
+    fixture->inode = reply->inode;
+}
+
+static void begin_run(struct fixture *fixture, uint32_t i)
+{
+    static const struct lockfs_run run = {.due = 1700001000};
+    share_file(fixture, i);
+    const struct node_reply *reply =
+        ask(fixture, PROBE, i + 10,
+            (struct node_request){.op = NODE_OP_IOC_BEGIN_RUN,
+                                  .handle = fixture->handles[i],
+                                  .structure = {(const char *)&run, sizeof run}});
+    assert(!reply->error);
+}
+
+static void read_jobs(struct fixture *fixture, uint32_t count)
+{
+    read_control_at(fixture, lookup(fixture, NODE_ROOT_INODE, ".lockfs"), "jobs", 1, 50 * count);
+}
+
 static const struct work works[] = {
+    {"adjacent ranges", begin_file, lock_next_byte, {{"F_GETLK", getlk_adjacent}}},
+    {"ranges and waits of one owner",
+     begin_file,
+     lock_byte,
+     {{"some waits", wait_often}, {"LOCKFS_IOC_LEASE", ask_lease}}},
+    {"locked files of one process", in_root, lock_own_file, {{"it ends", end_locker}}},
+    {"readers of a file",
+     begin_file,
+     share_file,
+     {{"a wait by fcntl", wait_by_fcntl}, {"rm", remove_file}}},
+    {"links and lockfiles",
+     begin_ordinary,
+     add_name,
+     {{"ls", list_lock},
+      {"ls behind a removed name", list_behind_removed},
+      {"stat backup", stat_backup},
+      {"backup and restore", back_up_and_restore}}},
+    {"runs of one job",
+     begin_file,
+     begin_run,
+     {{"cat jobs", read_jobs}, {"backup and restore", back_up_and_restore}}},
     {"byte ranges of one owner",
      begin_file,
      lock_byte,
@@ -603,7 +773,12 @@ static const struct work works[] = {
     {"locks in a lock",
      begin_file,
      make_child,
-     {{"mkdir, rmdir", make_and_remove}, {"ls", list_lock}, {"cat status", read_status}}},
+     {{"mkdir, rmdir", make_and_remove},
+      {"ls", list_lock},
+      {"cat status", read_status},
+      {"ls behind a removed name", list_behind_removed},
+      {"stat backup", stat_backup},
+      {"backup and restore", back_up_and_restore}}},
     {"places of a semaphore",
      begin_semaphore,
      share_file,
@@ -684,22 +859,169 @@ static void compare(const struct work *work, const char *use, uint64_t few, uint
 }
 
 /* Until where the work may grow with what there is: a search for a deadlock has a limit. */
-static uint64_t most_of(const struct use *use)
+static uint64_t most_of(const struct use *use, uint64_t few)
 {
-    return use->act == wait_crosswise ? CROSSWISE * (uint64_t)SEARCH_MAX
-           : use->act == close_cycle  ? SEARCH_MAX
-                                      : 0;
+    static void (*const linear[])(struct fixture *, uint32_t) = {
+        getlk_adjacent,      ask_lease,   end_locker,          remove_file,
+        list_behind_removed, stat_backup, back_up_and_restore, read_jobs};
+    for (size_t i = 0; i < sizeof linear / sizeof *linear; i++)
+        if (use->act == linear[i])
+            return LINEAR_GROWTH_MAX * few;
+    return use->act == wait_crosswise || use->act == wait_often ? CROSSWISE * (uint64_t)SEARCH_MAX
+           : use->act == close_cycle                            ? SEARCH_MAX
+                                                                : 0;
+}
+
+static void test_far_seek(void)
+{
+    struct fixture *fixture = fixture_open();
+    char name[LIMIT_NAME_BYTES + 1];
+    tap_equal(read_control_at(fixture, NODE_ROOT_INODE, "holders", 1, UINT32_MAX), 0,
+              "a read far behind the end of a short control file succeeds");
+    for (int i = 0; i < LIMIT_CONTROL_SEEK_BYTES / LIMIT_NAME_BYTES; i++)
+        create(
+            fixture, NODE_ROOT_INODE,
+            (struct span){name, (size_t)snprintf(name, sizeof name, "%0*d", LIMIT_NAME_BYTES, i)},
+            true, 1);
+    tap_equal(read_control_at(fixture, NODE_ROOT_INODE, "holders", 1, UINT32_MAX), -ESTALE,
+              "a seek renders no more than LIMIT_CONTROL_SEEK_BYTES");
+    fixture_close(fixture);
+}
+
+/* Requests that wait for the leader */
+
+enum { CROWD = 1000 };
+
+static struct nodes *roomy_cluster(void)
+{
+    struct nodes *nodes = nodes_open(3, 1, NODES_TTL_MS);
+    for (uint32_t at = A; at <= N; at++)
+        nodes_crash(nodes, at, false);
+    nodes->limits = node_limits_default;
+    nodes->limits.requests = NODES_SLOTS;
+    for (uint32_t at = A; at <= N; at++)
+        nodes_start(nodes, at);
+    nodes_lead(nodes, A);
+    nodes_mkdir(nodes, A, "l");
+    return nodes;
+}
+
+static uint32_t unanswered(const struct nodes *nodes)
+{
+    uint32_t count = 0;
+    for (uint32_t slot = 0; slot < NODES_SLOTS; slot++)
+        count += nodes_at(nodes, N)->slots[slot].asked && !nodes_at(nodes, N)->slots[slot].answered;
+    return count;
+}
+
+static void test_crowd_of_readers(void)
+{
+    struct nodes *nodes = roomy_cluster();
+    struct nodes_file file;
+    nodes_open_file(nodes, A, "l", "f", 1, &file);
+    for (uint32_t i = 1; i <= 200; i++)
+        nodes_ask_fcntl(nodes, &file, NODE_FLOCK_SHARED, false, i, i);
+    nodes_run(nodes, 100);
+    const uint32_t found = nodes_ask_lookup(nodes, N, nodes_lock(nodes, N, "l"), "holders");
+    struct node_request request = {.op = NODE_OP_OPEN,
+                                   .inode = nodes_reply(nodes, N, found)->inode};
+    request.handle = nodes_reply(nodes, N, nodes_ask(nodes, N, request, 1))->handle;
+    request.op = NODE_OP_READ;
+    request.read.size = 1 << 16;
+    nodes_end_loans(nodes);
+    nodes_hold(nodes, A, N, NODES_READ_INDEX);
+    for (uint32_t i = 0; i < CROWD; i++)
+        nodes_ask(nodes, N, request, 1);
+    uint32_t most = 0;
+    for (int round = 0; round < 2; round++) {
+        nodes_run(nodes, 5);
+        const uint32_t before = unanswered(nodes);
+        struct nodes_message *answer = nodes_take(nodes, A, N, NODES_READ_INDEX);
+        nodes_give(nodes, answer);
+        nodes_free(answer);
+        if (before - unanswered(nodes) > most)
+            most = before - unanswered(nodes);
+    }
+    tap_ok(most > 1 && most < CROWD / 2,
+           "one answer of the leader releases %u of %d dear reads at once", most, CROWD);
+    nodes_run(nodes, 100);
+    tap_equal(unanswered(nodes), 0, "the other reads follow without a further answer");
+    nodes_close(nodes);
+}
+
+/* The waiters share one open file. */
+static struct nodes *cluster_with_waiters(uint32_t count, struct nodes_file *ret_held)
+{
+    struct nodes *nodes = roomy_cluster();
+    struct nodes_file file;
+    nodes_set(nodes, A, "l", ".ttl", "5");
+    rows_hold(nodes, A, "f", CLAIM_FLOCK, 1, ret_held);
+    nodes_open_file(nodes, N, "l", "f", 1, &file);
+    for (uint32_t i = 1; i <= count; i++)
+        nodes_ask_fcntl(nodes, &file, NODE_FLOCK_SHARED, true, i, i);
+    nodes_run(nodes, 100);
+    return nodes;
+}
+
+static uint64_t snapshot_beside_waiters(uint32_t count)
+{
+    struct nodes_file held;
+    struct nodes *nodes = cluster_with_waiters(count, &held);
+    nodes_lose(nodes, A, N, NODES_ENTRIES);
+    nodes_mkdir(nodes, A, "missed");
+    nodes_at(nodes, N)->holds_snapshots = true;
+    rows_give_snapshot(nodes);
+    const uint64_t before = blocks;
+    nodes_install(nodes, N);
+    const uint64_t cost = blocks - before;
+    assert(unanswered(nodes) == count);
+    nodes_close(nodes);
+    return cost;
+}
+
+static uint64_t close_beside_pending_grants(uint32_t count)
+{
+    struct nodes_file held;
+    struct nodes_file other;
+    struct nodes *nodes = cluster_with_waiters(count, &held);
+    nodes_mkdir(nodes, A, "other");
+    nodes_open_file(nodes, N, "other", "f", 1, &other);
+    for (uint32_t i = 1; i <= 300; i++)
+        nodes_ask_fcntl(nodes, &other, NODE_FLOCK_SHARED, false, i, i);
+    nodes_run(nodes, 100);
+    nodes_lose(nodes, A, N, NODES_RENEWED);
+    nodes_run(nodes, 5000);
+    nodes_release(nodes, &held);
+    nodes_run(nodes, 100);
+    assert(unanswered(nodes) == count && nodes_claims(nodes, N, "l", N) == count);
+    const uint64_t before = blocks;
+    nodes_release(nodes, &other);
+    nodes_run(nodes, 20);
+    const uint64_t cost = blocks - before;
+    nodes_close(nodes);
+    return cost;
+}
+
+static void compare_crowds(const char *what, uint64_t (*cost)(uint32_t), uint64_t percent_max)
+{
+    const uint64_t percent = 100 * cost(CROWD) / cost(CROWD / 10);
+    tap_ok(percent <= percent_max, "%s costs %llu %% with ten times as many", what,
+           (unsigned long long)percent);
 }
 
 int main(void)
 {
+    test_far_seek();
+    test_crowd_of_readers();
+    compare_crowds("a snapshot beside waiters", snapshot_beside_waiters, 1200);
+    compare_crowds("a close beside pending grants", close_beside_pending_grants, 130);
     for (size_t i = 0; i < sizeof works / sizeof works[0]; i++) {
         const struct measured few = measure(&works[i], FEW);
         const struct measured many = measure(&works[i], MANY);
         compare(&works[i], "a hundred more", few.make, many.make, 0);
         for (int use = 0; use < USES && works[i].uses[use].act; use++)
             compare(&works[i], works[i].uses[use].what, few.uses[use], many.uses[use],
-                    most_of(&works[i].uses[use]));
+                    most_of(&works[i].uses[use], few.uses[use]));
         compare(&works[i], "the end of a hundred", few.end, many.end, 0);
     }
     return tap_done();
