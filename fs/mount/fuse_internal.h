@@ -80,6 +80,15 @@ struct fuse_poller {
     uint64_t cached;        /* an inode of which the kernel should forget size and times; 0: none */
 };
 
+/* Requests that were waiting together. All are read before the first is handled, so that one system
+ * call checks all their callers, and the node's code stays in the processor's cache. */
+struct fuse_group {
+    struct fuse_buf requests[LIMIT_GROUP_REQUESTS];
+    uint32_t callers[LIMIT_GROUP_REQUESTS];
+    unsigned count;
+    unsigned handled;
+};
+
 struct fuse_edge {
     const struct fuse_edge_handler *handler;
     void *context;
@@ -104,6 +113,8 @@ struct fuse_edge {
     struct fuse_request_timeout request_timeout;
 
     uv_poll_t readable;
+    struct fuse_group group;
+    uv_idle_t continuing; /* active while a part of `group` waits for the next turn */
     uv_idle_t giving_back;
     uv_idle_cb on_giving_back; /* libuv asks for it at each start of `giving_back` */
     uv_timer_t rechecking;

@@ -2,9 +2,9 @@
  * No request and no reply is lost when the server dies (rule C18).
  *
  * The kernel writes each request straight into the shared file. Requests that are waiting together
- * form a group: they lie there one behind the other, and are committed at once. The mirror counts
- * the requests that are handled, so the next server knows which of those that it finds there it
- * must handle. It commits each of them alone, to find out which one makes servers die.
+ * form a group: they lie there one behind the other, and are usually committed at once. The mirror
+ * counts the requests that are handled, so the next server knows which of those that it finds there
+ * it must handle. It commits each of them alone, to find out which one makes servers die.
  *
  * Replies, notifications and signals are the output of the steps that made them, and are held in
  * the shared file until those are committed. The mirror counts the outputs, too. The next server

@@ -92,6 +92,7 @@ void fuse_edge__unmount_now(struct fuse_edge *edge)
             fuse_reply_err(edge->slots[i].request, ECONNABORTED);
     }
     uv_close((uv_handle_t *)&edge->readable, on_closed);
+    uv_close((uv_handle_t *)&edge->continuing, on_closed);
     uv_close((uv_handle_t *)&edge->giving_back, on_closed);
     uv_close((uv_handle_t *)&edge->rechecking, on_closed);
     fuse_edge__close_session(edge);
