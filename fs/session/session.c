@@ -162,7 +162,7 @@ void session_incarnation_applied(struct session *session, const struct command_r
         else if (result->error == -ENOSPC)
             step_fail(session->step, "the cluster has no room for another node");
         else if (result->error != -EAGAIN)
-            propose_incarnation(session); /* the incarnation to replace has changed */
+            propose_incarnation(session); /* for another predecessor, or its next batch of claims */
         return; /* EAGAIN is retried later: claims of earlier incarnations must expire first */
     }
     own->begun = true;
@@ -250,7 +250,7 @@ void session_take_result(struct session *session, const struct command *command,
      * the same id. */
     if (command->incarnation == session->incarnation)
         session_incarnation_applied(session, result);
-    else if (!result->error && session->own.begun)
+    else if ((!result->error || result->error == -EINPROGRESS) && session->own.begun)
         step_fence(session->step);
 }
 

@@ -91,7 +91,8 @@
  *    longer current: its commands are ignored, and only commands of a leader and FORCE affect its
  *    claims.
  *
- * At most LIMIT_BATCH claims end at once, the oldest ones. The others stay as in the last case.
+ * If more than LIMIT_BATCH claims are to end, the command ends that many and fails with
+ * EINPROGRESS. The older session stays current, and the node repeats the command.
  *
  * An INCARNATION that is current already, or that replaces another one than the current, changes
  * nothing (ESTALE). EXPIRE_SESSION leaves a record of the session, marked as `ended`. Its waits are

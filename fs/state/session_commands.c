@@ -52,22 +52,10 @@ static bool stays(const struct applying *applying, const struct claim *claim)
     return !command->start.lapsed && promised_has(command->start.promised, claim->handle);
 }
 
-/* The first claim that is beyond the batch of an INCARNATION (rule C28), or 0. It and all later
- * ones stay until their leases run out. */
-static uint32_t beyond_batch(const struct lock_table *table, const struct table_session *session)
-{
-    uint32_t slot = session->claims.head;
-    for (uint32_t pieces = 0; slot && pieces < lock_table_batch(table);
-         slot = claim_at(table, slot)->in_session.next)
-        pieces += claim_at(table, slot)->pieces_count;
-    return slot;
-}
-
 static bool any_stays(const struct applying *applying, const struct table_session *session)
 {
-    const uint32_t end = beyond_batch(applying->table, session);
     uint32_t slot = session->claims.head;
-    while (slot != end && !stays(applying, claim_at(applying->table, slot)))
+    while (slot && !stays(applying, claim_at(applying->table, slot)))
         slot = claim_at(applying->table, slot)->in_session.next;
     return slot;
 }
@@ -113,19 +101,24 @@ static int begin_session(struct applying *applying)
     return lock_table__put_session(table, &session) ? 0 : -EAGAIN;
 }
 
-/* `keeps_older`: some claims stay, so the new incarnation needs a record of its own. */
-static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_older)
+/* Ends the waits of an incarnation that is dead or has lapsed, and a batch of its claims (rule
+ * C28). Returns false if more are to be ended. */
+static bool end_batch(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    struct table_session *session = session_at(table, slot);
+    const struct table_session *session = session_at(table, slot);
     bool same_boot = memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
-    const uint32_t end = beyond_batch(table, session);
+    uint32_t pieces = 0;
     uint32_t next;
-    for (uint32_t claim = session->claims.head; claim != end; claim = next) {
+    lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
+    for (uint32_t claim = session->claims.head; claim; claim = next) {
         next = claim_at(table, claim)->in_session.next;
         if (stays(applying, claim_at(table, claim)))
             continue;
+        if (pieces >= lock_table_batch(table))
+            return false;
+        pieces += claim_at(table, claim)->pieces_count;
         /* What nobody was told of begins no delay (rule C2), nor does a claim that it has replaced
          * by fcntl. */
         if (command->start.lapsed &&
@@ -134,13 +127,7 @@ static void replace_dead(struct applying *applying, uint32_t slot, bool keeps_ol
         else
             lock_table__end_unclean(applying, claim, CAUSE_INCARNATION, same_boot);
     }
-    if (keeps_older) {
-        retire(applying, slot, CAUSE_INCARNATION);
-        const int error = begin_session(applying);
-        assert(!error);
-    } else {
-        take_over(table, session, command);
-    }
+    return true;
 }
 
 int lock_table__incarnation(struct applying *applying)
@@ -159,18 +146,19 @@ int lock_table__incarnation(struct applying *applying)
     bool dead = proves_dead(session, command);
     const bool keeps_lockfiles =
         memcmp(session->boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0;
-    const bool keeps_older = (dead || command->start.lapsed ? any_stays(applying, session)
-                                                            : session->claims_count != 0) ||
-                             (session->lockfiles_count && !keeps_lockfiles);
+    const bool keeps_older =
+        (dead ? any_stays(applying, session) : session->claims_count && !command->start.lapsed) ||
+        (session->lockfiles_count && !keeps_lockfiles);
     if (keeps_older && !lock_table__may_keep_session(applying))
         return -EAGAIN;
-    if (keeps_older && !dead && !command->start.lapsed) {
+    if ((!keeps_older || dead || command->start.lapsed) && !end_batch(applying, slot))
+        return -EINPROGRESS;
+    if (keeps_older) {
         retire(applying, slot, CAUSE_INCARNATION);
         const int error = begin_session(applying);
         assert(!error);
     } else {
-        lock_table__drop_waits(applying, slot, CAUSE_INCARNATION);
-        replace_dead(applying, slot, keeps_older);
+        take_over(table, session, command);
     }
     if (keeps_older && keeps_lockfiles)
         lock_table__pass_lockfiles_on(table, slot, lock_table__session(table, command->node));

@@ -774,9 +774,7 @@ static void test_pending(bool bytes)
  * ended. */
 static void test_lost_processes(void)
 {
-    struct node_limits limits = node_limits_default;
-    limits.table.batch = LIMIT_HANDLES; /* each restart ends all claims at once */
-    struct bench *bench = bench_open(&limits);
+    struct bench *bench = bench_open(&node_limits_default);
     char name[LIMIT_NAME_BYTES + 1];
     char text[256];
     uint32_t lost = 0;
@@ -788,7 +786,7 @@ static void test_lost_processes(void)
             snprintf(name, sizeof name, "f%u", lost);
             error |= bench_create(bench, NODE_ROOT_INODE, name, true, ++lost, NULL, NULL);
         }
-        bench_restart(bench, &limits);
+        bench_restart(bench, &node_limits_default);
         bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
         tap_equal(bench_control(bench, lock, "token", 9999999, 0, text, sizeof text),
                   lost <= LIMIT_LOST_PROCESSES ? -ENODATA : -ESTALE,

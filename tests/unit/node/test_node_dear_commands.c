@@ -45,9 +45,9 @@ static void test_restart(bool lapses)
         nodes_crash(nodes, N, false);
         nodes_start(nodes, N);
     }
-    nodes_run(nodes, NODES_TTL_MS + 1000);
+    nodes_run(nodes, NODES_TTL_MS / 4);
     tap_equal(nodes_flock(nodes, &holder, NODE_FLOCK_EXCLUSIVE, false, 10), 0,
-              "more than a batch of claims come free within the TTL after a %s",
+              "more than a batch of claims come free long before the TTL after a %s",
               lapses ? "lapse" : "restart");
     nodes_close(nodes);
 }

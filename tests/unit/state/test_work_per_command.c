@@ -206,7 +206,7 @@ static void many_grants(void)
               "that of more than LIMIT_WALK_STEPS claims cannot");
     TIMED("restart of their daemon", table_bench_start(root.bench, 1, 1));
     tap_equal(root_counts().claims, LIMIT_WALK_STEPS + 1 - LIMIT_BATCH,
-              "a restart ends a batch of claims, and leaves the rest to their leases");
+              "a restart ends a batch of claims");
 }
 
 static void waiters_on_many_files(void)
