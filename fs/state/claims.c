@@ -37,8 +37,8 @@ static void link_holder(struct lock_table *table, uint32_t slot)
         list_insert(&table->claims, in_session, &table->manual_claims, before, slot);
     }
     index_add(&table->claims_by_handle,
-              lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
-    index_add(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
+              lock_table__handle_hash(table, claim->session, claim->handle, claim->kind), slot);
+    index_add(&table->claims_by_actor, lock_table__actor_hash(table, claim), slot);
 }
 
 uint32_t lock_table__put_claim(struct lock_table *table, const struct claim *from, uint64_t since)
@@ -66,7 +66,7 @@ uint32_t lock_table__put_claim(struct lock_table *table, const struct claim *fro
     index_add(&table->claims_by_token, hash_number(claim->order), slot);
     if (claim->kind == CLAIM_FCNTL)
         index_add(&table->claims_by_owner,
-                  lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
+                  lock_table__fcntl_hash(table, claim->session, claim->owner, claim->file), slot);
     lock_table__count_owner(queue, before, lock_table__counted_mode(table, claim, claim->file));
     return slot;
 }
@@ -91,8 +91,8 @@ static void unlink_holder(struct lock_table *table, uint32_t slot)
         list_remove(&table->claims, in_session, &table->manual_claims, slot);
     }
     index_remove(&table->claims_by_handle,
-                 lock_table__handle_hash(claim->session, claim->handle, claim->kind), slot);
-    index_remove(&table->claims_by_actor, lock_table__actor_hash(claim), slot);
+                 lock_table__handle_hash(table, claim->session, claim->handle, claim->kind), slot);
+    index_remove(&table->claims_by_actor, lock_table__actor_hash(table, claim), slot);
 }
 
 /* The token serves as the handle, so each manual claim is an owner and an actor of its own. */
@@ -145,7 +145,8 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
     index_remove(&table->claims_by_token, hash_number(claim->order), slot);
     if (claim->kind == CLAIM_FCNTL)
         index_remove(&table->claims_by_owner,
-                     lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
+                     lock_table__fcntl_hash(table, claim->session, claim->owner, claim->file),
+                     slot);
     lock_table__drop_label(table, claim->label);
     if (claim->manual) {
         lock_table__refund(table, claim->payer, POOL_MANUAL_CLAIMS, 1);
@@ -181,8 +182,9 @@ void lock_table__remove_waiter(struct applying *applying, uint32_t slot)
     lock_table__note_if_empty(table, session);
     index_remove(&table->waiters_by_position, hash_number(waiter->order), slot);
     index_remove(&table->waiters_by_handle,
-                 lock_table__handle_hash(waiter->session, waiter->handle, waiter->kind), slot);
-    index_remove(&table->waiters_by_actor, lock_table__actor_hash(waiter), slot);
+                 lock_table__handle_hash(table, waiter->session, waiter->handle, waiter->kind),
+                 slot);
+    index_remove(&table->waiters_by_actor, lock_table__actor_hash(table, waiter), slot);
     lock_table__remove_waiting_piece(table, waiter);
     lock_table__refund(table, waiter->payer, POOL_WAITERS, 1);
     table->closers -= waiter->deadlock;
@@ -216,8 +218,8 @@ uint32_t lock_table__put_waiter(struct lock_table *table, const struct claim *fr
     list_append(&table->waiters, in_session, &session->waiters, slot);
     index_add(&table->waiters_by_position, hash_number(waiter->order), slot);
     index_add(&table->waiters_by_handle,
-              lock_table__handle_hash(waiter->session, waiter->handle, waiter->kind), slot);
-    index_add(&table->waiters_by_actor, lock_table__actor_hash(waiter), slot);
+              lock_table__handle_hash(table, waiter->session, waiter->handle, waiter->kind), slot);
+    index_add(&table->waiters_by_actor, lock_table__actor_hash(table, waiter), slot);
     lock_table__add_waiting_piece(table, slot);
     lock_table__charge(table, waiter->payer, POOL_WAITERS, 1);
     table->closers += waiter->deadlock;

@@ -183,7 +183,8 @@ static uint32_t next_of_actor(const struct lock_table *table, const struct claim
                               uint32_t slot)
 {
     const struct index *index = &table->claims_by_actor;
-    slot = slot ? index_next(index, slot) : index_first(index, lock_table__actor_hash(actor));
+    slot =
+        slot ? index_next(index, slot) : index_first(index, lock_table__actor_hash(table, actor));
     while (slot && !lock_table__is_same_actor(claim_at(table, slot), actor))
         slot = index_next(index, slot);
     return slot;

@@ -3,21 +3,23 @@
 
 #include "lock_table_internal.h"
 
-uint64_t lock_table__owner_hash(uint32_t session, uint64_t handle_or_owner)
+uint64_t lock_table__owner_hash(const struct lock_table *table, uint32_t session,
+                                uint64_t handle_or_owner)
 {
-    return hash_number(handle_or_owner ^ (uint64_t)session << 48);
+    return hash_number(secret_hash(table, handle_or_owner) + session);
 }
 
-uint64_t lock_table__fcntl_hash(uint32_t session, uint64_t owner, uint32_t file)
+uint64_t lock_table__fcntl_hash(const struct lock_table *table, uint32_t session, uint64_t owner,
+                                uint32_t file)
 {
-    return hash_number(lock_table__owner_hash(session, owner) ^ hash_number(file));
+    return hash_number(lock_table__owner_hash(table, session, owner) ^ hash_number(file));
 }
 
 uint32_t lock_table__holding(const struct lock_table *table, uint32_t session, uint64_t owner,
                              uint32_t file)
 {
     uint32_t slot =
-        index_first(&table->holdings_by_owner, lock_table__fcntl_hash(session, owner, file));
+        index_first(&table->holdings_by_owner, lock_table__fcntl_hash(table, session, owner, file));
     for (; slot; slot = index_next(&table->holdings_by_owner, slot)) {
         const struct holding *holding = holding_at(table, slot);
         if (holding->session == session && holding->owner == owner && holding->file == file)
@@ -39,7 +41,7 @@ uint32_t lock_table__enter_holding(struct lock_table *table, const struct claim 
         holding->session = claim->session;
         holding->file = claim->file;
         index_add(&table->holdings_by_owner,
-                  lock_table__fcntl_hash(claim->session, claim->owner, claim->file), slot);
+                  lock_table__fcntl_hash(table, claim->session, claim->owner, claim->file), slot);
     }
     holding_at(table, slot)->claims_count++;
     holding_at(table, slot)->handles = HANDLES_UNKNOWN;
@@ -54,7 +56,8 @@ void lock_table__leave_holding(struct lock_table *table, uint32_t slot)
         return;
     assert(!holding->pieces);
     index_remove(&table->holdings_by_owner,
-                 lock_table__fcntl_hash(holding->session, holding->owner, holding->file), slot);
+                 lock_table__fcntl_hash(table, holding->session, holding->owner, holding->file),
+                 slot);
     slab_give(&table->holdings, slot);
 }
 

@@ -73,6 +73,17 @@ void lock_table__end_change(struct lock_table *table, uint32_t slot)
         lock_table__end_inode(table, oldest_orphan(table));
 }
 
+/* Otherwise one file that grows would end a tiny orphan for each of its bytes (rule C28). */
+void lock_table__thin_orphans(struct lock_table *table)
+{
+    const struct inode_list *orphans = &table->inode_lists[INODES_ORPHANED];
+    while (lock_table__exceeds(table, orphans->count, LIMIT_BATCH) &&
+           lock_table__all_inodes(table).bytes +
+                   (uint64_t)(orphans->count - LIMIT_BATCH) * LIMIT_ORPHAN_EXTRA_BYTES >
+               table->limits.file_bytes)
+        lock_table__end_inode(table, orphans->inodes.head);
+}
+
 uint64_t lock_table_oldest_orphan(const struct lock_table *table)
 {
     const uint32_t slot = oldest_orphan(table);

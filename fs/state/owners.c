@@ -11,18 +11,19 @@ static bool separates_kinds(const struct lock_table *table, const struct file *f
 
 /* Finding claims */
 
-uint64_t lock_table__handle_hash(uint32_t session, uint64_t handle, uint8_t kind)
+uint64_t lock_table__handle_hash(const struct lock_table *table, uint32_t session, uint64_t handle,
+                                 uint8_t kind)
 {
-    return lock_table__owner_hash(session, handle) ^ (kind == CLAIM_FCNTL);
+    return lock_table__owner_hash(table, session, handle) ^ (kind == CLAIM_FCNTL);
 }
 
 /* The next claim or waiter of a handle, either among those by fcntl or among the others. */
-static uint32_t next_of_kind(const struct index *index, uint32_t session, uint64_t handle,
-                             uint32_t slot, bool fcntl)
+static uint32_t next_of_kind(const struct lock_table *table, const struct index *index,
+                             uint32_t session, uint64_t handle, uint32_t slot, bool fcntl)
 {
     const uint8_t kind = fcntl ? CLAIM_FCNTL : CLAIM_FLOCK;
     slot = slot ? index_next(index, slot)
-                : index_first(index, lock_table__handle_hash(session, handle, kind));
+                : index_first(index, lock_table__handle_hash(table, session, handle, kind));
     for (; slot; slot = index_next(index, slot)) {
         const struct claim *claim = slab_at(index->slab, slot);
         if (claim->session == session && claim->handle == handle &&
@@ -33,22 +34,22 @@ static uint32_t next_of_kind(const struct index *index, uint32_t session, uint64
 }
 
 /* The next claim or waiter of a handle. Those by fcntl come last, since there may be very many. */
-static uint32_t next_of_handle(const struct index *index, uint32_t session, uint64_t handle,
-                               uint32_t slot)
+static uint32_t next_of_handle(const struct lock_table *table, const struct index *index,
+                               uint32_t session, uint64_t handle, uint32_t slot)
 {
     const struct claim *claim = slab_at(index->slab, slot);
     if (slot && claim->kind == CLAIM_FCNTL)
-        return next_of_kind(index, session, handle, slot, true);
-    slot = next_of_kind(index, session, handle, slot, false);
-    return slot ? slot : next_of_kind(index, session, handle, 0, true);
+        return next_of_kind(table, index, session, handle, slot, true);
+    slot = next_of_kind(table, index, session, handle, slot, false);
+    return slot ? slot : next_of_kind(table, index, session, handle, 0, true);
 }
 
 uint32_t lock_table__claim_of(const struct lock_table *table, uint32_t session, uint64_t handle,
                               uint32_t slot)
 {
     if (!table->holdings.used) /* there is no fcntl claim */
-        return next_of_kind(&table->claims_by_handle, session, handle, slot, false);
-    return next_of_handle(&table->claims_by_handle, session, handle, slot);
+        return next_of_kind(table, &table->claims_by_handle, session, handle, slot, false);
+    return next_of_handle(table, &table->claims_by_handle, session, handle, slot);
 }
 
 /* The next claim of a handle that is not by fcntl. There is at most one by creating and one by
@@ -56,7 +57,7 @@ uint32_t lock_table__claim_of(const struct lock_table *table, uint32_t session, 
 static uint32_t next_but_fcntl(const struct lock_table *table, uint32_t session, uint64_t handle,
                                uint32_t slot)
 {
-    return next_of_kind(&table->claims_by_handle, session, handle, slot, false);
+    return next_of_kind(table, &table->claims_by_handle, session, handle, slot, false);
 }
 
 uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session, uint64_t handle,
@@ -64,14 +65,14 @@ uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session,
 {
     if (!session_at(table, session)->waiters_count)
         return 0;
-    return next_of_handle(&table->waiters_by_handle, session, handle, slot);
+    return next_of_handle(table, &table->waiters_by_handle, session, handle, slot);
 }
 
-uint32_t lock_table__next_of_fcntl(const struct index *index, uint32_t session, uint64_t owner,
-                                   uint32_t slot)
+uint32_t lock_table__next_of_fcntl(const struct lock_table *table, const struct index *index,
+                                   uint32_t session, uint64_t owner, uint32_t slot)
 {
-    slot =
-        slot ? index_next(index, slot) : index_first(index, lock_table__owner_hash(session, owner));
+    slot = slot ? index_next(index, slot)
+                : index_first(index, lock_table__owner_hash(table, session, owner));
     for (; slot; slot = index_next(index, slot)) {
         const struct claim *claim = slab_at(index->slab, slot);
         if (claim->session == session && claim->owner == owner && claim->kind == CLAIM_FCNTL)
@@ -80,13 +81,14 @@ uint32_t lock_table__next_of_fcntl(const struct index *index, uint32_t session, 
     return 0;
 }
 
-uint64_t lock_table__actor_hash(const struct claim *claim)
+uint64_t lock_table__actor_hash(const struct lock_table *table, const struct claim *claim)
 {
     if (claim->kind == CLAIM_FCNTL)
-        return lock_table__owner_hash(claim->session, claim->owner);
-    if (!claim->pid)
-        return lock_table__owner_hash(claim->session, claim->handle);
-    return lock_table__owner_hash(claim->session, hash_number(claim->process_start) ^ claim->pid);
+        return lock_table__owner_hash(table, claim->session, claim->owner);
+    if (!claim->pid) /* an owner with the same number gets another bucket */
+        return lock_table__owner_hash(table, claim->session, claim->handle) ^ 1;
+    return lock_table__owner_hash(table, claim->session,
+                                  secret_hash(table, claim->process_start) ^ claim->pid);
 }
 
 bool lock_table__is_same_actor(const struct claim *a, const struct claim *b)
@@ -105,7 +107,7 @@ static uint32_t fcntl_of(const struct lock_table *table, uint32_t session, uint6
 {
     const struct index *index = &table->claims_by_owner;
     slot = slot ? index_next(index, slot)
-                : index_first(index, lock_table__fcntl_hash(session, owner, file));
+                : index_first(index, lock_table__fcntl_hash(table, session, owner, file));
     for (; slot; slot = index_next(index, slot)) {
         const struct claim *claim = claim_at(table, slot);
         if (claim->session == session && claim->owner == owner && claim->file == file)

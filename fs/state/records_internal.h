@@ -2,6 +2,7 @@
 #ifndef FS_STATE_RECORDS_INTERNAL_H
 #define FS_STATE_RECORDS_INTERNAL_H
 
+#include "fs/base/hash.h"
 #include "fs/base/memory.h"
 #include "fs/base/range_tree.h"
 #include "history_internal.h"
@@ -441,6 +442,12 @@ struct applying {
     bool is_numbered;     /* the command has a number in its session, so its result is kept */
     uint32_t over_quota;  /* see struct command_result */
 };
+
+/* The hash of a number that a learner can choose, and must not be able to make collide. */
+static inline uint64_t secret_hash(const struct lock_table *table, uint64_t number)
+{
+    return hash_number(number ^ table->limits.secret);
+}
 
 static inline struct lock *lock_at(const struct lock_table *table, uint32_t slot)
 {

@@ -38,9 +38,12 @@ void lock_table__drop_waits(struct applying *applying, uint32_t session, enum ef
 void lock_table__drop_waits_of(struct applying *applying, uint32_t session, uint64_t handle,
                                enum effect_cause cause)
 {
-    uint32_t slot;
-    while ((slot = lock_table__waiter_of(applying->table, session, handle, 0)))
+    /* The bucket is walked only once, since it may have very many waiters of another handle. */
+    for (uint32_t slot = lock_table__waiter_of(applying->table, session, handle, 0), next; slot;
+         slot = next) {
+        next = lock_table__waiter_of(applying->table, session, handle, slot);
         lock_table__drop_waiter(applying, slot, cause);
+    }
 }
 
 void lock_table__end_handle(struct applying *applying, uint32_t session, uint64_t handle,
@@ -48,9 +51,10 @@ void lock_table__end_handle(struct applying *applying, uint32_t session, uint64_
 {
     struct lock_table *table = applying->table;
     lock_table__drop_waits_of(applying, session, handle, cause);
-    uint32_t slot;
-    while ((slot = lock_table__claim_of(table, session, handle, 0)))
+    for (uint32_t slot = lock_table__claim_of(table, session, handle, 0), next; slot; slot = next) {
+        next = lock_table__claim_of(table, session, handle, slot);
         lock_table__end_claim(applying, slot, cause);
+    }
 }
 
 bool lock_table__end_seq(struct applying *applying, uint64_t handle, uint64_t seq)

@@ -66,14 +66,14 @@ static struct usage *usage_at(const struct lock_table *table, uint32_t slot)
     return SLAB_ITEM(struct usage, &table->usages, slot);
 }
 
-static uint64_t hash_of(enum usage_kind kind, uint32_t who)
+static uint64_t hash_of(const struct lock_table *table, enum usage_kind kind, uint32_t who)
 {
-    return hash_number((uint64_t)kind << 32 | who);
+    return secret_hash(table, (uint64_t)kind << 32 | who);
 }
 
 static uint32_t find(const struct lock_table *table, enum usage_kind kind, uint32_t who)
 {
-    uint32_t slot = index_first(&table->usages_by_account, hash_of(kind, who));
+    uint32_t slot = index_first(&table->usages_by_account, hash_of(table, kind, who));
     while (slot && (usage_at(table, slot)->kind != kind || usage_at(table, slot)->who != who))
         slot = index_next(&table->usages_by_account, slot);
     return slot;
@@ -166,7 +166,7 @@ static void add(struct lock_table *table, enum usage_kind kind, uint32_t who, en
         assert(slot); /* there are enough for all records that name a payer */
         usage_at(table, slot)->kind = kind;
         usage_at(table, slot)->who = who;
-        index_add(&table->usages_by_account, hash_of(kind, who), slot);
+        index_add(&table->usages_by_account, hash_of(table, kind, who), slot);
     }
     usage_at(table, slot)->used[pool] += (uint32_t)count;
     usage_at(table, slot)->total += (uint32_t)count;
@@ -182,7 +182,7 @@ static void subtract(struct lock_table *table, enum usage_kind kind, uint32_t wh
     usage->total -= (uint32_t)count;
     if (usage->total)
         return;
-    index_remove(&table->usages_by_account, hash_of(kind, who), slot);
+    index_remove(&table->usages_by_account, hash_of(table, kind, who), slot);
     slab_give(&table->usages, slot);
 }
 

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "fs/base/hash.h"
 #include "tests/lib/greedy_user.h"
 #include "tests/lib/tap.h"
 
@@ -116,13 +117,20 @@ static void growth_among_orphans(void)
         root_write(root_create("files/small"), "x");
         root_unlink("files/small");
     }
-    for (int i = 1; i < LIMIT_ALL_FILES_BYTES / LIMIT_FILE_BYTES; i++) {
-        root_truncate(root_create("files/large"), LIMIT_FILE_BYTES);
+    uint32_t most = 0;
+    for (int i = 0; i < LIMIT_ALL_FILES_BYTES / LIMIT_FILE_BYTES; i++) {
+        const int64_t file = root_create("files/large");
+        const uint32_t before = root_counts().orphans;
+        began = clock();
+        root_truncate(file, LIMIT_FILE_BYTES);
+        if (before - root_counts().orphans > most)
+            most = (uint32_t)report("truncate among tiny orphans", before - root_counts().orphans);
         root_unlink("files/large");
     }
-    const int64_t file = root_create("files/large");
-    tap_equal(TIMED("truncate among 262,000 tiny orphans", root_truncate(file, LIMIT_FILE_BYTES)),
-              0, "a file grows at the cost of orphans");
+    tap_ok(root_counts().orphans < 100, "files grow at the cost of orphans");
+    tap_equal(most <= LIMIT_BATCH + LIMIT_FILE_BYTES / LIMIT_ORPHAN_EXTRA_BYTES,
+              lock_table_has_format(root.bench->table, FORMAT_0_10),
+              "only in the format of 0.9.0 does one command end them all");
 }
 
 /* Claims */
@@ -282,6 +290,28 @@ static void search_for_deadlock(void)
           LOCK(.handle = 1, .owner = 1, .start = bytes, .bytes = 1, .waits = true));
 }
 
+/* The next handle after `handle` that shares a bucket with handle 1 in an index without a secret.
+ */
+static uint64_t next_colliding(uint64_t handle, uint64_t buckets)
+{
+    const uint64_t session = (uint64_t)GREEDY_LEARNER << 48;
+    while ((hash_number(++handle ^ session) ^ hash_number(1 ^ session)) & (buckets - 1))
+        ;
+    return handle;
+}
+
+/* A learner chooses the numbers of its handles. */
+static void colliding_handles(void)
+{
+    const int64_t lock = make_deep_lock();
+    root.node = GREEDY_LEARNER;
+    for (uint64_t i = 0, handle = 1; i < 4096; i++, handle = next_colliding(handle, 4096))
+        LOCK(.handle = handle, .is_shared = true);
+    root.node = 1;
+    tap_equal(TIMED("limit of a lock with chosen handles", greedy_set_limit(lock, 2)), 0,
+              "the owners of a lock are counted");
+}
+
 static void many_locks(void)
 {
     root.node = GREEDY_LEARNER;
@@ -308,6 +338,7 @@ static const struct {
     SCENE(large_tree, FORMAT),
     SCENE(lockfiles_and_orphans, FORMAT),
     SCENE(growth_among_orphans, FORMAT),
+    SCENE(growth_among_orphans, FORMAT_OLDEST),
     SCENE(many_ranges, FORMAT),
     SCENE(old_ranges, FORMAT_OLDEST),
     SCENE(nested_ranges, FORMAT),
@@ -317,6 +348,7 @@ static const struct {
     SCENE(waiters_with_ranges, FORMAT),
     SCENE(chain_of_grants, FORMAT),
     SCENE(search_for_deadlock, FORMAT),
+    SCENE(colliding_handles, FORMAT),
     SCENE(many_locks, FORMAT),
 };
 
