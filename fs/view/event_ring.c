@@ -45,10 +45,15 @@ static char *put_name(char *end, struct span name)
             *end++ = *byte;
             continue;
         }
-        *end++ = '\\';
-        struct text escaped = {end, strlen("\\ooo"), 0};
-        text_field(&escaped, (struct span){byte, 1});
-        end += escaped.len;
+        const unsigned char code = (unsigned char)*byte;
+        if (code == '"') {
+            end = PUT(end, "\\\"");
+            continue;
+        }
+        end = PUT(end, "\\\\");
+        *end++ = (char)('0' + (code >> 6));
+        *end++ = (char)('0' + (code >> 3 & 7));
+        *end++ = (char)('0' + (code & 7));
     }
     return PUT(end, "\"");
 }
