@@ -369,3 +369,29 @@ void lock_table__end_delay(struct applying *applying, uint64_t id)
             lock_table__unsettle(applying, waiter_at(table, slot)->file);
     }
 }
+
+/* A plain FIFO is cheap however long it is, since only its head is examined. */
+static bool is_crowded(const struct lock_table *table, uint32_t lock, uint32_t file)
+{
+    const struct lock *of = lock_at(table, lock);
+    const struct queue *queue = lock_table__queue_for(table, lock, file, CLAIM_FLOCK);
+    const uint32_t waiters = of->limit ? of->waiters_count : file_at(table, file)->waiters_count;
+    return file_at(table, file)->ranges > LIMIT_CROWD || queue->partial > LIMIT_CROWD ||
+           (waiters > LIMIT_CROWD && (queue->partial || queue->bypass_count));
+}
+
+bool lock_table_may_be_dear(const struct lock_table *table, const struct command *command)
+{
+    const uint32_t lock = lock_table__lock(table, command->lock);
+    if (lock && command->type == COMMAND_SET_LOCK)
+        return lock_at(table, lock)->claims_count > LIMIT_BATCH || is_crowded(table, lock, 0);
+    if (lock && command->name.len)
+        return is_crowded(table, lock, lock_table__file(table, lock, command->name));
+    const uint32_t session = command->handle ? lock_table__session(table, command->node) : 0;
+    if (!session)
+        return false;
+    uint32_t file = claim_at(table, lock_table__claim_of(table, session, command->handle, 0))->file;
+    if (!file)
+        file = waiter_at(table, lock_table__waiter_of(table, session, command->handle, 0))->file;
+    return file && is_crowded(table, file_at(table, file)->lock, file);
+}

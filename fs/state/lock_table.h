@@ -164,6 +164,8 @@ size_t lock_table_size(const struct lock_table_limits *limits);
 /* Counts the visits of records. The difference across a command or a query is its *work* (rule
  * C28). It differs a little between nodes, so no result may depend on it. */
 uint64_t lock_table_work(const struct lock_table *table);
+/* Whether a command concerns a resource that is so crowded that it may take much work. */
+bool lock_table_may_be_dear(const struct lock_table *table, const struct command *command);
 /* The value of LIMIT_BATCH that is in force. */
 uint32_t lock_table_batch(const struct lock_table *table);
 

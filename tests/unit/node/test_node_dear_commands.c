@@ -82,6 +82,21 @@ static void test_window(void)
     nodes_close(nodes);
 }
 
+static void test_first_burst(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_open_file(nodes, N, "", "f", 10, &file);
+    for (uint64_t owner = 1; owner <= LIMIT_CROWD + 1; owner++)
+        nodes_wait(nodes, N, nodes_ask_fcntl(nodes, &file, NODE_FLOCK_SHARED, false, owner, 10),
+                   100);
+    nodes_run(nodes, 1000); /* B applies them */
+    nodes_open_file(nodes, B, "", "f", 10, &file);
+    tap_equal(count_window(nodes, &file), LIMIT_CROWD_WINDOW,
+              "few commands on a file with many ranges are sent at a time, before any was dear");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (int variant = 0; variant < 2; variant++) {
@@ -89,5 +104,6 @@ int main(void)
         test_restart(variant);
     }
     test_window();
+    test_first_burst();
     return tap_done();
 }
