@@ -8,6 +8,7 @@
 #include "lock_table_internal.h"
 
 static const size_t in_order = offsetof(struct job, in_order);
+static const size_t in_ended = offsetof(struct run, in_ended);
 static const size_t in_job = offsetof(struct run, in_job);
 
 /* Finding */
@@ -288,8 +289,18 @@ static void count_run(struct lock_table *table, uint32_t slot, int change)
     if (run->node)
         (change > 0 ? index_add : index_remove)(&table->runs_by_token, hash_number(run->token),
                                                 slot);
-    if (run->end == RUN_UNDER_WAY)
+    struct job *job = job_at(table, run->job);
+    job->kept_count += change;
+    if (run->end == RUN_UNDER_WAY) {
         (change > 0 ? lock_table__charge : lock_table__refund)(table, run->payer, POOL_RUNS, 1);
+    } else if (change > 0) {
+        uint32_t before = job->ended_runs.tail;
+        while (before && run_at(table, before)->id > run->id)
+            before = run_at(table, before)->in_ended.prev;
+        list_insert(&table->runs, in_ended, &job->ended_runs, before, slot);
+    } else {
+        list_remove(&table->runs, in_ended, &job->ended_runs, slot);
+    }
 }
 
 static void remove_run(struct lock_table *table, uint32_t slot)
@@ -303,17 +314,8 @@ static void remove_run(struct lock_table *table, uint32_t slot)
 /* Drops the oldest runs that have ended, until no more than `most` runs are left. */
 static void trim_runs(struct lock_table *table, const struct job *job, uint32_t most)
 {
-    uint32_t count = 0;
-    uint32_t next;
-    for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next)
-        count++;
-    for (uint32_t slot = job->kept_runs.head; slot && count > most; slot = next) {
-        next = run_at(table, slot)->in_job.next;
-        if (run_at(table, slot)->end != RUN_UNDER_WAY) {
-            remove_run(table, slot);
-            count--;
-        }
-    }
+    while (job->kept_count > most && job->ended_runs.head)
+        remove_run(table, job->ended_runs.head);
 }
 
 void lock_table__put_run(struct lock_table *table, const struct run *from)

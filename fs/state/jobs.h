@@ -51,6 +51,8 @@ struct job {
     uint32_t tallies_count;
     struct job_tally tallies[LIMIT_JOB_PERIODS]; /* the one with the latest attempt last */
     struct list kept_runs;                       /* oldest first */
+    struct list ended_runs; /* those of `kept_runs` that have ended, in the same order */
+    uint32_t kept_count;
     struct link in_order;
     struct chain by_id;
     struct chain by_path;
@@ -79,6 +81,7 @@ struct run {
     char reason[LIMIT_REASON_BYTES + 1];
     uint32_t job;
     struct link in_job;
+    struct link in_ended;
     struct chain by_id;
     struct chain by_token; /* while it has a `node` */
 };

@@ -312,6 +312,22 @@ static void colliding_handles(void)
               "the owners of a lock are counted");
 }
 
+/* Each claim has a run of the same job, which ends with it. */
+static void many_runs(void)
+{
+    const int64_t lock = greedy_make_lock(LOCK_TABLE_ROOT, "job");
+    enum { RUNS = 7000 };
+    for (uint32_t i = 0; i < RUNS; i++) {
+        const int64_t token =
+            LOCK(.file = i % 2, .handle = 1 + i % 2, .owner = 1, .start = i, .bytes = 1);
+        root_submit((struct command){.type = COMMAND_BEGIN_RUN, .token = (uint64_t)token});
+    }
+    tap_equal(root_counts().runs, RUNS, "a job has thousands of runs under way");
+    tap_ok(table_bench_restore(root.bench) && lock_table_work(root.bench->table) < 1000ULL * RUNS,
+           "restoring them is not quadratic");
+    TIMED("close with 3,500 runs", close_handle(1));
+}
+
 static void many_locks(void)
 {
     root.node = GREEDY_LEARNER;
@@ -349,6 +365,7 @@ static const struct {
     SCENE(chain_of_grants, FORMAT),
     SCENE(search_for_deadlock, FORMAT),
     SCENE(colliding_handles, FORMAT),
+    SCENE(many_runs, FORMAT),
     SCENE(many_locks, FORMAT),
 };
 
