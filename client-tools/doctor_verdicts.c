@@ -563,11 +563,27 @@ static void judge_absent_voter(struct judge *judge, const char *const *row, enum
     else if (port == PORT_ACCEPTS)
         add(judge, SEVERITY_FAULT,
             "%s (%s) accepts connections, but is silent: its lockfsd hangs, or cannot reach this "
-            "machine\nlet TCP through to %s; if it is open, on %s: lockfs doctor",
+            "machine\nlet TCP through to %s; if it is open, check the MTU, and on %s: lockfs "
+            "doctor",
             name, address, own_address(judge->facts), name);
     else
         add(judge, SEVERITY_FAULT, "%s (%s) is not reached, for an unknown reason\n" READ_LOG, name,
             address);
+}
+
+static bool is_stuck(const struct facts *facts, const char *const *row)
+{
+    return is_self(row) ? has_key(facts->status, "stuck") && !has_state(facts, "disk_full")
+                        : member_has(row, MEMBER_STATE, "stuck");
+}
+
+static void judge_stuck(struct judge *judge, const char *const *row)
+{
+    add(judge, is_voter(row) || is_self(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
+        "%s runs, but stores nothing from the leader: a wrong MTU may drop large packets\n"
+        "between the two, both ways: ping -M do -s 1472 HOST; then check the firewall and disk of "
+        "%s",
+        row[MEMBER_NAME], row[MEMBER_NAME]);
 }
 
 static void judge_ports(struct judge *judge)
@@ -584,7 +600,9 @@ static void judge_ports(struct judge *judge)
     for (size_t i = 0; i < facts->members.count; i++) {
         const char *const *row = facts->members.rows[i];
         const enum port_state port = facts->ports[i];
-        if (is_voter(row) && member_is_away(row))
+        if (is_stuck(facts, row))
+            judge_stuck(judge, row);
+        else if (is_voter(row) && member_is_away(row))
             judge_absent_voter(judge, row, port);
         else if (is_voter(row) && !is_self(row))
             reached += !member_has(row, MEMBER_STATE, "-");
@@ -606,6 +624,7 @@ struct census {
     size_t voters;
     size_t spares;
     size_t listening_voters; /* absent, although their ports accept connections */
+    bool has_stuck;
     bool self_votes;
     bool spare_is_up;
     struct names absent_voters;
@@ -624,6 +643,7 @@ static struct census take_census(const struct facts *facts)
         const bool is_spare = member_has(row, MEMBER_ROLE, "spare");
         census.voters += is_voter(row);
         census.spares += is_spare;
+        census.has_stuck |= is_stuck(facts, row);
         census.listening_voters +=
             is_voter(row) && member_is_away(row) && facts->ports[i] == PORT_ACCEPTS;
         census.self_votes |= is_voter(row) && is_self(row);
@@ -653,7 +673,7 @@ static bool may_be_transient(const struct facts *facts, const struct census *cen
     const bool has_majority = census->voters - census->absent_voters.count > census->voters / 2;
     const bool votes_are_due = census->voters < 3 && census->voters + census->spares >= 3;
 
-    if (census->listening_voters > 0 || votes_are_due)
+    if (census->listening_voters > 0 || votes_are_due || census->has_stuck)
         return true;
     return has_majority && (!has_key(facts->status, "leader") || lacks_confirmation(facts));
 }

@@ -431,6 +431,9 @@ static void print_advice(const struct options *options, const struct member_list
         if (strstr(row[MEMBER_STATE], "-clock") != NULL)
             printf("The clock of %s differs from the leader's by %+.1f %%.\n", row[MEMBER_NAME],
                    strtod(row[MEMBER_CLOCK], NULL) / 10);
+        if (member_stores_nothing(row))
+            printf("%s stores nothing, and counts as failed: see lockfs doctor.\n",
+                   row[MEMBER_NAME]);
         has_leaving = has_leaving || member_has(row, MEMBER_ROLE, "leaving");
         spares += member_has(row, MEMBER_ROLE, "spare");
         spare_is_up |=
@@ -440,7 +443,7 @@ static void print_advice(const struct options *options, const struct member_list
             continue;
         voters++;
         voter = row[MEMBER_NAME];
-        up += !member_is_away(row);
+        up += !member_is_away(row) && !member_stores_nothing(row);
         away = member_is_away(row) ? row[MEMBER_NAME] : away;
     }
     if (away != NULL && up == voters / 2 + 1)
@@ -500,6 +503,20 @@ static int width_of_zones(const struct member_list *members)
     return (int)width;
 }
 
+/* The list has "self" in place of this node's state. */
+static void mark_self_if_stuck(const struct options *options, struct member_list *members)
+{
+    char *status;
+
+    if (read_whole_file(path_of(options, "status"), &status) < 0)
+        return;
+    for (size_t i = 0; i < members->count; i++)
+        if (member_has(members->rows[i], MEMBER_STATE, "self") &&
+            strstr(status, "\nstuck 1\n") != NULL)
+            members->rows[i][MEMBER_STATE] = "stuck";
+    free(status);
+}
+
 static int show(const struct options *options)
 {
     static const char format[] = "%-*s  %-9s  %-15s  %6s  %6s  %-7s  %-*s%s";
@@ -518,6 +535,7 @@ static int show(const struct options *options)
     for (size_t i = 0; i < members.count; i++)
         if ((int)strlen(members.rows[i][MEMBER_NAME]) > width)
             width = (int)strlen(members.rows[i][MEMBER_NAME]);
+    mark_self_if_stuck(options, &members);
     const int zone_width = width_of_zones(&members);
     printf(format, width, "NAME", "ROLE", "STATE", "BEHIND", "CLAIMS", "VERSION", zone_width,
            zone_width ? "ZONE" : "", "ADDRESS\n");

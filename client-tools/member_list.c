@@ -32,3 +32,9 @@ bool member_is_away(const char *const *row)
 {
     return member_has(row, MEMBER_STATE, "down") || member_has(row, MEMBER_STATE, "silent");
 }
+
+bool member_stores_nothing(const char *const *row)
+{
+    return member_has(row, MEMBER_STATE, "stuck") || member_has(row, MEMBER_STATE, "disk-full") ||
+           member_has(row, MEMBER_STATE, "disk-hangs");
+}

@@ -39,5 +39,7 @@ void member_list_parse(char *text, struct member_list *ret_list);
 bool member_has(const char *const *row, enum member_column column, const char *word);
 /* Whether this node should receive messages from the member, and does not. */
 bool member_is_away(const char *const *row);
+/* Whether the member sends messages, but does not store the log. */
+bool member_stores_nothing(const char *const *row);
 
 #endif

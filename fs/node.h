@@ -164,6 +164,10 @@ const char *node_problem(const struct node *node);
  * quarantine is no obstacle. */
 const char *node_log_problem(const struct node *node);
 enum disk_health node_disk_health(const struct node *node);
+/* The stuck members that this node names in its pings, and those that a ping has named. */
+struct stuck_members node_stuck_members(const struct node *node);
+void node_note_stuck(struct node *node, uint64_t from, const struct stuck_members *stuck,
+                     uint64_t now_ms);
 
 bool node_is_leader(const struct node *node);
 /* Returns 0 if no leader is known. */

@@ -12,7 +12,7 @@ static bool has_caught_up(const struct raft *raft, const struct raft__peer *peer
 {
     return peer->progress == RAFT__REPLICATE &&
            peer->match + RAFT_PROMOTE_LAG_MAX >= raft->log.last && peer->match >= raft->noop &&
-           peer->heard_ms + raft->election_ms >= raft->now_ms;
+           peer->stored_ms + raft->election_ms >= raft->now_ms;
 }
 
 bool raft_has_caught_up(const struct raft *raft, uint64_t id)

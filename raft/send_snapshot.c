@@ -112,6 +112,11 @@ void raft__on_chunk_answered(const struct raft *raft, struct raft__peer *peer,
         return;
     }
     outgoing->offset = needed;
+    /* A transfer that begins again and again is no progress. */
+    if (needed > peer->stored_offset) {
+        peer->stored_offset = needed;
+        peer->stored_ms = raft->now_ms;
+    }
     if (outgoing->timed_end != 0 && needed >= outgoing->timed_end) {
         outgoing->timed_end = 0;
         resize_window(raft, outgoing, raft->now_ms - outgoing->timed_ms);

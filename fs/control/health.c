@@ -28,6 +28,8 @@ struct voter_counts control__count_voters(const struct requests *requests)
         voters.all += members[i].voter;
         if (members[i].voter && step_peer_is_up(requests->step, members[i].id))
             voters.by_disk[session_disk_health(requests->session, members[i].id)]++;
+        voters.working +=
+            members[i].voter && session_member_works(requests->session, members[i].id);
         voters.wrong_clocks += session_clock_is_wrong(requests->session, members[i].id);
     }
     voters.majority = voters.all / 2 + 1;
@@ -73,8 +75,7 @@ enum zone_loss control__weigh_zone_loss(const struct requests *requests,
     while (lock_table_next_member(requests->table, record.id, &record)) {
         are_used = are_used || (record.zone[0] && !record.learner);
         if (!session_is_voter(requests->session, record.id) ||
-            !step_peer_is_up(requests->step, record.id) ||
-            session_disk_health(requests->session, record.id) != DISK_WORKS)
+            !session_member_works(requests->session, record.id))
             continue;
         size_t beside = 0;
         memcpy(zones[working++], record.zone, sizeof record.zone);
@@ -122,6 +123,8 @@ const char *requests_log_problem(const struct requests *requests)
         return "The disk of the leader's data directory has no room for new claims.";
     if (control__disks_stop_commits(requests, DISK_FULL))
         return "The disks of so many voters are full that the others are no majority.";
+    if (session_is_stuck(session, requests->step->config.id))
+        return "This node stores nothing of what the leader sends.";
     return NULL;
 }
 

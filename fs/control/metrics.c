@@ -229,11 +229,10 @@ static uint64_t peers_up(const struct requests *requests)
 static void add_voters(const struct requests *requests, struct text *text)
 {
     const struct voter_counts voters = control__count_voters(requests);
-    const uint64_t working = voters.by_disk[DISK_WORKS];
     add_gauge(text, "lockfs_voters", "Nodes of which a majority must work.", voters.all);
     add_gauge(text, "lockfs_failures_tolerated",
               "How many more of them may fail before nothing is granted, as this node sees it.",
-              working > voters.majority ? working - voters.majority : 0);
+              voters.working > voters.majority ? voters.working - voters.majority : 0);
     char zone[LIMIT_ZONE_BYTES + 1];
     const enum zone_loss loss = control__weigh_zone_loss(requests, zone);
     if (loss != ZONES_UNUSED)

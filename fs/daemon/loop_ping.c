@@ -162,6 +162,7 @@ void loop__on_ping(void *context, uint64_t from, const struct peer_ping *ping)
         loop__move_member(daemon, from, contact->announced_address);
         contact->announced_address[0] = '\0';
     }
+    node_note_stuck(daemon->node, from, &ping->stuck, clock_ms());
     if (!daemon->cluster.members[at].learner)
         take_advice(daemon, from, ping);
     if (has_new_key)

@@ -58,6 +58,7 @@ void loop__ping_at(struct daemon *daemon, size_t at)
                              .newest_key = peer_keys_newest(&cluster->keys),
                              .disk = node_disk_health(daemon->node),
                              .date_ms = clock_wall_ms(),
+                             .stuck = node_stuck_members(daemon->node),
                              .offer = loop__rekey_offer(daemon, &cluster->members[at]),
                              .seeks = seeks_member(daemon)};
     if (cluster->members[at].learner)

@@ -17,6 +17,8 @@ static_assert(sizeof((lockfs_Ping *)0)->contacts ==
                       PEER_PING_CONTACTS * sizeof(lockfs_PingContact) &&
                   sizeof((lockfs_PingContact *)0)->address == LIMIT_ADDRESS_BYTES + 1,
               "wire/lockfs.options");
+static_assert(sizeof((lockfs_Ping *)0)->stuck == LIMIT_STUCK_MEMBERS * sizeof(uint64_t),
+              "wire/lockfs.options");
 
 size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTES])
 {
@@ -30,7 +32,9 @@ size_t peer_encode_ping(const struct peer_ping *ping, char buffer[PEER_PING_BYTE
                        .leader = ping->leader,
                        .has_offer = ping->offer.number != 0,
                        .offer.number = ping->offer.number,
+                       .stuck_count = (pb_size_t)ping->stuck.count,
                        .contacts_count = (pb_size_t)ping->contacts_count};
+    memcpy(out.stuck, ping->stuck.ids, sizeof out.stuck);
     memcpy(out.offer.bytes, ping->offer.bytes, PEER_KEY_BYTES);
     for (size_t i = 0; i < ping->contacts_count; i++) {
         out.contacts[i].id = ping->contacts[i].id;
@@ -70,7 +74,9 @@ bool peer_decode_ping(struct span bytes, struct peer_ping *ret_ping)
                                    .date_ms = date_of(&in),
                                    .leader = in.leader,
                                    .offer.number = in.offer.number,
+                                   .stuck.count = in.stuck_count,
                                    .contacts_count = in.contacts_count};
+    memcpy(ret_ping->stuck.ids, in.stuck, in.stuck_count * sizeof *in.stuck);
     memcpy(ret_ping->offer.bytes, in.offer.bytes, PEER_KEY_BYTES);
     for (size_t i = 0; i < in.contacts_count; i++) {
         ret_ping->contacts[i].id = in.contacts[i].id;

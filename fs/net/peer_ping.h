@@ -28,6 +28,7 @@ struct peer_ping {
         char address[LIMIT_ADDRESS_BYTES + 1];
     } contacts[PEER_PING_CONTACTS];
     size_t contacts_count;
+    struct stuck_members stuck;
 };
 
 /* Returns the length. */

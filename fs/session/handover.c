@@ -9,16 +9,16 @@
 #include "session_internal.h"
 
 /* Whether `a` comes before `b` in the order in which leadership is offered: those that do not stop
- * first, then those with room, then connected ones, then by id. */
+ * first, then those with room, then those that work, then by id. */
 static bool comes_before(const struct session *session, uint64_t a, uint64_t b)
 {
     const bool a_has_room = session__reported_room(session, a);
-    const bool a_up = step_peer_is_up(session->step, a);
+    const bool a_works = session_member_works(session, a);
     if (session__member_stops(session, a) != session__member_stops(session, b))
         return session__member_stops(session, b);
     if (a_has_room != session__reported_room(session, b))
         return a_has_room;
-    return a_up == step_peer_is_up(session->step, b) ? a < b : a_up;
+    return a_works == session_member_works(session, b) ? a < b : a_works;
 }
 
 /* Chooses the voter to transfer leadership to, if possible not the one that was tried last. With
@@ -31,7 +31,7 @@ static uint64_t next_transferee(const struct session *session, bool has_room)
     for (size_t i = 0; i < count; i++) {
         const uint64_t id = members[i].id;
         if (!members[i].voter || id == session->step->config.id ||
-            (has_room && !session__reported_room(session, id)))
+            (has_room && (!session__reported_room(session, id) || session_is_stuck(session, id))))
             continue;
         bool better = !transferee || transferee == session->transferee ||
                       (id != session->transferee && comes_before(session, id, transferee));

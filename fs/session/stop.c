@@ -54,7 +54,7 @@ static bool expects_demotion(const struct session *session)
             return false;
         voters += members[i].voter;
         if (!lock_table_get_member(session->table, members[i].id, &record) || record.learner ||
-            record.leaves || record.stops || !step_peer_is_up(session->step, record.id))
+            record.leaves || record.stops || !session_member_works(session, record.id))
             continue;
         has_voter = has_voter || members[i].voter;
         has_spare = has_spare || !members[i].voter;

@@ -517,9 +517,9 @@ class Cluster:
         self.isolate(node)
         time.sleep(int(settings["election_ms"]) / 1000)
 
-    def drop(self, pairs, percent=100):
-        """Loses this share of the packets from the first node of each pair to the second."""
-        self._cuts.update({(a.number, b.number): percent for a, b in pairs})
+    def drop(self, pairs, percent=100, longer_than=0):
+        """Loses this share of the packets above a length from the first node of each pair to the second."""
+        self._cuts.update({(a.number, b.number): (percent, longer_than) for a, b in pairs})
         self._apply()
 
     def mend(self, a, b):
@@ -533,9 +533,9 @@ class Cluster:
         self._apply()
 
     def _apply(self):
-        rules = ['iifname "port%d" oifname "port%d" %s drop' %
-                 (*ports, "numgen random mod 100 < %d" % percent if percent < 100 else "")
-                 for ports, percent in sorted(self._cuts.items())]
+        rules = ['iifname "port%d" oifname "port%d" meta length > %d %s drop' %
+                 (*ports, longer_than, "numgen random mod 100 < %d" % percent if percent < 100 else "")
+                 for ports, (percent, longer_than) in sorted(self._cuts.items())]
         text = "\n".join(["table bridge cuts", "delete table bridge cuts", "table bridge cuts {",
                           "chain forward {",
                           "type filter hook forward priority 0; policy accept;",

@@ -168,7 +168,9 @@ void oracle_votes_received(const struct server *server, const struct raft_messag
     struct node_server *own = node_kind_of(server);
     const unsigned slot = server->sim->slot_of_id[message->from];
 
+    /* A voter that answers but lacks entries may be away, too. */
     if (slot < SIM_SERVERS_MAX && message->type == RAFT_MESSAGE_APPEND_REPLY &&
+        message->append_reply.match == raft_get_last_index(node_inspect_raft(own->node)) &&
         node_is_leader(own->node) && message->term == node_term(own->node))
         own->answered_ms[slot] = own->now_ms;
 }

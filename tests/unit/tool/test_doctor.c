@@ -235,6 +235,10 @@ static void test_disk(void)
 
 static void test_ports(void)
 {
+    set_members(SELF VOTER_B "c voter follower stuck\n");
+    expect(AREA_PORTS, SEVERITY_FAULT, "c runs, but stores nothing from the leader: a wrong MTU");
+    prepend(facts.status, "stuck 1\n");
+    expect(AREA_PORTS, SEVERITY_FAULT, "a runs, but stores nothing");
     static const char *const parts[] = {[PORT_NOT_PROBED] = "unknown reason",
                                         [PORT_NAME_UNKNOWN] = "does not resolve",
                                         [PORT_NO_ROUTE] = "has no route",

@@ -1,0 +1,81 @@
+/*
+ * Which members are stuck (rule C23). A member may send pings and yet store nothing, for example
+ * because large packets do not reach it. Only the leader can see that, so its pings name such
+ * members. Voters and spares repeat the list, since a stuck member may not get the leader's pings.
+ */
+#include <assert.h>
+
+#include "session_internal.h"
+
+static_assert((int)LIMIT_STUCK_MEMBERS >= (int)RAFT_VOTERS_MAX, "every voter can be named");
+
+static uint64_t patience_ms(const struct session *session)
+{
+    const uint64_t ms = LIMIT_STUCK_ELECTIONS * (uint64_t)step_election_ms(session->step);
+    return ms > LIMIT_STUCK_MS ? ms : LIMIT_STUCK_MS;
+}
+
+bool session_is_stuck(const struct session *session, uint64_t id)
+{
+    for (size_t i = 0; i < session->stuck.members.count; i++)
+        if (session->stuck.members.ids[i] == id)
+            return session->step->now_ms < session->stuck.until_ms;
+    return false;
+}
+
+bool session_member_works(const struct session *session, uint64_t id)
+{
+    return step_peer_is_up(session->step, id) && session_disk_health(session, id) == DISK_WORKS &&
+           !session_is_stuck(session, id);
+}
+
+/* A list that did not come from the leader is not repeated, or it could circulate for ever. */
+static bool is_first_hand(const struct session *session, uint64_t now_ms)
+{
+    return now_ms < session->stuck.judged_ms + LIMIT_SILENT_MS;
+}
+
+struct stuck_members session_stuck_members(const struct session *session)
+{
+    return is_first_hand(session, session->step->now_ms) ? session->stuck.members
+                                                         : (struct stuck_members){.count = 0};
+}
+
+void session_note_stuck(struct session *session, uint64_t from, const struct stuck_members *stuck,
+                        uint64_t now_ms)
+{
+    if (from == raft_get_leader(replica_raft(session->replica)))
+        session->stuck.judged_ms = now_ms;
+    else if (!stuck->count || is_first_hand(session, now_ms) || !session_trusts(session, from))
+        return;
+    session->stuck.members = *stuck;
+    session->stuck.until_ms = now_ms + patience_ms(session);
+}
+
+/* A new leader counts anew, so it keeps the verdict of the last one until the member catches up. */
+static bool stores_nothing(const struct session *session, uint64_t id)
+{
+    const struct raft *raft = replica_raft(session->replica);
+    const uint64_t now_ms = session->step->now_ms;
+    if (now_ms < session->leader.leads_ms + patience_ms(session))
+        return session_is_stuck(session, id) && !raft_has_caught_up(raft, id);
+    return raft_get_standstill_ms(raft, id, now_ms) >= patience_ms(session);
+}
+
+/* This needs no timer of its own, since a leader with other members sends heartbeats. */
+void session__find_stuck(struct session *session)
+{
+    struct raft_member members[RAFT_MEMBERS_MAX];
+    if (session->step->now_ms < session->stuck.judged_ms + step_heartbeat_ms(session->step))
+        return;
+    struct stuck_members stuck = {.count = 0};
+    const size_t count = replica_members(session->replica, members);
+    for (size_t i = 0; i < count; i++)
+        if (members[i].voter && stores_nothing(session, members[i].id))
+            stuck.ids[stuck.count++] = members[i].id;
+    for (size_t i = 0; i < count && stuck.count < LIMIT_STUCK_MEMBERS; i++)
+        if (!members[i].voter && stores_nothing(session, members[i].id) &&
+            !step_silent_ms(session->step, members[i].id))
+            stuck.ids[stuck.count++] = members[i].id;
+    session_note_stuck(session, session->step->config.id, &stuck, session->step->now_ms);
+}
