@@ -78,6 +78,15 @@ static void warn_of_dates(struct daemon *daemon, uint64_t now_ms)
     }
 }
 
+static void collect_digest(struct daemon *daemon)
+{
+    struct node_event event = {.type = NODE_EVENT_DIGEST, .digest.index = daemon->digester.index};
+    if (!digester_take(&daemon->digester, &event.digest.value))
+        return;
+    loop__step(daemon, &event);
+    daemon->turn_end_wanted = true;
+}
+
 void loop__on_ping_timer(uv_timer_t *timer)
 {
     struct daemon *daemon = timer->data;
@@ -92,6 +101,7 @@ void loop__on_ping_timer(uv_timer_t *timer)
         loop__rekey_advance(daemon);
         sample_round_trips(daemon);
         warn_of_dates(daemon, now_ms);
+        collect_digest(daemon);
     }
     const uint64_t pause_ms = send_due_pings(daemon, now_ms) - now_ms;
     uv_timer_start(timer, loop__on_ping_timer, MAX(pause_ms, PING_SLACK_MS), 0);

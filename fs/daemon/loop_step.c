@@ -183,6 +183,9 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_BACKUP_TASK:
         daemon->backup_task = action->backup_task;
         break;
+    case NODE_ACTION_DIGEST:
+        digester_start(&daemon->digester, node_table(daemon->node), action->digest_index);
+        break;
     case NODE_ACTION_DRAINED:
         loop__note_leaving(daemon);
         loop__stop(daemon, EXIT_DONE);

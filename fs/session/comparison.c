@@ -6,6 +6,7 @@
  * digest has a majority, no node discards anything (rule C16). The digests of learners are judged,
  * but count for no majority (rule C24).
  */
+#include "fs/state/snapshot.h"
 #include "session_internal.h"
 
 /* Divisors of the period between comparisons. A new leader compares SOON, because it may not lead
@@ -120,7 +121,8 @@ static void judge(struct session *session)
         report_difference(session, comparison->reports[i].node);
     }
     /* A wrong node discards its state at once, perhaps before its own digest is applied. */
-    if (comparison->digest != digest && comparison->state == STATE_SOUND) {
+    if (comparison->has_digest && comparison->digest != digest &&
+        comparison->state == STATE_SOUND) {
         comparison->state = STATE_WRONG;
         report_difference(session, session->step->config.id);
     }
@@ -154,19 +156,29 @@ static bool has_answered(const struct comparison *comparison, uint64_t node)
     return false;
 }
 
+void session_take_digest(struct session *session, uint64_t index, uint64_t value)
+{
+    struct command digest = {.type = COMMAND_DIGEST, .digest.index = index, .digest.value = value};
+    if (index != session->comparison.index)
+        return;
+    session->comparison.digest = value;
+    session->comparison.has_digest = true;
+    if (session_has_begun(session))
+        session_propose(session, &digest, true, false);
+}
+
 void session__compare(struct session *session, const struct command *command)
 {
     struct comparison *comparison = &session->comparison;
     if (command->type == COMMAND_COMPARE) {
         conclude(session);
         *comparison = (struct comparison){.index = replica_applied(session->replica),
-                                          .digest = lock_table_digest(session->table),
                                           .state = comparison->state};
-        struct command digest = {.type = COMMAND_DIGEST,
-                                 .digest.index = comparison->index,
-                                 .digest.value = comparison->digest};
-        if (session_has_begun(session))
-            session_propose(session, &digest, true, false);
+        if (lock_table_snapshot_bytes(session->table) <= LIMIT_DIGEST_BYTES)
+            session_take_digest(session, comparison->index, lock_table_digest(session->table));
+        else if (session_has_begun(session))
+            step_emit(session->step, &(struct node_action){.type = NODE_ACTION_DIGEST,
+                                                           .digest_index = comparison->index});
     } else if (comparison->index == command->digest.index && comparison->count < RAFT_MEMBERS_MAX &&
                !has_answered(comparison, command->node)) {
         comparison->reports[comparison->count].is_trusted =

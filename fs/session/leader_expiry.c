@@ -85,48 +85,90 @@ static uint64_t shorter(uint64_t a, uint64_t b)
     return !a || (b && b < a) ? b : a;
 }
 
-/* A summary of a session's claims. */
-struct expiries {
-    uint64_t shortest_ms; /* TTL; 0: there is no claim */
-    uint64_t due_ms;      /* when the first of them runs out */
-};
+/* What a survey has missed cannot be due within this time. */
+static uint64_t survey_until_ms(const struct session *session)
+{
+    return session->step->now_ms + ttl_min_ms(session) / 4;
+}
+
+static bool may_continue(const struct session *session)
+{
+    return session->leader.expiry.steps &&
+           session__batch_has_room(session, &session->leader.expiry.batch);
+}
+
+static bool take_step(struct session *session)
+{
+    if (!may_continue(session))
+        return false;
+    session->leader.expiry.steps--;
+    return true;
+}
+
+/* Call this when an expiry is logged that is as dear to apply as those of `weight` claims. */
+static void note_expiry(struct session *session, struct lessee *lessee, uint32_t weight)
+{
+    lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+    session__add_to_batch(session, &session->leader.expiry.batch, weight);
+}
 
 /* Logs the expiry of each claim of a session whose TTL has passed. This is where a lease ends for
- * all nodes except its holder, which has stopped relying on it earlier. */
-static struct expiries expire_claims(struct session *session, struct lessee *lessee,
-                                     uint64_t from_ms)
+ * all nodes except its holder, which has stopped relying on it earlier. Returns false if claims are
+ * left for a later step. */
+static bool expire_claims(struct session *session, struct lessee *lessee, uint64_t from_ms)
 {
-    struct claim_view claim = {.token = 0};
-    struct expiries expiries = {0, UINT64_MAX};
+    struct claim_survey *survey = &lessee->survey;
+    struct claim_view claim = {.token = survey->token};
     uint32_t logged = 0;
     while (lock_table_next_claim_of(session->table, lessee->node, lessee->incarnation, claim.token,
                                     &claim)) {
+        if (logged == EXPIRIES_AT_A_TIME || !take_step(session))
+            return false;
         uint64_t ttl_ms = claim.ttl_ms;
         /* One millisecond is added because the start time was rounded down. */
         uint64_t due_ms = latest(from_ms, granted_ms(lessee, claim.token)) + ttl_ms + 1;
-        expiries.shortest_ms = shorter(expiries.shortest_ms, ttl_ms);
-        if (session->step->now_ms >= due_ms && logged < EXPIRIES_AT_A_TIME &&
+        survey->shortest_ms = shorter(survey->shortest_ms, ttl_ms);
+        if (session->step->now_ms >= due_ms &&
             session__log_about(session, COMMAND_EXPIRE_CLAIM, lessee, claim.token)) {
             logged++;
-            lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
-        } else if (due_ms < expiries.due_ms) {
-            expiries.due_ms = due_ms;
+            note_expiry(session, lessee, 1);
+        } else {
+            survey->token = claim.token;
+            survey->due_ms = shorter(survey->due_ms, due_ms);
         }
     }
-    return expiries;
+    return true;
 }
 
-static uint64_t shortest_wait_ms(const struct session *session, const struct lessee *lessee)
+/* Returns false if waits are left for a later step. */
+static bool survey_waits(struct session *session, struct lessee *lessee)
 {
-    struct claim_view wait = {.position = 0};
+    struct claim_survey *survey = &lessee->survey;
+    struct claim_view wait;
     struct lock_view lock;
-    uint64_t shortest_ms = 0;
     while (lock_table_next_waiter_of(session->table, lessee->node, lessee->incarnation,
-                                     wait.position, &wait))
-        if (lock_table_get_lock(session->table, wait.lock, &lock) && lock.ttl_ms &&
-            (!shortest_ms || lock.ttl_ms < shortest_ms))
-            shortest_ms = lock.ttl_ms;
-    return shortest_ms;
+                                     survey->position, &wait)) {
+        if (!take_step(session))
+            return false;
+        survey->position = wait.position;
+        if (lock_table_get_lock(session->table, wait.lock, &lock))
+            survey->shortest_ms = shorter(survey->shortest_ms, lock.ttl_ms);
+    }
+    return true;
+}
+
+/* Continues the survey of a session unless it is up to date. Returns when to call this again. */
+static uint64_t survey_session(struct session *session, struct lessee *lessee, uint64_t from_ms)
+{
+    struct claim_survey *survey = &lessee->survey;
+    if (session__is_due(session, survey->until_ms))
+        *survey = (struct claim_survey){.token = 0};
+    if (!survey->until_ms) {
+        if (!expire_claims(session, lessee, from_ms) || !survey_waits(session, lessee))
+            return session->step->now_ms + 1;
+        survey->until_ms = shorter(survey->due_ms, survey_until_ms(session));
+    }
+    return shorter(survey->due_ms, UINT64_MAX);
 }
 
 /* A session is suspect after this much silence: two thirds of its shortest TTL as a slow clock
@@ -152,17 +194,26 @@ static uint64_t silent_from(const struct session *session, const struct lessee *
 static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee, uint64_t silent_ms)
 {
     const uint64_t now_ms = session->step->now_ms;
+    struct expiry_pass *pass = &session->leader.expiry;
+    uint32_t *lifetime_ms = &pass->lockfiles.lifetimes_ms[pass->cursor];
+    if (now_ms < silent_ms + LIMIT_LOCKFILE_GRACE_MS)
+        return silent_ms + LIMIT_LOCKFILE_GRACE_MS;
+    if (!*lifetime_ms || now_ms >= pass->lockfiles_until_ms)
+        pass->wants_lockfiles = true;
+    /* One millisecond is added because the start time was rounded down. */
+    const uint64_t due_ms = silent_ms + *lifetime_ms + 1;
+    if (!*lifetime_ms || now_ms < due_ms)
+        return due_ms;
+    /* The lock table compares each lifetime with the silence, so an old survey does no harm. */
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = lessee->node,
                               .session.incarnation = lessee->incarnation,
-                              .session.silent_ms = lock_table_lockfiles_lifetime_ms(
-                                  session->table, lessee->node, lessee->incarnation)};
-    /* One millisecond is added because the start time was rounded down. */
-    const uint64_t due_ms = silent_ms + command.session.silent_ms + 1;
-    if (now_ms < due_ms)
-        return due_ms;
-    if (session__log(session, &command))
-        lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+                              .session.silent_ms =
+                                  (uint32_t)shorter(now_ms - silent_ms - 1, UINT32_MAX)};
+    if (session__log(session, &command)) {
+        note_expiry(session, lessee, EXPIRIES_AT_A_TIME);
+        *lifetime_ms = 0;
+    }
     return now_ms + step_heartbeat_ms(session->step);
 }
 
@@ -176,17 +227,17 @@ static uint64_t expire_session(struct session *session, const struct session_vie
         return later_ms;
     /* The session's node may not know yet that the cluster's TTL is shorter now. */
     uint64_t ttl_ms = latest(lessee->ttl_ms, session_ttl_ms(session));
-    /* The logged expiries are applied first, which takes long if disks are full. */
+    /* The logged expiries are applied first. */
     if (lessee->expiring_index > replica_applied(session->replica))
-        return session->step->now_ms +
-               (session__voters_lack_room(session) ? step_heartbeat_ms(session->step) : 1);
+        return session__poll_ms(session);
     uint64_t from_ms = counts_from(session, lessee);
     uint64_t received_ms = latest(from_ms, lessee->received_ms);
-    if (session->step->now_ms < received_ms + ttl_min_ms(session) / 2)
+    if (session->step->now_ms < received_ms + ttl_min_ms(session) / 2) {
+        lessee->survey = (struct claim_survey){.token = 0};
         return received_ms + ttl_min_ms(session) / 2;
+    }
 
-    struct expiries claims = expire_claims(session, lessee, from_ms);
-    uint64_t next_ms = claims.due_ms;
+    uint64_t next_ms = survey_session(session, lessee, from_ms);
     if (view->lockfiles_count)
         next_ms =
             shorter(next_ms, expire_lockfiles(session, lessee, silent_from(session, lessee, view)));
@@ -195,37 +246,57 @@ static uint64_t expire_session(struct session *session, const struct session_vie
     if (!view->claims_count &&
         session->step->now_ms > latest(from_ms, granted_ms(lessee, UINT64_MAX)) + ttl_ms) {
         if (session__log_about(session, COMMAND_EXPIRE_SESSION, lessee, 0))
-            lessee->expiring_index = raft_get_last_index(replica_raft(session->replica));
+            note_expiry(session, lessee, 1 + view->waiters_count);
         return session->step->now_ms + 1;
     }
     if (lessee->suspect)
-        return view->claims_count ? next_ms : from_ms + ttl_ms + 1;
-    ttl_ms = shorter(shorter(ttl_ms, claims.shortest_ms), shortest_wait_ms(session, lessee));
+        return view->claims_count ? next_ms : shorter(next_ms, from_ms + ttl_ms + 1);
+    ttl_ms = shorter(ttl_ms, lessee->survey.shortest_ms);
     uint64_t suspect_ms = received_ms + suspect_after_ms(session, ttl_ms) + 1;
     if (session->step->now_ms >= suspect_ms)
         lessee->suspect = session__log_about(session, COMMAND_SUSPECT, lessee, 0);
     return suspect_ms < next_ms ? suspect_ms : next_ms;
 }
 
+/* Continues the check of all sessions. They take turns, so one with many claims delays no other for
+ * long. Returns when to call this again. */
+static uint64_t continue_pass(struct session *session)
+{
+    struct expiry_pass *pass = &session->leader.expiry;
+    struct session_view view;
+    const uint64_t soon_ms = session->step->now_ms + 1;
+    if (pass->wants_lockfiles && !pass->cursor) {
+        if (!lock_table_survey_lockfiles(session->table, &pass->lockfiles))
+            return soon_ms;
+        pass->wants_lockfiles = false;
+        pass->lockfiles_until_ms = survey_until_ms(session);
+    }
+    /* Only a pass within one step shows when the next one is due. */
+    uint64_t next_ms = pass->cursor ? soon_ms : UINT64_MAX;
+    pass->steps = LIMIT_TIMER_STEPS;
+    while (may_continue(session)) {
+        if (!lock_table_walk_sessions(session->table, &pass->cursor, &view)) {
+            pass->cursor = 0;
+            return pass->wants_lockfiles ? soon_ms : next_ms;
+        }
+        next_ms = shorter(next_ms, expire_session(session, &view));
+    }
+    return pass->steps ? session__poll_ms(session) : soon_ms;
+}
+
 void session__expiry_begin(struct session *session)
 {
+    session->leader.expiry = (struct expiry_pass){.cursor = 0};
     session->leader.check_ms = session->step->now_ms + ttl_min_ms(session) / 2;
 }
 
 void session__expiry_tick(struct session *session)
 {
-    struct session_view view;
-    uint32_t cursor = 0;
     if (session->step->now_ms < session->leader.check_ms)
         return;
-    uint64_t next_ms = session->step->now_ms + ttl_min_ms(session);
     if (session->step->now_ms > session->leader.check_ms + ttl_min_ms(session) / 2)
         session->leader.awake_ms = session->step->now_ms;
-    while (lock_table_walk_sessions(session->table, &cursor, &view)) {
-        uint64_t at_ms = expire_session(session, &view);
-        if (at_ms < next_ms)
-            next_ms = at_ms;
-    }
+    uint64_t next_ms = continue_pass(session);
     /* A session that begins meanwhile cannot become suspect within half of the shortest TTL, so
      * checking that often is enough. */
     if (next_ms > session->step->now_ms + ttl_min_ms(session) / 2)

@@ -29,6 +29,27 @@ bool session__log_about(struct session *session, enum command_type type,
     return session__log(session, &command);
 }
 
+bool session__batch_has_room(const struct session *session, const struct timer_batch *batch)
+{
+    return batch->count < LIMIT_TIMER_ENTRIES || batch->index <= replica_applied(session->replica);
+}
+
+void session__add_to_batch(const struct session *session, struct timer_batch *batch,
+                           uint32_t weight)
+{
+    if (batch->index <= replica_applied(session->replica))
+        batch->count = 0;
+    batch->count += weight;
+    batch->index = raft_get_last_index(replica_raft(session->replica));
+}
+
+/* A commit takes long if disks are full. */
+uint64_t session__poll_ms(const struct session *session)
+{
+    return session->step->now_ms +
+           (session__voters_lack_room(session) ? step_heartbeat_ms(session->step) : 1);
+}
+
 void session__send_commit(struct session *session, uint64_t by, bool last)
 {
     struct raft_event event = {.type = RAFT_EVENT_TELL, .tell = {by, last}};

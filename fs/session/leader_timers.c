@@ -10,7 +10,7 @@
 #include "fs/state/manual_claims.h"
 #include "session_internal.h"
 
-enum { RETRY_MS = 100, QUARANTINE_STEP_MS = 10 * 1000 };
+enum { BLOCK_DELAYS = 256, RETRY_MS = 100, QUARANTINE_STEP_MS = 10 * 1000 };
 
 static void wake_at(struct session *session, uint64_t at_ms)
 {
@@ -18,69 +18,95 @@ static void wake_at(struct session *session, uint64_t at_ms)
         session->leader.timers_ms = at_ms;
 }
 
-static const size_t delay_links = offsetof(struct timed_delay, links);
+/* Every lock and every file can have a delay: see struct lock_table. */
+static size_t blocks_max(const struct node_limits *limits)
+{
+    return (limits->table.locks + limits->table.claims + 2 * limits->table.waiters) / BLOCK_DELAYS +
+           1;
+}
 
 void session__leader_layout(struct leader *leader, struct arena *arena,
                             const struct node_limits *limits)
 {
     leader->lessees = arena_take(arena, sizeof *leader->lessees * limits->table.sessions);
-    /* Every lock and every file can have a delay: see struct lock_table. */
-    slab_layout(&leader->delays, arena, sizeof(struct timed_delay),
-                limits->table.locks + limits->table.claims + 2 * limits->table.waiters);
-    index_layout(&leader->delays_by_id, arena, &leader->delays,
-                 offsetof(struct timed_delay, by_id));
+    leader->delays = arena_take(arena, sizeof *leader->delays * BLOCK_DELAYS * blocks_max(limits));
+    leader->blocks_ms = arena_take(arena, sizeof *leader->blocks_ms * blocks_max(limits));
 }
 
-/* Delays */
+/* Delays. Their timers are grouped in blocks, and only blocks that are due are examined. */
 
-static void forget_delay(struct session *session, uint32_t slot)
+static void start_timer(struct session *session, uint32_t slot)
 {
-    const struct timed_delay *delay = slab_at(&session->leader.delays, slot);
-    index_remove(&session->leader.delays_by_id, hash_number(delay->id), slot);
-    list_remove(&session->leader.delays, delay_links, &session->leader.delays_timed, slot);
-    slab_give(&session->leader.delays, slot);
+    const struct delay_length delay = lock_table_delay_in(session->table, slot);
+    assert(slot / BLOCK_DELAYS < blocks_max(&session->step->limits));
+    /* One millisecond is added because now_ms was rounded down. */
+    session->leader.delays[slot] =
+        (struct timed_delay){delay.id, session->step->now_ms + delay.ms + 1};
 }
 
-void session__stop_delay_timer(struct session *session, uint64_t id)
+void session__time_delay(struct session *session, uint64_t id)
 {
-    uint32_t slot = index_find(&session->leader.delays_by_id, offsetof(struct timed_delay, id), id);
-    if (slot)
-        forget_delay(session, slot);
+    const uint32_t slot = lock_table_delay_slot(session->table, id);
+    uint64_t *block_ms = &session->leader.blocks_ms[slot / BLOCK_DELAYS];
+    start_timer(session, slot);
+    if (session->leader.delays[slot].deadline_ms < *block_ms)
+        *block_ms = session->leader.delays[slot].deadline_ms;
+    wake_at(session, *block_ms ? *block_ms : session->step->now_ms);
 }
 
-void session__time_delays(struct session *session, uint64_t after)
+static void end_delay(struct session *session, struct timed_delay *delay)
 {
-    struct delay_view view = {.id = after};
-    while (lock_table_next_delay(session->table, view.id, &view)) {
-        uint32_t slot = slab_take(&session->leader.delays);
-        assert(slot); /* as many as the table can have */
-        struct timed_delay *delay = slab_at(&session->leader.delays, slot);
-        delay->id = view.id;
-        /* One millisecond is added because now_ms was rounded down. */
-        delay->deadline_ms = session->step->now_ms + view.delay_ms + 1;
-        index_add(&session->leader.delays_by_id, hash_number(delay->id), slot);
-        list_append(&session->leader.delays, delay_links, &session->leader.delays_timed, slot);
-        wake_at(session, delay->deadline_ms);
+    struct command command = {.type = COMMAND_END_DELAY, .delay.id = delay->id};
+    if (!lock_table_delay_slot(session->table, delay->id)) {
+        delay->id = 0; /* another delay has replaced it */
+    } else if (session__log(session, &command)) {
+        session__add_to_batch(session, &session->leader.delays_batch, 1);
+        delay->id = 0;
+    } else {
+        /* The log has room reserved for this, but memory may be full for a moment. */
+        delay->deadline_ms = session->step->now_ms + RETRY_MS;
     }
 }
 
+static void check_block(struct session *session, uint32_t block)
+{
+    struct leader *leader = &session->leader;
+    const uint32_t last = lock_table_last_delay_slot(session->table);
+    uint64_t first_ms = UINT64_MAX;
+    for (uint32_t slot = block * BLOCK_DELAYS; slot / BLOCK_DELAYS == block && slot <= last;
+         slot++) {
+        struct timed_delay *delay = &leader->delays[slot];
+        if (!leader->blocks_ms[block])
+            start_timer(session, slot);
+        if (delay->id && delay->deadline_ms <= session->step->now_ms &&
+            session__batch_has_room(session, &leader->delays_batch))
+            end_delay(session, delay);
+        if (delay->id && delay->deadline_ms < first_ms)
+            first_ms = delay->deadline_ms;
+    }
+    leader->blocks_ms[block] = first_ms;
+}
+
+/* The blocks take turns, so that one user's many delays do not keep others from ending. */
 static void end_due_delays(struct session *session)
 {
-    for (uint32_t slot = session->leader.delays_timed.head; slot;) {
-        struct timed_delay *delay = slab_at(&session->leader.delays, slot);
-        uint32_t next = delay->links.next;
-        if (delay->deadline_ms <= session->step->now_ms) {
-            struct command command = {.type = COMMAND_END_DELAY, .delay.id = delay->id};
-            /* The log has room reserved for this, but memory may be full for a moment. */
-            if (session__log(session, &command)) {
-                forget_delay(session, slot);
-                slot = next;
-                continue;
-            }
-            delay->deadline_ms = session->step->now_ms + RETRY_MS;
+    struct leader *leader = &session->leader;
+    const uint32_t blocks = lock_table_last_delay_slot(session->table) / BLOCK_DELAYS + 1;
+    const uint32_t first = leader->next_block;
+    for (uint32_t i = 0, steps = 0; i < blocks; i++) {
+        const uint32_t block = (first + i) % blocks;
+        if (leader->blocks_ms[block] <= session->step->now_ms && steps < LIMIT_TIMER_STEPS &&
+            session__batch_has_room(session, &leader->delays_batch)) {
+            check_block(session, block);
+            steps += BLOCK_DELAYS;
+            leader->next_block = block + 1;
         }
-        wake_at(session, delay->deadline_ms);
-        slot = next;
+        if (leader->blocks_ms[block] <= session->step->now_ms) {
+            wake_at(session, session__poll_ms(session));
+            return;
+        }
+        if (leader->blocks_ms[block] != UINT64_MAX)
+            wake_at(session, leader->blocks_ms[block]);
     }
 }
 
@@ -223,16 +249,12 @@ void session__timers_begin(struct session *session)
     session->leader.quarantine_end_ms = session->step->now_ms + quarantine_ms(session) + 1;
     session->leader.quarantine_due_ms = 0;
     count_quarantine(session);
-    session__time_delays(session, 0);
+    memset(session->leader.blocks_ms, 0,
+           sizeof *session->leader.blocks_ms * blocks_max(&session->step->limits));
+    session->leader.delays_batch = (struct timer_batch){.count = 0};
+    session->leader.timers_ms = session->step->now_ms;
     session->leader.manual = (struct manual_timer){.before_id = 0};
     session__manual_times_changed(session);
-}
-
-void session__timers_end(struct session *session)
-{
-    while (session->leader.delays_timed.head)
-        forget_delay(session, session->leader.delays_timed.head);
-    session->leader.timers_ms = 0;
 }
 
 void session__timers_tick(struct session *session)

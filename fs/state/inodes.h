@@ -100,10 +100,15 @@ bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);
 /* Whether an inode is an empty flock file that has been locked, and so is used only for locking.
  */
 bool lock_table_is_only_for_locking(const struct lock_table *table, uint64_t id);
-/* How long a session may be silent before the first of its lockfiles is removed. The cost is linear
- * in the number of all lockfiles. */
-uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
-                                          uint64_t incarnation);
+/* How long each session may be silent before the first of its lockfiles is removed. */
+struct lockfile_survey {
+    uint32_t cursor;
+    /* By the cursor after lock_table_walk_sessions(); 0: no lockfile was found. */
+    uint32_t lifetimes_ms[LIMIT_SESSIONS + 1];
+};
+/* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the survey is complete; the next
+ * call then begins a new one. */
+bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };
 

@@ -554,6 +554,15 @@ bool lock_table_next_delay(const struct lock_table *table, uint64_t after,
 /* The same for the delays of one lock; 0: of any. */
 bool lock_table_next_delay_in(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct delay_view *ret_view);
+/* A delay keeps its slot, a small number that differs between nodes. These return the slot of a
+ * delay (0: it has ended), the highest slot ever used, and the delay in a slot (id 0: none). */
+struct delay_length {
+    uint64_t id;
+    uint32_t ms;
+};
+uint32_t lock_table_delay_slot(const struct lock_table *table, uint64_t id);
+uint32_t lock_table_last_delay_slot(const struct lock_table *table);
+struct delay_length lock_table_delay_in(const struct lock_table *table, uint32_t slot);
 /* The id of the next lock of the table, in no particular order; 0 at the end. `cursor` is 0 at
  * first. */
 uint64_t lock_table_walk(const struct lock_table *table, uint32_t *cursor);

@@ -1,7 +1,9 @@
 /* The lock table: commands that remove a lockfile, because its machine is gone or an operator
  * breaks it (rule C21). session/leader_expiry.c decides when a machine has been silent for long
  * enough. */
+#include <assert.h>
 #include <errno.h>
+#include <string.h>
 
 #include "lock_table_internal.h"
 
@@ -26,19 +28,23 @@ static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot, uint3
            (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
 }
 
-uint32_t lock_table_lockfiles_lifetime_ms(const struct lock_table *table, uint64_t node,
-                                          uint64_t incarnation)
+bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey)
 {
-    const uint32_t session = lock_table__session_of(table, node, incarnation);
-    uint32_t shortest_ms = UINT32_MAX;
-    for (uint32_t slot = table->lockfiles.head; slot;
-         slot = dentry_at(table, slot)->in_lockfiles.next) {
-        if (dentry_at(table, slot)->lockfile.session != session)
+    assert(table->sessions.touched <= LIMIT_SESSIONS);
+    if (!survey->cursor)
+        memset(survey->lifetimes_ms, 0, sizeof survey->lifetimes_ms);
+    for (uint32_t steps = 0; survey->cursor < table->dentries.touched; steps++) {
+        if (steps == LIMIT_TIMER_STEPS)
+            return false;
+        const uint32_t session = dentry_at(table, ++survey->cursor)->lockfile.session;
+        if (!session)
             continue;
-        const uint32_t ms = lifetime_ms(table, slot, table->settings.ttl_ms);
-        shortest_ms = ms < shortest_ms ? ms : shortest_ms;
+        const uint32_t ms = lifetime_ms(table, survey->cursor, table->settings.ttl_ms);
+        if (!survey->lifetimes_ms[session] || ms < survey->lifetimes_ms[session])
+            survey->lifetimes_ms[session] = ms;
     }
-    return shortest_ms;
+    survey->cursor = 0;
+    return true;
 }
 
 int lock_table__expire_lockfiles(struct applying *applying)

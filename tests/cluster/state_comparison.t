@@ -61,6 +61,9 @@ def test():
     cluster = c.Cluster(*PATIENT).start()
     victim = cluster.followers()[0]
     sound = cluster.others(victim)
+    # The digest of a table of this size is taken by a child process.
+    for number in range(8):
+        victim.init.run("truncate", "-s", "1M", victim.path("files", "large-%d" % number))
     holder = victim.agent()
     holder.mkdir(victim.path("job"))
     fd = holder.acquire(victim.path("job", "mine"))

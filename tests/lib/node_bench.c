@@ -61,6 +61,7 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_PROMISE:
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_BACKUP_TASK:
+    case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_TRIM:
         break;

@@ -129,10 +129,9 @@ void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
     if (node->session->commands.used || node->requests->control_files.used)
         random_node_fail(run, "commands %u, control files %u are counted",
                          node->session->commands.used, node->requests->control_files.used);
-    if (node->requests->fcntl_records.used || node->requests->fcntl_by_owner.count ||
-        node->session->leader.delays.used)
+    if (node->requests->fcntl_records.used || node->requests->fcntl_by_owner.count || counts.delays)
         random_node_fail(run, "fcntl records %u, delays %u", node->requests->fcntl_records.used,
-                         node->session->leader.delays.used);
+                         counts.delays);
     if (node->requests->process_tokens.used || node->requests->tokens_by_process.count)
         random_node_fail(run, "numbers of %u processes are left",
                          node->requests->process_tokens.used);

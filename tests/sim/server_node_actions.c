@@ -132,6 +132,7 @@ void node_kind_sink(void *context, const struct node_action *action)
             node_kind_session(server, action->send_session.to, action->send_session.bytes);
         break;
     case NODE_ACTION_BACKUP_TASK:
+    case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_TRIM:
         break;
@@ -324,6 +325,7 @@ static void carry(struct server *server, struct kept_action *kept)
         node_kind_flush(server);
         break;
     case NODE_ACTION_BACKUP_TASK:
+    case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
     case NODE_ACTION_TRIM: /* no kernel, and so none that forgets */
         break;

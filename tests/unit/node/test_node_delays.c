@@ -46,7 +46,8 @@ static void test_delay_without_room(void)
     tap_equal(result(bench, 1), 0, "the delay ends when there is room, and process 2 is granted");
     tap_equal(bench_token(bench, inode, handle, &token), 0,
               "the grant after the delay has a token");
-    tap_equal(bench->node->session->leader.delays.used, 0, "no delay is left");
+    tap_ok(!lock_table_next_delay(node_table(bench->node), 0, &(struct delay_view){0}),
+           "no delay is left");
     size_t entries = bench->entries_count;
     bench->now_ms += 600000;
     bench_step(bench, &timer);
@@ -88,7 +89,8 @@ static void test_replaced_delays(void)
         bench_step(bench, &timer);
     }
     tap_equal(granted, 2 * ROUNDS, "each time the shorter delay ends, all can be claimed again");
-    tap_equal(bench->node->session->leader.delays.used, 0, "no delay is left");
+    tap_ok(!lock_table_next_delay(node_table(bench->node), 0, &(struct delay_view){0}),
+           "no delay is left");
     tap_ok(!bench->failed, "the node survives the replaced delays");
     bench_close(bench);
 }

@@ -211,7 +211,14 @@ static void set_on_files(struct command command)
 
 static uint32_t lifetime_ms(void)
 {
-    return lock_table_lockfiles_lifetime_ms(root.bench->table, 1, root.bench->incarnations[1]);
+    struct lockfile_survey survey = {.cursor = 0};
+    struct session_view view;
+    uint32_t cursor = 0;
+    lock_table_survey_lockfiles(root.bench->table, &survey);
+    while (lock_table_walk_sessions(root.bench->table, &cursor, &view))
+        if (view.node == 1 && view.current)
+            return survey.lifetimes_ms[cursor];
+    return 0;
 }
 
 static void test_lifetimes(void)
