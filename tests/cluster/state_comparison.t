@@ -77,6 +77,7 @@ def test():
     t.same([differences(node) for node in cluster], [0] * 3, "no difference is counted yet")
 
     before = {node: len(node.log()) for node in cluster}
+    t.provoked.append("node %s %s" % (victim.name, DIFFERS))
     count = overwrite(victim.process.pid, RIGHT.encode(), WRONG.encode())
     t.note("copies of the content that are overwritten in %s: %d" % (victim.name, count))
     if not t.same(contents([victim]), [WRONG], "the damaged follower returns wrong data"):

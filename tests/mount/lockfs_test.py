@@ -993,9 +993,14 @@ def _remove_all():
     shutil.rmtree(_base, ignore_errors=True)
 
 
+# A line of a daemon's log with one of these texts is no crash, since the test has provoked it.
+provoked = []
+
+
 def _report_daemon_crashes():
     for path in filter(os.path.isfile, glob.glob(_base + "/*.log")):
-        _report_crash(os.path.basename(path), cat(path))
+        lines = [line for line in cat(path).splitlines() if not any(text in line for text in provoked)]
+        _report_crash(os.path.basename(path), "\n".join(lines))
     for process in _daemons:
         report_fatal_signal("lockfsd", process.poll())
 
