@@ -510,6 +510,11 @@ static void test_promote_lag(void)
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_ERR_BEHIND,
               "a learner that was silent for an election timeout is not promoted");
     lone_reply(lone, 2, 2, 1);
+    tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_ERR_BEHIND,
+              "a learner that answers but stores nothing is not promoted");
+    lone_propose(lone, 1, 1);
+    lone_persisted(lone);
+    lone_reply(lone, 2, 3, 1);
     tap_equal(lone_change(lone, RAFT_CHANGE_PROMOTE, 2), RAFT_OK,
               "a learner that has caught up is promoted");
     no_violations("lag of a learner");
