@@ -103,10 +103,12 @@ static int resume_holder(struct lockfs_manual *claim, const struct place *place,
         return error == EACCES ? 0 : error;
     for (size_t i = 0; i < holders.count; i++) {
         char name[ROWS_WORDS_BYTES];
+        struct lockfs_manual resumed = *claim;
         const char *tag = split_holder(&holders.rows[i], name);
         if (row_is_of_user(&holders.rows[i], geteuid()) && strstr(tags, tag) != NULL &&
-            (strcmp(tag, MACHINE_TAG_PLAIN) != 0 || strcmp(name, own_name) == 0))
-            set_holder(claim, name, tag);
+            (strcmp(tag, MACHINE_TAG_PLAIN) != 0 || strcmp(name, own_name) == 0) &&
+            set_holder(&resumed, name, tag))
+            *claim = resumed;
     }
     rows_free(&holders);
     return 0;
