@@ -41,7 +41,8 @@ int main(void)
 
     tap_equal(nodes_wait(nodes, N, begin_read().slot, 2 * NODES_OP_TIMEOUT_MS), -ETIMEDOUT,
               "a read times out if the edge does not answer");
-    tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_STALLED), "that timeout does not stall the node");
+    tap_ok(!nodes_noticed(nodes, N, NODE_NOTICE_STALLED),
+           "the timeout of a backup does not stall the node");
 
     nodes_cut(nodes, N);
     nodes_run(nodes, NODES_TTL_MS * 7 / 10);

@@ -94,7 +94,7 @@ static void large_tree(void)
               -EPERM, "a learner cannot rename more than LIMIT_WALK_STEPS names");
     root.node = 1;
     tap_equal(TIMED("rename of a large tree", root_rename("files/a", "files/b/a")), 0,
-              "a voter can");
+              "a voter renames the large tree");
 }
 
 static void lockfiles_and_orphans(void)
@@ -157,7 +157,8 @@ static void many_ranges(void)
     tap_equal(UNLOCK(.handle = 1, .owner = 1, .start = 1000001, .bytes = 1), -ENOLCK,
               "a hole is refused");
     tap_ok(LOCK(.handle = 1, .owner = 1, .bytes = 1) > 0, "a range can still change its mode");
-    tap_ok(TIMED("flock beside all ranges", LOCK(.handle = 1)) > 0, "their handle gets a flock");
+    tap_ok(TIMED("flock beside all ranges", LOCK(.handle = 1)) > 0,
+           "the handle of the ranges gets a flock");
     TIMED("close with all ranges", close_handle(1));
     lock_ranges(lock, 0, LIMIT_FILE_RANGES);
     tap_ok(TIMED("lock over all ranges",
@@ -176,9 +177,10 @@ static void old_ranges(void)
         LOCK(.handle = 2 + i, .is_shared = i > 0, .waits = true);
     LOCK(.handle = 9999, .is_shared = true, .waits = true);
     close_handle(2);
-    tap_equal(root_counts().waiters, 0, "it grants all waiters at once");
+    tap_equal(root_counts().waiters, 0, "the format of 0.9.0 grants all waiters at once");
     table_bench_start(root.bench, 1, 1);
-    tap_equal(root_counts().claims, 0, "it ends all claims of a dead daemon at once");
+    tap_equal(root_counts().claims, 0,
+              "the format of 0.9.0 ends all claims of a dead daemon at once");
 }
 
 /* Each claim lies in a hole of the one before it. */
@@ -204,14 +206,14 @@ static void many_grants(void)
     tap_ok(table_bench_restore(root.bench), "a snapshot restores that state");
     tap_ok(greedy_end_delays() && root_counts().claims == WAITERS,
            "the ends of delays grant the rest");
-    tap_equal(greedy_force(lock, 0), -ENOLCK, "so many claims cannot be revoked at once");
+    tap_equal(greedy_force(lock, 0), -ENOLCK, "60,000 claims cannot be revoked at once");
     tap_equal(TIMED("limit of a lock with 60,000 claims", greedy_set_limit(lock, 2)), 0,
-              "their limit can be raised");
+              "the limit above 60,000 claims can be raised");
     greedy_set_limit(lock, 1);
     for (uint64_t i = WAITERS; i <= LIMIT_WALK_STEPS; i++)
         LOCK(.handle = 2 + i, .is_shared = true);
     tap_equal(greedy_set_limit(lock, 2), -EINVAL,
-              "that of more than LIMIT_WALK_STEPS claims cannot");
+              "the limit above more than LIMIT_WALK_STEPS claims cannot be raised");
     TIMED("restart of their daemon", table_bench_start(root.bench, 1, 1));
     tap_equal(root_counts().claims, LIMIT_WALK_STEPS + 1 - LIMIT_BATCH,
               "a restart ends a batch of claims");
@@ -336,7 +338,7 @@ static void many_locks(void)
     for (int i = 0; i <= LIMIT_WALK_STEPS; i++)
         greedy_make_lock(lock, greedy_path("%d", i));
     tap_equal(TIMED("chmod above many locks on a learner", greedy_chmod(lock, 0700)), -EPERM,
-              "it cannot above more than LIMIT_WALK_STEPS locks");
+              "a learner changes no mode above more than LIMIT_WALK_STEPS locks");
 }
 
 #define SCENE(function, format)                                                                    \
