@@ -314,6 +314,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
                         ? next_answer(acquisition, &patience, &message, ret_failure) == 0
                         : next_message(acquisition, acquisition->end_ms, &message);
         stop_teller(acquisition);
+        acquisition->tell_ms = INT64_MAX; /* a later teller would count as a process of COMMAND */
         if (!came)
             return ret_failure->code;
     }
