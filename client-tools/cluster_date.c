@@ -28,6 +28,17 @@ int64_t cluster_date_ahead_ms(const char *mount)
     return read_file(path, status, sizeof status) < 0 ? 0 : ahead_ms_of(status);
 }
 
+bool cluster_date_may_be_unknown(const struct place *place)
+{
+    char status[STATUS_BYTES];
+    char verdict[16];
+
+    if (place_read_status(place, status, sizeof status) < 0)
+        return true;
+    status_value(status, "date", verdict, sizeof verdict);
+    return strcmp(verdict, "unknown") == 0;
+}
+
 bool cluster_date_check(const struct place *place, const char *path, struct failure *ret_failure)
 {
     const int64_t end_ms = now_ms() + 3 * LIMIT_PING_MS / 2;

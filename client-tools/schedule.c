@@ -10,6 +10,7 @@
 
 #include "cluster_date.h"
 #include "fields.h"
+#include "fs/base/limits.h"
 #include "fs/base/reserved_names.h"
 #include "zone.h"
 
@@ -188,8 +189,8 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
         break;
     case ETIME:
         fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: %s has not come yet, or the cluster no longer knows whether it was "
-             "done; is this machine's clock right?",
+             "%s: not run: the voters do not confirm the date, or the cluster no longer knows "
+             "whether %s was done; is this machine's clock right?",
              path, period_words(schedule));
         break;
     case EXDEV:
@@ -231,9 +232,22 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
     return ioctl(fd, LOCKFS_IOC_BEGIN_RUN, &schedule->run) == 0 ? 0 : errno;
 }
 
+/* After a start or a takeover, a node may grant a lock before it knows the date (rule C29). */
+static int ask_until_date_is_known(const struct schedule *schedule, int fd)
+{
+    enum { PAUSE_MS = 200 };
+    const int64_t end_ms = now_ms() + LIMIT_SILENT_MS + 2 * LIMIT_PING_MS;
+    int error;
+
+    while ((error = ask_to_begin(schedule, fd)) == ETIME && now_ms() < end_ms &&
+           cluster_date_may_be_unknown(schedule->place))
+        usleep(PAUSE_MS * 1000);
+    return error;
+}
+
 enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct failure *ret_failure)
 {
-    int error = ask_to_begin(schedule, fd);
+    int error = ask_until_date_is_known(schedule, fd);
 
     if (error == ETIME) {
         if (!cluster_date_check(schedule->place, schedule->path, ret_failure))

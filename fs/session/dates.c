@@ -73,6 +73,20 @@ static void add_witnesses(const struct session *session, struct offsets *offsets
     }
 }
 
+/* A node that is cut off goes by the last dates of the others, since its commands may still be
+ * committed. These dates cannot prove its clock wrong: all clocks may have been set since. */
+static enum date_verdict compare_last_dates(const struct session *session, struct offsets *offsets,
+                                            size_t voters_count, int64_t *ret_offset_ms)
+{
+    add_witnesses(session, offsets);
+    if (offsets->count <= voters_count / 2 || is_error(middle_gap_ms(offsets)))
+        return DATE_UNKNOWN;
+    if (!is_error(median_ms(offsets)))
+        return DATE_RIGHT;
+    *ret_offset_ms = median_ms(offsets);
+    return DATE_UNKNOWN;
+}
+
 static enum date_verdict compare_dates(const struct session *session, int64_t *ret_offset_ms)
 {
     struct offsets offsets = {.count = 0};
@@ -89,7 +103,7 @@ static enum date_verdict compare_dates(const struct session *session, int64_t *r
     const size_t others = offsets.count - session_is_voter(session, session->step->config.id);
     *ret_offset_ms = 0;
     if (offsets.count <= count / 2 && (is_new || !others))
-        return DATE_UNKNOWN;
+        return is_new ? DATE_UNKNOWN : compare_last_dates(session, &offsets, count, ret_offset_ms);
     if (middle_gap_ms(&offsets) > LIMIT_DATE_SLACK_MS)
         add_witnesses(session, &offsets);
     *ret_offset_ms = median_ms(&offsets);

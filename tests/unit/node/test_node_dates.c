@@ -108,6 +108,18 @@ static void test_tie(void)
     nodes_close(nodes);
 }
 
+static void test_silence(void)
+{
+    struct nodes *nodes = begin();
+    nodes_at(nodes, C)->wall_ahead_ms = -DAY_MS;
+    ping(nodes, 0);
+    nodes_run(nodes, 2 * LIMIT_SILENT_MS);
+    tap_equal(run(nodes, B) | run(nodes, N), 0, "a right clock stays right while no ping arrives");
+    tap_ok(run(nodes, C) == -ETIME && has_true_date(nodes, C),
+           "a wrong clock stamps no command while no ping arrives");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     for (uint32_t at = A; at <= N; at++) {
@@ -116,5 +128,6 @@ int main(void)
     }
     test_all_stepped();
     test_tie();
+    test_silence();
     return tap_done();
 }
