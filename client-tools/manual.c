@@ -33,6 +33,9 @@ const char *manual_explain(int error)
     case EPERM:
         return "this node is a learner, which may not change what a voter has locked, nor anything "
                "outside its path: try it on a voter";
+    case EACCES:
+        return "permission denied: locking by hand needs write permission, which the owner can "
+               "give by chmod";
     case ETIMEDOUT:
         return explain_change(error);
     default:

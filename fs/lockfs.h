@@ -103,9 +103,10 @@ struct lockfs_manual {
  * and duration, and ends the handle's own claim. Otherwise turns the handle's exclusive flock claim
  * into a manual one with the same token. ENODATA: there is neither. ESTALE: the handle's claim was
  * lost, or its file in the root was replaced. EBUSY: the handle holds more than that, or waits.
- * EOPNOTSUPP: the file is in a directory for files. EACCES: the caller may not claim there. EPERM:
- * this node is a learner, and may not. ENOSPC, EDQUOT: there is no room. ETIMEDOUT: the outcome is
- * not known. Once the cluster is asked, the handle has no flock claim, whatever the outcome. */
+ * EOPNOTSUPP: the file is in a directory for files. EACCES: the caller may not claim there, or may
+ * only read the file. EPERM: this node is a learner, and may not. ENOSPC, EDQUOT: there is no room.
+ * ETIMEDOUT: the outcome is not known. Once the cluster is asked, the handle has no flock claim,
+ * whatever the outcome. */
 #define LOCKFS_IOC_KEEP _IOWR('L', 10, struct lockfs_manual)
 
 /* Ends the manual claim of this user and holder on the handle's lock or file. ENODATA: there is
@@ -115,7 +116,8 @@ struct lockfs_manual {
 
 /* The TTL, in milliseconds, of the claims that this handle asks for from now on; 0 cancels. It
  * changes no setting, and costs no round trip. EINVAL: `.ttl` could not have this value. EPERM: the
- * lock's owner has set another `.ttl`, which always comes first. */
+ * lock's owner has set another `.ttl`, which always comes first. EACCES: the caller may only read
+ * the file. */
 #define LOCKFS_IOC_TTL _IOW('L', 12, __u32)
 
 #ifdef CLOCK_BOOTTIME /* not where a program restricts <time.h> to the C standard */

@@ -7,6 +7,17 @@ static_assert(sizeof((struct lockfs_manual *)0)->holder == LIMIT_HOLDER_BYTES + 
                   sizeof((struct lockfs_manual *)0)->reason == LIMIT_REASON_BYTES + 1,
               "lockfs.h");
 
+/* An empty file with the sticky bit exists only for its claims. A user who waits for it could as
+ * well create it after them. */
+static bool may_keep(const struct requests *requests, const struct node_request *request,
+                     const struct handle *handle, const struct lock_view *lock)
+{
+    struct inode_view file;
+    return requests__may_write(requests, request, handle) ||
+           (requests__file_of_handle(requests, handle, &file) && file.is_for_manual_claim &&
+            requests__may_claim(lock, request));
+}
+
 static int check(const struct requests *requests, const struct node_request *request,
                  const struct handle *handle, const struct lockfs_manual *asked,
                  struct manual_terms *ret_terms)
@@ -21,6 +32,8 @@ static int check(const struct requests *requests, const struct node_request *req
         return -ESTALE;
     if (lock.release == RELEASE_NEVER && lock.parent)
         return -EOPNOTSUPP;
+    if (request->op == NODE_OP_IOC_KEEP && !may_keep(requests, request, handle, &lock))
+        return -EACCES;
     return handle->may_claim || requests__may_claim(&lock, request) ? 0 : -EACCES;
 }
 

@@ -3,23 +3,6 @@
 
 #include "operations.h"
 
-/* A claim in a lock implies the right to write there. An ordinary file can also be locked by a
- * process that may only read it. */
-static bool may_write(const struct requests *requests, const struct node_request *request,
-                      const struct handle *handle)
-{
-    const struct kernel_inode *name = tree_at(&requests->tree, handle->inode);
-    const struct copied_name copy = tree_name(&requests->tree, name);
-    const uint64_t id = inode_of_lock_name(span_of_name(&copy));
-    struct inode_view file;
-    if (!id)
-        return true;
-    return lock_table_get_inode(requests->table, id, &file) &&
-           requests__has_right(
-               &(struct lock_view){.uid = file.uid, .gid = file.gid, .mode = file.mode}, request,
-               NODE_RIGHT_TO_CLAIM);
-}
-
 static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_begin)
 {
     *ret_begin = (struct run_begin){
@@ -54,7 +37,7 @@ int requests__begin_run(struct requests *requests, const struct node_request *re
         return -EBUSY;
     if (!session_date_allows(requests->session, &command.begin))
         return -ETIME;
-    if (may_write(requests, request, handle))
+    if (requests__may_write(requests, request, handle))
         command.begin.flags |= RUN_MAY_WRITE;
     error = requests__submit(requests, request, &command, handle->number, false);
     if (error)

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 /* Whether a handle holds or waits for anything on another file. */
@@ -59,9 +60,13 @@ static bool admit_wait(struct applying *applying)
 static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint32_t file)
 {
     const struct span name = applying->command->name;
-    if (file || !lock_table__admit(applying, POOL_NAMES, name.len))
-        return file;
-    return lock_table__make_file(applying->table, lock, name, lock_table__sender(applying));
+    if (!file && !lock_table__admit(applying, POOL_NAMES, name.len))
+        return 0;
+    lock_table__note_locked(applying->table, name,
+                            applying->command->claim.by_reader &&
+                                lock_table_has_format(applying->table, FORMAT_0_10));
+    return file ? file
+                : lock_table__make_file(applying->table, lock, name, lock_table__sender(applying));
 }
 
 /* The request that the command describes. The caller adds the name of the process. */

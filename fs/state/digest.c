@@ -145,7 +145,8 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
         digest = mix(digest, (uint64_t)inode->payer.account << 32 | inode->losses);
         digest = mix_learner(digest, inode->payer);
-        digest = mix(digest, (uint64_t)inode->role << 1 | inode->was_locked);
+        digest = mix(digest, (uint64_t)inode->was_locked_by_reader << 16 |
+                                 (uint64_t)inode->role << 1 | inode->was_locked);
         char page[LIMIT_CONTENT_BYTES];
         for (size_t at = 0, len = sizeof page; len == sizeof page; at += len) {
             len = lock_table_read_inode(table, inode->id, at, page, sizeof page);

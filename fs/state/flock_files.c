@@ -14,8 +14,9 @@ static const size_t in_idle = offsetof(struct inode, in_idle);
 
 static bool looks_like_flock_file(const struct inode *inode, struct span name)
 {
-    return !inode->content_len || (inode->content_len <= LIMIT_LOCKFILE_BYTES &&
-                                   (inode->was_locked || lockfile_has_name(name)));
+    return !inode->content_len ||
+           (inode->content_len <= LIMIT_LOCKFILE_BYTES &&
+            (inode->was_locked || inode->was_locked_by_reader || lockfile_has_name(name)));
 }
 
 bool lock_table__keeps_former_name(const struct inode *inode, struct span name)

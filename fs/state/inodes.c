@@ -219,6 +219,8 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
         .size = inode->content_len,
         .mtime_ns = inode->mtime_ns,
         .ctime_ms = inode->stamp_ms,
+        .is_for_manual_claim =
+            inode->role != ROLE_NONE && inode->mode & MODE_STICKY && !inode->content_len,
     };
     return true;
 }

@@ -48,6 +48,7 @@ struct inode_view {
     uint32_t links; /* as stat(2) shows them */
     uint32_t size;
     int64_t mtime_ns;
+    bool is_for_manual_claim; /* an empty file as `lockfs lock` makes it (rule C27) */
     int64_t ctime_ms;
 };
 

@@ -19,11 +19,28 @@ static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_c
     lock_table__withdraw_name(applying, slot);
 }
 
+static bool is_locked_by_reader(const struct lock_table *table, const struct inode *inode)
+{
+    return inode->was_locked_by_reader && lock_table__locks_of(table, inode);
+}
+
+/* A lockfile does not expire while a reader has locked it, or a file in it. Otherwise another
+ * program could lock a new file of that name (rule C19). */
+static bool is_in_use(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = inode->dentries.head;
+    while (slot && !is_locked_by_reader(table, inode_of_dentry(table, slot)))
+        slot = dentry_at(table, slot)->siblings.next;
+    return slot || is_locked_by_reader(table, inode);
+}
+
 /* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot, uint32_t ttl_ms)
 {
     const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
     const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
+    if (is_in_use(table, inode))
+        return UINT32_MAX;
     return (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
            (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
 }

@@ -104,9 +104,18 @@ void lock_table__locks_changed(struct lock_table *table, struct span name)
     if (!slot)
         return;
     lock_table__begin_change(table, slot);
-    inode_at(table, slot)->was_locked = true;
-    lock_table__review_lockfiles(table, inode_at(table, slot));
     lock_table__end_change(table, slot);
+}
+
+void lock_table__note_locked(struct lock_table *table, struct span name, bool by_reader)
+{
+    const uint32_t slot = lock_table__inode(table, inode_of_lock_name(name));
+    struct inode *inode = inode_at(table, slot);
+    if (!slot || inode->was_locked)
+        return;
+    inode->was_locked = !by_reader;
+    inode->was_locked_by_reader = by_reader;
+    lock_table__review_lockfiles(table, inode);
 }
 
 uint32_t lock_table__make_file(struct lock_table *table, uint32_t lock, struct span name,

@@ -141,8 +141,9 @@ struct inode {
     uint8_t type;
     uint8_t list;
     uint8_t role;
-    bool was_locked; /* it was locked or waited for at some time */
-    bool is_idle;    /* it is in `idle_files` of its account */
+    bool was_locked;           /* a user who may write it has locked it or waited for it */
+    bool was_locked_by_reader; /* another user has */
+    bool is_idle;              /* it is in `idle_files` of its account */
     struct link in_idle;
     uint32_t former_name; /* a dentry; 0: none */
     uint64_t lock;        /* an id: an orphan may outlast its lock */

@@ -26,6 +26,7 @@ bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cu
     ret_message->maker = inode->maker;
     ret_message->role = inode->role;
     ret_message->was_locked = inode->was_locked;
+    ret_message->was_locked_by_reader = inode->was_locked_by_reader;
     ret_message->last_use = inode->last_use;
     ret_message->mtime_ns = (uint64_t)inode->mtime_ns;
     ret_message->ctime_ms = (uint64_t)inode->stamp_ms;
@@ -101,6 +102,7 @@ static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *mess
     inode->maker = message->maker;
     inode->role = (uint8_t)message->role;
     inode->was_locked = message->was_locked;
+    inode->was_locked_by_reader = message->was_locked_by_reader;
     inode->last_use = message->last_use;
     inode->mtime_ns = (int64_t)message->mtime_ns;
     inode->stamp_ms = (int64_t)message->ctime_ms;

@@ -179,7 +179,7 @@ static void choose_claim(struct forger *forger, const struct target *target,
     claim->kind = CLAIM_CREATE + forger_choose(forger, 3);
     claim->mode = claim->kind != CLAIM_CREATE && one_in(forger, 3) ? CLAIM_SHARED : CLAIM_EXCLUSIVE;
     claim->wait = bits & 1 && claim->kind != CLAIM_CREATE;
-    claim->bypasses_queue = claim->ttl_is_chosen = bits & 2;
+    claim->bypasses_queue = claim->by_reader = claim->ttl_is_chosen = bits & 2;
     claim->owner = choose_owner(forger, target);
     claim->range_start = near(forger, bits & 4 ? forger_choose(forger, 8) : 0);
     claim->range_end =

@@ -197,6 +197,7 @@ int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool wai
                                                  CLAIM_EXCLUSIVE, waits);
     command.name = inode_lock_name((uint64_t)inode, buffer);
     command.claim.owner = handle;
+    command.claim.by_reader = root.only_reads;
     command.claim.range_end = UINT64_MAX;
     return root_submit(command);
 }

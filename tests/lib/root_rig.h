@@ -17,6 +17,7 @@ struct root_rig {
     /* Who makes the next calls, and when. */
     uint64_t node;
     uint32_t user;
+    bool only_reads; /* the files that the user locks */
     struct pid_namespace pid_namespace;
     int64_t now_ms;
     /* After each command the table is replaced by what its snapshot restores, unless this is set.

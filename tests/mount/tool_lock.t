@@ -213,6 +213,24 @@ def halfway(node):
            "a --timeout that ends while its holder takes the lock is no failure")
 
 
+def readers(node):
+    path, lockfile = node.path("roots"), node.path("roots.lock")
+    reader = argv(uid=NOBODY)[:-1]
+    member = [*reader[:-1], "--groups=0"]
+    t.shell("umask 002; : >%s; set -C; echo 1 >%s" % (path, lockfile))
+    says(lock(path, uid=NOBODY), 77, ("write permission",), "a reader cannot lock by hand")
+    says(lockfs("run", "--ttl", "1h", path, "true", uid=NOBODY), 77, ("write permission",), "a reader cannot choose a TTL")
+    t.same([t.run([*member, *argv(*words)]).returncode for words in (("lock", path, "--reason", WHY), ("unlock", path))], [0, 0],
+           "write permission by a further group is enough to lock by hand")
+    for user, role, name in ((reader, b"lockfile", "a reader's lock leaves a lockfile what it is"),
+                             (member, "ENODATA", "a lock converts a lockfile if a further group may write it")):
+        code = t.run([*user, "sh", "-c", "flock -s 0 <" + lockfile]).returncode
+        t.same((code, t.outcome(os.getxattr, lockfile, "user.lockfs.role")), (0, role), name)
+    lock(node.path("made"))
+    says(lock(node.path("made"), "--try", uid=NOBODY), 75, (WHY,), "any user may ask for a file that lock has made")
+    lockfs("unlock", node.path("made"))
+
+
 def users(node):
     path = node.path("shared")
     lockfs("create", "--mode", "1777", path)
@@ -260,7 +278,7 @@ def freeze(node):
 def body():
     node = t.Node().start()
     t.wait_until(lambda: "unnamed" not in t.status(node))
-    for part in (lives, leftovers, bad_input, slots, queue, halfway, users, freeze):
+    for part in (lives, leftovers, bad_input, slots, queue, halfway, readers, users, freeze):
         t.note(part.__name__)
         part(node)
 

@@ -11,7 +11,7 @@
 #include "node_kind.h"
 
 /* The mode tells a program how the file that it has opened was made. */
-enum { MODE_OF_FLOCK_FILE = 0666, MODE_OF_OTHERS = 0777 };
+enum { MODE_OF_FLOCK_FILE = 0666, MODE_OF_OTHERS = 0755 };
 
 enum { CLEAN_US = 20000 }; /* between two removals in the end */
 
@@ -266,8 +266,10 @@ void callers_root_told(struct server *server, unsigned at, enum node_op op,
         made(server, program, op, reply);
     } else if (program->step == PROGRAM_COMPARES && reply->attr.type == NODE_FILE) {
         program->inode = reply->inode;
-        program_send_by_handle(server, program, PROGRAM_OPENS,
-                               (struct node_request){.op = NODE_OP_OPEN, .open.write = true});
+        program_send_by_handle(
+            server, program, PROGRAM_OPENS,
+            (struct node_request){.op = NODE_OP_OPEN,
+                                  .open.write = program_pid(server, program) != FILES_PROGRAMS});
     } else if (op == NODE_OP_OPEN) {
         program->handle = reply->handle;
     } else if (op == NODE_OP_CREATE) {

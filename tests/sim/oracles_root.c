@@ -172,9 +172,10 @@ static bool is_locked(const struct lock_table *table, uint64_t inode)
 {
     char buffer[INODE_LOCK_NAME_BYTES];
     struct claim_view claim;
+    struct inode_view file;
 
-    return lock_table_prev_claim_on(table, LOCK_TABLE_ROOT, inode_lock_name(inode, buffer), 0,
-                                    &claim);
+    return lock_table_get_inode(table, inode, &file) &&
+           lock_table_prev_claim_on(table, file.lock, inode_lock_name(inode, buffer), 0, &claim);
 }
 
 static void check_gone(struct sim *sim, const struct lock_table *table,
@@ -182,6 +183,9 @@ static void check_gone(struct sim *sim, const struct lock_table *table,
 {
     const struct known_name *name = &oracle_of(sim)->names[number];
 
+    if (command->type == COMMAND_EXPIRE_LOCKFILES &&
+        (is_locked(table, name->inode) || is_locked(table, name->within)))
+        sim_fail(sim, SIM_SAFETY, "name %u expires while it is locked", number);
     if (command->type == COMMAND_EXPIRE_LOCKFILES)
         check_expiry(sim, number);
     else if (command->type == COMMAND_FILE_CREATE && name->type == NAME_FLOCK_FILE &&
@@ -207,13 +211,13 @@ static struct known_name name_made(struct sim *sim, const struct command *comman
                                    command->process.start + with_grace_us(sim, sim->plan.ttl_ms)};
 }
 
-static void note_acquire(struct sim *sim, uint64_t inode, int error)
+static void note_acquire(struct sim *sim, uint64_t inode, bool by_reader, int error)
 {
     struct known_name *name = find_lockfile(sim, inode);
 
     if (error == 0 && oracle_has_expired(sim, inode))
         sim_fail(sim, SIM_SAFETY, "inode %" PRIu64 " is locked after its name has expired", inode);
-    if (name == NULL)
+    if (name == NULL || by_reader)
         return;
     name->type = error == 0 ? NAME_ORDINARY : NAME_IN_DOUBT;
     sim->stats->lockfiles_locked += error == 0;
@@ -255,7 +259,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
     if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT)
         check_left(sim, command->member.id);
     if (command->type == COMMAND_ACQUIRE)
-        note_acquire(sim, inode_of_lock_name(command->name), result->error);
+        note_acquire(sim, inode_of_lock_name(command->name), command->claim.by_reader,
+                     result->error);
     for (unsigned i = 0; i < ROOT_NAMES; i++) {
         struct name name = {.text = ""};
         root_set_name(&name, i);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"
 
@@ -458,8 +459,56 @@ static void test_backup(void)
            "a backup has the ordinary names, also those of a lockfile's inode");
 }
 
+static void test_reader(const char *lockfile, const char *locked)
+{
+    begin();
+    root_mkdir("files/d.lock");
+    const int64_t inode = root_create(locked);
+    root.node = 2;
+    root.only_reads = true;
+    root_flock(inode, 1);
+    root_lock(inode, 2, CLAIM_FLOCK, true);
+    root_close(1);
+    root_expire(1, LIFETIME_MS);
+    tap_ok(root_is_lockfile(lockfile) && root_find(locked) == inode,
+           "%s stays while a reader has locked it", locked);
+    tap_equal(lock_table_lockfiles_lifetime_ms(root.bench->table, 1, root.bench->incarnations[1]),
+              UINT32_MAX, "no expiry is due meanwhile");
+    root_close(2);
+    root_expire(1, LIFETIME_MS);
+    tap_ok(!root_find(lockfile) && root_flock(inode, 3) == -ESTALE,
+           "%s expires when the readers have gone", lockfile);
+}
+
+static void test_what_readers_leave(void)
+{
+    begin();
+    const int64_t empty = root_open("empty");
+    const int64_t small = root_open("small");
+    root_write(small, "data");
+    root.only_reads = true;
+    root_flock(empty, 1);
+    root_close(1);
+    tap_ok(!lock_table_is_only_for_locking(root.bench->table, (uint64_t)empty),
+           "a reader does not make a file one that is removed when it is idle");
+    root_flock(small, 1);
+    root_unlink("small");
+    tap_equal(root_open("small"), small, "a reader's lock outlasts the removal of a flock file");
+    root_flock(root_create("a.lock"), 2);
+    root.only_reads = false;
+    root_lock(root_find("a.lock"), 3, CLAIM_FLOCK, true);
+    tap_ok(!root_is_lockfile("a.lock"), "a writer who waits behind a reader converts a lockfile");
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    root.only_reads = true;
+    root_flock(root_create("b.lock"), 4);
+    tap_ok(!root_is_lockfile("b.lock"), "in the format of 0.9.0 a reader converts a lockfile");
+}
+
 int main(void)
 {
+    test_reader("a.lock", "a.lock");
+    test_reader("files/d.lock", "files/d.lock/pid");
+    test_what_readers_leave();
     test_names();
     test_ways();
     test_files_become_ordinary();
