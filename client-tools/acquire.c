@@ -47,6 +47,24 @@ static int tell_of_doubt(const struct acquisition *acquisition)
     return EXIT_UNAVAILABLE;
 }
 
+/* Removes the directory that was made for --slots, unless somebody has used or changed it since. A
+ * child does that, because the mount may hang. */
+static void remove_new_lock(struct acquisition *acquisition)
+{
+    if (acquisition->new_lock.text[0] == '\0')
+        return;
+    const struct keeper child = {.pid = fork(), .socket = -1};
+    if (child.pid == 0) {
+        close_range(0, ~0U, 0);
+        const char *path = acquisition->options.lock;
+        _exit(strcmp(lock_summarize(path).text, acquisition->new_lock.text) != 0 ||
+              rmdir(path) != 0);
+    }
+    if (child.pid > 0 && !keeper_ended(&child, now_ms() + ANSWER_MS_MIN))
+        kill(child.pid, SIGKILL);
+    acquisition->new_lock.text[0] = '\0';
+}
+
 static void obey_signals(struct acquisition *acquisition)
 {
     int number;
@@ -58,6 +76,7 @@ static void obey_signals(struct acquisition *acquisition)
             stop_keeper(acquisition);
             if (acquisition->may_hold)
                 tell_of_doubt(acquisition);
+            remove_new_lock(acquisition);
             end_by_signal(number);
         }
     }
@@ -184,8 +203,11 @@ int acquire_or_retry(struct acquisition *acquisition)
             options->wait_ms = WAIT_NOT;
             continue;
         }
-        if (pause_ms == 0 || next_ms >= acquisition->end_ms)
-            return give_up(acquisition, &failure);
+        if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
+            code = give_up(acquisition, &failure);
+            remove_new_lock(acquisition);
+            return code;
+        }
         if (options->verbose && strcmp(told, failure.text) != 0)
             tell("%s; it is tried again", failure.text);
         strcpy(told, failure.text);
@@ -290,6 +312,8 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     if (next_answer(acquisition, &patience, &message, ret_failure) != 0)
         return ret_failure->code;
     acquisition->place = message.place;
+    if (message.new_lock.text[0] != '\0')
+        acquisition->new_lock = message.new_lock;
     if (message.news != KEEPER_FOUND)
         return take_miss(acquisition, &message, ret_failure);
     acquisition->period_end = message.period.end;
@@ -344,7 +368,9 @@ static int open_or_create(const char *path, bool may_exist, mode_t mode)
 
     if (fd >= 0 || (may_exist && errno != ENOENT))
         return fd;
-    fd = open_as_allowed(path, O_CREAT, mode);
+    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. */
+    fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
+                   : open_as_allowed(path, O_CREAT, mode);
     if (fd >= 0 || errno != EACCES)
         return fd;
     fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */
@@ -415,6 +441,9 @@ static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failu
     /* The sticky bit lets a new file go with its manual claim (rule C27). */
     const bool is_sticky = place->unlimited && acquisition->options.manual != NULL;
     *ret_fd = open_or_create(path, place->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
+    if (*ret_fd < 0 && (errno == ENOENT || errno == ESTALE) && acquisition->options.slots != 0 &&
+        lock_is_gone(place))
+        acquisition->miss = MISS_OUTDATED;
     return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
 }
 

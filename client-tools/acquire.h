@@ -28,10 +28,11 @@ struct acquisition {
     uint64_t token;
     int64_t lease_ms;
 
-    pid_t teller;      /* the process that prints who holds the lock; 0: none */
-    int64_t tell_ms;   /* when the holders are printed next */
-    int64_t end_ms;    /* deadline for acquiring the lock */
-    time_t period_end; /* on the wall clock; 0: there is no period */
+    pid_t teller;                 /* the process that prints who holds the lock; 0: none */
+    int64_t tell_ms;              /* when the holders are printed next */
+    int64_t end_ms;               /* deadline for acquiring the lock */
+    time_t period_end;            /* on the wall clock; 0: there is no period */
+    struct lock_summary new_lock; /* see struct keeper_message */
     enum miss miss;
     bool renewed;  /* the holder had the manual claim already */
     bool may_hold; /* a manual claim was asked for, and the outcome is not known */

@@ -44,6 +44,36 @@ int lock_create(const char *path, const char *limit, struct failure *ret_failure
     return make(&options, ret_failure);
 }
 
+struct lock_summary lock_summarize(const char *path)
+{
+    struct lock_summary summary = {""};
+    struct failure failure;
+    struct place place;
+    struct stat status;
+    char values[SETTINGS_COUNT][32];
+
+    if (place_find(path, &place, &failure) != 0)
+        return summary;
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        if (setting_read(&place, settings_names[i], values[i], sizeof values[i]) != 0)
+            return summary;
+    if (lstat(path, &status) == 0)
+        snprintf(summary.text, sizeof summary.text, "%llu %o %u %u %lld.%ld %s %s %s %s",
+                 (unsigned long long)status.st_ino, status.st_mode, status.st_uid, status.st_gid,
+                 (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec, values[0],
+                 values[1], values[2], values[3]);
+    return summary;
+}
+
+bool lock_is_gone(const struct place *place)
+{
+    const int error = errno;
+    const bool is_gone = access(place->directory, F_OK) != 0 && errno == ENOENT;
+
+    errno = error;
+    return is_gone;
+}
+
 int create_main(int argc, char *argv[])
 {
     struct options options = {.lock = ""};

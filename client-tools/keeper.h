@@ -52,6 +52,7 @@ struct keeper_message {
     struct interval period;
     struct failure failure;
     struct place place;
+    struct lock_summary new_lock; /* in the first message, if the keeper has made the directory */
 };
 
 struct keeper_request {

@@ -120,6 +120,12 @@ struct lockfs_manual {
  * the file. */
 #define LOCKFS_IOC_TTL _IOW('L', 12, __u32)
 
+/* Flags for open(2), which have no other use together. A file that they create in the root is like
+ * a flock file that was removed: locking it locks the name, but it gets that name only by
+ * LOCKFS_IOC_KEEP or by a plain O_CREAT. So a caller that fails or dies leaves nothing behind.
+ * Elsewhere, and while a machine runs 0.9.0, they create a file as usual. */
+#define LOCKFS_O_UNNAMED (O_RDONLY | O_CREAT | O_APPEND | O_DSYNC)
+
 #ifdef CLOCK_BOOTTIME /* not where a program restricts <time.h> to the C standard */
 
 static __inline__ __s64 lockfs__read_clock(clockid_t clock)

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <string.h>
 
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_lock = offsetof(struct claim, in_lock);
@@ -156,10 +157,25 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
     slab_give(&table->claims, slot);
     lock_table__count_owner(queue, before, lock_table__counted_mode(table, &gone, gone.file));
     /* A file that was made only for a manual claim is unlinked, or O_EXCL would fail on it for
-     * ever. But it stays if it has waiters, which would otherwise lose their places. */
+     * ever. But it stays until its waiters are done, which would otherwise lose their places. */
+    if (gone.manual && file->waiters_count && file->locks_inode)
+        file->had_manual_claim = lock_table_has_format(table, FORMAT_0_10);
     if (gone.manual && !file->waiters_count)
         lock_table__unlink_if_sticky(applying,
                                      lock_table__inode(table, inode_of_lock_name(effect.name)));
+}
+
+void lock_table__unlink_after_waiters(struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct file *file = file_at(table, slot);
+    char name[LIMIT_NAME_BYTES];
+    if (!file->had_manual_claim || file->claims_count || file->waiters_count)
+        return;
+    chunks_read(&table->chunks, file->name, 0, name, file->name_len);
+    lock_table__unlink_if_sticky(
+        applying,
+        lock_table__inode(table, inode_of_lock_name((struct span){name, file->name_len})));
 }
 
 void lock_table__remove_waiter(struct applying *applying, uint32_t slot)

@@ -114,7 +114,7 @@ static uint64_t mix_file(const struct lock_table *table, uint64_t digest, const 
     digest = mix_chunks(table, digest, file->name, file->name_len);
     digest = mix_chunks(table, digest, file->content, file->content_len);
     if (!file->create_claim)
-        return mix(digest, 0);
+        return mix(digest, file->had_manual_claim);
     digest = mix(mix(digest, claim_at(table, file->create_claim)->order), file->permissions.mode);
     digest = mix(digest, (uint64_t)file->permissions.uid << 32 | file->permissions.gid);
     return mix(digest, (uint64_t)file->stamp_ms);

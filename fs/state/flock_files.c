@@ -79,6 +79,12 @@ int lock_table__drop_former_name(struct applying *applying, uint32_t directory)
     return 0;
 }
 
+bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id)
+{
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    return inode->former_name && !inode->content_len;
+}
+
 /* Idle files */
 
 static bool is_only_for_locking(const struct inode *inode)

@@ -340,6 +340,7 @@ void lock_table__settle(struct applying *applying)
         grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
         list_remove(&table->files, in_unsettled, &applying->unsettled, slot);
         file_at(table, slot)->unsettled = false;
+        lock_table__unlink_after_waiters(applying, slot);
         lock_table__drop_file_if_unused(table, slot);
     }
 }

@@ -110,6 +110,8 @@ struct lockfile_survey {
 /* Examines up to LIMIT_TIMER_STEPS more names. Returns true if the survey is complete; the next
  * call then begins a new one. */
 bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey);
+/* Whether a flock file has no name, but a lock on it still locks its former one. */
+bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id);
 
 enum { INODE_LOCK_NAME_BYTES = 21 };
 

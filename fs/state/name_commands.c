@@ -2,6 +2,7 @@
  * rules. */
 #include <errno.h>
 
+#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_inode = offsetof(struct dentry, in_inode);
@@ -229,6 +230,13 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
         return error;
     *ret_inode = make_inode(applying, inode_at(table, directory), former);
     add_name(applying, directory, *ret_inode);
+    struct inode *made = inode_at(table, *ret_inode);
+    if (command->file.unnamed && made->role == ROLE_FLOCK_FILE &&
+        lock_table_has_format(table, FORMAT_0_10)) {
+        /* Callers that race must get one inode, and not supersede each other's. */
+        made->was_locked = true;
+        remove_name(applying, made->names.head, true);
+    }
     return 0;
 }
 

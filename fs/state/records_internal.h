@@ -231,6 +231,7 @@ struct file {
     struct payer content_payer; /* 0 while the content is empty */
     bool unsettled;             /* see struct applying */
     bool locks_inode;           /* the name stands for the locks of an ordinary file */
+    bool had_manual_claim;      /* it has ended, and left an ordinary file to waiters */
     struct link in_unsettled;
     struct queue queue;       /* where the lock is unlimited */
     struct queue fcntl_queue; /* with `locks_inode`, where `queue` is for flock alone */

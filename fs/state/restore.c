@@ -241,6 +241,7 @@ static bool restore_file(struct lock_table *table, const lockfs_SnapshotFile *me
     lock_table__set_content_payer(table, slot, payer_from_number(message->content_account));
     file->permissions = (struct permissions){message->mode, message->uid, message->gid};
     file->stamp_ms = (int64_t)message->stamp_ms;
+    file->had_manual_claim = message->had_manual_claim;
     return true;
 }
 

@@ -245,6 +245,7 @@ static void save_file(const struct lock_table *table, uint32_t slot,
 {
     const struct file *file = file_at(table, slot);
     ret_message->id = file->id;
+    ret_message->had_manual_claim = file->had_manual_claim;
     ret_message->name_account = payer_number(file->payer);
     ret_message->lock = lock_at(table, file->lock)->id;
     ret_message->name.size = (pb_size_t)file->name_len;

@@ -47,6 +47,11 @@ static void mark_name(struct requests *requests, uint64_t lock, struct span name
 {
     requests->under_way.marks[place_of(SUBJECT_NAME, lock, name)] = index;
     requests->under_way.marks[place_of_lock(lock)] = index;
+    /* Such a file may lose its name with its last claim (rule C27). */
+    struct inode_view file;
+    if (lock_table_get_inode(requests->table, inode_of_lock_name(name), &file) &&
+        file.is_for_manual_claim)
+        requests->under_way.files = requests->under_way.names = index;
 }
 
 /* Marks the one file on which a handle has all its claims and waiters. Returns false if that file

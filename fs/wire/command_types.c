@@ -159,7 +159,8 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_FILE_CREATE] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
                              .fields =
                                  FIELDS(FILE_FIELDS, FILE_TYPE_FIELD, NUMBER(file.writes, writes),
-                                        FLAG(file.truncates, attributes, 7), SPAN(file.data, data)),
+                                        FLAG(file.truncates, attributes, 7),
+                                        NUMBER(file.unnamed, unnamed), SPAN(file.data, data)),
                              .is_valid = has_data_only_if_symlink},
     [COMMAND_FILE_LINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
                            .fields = FIELDS(FILE_FIELDS, NUMBER(file.linked_inode, target))},

@@ -36,8 +36,8 @@ def first_entries(node):
         return int(node.state()["applied_index"]) - before
 
     # The cluster may log something of its own meanwhile.
-    t.ok(t.comes_true(lambda: count() == 5, 20),
-         "a first job logs its file, the grant, the run's beginning and end, and the release")
+    t.ok(t.comes_true(lambda: count() == 6, 20),
+         "a first job logs its file, the grant, the run's beginning, the file's name, the run's end and the release")
 
 
 def crowd(node):

@@ -1,6 +1,7 @@
 #!/usr/bin/python3 -B
 """`lockfs lock` and `lockfs unlock`, and what the other subcommands say of their claims."""
 
+import fcntl
 import json
 import os
 import re
@@ -93,6 +94,7 @@ def lives(node):
     t.ok(int(t.status(node)["applied_index"]) > before,
          "unlock of a free directory goes through the log, behind any lock with an unknown outcome")
     says(lock(node.path("files", "x")), 69, ("directory for files",), "lock refuses a name below files")
+    t.same(os.listdir(node.path("files")), [], "lock leaves no file below files")
     t.same(lock(node.path("short"), "--for", "200ms").returncode, 0, "lock --for 200ms succeeds")
     t.same(lockfs("wait", "-w", "30", node.path("short")).returncode, 0, "the claim ends when its time is over")
     lock(node.path("broken"))
@@ -275,10 +277,27 @@ def freeze(node):
     t.same(re.sub(times, "", said), re.sub(times, "", shown), "the deployment says what examples/README.md shows")
 
 
+def refusals(node):
+    """This part stops the daemon."""
+    path, old = node.path("refused.lock"), node.path("there")
+    t.same((lockfs("run", "--ttl", "1ms", path, "true").returncode, os.path.exists(path)), (64, False), "a run with a wrong TTL leaves no file")
+    lockfs("create", old)
+    with open(node.path("held"), "w") as held:
+        fcntl.flock(held, fcntl.LOCK_EX)
+        node.process.terminate()
+        t.wait_until(lambda: t.status(node)["state"] == "draining")
+        for words in (("lock", "--reason", WHY, path), ("run", path, "true"), ("lock", "--slots", "2", "--reason", WHY, path)):
+            t.same((lockfs(*words).returncode, os.path.exists(path)), (69, False), "a refused %s leaves nothing" % words[0])
+        t.same((lockfs("run", node.path("files", "x.lock"), "true").returncode, os.listdir(node.path("files"))), (69, []),
+               "a refused run leaves nothing below files")
+        t.same((lock(old, "--slots", "1").returncode, os.path.exists(old)), (69, True), "a lock that was there before stays")
+    node.wait()
+
+
 def body():
     node = t.Node().start()
     t.wait_until(lambda: "unnamed" not in t.status(node))
-    for part in (lives, leftovers, bad_input, slots, queue, halfway, readers, users, freeze):
+    for part in (lives, leftovers, bad_input, slots, queue, halfway, readers, users, freeze, refusals):
         t.note(part.__name__)
         part(node)
 

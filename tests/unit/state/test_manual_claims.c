@@ -7,6 +7,7 @@
 
 #include "fs/state/backup.h"
 #include "fs/state/manual_claims.h"
+#include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
@@ -263,6 +264,8 @@ static void test_made_file(void)
     tap_ok(give_back("f", "ops", 0) > 0 && root_find("f") == inode,
            "a sticky file keeps its name for its waiters");
     root_close(OTHER);
+    tap_ok(!root_find("f"), "a sticky file goes when its waiters are done");
+    root_submit(create);
     take("f", "ops", 0);
     tap_ok(give_back("f", "ops", 0) > 0 && !root_find("f"),
            "without waiters a sticky file goes with its manual claim");
@@ -350,8 +353,40 @@ static void test_damage(void)
         tap_ok(!takes_line(damaged[i]), "refused: %.*s", (int)strlen(damaged[i]) - 1, damaged[i]);
 }
 
+static void test_unnamed_file(void)
+{
+    begin(1);
+    struct command create = root_naming(COMMAND_FILE_CREATE, "f");
+    create.file.mode = 01644;
+    create.file.unnamed = true;
+    int64_t inode = root_submit(create);
+    tap_ok(!root_find("f") && root_submit(create) == inode, "two callers get one unnamed file");
+    tap_ok(root_create("f") > 0 && root_flock(inode, HANDLE) == -ESTALE,
+           "an idle unnamed file keeps nobody out, and cannot be locked beside its successor");
+    tap_ok(root_submit(create) > 0 && root_unlink("f") == 0, "an existing file keeps its name");
+
+    inode = root_submit(create);
+    const int64_t token = root_flock(inode, HANDLE);
+    char buffer[INODE_LOCK_NAME_BYTES];
+    const struct command command = {.type = COMMAND_KEEP,
+                                    .lock = LOCK_TABLE_ROOT,
+                                    .name = inode_lock_name((uint64_t)inode, buffer)};
+    tap_equal(root_create("f"), -EEXIST, "a locked unnamed file keeps O_EXCL out");
+    tap_ok(keep_as(command, token, "ops", 0) == token && root_find("f") == inode,
+           "a manual claim gives the file its name");
+
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    claim("f", OTHER, CLAIM_FLOCK, true);
+    give_back("f", "ops", 0);
+    root_close(OTHER);
+    create.name = span_of("g");
+    tap_ok(root_find("f") && root_submit(create) > 0 && root_find("g"),
+           "in the format of 0.9.0 each file has a name, which outlasts its waiters");
+}
+
 int main(void)
 {
+    test_unnamed_file();
     test_life();
     test_refusals();
     test_limits();
