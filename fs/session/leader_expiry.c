@@ -204,12 +204,13 @@ static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee,
     const uint64_t due_ms = silent_ms + *lifetime_ms + 1;
     if (!*lifetime_ms || now_ms < due_ms)
         return due_ms;
-    /* The lock table compares each lifetime with the silence, so an old survey does no harm. */
+    /* The lock table compares each lifetime with the silence, so an old survey does no harm.
+     * No silence reaches UINT32_MAX, which is the lifetime of a lockfile that is locked. */
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = lessee->node,
                               .session.incarnation = lessee->incarnation,
                               .session.silent_ms =
-                                  (uint32_t)shorter(now_ms - silent_ms - 1, UINT32_MAX)};
+                                  (uint32_t)shorter(now_ms - silent_ms - 1, UINT32_MAX - 1)};
     if (session__log(session, &command)) {
         note_expiry(session, lessee, EXPIRIES_AT_A_TIME);
         *lifetime_ms = 0;
