@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -206,7 +207,9 @@ static bool add_only(struct options *options)
     struct mount_path found;
     struct failure failure;
 
-    if (path[0] == '/' && mount_path_find(options->mount, path, &found, &failure) == 0)
+    /* The daemon refuses "..", which could confine a machine to more than it seems to. */
+    const bool goes_up = fnmatch("*/..", path, FNM_LEADING_DIR) == 0;
+    if (path[0] == '/' && !goes_up && mount_path_find(options->mount, path, &found, &failure) == 0)
         path = found.path;
     if (path[strspn(path, "/")] == '\0') {
         tell("--only: '%s' is the whole tree, and would confine nothing", options->only);
