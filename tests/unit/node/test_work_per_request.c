@@ -875,7 +875,7 @@ static uint64_t most_of(const struct use *use, uint64_t few)
 static void test_far_seek(void)
 {
     struct fixture *fixture = fixture_open();
-    char name[LIMIT_NAME_BYTES + 1];
+    char name[LIMIT_NAME_BYTES + 1] = "";
     tap_equal(read_control_at(fixture, NODE_ROOT_INODE, "holders", 1, UINT32_MAX), 0,
               "a read far behind the end of a short control file succeeds");
     for (int i = 0; i < LIMIT_CONTROL_SEEK_BYTES / LIMIT_NAME_BYTES; i++)

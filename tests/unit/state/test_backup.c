@@ -209,7 +209,7 @@ static void test_pieces(void)
     const size_t len = strlen(whole);
     size_t wrong = 0;
     for (size_t i = 0; i < 4 * len; i++) {
-        char buffer[50];
+        char buffer[50] = "";
         struct text piece = {.data = buffer, .size = sizeof buffer};
         const size_t offset = i * 37 % (len + 9);
         backup_read(table, &reader, TIME_MS, offset, &piece);
