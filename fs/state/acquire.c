@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 /* Whether a handle holds or waits for anything on another file. */

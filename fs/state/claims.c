@@ -2,7 +2,6 @@
 #include <assert.h>
 #include <string.h>
 
-#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_lock = offsetof(struct claim, in_lock);

@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include "fs/base/quota.h"
-#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_order = offsetof(struct job, in_order);

@@ -2,7 +2,6 @@
  * rules. */
 #include <errno.h>
 
-#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const size_t in_inode = offsetof(struct dentry, in_inode);

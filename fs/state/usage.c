@@ -8,7 +8,6 @@
 #include <assert.h>
 
 #include "fs/base/quota.h"
-#include "fs/wire/format.h"
 #include "lock_table_internal.h"
 
 static const struct pool_names pools[TABLE_POOLS] = {
