@@ -9,6 +9,7 @@ import lockfs_test as t
 
 GREEDY, OTHER = 65534, 1
 HANDLES = 65534
+FILE_RANGES = 4096
 CONTROL_READERS = 1024
 # Two inodes each: enough for lockfsd to have the kernel forget them.
 REMEMBERED = 36000
@@ -113,10 +114,10 @@ def open_names(prefix, count):
 
 
 def byte_ranges(node, root, other):
-    """Claims without end on one open file."""
+    """Claims without end on a few open files."""
     greedy = t.Agent(uid=GREEDY)
-    fd = greedy.plain(node.path("ranges"))
-    count, error = greedy.begin("lock_bytes", fd, HANDLES).finish(200)
+    fds = [greedy.plain(node.path("ranges%d" % i)) for i in range(1 + HANDLES // FILE_RANGES)]
+    count, error = greedy.begin("lock_bytes", fds, HANDLES).finish(200)
     t.same(error, "ETIMEDOUT", "byte locks beyond the quota get ETIMEDOUT, which stands for ENOLCK in fcntl")
     t.ok(HANDLES // 4 < count < HANDLES // 2, "a user gets a fair share of byte locks: %d" % count)
     works(node, root, "root")
@@ -126,11 +127,11 @@ def byte_ranges(node, root, other):
          "the greedy user's byte locks are freed when the process ends")
 
 
-def lock_bytes(fd, count):
+def lock_bytes(fds, count):
     """Locks every other byte; how many, and why there are no more."""
     for i in range(count):
         try:
-            t.fcntl.lockf(fd, t.EXCLUSIVE | t.NONBLOCK, 1, 2 * i)
+            t.fcntl.lockf(fds[i // FILE_RANGES], t.EXCLUSIVE | t.NONBLOCK, 1, 2 * i)
         except OSError as error:
             return i, errno.errorcode[error.errno]
     return count, None

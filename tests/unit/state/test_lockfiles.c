@@ -472,8 +472,7 @@ static void test_reader(const char *lockfile, const char *locked)
     root_expire(1, LIFETIME_MS);
     tap_ok(root_is_lockfile(lockfile) && root_find(locked) == inode,
            "%s stays while a reader has locked it", locked);
-    tap_equal(lock_table_lockfiles_lifetime_ms(root.bench->table, 1, root.bench->incarnations[1]),
-              UINT32_MAX, "no expiry is due meanwhile");
+    tap_equal(lifetime_ms(), UINT32_MAX, "no expiry is due meanwhile");
     root_close(2);
     root_expire(1, LIFETIME_MS);
     tap_ok(!root_find(lockfile) && root_flock(inode, 3) == -ESTALE,
