@@ -234,6 +234,8 @@ def readers(node):
 
 
 def users(node):
+    t.same(lockfs("run", node.path("unreadable"), "true", uid=NOBODY, umask=0o477).returncode, 0,
+           "run locks a new file that the umask makes unreadable")
     path = node.path("shared")
     lockfs("create", "--mode", "1777", path)
     t.same(lock(path, "--holder", "team", uid=NOBODY).returncode, 0, "an ordinary user locks")
