@@ -21,6 +21,7 @@
 #include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
 #include "local_daemon.h"
+#include "member_list.h"
 #include "tool.h"
 
 static const char init_help[] =
@@ -187,12 +188,16 @@ static const char *why_cluster_stays(const struct local_daemon *daemon)
     if (read_whole_file(path, &members) < 0)
         return "lockfsd does not say who its members are";
     const bool is_alone = strchr(members, '\n') == strrchr(members, '\n');
+    const char *row[MEMBER_COLUMNS];
+    char *rest = members;
+    /* The member's row counts lockfiles, and the status counts manual claims. */
+    const bool holds = member_take_row(&rest, row) && !member_has(row, MEMBER_CLAIMS, "0");
     free(members);
     if (!is_alone)
         return "this machine is a member of a cluster already, and the invitation is not one of "
                "that cluster. To join another one, first run 'lockfs member leave'";
     local_daemon_status(daemon, "claims", claims, sizeof claims);
-    if (strcmp(claims, "0") != 0)
+    if (holds || strcmp(claims, "0") != 0)
         return "this machine is a cluster of its own, and locks are held: see 'lockfs ls'";
     return NULL;
 }

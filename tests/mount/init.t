@@ -183,6 +183,10 @@ def own_cluster(first, node):
            "a machine on which a lock is held does not join, and keeps the lock")
     os.unlink(node.unlimited("x"))
     os.close(fd)
+    os.close(t.acquire(node.path("job.lock")))
+    t.same((node.lockfs("join", invitation)[0], os.path.exists(node.path("job.lock"))), (t.EXIT_REFUSED, True),
+           "a machine with a lockfile does not join, and keeps the lockfile")
+    os.unlink(node.path("job.lock"))
     pid = t.status(node)["pid"]
     code, said = node.lockfs("join", "nonsense")
     t.same((code, "not a whole invitation" in said, t.status(node)["pid"], os.path.exists(node.data + "/invited")),
