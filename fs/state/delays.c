@@ -89,14 +89,11 @@ static void begin_delay(struct applying *applying, const struct claim *claim)
         (queue->delay && delay_at(table, queue->delay)->id >= applying->first_id))
         return;
     /* Each unclean end counts in full, so a new delay replaces an older one. */
-    const uint64_t replaced = queue->delay ? delay_at(table, queue->delay)->id : 0;
     if (queue->delay)
         lock_table__remove_delay(table, queue->delay);
     const struct table_session *session = session_at(table, claim->session);
     add_delay(applying, lock_slot, lock->limit ? 0 : claim->file, lock->delay_ms,
-              (struct effect){.node = session->node,
-                              .incarnation = session->incarnation,
-                              .replaced_delay = replaced});
+              (struct effect){.node = session->node, .incarnation = session->incarnation});
 }
 
 void lock_table__defer_grants(struct applying *applying, uint32_t file)

@@ -216,11 +216,10 @@ struct effect {
     uint64_t node;
     uint64_t incarnation; /* of its session */
     uint64_t handle;
-    uint64_t seq;            /* of the ACQUIRE */
-    uint64_t token;          /* of GRANTED, ENDED, REVOKED */
-    uint64_t delay;          /* DELAYED: the id of the delay */
-    uint64_t replaced_delay; /* DELAYED: the id of the delay that it replaces; 0: none */
-    uint64_t owner;          /* of an fcntl claim */
+    uint64_t seq;   /* of the ACQUIRE */
+    uint64_t token; /* of GRANTED, ENDED, REVOKED */
+    uint64_t delay; /* DELAYED: the id of the delay */
+    uint64_t owner; /* of an fcntl claim */
     uint32_t ttl_ms;
     bool already_held; /* GRANTED: the lock was already held, and nothing new was granted */
     bool converted;    /* GRANTED, by fcntl: it replaces another claim of its owner */

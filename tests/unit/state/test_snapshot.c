@@ -126,8 +126,7 @@ static bool is_same_effect(const struct effect *a, const struct effect *b)
            a->ttl_ms == b->ttl_ms && a->same_boot == b->same_boot &&
            a->process.pid == b->process.pid && a->process.start == b->process.start &&
            strcmp(a->process.comm, b->process.comm) == 0 && a->incarnation == b->incarnation &&
-           a->delay == b->delay && a->replaced_delay == b->replaced_delay &&
-           a->unclean == b->unclean;
+           a->delay == b->delay && a->unclean == b->unclean;
 }
 
 static bool is_same_result(const struct command_result *a, const struct command_result *b)
