@@ -15,6 +15,7 @@ static const char help[] =
     "Makes the lock LOCK, a directory, as mkdir does, and sets what the options say.\n"
     "An empty file that flock or 'lockfs run' has left under that name makes way.\n"
     "Where a setting is refused, the lock is removed again.\n"
+    "To remove a directory for files: lockfs set LOCK release=close; rmdir LOCK\n"
     "\n"
     "      --files               a directory of ordinary files, as on a local disk\n"
     "      --limit N|unlimited   so many may hold the lock at once (default 1)\n"
@@ -146,6 +147,20 @@ static int parse(int argc, char *argv[], struct options *ret_options)
 
 static int set_all(const struct options *options, struct failure *ret_failure);
 
+/* A directory for files must become a lock before it can be removed. */
+static void remove_again(const char *path)
+{
+    struct failure ignored;
+    struct place place;
+    int error = rmdir(path) == 0 ? 0 : errno;
+
+    if (error == EBUSY && place_find(path, &place, &ignored) == 0 &&
+        setting_write(&place, "release", "close", true, &ignored) == 0)
+        error = rmdir(path) == 0 ? 0 : errno;
+    if (error != 0)
+        tell("%s: cannot be removed again: %s", path, explain(error));
+}
+
 static int make(const struct options *options, struct failure *ret_failure)
 {
     struct place place;
@@ -172,8 +187,8 @@ static int make(const struct options *options, struct failure *ret_failure)
                     error == EEXIST ? "it exists, or the name is taken" : explain(error));
     }
     int code = set_all(options, ret_failure);
-    if (code != 0 && rmdir(path) != 0)
-        tell("%s: cannot be removed again: %s", path, explain(errno));
+    if (code != 0)
+        remove_again(path);
     return code;
 }
 

@@ -327,6 +327,12 @@ static void judge_mount(struct judge *judge)
         judge_answering_mount(judge);
         break;
     }
+    if (has_key(judge->facts->status, "files_is_lock"))
+        add(judge, SEVERITY_WARNING,
+            "%s/files is a lock, so lockfiles in it end with their close and keep nobody out\n"
+            "stop the programs that use it, remove it by rm -r, then: lockfs create --files "
+            "%s/files",
+            mount->point, mount->point);
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");

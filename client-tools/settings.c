@@ -12,7 +12,7 @@ const char *const settings_names[SETTINGS_COUNT] = {"limit", "ttl", "release", "
 static const char *const values[SETTINGS_COUNT] = {
     "1 to 1048576, or unlimited",
     "5s to 1h",
-    "close or never, and only while it is empty",
+    "close or never, and only while it is empty; the root and its 'files' stay as they are",
     "0 to 1d",
 };
 

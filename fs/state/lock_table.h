@@ -481,6 +481,8 @@ bool lock_table_get_claim(const struct lock_table *table, uint64_t lock, uint64_
                           struct claim_view *ret_view);
 /* The id of lock `name` in `lock`; 0 if there is none. */
 uint64_t lock_table_find(const struct lock_table *table, uint64_t lock, struct span name);
+/* The name of the directory for files that every cluster has in its root (rule A6). */
+#define DEFAULT_DIRECTORY_NAME ((struct span){"files", sizeof "files" - 1})
 
 /* Iteration: the first lock, file, claim or waiter in `lock` after `after`, in order of id, token
  * or position; 0 begins at the start. This is fast if `after` still exists. */

@@ -10,6 +10,7 @@
 
 #include <pb_encode.h>
 
+#include "fs/base/text.h"
 #include "snapshot.h"
 
 static_assert(sizeof(((lockfs_SnapshotMember *)0)->address.bytes) == LIMIT_ADDRESS_BYTES &&
@@ -628,7 +629,8 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
     case COMMAND_BEGIN_RUN:
         return JOB_BYTES + RUN_BYTES;
     case COMMAND_MKDIR:
-        return LOCK_BYTES + command->name.len;
+        return LOCK_BYTES + command->name.len +
+               (text_equals(command->name, DEFAULT_DIRECTORY_NAME.data) ? INODE_BYTES : 0);
     case COMMAND_WRITE:
         return content_growth(command->write.data.len +
                               (command->write.append ? 0 : command->write.offset));

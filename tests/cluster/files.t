@@ -108,7 +108,10 @@ def kinds(one):
     t.fails("EINVAL", "changing .limit of a file directory", one.put, "1", "more", ".limit")
     t.fails("EINVAL", "changing .release of the root", one.put, "close", ".release")
     t.fails("ENOTEMPTY", "rmdir of a file directory that has files", a.rmdir, "../more")
-    t.same(sh(one, "rm -r ../more").returncode, 0, "rm -r removes a file directory")
+    t.same(sh(one, "! rm -r ../more && $L set ../more release=close && rmdir ../more").returncode, 0,
+           "a file directory can be removed only after it has become a lock")
+    t.same(sh(one, "! $L create --files --delay 9d ../no && ! test -e ../no").returncode, 0,
+           "lockfs create --files leaves nothing if a setting is refused")
     t.fails("EPERM", "mkfifo in a file directory", a.mkfifo, "pipe")
     t.fails("EOPNOTSUPP", "opening a directory to lock it", a.open, "d", os.O_RDONLY)
 

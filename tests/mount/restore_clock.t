@@ -46,13 +46,12 @@ def is_refused(backup, why, what):
 
 def test():
     node = machine().start()
-    os.rmdir(node.path("files"))
     os.mkdir(node.path("lock"))
     node.stop()
     oldest, _ = live(node)
     node = machine()
     early, first = restored(oldest, node=node)
-    t.ok(node.says("with 1 lock of"), "a restore counts the locks")
+    t.ok(node.says("with 2 locks of"), "a restore counts the locks")
     set_clock(HOUR_S)
     _, second = restored(early)
     early, third = restored(oldest)

@@ -336,11 +336,9 @@ static void test_default_directory(void)
     tap_equal(attr_of(bench, lock).mode, 01777, "`files` is writable for everybody");
     tap_equal(error_of(bench_request(bench, symlink_of(NODE_ROOT_INODE, "t", "s"), 1, 1)), 0,
               "the root takes a symbolic link");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), 0,
-              "`files` is removed");
+    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), -EBUSY,
+              "`files` cannot be removed");
     bench_restart(bench, &bench_limits);
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", NULL), -ENOENT,
-              "a restart does not make `files` again");
     tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "s", NULL), 0,
               "a restart keeps the symbolic link");
     bench_close(bench);

@@ -616,9 +616,8 @@ static void test_default_directory(void)
                                             .lock = LOCK_TABLE_ROOT,
                                             .name = command.name})
                   .error,
-              0, "the default directory is removed");
-    tap_equal(apply(world, command).error, -EEXIST,
-              "a removed default directory is not made again");
+              -EBUSY, "the default directory cannot be removed");
+    tap_equal(apply(world, command).error, -EEXIST, "the default directory is not made twice");
     command.name = (struct span){"g", 1};
     tap_equal(apply(world, command).error, -EEXIST,
               "no second default directory is made under another name");

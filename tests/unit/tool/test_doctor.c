@@ -169,6 +169,8 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_FAULT, "ReadWritePaths=/locks");
     facts.mount.has_guard = false;
     expect(AREA_MOUNT, SEVERITY_WARNING, "has no guard");
+    prepend(facts.status, "files_is_lock 1\n");
+    expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/files is a lock");
     facts.mount.is_off_at_boot = true;
     expect(AREA_MOUNT, SEVERITY_WARNING, "systemctl enable lockfsd");
     for (enum area area = AREA_CLOCKS; area <= AREA_VOTES; area++) {
