@@ -23,6 +23,7 @@ static const char help[] =
     "not notice at once: only a resource that compares tokens is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
     "A lockfile, or a lock of 'lockfs lock', ends at once, and nobody is told.\n"
+    "An empty file that nobody holds, as flock and 'lockfs run' leave it, is removed.\n"
     "If a holder's machine does not answer, the lock is free only after its TTL and\n"
     "delay. This command waits if that is a minute at most, and says how long it is.\n"
     "'lockfs break' and 'lockfs release --force' are the same.\n"
@@ -67,6 +68,7 @@ struct breaking {
     size_t count;
     uint64_t ttl_ms; /* the longest of their TTLs */
     bool is_delayed;
+    bool leaves_file; /* nothing is held, but PATH is a file that was not removed */
     char node[80];    /* where one of them is still held; empty: all have ended */
     char holder[400]; /* its command and its user */
 };
@@ -123,6 +125,10 @@ static int tell_error(const struct breaking *breaking, int error)
         tell("%s: no holder with the token %" PRIu64, options->path, options->token);
     else if (error == -ENODATA && breaking->is_delayed)
         tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
+             options->path);
+    else if (error == -ENODATA && breaking->leaves_file)
+        tell("%s: nothing is held, and the file stays; if it shuts a script out, look at it and "
+             "use rm",
              options->path);
     else if (error == -EPERM && options->dead)
         tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
@@ -212,8 +218,9 @@ static int revoke_claim(struct breaking *breaking, uint64_t token)
     return 0;
 }
 
-/* Returns 0 or a negative errno; -ENODATA if the lockfile has gone meanwhile. */
-static int remove_lockfile(const struct breaking *breaking)
+/* Removes a file of the `kind` LOCKFS_LOCKFILE or LOCKFS_IDLE_FILE. Returns 0 or a negative errno;
+ * -ENODATA if there is no such file by then. */
+static int remove_file(struct breaking *breaking, __u64 kind)
 {
     char path[PATH_MAX];
     struct stat status;
@@ -222,8 +229,12 @@ static int remove_lockfile(const struct breaking *breaking)
         return -ENAMETOOLONG;
     if (lstat(path, &status) != 0)
         return errno == ENOENT ? -ENODATA : -errno;
-    __u64 argument = status.st_ino | LOCKFS_LOCKFILE;
-    return ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
+    __u64 argument = status.st_ino | kind;
+    const int error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
+    breaking->leaves_file = error != 0 && kind == LOCKFS_IDLE_FILE;
+    if (error == 0 && kind == LOCKFS_IDLE_FILE)
+        tell("%s: nothing was held; removed the empty file", breaking->options->path);
+    return error;
 }
 
 /* On a terminal, prints whose claim was revoked. A manual claim is always printed, since its holder
@@ -274,7 +285,9 @@ static int revoke_claims(struct breaking *breaking)
     }
     rows_free(&rows);
     if (error == 0 && has_lockfile && only == 0)
-        return remove_lockfile(breaking);
+        return remove_file(breaking, LOCKFS_LOCKFILE);
+    if (error == 0 && breaking->count == 0 && only == 0 && breaking->place.file[0] != '\0')
+        return remove_file(breaking, LOCKFS_IDLE_FILE);
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
 }
 

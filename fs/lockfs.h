@@ -38,6 +38,10 @@
 /* On `holders`, LOCKFS_IOC_FORCE with this bit and an inode number removes that lockfile. Its owner
  * may do so, too. ENODATA: it is no lockfile. */
 #define LOCKFS_LOCKFILE ((__u64)1 << 63)
+/* With these bits instead, it removes an empty file that is no lockfile, has one name, and is
+ * neither locked, waited for nor delayed. Outside the root it must have been locked, or be named
+ * like a lockfile. ENODATA: it is no such file. */
+#define LOCKFS_IDLE_FILE ((__u64)3 << 62)
 
 /* Like LOCKFS_IOC_FORCE for one token, but it does not wait for the end of the claim. The token
  * is replaced by the claim's TTL in milliseconds, or by 0 if the claim has ended already. */

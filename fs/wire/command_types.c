@@ -185,7 +185,8 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                            .fields = FIELDS(NUMBER(undo.incarnation, of_incarnation),
                                             NUMBER(undo.seq, target))},
     [COMMAND_FILE_BREAK] = {.traits = TRAIT_FOR_FILES | TRAIT_NAMES_CALLER,
-                            .fields = FIELDS(NUMBER(file.losses, losses))},
+                            .fields =
+                                FIELDS(NUMBER(file.losses, losses), NUMBER(file.if_idle, if_idle))},
     [COMMAND_EXPIRE_LOCKFILES] = {.traits = TRAIT_FROM_LEADER,
                                   .fields =
                                       FIELDS(SESSION_FIELDS, NUMBER(session.silent_ms, ttl_ms))},

@@ -556,6 +556,12 @@ def ordinary_names(node):
         t.same((code("break", path), os.path.lexists(path)), (66, True), "break leaves " + name)
         t.same(code("run", "-n", path, "true"), 0 if kind == "file" else 66,
                "run -n locks only a file, and refuses other kinds " + name)
+    for name in ("idle.lock", "files/idle.lock"):
+        path = node.path(name)
+        t.same((code("run", path, "true"), code("break", "--token", "1", path)), (0, 66), "break --token leaves " + name)
+        result = lockfs("break", path)
+        t.same((result.returncode, "removed" in result.stderr, os.path.exists(path)), (0, True, False),
+               "break removes the empty file that run has left: " + name)
     t.same(lockfs("ls", node.path("absent")).stdout, node.path("absent") + ": free\n", "ls calls an absent name free")
     result = lockfs("create", node.path("files", "new"))
     t.same((result.returncode, os.path.exists(node.path("files", "new"))), (66, False),
