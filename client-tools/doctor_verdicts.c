@@ -279,6 +279,30 @@ static void judge_missing_daemon(struct judge *judge)
             what, mount->point);
 }
 
+static void judge_early_closes(struct judge *judge)
+{
+    const char *point = judge->facts->mount.point;
+    char line[8 * LIMIT_EARLY_CLOSE_PATH_BYTES + 64]; /* two paths, with all bytes escaped */
+    char key[32];
+    struct fields fields;
+
+    for (int i = 0; i < LIMIT_EARLY_CLOSES; i++) {
+        snprintf(key, sizeof key, "early_close_%d", i);
+        status_value(judge->facts->status, key, line, sizeof line);
+        /* A newline in a name would let its user write the advice. */
+        for (char *newline; (newline = strstr(line, "\\012")) != NULL;)
+            newline[0] = '?';
+        if (fields_parse(line, &fields))
+            add(judge, SEVERITY_WARNING,
+                "%s of user %s closed %s/%s at once and ran on, but in a lock a lockfile ends with "
+                "its close\n"
+                "unless that is meant, keep the descriptor open, or put the lockfile directly into "
+                "%s or below %s/files",
+                fields_text(&fields, "program", "?"), fields_text(&fields, "uid", "?"), point,
+                fields_text(&fields, "file", "?"), point, point);
+    }
+}
+
 static void judge_mount(struct judge *judge)
 {
     const struct mount_facts *mount = &judge->facts->mount;
@@ -336,6 +360,7 @@ static void judge_mount(struct judge *judge)
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");
+    judge_early_closes(judge);
     if (mount->state == MOUNT_NOT_WANTED)
         add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");
     else

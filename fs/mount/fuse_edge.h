@@ -77,6 +77,9 @@ void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply);
 /* Carries out NODE_ACTION_TRIM on libuv's pool. */
 void fuse_edge_trim(struct fuse_edge *edge, uv_loop_t *loop);
 
+/* The recent callers. NULL if `edge` is NULL. */
+const struct process_cache *fuse_edge_callers(const struct fuse_edge *edge);
+
 /* Carries out NODE_ACTION_LOST. */
 void fuse_edge_lost(struct fuse_edge *edge, uint64_t handle);
 

@@ -380,6 +380,11 @@ void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,
 }
 
 /* Wakes those who poll the handle. They poll again, and NODE_OP_POLL then reports the loss. */
+const struct process_cache *fuse_edge_callers(const struct fuse_edge *edge)
+{
+    return edge ? &edge->processes : NULL;
+}
+
 void fuse_edge_lost(struct fuse_edge *edge, uint64_t handle)
 {
     struct fuse_poller *poller = poller_of(edge, handle);

@@ -1,0 +1,64 @@
+#!/usr/bin/python3 -B
+"""In a lock a lockfile ends with its close. The log and `lockfs doctor` name the scripts that do not expect it, and nothing is refused."""
+
+import os
+import shutil
+
+import lockfs_test as t
+
+SHELLS = [shell for shell in (["bash"], ["dash"], ["busybox", "sh"], ["mksh"], ["zsh"], ["ksh93"]) if shutil.which(shell[0])]
+AS_USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
+# A close that a busy machine delays looks deliberate, so the script has several tries.
+CLOSES = 'for try in 1 2 3; do (set -C; echo $$ >"$1") || exit 75; rm -f "$1"; done; exit 0'
+WORK = 'sleep 0.3; test -s "$1"'
+KEEPS = '(set -Ce; exec 9>"$1"; echo $$ >&9; %s); a=$?; (set -Ce; { echo $$; %s; } >"$1"); exit $((a + $?))' % (WORK, WORK)
+
+
+def test():
+    node = t.Node().start()
+    lockfile = node.path("app", "job.lock")
+
+    def new_lock():
+        t.outcome(os.rmdir, node.path("app"))
+        os.mkdir(node.path("app"))
+        os.chmod(node.path("app"), 0o777)
+
+    def run(command, name, text):
+        script = node.path("files", name)
+        with open(script, "w") as file:
+            file.write("#!/bin/sh\n" + text + "\n")
+        os.chmod(script, 0o755)
+        return t.run([*command, script, lockfile]).returncode
+
+    def doctor():
+        return t.run([t.BUILD + "/lockfs", "doctor", node.mount]).stdout
+
+    def is_named(command, name, text=CLOSES):
+        run(command, name, text)
+        t.ok(t.comes_true(lambda: name + ") closed this file" in node.log()), "the log names " + name)
+        t.ok(any(name in line and lockfile in line and "warning" in line for line in doctor().splitlines()),
+             "doctor names " + name)
+
+    for shell in SHELLS:
+        new_lock()
+        t.same(run(shell, "keeps", KEEPS), 0, shell[0] + ": a subshell that keeps its descriptor writes $$ and holds the lock")
+        t.ok(lockfile not in doctor(), shell[0] + ": doctor names neither that script nor those of a removed lock")
+        is_named(shell, "script of " + shell[0])
+    is_named(["unshare", "-pf"], "script in a container")
+    is_named([], "script with nested subshells", "(%s); exit 0" % CLOSES.replace("echo $$", ":"))
+    is_named(AS_USER, "script of a user")
+    t.same(t.run([*AS_USER, "grep", "-c", "early_close", node.path(".lockfs", "status")]).stdout, "1\n",
+           "a user sees only the own scripts")
+
+    for number in range(9):
+        run([], "many%d" % number, CLOSES)
+    said = doctor()
+    t.same((said.count("/many"), "many8" in said, "script of a user" in said), (6, True, True),
+           "the scripts of one user displace only each other")
+
+    for _ in range(3):
+        os.close(t.acquire(lockfile))
+    t.ok("lockfile_in_loc of user 0" in doctor(), "doctor names a program that is no shell")
+
+
+t.main(test)
