@@ -319,6 +319,8 @@ static void add_uses(const struct requests *requests, struct text *text)
         {"what=\"labels\"", lock_table_used(table, POOL_LABELS), limits->table.labels},
         {"what=\"manual_claims\"", lock_table_used(table, POOL_MANUAL_CLAIMS),
          lock_table_capacity(table, POOL_MANUAL_CLAIMS)},
+        {"what=\"lockfile_holders\"", lock_table_used(table, POOL_HOLDERS),
+         lock_table_capacity(table, POOL_HOLDERS)},
         {"what=\"members\"", counts.members, LIMIT_MEMBERS},
         {"what=\"open_handles\"", requests->open_files.used, limits->handles},
         {"what=\"control_readers\"", requests->readers.used, requests->readers.capacity},

@@ -86,14 +86,17 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
     text_field(line, (struct span){buffer, path.len});
 }
 
+static bool would_expire(const struct lock_table *table, uint32_t slot)
+{
+    return dentry_at(table, slot)->lockfile.session && !lock_table__is_data(table, slot);
+}
+
 /* Lockfiles and what is in them are left out, since no machine of the old cluster would ever remove
  * them. */
 static bool is_saved(const struct lock_table *table, uint32_t slot)
 {
-    const struct dentry *dentry = dentry_at(table, slot);
-    const uint32_t above = inode_at(table, dentry->directory)->names.head;
-    return !dentry->is_former && !dentry->lockfile.session &&
-           !dentry_at(table, above)->lockfile.session;
+    return !dentry_at(table, slot)->is_former && !would_expire(table, slot) &&
+           !would_expire(table, name_above(table, slot));
 }
 
 /* The next or the previous name of the same inode that belongs in a backup; 0: there is none. */

@@ -133,6 +133,22 @@ static uint64_t mix_lockfile(const struct lock_table *table, uint64_t digest,
     return mix(digest, hash_bytes(process->pid, process->comm, strlen(process->comm)));
 }
 
+static uint64_t mix_holders(const struct lock_table *table, uint64_t digest)
+{
+    for (uint32_t slot = table->holders_in_order.head; slot;) {
+        const struct holder *holder = holder_at(table, slot);
+        digest = mix(mix(mix(digest, holder->id), holder->node), holder->boot);
+        digest = mix(mix(mix(digest, holder->data_file), holder->path), holder->inode);
+        digest =
+            mix(mix(digest, dentry_at(table, holder->dentry)->id), payer_number(holder->payer));
+        digest = mix(digest, (uint64_t)holder->state << 32 | holder->number);
+        for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+            digest = mix(mix(digest, holder->processes[i].pid), holder->processes[i].start);
+        slot = holder->in_order.next;
+    }
+    return digest;
+}
+
 static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t digest,
                                    bytes_hash *hash_content)
 {
@@ -162,7 +178,7 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix_lockfile(table, mix(digest, dentry->is_former), &dentry->lockfile);
         slot = dentry->in_order.next;
     }
-    return digest;
+    return mix_holders(table, digest);
 }
 
 static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const struct lock *lock)

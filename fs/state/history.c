@@ -182,6 +182,7 @@ static void add_holder(const struct lock_table *table, struct draft *draft,
     else
         add_string(draft, HISTORY_COMMAND, effect->process.comm);
     add_text(draft, HISTORY_REASON, effect->label.reason);
+    add_text(draft, HISTORY_VALUE, effect->set_aside);
     draft->head.pid = effect->process.pid;
     draft->head.mode = effect->kind ? (uint8_t)effect->claim_mode : HISTORY_LOCKFILE;
     count_for(table, draft, effect->node, effect->account);
@@ -245,7 +246,7 @@ void history__record_lockfile(struct lock_table *table, uint32_t slot, enum effe
     const struct command *command = table->history.command;
     char path[LIMIT_PATH_BYTES];
     if (!command || command->type == COMMAND_FILE_BREAK ||
-        command->type == COMMAND_EXPIRE_LOCKFILES)
+        (command->type == COMMAND_EXPIRE_LOCKFILES && cause != CAUSE_CONVERTED))
         return; /* these two are recorded by their effects */
     const struct effect effect = lock_table__lockfile_effect(
         table, slot, command->type == COMMAND_FILE_UNDO ? CAUSE_CANCELLED : cause, path);

@@ -55,7 +55,7 @@ static int check_size(struct applying *applying, struct inode *inode, uint64_t s
     return lock_table__admit_growth(applying, inode, 0, (uint32_t)size - counted);
 }
 
-int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
+static int resize(struct applying *applying, uint32_t slot, uint64_t size)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
@@ -76,6 +76,16 @@ int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size
     lock_table__touch_inode(inode, command);
     lock_table__end_change(table, slot);
     return 0;
+}
+
+int lock_table__truncate(struct applying *applying, uint32_t slot, uint64_t size)
+{
+    const struct inode *inode = inode_at(applying->table, slot);
+    const bool changes = size != inode->content_len;
+    const int error = resize(applying, slot, size);
+    if (!error && changes)
+        lock_table__content_changed(applying, inode);
+    return error;
 }
 
 static int find_writable(const struct applying *applying, uint32_t *ret_slot)
@@ -108,11 +118,12 @@ int lock_table__write_file(struct applying *applying)
     const uint64_t end = offset + command->file.data.len;
     error = check_size(applying, inode, end + command->file.rest);
     if (!error)
-        error = lock_table__truncate(applying, slot,
-                                     end > inode->content_len ? end : inode->content_len);
-    if (!error)
-        lock_table__write_pages(table, inode, (size_t)offset, command->file.data);
-    return error;
+        error = resize(applying, slot, end > inode->content_len ? end : inode->content_len);
+    if (error)
+        return error;
+    lock_table__write_pages(table, inode, (size_t)offset, command->file.data);
+    lock_table__content_changed(applying, inode);
+    return 0;
 }
 
 int lock_table__set_file(struct applying *applying)

@@ -232,8 +232,9 @@ struct effect {
     struct process process;
     struct process opener; /* see wire/command.h */
     struct label label;
-    bool same_boot; /* ENDED by INCARNATION: the machine was not rebooted since the grant */
-    bool unclean;   /* ENDED: in a way that begins a delay, if the lock has one */
+    struct span set_aside; /* LOCKFILE_REMOVED: its new name; empty: it has none */
+    bool same_boot;        /* ENDED by INCARNATION: the machine was not rebooted since the grant */
+    bool unclean;          /* ENDED: in a way that begins a delay, if the lock has one */
     const struct manual_view *manual; /* NULL unless the claim is manual; then `node` is 0 */
     /* By the leaders' clocks, for statistics. ENDED: when it was granted; GRANTED: when it was
      * queued. */
@@ -674,6 +675,7 @@ enum table_pool {
     POOL_JOBS,
     POOL_RUNS, /* that are under way */
     POOL_MANUAL_CLAIMS,
+    POOL_HOLDERS, /* of lockfiles */
     TABLE_POOLS,
 };
 
@@ -758,6 +760,7 @@ struct lock_table_restoring {
         uint32_t delays;
         uint32_t more_pieces;
         uint32_t inodes;
+        uint32_t holders;
         uint32_t members;
         uint32_t jobs;
         uint32_t runs;

@@ -7,16 +7,88 @@
 
 #include "lock_table_internal.h"
 
+static void announce_loss(struct applying *applying, uint32_t slot, enum effect_cause cause,
+                          struct span new_name)
+{
+    char path[LIMIT_PATH_BYTES];
+    struct effect effect = lock_table__lockfile_effect(applying->table, slot, cause, path);
+    effect.set_aside = new_name;
+    applying->sink(applying->context, &effect);
+    lock_table__note_lost_lockfile(applying->table, slot);
+}
+
 static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
-    const struct lock_table *table = applying->table;
-    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
-    char path[LIMIT_PATH_BYTES];
-    const struct effect effect = lock_table__lockfile_effect(table, slot, cause, path);
-    applying->sink(applying->context, &effect);
+    const struct inode *inode = inode_of_dentry(applying->table, slot);
+    announce_loss(applying, slot, cause, (struct span){NULL, 0});
     while (inode->dentries.head)
         lock_table__withdraw_name(applying, inode->dentries.head);
     lock_table__withdraw_name(applying, slot);
+}
+
+static bool is_free_name(const struct lock_table *table, uint32_t directory, struct span name)
+{
+    return !lock_table__dentry(table, directory, name) &&
+           !lock_table__former_name(table, directory, name) &&
+           !lock_table_find(table, inode_at(table, directory)->id, name);
+}
+
+/* The inodes get new ids as if they were removed (rule C19). */
+static void set_aside(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const struct dentry *dentry = dentry_at(table, slot);
+    char buffer[SET_ASIDE_NAME_BYTES];
+    struct span name = {buffer, 0};
+    do {
+        struct text text = {.data = buffer, .size = sizeof buffer};
+        text_string(&text, SET_ASIDE_PREFIX);
+        text_number(&text, table->next_id++);
+        name.len = text.len;
+    } while (!is_free_name(table, dentry->directory, name));
+    announce_loss(applying, slot, CAUSE_EXPIRED, name);
+    lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
+    lock_table__forget_maker(table, slot);
+    lock_table__rename_dentry(table, slot, name);
+    lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
+    lock_table__renumber_inode(table, dentry->inode);
+    for (slot = inode_at(table, dentry->inode)->dentries.head; slot;
+         slot = dentry_at(table, slot)->siblings.next)
+        lock_table__renumber_inode(table, dentry_at(table, slot)->inode);
+}
+
+static bool has_half(const struct lock_table *table, uint32_t account, enum table_pool pool)
+{
+    return lock_table_used_by(table, account, pool) > lock_table_capacity(table, pool) / 2;
+}
+
+/* No share limits root (rule C17), whose files would otherwise pile up until the cluster is full.
+ */
+static bool has_room_aside(const struct lock_table *table, uint32_t account)
+{
+    return table->set_aside_count < LIMIT_SET_ASIDE ||
+           (!has_half(table, account, POOL_FILES) && !has_half(table, account, POOL_FILE_BYTES));
+}
+
+/* That an unsigned file is a lock is only a guess, so its bytes are kept. Returns how many names
+ * were concerned. */
+static uint32_t expire(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const struct inode *inode = inode_of_dentry(table, slot);
+    uint32_t names = 1;
+    for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next)
+        names++;
+    if (!lock_table_has_format(table, FORMAT_0_10) || lock_table__is_signed(table, slot) ||
+        lock_table__has_no_bytes(table, inode)) {
+        end_lockfile(applying, slot, CAUSE_EXPIRED);
+    } else if (lock_table__is_data(table, slot) || !has_room_aside(table, inode->payer.account)) {
+        lock_table__drop_holder(table, dentry_at(table, slot)->holder);
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+    } else {
+        set_aside(applying, slot);
+    }
+    return names;
 }
 
 static bool is_locked_by_reader(const struct lock_table *table, const struct inode *inode)
@@ -72,15 +144,15 @@ int lock_table__expire_lockfiles(struct applying *applying)
         lock_table__session_of(table, command->session.node, command->session.incarnation);
     if (!session)
         return -ESTALE;
-    const uint32_t names = table->dentries.used;
+    uint32_t names = 0;
     /* From the newest to the oldest: removing a directory also removes the names in it, which are
      * newer. */
-    for (uint32_t slot = table->lockfiles.tail, older;
-         slot && names - table->dentries.used < lock_table_batch(table); slot = older) {
+    for (uint32_t slot = table->lockfiles.tail, older; slot && names < lock_table_batch(table);
+         slot = older) {
         older = dentry_at(table, slot)->in_lockfiles.prev;
         if (dentry_at(table, slot)->lockfile.session == session &&
             lifetime_ms(table, slot, table->settings.ttl_ms) <= command->session.silent_ms)
-            end_lockfile(applying, slot, CAUSE_EXPIRED);
+            names += expire(applying, slot);
     }
     return 0;
 }

@@ -1,30 +1,11 @@
 /* The lock table: lockfiles, the ordinary names that are removed when their machine is gone (rule
  * C21). This file decides which names are lockfiles, and from whom they are protected. */
+#include <errno.h>
 #include <string.h>
 
 #include "lock_table_internal.h"
 
 static const size_t in_lockfiles = offsetof(struct dentry, in_lockfiles);
-
-static bool ends_with(struct span name, const char *lower_case)
-{
-    const size_t len = strlen(lower_case);
-    if (name.len < len)
-        return false;
-    for (size_t i = 0; i < len; i++) {
-        const char c = name.data[name.len - len + i];
-        if ((c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c) != lower_case[i])
-            return false;
-    }
-    return true;
-}
-
-bool lockfile_has_name(struct span name)
-{
-    static const char uucp[] = "LCK..";
-    return ends_with(name, ".lock") || ends_with(name, ".lck") || ends_with(name, ".pid") ||
-           (name.len >= sizeof uucp - 1 && memcmp(name.data, uucp, sizeof uucp - 1) == 0);
-}
 
 /* Which names are lockfiles */
 
@@ -40,6 +21,9 @@ void lock_table__put_lockfile(struct lock_table *table, uint32_t slot, const str
 void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum effect_cause cause)
 {
     struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    if (cause != CAUSE_CONVERTED || holder_at(table, holder)->state == HOLDER_ENDED)
+        lock_table__drop_holder(table, holder);
     if (!lockfile->session)
         return;
     history__record_lockfile(table, slot, cause);
@@ -48,12 +32,6 @@ void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum eff
     lock_table__note_if_empty(table, session_at(table, lockfile->session));
     table->lockfiles_count--;
     *lockfile = (struct lockfile){.session = 0};
-}
-
-/* The name of the directory that a name is in; 0: that is a top directory. */
-static uint32_t name_above(const struct lock_table *table, uint32_t slot)
-{
-    return inode_at(table, dentry_at(table, slot)->directory)->names.head;
 }
 
 /* Whether an inode must never expire. Removing the name of a locked inode would allow two holders,
@@ -83,6 +61,72 @@ static bool has_many_names(const struct lock_table *table, uint32_t slot)
     return lock_table__exceeds(table, count, LIMIT_LOCKFILE_NAMES);
 }
 
+/* Only a signature says that a file is of no use without its holder. A directory may still be
+ * signed by another file, so its data count only when it is about to expire. */
+static void convert_if_data(struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    if (!dentry->lockfile.session || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    if (holder_at(table, dentry->holder)->state == HOLDER_ENDED
+            ? !lock_table__is_signed(table, slot)
+            : inode_of_dentry(table, slot)->type != FILE_DIRECTORY &&
+                  lock_table__is_data(table, slot))
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+}
+
+/* The process that is shown with a lockfile: its signer, or else its maker. */
+static struct process shown_process(const struct command *command)
+{
+    const struct holder_verdict *verdict = &command->file.holder;
+    struct process signer = {.pid = verdict->processes[0].pid};
+    for (size_t i = 0; i < verdict->comm.len && verdict->comm.data[i]; i++)
+        signer.comm[i] = verdict->comm.data[i];
+    return verdict->number ? signer : command->process;
+}
+
+/* A directory keeps its first signature while that is valid. */
+static void sign(struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    struct dentry *dentry = dentry_at(table, slot);
+    const struct holder *holder = holder_at(table, dentry->holder);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (!dentry->holder || !command->file.holder.number ||
+        !lock_table__has_number(table, inode, command->file.holder.number) ||
+        (holder->state == HOLDER_LIVES && lock_table__has_number(table, inode, holder->number)))
+        return;
+    lock_table__set_holder(applying, slot);
+    dentry->lockfile.process = shown_process(command);
+    dentry->lockfile.pid_namespace = command->pid_namespace;
+}
+
+/* What another machine has written, such as its own number, must not go with this one. */
+static void review_content(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t session = dentry_at(table, slot)->lockfile.session;
+    if (!session || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    if (session == applying->session)
+        sign(applying, slot);
+    else
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+    convert_if_data(table, slot);
+}
+
+void lock_table__content_changed(struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    if (!table->lockfiles_count || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
+        review_content(applying, slot);
+        review_content(applying, name_above(table, slot));
+    }
+}
+
 void lock_table__name_added(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -93,33 +137,56 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
         dentry_at(table, above)->lockfile.session != applying->session ||
         has_many_names(table, above))
         lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
-    if (applying->session && command_may_make_lockfile(command) && !must_stay(inode))
-        lock_table__put_lockfile(table, slot,
-                                 &(struct lockfile){.session = applying->session,
-                                                    .stamp_ms = command->stamp_ms,
-                                                    .process = command->process,
-                                                    .pid_namespace = command->pid_namespace});
+    review_content(applying, above);
+    if (!applying->session || !command_may_make_lockfile(command) || must_stay(inode))
+        return;
+    const bool has_verdicts = lock_table_has_format(table, FORMAT_0_10);
+    lock_table__put_lockfile(
+        table, slot,
+        &(struct lockfile){.session = applying->session,
+                           .stamp_ms = command->stamp_ms,
+                           .process = has_verdicts ? shown_process(command) : command->process,
+                           .pid_namespace = command->pid_namespace});
+    lock_table__set_holder(applying, slot);
+    convert_if_data(table, slot);
+}
+
+void lock_table__holder_ended(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t slot = lock_table__holder(table, applying->command->holder_end.id);
+    struct holder *holder = holder_at(table, slot);
+    if (!slot || holder->node != applying->command->node)
+        return;
+    if (!dentry_at(table, holder->dentry)->lockfile.session) {
+        lock_table__drop_holder(table, slot);
+        return;
+    }
+    holder->state = HOLDER_ENDED;
+    convert_if_data(table, holder->dentry);
+}
+
+void lock_table__note_if_taken(struct applying *applying, uint32_t slot)
+{
+    if (dentry_at(applying->table, slot)->lockfile.session != applying->session)
+        lock_table__note_lost_lockfile(applying->table, slot);
 }
 
 /* Protection */
 
-/* Whether an inode contains a process number, or is so young that one may still be written. A
- * program on another machine would not find that process, and would remove the lockfile as
- * stale. */
-static bool names_process(const struct lock_table *table, const struct inode *inode, bool is_young)
+/* Whether a lockfile has the number of a living process, or is so young that one may still be
+ * written. A program on another machine would not find that process, and would remove the lockfile
+ * as stale. If the holder is unknown, any number may be its own. */
+static bool names_process(const struct lock_table *table, uint32_t slot, bool is_young)
 {
-    char text[64];
-    const size_t len = lock_table_read_inode(table, inode->id, 0, text, sizeof text);
-    size_t at = 0;
-    while (at < len && (text[at] == ' ' || text[at] == '\t'))
-        at++;
-    if (len)
-        return at < len && text[at] >= '0' && text[at] <= '9';
-    /* A directory that is a lockfile contains no directories. */
-    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
-        if (names_process(table, inode_at(table, dentry_at(table, slot)->inode), is_young))
-            return true;
-    return is_young && !inode->dentries.head;
+    const struct inode *inode = inode_of_dentry(table, slot);
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    if (holder_at(table, holder)->state == HOLDER_ENDED)
+        return false;
+    if (is_young && lock_table__awaits_number(table, inode))
+        return true;
+    return holder ? lock_table__is_signed(table, slot)
+                  : lock_table__begins_with_digit(table, inode);
 }
 
 static bool is_protected(const struct applying *applying, uint32_t slot)
@@ -136,7 +203,7 @@ static bool is_protected(const struct applying *applying, uint32_t slot)
     struct inode *inode = inode_of_dentry(table, slot);
     if (inode->type == FILE_DIRECTORY && inode->unprotected_in == table->commands)
         return false;
-    if (names_process(table, inode,
+    if (names_process(table, slot,
                       age_ms < LIMIT_LOCKFILE_EMPTY_MS || -age_ms < LIMIT_LOCKFILE_EMPTY_MS))
         return true;
     inode->unprotected_in = table->commands;
@@ -173,6 +240,34 @@ bool lock_table__is_protected_from_node(const struct applying *applying, const s
            !is_protected_from_node(applying, name_above(table, slot)))
         slot = dentry_at(table, slot)->in_inode.next;
     return slot;
+}
+
+/* A protected successor is left to the check that answers EBUSY. */
+static bool is_successor(const struct applying *applying, uint64_t id, struct span name)
+{
+    const struct lock_table *table = applying->table;
+    const struct file_changer sender = {.node = applying->command->node};
+    if (lock_table_find_loss(table, &sender, id, name) != LOSS_TO_OTHER_NODE)
+        return false;
+    const uint32_t inode = lock_table__inode(table, id);
+    return !(name.len
+                 ? lock_table__is_name_protected(applying, lock_table__dentry(table, inode, name))
+                 : lock_table__is_protected(applying, inode_at(table, inode)));
+}
+
+int lock_table__check_holder(struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const bool makes = command->type == COMMAND_FILE_CREATE || command->type == COMMAND_FILE_LINK;
+    const bool renames = command->type == COMMAND_FILE_RENAME;
+    /* Such a command only opens the file, or fails with EEXIST. */
+    if (makes && (command_can_be_undone(command) || !command->file.truncates) &&
+        lock_table_look_up(applying->table, command->inode, command->name))
+        return 0;
+    if (is_successor(applying, command->inode, command->name) ||
+        (renames && is_successor(applying, command->file.old_directory, command->file.old_name)))
+        return -ESTALE;
+    return lock_table__make_room_for_holder(applying);
 }
 
 void lock_table__pass_lockfiles_on(struct lock_table *table, uint32_t from, uint32_t to)
@@ -237,6 +332,7 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->uid = inode->uid;
         ret_view->stamp_ms = dentry->lockfile.stamp_ms;
         ret_view->process = dentry->lockfile.process;
+        ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
         return true;
     }
     return false;

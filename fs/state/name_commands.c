@@ -97,6 +97,16 @@ void lock_table__unlink_if_sticky(struct applying *applying, uint32_t slot)
         remove_name(applying, inode->names.head, true);
 }
 
+void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
+{
+    /* Locks refer to the id, so a locked inode keeps it. */
+    if (lock_table__locks_of(table, inode_at(table, inode)))
+        return;
+    index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
+    inode_at(table, inode)->id = table->next_id++;
+    index_add(&table->inodes_by_id, hash_number(inode_at(table, inode)->id), inode);
+}
+
 /* The inode gets a new id when it loses the name. Otherwise a process that has opened it could
  * still lock it, while another one creates the name again and locks the new inode. */
 void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
@@ -104,12 +114,7 @@ void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
     struct lock_table *table = applying->table;
     const uint32_t inode = dentry_at(table, slot)->inode;
     remove_name(applying, slot, false);
-    /* Locks refer to the id, so a locked inode keeps it. */
-    if (lock_table__locks_of(table, inode_at(table, inode)))
-        return;
-    index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
-    inode_at(table, inode)->id = table->next_id++;
-    index_add(&table->inodes_by_id, hash_number(inode_at(table, inode)->id), inode);
+    lock_table__renumber_inode(table, inode);
 }
 
 /* Commands. The kernel has checked the caller's rights, but against the inodes that it looked up
@@ -309,9 +314,11 @@ static int unlink_name(struct applying *applying, uint32_t directory)
     if (!slot || (command->file.expected_inode && command->file.expected_inode != inode->id))
         return -ENOENT;
     const int error = check_removal(applying, slot, command->file.type == FILE_DIRECTORY);
-    if (!error)
-        remove_name(applying, slot, lock_table__keeps_former_name(inode, command->name));
-    return error;
+    if (error)
+        return error;
+    lock_table__note_if_taken(applying, slot);
+    remove_name(applying, slot, lock_table__keeps_former_name(inode, command->name));
+    return 0;
 }
 
 /* Whether the name `source` can move to a directory, where it replaces `target` (0: nothing). */
@@ -383,6 +390,8 @@ static int rename_name(struct applying *applying, uint32_t directory)
     if (error)
         return error;
     lock_table__touch_inode(inode_at(table, from), command);
+    lock_table__note_if_taken(applying, source);
+    lock_table__note_if_taken(applying, target);
     lock_table__drop_dentry(applying->table, source);
     inode_at(table, inode)->stamp_ms = command->stamp_ms;
     if (target)
@@ -433,9 +442,11 @@ struct command_result lock_table__change_file(struct applying *applying)
 {
     const enum command_type type = applying->command->type;
     uint32_t inode = 0;
-    const int error = type == COMMAND_FILE_WRITE     ? lock_table__write_file(applying)
-                      : type == COMMAND_FILE_SETATTR ? lock_table__set_file(applying)
-                                                     : change_name(applying, &inode);
+    int error = lock_table__check_holder(applying);
+    if (!error)
+        error = type == COMMAND_FILE_WRITE     ? lock_table__write_file(applying)
+                : type == COMMAND_FILE_SETATTR ? lock_table__set_file(applying)
+                                               : change_name(applying, &inode);
     if (error)
         return (struct command_result){.error = error};
     return (struct command_result){.inode = inode ? inode_at(applying->table, inode)->id : 0};

@@ -9,6 +9,7 @@
 #include "inodes.h"
 #include "jobs.h"
 #include "lock_table.h"
+#include "lockfile_holders.h"
 #include "manual_claims.h"
 #include "payer.h"
 
@@ -172,6 +173,34 @@ struct lockfile {
     struct pid_namespace pid_namespace;
 };
 
+enum holder_state {
+    HOLDER_LIVES = 1,
+    HOLDER_ENDED, /* it has left a signed lockfile, which a new signature makes LIVES again */
+    HOLDER_LOST,  /* it lives, and its lockfile was taken away */
+};
+
+/* The holder of a lockfile, see lockfile_holders.h. */
+struct holder {
+    uint64_t id;
+    uint64_t node;
+    uint64_t boot;      /* a hash of the boot id */
+    uint64_t data_file; /* a hash of the daemon's locked file; 0: unknown */
+    uint64_t path;      /* a hash of the lockfile's path */
+    uint64_t inode;     /* an id */
+    uint32_t dentry;    /* 0 in HOLDER_LOST */
+    uint32_t number;    /* these two: see struct holder_verdict */
+    struct process_id processes[LIMIT_HOLDER_PROCESSES];
+    enum holder_state state;
+    struct payer payer;
+    struct chain by_id;
+    struct shared_chain by_path; /* in HOLDER_LOST */
+    struct link in_order;
+};
+
+/* A lockfile that is set aside is named by this and a number. */
+#define SET_ASIDE_PREFIX ".lost-"
+enum { SET_ASIDE_NAME_BYTES = sizeof SET_ASIDE_PREFIX + TEXT_NUMBER_BYTES };
+
 /* A name of an ordinary file. */
 struct dentry {
     uint64_t id;
@@ -188,7 +217,8 @@ struct dentry {
     struct link siblings;
     struct link in_inode;
     struct link in_order;
-    bool is_former; /* a former name: neither its directory nor its inode lists it */
+    bool is_former;  /* a former name: neither its directory nor its inode lists it */
+    uint32_t holder; /* 0: none is known */
     struct lockfile lockfile;
     struct link in_lockfiles;
 };
@@ -366,6 +396,11 @@ struct lock_table {
     struct slab inodes;
     struct slab dentries;
     struct list dentries_in_order;
+    uint32_t set_aside_count; /* dentries whose names begin with SET_ASIDE_PREFIX */
+    struct slab holders;
+    struct list holders_in_order; /* of their ids */
+    struct index holders_by_id;
+    struct index losers_by_path;
     struct list lockfiles; /* dentries, in order of their ids */
     uint32_t lockfiles_count;
     /* Within a command: a retired session may have become empty, and must then be deleted. */
@@ -481,6 +516,17 @@ static inline uint32_t inode_size_max(uint32_t type)
 static inline struct dentry *dentry_at(const struct lock_table *table, uint32_t slot)
 {
     return SLAB_ITEM(struct dentry, &table->dentries, slot);
+}
+
+static inline struct holder *holder_at(const struct lock_table *table, uint32_t slot)
+{
+    return SLAB_ITEM(struct holder, &table->holders, slot);
+}
+
+/* The name of the directory that a name is in; 0: that is a top directory. */
+static inline uint32_t name_above(const struct lock_table *table, uint32_t slot)
+{
+    return inode_at(table, dentry_at(table, slot)->directory)->names.head;
 }
 
 static inline struct job *job_at(const struct lock_table *table, uint32_t slot)

@@ -73,6 +73,7 @@ static bool restore_table(struct lock_table *table, struct lock_table_restoring 
     restoring->expected.delays = message->delays;
     restoring->expected.results = message->results;
     restoring->expected.members = message->members;
+    restoring->expected.holders = message->holders;
     restoring->expected.jobs = message->jobs;
     restoring->expected.runs = message->runs;
     table->jobs_dropped_s = (int64_t)message->jobs_dropped_s;
@@ -520,6 +521,8 @@ bool lock_table_restore(struct lock_table *table, struct lock_table_restoring *r
     case PART_DENTRIES:
         return is_next_number(restoring, record.record.dentry.id) &&
                lock_table__restore_dentry(table, &record.record.dentry);
+    case PART_HOLDERS:
+        return lock_table__restore_holder(table, &record.record.holder);
     case PART_JOBS:
         return is_next_number(restoring, record.record.job.id) &&
                lock_table__restore_job(table, &record.record.job);
@@ -546,6 +549,7 @@ bool lock_table_is_restored(const struct lock_table *table,
         table->history.pages.used != restoring->expected.history_pages ||
         table->sessions.used != restoring->expected.sessions ||
         table->locks.used != restoring->expected.locks ||
+        table->holders.used != restoring->expected.holders ||
         table->jobs.used != restoring->expected.jobs ||
         table->runs.used != restoring->expected.runs ||
         table->files.used != restoring->expected.files ||

@@ -98,7 +98,11 @@ static int begin_session(struct applying *applying)
     if (table->windows.used == table->windows.capacity && !retire_one_that_left(applying))
         return -ENOSPC;
     struct table_session session = session_from(applying->command);
-    return lock_table__put_session(table, &session) ? 0 : -EAGAIN;
+    if (!lock_table__put_session(table, &session))
+        return -EAGAIN;
+    if (!applying->session)
+        lock_table__adopt_holders(table, &session);
+    return 0;
 }
 
 /* Ends the waits of an incarnation that is dead or has lapsed, and a batch of its claims (rule

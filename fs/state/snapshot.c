@@ -68,6 +68,7 @@ enum {
     DELAY_BYTES = lockfs_SnapshotDelay_size + EXTRA_BYTES,
     JOB_BYTES = lockfs_SnapshotJob_size + EXTRA_BYTES + 1,
     RUN_BYTES = lockfs_SnapshotRun_size + EXTRA_BYTES + 1,
+    HOLDER_BYTES = lockfs_SnapshotHolder_size + EXTRA_BYTES + 1,
     MANUAL_BYTES = lockfs_SnapshotManual_size + EXTRA_BYTES + 1,
 };
 
@@ -94,6 +95,8 @@ uint32_t lock_table__part_after(uint32_t part)
     case PART_MANUALS:
         return PART_INODES;
     case PART_DENTRIES:
+        return PART_HOLDERS;
+    case PART_HOLDERS:
         return PART_JOBS;
     case PART_RUNS:
         return PART_HISTORY;
@@ -135,6 +138,7 @@ static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret
     ret_message->claims = table->claims.used;
     ret_message->waiters = table->waiters.used;
     ret_message->delays = table->delays.used;
+    ret_message->holders = table->holders.used;
     ret_message->jobs = table->jobs.used;
     ret_message->runs = table->runs.used;
     ret_message->jobs_dropped_s = (uint64_t)table->jobs_dropped_s;
@@ -513,6 +517,8 @@ static bool save_next(const struct lock_table *table, struct lock_table_cursor *
         return lock_table__save_inode(table, cursor, &ret_record->record.inode);
     case PART_DENTRIES:
         return lock_table__save_dentry(table, cursor, &ret_record->record.dentry);
+    case PART_HOLDERS:
+        return lock_table__save_holder(table, cursor, &ret_record->record.holder);
     case PART_JOBS:
         return lock_table__save_job(table, cursor, &ret_record->record.job);
     case PART_RUNS:
@@ -580,6 +586,8 @@ uint64_t lock_table_snapshot_bytes(const struct lock_table *table)
            delays * DELAY_BYTES + table->names_bytes + table->contents_bytes +
            ordinary_bytes(files.count, files.bytes) +
            (uint64_t)table->dentries.used * DENTRY_BYTES + table->dentry_names_bytes +
+           (uint64_t)table->holders.used * HOLDER_BYTES +
+           (uint64_t)table->lockfiles_count * SET_ASIDE_NAME_BYTES +
            (uint64_t)table->jobs.used * JOB_BYTES + (uint64_t)table->runs.used * RUN_BYTES;
 }
 
@@ -591,6 +599,12 @@ static uint64_t content_growth(uint64_t end)
 static uint64_t file_growth(uint64_t end)
 {
     return end ? ordinary_bytes(1, end < LIMIT_FILE_BYTES ? end : LIMIT_FILE_BYTES) : 0;
+}
+
+static uint64_t name_growth(const struct command *command)
+{
+    return DENTRY_BYTES + command->name.len +
+           (command_may_make_lockfile(command) ? HOLDER_BYTES + SET_ASIDE_NAME_BYTES : 0);
 }
 
 uint64_t lock_table_snapshot_growth(const struct command *command)
@@ -616,10 +630,10 @@ uint64_t lock_table_snapshot_growth(const struct command *command)
     case COMMAND_SET_LOCK:
         return command->set.release == RELEASE_NEVER ? INODE_BYTES : 0;
     case COMMAND_FILE_CREATE:
-        return INODE_BYTES + DENTRY_BYTES + command->name.len + file_growth(command->file.data.len);
+        return INODE_BYTES + name_growth(command) + file_growth(command->file.data.len);
     case COMMAND_FILE_LINK:
     case COMMAND_FILE_RENAME:
-        return DENTRY_BYTES + command->name.len;
+        return name_growth(command);
     case COMMAND_FILE_WRITE:
         return file_growth(command->file.data.len + (command->file.append || command->file.follows
                                                          ? 0

@@ -22,11 +22,12 @@ enum snapshot_part {
     PART_RUNS = lockfs_SnapshotRecord_run_tag,
     PART_HISTORY = lockfs_SnapshotRecord_history_page_tag,
     PART_MANUALS = lockfs_SnapshotRecord_manual_tag,
+    PART_HOLDERS = lockfs_SnapshotRecord_holder_tag,
     PART_END,
 };
 
-/* Parts come in the order of their numbers, with three exceptions: members follow the table,
- * results follow the sessions, and manual claims follow the delays. */
+/* Parts come in the order of their numbers, with four exceptions: members follow the table,
+ * results follow the sessions, manual claims the delays, and holders the dentries. */
 uint32_t lock_table__part_after(uint32_t part);
 
 /* snapshot_inodes.c. Saving returns false at the end of the part, restoring if the record is not
@@ -41,6 +42,11 @@ bool lock_table__restore_dentry(struct lock_table *table, const lockfs_SnapshotD
 /* After the last record: whether the inodes are complete, and form trees. */
 bool lock_table__are_inodes_restored(const struct lock_table *table,
                                      const struct lock_table_restoring *restoring);
+
+/* snapshot_holders.c, likewise. */
+bool lock_table__save_holder(const struct lock_table *table, struct lock_table_cursor *cursor,
+                             lockfs_SnapshotHolder *ret_message);
+bool lock_table__restore_holder(struct lock_table *table, const lockfs_SnapshotHolder *message);
 
 /* saved_jobs.c, likewise. */
 bool lock_table__save_job(const struct lock_table *table, struct lock_table_cursor *cursor,

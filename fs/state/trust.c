@@ -461,6 +461,7 @@ static bool is_allowed(const struct applying *applying)
     case COMMAND_DESCRIBE:
     case COMMAND_DIGEST:
     case COMMAND_END_RUN:
+    case COMMAND_HOLDER_ENDED:
         return true;
     case COMMAND_LEAVE:
         return command->member.id == command->node;

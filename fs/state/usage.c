@@ -22,6 +22,7 @@ static const struct pool_names pools[TABLE_POOLS] = {
     [POOL_JOBS] = {"jobs", "jobs"},
     [POOL_RUNS] = {"runs", "runs of jobs"},
     [POOL_MANUAL_CLAIMS] = {"manual_claims", "manual claims"},
+    [POOL_HOLDERS] = {"lockfile_holders", "holders of lockfiles"},
 };
 
 const struct pool_names *lock_table_pool_names(enum table_pool pool)
@@ -54,6 +55,8 @@ uint64_t lock_table_capacity(const struct lock_table *table, enum table_pool poo
         return runs_under_way_max(&table->limits);
     case POOL_MANUAL_CLAIMS:
         return table->manuals.capacity;
+    case POOL_HOLDERS:
+        return table->holders.capacity;
     case TABLE_POOLS:
         break;
     }

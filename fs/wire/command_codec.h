@@ -17,6 +17,7 @@ struct codec_storage {
     char from[LIMIT_NAME_BYTES];
     char label_command[LIMIT_LABEL_COMMAND_BYTES];
     char label_reason[LIMIT_REASON_BYTES];
+    char holder_comm[LIMIT_COMM_BYTES];
     char period[LIMIT_PERIOD_BYTES];
     char time_zone[LIMIT_TIME_ZONE_BYTES];
 };

@@ -8,6 +8,7 @@
 #include <assert.h>
 
 #include "command_codec.h"
+#include "format.h"
 #include "fs/base/text.h"
 #include "lockfs.pb.h"
 
@@ -50,6 +51,12 @@ static_assert(offsetof(struct command, file) + sizeof(struct file_command) ==
 #define SESSION_FIELDS NUMBER(session.node, of_node), NUMBER(session.incarnation, of_incarnation)
 #define FILE_FIELDS                                                                                \
     NUMBER(file.losses, losses), NUMBER(file.mode, mode), NUMBER(file.exclusive, exclusive)
+#define HOLDER_PROCESS(i)                                                                          \
+    NUMBER(file.holder.processes[i].pid, holder_pid##i),                                           \
+        NUMBER(file.holder.processes[i].start, holder_start##i)
+#define HOLDER_FIELDS                                                                              \
+    NUMBER(file.holder.number, holder_number), SPAN(file.holder.comm, holder_comm),                \
+        HOLDER_PROCESS(0), HOLDER_PROCESS(1), HOLDER_PROCESS(2)
 #define FILE_TYPE_FIELD NUMBER_IN(file.type, file_type, FILE_PLAIN, FILE_DIRECTORY)
 #define ADDRESS_FIELDS                                                                             \
     NUMBER_IN(member.identity, owner, 1, UINT64_MAX),                                              \
@@ -157,22 +164,24 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                                           .fields = FIELDS(NUMBER(mkdir.mode, mode))},
 
     [COMMAND_FILE_CREATE] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
-                             .fields =
-                                 FIELDS(FILE_FIELDS, FILE_TYPE_FIELD, NUMBER(file.writes, writes),
-                                        FLAG(file.truncates, attributes, 7),
-                                        NUMBER(file.unnamed, unnamed), SPAN(file.data, data)),
+                             .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS, FILE_TYPE_FIELD,
+                                              NUMBER(file.writes, writes),
+                                              FLAG(file.truncates, attributes, 7),
+                                              NUMBER(file.unnamed, unnamed), SPAN(file.data, data)),
                              .is_valid = has_data_only_if_symlink},
     [COMMAND_FILE_LINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
-                           .fields = FIELDS(FILE_FIELDS, NUMBER(file.linked_inode, target))},
+                           .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
+                                            NUMBER(file.linked_inode, target))},
     [COMMAND_FILE_UNLINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
                              .fields = FIELDS(FILE_FIELDS, FILE_TYPE_FIELD,
                                               NUMBER(file.expected_inode, target))},
     [COMMAND_FILE_RENAME] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
-                             .fields = FIELDS(FILE_FIELDS, NUMBER(file.old_directory, target),
+                             .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
+                                              NUMBER(file.old_directory, target),
                                               SPAN(file.old_name, from))},
     [COMMAND_FILE_WRITE] = {.traits = TRAIT_FOR_FILES,
                             .fields =
-                                FIELDS(FILE_FIELDS, SPAN(file.data, data),
+                                FIELDS(FILE_FIELDS, HOLDER_FIELDS, SPAN(file.data, data),
                                        NUMBER(file.offset, offset), NUMBER(file.append, append),
                                        NUMBER(file.follows, follows), NUMBER(file.rest, rest))},
     [COMMAND_FILE_SETATTR] = {.traits = TRAIT_FOR_FILES,
@@ -256,6 +265,10 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_COUNT_TIME] = {.traits = TRAIT_FROM_LEADER,
                             .fields = FIELDS(NUMBER(count.passed_ms, count_passed_ms),
                                              NUMBER(count.before_id, count_before_id))},
+
+    [COMMAND_HOLDER_ENDED] = {.traits = TRAIT_FOR_FILES,
+                              .since = FORMAT_0_10,
+                              .fields = FIELDS(NUMBER(holder_end.id, target))},
 };
 
 const struct command_layout *command_layout_of(uint32_t type)

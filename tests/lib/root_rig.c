@@ -71,6 +71,8 @@ int64_t root_submit(struct command command)
         change_as_user(&command.set);
     if (command.type == COMMAND_FILE_SETATTR)
         change_as_user(&command.file.set);
+    if (command.type >= COMMAND_FILE_CREATE && command.type <= COMMAND_FILE_WRITE)
+        command.file.holder = root.holder;
     command.process = (struct process){.pid = 42, .comm = "program"};
     command.pid_namespace = root.pid_namespace;
     command.stamp_ms = root.now_ms;

@@ -1,4 +1,6 @@
 /* Each learner has a share of every pool, whichever accounts it names (rule C24). */
+#include <string.h>
+
 #include <errno.h>
 
 #include "fs/wire/format.h"
@@ -37,6 +39,7 @@ static void begin(enum table_pool pool, uint32_t format)
     limits.contents_bytes = limits.file_bytes = UNIT * ROOM;
     root_begin(&limits);
     root.skips_snapshots = true;
+    root.holder.processes[0].pid = 7;
     be(VOTER, 0);
     root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = format});
     root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = VOTER, .identity = 1}});
@@ -55,11 +58,16 @@ static void begin(enum table_pool pool, uint32_t format)
     root_submit(table_bench_acquire(names, "held", ++handles, CLAIM_FLOCK, CLAIM_SHARED, false));
 }
 
-static const char *new_name(void)
+static const char *new_name_with(const char *suffix)
 {
     static char name[UNIT + 1];
-    snprintf(name, sizeof name, "%0*d", UNIT, (int)++handles);
+    snprintf(name, sizeof name, "%0*d%s", UNIT - (int)strlen(suffix), (int)++handles, suffix);
     return name;
+}
+
+static const char *new_name(void)
+{
+    return new_name_with("");
 }
 
 static void take_with_claim(enum table_pool pool, const char *name)
@@ -94,6 +102,8 @@ static bool take(uint64_t node, uint32_t user, enum table_pool pool)
     be(node, user);
     if (pool == POOL_LOCKS)
         root_mkdir(name);
+    else if (pool == POOL_HOLDERS)
+        root_create(new_name_with(".lock"));
     else if (pool == POOL_FILES || pool == POOL_FILE_BYTES)
         root_truncate(root_create(name), pool == POOL_FILES ? 0 : UNIT);
     else

@@ -1,0 +1,352 @@
+/* The holders of lockfiles in the lock table (rule C21): signatures, data with the name of a
+ * lockfile, what is set aside, and the successors of lost lockfiles. */
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/state/lockfile_holders.h"
+#include "fs/wire/format.h"
+#include "tests/lib/root_rig.h"
+#include "tests/lib/span_of.h"
+#include "tests/lib/tap.h"
+
+enum { LIFETIME_MS = ROOT_TTL_MS + LIMIT_LOCKFILE_GRACE_MS, FILES = 1024 };
+
+static void be(uint64_t node, uint32_t pid)
+{
+    root.node = node;
+    root.holder = (struct holder_verdict){.processes = {{pid, pid}}};
+}
+
+static void begin(void)
+{
+    struct lock_table_limits limits = table_bench_limits;
+    limits.files = FILES;
+    limits.batch = 16;
+    root_begin(&limits);
+    be(1, 7);
+}
+
+/* The caller signs the file if the text begins with its number. */
+static int64_t write_text(int64_t inode, const char *text)
+{
+    const uint32_t pid = root.holder.processes[0].pid;
+    root.holder.number = lockfile_first_number(span_of(text)) == pid ? pid : 0;
+    const int64_t error = root_write(inode, text);
+    root.holder.number = 0;
+    return error;
+}
+
+static int64_t make(const char *path, const char *text)
+{
+    const int64_t inode = root_create(path);
+    write_text(inode, text);
+    root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
+    return inode;
+}
+
+static void report(uint64_t id)
+{
+    root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
+}
+
+/* The caller's node reports the end of all holders, also of those of other nodes. */
+static void end_holders(void)
+{
+    for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
+        report(id);
+}
+
+static uint64_t count_holders(void)
+{
+    return lock_table_used(root.bench->table, POOL_HOLDERS);
+}
+
+/* The first inode in `files` that was set aside; 0: none. */
+static int64_t find_set_aside(void)
+{
+    struct dentry_view name = {.id = 0};
+    while (lock_table_next_dentry(root.bench->table, (uint64_t)root_find("files"), name.id, &name))
+        if (name.name_len > 6 && memcmp(name.name, ".lost-", 6) == 0)
+            return (int64_t)name.inode;
+    return 0;
+}
+
+static const char *numbered(const char *before, uint64_t number, const char *after)
+{
+    static char path[64];
+    snprintf(path, sizeof path, "%s%llu%s", before, (unsigned long long)number, after);
+    return path;
+}
+
+static void test_first_words(void)
+{
+    static const char *const signatures[] = {"7",      "7\n",    "         7\n", "7 host",
+                                             "7@host", "7:1700", "7.host",       "007"};
+    static const char *const others[] = {"",   "0\n", "7a3f",  "7.1",     "7-12-28",
+                                         "-7", "\n7", "pid 7", "4194305", "4294967303"};
+    for (size_t i = 0; i < sizeof signatures / sizeof *signatures; i++)
+        tap_equal(lockfile_first_number(span_of(signatures[i])), 7, "signature %zu names 7", i);
+    for (size_t i = 0; i < sizeof others / sizeof *others; i++)
+        tap_equal(lockfile_first_number(span_of(others[i])), 0, "text %zu names no process", i);
+}
+
+enum fate { REMOVED, SET_ASIDE, STAYS };
+
+static void check_expiry(enum fate fate, const char *what)
+{
+    static const char *const words[] = {"is removed", "is set aside", "stays"};
+    const int64_t inode = root_find("files/x.lock");
+    const uint32_t size = root_stat(inode).size;
+    root_expire(1, LIFETIME_MS);
+    const int64_t kept = fate == STAYS ? root_find("files/x.lock") : find_set_aside();
+    tap_ok(inode && !kept == (fate == REMOVED) && (!kept || root_stat(kept).size == size) &&
+               !root_find("files/x.lock") == (fate != STAYS) &&
+               !root_stat(inode).id == (fate != STAYS) &&
+               !lock_table_held_by(root.bench->table, 1).all,
+           "when its machine is gone, %s %s", what, words[fate]);
+}
+
+static void test_contents(void)
+{
+    static const struct {
+        const char *text;
+        enum fate with_holder;
+        enum fate without;
+        const char *what;
+    } rows[] = {
+        {"", REMOVED, STAYS, "an empty file"},
+        {"7\n", REMOVED, REMOVED, "a signed file"},
+        {"7\n/var/lib\n", REMOVED, REMOVED, "a signed file of two lines"},
+        {"8\n", SET_ASIDE, STAYS, "a file with another number"},
+        {"one line\n\n", SET_ASIDE, STAYS, "a file of one line"},
+        {"host: a\nPid: 7\n", SET_ASIDE, STAYS, "a description of a process"},
+        {"name = \"pid\"\nrapid = 1", STAYS, STAYS, "a document"},
+    };
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++)
+        for (int manner = 0; manner < 4; manner++) {
+            const bool in_directory = manner & 1;
+            const bool ends = manner & 2;
+            tap_note("in a directory: %d, its holder has ended: %d", in_directory, ends);
+            begin();
+            if (in_directory)
+                root_mkdir("files/x.lock");
+            make(in_directory ? "files/x.lock/file" : "files/x.lock", rows[i].text);
+            if (ends)
+                end_holders();
+            check_expiry(ends ? rows[i].without : rows[i].with_holder, rows[i].what);
+            end_holders();
+            tap_equal(count_holders(), 0, "no record outlasts both its lockfile and its holder");
+        }
+}
+
+static void test_symbolic_links(void)
+{
+    static const char *const links[] = {"db1",         "./d/../db1", "../db2", "/locks/files/db1",
+                                        "/etc/passwd", "new.lock"};
+    static const char *const locks[] = {"me@host.8", "host/effffffc:8", "/proc/8",
+                                        "/locks/files/host.8"};
+    const size_t count = sizeof links / sizeof *links;
+    for (size_t i = 0; i < count + sizeof locks / sizeof *locks; i++) {
+        const char *target = i < count ? links[i] : locks[i - count];
+        begin();
+        root_symlink(target, "files/x.lock");
+        root_mkdir("files/d");
+        root_open("files/db1");
+        check_expiry(i < count ? STAYS : SET_ASIDE, target);
+    }
+}
+
+static void test_protection(void)
+{
+    begin();
+    const int64_t inode = make("signed.lock", "7\n");
+    make("zero.lock", "0\n");
+    make("rewritten.lock", "7\n");
+    root_truncate(root_find("rewritten.lock"), 0);
+    root_create("young.lock");
+    be(2, 8);
+    end_holders();
+    tap_equal(root_unlink("signed.lock"), -EBUSY, "no other node can report the end of a holder");
+    tap_equal(root_unlink("rewritten.lock"), -EBUSY,
+              "a signed file that is emptied stays protected");
+    tap_equal(root_unlink("young.lock"), -EBUSY, "a young, empty file is protected");
+    tap_equal(root_unlink("zero.lock"), 0, "a number that names no holder protects nothing");
+    be(1, 9);
+    const uint64_t first = lock_table_next_holder(root.bench->table, 0);
+    end_holders();
+    write_text(inode, "9\n");
+    report(first);
+    be(2, 8);
+    tap_equal(root_unlink("rewritten.lock"), 0, "the protection ends with the holder");
+    tap_equal(root_unlink("signed.lock"), -EBUSY, "a late report does not end the next signer");
+    be(1, 9);
+    end_holders();
+    be(2, 8);
+    tap_ok(!write_text(inode, "8\n") && !root_is_lockfile("signed.lock"),
+           "a lockfile that another machine has taken over does not go with the first one");
+}
+
+static void test_successor(int how, const char *text)
+{
+    tap_note("loss %d", how);
+    begin();
+    root_mkdir("files/d");
+    make("files/d/x.lock", "mine");
+    root_open("files/other");
+    be(2, 8);
+    tap_ok(!(how == 0   ? root_expire(1, LIFETIME_MS)
+             : how == 1 ? root_break("files/d/x.lock")
+             : how == 2 ? root_unlink("files/d/x.lock")
+                        : root_rename("files/d/x.lock", "files/stale")),
+           "a lockfile is taken away");
+    root_rename("files/d", "files/old");
+    root_mkdir("files/d");
+    const int64_t next = make("files/d/x.lock", text);
+    be(1, 7);
+    tap_ok(root_unlink("files/d/x.lock") == -ESTALE &&
+               root_rename("files/d/x.lock", "files/x") == -ESTALE &&
+               root_rename("files/other", "files/d/x.lock") == -ESTALE &&
+               root_write(next, "a") == -ESTALE && root_truncate(next, 0) == -ESTALE,
+           "the loser's machine cannot change the successor");
+    tap_ok(root_create("files/d/x.lock") == -EEXIST && root_open("files/d/x.lock") == next,
+           "the loser can try the lock, and open it");
+    root.node = 1 + (uint64_t)how % 2;
+    end_holders();
+    root.node = 1;
+    tap_equal(root_unlink("files/d/x.lock"), 0,
+              "the successor can be removed when either holder has ended");
+}
+
+static void test_successor_directory(void)
+{
+    begin();
+    root_mkdir("files/x.lock");
+    root_expire(1, LIFETIME_MS);
+    be(2, 8);
+    root_mkdir("files/x.lock");
+    make("files/x.lock/owner", "b");
+    be(1, 7);
+    tap_ok(root_unlink("files/x.lock/owner") == -ESTALE && root_open("files/x.lock/pid") == -ESTALE,
+           "a loser changes nothing in the next holder's directory");
+    root_break("files/x.lock");
+    root_mkdir("files/x.lock");
+    root_rmdir("files/x.lock");
+    tap_equal(count_holders(), 1, "a process that has held the name again is no loser");
+}
+
+static void test_joining_anew(void)
+{
+    begin();
+    root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = 1, .identity = 1}});
+    root_add_learner(2, "");
+    root_add_learner(3, "");
+    be(3, 8);
+    make("x.lock", "");
+    root_expire(3, LIFETIME_MS);
+    be(1, 7);
+    make("x.lock", "");
+    root_submit((struct command){.type = COMMAND_LEAVE, .member.id = 3});
+    root_submit((struct command){.type = COMMAND_LEFT, .member.id = 3});
+    root_add_learner(4, "");
+    table_bench_start(root.bench, 4, 3);
+    be(4, 8);
+    tap_equal(root_unlink("x.lock"), -ESTALE, "a machine that joins anew is still the loser");
+}
+
+static void test_older_format(void)
+{
+    begin();
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
+    make("files/x.lock", "a\nb\n");
+    check_expiry(REMOVED, "a document under the format of release 0.9.0");
+    make("files/x.lock", "a\nb\n");
+    make("y.lock", "0\nb\n");
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT});
+    be(2, 8);
+    tap_equal(root_unlink("y.lock"), -EBUSY,
+              "any number protects a lockfile without a known holder");
+    check_expiry(STAYS, "a document from before the upgrade");
+}
+
+static void test_backup(void)
+{
+    begin();
+    root_mkdir("files/d.lock");
+    make("files/d.lock/file", "a\nb\n");
+    make("Cargo.lock", "a\nb\n");
+    make("job.lock", "7\n");
+    tap_ok(root_restore_backup() && root_find("files/d.lock/file") && root_find("Cargo.lock") &&
+               !root_find("job.lock"),
+           "a backup has the documents of a living program, and not its lockfiles");
+}
+
+/* Makes lockfiles until that fails, and returns the error. */
+static int64_t fill(uint32_t user, const char *text)
+{
+    static uint64_t count;
+    int64_t result;
+    root.user = user;
+    while ((result = make(numbered("files/", ++count, ".lock"), text)) > 0)
+        continue;
+    return result;
+}
+
+static void test_limit(void)
+{
+    begin();
+    root.skips_snapshots = true;
+    const uint64_t capacity = lock_table_capacity(root.bench->table, POOL_HOLDERS);
+    tap_ok(fill(1000, "") == -EDQUOT && count_holders() < capacity / 2,
+           "a user has a share of holders");
+    tap_ok(fill(0, "") == -ENOSPC && count_holders() == capacity, "root reaches the limit");
+    while (lock_table_held_by(root.bench->table, 1).lockfiles)
+        root_expire(1, LIFETIME_MS);
+    const uint32_t losers = lock_table_used_by(root.bench->table, 1000, POOL_HOLDERS);
+    be(2, 8);
+    fill(0, "");
+    tap_equal(lock_table_held_by(root.bench->table, 2).lockfiles, capacity - losers,
+              "the losers of a user give way to that user's new lockfiles, and to nobody else's");
+}
+
+static void test_room_aside(void)
+{
+    begin();
+    root.skips_snapshots = true;
+    make("files/x.lock", "a");
+    for (uint64_t number = 0; number < 100; number++)
+        root_link(root_open("target"), numbered("files/.lost-", 100 + number, ""));
+    const uint32_t before = lock_table_used_by(root.bench->table, 1000, POOL_FILES);
+    root_expire(1, LIFETIME_MS);
+    tap_ok(table_bench_restore(root.bench) &&
+               lock_table_used_by(root.bench->table, 1000, POOL_FILES) == before,
+           "what is set aside takes a free name, and counts for its owner");
+    root.user = 0;
+    while (make("files/x.lock", "a") > 0)
+        root_expire(1, LIFETIME_MS);
+    tap_ok(
+        root_find("files/x.lock") &&
+            lock_table_used_by(root.bench->table, 0, POOL_FILES) == FILES / 2 + 1,
+        "root's files are set aside until they take half of the room, and then keep their names");
+}
+
+int main(void)
+{
+    test_first_words();
+    test_contents();
+    test_symbolic_links();
+    test_protection();
+    for (int how = 0; how < 4; how++) {
+        test_successor(how, "");
+        test_successor(how, "two\nlines\n");
+    }
+    test_successor_directory();
+    test_joining_anew();
+    test_older_format();
+    test_backup();
+    test_limit();
+    test_room_aside();
+    tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
+    root_end();
+    return tap_done();
+}
