@@ -60,6 +60,11 @@ static void lay_out_pending(struct requests *requests, struct arena *arena,
                         offsetof(struct request, by_token));
     chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
                   limits->pending_bytes / CHUNK_DATA_BYTES);
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    slab_layout(&watches->slots, arena, sizeof(struct holder_watch),
+                lockfile_holders_max(&limits->table));
+    index_layout_shared(&watches->by_process, arena, &watches->slots,
+                        offsetof(struct holder_watch, by_process));
     requests->pending->run_ends =
         arena_take(arena, sizeof *requests->pending->run_ends * limits->pending_entries);
 }

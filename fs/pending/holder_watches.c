@@ -1,0 +1,152 @@
+/*
+ * Watches the processes that hold or have lost the lockfiles of this node, and reports when the
+ * last one of a lockfile has ended (rule C21).
+ *
+ * Everything here follows from the lock table, so it is neither mirrored nor saved. The processes
+ * of a holder are watched one after another, beginning with the script, which usually ends last.
+ */
+#include <assert.h>
+
+#include "pending.h"
+
+static const size_t in_ended = offsetof(struct holder_watch, in_ended);
+
+static struct holder_watch *watch_at(const struct holder_watches *watches, uint32_t slot)
+{
+    return slab_at(&watches->slots, slot);
+}
+
+static uint64_t process_hash(uint32_t pid, uint64_t start)
+{
+    return hash_number(hash_number(start) ^ pid);
+}
+
+static void stop(struct holder_watches *watches, uint32_t slot)
+{
+    struct holder_watch *watch = watch_at(watches, slot);
+    if (watch->state == WATCH_RUNNING)
+        index_remove(&watches->by_process, watch->by_process.chain.hash, slot);
+    if (watch->state == WATCH_ENDED)
+        list_remove(&watches->slots, in_ended, &watches->ended, slot);
+    watch->state = WATCH_FREE;
+}
+
+static void watch_next_process(struct requests *requests, const struct holder_view *holder)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_watch *watch = watch_at(watches, holder->slot);
+    assert(watch->state == WATCH_FREE && watch->holder == holder->id);
+    while (watch->left && !holder->processes[watch->left - 1].pid)
+        watch->left--;
+    if (!watch->left) {
+        watch->state = WATCH_ENDED;
+        list_insert(&watches->slots, in_ended, &watches->ended, 0, holder->slot);
+        watches->report_ms = 0;
+        return;
+    }
+    watch->state = WATCH_RUNNING;
+    watch->process = holder->processes[--watch->left];
+    const struct process process = {.pid = watch->process.pid, .start = watch->process.start};
+    index_add(&watches->by_process, process_hash(process.pid, process.start), holder->slot);
+    step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_WATCH, .watch = process});
+}
+
+/* The lockfiles of an earlier boot are left to expire: their holders ended with their machine. */
+static void watch_new_holders(struct requests *requests)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_view holder;
+    for (uint64_t id, count = 0;
+         (id = lock_table_next_holder(requests->table, watches->last_id));) {
+        if (count++ == LIMIT_HOLDER_STEPS) {
+            step_arm_timer(requests->step, requests->step->now_ms + 1);
+            return;
+        }
+        watches->last_id = id;
+        if (!lock_table_get_holder(requests->table, id, &holder) ||
+            holder.node != requests->step->config.id ||
+            (!holder.is_of_last_boot && holder.has_lockfile))
+            continue;
+        while (watches->slots.used < holder.slot)
+            slab_take(&watches->slots);
+        stop(watches, holder.slot);
+        *watch_at(watches, holder.slot) = (struct holder_watch){
+            .holder = id, .left = holder.is_of_last_boot ? LIMIT_HOLDER_PROCESSES : 0};
+        watch_next_process(requests, &holder);
+    }
+}
+
+void requests__holder_ended(struct requests *requests, const struct process *process)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    const uint64_t hash = process_hash(process->pid, process->start);
+    struct holder_view holder;
+    for (uint32_t slot = index_first(&watches->by_process, hash); slot;) {
+        const struct holder_watch *watch = watch_at(watches, slot);
+        if (watch->process.pid != process->pid || watch->process.start != process->start) {
+            slot = index_next(&watches->by_process, slot);
+            continue;
+        }
+        stop(watches, slot);
+        if (lock_table_get_holder(requests->table, watch->holder, &holder))
+            watch_next_process(requests, &holder);
+        slot = index_first(&watches->by_process, hash);
+    }
+}
+
+/* Whoever has inherited the descriptor of an unsigned lockfile is a presumed holder, too. */
+static bool is_kept_open(const struct requests *requests, const struct holder_view *holder)
+{
+    char name[INODE_LOCK_NAME_BYTES];
+    struct inode_view file;
+    return !holder->number && lock_table_get_inode(requests->table, holder->inode, &file) &&
+           tree_find_name(&requests->tree, file.lock, inode_lock_name(file.id, name));
+}
+
+/* A watch stays listed until the table has dropped its holder, since a report may be refused. */
+static void report_ends(struct requests *requests)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    const uint32_t last = watches->ended.tail;
+    struct holder_view holder;
+    requests_serve_for(requests, 0);
+    watches->report_ms = requests->step->now_ms + LIMIT_HOLDER_RETRY_MS;
+    for (uint32_t slot = 0, count = 0; slot != last && count < LIMIT_HOLDER_STEPS; count++) {
+        slot = watches->ended.head;
+        if (!lock_table_get_holder(requests->table, watch_at(watches, slot)->holder, &holder)) {
+            stop(watches, slot);
+            continue;
+        }
+        list_remove(&watches->slots, in_ended, &watches->ended, slot);
+        list_append(&watches->slots, in_ended, &watches->ended, slot);
+        struct command report = {.type = COMMAND_HOLDER_ENDED, .holder_end.id = holder.id};
+        if (!is_kept_open(requests, &holder) && !requests__propose(requests, &report, false))
+            watches->report_seq = report.seq;
+    }
+}
+
+bool requests__is_reporting_holders(const struct requests *requests)
+{
+    return requests->pending->holder_watches.report_seq > session_applied_seq(requests->session);
+}
+
+void requests__holders_tick(struct requests *requests)
+{
+    const struct holder_watches *watches = &requests->pending->holder_watches;
+    if (!requests__may_show_table(requests))
+        return;
+    watch_new_holders(requests);
+    if (!watches->ended.head || requests__is_reporting_holders(requests))
+        return;
+    if (watches->report_ms <= requests->step->now_ms)
+        report_ends(requests);
+    step_arm_timer(requests->step, watches->report_ms);
+}
+
+void requests__watch_holders_anew(struct requests *requests)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    for (uint32_t slot = 1; slot <= watches->slots.used; slot++)
+        stop(watches, slot);
+    watches->last_id = watches->report_seq = 0;
+}

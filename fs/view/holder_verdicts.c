@@ -1,0 +1,137 @@
+/*
+ * Decides which processes hold a lockfile (rule C21).
+ *
+ * A lockfile is *signed* if its first word is the number of a process for which the caller can
+ * speak. Otherwise its holders are *presumed*: its maker, and perhaps the script that has called
+ * it.
+ */
+#include "view.h"
+
+/* The inode into which a request puts bytes or a name, and the name; 0: none. */
+static uint64_t destination_of(const struct requests *requests, const struct node_request *request,
+                               struct span *ret_name)
+{
+    const bool renames = request->op == NODE_OP_RENAME;
+    *ret_name = renames ? request->rename.name : request->name;
+    return requests__ordinary_inode(requests, renames ? request->rename.inode : request->inode);
+}
+
+static bool makes_lockfile(const struct node_request *request)
+{
+    return node_makes_new_name(request) && lockfile_has_name(request->name) &&
+           !(request->op == NODE_OP_MKDIR && request->inode == NODE_ROOT_INODE);
+}
+
+/* The number with which a file will begin after the request. */
+static uint32_t number_after(const struct requests *requests, const struct node_request *request)
+{
+    char text[LIMIT_SIGNATURE_BYTES] = {0};
+    uint64_t id = requests__ordinary_inode(requests, request->inode);
+    if (request->op == NODE_OP_SYMLINK)
+        return lockfile_first_number(request->symlink.target);
+    if (request->op == NODE_OP_LINK)
+        id = requests__ordinary_inode(requests, request->link.inode);
+    if (request->op == NODE_OP_RENAME)
+        id = lock_table_look_up(requests->table, id, request->name);
+    const size_t len = lock_table_read_inode(requests->table, id, 0, text, sizeof text);
+    if (request->op == NODE_OP_WRITE) {
+        const uint64_t offset = request->write.append ? len : request->write.offset;
+        for (size_t i = 0; i < request->write.data.len && offset + i < sizeof text; i++)
+            text[offset + i] = request->write.data.data[i];
+    }
+    return lockfile_first_number((struct span){text, sizeof text});
+}
+
+bool requests__needs_lineage(const struct requests *requests, const struct node_request *request,
+                             uint32_t *ret_number)
+{
+    struct holder_view holder = {.number = 0};
+    struct pid_namespace makers;
+    struct span name;
+    if (!node_makes_new_name(request) && request->op != NODE_OP_WRITE &&
+        request->op != NODE_OP_RENAME)
+        return false;
+    const uint64_t id = destination_of(requests, request, &name);
+    if (!id || !lock_table_has_format(requests->table, FORMAT_0_10) ||
+        (!makes_lockfile(request) &&
+         !lock_table_get_lockfile_maker(requests->table, id, requests->step->config.id, &makers)))
+        return false;
+    lock_table_get_holder_of(requests->table, id, &holder);
+    *ret_number = number_after(requests, request);
+    return makes_lockfile(request) || (*ret_number && *ret_number != holder.number);
+}
+
+/* mkdir(1), ln(1) and a subshell lock for their script. cp(1) and tar(1) use O_EXCL too, but only
+ * to make files. Of several nested subshells, the innermost ones are named beside the script. */
+static void presume(const struct node_request *request, struct process_id *ret_processes)
+{
+    const struct lineage *lineage = request->lineage;
+    const bool acts_for_script = request->op != NODE_OP_CREATE && request->op != NODE_OP_MKNOD;
+    for (size_t i = 0; i < lineage->count; i++) {
+        const struct relative *relative = &lineage->ancestors[i];
+        if (i && relative->is_interactive)
+            break;
+        ret_processes[i < LIMIT_HOLDER_PROCESSES ? i : LIMIT_HOLDER_PROCESSES - 1] =
+            (struct process_id){relative->process.pid, relative->process.start};
+        if (!relative->is_subshell && (i || !acts_for_script))
+            break;
+    }
+}
+
+/* All processes of a container may descend from its process 1, and many data begin with a 1. */
+static bool is_signature(const struct lineage *lineage, const struct process_id *presumed)
+{
+    const struct relative *named = &lineage->named;
+    if (!named->process.pid || !lineage->may_signal)
+        return false;
+    if (process_is_among(&named->process, presumed))
+        return true;
+    for (size_t i = 0; lineage->number != 1 && i < lineage->count; i++) {
+        const struct process *ancestor = &lineage->ancestors[i].process;
+        if (requests__same_process(ancestor, &named->process) ||
+            (ancestor->pid == named->parent && process_is_among(ancestor, presumed)))
+            return true;
+    }
+    return false;
+}
+
+struct holder_verdict requests__judge_holder(const struct requests *requests,
+                                             const struct node_request *request)
+{
+    const struct lineage *lineage = request->lineage;
+    struct holder_verdict verdict = {.number = 0};
+    struct holder_view present = {.number = 0};
+    struct span name;
+    if (!lineage)
+        return verdict;
+    if (makes_lockfile(request))
+        presume(request, verdict.processes);
+    else
+        lock_table_get_holder_of(requests->table, destination_of(requests, request, &name),
+                                 &present);
+    if (!is_signature(lineage, makes_lockfile(request) ? verdict.processes : present.processes))
+        return verdict;
+    const struct process *signer = &lineage->named.process;
+    return (struct holder_verdict){.number = lineage->number,
+                                   .processes = {{signer->pid, signer->start}},
+                                   .comm = {signer->comm, strlen(signer->comm)}};
+}
+
+enum lockfile_loss requests__find_lockfile_loss(const struct requests *requests,
+                                                const struct node_request *request)
+{
+    const struct file_changer caller = {requests->step->config.id, request->ancestors,
+                                        request->ancestors_count};
+    const enum node_op op = request->op;
+    struct span name;
+    if (op != NODE_OP_UNLINK && op != NODE_OP_RMDIR && op != NODE_OP_RENAME &&
+        op != NODE_OP_WRITE && op != NODE_OP_SETATTR &&
+        !(op == NODE_OP_OPEN && request->open.truncate))
+        return LOSS_NONE;
+    const uint64_t id = destination_of(requests, request, &name);
+    const enum lockfile_loss loss = lock_table_find_loss(requests->table, &caller, id, name);
+    if (loss || op != NODE_OP_RENAME)
+        return loss;
+    return lock_table_find_loss(requests->table, &caller,
+                                requests__ordinary_inode(requests, request->inode), request->name);
+}
