@@ -100,6 +100,7 @@ struct fuse_edge {
     struct accounts accounts;
     gid_t groups[FUSE_EDGE_GROUPS];
     struct process ancestors[LIMIT_ANCESTORS];
+    struct lineage lineage;
     char *mount_point; /* its real path */
     char source[32];   /* what mountinfo names it by */
     int mount_id;      /* or FUSE_NO_MOUNT */

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fs/wire/command.h"
+#include "fs/step/events.h"
 
 /* Whether the numbers in /proc are those that the kernel uses for the daemon. They are not if /proc
  * belongs to another pid namespace, as after `unshare --pid`; then all functions below would find
@@ -79,6 +79,10 @@ struct pid_namespace process_cache_namespace(struct process_cache *cache, uint32
 /* Writes the process `pid`, its parent, and so on, up to the first process of the namespace, or
  * `max` of them. Returns how many; 0 if there is no such process. */
 size_t process_ancestors(uint32_t pid, struct process *ret_processes, size_t max);
+
+/* Describes the process `pid`, which acts as `uid`, and the one that it knows by `number` (0:
+ * none). Returns false if there is no process `pid`. */
+bool process_lineage(uint32_t pid, uint32_t uid, uint32_t number, struct lineage *ret_lineage);
 
 /* Whether the process with this number and start time is still running. A zombie is not. If there
  * is no descriptor left to find out, the answer is yes. */
