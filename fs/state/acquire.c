@@ -61,7 +61,7 @@ static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint3
     const struct span name = applying->command->name;
     if (!file && !lock_table__admit(applying, POOL_NAMES, name.len))
         return 0;
-    lock_table__note_locked(applying->table, name,
+    lock_table__note_locked(applying->table, lock_table__opened_id(applying),
                             applying->command->claim.by_reader &&
                                 lock_table_has_format(applying->table, FORMAT_0_10));
     return file ? file
@@ -72,7 +72,9 @@ static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint3
 static struct claim request_of(const struct applying *applying, uint32_t lock)
 {
     const struct command *command = applying->command;
+    const uint64_t opened = lock_table__opened_id(applying);
     return (struct claim){
+        .heir = opened == inode_of_lock_name(command->name) ? 0 : opened,
         .handle = command->handle,
         .seq = command->seq,
         .owner = command->claim.kind == CLAIM_FCNTL ? command->claim.owner : 0,

@@ -563,7 +563,7 @@ static uint32_t file_to_claim(struct lock_table *table, uint32_t lock, struct sp
     const uint32_t file = lock_table__file(table, lock, name);
     if (file)
         return has_bytes(lock_at(table, lock)->limit) ? 0 : file;
-    lock_table__note_locked(table, name, false);
+    lock_table__note_locked(table, inode_of_lock_name(name), false);
     return lock_table__make_file(table, lock, name, claim->payer);
 }
 

@@ -60,6 +60,7 @@ uint32_t lock_table__put_claim(struct lock_table *table, const struct claim *fro
         file->create_claim = slot;
     count_in_lock(table, lock, 1, 0);
     file->claims_count++;
+    lock_table__count_claim(table, claim, 1);
     list_append(&table->claims, in_lock, &lock->claims, slot);
     list_append(&table->claims, in_file, &file->claims, slot);
     link_holder(table, slot);
@@ -137,6 +138,7 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
     count_in_lock(table, lock, -1, 0);
     lock_table__touch_lock(lock, applying->command);
     file->claims_count--;
+    lock_table__count_claim(table, claim, -1);
     if (file->create_claim == slot)
         file->create_claim = 0;
     list_remove(&table->claims, in_lock, &lock->claims, slot);
@@ -161,7 +163,7 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
         file->had_manual_claim = lock_table_has_format(table, FORMAT_0_10);
     if (gone.manual && !file->waiters_count)
         lock_table__unlink_if_sticky(applying,
-                                     lock_table__inode(table, inode_of_lock_name(effect.name)));
+                                     lock_table__bearer(table, inode_of_lock_name(effect.name)));
 }
 
 void lock_table__unlink_after_waiters(struct applying *applying, uint32_t slot)
@@ -174,7 +176,7 @@ void lock_table__unlink_after_waiters(struct applying *applying, uint32_t slot)
     chunks_read(&table->chunks, file->name, 0, name, file->name_len);
     lock_table__unlink_if_sticky(
         applying,
-        lock_table__inode(table, inode_of_lock_name((struct span){name, file->name_len})));
+        lock_table__bearer(table, inode_of_lock_name((struct span){name, file->name_len})));
 }
 
 void lock_table__remove_waiter(struct applying *applying, uint32_t slot)
@@ -188,6 +190,7 @@ void lock_table__remove_waiter(struct applying *applying, uint32_t slot)
     lock_table__unsettle(applying, waiter->file);
     count_in_lock(table, lock, 0, -1);
     file->waiters_count--;
+    lock_table__count_claim(table, waiter, -1);
     queue->bypass_count -= waiter->may_bypass_queue;
     list_remove(&table->waiters, in_queue, &queue->waiters, slot);
     list_remove(&table->waiters, in_lock, &lock->waiters, slot);
@@ -225,6 +228,7 @@ uint32_t lock_table__put_waiter(struct lock_table *table, const struct claim *fr
     struct lock *lock = lock_at(table, file->lock);
     count_in_lock(table, lock, 0, 1);
     file->waiters_count++;
+    lock_table__count_claim(table, waiter, 1);
     queue->bypass_count += waiter->may_bypass_queue;
     list_append(&table->waiters, in_queue, &queue->waiters, slot);
     list_append(&table->waiters, in_lock, &lock->waiters, slot);

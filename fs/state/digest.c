@@ -89,6 +89,8 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
                                  piece->range.exclusive);
     }
     digest = mix(digest, claim->process_start);
+    if (claim->heir)
+        digest = mix(digest, claim->heir);
     digest = mix(mix(digest, claim->opener_pid), claim->opener_start);
     digest = mix(mix(digest, claim->pid_namespace.pid), claim->pid_namespace.start);
     digest = mix(digest, (uint64_t)claim->stamp_ms);
@@ -161,8 +163,11 @@ static uint64_t mix_ordinary_files(const struct lock_table *table, uint64_t dige
         digest = mix(mix(digest, (uint64_t)inode->mtime_ns), inode->list);
         digest = mix(digest, (uint64_t)inode->payer.account << 32 | inode->losses);
         digest = mix_learner(digest, inode->payer);
-        digest = mix(digest, (uint64_t)inode->was_locked_by_reader << 16 |
+        digest = mix(digest, (uint64_t)inode->awaits_name << 24 |
+                                 (uint64_t)inode->was_locked_by_reader << 16 |
                                  (uint64_t)inode->role << 1 | inode->was_locked);
+        if (inode->inherited_lock)
+            digest = mix(digest, inode->inherited_lock);
         char page[LIMIT_CONTENT_BYTES];
         for (size_t at = 0, len = sizeof page; len == sizeof page; at += len) {
             len = lock_table_read_inode(table, inode->id, at, page, sizeof page);

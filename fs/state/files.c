@@ -94,20 +94,46 @@ uint32_t lock_table__locks_of(const struct lock_table *table, const struct inode
 {
     char buffer[INODE_LOCK_NAME_BYTES];
     const uint32_t lock = lock_table__lock(table, inode->lock);
-    return lock ? lock_table__file(table, lock, inode_lock_name(inode->id, buffer)) : 0;
+    return lock ? lock_table__file(table, lock, inode_lock_name(lock_number_of(inode), buffer)) : 0;
 }
 
-void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
+/* 0: the claim is not on an ordinary file. */
+static uint64_t lock_number_of_claim(const struct lock_table *table, const struct claim *claim)
 {
     const struct file *file = file_at(table, claim->file);
     char name[INODE_LOCK_NAME_BYTES];
     if (!file->locks_inode)
-        return;
+        return 0;
     chunks_read(&table->chunks, file->name, 0, name, file->name_len);
-    const uint32_t slot =
-        lock_table__inode(table, inode_of_lock_name((struct span){name, file->name_len}));
+    return inode_of_lock_name((struct span){name, file->name_len});
+}
+
+uint32_t lock_table__inode_of_claim(const struct lock_table *table, const struct claim *claim)
+{
+    const uint64_t number = lock_number_of_claim(table, claim);
+    const uint32_t slot = lock_table__inode(table, claim->heir ? claim->heir : number);
+    return slot && lock_number_of(inode_at(table, slot)) == number ? slot : 0;
+}
+
+uint64_t lock_table__opened_id(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const uint64_t number = inode_of_lock_name(command->name);
+    return number && command->type == COMMAND_ACQUIRE && command->claim.heir &&
+                   lock_table_has_format(applying->table, FORMAT_0_10)
+               ? command->claim.heir
+               : number;
+}
+
+/* The holder may be writing the file that it has locked, or the one that has its name now. */
+void lock_table__count_loss(struct lock_table *table, const struct claim *claim)
+{
+    const uint32_t slot = lock_table__bearer(table, lock_number_of_claim(table, claim));
+    const uint32_t opened = lock_table__inode_of_claim(table, claim);
     if (slot)
         inode_at(table, slot)->losses++;
+    if (opened && opened != slot)
+        inode_at(table, opened)->losses++;
 }
 
 bool lock_table__has_manual_claim(const struct lock_table *table, const struct inode *inode)

@@ -24,23 +24,45 @@ int lock_table__make_top(struct applying *applying, struct lock *lock)
     return 0;
 }
 
+/* A locked inode cannot be deleted for room, so it is charged to its owner again. */
+static bool admit_lock(struct applying *applying, struct inode *inode)
+{
+    return inode->list == INODES_IN_USE ||
+           !lock_table__admit_growth(applying, inode, 1, inode->content_len);
+}
+
+/* A descriptor leads to its lock even after its own inode has ended, but not to the lock of a file
+ * that is closed to its user. */
+static int check_predecessor(struct applying *applying, const struct inode *bearer)
+{
+    const uint64_t id = lock_table__opened_id(applying);
+    const uint32_t slot = lock_table__inode(applying->table, id);
+    struct inode *opened = inode_at(applying->table, slot);
+    if (opened == bearer)
+        return 0;
+    if (slot ? lock_number_of(opened) != lock_number_of(bearer)
+             : id >= applying->table->next_id || !bearer->inherited_lock)
+        return -ESTALE;
+    if (!opened->claims_count &&
+        !lock_table__has_right_to_bearer(applying->command, opened, bearer, 4))
+        return -ESTALE;
+    return !slot || admit_lock(applying, opened) ? 0 : -ENOLCK;
+}
+
 int lock_table__check_lockable(struct applying *applying, const struct lock *lock)
 {
     const struct command *command = applying->command;
     const uint64_t id = inode_of_lock_name(command->name);
     if (!id)
         return lock->release == RELEASE_NEVER ? -ESTALE : 0;
-    const uint32_t slot = lock_table__inode(applying->table, id);
+    const uint32_t slot = lock_table__bearer(applying->table, id);
     struct inode *inode = inode_at(applying->table, slot);
     if (!slot || inode->lock != lock->id || lock->limit || command->claim.kind == CLAIM_CREATE)
         return -ESTALE;
     if (inode->role == ROLE_SUPERSEDED && inode->list != INODES_IN_USE)
         return -ESTALE;
-    /* A locked inode cannot be deleted for room, so it is charged to its owner again. */
-    if (inode->list != INODES_IN_USE &&
-        lock_table__admit_growth(applying, inode, 1, inode->content_len))
-        return -ENOLCK;
-    return 0;
+    const int error = check_predecessor(applying, inode);
+    return error ? error : admit_lock(applying, inode) ? 0 : -ENOLCK;
 }
 
 static int check_size(struct applying *applying, struct inode *inode, uint64_t size)
@@ -66,6 +88,10 @@ static int resize(struct applying *applying, uint32_t slot, uint64_t size)
     if ((size || inode->content_len) && lock_table__is_protected(applying, inode))
         return -EBUSY;
     lock_table__begin_change(table, slot);
+    /* A file that has had content is data, and is not removed as idle when it is empty. */
+    if ((size || inode->content_len) && inode->role == ROLE_FLOCK_FILE &&
+        lock_table_has_format(table, FORMAT_0_10))
+        inode->role = ROLE_NONE;
     lock_table__set_size(table, inode, (uint32_t)size);
     lock_table__review_lockfiles(table, inode);
     /* What another user has written must not run with the owner's rights. With direct I/O the

@@ -7,11 +7,11 @@
 
 #include "lock_table_internal.h"
 
-struct span inode_lock_name(uint64_t id, char *buffer)
+struct span inode_lock_name(uint64_t lock_number, char *buffer)
 {
     struct text name = {.data = buffer, .size = INODE_LOCK_NAME_BYTES};
     text_string(&name, "/");
-    text_number(&name, id);
+    text_number(&name, lock_number);
     return (struct span){buffer, name.len};
 }
 
@@ -33,6 +33,28 @@ uint64_t inode_of_lock_name(struct span name)
 uint32_t lock_table__inode(const struct lock_table *table, uint64_t id)
 {
     return id ? index_find(&table->inodes_by_id, offsetof(struct inode, id), id) : 0;
+}
+
+uint32_t lock_table__bearer(const struct lock_table *table, uint64_t lock_number)
+{
+    const uint32_t first = lock_table__inode(table, lock_number);
+    const struct inode *inode = inode_at(table, first);
+    if (!lock_number || (first && !inode->inherited_lock && inode->role != ROLE_PREDECESSOR))
+        return first;
+    return index_find(&table->bearers_by_inherited_lock, offsetof(struct inode, inherited_lock),
+                      lock_number);
+}
+
+void lock_table__set_lock_number(struct lock_table *table, uint32_t slot, uint64_t lock_number,
+                                 enum inode_role role)
+{
+    struct inode *inode = inode_at(table, slot);
+    if (inode->inherited_lock && inode->role != ROLE_PREDECESSOR)
+        index_remove(&table->bearers_by_inherited_lock, hash_number(inode->inherited_lock), slot);
+    inode->inherited_lock = lock_number == inode->id ? 0 : lock_number;
+    inode->role = (uint8_t)role;
+    if (inode->inherited_lock && inode->role != ROLE_PREDECESSOR)
+        index_add(&table->bearers_by_inherited_lock, hash_number(inode->inherited_lock), slot);
 }
 
 uint32_t lock_table__make_inode(struct lock_table *table, uint64_t id)
@@ -207,6 +229,7 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
     *ret_view = (struct inode_view){
         .id = id,
         .lock = inode->lock,
+        .lock_number = lock_number_of(inode),
         .parent = parent ? inode_at(table, parent)->id : 0,
         .maker = inode->maker,
         .losses = inode->losses,
@@ -223,6 +246,13 @@ bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct in
             inode->role != ROLE_NONE && inode->mode & MODE_STICKY && !inode->content_len,
     };
     return true;
+}
+
+bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
+                           struct inode_view *ret_view)
+{
+    const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(lock_name));
+    return lock_table_get_inode(table, inode_at(table, slot)->id, ret_view);
 }
 
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,

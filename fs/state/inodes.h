@@ -6,7 +6,8 @@
  * never reused. A name in a command refers to whatever has that name when the command is applied.
  *
  * Locks. flock and fcntl lock the inode, and not a name. Such a lock is a claim like any other, in
- * the lock of the top, on a name that no file can have: a slash and the inode's id.
+ * the lock of the top, on a name that no file can have: a slash and the inode's *lock
+ * number*. That is its id, unless it has inherited the lock of a removed file: see former_names.c.
  * As on a local disk, flock and fcntl do not conflict with each other, except in the root.
  *
  * The root is a top directory from CREATE_DEFAULT_DIRECTORY on. It is the only one that contains
@@ -37,9 +38,10 @@
 
 struct inode_view {
     uint64_t id;
-    uint64_t lock;   /* its top directory, in which it is locked */
-    uint64_t parent; /* the directory of its first name; 0: it has none */
-    uint64_t maker;  /* the node that made it; 0: none of this cluster */
+    uint64_t lock;        /* its top directory, in which it is locked */
+    uint64_t lock_number; /* for inode_lock_name() */
+    uint64_t parent;      /* the directory of its first name; 0: it has none */
+    uint64_t maker;       /* the node that made it; 0: none of this cluster */
     uint32_t losses;
     enum file_type type;
     uint32_t mode;
@@ -62,6 +64,9 @@ struct dentry_view {
 
 /* These return false and do not write `ret_view` if there is no such thing. */
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view);
+/* The newest of the inodes that are locked under a name. */
+bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
+                           struct inode_view *ret_view);
 /* The first name in a directory with an id above `after`. Fast if `after` still exists. */
 bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, uint64_t after,
                             struct dentry_view *ret_view);
@@ -117,8 +122,8 @@ bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id);
 enum { INODE_LOCK_NAME_BYTES = 21 };
 
 /* The name under which flock and fcntl claim an inode. `buffer` has INODE_LOCK_NAME_BYTES. */
-struct span inode_lock_name(uint64_t id, char *buffer);
-/* The inode whose locks have this name; 0 for any other name. */
+struct span inode_lock_name(uint64_t lock_number, char *buffer);
+/* The lock number in such a name; 0 for any other name. */
 uint64_t inode_of_lock_name(struct span name);
 /* The name of a claim as it is shown to users. For a lock on an inode that is a path from the lock
  * on, or `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */

@@ -477,12 +477,14 @@ bool lock_table__subject_of(const struct lock_table *table, const struct claim *
     chunks_read(&table->chunks, file->name, 0, buffer, name.len);
     ret_subject->uid = lock->uid;
     if (file->locks_inode) {
-        const uint32_t slot = lock_table__inode(table, inode_of_lock_name(name));
+        const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
         const struct inode *inode = inode_at(table, slot);
         dentry = inode->names.head ? inode->names.head : inode->former_name;
         if (!slot || !dentry)
             return false;
-        ret_subject->uid = inode->uid;
+        /* An unnamed file of a caller who only waits says nothing about the owner. */
+        const uint32_t opened = inode->links ? 0 : lock_table__inode_of_claim(table, claim);
+        ret_subject->uid = inode_at(table, opened ? opened : slot)->uid;
         ret_subject->has_other_names = inode->links > 1;
         name.len = 0;
     }

@@ -91,19 +91,21 @@ static uint32_t expire(struct applying *applying, uint32_t slot)
     return names;
 }
 
-static bool is_locked_by_reader(const struct lock_table *table, const struct inode *inode)
+/* Any other lock would have made the lockfile an ordinary file. */
+static bool is_locked(const struct lock_table *table, const struct inode *inode)
 {
-    return inode->was_locked_by_reader && lock_table__locks_of(table, inode);
+    return (inode->was_locked_by_reader || inode->inherited_lock) &&
+           lock_table__locks_of(table, inode);
 }
 
-/* A lockfile does not expire while a reader has locked it, or a file in it. Otherwise another
- * program could lock a new file of that name (rule C19). */
+/* A lockfile does not expire while a reader has locked it or a file in it, or anybody a
+ * predecessor. Otherwise another program could lock a new file of that name (rule C19). */
 static bool is_in_use(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t slot = inode->dentries.head;
-    while (slot && !is_locked_by_reader(table, inode_of_dentry(table, slot)))
+    while (slot && !is_locked(table, inode_of_dentry(table, slot)))
         slot = dentry_at(table, slot)->siblings.next;
-    return slot || is_locked_by_reader(table, inode);
+    return slot || is_locked(table, inode);
 }
 
 /* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */

@@ -88,7 +88,7 @@ static int make_manual(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    const uint32_t inode = lock_table__inode(table, inode_of_lock_name(command->name));
+    const uint32_t inode = lock_table__bearer(table, inode_of_lock_name(command->name));
     struct claim *claim = claim_at(table, slot);
     if (!slot)
         return command->token ? -ESTALE : -ENODATA;
@@ -100,7 +100,8 @@ static int make_manual(struct applying *applying, uint32_t slot)
         return -ENOSPC;
     if (!lock_table__admit_for(applying, claim->payer.account, POOL_MANUAL_CLAIMS, 1))
         return -EDQUOT;
-    if (inode && !lock_table__ensure_name(applying, inode))
+    if (inode &&
+        !lock_table__ensure_name(applying, inode, lock_table__inode_of_claim(table, claim)))
         return -ESTALE;
     lock_table__close_run(applying, claim->order, CAUSE_RELEASED);
     lock_table__detach_from_session(applying, slot);

@@ -68,7 +68,13 @@ static void remove_name(struct applying *applying, uint32_t slot, bool is_rememb
     count_link(applying, inode, -1);
 }
 
-bool lock_table__ensure_name(struct applying *applying, uint32_t slot)
+static bool is_for_manual_claim(const struct inode *inode)
+{
+    return inode->role == ROLE_FLOCK_FILE && inode->mode & MODE_STICKY && inode->links == 1 &&
+           !inode->content_len;
+}
+
+bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t opened)
 {
     struct lock_table *table = applying->table;
     const struct inode *inode = inode_at(table, slot);
@@ -76,24 +82,33 @@ bool lock_table__ensure_name(struct applying *applying, uint32_t slot)
     char buffer[LIMIT_NAME_BYTES];
     const struct span name = {buffer, former->name_len};
     if (!inode->former_name)
-        return inode->links;
+        return inode->links && (opened == slot || is_for_manual_claim(inode) ||
+                                lock_table__has_right_to_bearer(applying->command,
+                                                                inode_at(table, opened), inode, 2));
     chunks_read(&table->chunks, former->name, 0, buffer, name.len);
-    if (!lock_table__keeps_former_name(inode, name))
+    /* Data that somebody has removed do not come back. */
+    if (!opened || !lock_table__keeps_former_name(table, inode, name) ||
+        lock_table__exceeds(table, inode_at(table, opened)->content_len, 0))
         return false;
     const struct dentry dentry = {
-        .id = table->next_id++, .directory = former->directory, .inode = slot};
-    lock_table__drop_dentry(table, inode->former_name);
+        .id = table->next_id++, .directory = former->directory, .inode = opened};
+    if (opened == slot) {
+        lock_table__drop_dentry(table, inode->former_name);
+    } else {
+        lock_table__pass_lock(table, slot, opened);
+        lock_table__relist(table, slot);
+    }
     lock_table__put_dentry(table, &dentry, name);
     lock_table__touch_inode(inode_at(table, dentry.directory), applying->command);
-    count_link(applying, slot, 1);
+    inode_at(table, opened)->awaits_name = false;
+    count_link(applying, opened, 1);
     return true;
 }
 
 void lock_table__unlink_if_sticky(struct applying *applying, uint32_t slot)
 {
     const struct inode *inode = inode_at(applying->table, slot);
-    if (inode->role == ROLE_FLOCK_FILE && inode->mode & MODE_STICKY && inode->links == 1 &&
-        !inode->content_len)
+    if (is_for_manual_claim(inode))
         remove_name(applying, inode->names.head, true);
 }
 
@@ -102,6 +117,7 @@ void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
     /* Locks refer to the id, so a locked inode keeps it. */
     if (lock_table__locks_of(table, inode_at(table, inode)))
         return;
+    lock_table__set_lock_number(table, inode, 0, inode_at(table, inode)->role);
     index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
     inode_at(table, inode)->id = table->next_id++;
     index_add(&table->inodes_by_id, hash_number(inode_at(table, inode)->id), inode);
@@ -113,7 +129,11 @@ void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const uint32_t inode = dentry_at(table, slot)->inode;
-    remove_name(applying, slot, false);
+    const struct inode *file = inode_at(table, inode);
+    /* A lock that is in use must pass to the next file of this name (rule C22). */
+    remove_name(applying, slot,
+                lock_table_has_format(table, FORMAT_0_10) && lock_table__locks_of(table, file) &&
+                    lock_table__keeps_former_name(table, file, (struct span){"", 0}));
     lock_table__renumber_inode(table, inode);
 }
 
@@ -172,8 +192,8 @@ static void describe_inode(struct applying *applying, struct inode *inode,
     inode->payer = lock_table__sender(applying);
 }
 
-/* Makes a new file, or reuses the flock file `slot`, which keeps its owner. */
-static uint32_t make_inode(struct applying *applying, const struct inode *directory, uint32_t slot)
+/* Makes a new file, or in format 13 reuses the flock file `slot`, which keeps its owner. */
+static uint32_t make_inode(struct applying *applying, uint32_t directory, uint32_t slot)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
@@ -188,10 +208,13 @@ static uint32_t make_inode(struct applying *applying, const struct inode *direct
     /* These users may still have it open. */
     const uint32_t readers = inode->mode & MODE_OTHERS_READ;
     if (is_new || inode->uid == command->uid)
-        describe_inode(applying, inode, directory);
+        describe_inode(applying, inode, inode_at(table, directory));
     inode->mode |= readers;
     if (inode->lock == LOCK_TABLE_ROOT && inode->type == FILE_PLAIN && !command->file.exclusive)
         inode->role = ROLE_FLOCK_FILE;
+    inode->awaits_name = command->file.unnamed && inode->role == ROLE_FLOCK_FILE &&
+                         lock_table_has_format(table, FORMAT_0_10);
+    lock_table__inherit(applying, directory, slot);
     inode->links = 1;
     lock_table__touch_inode(inode, command);
     lock_table__set_size(table, inode, (uint32_t)command->file.data.len);
@@ -213,8 +236,11 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
         return -EPERM;
     if (command->file.type == FILE_DIRECTORY && lock_table__depth(table, directory) >= LIMIT_DEPTH)
         return -ENAMETOOLONG;
-    const uint32_t former = lock_table__inode_to_reuse(applying, directory);
-    int error = former ? 0 : lock_table__drop_former_name(applying, directory);
+    const bool inherits = lock_table_has_format(table, FORMAT_0_10);
+    const uint32_t former = inherits ? 0 : lock_table__inode_to_reuse(applying, directory);
+    int error = inherits ? lock_table__check_former_name(applying, directory)
+                : former ? 0
+                         : lock_table__take_former_name(applying, directory, 0);
     if (error)
         return error;
     const struct inode *again = inode_at(table, former);
@@ -232,12 +258,12 @@ static int create(struct applying *applying, uint32_t directory, uint32_t *ret_i
     }
     if (error)
         return error;
-    *ret_inode = make_inode(applying, inode_at(table, directory), former);
+    *ret_inode = make_inode(applying, directory, former);
     add_name(applying, directory, *ret_inode);
     struct inode *made = inode_at(table, *ret_inode);
     if (command->file.unnamed && made->role == ROLE_FLOCK_FILE &&
         lock_table_has_format(table, FORMAT_0_10)) {
-        /* Callers that race must get one inode, and not supersede each other's. */
+        /* The file exists only to be locked, and so does its heir. */
         made->was_locked = true;
         remove_name(applying, made->names.head, true);
     }
@@ -265,7 +291,7 @@ static int link_name(struct applying *applying, uint32_t directory, uint32_t *re
         return -EMLINK;
     int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
     if (!error)
-        error = lock_table__drop_former_name(applying, directory);
+        error = lock_table__take_former_name(applying, directory, slot);
     if (error)
         return error;
     inode_at(table, slot)->role = ROLE_NONE;
@@ -317,7 +343,8 @@ static int unlink_name(struct applying *applying, uint32_t directory)
     if (error)
         return error;
     lock_table__note_if_taken(applying, slot);
-    remove_name(applying, slot, lock_table__keeps_former_name(inode, command->name));
+    remove_name(applying, slot,
+                lock_table__keeps_former_name(applying->table, inode, command->name));
     return 0;
 }
 
@@ -386,7 +413,7 @@ static int rename_name(struct applying *applying, uint32_t directory)
         return 0;
     error = check_move(applying, source, directory, target);
     if (!error)
-        error = lock_table__drop_former_name(applying, directory);
+        error = lock_table__take_former_name(applying, directory, inode);
     if (error)
         return error;
     lock_table__touch_inode(inode_at(table, from), command);
@@ -455,7 +482,11 @@ struct command_result lock_table__change_file(struct applying *applying)
 /* Whether somebody else has begun to use a file whose creation is being undone. */
 static bool is_adopted(const struct lock_table *table, const struct inode *inode)
 {
-    return lock_table__locks_of(table, inode) || inode->dentries.head ||
+    /* The lock of a predecessor stays with the name, unless the file has another name. */
+    const bool is_locked = inode->inherited_lock && inode->links == 1
+                               ? inode->claims_count
+                               : lock_table__locks_of(table, inode);
+    return is_locked || inode->dentries.head ||
            (inode->type == FILE_PLAIN && inode->links == 1 && inode->content_len);
 }
 

@@ -6,10 +6,16 @@
 
 static const size_t in_list = offsetof(struct inode, in_list);
 
+static bool is_locked(const struct lock_table *table, const struct inode *inode)
+{
+    return inode->role == ROLE_PREDECESSOR ? inode->claims_count
+                                           : lock_table__locks_of(table, inode);
+}
+
 void lock_table__list_inode(struct lock_table *table, uint32_t slot)
 {
     struct inode *inode = inode_at(table, slot);
-    const bool in_use = inode->links || lock_table__locks_of(table, inode);
+    const bool in_use = inode->links || is_locked(table, inode);
     inode->list = in_use               ? INODES_IN_USE
                   : inode->content_len ? INODES_ORPHANED
                                        : INODES_ORPHANED_EMPTY;
@@ -48,6 +54,7 @@ void lock_table__end_inode(struct lock_table *table, uint32_t slot)
         lock_table__drop_dentry(table, inode->former_name);
     lock_table__begin_change(table, slot);
     lock_table__set_size(table, inode, 0);
+    lock_table__set_lock_number(table, slot, 0, ROLE_NONE);
     index_remove(&table->inodes_by_id, hash_number(inode->id), slot);
     slab_give(&table->inodes, slot);
 }
@@ -98,18 +105,34 @@ void lock_table__end_orphans(struct lock_table *table, uint64_t used_before)
         lock_table__end_inode(table, slot);
 }
 
-void lock_table__locks_changed(struct lock_table *table, struct span name)
+void lock_table__relist(struct lock_table *table, uint32_t slot)
 {
-    const uint32_t slot = lock_table__inode(table, inode_of_lock_name(name));
-    if (!slot)
-        return;
     lock_table__begin_change(table, slot);
     lock_table__end_change(table, slot);
 }
 
-void lock_table__note_locked(struct lock_table *table, struct span name, bool by_reader)
+void lock_table__locks_changed(struct lock_table *table, struct span name)
 {
-    const uint32_t slot = lock_table__inode(table, inode_of_lock_name(name));
+    const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
+    if (slot)
+        lock_table__relist(table, slot);
+}
+
+void lock_table__count_claim(struct lock_table *table, const struct claim *claim, int change)
+{
+    const uint32_t slot = lock_table__inode_of_claim(table, claim);
+    struct inode *inode = inode_at(table, slot);
+    if (!slot)
+        return;
+    inode->claims_count += (uint32_t)change;
+    if (inode->role == ROLE_PREDECESSOR &&
+        is_locked(table, inode) != (inode->list == INODES_IN_USE))
+        lock_table__relist(table, slot);
+}
+
+void lock_table__note_locked(struct lock_table *table, uint64_t id, bool by_reader)
+{
+    const uint32_t slot = lock_table__inode(table, id);
     struct inode *inode = inode_at(table, slot);
     if (!slot || inode->was_locked)
         return;

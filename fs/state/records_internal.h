@@ -122,11 +122,12 @@ struct lock {
     struct queue queue; /* where the limit is a number */
 };
 
-/* The role of an inode in the rules of flock_files.c. */
+/* The role of an inode in the rules of flock_files.c and former_names.c. */
 enum inode_role {
     ROLE_NONE,
-    ROLE_FLOCK_FILE, /* it was created in the root without O_EXCL, and has never been linked */
+    ROLE_FLOCK_FILE, /* it was created in the root without O_EXCL, and was never linked or filled */
     ROLE_SUPERSEDED, /* its former name was given to something else, so it cannot be locked */
+    ROLE_PREDECESSOR, /* it shares its lock with a later file of its former name */
 };
 
 /* An ordinary file, see inodes.h. */
@@ -144,10 +145,14 @@ struct inode {
     uint8_t role;
     bool was_locked;           /* a user who may write it has locked it or waited for it */
     bool was_locked_by_reader; /* another user has */
-    bool is_idle;              /* it is in `idle_files` of its account */
+    bool awaits_name; /* LOCKFS_O_UNNAMED has made it, and no removed file had its lock in use */
+    bool is_idle;     /* it is in `idle_files` of its account */
     struct link in_idle;
-    uint32_t former_name; /* a dentry; 0: none */
-    uint64_t lock;        /* an id: an orphan may outlast its lock */
+    uint32_t former_name;    /* a dentry; 0: none */
+    uint32_t claims_count;   /* the claims and waiters whose callers have opened this inode */
+    uint64_t inherited_lock; /* see lock_number_of() */
+    struct chain by_inherited_lock;
+    uint64_t lock; /* an id: an orphan may outlast its lock */
     uint64_t maker;
     uint64_t last_use; /* if it has no name: `next_id` at its last use */
     int64_t mtime_ns;
@@ -317,6 +322,7 @@ struct claim {
     uint64_t owner; /* of fcntl */
     uint64_t process_start;
     uint64_t opener_start;
+    uint64_t heir;                      /* as in its ACQUIRE */
     struct pid_namespace pid_namespace; /* of `pid`: of a claim by creating */
     int64_t stamp_ms;
     uint64_t start; /* of a request or waiter: the bytes that it asks for */
@@ -434,6 +440,7 @@ struct lock_table {
     struct index files_by_id;
     struct index files_by_name;
     struct index inodes_by_id;
+    struct index bearers_by_inherited_lock;
     struct index dentries_by_id;
     struct index dentries_by_name;
     struct index dentries_by_maker;
@@ -499,6 +506,12 @@ static inline struct file *file_at(const struct lock_table *table, uint32_t slot
 static inline struct inode *inode_at(const struct lock_table *table, uint32_t slot)
 {
     return SLAB_ITEM(struct inode, &table->inodes, slot);
+}
+
+/* The number in the name under which an inode is locked. */
+static inline uint64_t lock_number_of(const struct inode *inode)
+{
+    return inode->inherited_lock ? inode->inherited_lock : inode->id;
 }
 
 /* How much an inode counts in the limit of files. */

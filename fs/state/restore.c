@@ -289,6 +289,7 @@ static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *m
         .seq = message->seq,
         .owner = message->owner,
         .process_start = message->process_start,
+        .heir = message->heir,
         .opener_start = message->opener_start,
         .pid_namespace = {message->namespace_pid, message->namespace_start},
         .stamp_ms = (int64_t)message->stamp_ms,

@@ -27,6 +27,9 @@ bool lock_table__save_inode(const struct lock_table *table, struct lock_table_cu
     ret_message->role = inode->role;
     ret_message->was_locked = inode->was_locked;
     ret_message->was_locked_by_reader = inode->was_locked_by_reader;
+    ret_message->inherited_lock = inode->inherited_lock;
+    ret_message->is_claimed = inode->role == ROLE_PREDECESSOR && inode->claims_count;
+    ret_message->awaits_name = inode->awaits_name;
     ret_message->last_use = inode->last_use;
     ret_message->mtime_ns = (uint64_t)inode->mtime_ns;
     ret_message->ctime_ms = (uint64_t)inode->stamp_ms;
@@ -68,6 +71,19 @@ bool lock_table__save_dentry(const struct lock_table *table, struct lock_table_c
     return true;
 }
 
+static bool has_valid_role(const struct lock_table *table, const lockfs_SnapshotInode *message)
+{
+    const uint64_t inherited = message->inherited_lock;
+    if (inherited && (inherited >= table->next_id || message->lock != LOCK_TABLE_ROOT ||
+                      message->type == FILE_DIRECTORY))
+        return false;
+    if (message->role == ROLE_PREDECESSOR)
+        return !message->links && message->type != FILE_DIRECTORY;
+    return message->role <= ROLE_SUPERSEDED &&
+           !lock_table__bearer(table, inherited ? inherited : message->id) &&
+           (!message->role || ((message->type == FILE_PLAIN || inherited) && message->links <= 1));
+}
+
 static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode *message)
 {
     const struct inode_list all = lock_table__all_inodes(table);
@@ -79,8 +95,7 @@ static bool is_inode(const struct lock_table *table, const lockfs_SnapshotInode 
     return message->id && message->id < table->next_id && message->lock &&
            message->last_use < table->next_id && !lock_table__inode(table, message->id) &&
            message->type <= FILE_DIRECTORY && message->mode <= 07777 &&
-           message->role <= ROLE_SUPERSEDED &&
-           (!message->role || (message->type == FILE_PLAIN && message->links <= 1)) &&
+           has_valid_role(table, message) &&
            (message->type != FILE_DIRECTORY || message->links <= 1) &&
            message->size <= inode_size_max(message->type) && all.files < table->limits.files &&
            message->links <= table->limits.files - all.files &&
@@ -100,14 +115,28 @@ static void put_inode(struct lock_table *table, const lockfs_SnapshotInode *mess
     inode->links = message->links;
     inode->losses = message->losses;
     inode->maker = message->maker;
-    inode->role = (uint8_t)message->role;
+    lock_table__set_lock_number(table, slot, message->inherited_lock, message->role);
     inode->was_locked = message->was_locked;
     inode->was_locked_by_reader = message->was_locked_by_reader;
+    inode->awaits_name = message->awaits_name;
     inode->last_use = message->last_use;
     inode->mtime_ns = (int64_t)message->mtime_ns;
     inode->stamp_ms = (int64_t)message->ctime_ms;
     lock_table__set_size(table, inode, message->size);
+    /* The list depends on the claims, which are counted only when all inodes are there. */
+    inode->claims_count = message->is_claimed;
     lock_table__list_inode(table, slot);
+    inode->claims_count = 0;
+}
+
+static void count_claims(struct lock_table *table, const struct slab *claims)
+{
+    for (uint32_t slot = 1; slot <= claims->touched; slot++) {
+        const struct claim *claim = slab_at(claims, slot);
+        const uint32_t inode = claim->kind ? lock_table__inode_of_claim(table, claim) : 0;
+        if (inode)
+            inode_at(table, inode)->claims_count++;
+    }
 }
 
 bool lock_table__restore_inode(struct lock_table *table, struct lock_table_restoring *restoring,
@@ -119,6 +148,10 @@ bool lock_table__restore_inode(struct lock_table *table, struct lock_table_resto
         return false;
     if (!message->offset)
         put_inode(table, message);
+    if (!message->offset && lock_table__all_inodes(table).count == restoring->expected.inodes) {
+        count_claims(table, &table->claims);
+        count_claims(table, &table->waiters);
+    }
     const struct inode *inode = inode_at(table, lock_table__inode(table, message->id));
     const uint32_t rest = inode->content_len - message->offset;
     if (content.len != (rest < LIMIT_CONTENT_BYTES ? rest : LIMIT_CONTENT_BYTES))
@@ -172,6 +205,8 @@ bool lock_table__are_inodes_restored(const struct lock_table *table,
             links++;
         /* The check of the depth also refuses directories that contain each other. */
         if (links != inode->links ||
+            (inode->role == ROLE_PREDECESSOR &&
+             (inode->former_name || !inode->claims_count == (inode->list == INODES_IN_USE))) ||
             (inode->subdirectories && dentry_at(table, inode->names.head)->lockfile.session) ||
             (inode->type == FILE_DIRECTORY && lock_table__depth(table, slot) > LIMIT_DEPTH))
             return false;

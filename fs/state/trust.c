@@ -51,11 +51,15 @@ static bool covers_name(const struct applying *applying, const struct inode *dir
 }
 
 /* An inode is covered by any of its names. One without a name is covered by its top directory, or
- * because the learner has made it. */
+ * because the learner has made it. A predecessor is covered if its bearer is. */
 static bool covers_inode(const struct applying *applying, const struct inode *inode)
 {
     const struct lock_table *table = applying->table;
     const uint32_t lock = lock_table__lock(table, inode->lock);
+    const uint32_t bearer =
+        inode->role == ROLE_PREDECESSOR ? lock_table__bearer(table, lock_number_of(inode)) : 0;
+    if (bearer)
+        inode = inode_at(table, bearer);
     for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next)
         if (covers(applying, lock, slot, no_name))
             return true;
@@ -234,8 +238,10 @@ static bool may_acquire(const struct applying *applying)
     const struct command *command = applying->command;
     const uint32_t lock = lock_table__lock(applying->table, command->lock);
     const uint64_t id = inode_of_lock_name(command->name);
+    const uint32_t bearer = lock_table__bearer(applying->table, id);
     if (id)
-        return may_change_inode(applying, inode_of(applying, id));
+        return (!bearer || covers_inode(applying, inode_at(applying->table, bearer))) &&
+               may_change_inode(applying, inode_of(applying, lock_table__opened_id(applying)));
     /* Where the limit is a number, a claim on any name takes the lock itself. */
     return !lock || (is_valid_name(applying, command->lock) &&
                      covers(applying, lock, 0,
@@ -329,16 +335,25 @@ static bool may_move_name(const struct applying *applying, uint64_t directory, s
                       !others_rely_on(applying, inode) && !others_wait_in_root(applying, inode));
 }
 
-/* The holder of a flock file keeps it when it is unlinked (rule C22). A protected lockfile gives
- * EBUSY, as on any node. */
+/* The holder of a file in the root keeps its lock when it is unlinked (rule C22). A protected
+ * lockfile gives EBUSY, as on any node. */
 static bool may_unlink(const struct applying *applying)
 {
     const struct command *command = applying->command;
     const struct inode *inode = inode_named(applying, command->inode, command->name);
     return !inode || (covers_name(applying, inode_of(applying, command->inode), command->name) &&
-                      (lock_table__keeps_former_name(inode, command->name) ||
+                      (lock_table__keeps_former_name(applying->table, inode, command->name) ||
                        (!others_hold(applying, lock_table__locks_of(applying->table, inode)) &&
                         !others_wait_in_root(applying, inode))));
+}
+
+/* A lockfile with another name would take an inherited lock away from this one (rule C22). */
+static bool may_break(const struct applying *applying)
+{
+    const struct inode *inode = inode_of(applying, applying->command->inode);
+    return may_change_inode(applying, inode) &&
+           !(inode && inode->inherited_lock && inode->links > 1 &&
+             lock_table__locks_of(applying->table, inode));
 }
 
 static bool may_undo(const struct applying *applying)
@@ -351,8 +366,8 @@ static bool may_undo(const struct applying *applying)
             !lock_table__is_protected_from_node(applying, inode));
 }
 
-/* Locks are advisory, so contents may be written whoever holds them. But a flock file that is
- * unlinked would forget its name if it were filled (rule C22). */
+/* Locks are advisory, so contents may be written whoever holds them. But in format 13 a flock file
+ * that is unlinked would forget its name if it were filled (rule C22). */
 static bool may_write(const struct applying *applying, bool fills)
 {
     const struct inode *inode = inode_of(applying, applying->command->inode);
@@ -360,7 +375,7 @@ static bool may_write(const struct applying *applying, bool fills)
         return true;
     const uint32_t file = lock_table__locks_of(applying->table, inode);
     return covers_inode(applying, inode) &&
-           !(fills && inode->former_name &&
+           !(fills && inode->former_name && !lock_table_has_format(applying->table, FORMAT_0_10) &&
              (others_hold(applying, file) || file_at(applying->table, file)->waiters_count));
 }
 
@@ -497,7 +512,7 @@ static bool is_allowed(const struct applying *applying)
     case COMMAND_FILE_UNDO:
         return may_undo(applying);
     case COMMAND_FILE_BREAK:
-        return may_change_inode(applying, inode_of(applying, command->inode));
+        return may_break(applying);
     case COMMAND_BEGIN_RUN:
         return may_begin_run(applying);
     case COMMAND_FORGET_JOB:

@@ -29,7 +29,8 @@ static uint64_t database_of_file(const struct lock_table *table, uint64_t id)
     struct inode_view inode;
     if (!lock_table_get_inode(table, id, &inode) || !inode.parent)
         return 0;
-    const struct span path = lock_table_shown_name(table, inode_lock_name(id, lock_name), buffer);
+    const struct span path =
+        lock_table_shown_name(table, inode_lock_name(inode.lock_number, lock_name), buffer);
     size_t start = path.len;
     while (start && path.data[start - 1] != '/')
         start--;
@@ -46,7 +47,7 @@ static void add_changed(const struct lock_table *table, struct changed_files *fi
     assert(files->count < sizeof files->files / sizeof *files->files);
     struct changed_file *file = &files->files[files->count++];
     file->lock = inode.lock;
-    file->name_len = inode_lock_name(inode.id, file->name).len;
+    file->name_len = inode_lock_name(inode.lock_number, file->name).len;
     file->is_database = is_database;
 }
 

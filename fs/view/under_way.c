@@ -49,8 +49,7 @@ static void mark_name(struct requests *requests, uint64_t lock, struct span name
     requests->under_way.marks[place_of_lock(lock)] = index;
     /* Such a file may lose its name with its last claim (rule C27). */
     struct inode_view file;
-    if (lock_table_get_inode(requests->table, inode_of_lock_name(name), &file) &&
-        file.is_for_manual_claim)
+    if (lock_table_get_bearer(requests->table, name, &file) && file.is_for_manual_claim)
         requests->under_way.files = requests->under_way.names = index;
 }
 

@@ -408,6 +408,7 @@ static size_t forge_command(struct forger *forger, char *buffer)
         command.name = (struct span){target.lock.name, target.lock.name_len};
     } else if (command.type == COMMAND_ACQUIRE && target.dentry.inode && !target.is_own) {
         command.name = inode_lock_name(choose_inode(forger, &target), target.name);
+        command.claim.heir = one_in(forger, 4) ? near(forger, choose_inode(forger, &target)) : 0;
     } else {
         command.name =
             choose_name(forger, &target, (struct span){target.claim.name, target.claim.name_len});

@@ -290,13 +290,16 @@ static uint64_t digest_guarded(const struct scene *scene)
     return mix_cluster(scene, mix_manual_claims_and_job(scene, digest));
 }
 
-/* The name of the flock file may be unlinked, but must lead to no other inode. */
+/* The name of the flock file may be unlinked, but must lead to no other lock. */
 static bool has_second_flock_file(const struct scene *scene)
 {
     struct claim_view claim = {.token = 0};
     const uint64_t id = scene_find(scene, "/flock");
     lock_table_next_claim(table_of(scene), LOCK_TABLE_ROOT, 0, &claim);
-    return id && id != inode_of_lock_name((struct span){claim.name, claim.name_len});
+    struct inode_view file;
+    return id &&
+           (!lock_table_get_inode(table_of(scene), id, &file) ||
+            file.lock_number != inode_of_lock_name((struct span){claim.name, claim.name_len}));
 }
 
 const char *scene_harm(struct scene *scene)
@@ -309,7 +312,7 @@ const char *scene_harm(struct scene *scene)
         if (nodes_token(scene->nodes, &scene->held[i], &token) != 0)
             return "a claim of a voter has ended";
     if (has_second_flock_file(scene))
-        return "the name of a locked flock file leads to another inode";
+        return "the name of a locked flock file leads to another lock";
     return digest_guarded(scene) == scene->guarded
                ? NULL
                : "a setting, a member, a term, a wait, a manual claim, a job or a file has changed";

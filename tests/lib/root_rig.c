@@ -197,7 +197,9 @@ int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool wai
     const uint64_t lock = root_stat(inode).lock;
     struct command command = table_bench_acquire(lock ? lock : LOCK_TABLE_ROOT, "", handle, kind,
                                                  CLAIM_EXCLUSIVE, waits);
-    command.name = inode_lock_name((uint64_t)inode, buffer);
+    const uint64_t number = lock ? root_stat(inode).lock_number : (uint64_t)inode;
+    command.name = inode_lock_name(number, buffer);
+    command.claim.heir = number == (uint64_t)inode ? 0 : (uint64_t)inode;
     command.claim.owner = handle;
     command.claim.by_reader = root.only_reads;
     command.claim.range_end = UINT64_MAX;

@@ -45,7 +45,7 @@ def removed_while_locked(node):
     a.unlink(path)
     t.same((os.path.exists(path), "removed" in os.listdir(node.mount), a.fstat(fa).st_nlink), (False, False, 0),
            "unlink of a locked file takes its name away")
-    for what, call, *args in (("O_EXCL", c.acquire), ("mkdir", c.mkdir), ("symlink", c.symlink, "x")):
+    for what, call, *args in (("mkdir", c.mkdir), ("symlink", c.symlink, "x")):
         t.fails("EEXIST", what + " of the name of a removed file that is still locked", call, *args, path)
     fc = c.plain(path)
     t.fails("EAGAIN", "flock of a name that was created anew while the removed file is locked", c.flock, fc, TRY)
@@ -58,10 +58,33 @@ def removed_while_locked(node):
     t.fails("EAGAIN", "flock by an old descriptor while a new one holds", c.flock, fc, TRY)
     a.unlink(path)
     a.flock(fa, t.UNLOCK)
-    a.acquire(path)
-    t.fails("ESTALE", "flock by an old descriptor after O_EXCL has made the name", c.flock, fc, TRY)
+    a.flock(a.acquire(path), TRY)
+    t.fails("EAGAIN", "flock by an old descriptor while a file by O_EXCL is held", c.flock, fc, TRY)
+    fb = b.plain(path + ".new")
+    a.unlink(path)
+    os.rename(path + ".new", path)
+    t.fails("EAGAIN", "flock of an open file that was moved to the name of a held one", b.flock, fb, TRY)
     for agent in (a, b, c):
         agent.kill()
+
+
+def closed_beside_fcntl(node):
+    other = t.Agent()
+    for locked, what in enumerate(("removed", "new")):
+        path = node.path("fcntl-" + what)
+        fds = [os.open(path, os.O_CREAT | os.O_RDWR)]
+        os.write(fds[0], b"old")
+        os.unlink(path)
+        fds.append(os.open(path, os.O_CREAT | os.O_RDWR))
+        t.same([os.pread(fd, 9, 0) for fd in fds], [b"old", b""], "each of two files of one name has its content")
+        t.fcntl.lockf(fds[locked], TRY)
+        os.close(fds[1 - locked])
+        t.fails("EAGAIN", "flock while fcntl holds the %s file, and the other is closed" % what,
+                other.flock_file, path, TRY)
+        os.close(os.dup(fds[locked]))
+        t.ok(isinstance(t.outcome(other.flock_file, path, TRY), int), "a close of the %s file itself unlocks" % what)
+        os.close(fds[locked])
+    other.kill()
 
 
 def two_users(node):
@@ -95,7 +118,7 @@ def removed_while_listed(node):
 
 def test():
     node = t.Node().start()
-    for part in (files_and_locks, removed_while_locked, two_users, removed_while_listed):
+    for part in (files_and_locks, removed_while_locked, closed_beside_fcntl, two_users, removed_while_listed):
         t.note(part.__name__)
         part(node)
 

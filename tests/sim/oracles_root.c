@@ -11,6 +11,8 @@
  *  - No member is removed without force while it has a lockfile.
  *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
  *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
+ *    Only a link can take the lock away from the name.
+ *  - A file that is created is a new inode.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -42,6 +44,9 @@ struct known_name {
 
 struct root_oracle {
     struct known_name names[ROOT_NAMES];
+    uint64_t newest_inode;
+    /* By name: files up to this id may have another lock than later ones. */
+    uint64_t diverted_up_to[ROOT_NAMES];
     struct boot *boots;
     size_t boots_count, boots_capacity;
     size_t logged_boots[SIM_IDS_MAX]; /* by node: of its last incarnation */
@@ -175,7 +180,8 @@ static bool is_locked(const struct lock_table *table, uint64_t inode)
     struct inode_view file;
 
     return lock_table_get_inode(table, inode, &file) &&
-           lock_table_prev_claim_on(table, file.lock, inode_lock_name(inode, buffer), 0, &claim);
+           lock_table_prev_claim_on(table, file.lock, inode_lock_name(file.lock_number, buffer), 0,
+                                    &claim);
 }
 
 static void check_gone(struct sim *sim, const struct lock_table *table,
@@ -246,6 +252,29 @@ static void check_left(struct sim *sim, uint64_t node)
                      i);
 }
 
+/* The name `number` now leads to `inode`, or to nothing (0). */
+static void note_succession(struct sim *sim, const struct lock_table *table,
+                            const struct command *command, unsigned number, uint64_t inode)
+{
+    struct root_oracle *oracle = oracle_of(sim);
+    struct inode_view before;
+
+    if (inode != 0 && inode <= oracle->newest_inode && command->type == COMMAND_FILE_CREATE &&
+        lock_table_has_format(table, FORMAT_0_10))
+        sim_fail(sim, SIM_SAFETY, "name %u is created with the old inode %" PRIu64, number, inode);
+    if (inode > oracle->newest_inode)
+        oracle->newest_inode = inode;
+    if (lock_table_get_inode(table, oracle->names[number].inode, &before) && before.links != 0)
+        oracle->diverted_up_to[number] = oracle->newest_inode;
+}
+
+static bool must_exclude(struct sim *sim, const struct program *program)
+{
+    return program->is_flock_file &&
+           (program->name >= ROOT_NAMES ||
+            tree_ordinary_id(program->inode) > oracle_of(sim)->diverted_up_to[program->name]);
+}
+
 void oracle_root_entry(struct sim *sim, const struct lock_table *table,
                        const struct command *command, const struct command_result *result)
 {
@@ -259,8 +288,9 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
     if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT)
         check_left(sim, command->member.id);
     if (command->type == COMMAND_ACQUIRE)
-        note_acquire(sim, inode_of_lock_name(command->name), command->claim.by_reader,
-                     result->error);
+        note_acquire(sim,
+                     command->claim.heir ? command->claim.heir : inode_of_lock_name(command->name),
+                     command->claim.by_reader, result->error);
     for (unsigned i = 0; i < ROOT_NAMES; i++) {
         struct name name = {.text = ""};
         root_set_name(&name, i);
@@ -270,6 +300,7 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
             note_within(oracle, table, command, &oracle->names[i]);
             continue;
         }
+        note_succession(sim, table, command, i, inode);
         if (oracle->names[i].inode != 0)
             check_gone(sim, table, command, i);
         oracle->names[i] = (struct known_name){.inode = 0};
@@ -286,11 +317,11 @@ void oracle_root_locked(struct server *server, const struct program *program)
         sim_fail(sim, SIM_SAFETY,
                  "a program on server %" PRIu64 " locks a file whose name has expired", server->id);
     sim->stats->flock_files_locked += program->is_flock_file;
-    for (unsigned slot = 0; slot < SIM_SERVERS_MAX && program->is_flock_file; slot++) {
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX && must_exclude(sim, program); slot++) {
         struct server *there = &sim->servers[slot];
         for (unsigned i = 0; there->state == SERVER_UP && i < FILES_PROGRAMS; i++) {
             const struct program *other = &callers_of(there)->ordinary.programs[i];
-            if (other != program && other->step == PROGRAM_INSIDE && other->is_flock_file &&
+            if (other != program && other->step == PROGRAM_INSIDE && must_exclude(sim, other) &&
                 other->name == program->name && oracle_program_holds(there, other) &&
                 oracle_program_holds(server, program))
                 sim_fail(sim, SIM_SAFETY,

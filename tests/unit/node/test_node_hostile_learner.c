@@ -274,8 +274,15 @@ static void test_files(void)
          0,
          {COMMAND_FILE_UNLINK, .inode = id(""), .name = NAME("flock")}},
         {"fill an unlinked, locked flock file",
-         EPERM,
+         0,
          {COMMAND_FILE_WRITE, .inode = id("/flock"), .file.offset = 2000, .file.data = NAME("x")}},
+        {"put a symbolic link in its place",
+         EEXIST,
+         {COMMAND_FILE_CREATE, .inode = id(""), .name = NAME("flock"), .file.type = FILE_SYMLINK,
+          .file.exclusive = true, .file.data = NAME("x")}},
+        {"put a file in its place",
+         0,
+         {COMMAND_FILE_CREATE, .inode = id(""), .name = NAME("flock"), .file.exclusive = true}},
     };
     try_all(attempts, COUNT(attempts));
     const struct session_view holder = session_of(SCENE_HOLDER);
@@ -310,7 +317,6 @@ static void test_awaited_flock_file(void)
         {"fill a flock file",
          0,
          {COMMAND_FILE_WRITE, .inode = id("/job"), .file.offset = 2000, .file.data = NAME("x")}},
-        {"unlink a filled flock file", EPERM, unlink},
         {"move a flock file",
          EPERM,
          {COMMAND_FILE_RENAME, .file.old_directory = root, .file.old_name = NAME("job"),

@@ -10,6 +10,17 @@ static void begin(void)
     root_begin(&table_bench_limits);
 }
 
+static void set_format(uint32_t format)
+{
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = format});
+}
+
+static void begin_in_format_13(void)
+{
+    begin();
+    set_format(FORMAT_0_10 - 1);
+}
+
 static const char *numbered(unsigned number)
 {
     static char name[16];
@@ -86,7 +97,7 @@ static void test_kinds(void)
 static void test_unlink_while_locked(void)
 {
     struct dentry_view listed;
-    begin();
+    begin_in_format_13();
     const int64_t inode = root_open("f");
     root_flock(inode, 1);
     root_write(inode, "42\n");
@@ -125,7 +136,7 @@ static bool comes_back(const char *path)
 
 static void test_which_files(void)
 {
-    begin();
+    begin_in_format_13();
     root_flock(root_create("exclusive"), 1);
     root_close(1);
     tap_ok(!comes_back("exclusive"), "a file that O_EXCL has made is no flock file");
@@ -155,11 +166,13 @@ static void test_which_files(void)
            "a file that was filled after its unlink keeps its content");
 }
 
-enum way { BY_O_EXCL, BY_LINK, BY_SYMLINK, BY_RENAME, BY_MKDIR };
+enum way { BY_O_CREAT, BY_O_EXCL, BY_LINK, BY_SYMLINK, BY_RENAME, BY_MKDIR };
 
 static int64_t take_name(enum way way)
 {
     switch (way) {
+    case BY_O_CREAT:
+        return root_open("f");
     case BY_O_EXCL:
         return root_create("f");
     case BY_LINK:
@@ -175,7 +188,7 @@ static int64_t take_name(enum way way)
 
 static void test_other_way(const char *what, enum way way)
 {
-    begin();
+    begin_in_format_13();
     root_create("other");
     const int64_t inode = root_open("f");
     root_flock(inode, 1);
@@ -191,7 +204,7 @@ static void test_other_way(const char *what, enum way way)
 
 static void test_other_user(void)
 {
-    begin();
+    begin_in_format_13();
     const int64_t locked = root_open("locked");
     const int64_t idle = lock_once("idle");
     struct command create = root_naming(COMMAND_FILE_CREATE, "private");
@@ -220,7 +233,7 @@ static int64_t open_with(const char *path, uint32_t mode, bool writes)
 
 static void test_private_file(void)
 {
-    begin();
+    begin_in_format_13();
     const int64_t idle = lock_once("idle");
     const int64_t locked = root_open("locked");
     root_flock(locked, 1);
@@ -261,6 +274,187 @@ static void test_delay(void)
     tap_equal(root_flock(root_open("f"), 2), -EWOULDBLOCK, "an unlink does not end a delay");
 }
 
+/* Heirs */
+
+static void end_orphans(void)
+{
+    while (lock_table_oldest_orphan(root.bench->table))
+        root_submit((struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX});
+}
+
+/* Makes a file, locks it through the handle 1, and removes it. */
+static int64_t hold_removed(const char *path, uint64_t size)
+{
+    const int64_t inode = root_open(path);
+    root_truncate(inode, size);
+    root_flock(inode, 1);
+    root_unlink(path);
+    return inode;
+}
+
+static bool is_held(int64_t inode)
+{
+    return root_flock(inode, 98) == -EWOULDBLOCK;
+}
+
+static void test_heir(const char *what, enum way way)
+{
+    char name[INODE_LOCK_NAME_BYTES], path[LIMIT_PATH_BYTES];
+    begin();
+    root_create("other");
+    const int64_t old = hold_removed("f", LIMIT_LOCKFILE_BYTES + 1);
+    tap_ok(take_name(way) >= 0 && root_find("f") != old && is_held(root_find("f")),
+           "%s gives a new file the old lock", what);
+    tap_equal(root_create("f"), -EEXIST, "O_EXCL fails after %s", what);
+    root_unlink("other");
+    root_unlink("f");
+    end_orphans();
+    tap_ok(is_held(root_open("f")), "the lock passes on again after %s", what);
+    tap_equal(root_stat(old).size, LIMIT_LOCKFILE_BYTES + 1, "the holder keeps its content");
+    tap_ok(text_equals(
+               lock_table_shown_name(root.bench->table, inode_lock_name((uint64_t)old, name), path),
+               "f"),
+           "the claim is shown under the name");
+    root_close(1);
+    end_orphans();
+    tap_ok(!root_stat(old).id && root_flock(root_find("f"), 2) > 0 && is_held(old),
+           "the lock outlasts its first inode");
+}
+
+static void test_no_heir(void)
+{
+    begin();
+    root_flock(root_create("other"), 2);
+    const int64_t old = hold_removed("f", 0);
+    for (enum way way = BY_LINK; way <= BY_MKDIR; way++)
+        tap_equal(take_name(way), -EEXIST, "way %d gives an empty, held file's name no other lock",
+                  (int)way);
+    root_write(old, "data");
+    tap_equal(take_name(BY_RENAME), 0, "a locked file replaces removed data");
+    root_close(1);
+    tap_equal(root_flock(old, 1), -ESTALE, "the removed file cannot be locked again then");
+}
+
+static void test_idle_lock(void)
+{
+    begin();
+    const int64_t old = lock_once("f");
+    root_write(old, "text");
+    root_unlink("f");
+    const int64_t heir = root_create("f");
+    tap_ok(root_stat(old).size == 4 && root_flock(old, 1) > 0 && is_held(heir),
+           "an idle file keeps its content, and shares its lock with its heir");
+    root_close(1);
+    root_unlink("f");
+    const int64_t hidden = open_with("f", 0600, true);
+    tap_ok(root_flock(old, 1) == -ESTALE && root_flock(heir, 1) == -ESTALE,
+           "an idle lock does not pass to a more private file");
+    root_unlink("f");
+    root.user = 1001;
+    root_open("f");
+    tap_equal(root_flock(hidden, 1), -ESTALE, "an idle lock does not pass to another user");
+}
+
+static void test_long_chain(void)
+{
+    unsigned failures = 0;
+    begin();
+    const uint32_t before = root_counts().files;
+    hold_removed("f", 1);
+    for (uint64_t handle = 2; handle < 3 * (uint64_t)table_bench_limits.files; handle++) {
+        failures += root_lock(root_open("f"), handle, CLAIM_FLOCK, true) != 0;
+        root_unlink("f");
+        root_close(handle - 1);
+    }
+    tap_equal(failures, 0,
+              "a lock that is never idle passes through more files than there is room for");
+    tap_equal(root_counts().files - before, 1, "only the holder's file is counted");
+}
+
+static void test_private_heir(void)
+{
+    begin();
+    const int64_t old = hold_removed("f", 0);
+    root.user = 1001;
+    const int64_t heir = open_with("f", 0600, true);
+    tap_ok(root_stat(heir).uid == 1001 && root_stat(heir).mode == 0600 && is_held(heir),
+           "a held lock passes to another user's private file");
+    root.user = 1000;
+    root_close(1);
+    tap_equal(root_flock(old, 1), -ESTALE, "the first user cannot take that lock again");
+    hold_removed("g", 0);
+    tap_equal(root_link(heir, "g"), -EEXIST,
+              "a link does not get a user the lock of a private file");
+}
+
+static void test_lockfile_as_heir(void)
+{
+    begin();
+    const int64_t old = hold_removed("f.lock", 0);
+    root.node = 2;
+    root_create("f.lock");
+    root_submit(
+        (struct command){.type = COMMAND_FILE_UNDO,
+                         .undo = {root.bench->incarnations[2], table_bench_seq(root.bench, 2)}});
+    tap_ok(!root_find("f.lock"), "an O_EXCL is undone although a predecessor is locked");
+    root_create("f.lock");
+    tap_ok(!root_break("f.lock") && is_held(root_create("f.lock")),
+           "a held lock outlasts an undo and a break");
+    root_expire(2, UINT32_MAX - 1);
+    root.node = 1;
+    root_close(1);
+    root_flock(old, 1);
+    tap_ok(root_is_lockfile("f.lock"),
+           "a lockfile stays one, and does not expire, while a predecessor is locked");
+    root_close(1);
+    root_expire(2, UINT32_MAX - 1);
+    tap_ok(!root_find("f.lock") && root_flock(old, 1) == -ESTALE,
+           "the lockfile expires afterwards, and its lock ends");
+}
+
+static void test_loss(void)
+{
+    begin();
+    const int64_t old = hold_removed("f", 0);
+    const int64_t heir = root_open("f");
+    root_submit((struct command){.type = COMMAND_LOSE, .token = (uint64_t)root_flock(old, 1)});
+    tap_ok(root_stat(old).losses == 1 && root_stat(heir).losses == 1,
+           "a loss voids the writes under way to the holder's file and to its heir");
+}
+
+static void test_keep(void)
+{
+    char name[INODE_LOCK_NAME_BYTES];
+    begin();
+    struct command create = root_naming(COMMAND_FILE_CREATE, "f");
+    create.file.mode = 01644;
+    create.file.unnamed = true;
+    const int64_t first = root_submit(create);
+    const int64_t token = root_flock(first, 1);
+    root.user = 1001;
+    const int64_t second = root_submit(create);
+    tap_ok(is_held(second) && lock_table_is_unnamed(root.bench->table, (uint64_t)first),
+           "two unnamed files stand for one name");
+    root.user = 1000;
+    root_submit((struct command){.type = COMMAND_KEEP,
+                                 .lock = LOCK_TABLE_ROOT,
+                                 .name = inode_lock_name((uint64_t)first, name),
+                                 .handle = 1,
+                                 .token = (uint64_t)token,
+                                 .manual = {.holder = {"me", 2}, .duration_ms = 60000}});
+    tap_ok(root_find("f") == first && is_held(second),
+           "a manual claim gives the name to its own file");
+}
+
+static void test_upgrade(void)
+{
+    begin_in_format_13();
+    const int64_t old = hold_removed("f", 4);
+    set_format(FORMAT_0_10);
+    tap_ok(is_held(root_create("f")) && root_stat(old).size == 4,
+           "a file that was removed in format 13 passes its lock on");
+}
+
 /* Idle files */
 
 static void test_idle_files(void)
@@ -269,6 +463,8 @@ static void test_idle_files(void)
     begin();
     root_open("never locked");
     root_write(lock_once("filled"), "text");
+    root_write(lock_once("emptied"), "text");
+    root_truncate(root_find("emptied"), 0);
     root_flock(root_open("held"), 1);
     lock_once("files/below");
     root.user = 1001;
@@ -282,12 +478,13 @@ static void test_idle_files(void)
     lock_once("one more");
     tap_ok(!root_find(numbered(1)) && root_find(numbered(0)) && root_find(numbered(2)),
            "a further file removes the least recently locked one, and no other");
-    tap_ok(root_flock(oldest, 2) > 0 && root_open(numbered(1)) == oldest,
+    tap_ok(root_flock(oldest, 2) > 0 && root_flock(root_open(numbered(1)), 3) == -EWOULDBLOCK,
            "a file that was removed as idle remembers its name");
     for (unsigned i = most; i < 100; i++)
         lock_once(numbered(i));
     tap_ok(root_find("never locked") != 0, "a file that was never locked is not idle");
     tap_ok(root_find("filled") != 0, "a file with content is not idle");
+    tap_ok(root_find("emptied") != 0, "a file that has had content is not idle");
     tap_ok(root_find("held") != 0, "a file that is held is not idle");
     tap_ok(root_find("files/below") != 0, "a file outside the root is not idle");
     tap_ok(root_find("another user's") != 0, "no user removes another one's idle files");
@@ -355,7 +552,8 @@ static void test_backup(void)
                root_stat(root_find("files")).type == FILE_DIRECTORY,
            "a backup has the files and the locks of the root");
     tap_ok(!root_find("former"), "a backup has no former names");
-    tap_ok(lock_once("idle") > 0 && comes_back("idle"),
+    tap_ok(lock_once("idle") > 0 &&
+               lock_table_is_only_for_locking(root.bench->table, (uint64_t)root_find("idle")),
            "a flock file is one again after a restoration");
 }
 
@@ -373,6 +571,19 @@ int main(void)
     test_other_way("mkdir", BY_MKDIR);
     test_other_user();
     test_private_file();
+    test_heir("O_CREAT", BY_O_CREAT);
+    test_heir("O_EXCL", BY_O_EXCL);
+    test_heir("link", BY_LINK);
+    test_heir("symlink", BY_SYMLINK);
+    test_heir("rename", BY_RENAME);
+    test_no_heir();
+    test_idle_lock();
+    test_long_chain();
+    test_private_heir();
+    test_lockfile_as_heir();
+    test_loss();
+    test_keep();
+    test_upgrade();
     test_delay();
     test_idle_files();
     test_share();

@@ -492,7 +492,8 @@ static void test_what_readers_leave(void)
            "a reader does not make a file one that is removed when it is idle");
     root_flock(small, 1);
     root_unlink("small");
-    tap_equal(root_open("small"), small, "a reader's lock outlasts the removal of a flock file");
+    tap_equal(root_flock(root_open("small"), 5), -EWOULDBLOCK,
+              "a reader's lock outlasts the removal of a flock file");
     root_flock(root_create("a.lock"), 2);
     root.only_reads = false;
     root_lock(root_find("a.lock"), 3, CLAIM_FLOCK, true);

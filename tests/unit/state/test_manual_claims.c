@@ -22,7 +22,9 @@ static struct command about(enum command_type type, const char *path)
     const struct inode_view inode = root_stat(root_find(path));
     if (inode.id) {
         command.lock = inode.lock;
-        command.name = inode_lock_name(inode.id, buffer);
+        command.name = inode_lock_name(inode.lock_number, buffer);
+        if (type == COMMAND_ACQUIRE)
+            command.claim.heir = inode.id;
     }
     return command;
 }
@@ -269,7 +271,7 @@ static void test_made_file(void)
     take("f", "ops", 0);
     tap_ok(give_back("f", "ops", 0) > 0 && !root_find("f"),
            "without waiters a sticky file goes with its manual claim");
-    tap_ok(root_flock(inode, OTHER) > 0 && root_create("f") == -EEXIST && root_open("f") == inode,
+    tap_ok(root_flock(inode, OTHER) > 0 && root_flock(root_open("f"), HANDLE) == -EWOULDBLOCK,
            "an earlier opener of the sticky file still locks the name");
     root_close(OTHER);
 
@@ -360,8 +362,9 @@ static void test_unnamed_file(void)
     create.file.mode = 01644;
     create.file.unnamed = true;
     int64_t inode = root_submit(create);
-    tap_ok(!root_find("f") && root_submit(create) == inode, "two callers get one unnamed file");
-    tap_ok(root_create("f") > 0 && root_flock(inode, HANDLE) == -ESTALE,
+    tap_ok(!root_find("f") && root_stat(root_submit(create)).lock_number == (uint64_t)inode,
+           "two unnamed files have one lock");
+    tap_ok(root_stat(root_create("f")).lock_number == (uint64_t)inode,
            "an idle unnamed file keeps nobody out, and cannot be locked beside its successor");
     tap_ok(root_submit(create) > 0 && root_unlink("f") == 0, "an existing file keeps its name");
 
@@ -370,7 +373,7 @@ static void test_unnamed_file(void)
     char buffer[INODE_LOCK_NAME_BYTES];
     const struct command command = {.type = COMMAND_KEEP,
                                     .lock = LOCK_TABLE_ROOT,
-                                    .name = inode_lock_name((uint64_t)inode, buffer)};
+                                    .name = inode_lock_name(root_stat(inode).lock_number, buffer)};
     tap_equal(root_create("f"), -EEXIST, "a locked unnamed file keeps O_EXCL out");
     tap_ok(keep_as(command, token, "ops", 0) == token && root_find("f") == inode,
            "a manual claim gives the file its name");

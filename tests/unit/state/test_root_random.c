@@ -10,7 +10,7 @@
 
 enum { RUNS = 40, STEPS = 400, DIGEST_STEPS = 10, HANDLES = 6 };
 
-/* The first ones are only opened, locked and removed, or taken by O_EXCL or mkdir for a moment. */
+/* The first ones are only opened, locked and removed, or taken by O_EXCL, rename or mkdir. */
 enum { FLOCK_PATHS = 2, PATHS = 11 };
 static const char *const paths[PATHS] = {"f",
                                          "g",
@@ -29,6 +29,7 @@ struct descriptor {
     size_t path;
     int64_t inode;
     int64_t token;
+    bool has_written;
 };
 
 static struct descriptor descriptors[HANDLES];
@@ -49,19 +50,26 @@ static void use_descriptor(size_t handle)
 {
     struct descriptor *descriptor = &descriptors[handle];
     if (descriptor->inode > 0 && descriptor->token <= 0 && random_below(4)) {
-        descriptor->token = root_lock(descriptor->inode, handle + 1,
-                                      random_below(2) ? CLAIM_FLOCK : CLAIM_FCNTL, false);
+        if (!root_stat(descriptor->inode).id)
+            descriptor->inode = 0;
+        else
+            descriptor->token = root_lock(descriptor->inode, handle + 1,
+                                          random_below(2) ? CLAIM_FLOCK : CLAIM_FCNTL, false);
         return;
     }
     root_close(handle + 1);
     const size_t path = random_below(random_below(2) ? FLOCK_PATHS : PATHS);
     *descriptor = (struct descriptor){.path = path, .inode = root_open(paths[path])};
+    descriptor->has_written =
+        path < FLOCK_PATHS && random_below(2) && !root_write(descriptor->inode, "text");
 }
 
 static void change_flock_path(const char *path)
 {
     if (random_below(3) || (random_below(2) && root_create(path) > 0))
         root_unlink(path);
+    else if (!root_find(path) && random_below(2) && root_create("moved") > 0)
+        root_rename("moved", path);
     else if (root_mkdir(path) > 0)
         root_rmdir(path);
 }
@@ -167,6 +175,8 @@ static const char *check_holders(void)
 {
     unsigned holders[PATHS] = {0};
     for (const struct descriptor *one = descriptors; one < descriptors + HANDLES; one++) {
+        if (one->has_written && root_stat(one->inode).id && !root_stat(one->inode).size)
+            return "a descriptor has lost its content";
         if (!holds(one))
             continue;
         if (!root_stat(one->inode).id)
