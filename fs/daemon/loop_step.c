@@ -17,6 +17,7 @@
 #include "loop_internal.h"
 #include "notice.h"
 #include "promises.h"
+#include "removals.h"
 #include "supervised.h"
 
 /* Room in the log beyond the reserve, so that work does not wait for preallocation. */
@@ -122,6 +123,15 @@ static void carry_out(void *context, const struct node_action *action)
         break;
     case NODE_ACTION_FORGET_PROMISES:
         promises_forget(daemon->data_dir.directory);
+        break;
+    case NODE_ACTION_NOTE_REMOVAL:
+        if (!removals_note(daemon->data_dir.directory, &action->removal))
+            report_error(
+                "%s/removals cannot be written: a removed lockfile may stay after a restart",
+                daemon->config->data);
+        break;
+    case NODE_ACTION_FORGET_REMOVALS:
+        removals_forget(daemon->data_dir.directory);
         break;
     case NODE_ACTION_REPLAY:
         daemon->replay_first = action->replay.first;

@@ -52,11 +52,23 @@ bool requests__undoes_link_to(const struct requests *requests, uint64_t id)
     return false;
 }
 
+bool requests__undoes(const struct requests *requests, const struct undo_command *made_by)
+{
+    for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
+        const struct undo *undo = slab_at(&requests->pending->undos, slot);
+        if (undo->incarnation == made_by->incarnation && undo->seq == made_by->seq)
+            return true;
+        slot = undo->links.next;
+    }
+    return false;
+}
+
 void requests__remember_undos(struct requests *requests)
 {
     for (uint32_t at = requests->pending->deadlines.head; at;) {
         struct request *request = requests__linked(requests, at);
         remember_undo(requests, request);
+        requests__abandon_change(requests, request);
         at = request->in_deadlines.next;
     }
 }

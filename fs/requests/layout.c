@@ -69,6 +69,18 @@ static void lay_out_pending(struct requests *requests, struct arena *arena,
         arena_take(arena, sizeof *requests->pending->run_ends * limits->pending_entries);
 }
 
+static void lay_out_removals(struct pending_part *pending, struct arena *arena,
+                             const struct node_limits *limits)
+{
+    const uint32_t most =
+        limits->handles < LIMIT_DEFERRED_REMOVALS ? limits->handles : LIMIT_DEFERRED_REMOVALS;
+    slab_layout(&pending->removals, arena, sizeof(struct removal), most);
+    index_layout(&pending->removals_by_name, arena, &pending->removals,
+                 offsetof(struct removal, by_name));
+    quota_layout(&pending->removal_shares, arena, most);
+    recent_layout(&pending->changed_lockfiles, arena, sizeof(struct recent), most);
+}
+
 static void lay_out_control(struct requests *requests, struct arena *arena)
 {
     slab_layout(&requests->readers, arena, sizeof(struct reader), LIMIT_CONTROL_READERS);
@@ -113,6 +125,7 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     requests->drain = &parts->drain;
     lay_out_view(requests, arena, limits);
     lay_out_pending(requests, arena, limits);
+    lay_out_removals(requests->pending, arena, limits);
     lay_out_control(requests, arena);
     lay_out_operations(requests, arena);
     lay_out_reads(requests, arena);

@@ -184,6 +184,14 @@ static bool is_readable(const struct requests *requests, const struct node_reque
     return !requests__is_closed_or_lost(requests, request->handle);
 }
 
+/* A symbolic link never changes, so it is as fresh as the LOOKUP before. But without a majority
+ * that LOOKUP was answered locally. */
+static bool if_stalled(const struct requests *requests, const struct node_request *request)
+{
+    (void)request;
+    return session_is_stalled(requests->session);
+}
+
 static bool unless_for_job(const struct requests *requests, const struct node_request *request)
 {
     (void)requests;
@@ -217,7 +225,7 @@ static const struct operation operations[] = {
                          .ordinary = {is_ordinary_name, requests__change_ordinary, never},
                          .caller = CALLER_NAMESPACE},
     [NODE_OP_READLINK] = {.in_lock = {requests__readlink, never},
-                          .ordinary = {is_ordinary_inode, requests__readlink_ordinary, never}},
+                          .ordinary = {is_ordinary_inode, requests__readlink_ordinary, if_stalled}},
     [NODE_OP_MKNOD] = {.in_lock = {requests__make_other, never},
                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},

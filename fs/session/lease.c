@@ -42,6 +42,14 @@ bool session_lease_covers(const struct session *session, uint32_t ttl_ms)
     return session_lease_left_ms(session, ttl_ms) > 0;
 }
 
+bool session_was_heard_within(const struct session *session, uint32_t period_ms)
+{
+    const struct own_session *own = &session->own;
+    const uint64_t from_ms = own->lease_from_ms ? own->lease_from_ms : own->earlier_from_ms;
+    return from_ms &&
+           session->step->now_ms + own->paused_ms < from_ms + session_lease_ms(session, period_ms);
+}
+
 bool session_lease_ran_out(const struct session *session, uint32_t ttl_ms)
 {
     return session->own.lease_from_ms && !session_lease_covers(session, ttl_ms);

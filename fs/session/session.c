@@ -190,6 +190,8 @@ void session_next(struct session *session)
                                       .told_before = own->told,
                                       .applied = NODE_NUMBERS_BEGIN,
                                       .sent = NODE_NUMBERS_BEGIN,
+                                      .earlier_from_ms = own->lease_from_ms ? own->lease_from_ms
+                                                                            : own->earlier_from_ms,
                                       .paused_ms = own->paused_ms,
                                       .renewal = own->renewal,
                                       .confirmed = own->renewal,

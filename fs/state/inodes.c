@@ -270,6 +270,13 @@ size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64
     return size;
 }
 
+uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id)
+{
+    char content[LIMIT_LOCKFILE_BYTES];
+    const size_t len = lock_table_read_inode(table, id, 0, content, sizeof content);
+    return hash_bytes(hash_number(len), content, len) | 1;
+}
+
 void lock_table__set_attributes(const struct attribute_change *change, uint32_t *mode,
                                 uint32_t *uid, uint32_t *gid)
 {

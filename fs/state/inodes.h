@@ -64,6 +64,8 @@ struct dentry_view {
 
 /* These return false and do not write `ret_view` if there is no such thing. */
 bool lock_table_get_inode(const struct lock_table *table, uint64_t id, struct inode_view *ret_view);
+bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
+                           struct dentry_view *ret_view);
 /* The newest of the inodes that are locked under a name. */
 bool lock_table_get_bearer(const struct lock_table *table, struct span lock_name,
                            struct inode_view *ret_view);
@@ -72,6 +74,10 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
                             struct dentry_view *ret_view);
 /* The inode that has this name in a directory; 0 if there is none. */
 uint64_t lock_table_look_up(const struct lock_table *table, uint64_t directory, struct span name);
+/* The id of a name in a directory; 0 if there is none. */
+uint64_t lock_table_name_id(const struct lock_table *table, uint64_t directory, struct span name);
+/* A hash of the first LIMIT_LOCKFILE_BYTES of a content. It is never 0. */
+uint64_t lock_table_content_hash(const struct lock_table *table, uint64_t id);
 /* Copies up to `size` bytes of a content, from `offset` on, and returns how many. */
 size_t lock_table_read_inode(const struct lock_table *table, uint64_t id, uint64_t offset,
                              char *buffer, size_t size);

@@ -109,14 +109,20 @@ static bool is_in_use(const struct lock_table *table, const struct inode *inode)
 }
 
 /* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
-static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot, uint32_t ttl_ms)
+uint32_t lock_table__lockfile_lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
     const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
     const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
-    if (is_in_use(table, inode))
-        return UINT32_MAX;
+    const uint32_t ttl_ms = table->settings.ttl_ms;
     return (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
            (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
+}
+
+static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
+{
+    return is_in_use(table, inode_of_dentry(table, slot))
+               ? UINT32_MAX
+               : lock_table__lockfile_lifetime_ms(table, slot);
 }
 
 bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey)
@@ -130,7 +136,7 @@ bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile
         const uint32_t session = dentry_at(table, ++survey->cursor)->lockfile.session;
         if (!session)
             continue;
-        const uint32_t ms = lifetime_ms(table, survey->cursor, table->settings.ttl_ms);
+        const uint32_t ms = lifetime_ms(table, survey->cursor);
         if (!survey->lifetimes_ms[session] || ms < survey->lifetimes_ms[session])
             survey->lifetimes_ms[session] = ms;
     }
@@ -153,7 +159,7 @@ int lock_table__expire_lockfiles(struct applying *applying)
          slot = older) {
         older = dentry_at(table, slot)->in_lockfiles.prev;
         if (dentry_at(table, slot)->lockfile.session == session &&
-            lifetime_ms(table, slot, table->settings.ttl_ms) <= command->session.silent_ms)
+            lifetime_ms(table, slot) <= command->session.silent_ms)
             names += expire(applying, slot);
     }
     return 0;

@@ -332,14 +332,34 @@ static int check_removal(const struct applying *applying, uint32_t slot, bool as
     return inode->dentries.head ? -ENOTEMPTY : 0;
 }
 
+/* Whether a name is no longer the lockfile that its node has removed, maybe long ago (rule C21). */
+static bool has_changed(const struct lock_table *table, uint32_t slot,
+                        const struct file_command *file)
+{
+    const struct inode *inode = inode_of_dentry(table, slot);
+    return file->name_id != dentry_at(table, slot)->id || inode->was_locked ||
+           inode->content_len > LIMIT_LOCKFILE_BYTES ||
+           (file->content_hash && file->content_hash != lock_table_content_hash(table, inode->id));
+}
+
+int lock_table__check_unlink(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct file_command *file = &applying->command->file;
+    if (!slot || (file->expected_inode && file->expected_inode != inode_of_dentry(table, slot)->id))
+        return -ENOENT;
+    if (file->name_id && lock_table_has_format(table, FORMAT_0_10) &&
+        has_changed(table, slot, file))
+        return -EAGAIN;
+    return check_removal(applying, slot, file->type == FILE_DIRECTORY);
+}
+
 static int unlink_name(struct applying *applying, uint32_t directory)
 {
     const struct command *command = applying->command;
     const uint32_t slot = lock_table__dentry(applying->table, directory, command->name);
     const struct inode *inode = inode_of_dentry(applying->table, slot);
-    if (!slot || (command->file.expected_inode && command->file.expected_inode != inode->id))
-        return -ENOENT;
-    const int error = check_removal(applying, slot, command->file.type == FILE_DIRECTORY);
+    const int error = lock_table__check_unlink(applying, slot);
     if (error)
         return error;
     lock_table__note_if_taken(applying, slot);

@@ -54,6 +54,32 @@ uint64_t lock_table_look_up(const struct lock_table *table, uint64_t directory, 
     return slot ? inode_of_dentry(table, slot)->id : 0;
 }
 
+uint64_t lock_table_name_id(const struct lock_table *table, uint64_t directory, struct span name)
+{
+    const uint32_t in = lock_table__inode(table, directory);
+    return in ? dentry_at(table, lock_table__dentry(table, in, name))->id : 0;
+}
+
+static bool view_dentry(const struct lock_table *table, uint32_t slot, struct dentry_view *ret_view)
+{
+    if (!slot)
+        return false;
+    const struct dentry *dentry = dentry_at(table, slot);
+    ret_view->id = dentry->id;
+    ret_view->inode = inode_of_dentry(table, slot)->id;
+    ret_view->type = (enum file_type)inode_of_dentry(table, slot)->type;
+    ret_view->name_len = dentry->name_len;
+    chunks_read(&table->chunks, dentry->name, 0, ret_view->name, dentry->name_len);
+    return true;
+}
+
+bool lock_table_get_dentry(const struct lock_table *table, uint64_t id,
+                           struct dentry_view *ret_view)
+{
+    const uint32_t slot = lock_table__dentry_by_id(table, id);
+    return !dentry_at(table, slot)->is_former && view_dentry(table, slot, ret_view);
+}
+
 bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, uint64_t after,
                             struct dentry_view *ret_view)
 {
@@ -64,15 +90,7 @@ bool lock_table_next_dentry(const struct lock_table *table, uint64_t directory, 
         slot = in ? inode_at(table, in)->dentries.head : 0;
     while (slot && dentry_at(table, slot)->id <= after)
         slot = dentry_at(table, slot)->siblings.next;
-    if (!slot)
-        return false;
-    const struct dentry *dentry = dentry_at(table, slot);
-    ret_view->id = dentry->id;
-    ret_view->inode = inode_of_dentry(table, slot)->id;
-    ret_view->type = (enum file_type)inode_of_dentry(table, slot)->type;
-    ret_view->name_len = dentry->name_len;
-    chunks_read(&table->chunks, dentry->name, 0, ret_view->name, dentry->name_len);
-    return true;
+    return view_dentry(table, slot, ret_view);
 }
 
 void lock_table__add_path(const struct lock_table *table, uint32_t slot, struct text *path)

@@ -380,7 +380,7 @@ static int check_is_new(const struct opening *opening, const char *missing)
 {
     static const char *const expected[] = {
         ".",        "..",      "lock",   "identity.new", "promises", "original", "lost+found",
-        "identity", "invited", "losers", "unserved",     "tags",     NULL};
+        "identity", "invited", "losers", "unserved",     "tags",     "removals", NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;
@@ -624,6 +624,7 @@ static int delete_node(int directory, const char *path)
     if (error)
         return error;
     unlinkat(directory, "promises", 0);
+    unlinkat(directory, "removals", 0);
     unlinkat(directory, "tags", 0);
     unlinkat(directory, "original", 0);
     unlinkat(directory, "identity", 0);

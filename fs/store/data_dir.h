@@ -13,6 +13,7 @@
  *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
  *     cluster   see net/cluster.h
  *     promises  see daemon/promises.h
+ *     removals  see daemon/removals.h
  *     losers    see daemon/losers.h
  *     restored, recovered   the backup with which the cluster began, see daemon/restore.c
  *     log-...   see wal.h

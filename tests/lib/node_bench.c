@@ -59,6 +59,8 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
     case NODE_ACTION_PROMISE:
+    case NODE_ACTION_NOTE_REMOVAL:
+    case NODE_ACTION_FORGET_REMOVALS:
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:

@@ -187,6 +187,13 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_ON_LOSS:
         server->on_loss_pid = action->signal.number ? action->signal.process.pid : 0;
         break;
+    case NODE_ACTION_NOTE_REMOVAL:
+        if (server->removals_count < sizeof server->removals / sizeof *server->removals)
+            server->removals[server->removals_count++] = action->removal;
+        break;
+    case NODE_ACTION_FORGET_REMOVALS:
+        server->removals_count = 0;
+        break;
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_PROMISE:
     case NODE_ACTION_FORGET_PROMISES:
@@ -548,6 +555,8 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .max_drift_permille = NODE_MAX_DRIFT_PERMILLE_DEFAULT,
         .file_device = server->file_device,
         .file_inode = server->file_inode,
+        .removals = server->removals,
+        .removals_count = server->removals_count,
         .edge_peers = server->peers,
         .edge_peers_count = NODES_MAX,
         .compares_dates = server->compares_dates,

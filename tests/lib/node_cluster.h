@@ -151,6 +151,8 @@ struct nodes_server {
     uint64_t file_inode;
     uint64_t log_room;
     uint64_t snapshot_room;
+    struct node_removal removals[8];
+    size_t removals_count;
 
     /* Work that follows the current step. */
     uint64_t replay_first;

@@ -135,7 +135,9 @@ static void begin(struct server *server, struct program *program)
     program->name = what < 10
                         ? ROOT_FLOCK_NAMES + callers_draw(server, ROOT_NAMES - ROOT_FLOCK_NAMES)
                         : callers_draw(server, ROOT_FLOCK_NAMES);
-    if (what < 6 || what == 10 || what == 11) {
+    if (what < 2 && node_leader(node_of(server)) == 0) {
+        remove_name(server, program, PROGRAM_ENDS);
+    } else if (what < 6 || what == 10 || what == 11) {
         make_name(server, program);
     } else if (what < 9) {
         send_by_name(server, program, PROGRAM_COMPARES,
@@ -264,7 +266,18 @@ void callers_root_told(struct server *server, unsigned at, enum node_op op,
         program_end(server, program);
     } else if (program->step == PROGRAM_MAKES) {
         made(server, program, op, reply);
-    } else if (program->step == PROGRAM_COMPARES && reply->attr.type == NODE_FILE) {
+    } else if (op == NODE_OP_GETATTR) {
+        if (program->must_fail && reply->attr.ino == tree_ordinary_id(program->inode))
+            sim_fail(server->sim, SIM_SAFETY,
+                     "server %" PRIu64 " shows a lockfile that has expired", server->id);
+        program_end(server, program);
+    } else if (program->step == PROGRAM_COMPARES &&
+               (reply->attr.type != NODE_FILE || callers_draw(server, 4) == 0)) {
+        program->inode = reply->inode;
+        program->must_fail = oracle_has_expired(server->sim, tree_ordinary_id(reply->inode));
+        program_send_by_handle(server, program, PROGRAM_ENDS,
+                               (struct node_request){.op = NODE_OP_GETATTR});
+    } else if (program->step == PROGRAM_COMPARES) {
         program->inode = reply->inode;
         program_send_by_handle(
             server, program, PROGRAM_OPENS,

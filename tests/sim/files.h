@@ -27,7 +27,7 @@ struct program {
     bool asks;
     bool links;         /* `root`: it makes a temporary name, and links `old_name` to that */
     bool is_flock_file; /* `root`: the open file was created by O_CREAT without O_EXCL */
-    bool must_fail;     /* it removes the file on which it had lost its lock before */
+    bool must_fail;     /* it uses a file whose lock was lost, or whose name has expired */
     uint64_t asked_us;
     uint64_t name;     /* its number */
     uint64_t old_name; /* during a rename */

@@ -10,10 +10,14 @@
  *    after its machine last reached the leader, by any daemon of the same boot.
  *  - No member is removed without force while it has a lockfile.
  *  - In the end the lockfiles of dead machines are gone, although nobody has removed them.
+ *  - So are those that were removed without a majority, unless they have changed. Such a removal
+ *    takes no other inode's name, and none that has been locked.
+ *  - No node shows the true attributes of a lockfile that has expired.
  *  - Two programs that opened one flock file by its name never hold it together, whoever unlinks.
  *    Only a link can take the lock away from the name.
  *  - A file that is created is a new inode.
  */
+#include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -30,6 +34,7 @@ struct boot {
 };
 
 struct known_name {
+    uint64_t id;
     uint64_t inode;  /* 0: there is no such name */
     uint64_t within; /* the inode of the file in it; 0: none */
     enum name_type {
@@ -39,6 +44,9 @@ struct known_name {
         NAME_IN_DOUBT, /* a lockfile for which a lock was refused */
     } type;
     size_t boot;
+    bool was_locked;
+    bool has_changed; /* that has made a removal void */
+    bool is_removed;  /* a program was told so without a majority */
     uint64_t kept_until_us;
 };
 
@@ -130,6 +138,19 @@ static struct known_name *find_lockfile(struct sim *sim, uint64_t inode)
     return NULL;
 }
 
+void root_note_removal(struct server *server, const struct node_removal *removal)
+{
+    struct node_server *own = node_kind_of(server);
+    struct known_name *name = find_lockfile(server->sim, removal->inode);
+
+    if (own->removals_count == sizeof own->removals / sizeof *own->removals)
+        return;
+    own->removals[own->removals_count++] = *removal;
+    server->sim->stats->removals_deferred++;
+    if (name != NULL && name->id == removal->name_id && !name->has_changed)
+        name->is_removed = true;
+}
+
 bool oracle_may_expire(struct sim *sim, uint64_t inode)
 {
     const struct known_name *name = find_lockfile(sim, inode);
@@ -146,7 +167,7 @@ bool oracle_is_abandoned(struct sim *sim, uint64_t inode)
         return false;
     const struct boot *boot = &oracle_of(sim)->boots[name->boot];
     const struct server *server = server_by_id(sim, boot->node);
-    return server == NULL || server->held_down ||
+    return name->is_removed || server == NULL || server->held_down ||
            memcmp(node_kind_of(server)->boot_id, boot->id, BOOT_ID_BYTES) != 0;
 }
 
@@ -189,6 +210,9 @@ static void check_gone(struct sim *sim, const struct lock_table *table,
 {
     const struct known_name *name = &oracle_of(sim)->names[number];
 
+    if (command->type == COMMAND_FILE_UNLINK && command->file.name_id != 0 &&
+        (command->file.expected_inode != name->inode || name->was_locked))
+        sim_fail(sim, SIM_SAFETY, "name %u goes by the removal of what it no longer is", number);
     if (command->type == COMMAND_EXPIRE_LOCKFILES &&
         (is_locked(table, name->inode) || is_locked(table, name->within)))
         sim_fail(sim, SIM_SAFETY, "name %u expires while it is locked", number);
@@ -226,6 +250,7 @@ static void note_acquire(struct sim *sim, uint64_t inode, bool by_reader, int er
     if (name == NULL || by_reader)
         return;
     name->type = error == 0 ? NAME_ORDINARY : NAME_IN_DOUBT;
+    name->was_locked = error == 0 && name->inode == inode;
     sim->stats->lockfiles_locked += error == 0;
 }
 
@@ -239,6 +264,16 @@ static void note_within(const struct root_oracle *oracle, const struct lock_tabl
         oracle->logged_boots[command->node] != name->boot)
         name->type = NAME_ORDINARY;
     name->within = within;
+}
+
+static void note_unlink(struct sim *sim, const struct command *command, int error)
+{
+    struct known_name *name = find_lockfile(sim, command->file.expected_inode);
+
+    if (name == NULL || (error != -EAGAIN && error != -ENOTEMPTY))
+        return;
+    name->has_changed = true;
+    name->is_removed = false;
 }
 
 static void check_left(struct sim *sim, uint64_t node)
@@ -287,6 +322,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
     /* Other profiles remove members by force. */
     if (command->type == COMMAND_LEFT && sim->plan.profile == PROFILE_ROOT)
         check_left(sim, command->member.id);
+    if (command->type == COMMAND_FILE_UNLINK)
+        note_unlink(sim, command, result->error);
     if (command->type == COMMAND_ACQUIRE)
         note_acquire(sim,
                      command->claim.heir ? command->claim.heir : inode_of_lock_name(command->name),
@@ -306,6 +343,7 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
         oracle->names[i] = (struct known_name){.inode = 0};
         if (inode != 0)
             oracle->names[i] = name_made(sim, command, i, inode);
+        oracle->names[i].id = lock_table_name_id(table, command->inode, name.span);
     }
 }
 

@@ -36,10 +36,12 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
                        const struct command *command, const struct command_result *result);
 /* Is called after each step. A valid lease shows that the leader has had contact with the node. */
 void oracle_root_note_lease(struct server *server);
+/* Carries out NODE_ACTION_NOTE_REMOVAL, after which that lockfile must go. */
+void root_note_removal(struct server *server, const struct node_removal *removal);
 bool oracle_has_expired(struct sim *sim, uint64_t inode);
 /* Whether an inode is a lockfile, or the file in one, whose machine has no lease. */
 bool oracle_may_expire(struct sim *sim, uint64_t inode);
-/* Whether an inode is a lockfile that must expire without being removed. */
+/* Whether an inode is a lockfile that must go although nobody removes it any more. */
 bool oracle_is_abandoned(struct sim *sim, uint64_t inode);
 /* Checks mutual exclusion when a program is granted its lock. */
 void oracle_root_locked(struct server *server, const struct program *program);

@@ -67,6 +67,8 @@ struct node_server {
     uint8_t boot_id[BOOT_ID_BYTES];
     uint64_t file_inode;              /* of the data directory's locked file */
     struct promised_handles promised; /* the file `promises` */
+    struct node_removal removals[64]; /* the file `removals` */
+    size_t removals_count;
     uint32_t format; /* the newest one that its daemon knows; 0: it announces none */
 
     struct node_callers callers;

@@ -351,6 +351,12 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_FORGET_PROMISES:
         node_kind_of(server)->promised.len = 0;
         break;
+    case NODE_ACTION_NOTE_REMOVAL:
+        root_note_removal(server, &action->removal);
+        break;
+    case NODE_ACTION_FORGET_REMOVALS:
+        node_kind_of(server)->removals_count = 0;
+        break;
     case NODE_ACTION_SNAPSHOT_CHUNK:
         take_chunk(server, kept);
         break;

@@ -185,6 +185,7 @@ enum sim_exit {
     X(deadlocks_told, 0)                                                                           \
     X(cluster_ttls_set, 0)                                                                         \
     X(lockfiles_made, 0)                                                                           \
+    X(removals_deferred, 0)                                                                        \
     X(lockfiles_locked, 0)                                                                         \
     X(lockfiles_expired, 0)                                                                        \
     X(expired_asked_for, 0)                                                                        \

@@ -79,7 +79,7 @@ def test_nodes():
 
 def test_root():
     counters = ("lockfiles_locked", "lockfiles_expired", "expired_asked_for", "flock_files_locked",
-                "flock_files_evicted")
+                "flock_files_evicted", "removals_deferred")
     for takeovers, events in (([], "300000"), (["--takeovers"], "100000")):
         result = run(SIM, "--kind", "node", "--profile", "root", *takeovers, "--seed", "1",
                      "--total-events", events)

@@ -1,0 +1,259 @@
+/*
+ * Removing a lockfile of this node is an unlock, and so succeeds without a majority (rule C21).
+ *
+ * Its FILE_UNLINK is *pinned* to the name and the content that this node knows, so it does no harm
+ * however late it is applied. If it is not applied in time, the caller is told of success, and the
+ * removal is *deferred*: this node hides the name, and proposes the command until it is applied,
+ * also in later sessions and after a restart.
+ */
+#include <errno.h>
+
+#include "fs/wire/format.h"
+#include "pending.h"
+
+static const size_t in_order = offsetof(struct removal, in_order);
+
+static struct removal *removal_at(const struct requests *requests, uint32_t slot)
+{
+    return slab_at(&requests->pending->removals, slot);
+}
+
+static uint32_t find(const struct requests *requests, uint64_t name_id)
+{
+    const struct index *index = &requests->pending->removals_by_name;
+    uint32_t slot = index_first(index, hash_number(name_id));
+    while (slot && removal_at(requests, slot)->what.name_id != name_id)
+        slot = index_next(index, slot);
+    return slot;
+}
+
+bool requests__is_removed(const struct requests *requests, uint64_t name_id)
+{
+    const uint32_t slot = requests->pending->removals.used ? find(requests, name_id) : 0;
+    struct dentry_view name;
+    /* A name keeps its id when a rename gives it to another inode. */
+    return slot && lock_table_get_dentry(requests->table, name_id, &name) &&
+           name.inode == removal_at(requests, slot)->what.inode;
+}
+
+bool requests__get_own_lockfile(const struct requests *requests, uint64_t id,
+                                struct own_lockfile *ret_lockfile)
+{
+    return lock_table_has_format(requests->table, FORMAT_0_10) &&
+           !session_state_is_wrong(requests->session) &&
+           lock_table_get_own_lockfile(requests->table, requests->step->config.id, id,
+                                       ret_lockfile);
+}
+
+bool requests__may_have_changed(const struct requests *requests, uint64_t id)
+{
+    return recent_has(&requests->pending->changed_lockfiles, id);
+}
+
+void requests__pin_unlink(struct requests *requests, struct command *command)
+{
+    const uint64_t id = lock_table_look_up(requests->table, command->inode, command->name);
+    struct own_lockfile lockfile;
+    if (command->handle || !requests__get_own_lockfile(requests, id, &lockfile) ||
+        (command->file.expected_inode && command->file.expected_inode != id))
+        return;
+    command->node = requests->step->config.id;
+    command->stamp_ms = requests->step->wall_ms;
+    command->file.expected_inode = id;
+    command->file.name_id = lock_table_name_id(requests->table, command->inode, command->name);
+    command->file.content_hash =
+        requests__may_have_changed(requests, id) ? 0 : lock_table_content_hash(requests->table, id);
+}
+
+/* Records */
+
+static bool remember(struct requests *requests, const struct node_removal *what)
+{
+    struct pending_part *pending = requests->pending;
+    const uint32_t slot = slab_take(&pending->removals);
+    if (!slot)
+        return false;
+    *removal_at(requests, slot) = (struct removal){.what = *what};
+    index_add(&pending->removals_by_name, hash_number(what->name_id), slot);
+    list_append(&pending->removals, in_order, &pending->removals_in_order, slot);
+    quota_take(&pending->removal_shares, what->account, 1);
+    return true;
+}
+
+static void forget_notes_if_done(struct requests *requests)
+{
+    if (!requests->pending->removals.used)
+        step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_FORGET_REMOVALS});
+}
+
+static void forget(struct requests *requests, uint32_t slot)
+{
+    struct pending_part *pending = requests->pending;
+    const struct node_removal *what = &removal_at(requests, slot)->what;
+    quota_give(&pending->removal_shares, what->account, 1);
+    index_remove(&pending->removals_by_name, hash_number(what->name_id), slot);
+    list_remove(&pending->removals, in_order, &pending->removals_in_order, slot);
+    slab_give(&pending->removals, slot);
+    forget_notes_if_done(requests);
+}
+
+/* Proposing */
+
+static void retry_later(struct requests *requests)
+{
+    if (!requests->pending->removals_due_ms)
+        requests->pending->removals_due_ms =
+            requests->step->now_ms + step_election_ms(requests->step);
+}
+
+/* No room is reserved for a removal (rule C10), so it waits if there is none. */
+static void propose(struct requests *requests, uint32_t slot)
+{
+    const struct node_removal *what = &removal_at(requests, slot)->what;
+    struct dentry_view name;
+    if (!lock_table_get_dentry(requests->table, what->name_id, &name)) {
+        forget(requests, slot);
+        return;
+    }
+    struct command command = {.type = COMMAND_FILE_UNLINK,
+                              .inode = what->directory,
+                              .name = {name.name, name.name_len},
+                              .uid = what->uid,
+                              .account = what->account,
+                              .caller = {what->uid, what->account},
+                              .process = what->process,
+                              .pid_namespace = what->pid_namespace,
+                              .file.type = name.type,
+                              .file.expected_inode = what->inode,
+                              .file.name_id = what->name_id,
+                              .file.content_hash = what->content_hash};
+    if (requests__propose(requests, &command, false))
+        retry_later(requests);
+    else
+        removal_at(requests, slot)->seq = command.seq;
+}
+
+void requests__repeat_removals(struct requests *requests, bool is_new_session)
+{
+    requests->pending->removals_due_ms = 0;
+    for (uint32_t slot = requests->pending->removals_in_order.head, next; slot; slot = next) {
+        struct removal *removal = removal_at(requests, slot);
+        next = removal->in_order.next;
+        if (is_new_session)
+            removal->seq = 0;
+        if (!removal->seq)
+            propose(requests, slot);
+    }
+}
+
+void requests__removal_applied(struct requests *requests, const struct command *command, int error)
+{
+    const uint32_t slot = find(requests, command->file.name_id);
+    if (!slot || (error && removal_at(requests, slot)->seq != command->seq))
+        return;
+    /* A directory waits for earlier removals, which may empty it. */
+    if (error == -ENOSPC || error == -ENOLCK ||
+        (error == -ENOTEMPTY && slot != requests->pending->removals_in_order.head)) {
+        removal_at(requests, slot)->seq = 0;
+        retry_later(requests);
+    } else {
+        forget(requests, slot);
+    }
+}
+
+/* The notes may be of another boot or cluster. Then they name no lockfile of this session. */
+static void inherit(struct requests *requests)
+{
+    const struct node_config *config = &requests->step->config;
+    struct own_lockfile lockfile;
+    requests->pending->has_inherited_removals = true;
+    for (size_t i = 0; i < config->removals_count; i++)
+        if (!find(requests, config->removals[i].name_id) &&
+            requests__get_own_lockfile(requests, config->removals[i].inode, &lockfile))
+            remember(requests, &config->removals[i]);
+    forget_notes_if_done(requests);
+    requests__repeat_removals(requests, false);
+}
+
+void requests__removals_tick(struct requests *requests)
+{
+    const struct pending_part *pending = requests->pending;
+    if (requests->step->config.removals_count && !pending->has_inherited_removals &&
+        session_has_begun(requests->session))
+        inherit(requests);
+    if (pending->removals_due_ms && pending->removals_due_ms <= requests->step->now_ms)
+        requests__repeat_removals(requests, false);
+    step_arm_timer(requests->step, pending->removals_due_ms);
+}
+
+/* Deferring */
+
+static bool is_emptied(const struct requests *requests, uint64_t directory)
+{
+    struct dentry_view name = {.id = 0};
+    while (lock_table_next_dentry(requests->table, directory, name.id, &name))
+        if (!requests__is_removed(requests, name.id))
+            return false;
+    return true;
+}
+
+bool requests__defer_removal(struct requests *requests, const struct command *command)
+{
+    if (command->type != COMMAND_FILE_UNLINK || !command->file.name_id)
+        return false;
+    const struct node_removal what = {.directory = command->inode,
+                                      .name_id = command->file.name_id,
+                                      .inode = command->file.expected_inode,
+                                      .content_hash = command->file.content_hash,
+                                      .uid = command->uid,
+                                      .account = command->account,
+                                      .process = command->process,
+                                      .pid_namespace = command->pid_namespace};
+    if (!lock_table_may_unlink(requests->table, command) || !is_emptied(requests, what.inode))
+        return false;
+    if (find(requests, what.name_id))
+        return true;
+    if (!quota_allows(&requests->pending->removal_shares, what.account, 1) ||
+        !remember(requests, &what))
+        return false;
+    step_emit(requests->step,
+              &(struct node_action){.type = NODE_ACTION_NOTE_REMOVAL, .removal = what});
+    const uint32_t slot = requests->pending->removals_in_order.tail;
+    removal_at(requests, slot)->seq = command->seq;
+    if (!command->seq)
+        propose(requests, slot);
+    return true;
+}
+
+/* The inode whose content or name a command changes; 0: none. */
+static uint64_t inode_changed_by(const struct requests *requests, const struct command *command)
+{
+    const struct file_command *file = &command->file;
+    switch (command->type) {
+    case COMMAND_FILE_WRITE:
+        return command->inode;
+    case COMMAND_FILE_SETATTR:
+        return file->set.attributes & ATTRIBUTE_SIZE ? command->inode : 0;
+    case COMMAND_FILE_UNLINK:
+        return file->expected_inode;
+    case COMMAND_FILE_RENAME:
+        return lock_table_look_up(requests->table, file->old_directory, file->old_name);
+    default:
+        return 0;
+    }
+}
+
+void requests__abandon_change(struct requests *requests, struct request *request)
+{
+    struct own_lockfile lockfile;
+    struct command command;
+    if (request->state != REQUEST_COMMAND || request->kind != KIND_OTHER ||
+        request->seq <= session_applied_seq(requests->session))
+        return;
+    session_get_command(requests->session, request->seq, &command);
+    const uint64_t id = inode_changed_by(requests, &command);
+    if (requests__defer_removal(requests, &command))
+        request->kind = KIND_UNLOCK;
+    else if (requests__get_own_lockfile(requests, id, &lockfile))
+        recent_put(&requests->pending->changed_lockfiles, id);
+}

@@ -1,0 +1,305 @@
+/* A node removes its own lockfiles without a majority (rule C21), and shows no more of them than is
+ * safe (promise B6). */
+#include <stdio.h>
+
+#include "bench_calls.h"
+#include "fs/view/tree.h"
+#include "fs/wire/format.h"
+#include "interleavings.h"
+
+enum { MAKER = 7, USER = 1000, LIFETIME_MS = NODES_TTL_MS + 15000, SETTLE_MS = 5000 };
+
+static struct nodes *nodes;
+static uint64_t tops[N + 1]; /* the directory for files, as each server's kernel knows it */
+static struct node_reply reply;
+static uint32_t user;
+static uint32_t namespace;
+
+static int ask(uint32_t at, struct node_request request)
+{
+    request.uid = request.account = user;
+    request.pid_namespace = (struct pid_namespace){namespace, 10};
+    const uint32_t slot = nodes_ask(nodes, at, request, MAKER);
+    const int error = nodes_wait(nodes, at, slot, 2 * (uint64_t)NODES_OP_TIMEOUT_MS);
+    if (!error)
+        reply = *nodes_reply(nodes, at, slot);
+    return error;
+}
+
+static int in(uint32_t at, enum node_op op, uint64_t inode, const char *name)
+{
+    return ask(
+        at, (struct node_request){.op = op, .inode = inode, .name = span_of(name), .mode = 01777});
+}
+
+static int named(uint32_t at, enum node_op op, const char *name)
+{
+    return in(at, op, tops[at], name);
+}
+
+static int write_into(uint32_t at, uint64_t inode, const char *text)
+{
+    ask(at, (struct node_request){.op = NODE_OP_OPEN, .inode = inode, .open.write = true});
+    const struct nodes_file file = {at, inode, reply.handle};
+    const int error = ask(at, (struct node_request){.op = NODE_OP_WRITE,
+                                                    .inode = inode,
+                                                    .handle = file.handle,
+                                                    .write.data = span_of(text)});
+    nodes_release(nodes, &file);
+    return error;
+}
+
+static int read_file(uint32_t at, uint64_t inode)
+{
+    in(at, NODE_OP_OPEN, inode, "");
+    return ask(at, (struct node_request){
+                       .op = NODE_OP_READ, .inode = inode, .handle = reply.handle, .read.size = 9});
+}
+
+/* Returns the inode, or 0. */
+static uint64_t make(uint32_t at, uint64_t directory, const char *name, const char *text)
+{
+    if (ask(at, (struct node_request){.op = NODE_OP_CREATE,
+                                      .inode = directory,
+                                      .name = span_of(name),
+                                      .mode = 0666,
+                                      .open = {.exclusive = true, .write = true}}))
+        return 0;
+    const struct nodes_file file = {at, reply.inode, reply.handle};
+    write_into(at, file.inode, text);
+    nodes_release(nodes, &file);
+    return file.inode;
+}
+
+static bool shows_identity(uint32_t at, uint64_t inode)
+{
+    return !in(at, NODE_OP_GETATTR, inode, "") && reply.attr.ino == tree_ordinary_id(inode);
+}
+
+/* Returns the inode of the lockfile `j.lock`, which the server `at` has made. */
+static uint64_t begin_with(uint32_t at, const char *text, uint32_t format)
+{
+    if (nodes)
+        nodes_close(nodes);
+    nodes = nodes_open(3, 1, NODES_TTL_MS);
+    for (uint32_t each = A; each <= N; each++) {
+        nodes_crash(nodes, each, false);
+        nodes_at(nodes, each)->is_mirrored = each == at;
+        nodes_at(nodes, each)->format = format;
+        nodes_start(nodes, each);
+    }
+    nodes_lead(nodes, A);
+    nodes_mkdir(nodes, A, "l");
+    nodes_set(nodes, A, "l", ".release", "never");
+    nodes_run(nodes, SETTLE_MS);
+    for (uint32_t each = A; each <= N; each++)
+        tops[each] = nodes_lock(nodes, each, "l");
+    user = 0;
+    namespace = 1;
+    return make(at, tops[at], "j.lock", text);
+}
+
+static uint64_t begin(uint32_t at, const char *text)
+{
+    return begin_with(at, text, 0);
+}
+
+static void cut(uint32_t at, uint64_t ms)
+{
+    nodes_cut(nodes, at);
+    nodes_run(nodes, ms);
+}
+
+static bool exists_after_healing(const char *name)
+{
+    for (uint32_t at = A; at <= N; at++)
+        nodes_heal(nodes, at);
+    nodes_run(nodes, SETTLE_MS);
+    return named(C, NODE_OP_LOOKUP, name) != -ENOENT;
+}
+
+static void test_cut(uint32_t at, uint64_t before_ms, bool looks_up)
+{
+    const uint64_t inode = begin(at, "7\n");
+    cut(at, before_ms);
+    if (looks_up)
+        tap_ok(!in(at, NODE_OP_LOOKUP, NODE_ROOT_INODE, "l") &&
+                   !named(at, NODE_OP_LOOKUP, "j.lock") && shows_identity(at, inode) &&
+                   !read_file(at, inode),
+               "server %u finds and reads its lockfile", (unsigned)at);
+    tap_equal(named(at, NODE_OP_UNLINK, "j.lock"), 0,
+              "server %u removes its lockfile %u ms after a cut", (unsigned)at,
+              (unsigned)before_ms);
+    tap_equal(named(at, NODE_OP_LOOKUP, "j.lock"), -ETIMEDOUT, "the name is not found again");
+    tap_ok(!exists_after_healing("j.lock"), "the lockfile is gone after the cut");
+    tap_equal(nodes_at(nodes, at)->removals_count, 0, "no note of the removal is left");
+}
+
+static void test_outage(void)
+{
+    const uint64_t inode = begin(B, "7\n");
+    make(B, tops[B], "data", "7\n");
+    make(C, tops[C], "other.lock", "7\n");
+    cut(A, 0);
+    cut(B, LIFETIME_MS - NODES_OP_TIMEOUT_MS);
+    tap_equal(read_file(B, inode), -ETIMEDOUT, "a lockfile that may have expired cannot be read");
+    tap_ok(!shows_identity(B, inode), "stat does not identify that lockfile");
+    nodes_run(nodes, LIFETIME_MS);
+    for (int i = 0; i < 4; i++)
+        tap_equal(named(B, i & 1 ? NODE_OP_UNLINK : NODE_OP_LOOKUP, i & 2 ? "data" : "other.lock"),
+                  -ETIMEDOUT, "other names need a majority");
+    tap_ok(!named(B, NODE_OP_LOOKUP, "j.lock") && !named(B, NODE_OP_UNLINK, "j.lock"),
+           "a lockfile is found and removed late in an outage");
+    tap_ok(!make(B, tops[B], "j.lock", "7\n"), "the lockfile cannot be made again in the outage");
+    tap_ok(!exists_after_healing("j.lock"), "the lockfile is gone after the outage");
+}
+
+static void test_changed_meanwhile(void)
+{
+    static const char *const changes[] = {"made anew", "written", "locked", "renamed and back"};
+    for (int how = 0; how < 4; how++) {
+        const uint64_t inode = begin(N, "mine");
+        cut(N, 0);
+        tap_equal(named(N, NODE_OP_UNLINK, "j.lock"), 0, "an unprotected lockfile is removed");
+        if (how == 0 && !named(C, NODE_OP_UNLINK, "j.lock"))
+            make(C, tops[C], "j.lock", "mine");
+        if (how == 1)
+            write_into(C, inode, "data");
+        if (how == 2 && !in(C, NODE_OP_OPEN, inode, ""))
+            nodes_flock(nodes, &(struct nodes_file){C, inode, reply.handle}, NODE_FLOCK_SHARED,
+                        false, MAKER);
+        for (int back = 0; how == 3 && back < 2; back++)
+            ask(C, (struct node_request){
+                       .op = NODE_OP_RENAME,
+                       .inode = tops[C],
+                       .name = span_of(back ? "k" : "j.lock"),
+                       .rename = {.inode = tops[C], .name = span_of(back ? "j.lock" : "k")}});
+        tap_ok(exists_after_healing("j.lock") && !named(N, NODE_OP_LOOKUP, "j.lock"),
+               "a file stays that was %s meanwhile", changes[how]);
+    }
+}
+
+static void test_own_write(void)
+{
+    const uint64_t inode = begin(N, "mine");
+    cut(N, 0);
+    tap_equal(write_into(N, inode, "again"), -ETIMEDOUT, "a write needs a majority");
+    named(N, NODE_OP_UNLINK, "j.lock");
+    tap_ok(!exists_after_healing("j.lock"), "the holder's own late write does not keep a lockfile");
+}
+
+static void test_unprotected(void)
+{
+    const uint64_t inode = begin(N, "mine");
+    cut(N, 1000);
+    tap_ok(read_file(N, inode) && !shows_identity(N, inode),
+           "a lockfile that others can take is neither read nor identified");
+}
+
+static void test_made_again(void)
+{
+    begin(B, "7\n");
+    nodes_hold(nodes, B, A, NODES_COMMANDS);
+    named(B, NODE_OP_UNLINK, "j.lock");
+    make(C, tops[C], "data", "x");
+    nodes_run(nodes, NODES_ELECTION_MS);
+    tap_equal(named(B, NODE_OP_LOOKUP, "j.lock"), -ENOENT,
+              "a name is free for its node before its removal is applied");
+    nodes_let_go_all(nodes);
+    tap_ok(make(B, tops[B], "j.lock", "7\n") && exists_after_healing("j.lock"),
+           "the next lockfile of that name stays");
+}
+
+static void test_directory(bool restarts)
+{
+    begin(B, "7\n");
+    named(B, NODE_OP_MKDIR, "d.lock");
+    const uint64_t directory = reply.inode;
+    make(B, directory, "pid", "7\n");
+    cut(B, 0);
+    tap_equal(in(B, NODE_OP_UNLINK, directory, "pid"), 0, "the file in a lockfile is removed");
+    tap_ok(!in(B, NODE_OP_READDIR, directory, "") && reply.dirents_count == 2,
+           "the directory is listed as empty");
+    tap_equal(named(B, NODE_OP_RMDIR, "d.lock"), 0, "the directory is removed");
+    if (restarts) {
+        nodes_crash(nodes, B, false);
+        nodes_start(nodes, B);
+    } else {
+        nodes_at(nodes, B)->removals_count = 0;
+        nodes_take_over(nodes, B, 100);
+    }
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_ok(!exists_after_healing("d.lock") && exists_after_healing("j.lock"),
+           "removals outlast a %s", restarts ? "restart" : "takeover");
+}
+
+static void test_refusals(void)
+{
+    begin(B, "7\n");
+    named(B, NODE_OP_MKDIR, "d.lock");
+    const uint64_t sticky = reply.inode;
+    make(B, sticky, "pid", "7\n");
+    cut(B, 0);
+    tap_equal(named(B, NODE_OP_RMDIR, "d.lock"), -ETIMEDOUT, "a full directory is not removed");
+    user = USER;
+    tap_equal(in(B, NODE_OP_UNLINK, sticky, "pid"), -ETIMEDOUT, "the sticky bit counts");
+    user = 0;
+    namespace = 2;
+    tap_equal(named(B, NODE_OP_UNLINK, "j.lock"), -ETIMEDOUT, "another pid namespace is refused");
+    tap_ok(exists_after_healing("j.lock") && exists_after_healing("d.lock"), "both lockfiles stay");
+}
+
+static void test_share(void)
+{
+    enum { ROOM = 32 };
+    char names[ROOM][16];
+    int removed = 0;
+    begin(B, "7\n");
+    nodes_crash(nodes, B, false);
+    nodes->limits.handles = ROOM;
+    nodes_start(nodes, B);
+    nodes_run(nodes, SETTLE_MS);
+    tops[B] = nodes_lock(nodes, B, "l");
+    user = USER;
+    for (int i = 0; i < ROOM; i++) {
+        snprintf(names[i], sizeof names[i], "%c.pid", 'A' + i);
+        make(B, tops[B], names[i], "7\n");
+    }
+    cut(B, 0);
+    for (int i = 0; i < ROOM; i++)
+        removed += !named(B, NODE_OP_UNLINK, names[i]);
+    tap_equal(removed, (ROOM - ROOM / 16) / 2, "a user has a share of the deferred removals");
+    user = 0;
+    tap_equal(named(B, NODE_OP_UNLINK, "j.lock"), 0, "another user still removes a lockfile");
+}
+
+static void test_old_format(void)
+{
+    begin_with(B, "7\n", FORMAT_OLDEST);
+    cut(B, 0);
+    tap_equal(named(B, NODE_OP_UNLINK, "j.lock"), -ETIMEDOUT,
+              "no removal is deferred in the format of release 0.9.0");
+}
+
+int main(void)
+{
+    static const uint32_t servers[] = {A, B, N};
+    for (int i = 0; i < 3; i++) {
+        test_cut(servers[i], 0, false);
+        test_cut(servers[i], 1000, true);
+        test_cut(servers[i], NODES_TTL_MS - 3000, false);
+        test_cut(servers[i], NODES_TTL_MS + 2000, true);
+    }
+    test_outage();
+    test_changed_meanwhile();
+    test_own_write();
+    test_unprotected();
+    test_made_again();
+    test_directory(false);
+    test_directory(true);
+    test_refusals();
+    test_share();
+    test_old_format();
+    nodes_close(nodes);
+    return tap_done();
+}
