@@ -89,7 +89,9 @@ def test():
     *voters, learner = cluster
     cluster.start(*voters)
     sh(voters[1], "mkdir -p ci/held ci/files ci/daily other && echo never >ci/files/.release"
-       " && echo precious >files/data && set -C && echo 7 >ci/files/job.pid")
+       " && echo precious >files/data")
+    signer = voters[1].agent()
+    signer.put(voters[1].path("ci", "files", "job.pid"), "%d\n" % signer.pid, t.CLAIM)
     holder = voters[1].agent()
     fds = [holder.flock_file(voters[1].path("ci", name, "x"), t.EXCLUSIVE) for name in ("held", "files")]
     learner.start("--join", cluster.invitation("--learner", "--only", cluster.leader().path("ci") + "/"))

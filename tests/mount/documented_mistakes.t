@@ -81,11 +81,11 @@ def trap_rm(node):
 
 
 def after_a_loss(node):
-    """rm is refused to a process that has lost a claim. The maker of a lockfile is not told of its loss."""
+    """rm is refused to a process that has lost a claim or a lockfile."""
     script = '%s; echo; read line; rm -r "$F" 2>/dev/null; echo $?; read line'
     claim, lockfile = node.make_unlimited().unlimited("x"), node.path("files", "x.lock")
-    for take, name, removes in (('set -C; exec 9>"$F"', claim, False), ('(set -C; : >"$F")', lockfile, True),
-                                ('mkdir "$F"', lockfile, True), ('dotlockfile -l "$F"', lockfile, True)):
+    for take, name in (('set -C; exec 9>"$F"', claim), ('(set -C; : >"$F")', lockfile),
+                       ('mkdir "$F"', lockfile), ('dotlockfile -l "$F"', lockfile)):
         loser = subprocess.Popen(["bash", "-c", script % take], stdin=subprocess.PIPE,
                                  stdout=subprocess.PIPE, text=True, env=dict(os.environ, F=name))
         loser.stdout.readline()
@@ -96,8 +96,9 @@ def after_a_loss(node):
         fd = t.acquire(name)
         loser.stdin.write("\n")
         loser.stdin.flush()
-        t.same((loser.stdout.readline() == "0\n", os.path.exists(name)), (removes, not removes),
-               "%s: the loser's rm %s the next holder's lock" % (take, "ends" if removes else "is kept from"))
+        t.same((loser.stdout.readline() == "0\n", os.path.exists(name)), (False, True),
+               "%s: the loser's rm is kept from the next holder's lock" % take)
+        os.unlink(name)
         loser.communicate("\n")
         os.close(fd)
 

@@ -110,6 +110,10 @@ class Container:
         """Whether it succeeds."""
         return self.runs(command + " && echo did || echo did not") == "did"
 
+    def holds(self, command):
+        """Whether it succeeds in a script, which then runs as long as the container."""
+        return self.runs("{ sh -c '%s && echo did && exec sleep 1000' & } | head -1" % command) == "did"
+
     def first(self):
         """Its first process, as we see it."""
         with open("/proc/%d/task/%d/children" % ((self.process.pid,) * 2)) as file:
@@ -120,13 +124,18 @@ class Container:
         self.process.wait()
 
 
+def start_holder(take, *wrapper):
+    """A script that prints "got" if it gets its lockfile, and ends when it reads a line."""
+    return subprocess.Popen([*wrapper, "sh", "-c", take + " && echo got && read x"], stdin=subprocess.PIPE,
+                            stdout=subprocess.PIPE, text=True)
+
+
 def in_containers(node):
     """A program that checks a lockfile by its pid finds no process of another container."""
     path = make(node, "contained")
     lock = path + "/x.lock"
     take = "dotlockfile -p -r 0 -l " + lock
-    holder = subprocess.Popen(["sh", "-c", take + " && echo got && read x"], stdin=subprocess.PIPE,
-                              stdout=subprocess.PIPE, text=True)
+    holder = start_holder(take)
     t.same(holder.stdout.readline(), "got\n", "dotlockfile -p takes a free lockfile")
     written = t.cat(lock)
     one, two = Container(), Container()
@@ -143,10 +152,10 @@ def in_containers(node):
     t.same(t.cat(lock), written, "the host's lockfile is unchanged after a container's commands")
     os.unlink(lock + "2")
     holder.communicate("\n")
-    t.ok(not one.does(take), "a container does not get the host's lockfile after its process has ended")
     t.same(t.run(["sh", "-c", take]).returncode, 0,
            "dotlockfile -p on the host takes over the lockfile of a dead process")
-    os.unlink(lock)
+    t.ok(t.comes_true(lambda: one.does(take)), "a container gets the host's lockfile after its holder has ended")
+    one.runs("rm " + lock)
 
     t.ok(one.does("mkdir %s && echo 1 >%s/pid" % (lock, lock)), "a container takes a lockfile by mkdir")
     for command in ("rmdir L", "rm L/pid", "echo 2 >L/pid", "mv L L2"):
@@ -160,17 +169,17 @@ def in_containers(node):
     t.ok(three.does("rm -r " + lock),
          "the lockfile of a container that has ended can be removed, also after a restart")
 
-    joined = ["nsenter", "-t", two.first(), "-p", "-m"]
-    t.same(t.run(joined + ["sh", "-c", take + "; exit $?"]).returncode, 0,
-           "a process that has entered a container takes a lockfile")
+    holder = start_holder(take, "nsenter", "-t", two.first(), "-p", "-m")
+    t.same(holder.stdout.readline(), "got\n", "a process that has entered a container takes a lockfile")
     t.ok(busy in three.runs("rm -f " + lock),
          "the lockfile of a process that has entered a container is protected from others")
     t.ok(two.does("dotlockfile -u " + lock), "a container's own processes may remove its lockfile")
+    holder.communicate("\n")
     # Numbers are small in containers: this one must not be somebody else's in the next.
     two.runs("for i in $(seq 50); do /bin/true; done")
-    t.ok(two.does(take), "the container takes the lockfile again")
+    t.ok(two.holds(take), "the container takes the lockfile again")
     two.end()
-    t.ok(three.does(take), "dotlockfile -p takes over the lockfile of a container that has ended")
+    t.ok(three.holds(take), "dotlockfile -p takes over the lockfile of a container that has ended")
     t.fails("EBUSY", "the host's unlink of a living container's lockfile", os.unlink, lock)
     t.break_lockfile(node.path("files"), lock)
     t.ok(not os.path.exists(lock), "a protected lockfile is removed by force")

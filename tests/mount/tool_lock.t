@@ -219,7 +219,7 @@ def readers(node):
     path, lockfile = node.path("roots"), node.path("roots.lock")
     reader = argv(uid=NOBODY)[:-1]
     member = [*reader[:-1], "--groups=0"]
-    t.shell("umask 002; : >%s; set -C; echo 1 >%s" % (path, lockfile))
+    t.shell("umask 002; : >%s; set -C; echo $$ >%s" % (path, lockfile))
     says(lock(path, uid=NOBODY), 77, ("write permission",), "a reader cannot lock by hand")
     says(lockfs("run", "--ttl", "1h", path, "true", uid=NOBODY), 77, ("write permission",), "a reader cannot choose a TTL")
     t.same([t.run([*member, *argv(*words)]).returncode for words in (("lock", path, "--reason", WHY), ("unlock", path))], [0, 0],

@@ -446,7 +446,7 @@ class Client:
         return self.choose_node() and self.call("lockfile", key, op, action, holder=self.number)["result"] == "ok"
 
     def remove_lockfile(self, key):
-        """It begins with a digit or has a name of its own, so this removes none of another machine."""
+        """It is signed or has a name of its own, so this removes none of another machine."""
         self.on_lockfile(key, "release", lambda: os.unlink(key, dir_fd=self.mount.fd))
 
     def keep_lockfile(self, in_root=False):
@@ -473,7 +473,7 @@ class Client:
         self.stays_until = self.now() + LINGER_S * SECOND
         self.keep_lockfile()
         key = self.key("%s.short", LOCK_PERIOD_S) + ".lock"
-        if self.on_lockfile(key, "take", lambda: os.symlink(self.unique(), key, dir_fd=self.mount.fd)):
+        if self.on_lockfile(key, "take", lambda: os.symlink(str(os.getpid()), key, dir_fd=self.mount.fd)):
             time.sleep(self.rng.random() * 0.1)
         self.remove_lockfile(key)
 
