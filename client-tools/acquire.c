@@ -498,7 +498,7 @@ static int tell_who(struct acquisition *acquisition, enum who_detail detail)
 /*
  * Reports why the lock was not acquired, and returns the exit code. With --try or --timeout a held
  * lock is normal, and cron would mail each message, so the holder is named only on a terminal or
- * with --verbose. A manual claim, and a node that can grant no locks at all, are always reported.
+ * with --verbose. Obstacles that may last for days are always reported: see who.h.
  */
 static int give_up(struct acquisition *acquisition, const struct failure *failure)
 {
@@ -513,8 +513,11 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
             failure_tell(failure);
         return options->held_code;
     }
-    /* Another user's file may exist only because of that user's manual claim. */
-    if (failure->code == EXIT_NO_PERMISSION && acquisition->place.unlimited)
+    /* Another user's file may exist only because of that user's manual claim. A wait without a
+     * timeout is refused by a lockfile, whose holder may have ended. */
+    if (acquisition->place.unlimited &&
+        (failure->code == EXIT_NO_PERMISSION ||
+         (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
         tell_who(acquisition, WHO_LASTING);
     if (failure->code != EXIT_NOT_ACQUIRED || options->wait_ms == WAIT_FOREVER)
         return failure_tell(failure);

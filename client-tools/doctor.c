@@ -16,6 +16,7 @@ static const char help[] =
     "Checks this machine and its cluster, and says what to do about each fault:\n"
     "kernel, mount, clocks, disk, ports, votes, and layers above the mount. It\n"
     "changes nothing. PATH is where a program locks; the default is the mount.\n"
+    "It also names lockfiles whose holders have ended, on any machine.\n"
     "Any user may run it, but only root can find the data directory.\n"
     "\n"
     "  -h, --help  print this, and exit\n"

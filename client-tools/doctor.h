@@ -80,12 +80,25 @@ enum port_state {
     PORT_ACCEPTS,
 };
 
+/* So many lockfiles are named, and the others are counted. */
+enum { ENDED_LOCKFILES_MAX = 3 };
+
+/* The lockfiles whose holders have ended, on any machine. */
+struct ended_lockfiles {
+    size_t count;
+    struct ended_lockfile {
+        char path[256];   /* it may be cut short */
+        char holder[200]; /* as row_describe() gives it */
+    } first[ENDED_LOCKFILES_MAX];
+};
+
 enum { FACT_TEXT_BYTES = 128 * 1024 };
 
 struct facts {
     struct kernel_facts kernel;
     struct mount_facts mount;
     struct disk_facts disk;
+    struct ended_lockfiles ended;
     bool path_was_given;
     struct path_facts path; /* that of the command line, or else the mount point */
     struct path_facts working_directory;

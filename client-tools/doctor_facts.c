@@ -30,6 +30,7 @@
 #include "local_daemon.h"
 #include "mount_path.h"
 #include "mount_table.h"
+#include "rows.h"
 #include "tool.h"
 
 enum {
@@ -400,6 +401,54 @@ static void read_control_files(struct facts *facts, size_t row)
     read_control_file(facts, "metrics", facts->metrics, FACT_TEXT_BYTES);
 }
 
+/* `line` has the columns of `holders`, and `lock` is its directory, from the mount point on. */
+static void note_if_ended(struct facts *facts, const char *lock, char *line)
+{
+    struct row row;
+
+    if (line == NULL || !row_parse(line, &row) || !row.ended ||
+        ++facts->ended.count > ENDED_LOCKFILES_MAX)
+        return;
+    struct ended_lockfile *lockfile = &facts->ended.first[facts->ended.count - 1];
+    struct text path = {lockfile->path, sizeof lockfile->path - 1, 0};
+    text_string(&path, facts->mount.point);
+    text_string(&path, strcmp(lock, "/") == 0 ? "" : lock);
+    text_string(&path, "/");
+    text_string(&path, row.columns[COLUMN_FILE]);
+    field_make_readable(lockfile->path);
+    row_describe(&row, &(struct text){lockfile->holder, sizeof lockfile->holder - 1, 0});
+}
+
+/* Reads the holders of `lock`, or of all locks if that is NULL. Returns false if it cannot. */
+static bool read_holders(struct facts *facts, const char *lock)
+{
+    char path[PATH_MAX + 32];
+    char *text;
+
+    snprintf(path, sizeof path, "%s%s/%s", facts->mount.point, lock != NULL ? lock : "/.lockfs",
+             lock != NULL ? "holders" : "locks");
+    if (read_whole_file(path, &text) < 0)
+        return false;
+    for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
+        if (lock == NULL)
+            strsep(&line, " ");
+        const char *directory = lock != NULL ? lock : strsep(&line, " ");
+        note_if_ended(facts, directory, line);
+    }
+    free(text);
+    return true;
+}
+
+static void find_ended_lockfiles(struct facts *facts, size_t row)
+{
+    (void)row;
+    if (read_holders(facts, NULL))
+        return;
+    /* Only the daemon's user may read the list of all locks. */
+    read_holders(facts, "");
+    read_holders(facts, "/files");
+}
+
 static bool daemon_is_remote(const struct facts *facts)
 {
     const int64_t inode = number_in(facts->status, "pid_namespace");
@@ -575,6 +624,8 @@ static void ask_daemon(struct facts *facts)
 {
     if (facts->mount.state == MOUNT_STALLS)
         run_step(read_control_files, facts, CONTROL_FILES_MS);
+    if (number_in(facts->metrics, "lockfs_serving") != 0)
+        run_step(find_ended_lockfiles, facts, STEP_MS);
     member_list_parse(facts->members_text, &facts->members);
     probe_ports(facts);
 }

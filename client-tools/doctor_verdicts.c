@@ -303,6 +303,28 @@ static void judge_early_closes(struct judge *judge)
     }
 }
 
+static void judge_lockfiles(struct judge *judge)
+{
+    const struct ended_lockfiles *ended = &judge->facts->ended;
+    const char *point = judge->facts->mount.point;
+
+    /* Any user chooses such a path, so it is kept out of the command that root may paste. */
+    for (size_t i = 0; i < MIN(ended->count, ENDED_LOCKFILES_MAX); i++)
+        add(judge, SEVERITY_WARNING,
+            "%s is a lockfile of %s\n"
+            "unless a child of that process still does its work, remove it by lockfs break",
+            ended->first[i].path, ended->first[i].holder);
+    if (ended->count > ENDED_LOCKFILES_MAX)
+        add(judge, SEVERITY_WARNING,
+            "the holders of %zu lockfiles have ended in all\nlockfs ls %s | grep 'has ended'",
+            ended->count, point);
+    if (has_key(judge->facts->status, "set_aside"))
+        add(judge, SEVERITY_WARNING,
+            "lockfiles of lost machines are set aside, since they may be data: %.0f in all\n"
+            "lockfs log has their former names; rename or remove them: find %s -name '.lost-*'",
+            number_of(judge->facts->status, "set_aside"), point);
+}
+
 static void judge_mount(struct judge *judge)
 {
     const struct mount_facts *mount = &judge->facts->mount;
@@ -360,6 +382,7 @@ static void judge_mount(struct judge *judge)
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");
+    judge_lockfiles(judge);
     judge_early_closes(judge);
     if (mount->state == MOUNT_NOT_WANTED)
         add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");

@@ -112,13 +112,14 @@ static const struct sentence {
     {"granted", NULL, "granted", "{path}[ to {who}][, {odd_mode}]" DETAILS},
     {"released", "time_over", "expired", "{path}[, held by {who}][ for {held}]" DETAILS},
     {"released", "manual", "unlocked", "{path}[ by {by}][, held by {who}][ for {held}]" DETAILS},
-    {"released", NULL, "released", "{path}" HELD DETAILS},
+    {"released", NULL, "released", "{path}" HELD "[: {ordinary}]" DETAILS},
     {"lost", "forced", "LOST", "{path}" HELD ": it was broken[ by {by}]" DETAILS},
     {"lost", NULL, "LOST", "{path}" HELD "[: {why}][, by {by}]" DETAILS},
     {"revoked", NULL, "BROKEN", "{path}[ by {by}][, taken from {who}]" DETAILS},
     {"declared_dead", NULL, "DEAD",
      "{path}: its holder[ {who}] was declared dead[ by {by}]" DETAILS},
-    {"lockfile_removed", "lease", "LOST", "{path}" HELD ", a lockfile: {why}"},
+    {"lockfile_removed", "lease", "LOST",
+     "{path}" HELD ", a lockfile: {why}[; set aside as {value}]"},
     {"lockfile_removed", NULL, "BROKEN", "{path}[ by {by}], a lockfile[ of {who}]"},
     {"kept", NULL, "locked", "{path} by hand[ by {who}][ for {value_ms}]" DETAILS},
     {"ran", NULL, "ran", "{path}: {outcome}[ after {held}][, {who}]" DETAILS},
@@ -213,6 +214,9 @@ static const char *phrase_of(const struct fields *event, const char *name, struc
         return in_words(fields_text(event, "value", ""));
     if (strcmp(name, "odd_mode") == 0)
         return fields_has(event, "mode", "exclusive") ? "" : fields_text(event, "mode", "");
+    if (strcmp(name, "ordinary") == 0 && fields_has(event, "mode", "lockfile") &&
+        fields_has(event, "cause", "converted"))
+        return "it stays as an ordinary file";
     if (strcmp(name, "setting_name") == 0)
         return setting + (setting[0] == '.');
     if (strcmp(name, "outcome") == 0)

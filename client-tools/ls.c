@@ -16,6 +16,7 @@ static const char help[] =
     "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
     "files that somebody has locked or waits for. Without PATH: those of the only\n"
     "lockfs that is mounted. Of another file it says which machine has made it.\n"
+    "It says so if the process that a lockfile names has ended, on any machine.\n"
     "\n"
     "      --json  print an array with an object for each lock\n"
     "  -h, --help  print this, and exit\n"

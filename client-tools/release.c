@@ -23,7 +23,7 @@ static const char help[] =
     "not notice at once: only a resource that compares tokens is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
     "A lockfile, or a lock of 'lockfs lock', ends at once, and nobody is told.\n"
-    "An empty file that nobody holds, as flock and 'lockfs run' leave it, is removed.\n"
+    "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
     "If a holder's machine does not answer, the lock is free only after its TTL and\n"
     "delay. This command waits if that is a minute at most, and says how long it is.\n"
     "'lockfs break' and 'lockfs release --force' are the same.\n"
@@ -68,9 +68,9 @@ struct breaking {
     size_t count;
     uint64_t ttl_ms; /* the longest of their TTLs */
     bool is_delayed;
-    bool leaves_file; /* nothing is held, but PATH is a file that was not removed */
-    char node[80];    /* where one of them is still held; empty: all have ended */
-    char holder[400]; /* its command and its user */
+    const char *left_type; /* of the ordinary file at PATH that was not removed; NULL: none */
+    char node[80];         /* where one of them is still held; empty: all have ended */
+    char holder[400];      /* its command and its user */
 };
 
 static int take_away(int argc, char *argv[], bool force);
@@ -126,10 +126,8 @@ static int tell_error(const struct breaking *breaking, int error)
     else if (error == -ENODATA && breaking->is_delayed)
         tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
              options->path);
-    else if (error == -ENODATA && breaking->leaves_file)
-        tell("%s: nothing is held, and the file stays; if it shuts a script out, look at it and "
-             "use rm",
-             options->path);
+    else if (error == -ENODATA && breaking->left_type != NULL)
+        tell("%s: nothing is held, and " ORDINARY_ADVICE, options->path, breaking->left_type);
     else if (error == -EPERM && options->dead)
         tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
     else
@@ -231,7 +229,8 @@ static int remove_file(struct breaking *breaking, __u64 kind)
         return errno == ENOENT ? -ENODATA : -errno;
     __u64 argument = status.st_ino | kind;
     const int error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
-    breaking->leaves_file = error != 0 && kind == LOCKFS_IDLE_FILE;
+    if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->place))
+        breaking->left_type = place_presence(&breaking->place).type;
     if (error == 0 && kind == LOCKFS_IDLE_FILE)
         tell("%s: nothing was held; removed the empty file", breaking->options->path);
     return error;

@@ -91,6 +91,7 @@ static void take_word(struct row *row, char *word)
 
     if (word == NULL) {
         row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
+        row->ended = row->ended || strcmp(key, "ended") == 0;
         return;
     }
     field_make_readable(word);
@@ -146,6 +147,17 @@ const struct row *rows_find_manual(const struct rows *holders)
             return &holders->rows[i];
     }
     return NULL;
+}
+
+const struct row *rows_find_lasting(const struct rows *holders)
+{
+    const struct row *found = rows_find_manual(holders);
+
+    for (size_t i = 0; i < holders->count && found == NULL; i++) {
+        if (row_is_lockfile(&holders->rows[i]) && holders->rows[i].ended)
+            found = &holders->rows[i];
+    }
+    return found;
 }
 
 bool row_has_holder(const struct row *row, const char *holder)
@@ -205,7 +217,9 @@ bool row_has_ended(const struct row *row, struct own_node *own)
 {
     const pid_t pid = (pid_t)strtol(row->columns[COLUMN_PID], NULL, 10);
 
-    if (pid <= 0 || row_is_lockfile(row) || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
+    if (row_is_lockfile(row))
+        return row->ended;
+    if (pid <= 0 || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
         strcmp(row->columns[COLUMN_NODE], own->name) != 0)
         return false;
     if (pid != own->last_pid)
@@ -233,7 +247,7 @@ void row_find_openers(const struct place *place, struct row *row)
     char path[PATH_MAX];
     char file[4 * NAME_MAX + 1];
 
-    if (!row->ended)
+    if (!row->ended || row_is_lockfile(row))
         return;
     row->openers = calloc(OPENERS_MAX, sizeof *row->openers);
     snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
@@ -299,8 +313,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
                    const struct presence *presence, char *ret_text, size_t size)
 {
     struct text text = {.data = ret_text, .size = size - 1};
-    const struct row *manual = rows_find_manual(holders);
-    const struct row *row = manual != NULL ? manual : holders->rows;
+    const struct row *lasting = rows_find_lasting(holders);
+    const struct row *row = lasting != NULL ? lasting : holders->rows;
     bool deadlock = false;
 
     if (holders->count == 0) {
@@ -314,7 +328,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, "delayed after a loss, for ");
         text_string(&text, row->columns[COLUMN_SECONDS]);
         text_string(&text, " s so far");
-    } else if (manual != NULL) {
+    } else if (row_is_manual(row)) {
         text_string(&text, "held by hand by ");
         row_describe(row, &text);
         row_describe_times(row, &text);
@@ -344,6 +358,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     }
     if (holders->count > 0)
         row_describe_reason(row, &text);
+    if (lasting != NULL && row_is_lockfile(lasting))
+        text_string(&text, "; lockfs break removes it");
     ret_text[text.len] = '\0';
 }
 

@@ -53,6 +53,9 @@ bool row_is_lockfile(const struct row *row);
 bool row_is_manual(const struct row *row);
 /* The first manual claim, or NULL. */
 const struct row *rows_find_manual(const struct rows *holders);
+/* The first holder that stays until somebody acts: a manual claim, or else a lockfile whose holder
+ * has ended. NULL: there is none. */
+const struct row *rows_find_lasting(const struct rows *holders);
 bool row_has_holder(const struct row *row, const char *holder);
 bool row_is_of_user(const struct row *row, uid_t uid);
 /* Whether a row of the place's directory concerns the place. */
@@ -67,7 +70,8 @@ struct own_node {
 };
 
 void own_node_init(struct own_node *own, const char *status);
-/* Whether the process of a holder is known to have ended. */
+/* Whether the process of a holder is known to have ended. For a lockfile the daemon reports that,
+ * on every machine. */
 bool row_has_ended(const struct row *row, struct own_node *own);
 /* Sets `ended` in each holder whose process is known to have ended. */
 void rows_find_ended(const struct place *place, struct rows *holders);
@@ -81,6 +85,11 @@ bool row_parse(char *line, struct row *ret_row);
 
 /* The name of its user, as user_name() gives it, or "-" for a delay. */
 const char *row_user(const struct row *row);
+
+/* An unsigned lockfile becomes ordinary when its holder is killed, and still keeps its program out.
+ * This format takes the `type` of a presence. */
+#define ORDINARY_ADVICE                                                                            \
+    "it is an ordinary %s; if it shuts a script out, look at it and remove it by rm"
 
 /* Room for the words of the following functions. */
 enum { ROWS_WORDS_BYTES = 2048 };

@@ -100,3 +100,11 @@ int setting_read(const struct place *place, const char *name, char *buffer, size
     buffer[strcspn(buffer, "\n")] = '\0';
     return 0;
 }
+
+bool setting_keeps_files(const struct place *place)
+{
+    char release[32];
+
+    return setting_read(place, "release", release, sizeof release) == 0 &&
+           strcmp(release, "never") == 0;
+}

@@ -17,5 +17,7 @@ int setting_write(const struct place *place, const char *name, const char *value
                   struct failure *ret_failure);
 /* Reads one into `buffer`, without its newline. Returns 0 or a negative errno. */
 int setting_read(const struct place *place, const char *name, char *buffer, size_t size);
+/* Whether the directory of the place is known to have ordinary files, as the root has. */
+bool setting_keeps_files(const struct place *place);
 
 #endif

@@ -428,7 +428,7 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
             "%5s %5zu %5s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited, lock->waiters, held, width,
             name, row->columns[COLUMN_NODE], row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
-            : is_lockfile  ? "lockfile: "
+            : is_lockfile  ? (row->ended ? "ended lockfile: " : "lockfile: ")
             : row->ended   ? "ended: "
                            : manual,
             name_of(row), row_user(row), more, row->reason != NULL ? ": " : "",

@@ -54,7 +54,7 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
         if (count == 0)
             return 0;
         if (left_ms <= 0) {
-            who_print_manual(path, place);
+            who_print_lasting(path, place);
             return EXIT_NOT_ACQUIRED;
         }
         if (now_ms() >= tell_ms) {
@@ -63,7 +63,7 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
             tell_ms = now_ms() + TELL_AGAIN_MS;
             if (isatty(STDERR_FILENO))
                 who_print(words, place, WHO_ALL);
-            else if (count > 0 && who_print_manual(words, place))
+            else if (count > 0 && who_print_lasting(words, place))
                 tell_ms = INT64_MAX;
         }
         pause_ms = pause_ms < left_ms ? pause_ms : left_ms;

@@ -43,7 +43,7 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
         /* Searching all descriptors of a busy machine takes longer than `run` waits for this
          * process. */
         size_t used = strlen(ret_text);
-        if (holders.count > 0 && holders.rows[0].ended)
+        if (holders.count > 0 && holders.rows[0].ended && !row_is_lockfile(holders.rows))
             snprintf(ret_text + used, size - used, "; lockfs status tells who has the file open");
         rows_free(&waiters);
     }
@@ -51,7 +51,7 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
     return error;
 }
 
-bool who_print_manual(const char *words, const struct place *place)
+bool who_print_lasting(const char *words, const struct place *place)
 {
     const struct rows none = {.text = NULL};
     const struct presence presence = {.type = NULL};
@@ -60,7 +60,7 @@ bool who_print_manual(const char *words, const struct place *place)
 
     if (rows_read_holders(place, &holders) != 0)
         return false;
-    const bool found = rows_find_manual(&holders) != NULL;
+    const bool found = rows_find_lasting(&holders) != NULL;
     if (found) {
         rows_describe(&holders, &none, &presence, text, sizeof text);
         tell("%s: %s", words, text);
@@ -79,7 +79,7 @@ int who_print(const char *words, const struct place *place, enum who_detail deta
         return EXIT_UNAVAILABLE;
     }
     if (detail != WHO_ALL) {
-        while (!who_print_manual(words, place) && detail == WHO_LASTING_LATER)
+        while (!who_print_lasting(words, place) && detail == WHO_LASTING_LATER)
             sleep(TELL_AGAIN_MS / 1000);
         return EXIT_NOT_ACQUIRED;
     }

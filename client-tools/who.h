@@ -9,13 +9,12 @@
 #define TELL_FIRST_MS 1000
 #define TELL_AGAIN_MS 60000
 
-/* Without a terminal, only obstacles that may last for days are printed: a manual claim, or a node
- * that grants no locks. */
+/* Without a terminal, only obstacles that may last for days are printed: a manual claim, a lockfile
+ * whose holder has ended, or a node that grants no locks. */
 enum who_detail {
     WHO_ALL,
     WHO_LASTING,
-    WHO_LASTING_LATER, /* also checks every TELL_AGAIN_MS, until there is a manual claim
-                        */
+    WHO_LASTING_LATER, /* also checks every TELL_AGAIN_MS, until there is such a holder */
 };
 
 /*
@@ -26,7 +25,7 @@ enum who_detail {
 pid_t who_tell(const char *words, const struct place *place, enum who_detail detail);
 /* The same in this process. Returns the exit status. */
 int who_print(const char *words, const struct place *place, enum who_detail detail);
-/* Prints the holders only if a manual claim is among them. Returns whether it has printed them. */
-bool who_print_manual(const char *words, const struct place *place);
+/* Prints the holders only if rows_find_lasting() finds one. Returns whether it has. */
+bool who_print_lasting(const char *words, const struct place *place);
 
 #endif

@@ -705,6 +705,7 @@ struct lock_table_counts {
     uint32_t files; /* ordinary ones, and their bytes, without orphans */
     uint32_t file_bytes;
     uint32_t orphans;
+    uint32_t set_aside; /* names `.lost-NUMBER` (rule C21) */
     uint32_t jobs;
     uint32_t runs;          /* that are under way */
     uint32_t pieces;        /* of claims and waiters, see pieces.c */

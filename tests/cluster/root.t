@@ -20,7 +20,7 @@ MANNERS = {
     "dotlockfile that tries again": 'dotlockfile -r 1 -i 0 -l $F && { work; dotlockfile -u $F; }',
     "noclobber": '(set -C; echo $$ >$F) && { work; rm -f $F; }',
 }
-LOCKFILES = ("a.lock", "files/a.lock", "files/d.lock", "hard.lck", "files/soft.PID", "LCK..tty")
+LOCKFILES = ("a.lock", "files/a.lock", "files/d.lock", "hard.lck", "files/soft.PID", "LCK..tty", "unsigned.lock")
 
 
 def sh(node, script):
@@ -50,7 +50,9 @@ def like_a_disk(one, two):
 
 
 def protection(one, two):
-    sh(one, "set -C; echo $$ >files/j.pid; echo host:1 >files/other.lock")
+    holder = one.agent()
+    holder.put(one.path("files", "j.pid"), "%d\n" % holder.pid, t.CLAIM)
+    holder.put(one.path("files", "other.lock"), "host:1\n", t.CLAIM)
     for change in ("rm", "echo 2 >", "echo 2 >>", "touch", "mv files/other.lock"):
         t.ok("busy" in says(two, change + " files/j.pid"), "another node's pid file: no " + change)
     t.same(says(two, "rm files/other.lock"), "", "a lockfile without a process can be taken over")
@@ -88,11 +90,14 @@ def contention(one, two, place, manner):
 
 
 def with_its_machine(cluster, dying, living):
-    made = sh(dying, "set -e -C; echo $$ >a.lock; : >files/a.lock; mkdir files/d.lock; "
+    made = sh(dying, "set -e -C; echo $$ >a.lock; mkdir files/d.lock; "
               "echo $$ >files/d.lock/pid; echo $$ >t; ln t hard.lck; ln -s $$ files/soft.PID; "
               "echo $$ >LCK..tty; : >flocked.lock; flock flocked.lock true; : >moved.lock; "
               "mv moved.lock kept.lock; head -c 2000 /dev/zero >Cargo.lock; touch touched.lock")
     t.same(made.stderr, "", "lockfiles are made in every way")
+    holder = dying.agent()
+    holder.put(dying.path("files", "a.lock"), "", t.CLAIM)
+    holder.put(dying.path("unsigned.lock"), "host\n", t.CLAIM)
     ordinary = ["t", "flocked.lock", "kept.lock", "Cargo.lock", "touched.lock"]
     dying.kill()
     dying.start()
@@ -109,6 +114,12 @@ def with_its_machine(cluster, dying, living):
     t.same(existing(living, ["living.lock"]), ["living.lock"], "the lockfiles of a living machine stay")
     t.same(living.cat(".lockfs", "events").count('"lockfile_removed"'), len(LOCKFILES),
            "an event reports each removed lockfile")
+    aside = says(living, "grep -lx host .lost-*").strip()
+    t.ok('"value":"%s"' % aside in living.cat(".lockfs", "events"), "the event names the file that is set aside")
+    tool = t.BUILD + "/lockfs"
+    t.ok("set aside as %s\n" % aside in says(living, tool + " log ./unsigned.lock"),
+         "lockfs log names the file that is set aside")
+    t.ok("may be data: 1 in all" in says(living, tool + " doctor ."), "doctor counts the files that are set aside")
 
 
 def body():

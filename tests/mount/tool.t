@@ -504,10 +504,11 @@ def living_holder(node):
 def lockfiles(node):
     """Each kind of lockfile is held, in the root and at any depth in `files`."""
     deep = node.path("files", "deep")
-    os.makedirs(deep + "/1234")
+    pid = str(os.getpid())
+    os.makedirs(deep + "/" + pid)
     nobody = t.Agent(uid=65534)
-    makers = {"file": lambda path: t.put(path, "1234\n", t.CLAIM), "directory": os.mkdir,
-              "symbolic link": lambda path: os.symlink("1234", path)}
+    makers = {"file": lambda path: t.put(path, pid + "\n", t.CLAIM), "directory": os.mkdir,
+              "symbolic link": lambda path: os.symlink(pid, path)}
     for kind, directory in [(kind, directory) for kind in makers for directory in (node.mount, deep)
                             if (kind, directory) != ("directory", node.mount)]:
         path = directory + "/job.lock"
@@ -531,12 +532,49 @@ def lockfiles(node):
         t.same(result.returncode, 77, name + "another user cannot break it")
         t.same((code("break", path), os.path.lexists(path)), (0, False), name + "break removes it")
         t.same(code("break", path), 66, name + "a second break exits with 66")
-    t.same(os.listdir(deep), ["1234"], "break does not follow a link")
+    t.same(os.listdir(deep), [pid], "break does not follow a link")
     fd = t.acquire(node.path("open.lock"))
     result = lockfs("token", str(fd), pass_fds=[fd])
     t.same((result.returncode, "lockfile" in result.stderr), (66, True), "token says that a lockfile has none")
     os.close(fd)
     nobody.kill()
+
+
+def ended_lockfiles(node):
+    """A script has ended without removing its lockfile."""
+    nobody = t.Agent(uid=65534)
+    for path in (node.path("left.lock"), node.path("files", "left over.lock")):
+        name = os.path.basename(path) + ": "
+        holder = t.Agent()
+        holder.put(path, "%d\n" % holder.pid, t.CLAIM)
+        t.same(("ended" in lockfs("ls", path).stdout, path in lockfs("doctor", node.mount).stdout,
+                lockfs("run", "-n", path, "true").stderr), (False, False, ""),
+               name + "ls, doctor and run do not complain of a living holder")
+        words = "process %d on node %s, which has ended)" % (holder.pid, t.status(node)["node"])
+        holder.kill()
+        t.ok(t.comes_true(lambda: words in lockfs("ls", path).stdout), name + "ls says that the holder has ended")
+        t.same(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"), True,
+               name + "ls --json says that the holder has ended")
+        t.ok("has ended; lockfs break" in lockfs("status", path).stdout, name + "status gives the remedy")
+        t.ok(" ended lockfile: " in lockfs("top", "--mount", node.mount).stdout, name + "top marks the lockfile")
+        for options in ([], ["-n"], ["--verbose", "-n"]):
+            result = lockfs("run", *options, path, "true")
+            t.same((result.returncode, words in result.stderr, "lockfs break" in result.stderr), (75, True, True),
+                   name + "run %s names the holder and the remedy" % options)
+        for user, shell in (("root", t.shell), ("a user", nobody.shell)):
+            said = shell("'%s' doctor '%s'" % (t.for_all_users(LOCKFS), node.mount)).stdout
+            t.ok(path + " is a lockfile of " in said and words in said, name + "doctor names the lockfile to " + user)
+        t.same(code("break", path), 0, name + "break removes the lockfile")
+    nobody.kill()
+    t.shell("cd '%s'; set -C; for i in 1 2 3 4 5; do echo $$ >left$i.lock; done; echo x >left6.lock" % node.mount)
+    t.wait_until(lambda: t.cat(node.path("holders")).count(" ended") == 5 and "left6" not in t.cat(node.path("holders")))
+    said = lockfs("doctor", node.mount).stdout
+    t.same((said.count(" is a lockfile of "), "holders of 5 lockfiles" in said), (3, True),
+           "doctor names three lockfiles, and counts all")
+    for command in ("status", "break", "log"):
+        result = lockfs(command, node.path("left6.lock"))
+        t.ok("an ordinary file" in result.stdout + result.stderr, command + " says what an unsigned lockfile has become")
+    t.shell("rm '%s'/left?.lock" % node.mount)
 
 
 def ordinary_names(node):
@@ -619,7 +657,8 @@ def installs(_):
 def test():
     node = t.Node().start()
     for part in (helps, wrong_usage, elsewhere, dead, hangs, status, reserved, token_and_check, create,
-                 set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles, ordinary_names,
+                 set_settings, release, break_lock, wait, ls, ended_holder, living_holder, lockfiles,
+                 ended_lockfiles, ordinary_names,
                  installs):
         t.note(part.__name__)
         part(node)

@@ -171,6 +171,10 @@ static void test_mount(void)
     expect(AREA_MOUNT, SEVERITY_WARNING, "has no guard");
     prepend(facts.status, "files_is_lock 1\n");
     expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/files is a lock");
+    prepend(facts.status, "set_aside 2\n");
+    expect(AREA_MOUNT, SEVERITY_WARNING, "find /locks -name '.lost-*'");
+    facts.ended = (struct ended_lockfiles){1, {{"/locks/job.lock", "sh"}}};
+    expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/job.lock is a lockfile of sh");
     facts.mount.is_off_at_boot = true;
     expect(AREA_MOUNT, SEVERITY_WARNING, "systemctl enable lockfsd");
     for (enum area area = AREA_CLOCKS; area <= AREA_VOTES; area++) {
