@@ -82,6 +82,8 @@ bool node_next_lost_process(const struct node *node, uint32_t *cursor, struct pr
 void node_list_losers(const struct node *node, node_note_loser *note, void *context);
 /* Passes one of these processes to the node of the next daemon, before NODE_EVENT_START. */
 void node_add_loser(struct node *node, const struct node_loser *loser);
+/* The same for a process of NODE_ACTION_SAVE_LOSER. */
+void node_add_lock_loser(struct node *node, const struct lock_loser *loser);
 
 /* Bytes of the log that must stay free for releasing what is held and requested. */
 uint64_t node_log_reserve(const struct node *node);

@@ -121,6 +121,9 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_PROMISE:
         note_promise(daemon, action);
         break;
+    case NODE_ACTION_SAVE_LOSER:
+        lockers_note(daemon->lockers, action->save_loser.row, &action->save_loser.loser);
+        break;
     case NODE_ACTION_FORGET_PROMISES:
         promises_forget(daemon->data_dir.directory);
         break;
@@ -173,6 +176,7 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_TOOK_OVER:
         fuse_edge_took_over(daemon->fuse);
         supervised_withdraw_signals();
+        lockers_load(daemon->lockers, NULL);
         assert(daemon->sharing == SHARING_INHERITED);
         daemon->sharing = SHARING_OWN;
         break;
@@ -263,6 +267,7 @@ void loop__step_once(struct daemon *daemon, struct node_event *event)
     event->snapshot_grows = daemon->snapshots && snapshot_writer_room_grows(daemon->snapshots);
     daemon->counts.log_write_ms = daemon->wal ? wal_write_ms(daemon->wal) : 0;
     node_step(daemon->node, event, carry_out, daemon);
+    lockers_write(daemon->lockers);
     loop__commit(daemon);
 }
 

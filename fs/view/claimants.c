@@ -14,15 +14,6 @@ static bool is_claimant(const struct handle *handle)
     return requests__handle_holds(handle) || handle_is_stale(handle);
 }
 
-uint64_t requests__path_hash(const struct requests *requests, uint64_t lock, struct span name)
-{
-    char buffer[LIMIT_PATH_BYTES];
-    if (!inode_of_lock_name(name))
-        return 0;
-    const struct span path = lock_table_shown_name(requests->table, name, buffer);
-    return hash_bytes(lock, path.data, path.len);
-}
-
 /* Processes and their tokens */
 
 static uint64_t process_hash(uint64_t lock, const struct process *process)
@@ -299,6 +290,8 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
         index_add(&requests->lost_handles, hash_number(handle->inode), slot);
         if (handle->path)
             index_add(&requests->lost_by_path, handle->path, slot);
+        requests__note_loser(requests, handle, &handle->opener);
+        requests__note_loser(requests, handle, &handle->locker);
     }
     if (!after.lost && before.lost) {
         assert(lock_inode_of(requests, handle)->lost);
@@ -307,6 +300,8 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
         if (handle->path)
             unlist(&requests->lost_by_path, &handle->by_path, slot);
     }
+    if (before.claimant != after.claimant || renumbered)
+        requests__save_holders(requests, handle);
     if (handle->on_loss_signal)
         requests__emit_on_loss(requests, handle);
     if (after.holds && !before.holds) {

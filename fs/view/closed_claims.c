@@ -4,7 +4,8 @@
  * Programs that were written for a local disk close their lockfile and then unlink it. In lockfs
  * the close has released the lock, and the name may belong to the next holder by the time of the
  * unlink. So the node remembers which process has closed a claim on which name, and an unlink by
- * that process or by its descendants ends no claim.
+ * that process or by its descendants ends no claim. The same holds after it has closed a lost claim
+ * of any kind.
  */
 #include "view.h"
 
@@ -18,8 +19,7 @@ static uint64_t key_of(uint64_t lock, struct span name, const struct process *pr
 void requests__note_closed_claim(struct requests *requests, const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-    if (!handle->created || !(handle->create_token || handle_is_lost(handle)) ||
-        !handle->opener.pid)
+    if (handle->path || !(handle->create_token || handle_is_lost(handle)) || !handle->opener.pid)
         return;
     const struct copied_name copy = tree_name(&requests->tree, inode);
     recent_put(&requests->closed_claims, key_of(inode->lock, span_of_name(&copy), &handle->opener));

@@ -20,6 +20,7 @@ bool requests_next_lost_process(const struct requests *requests, uint32_t *curso
                                 struct process *ret_process);
 void requests_list_losers(const struct requests *requests, node_note_loser *note, void *context);
 void requests_add_loser(struct requests *requests, const struct node_loser *loser);
+void requests_add_lock_loser(struct requests *requests, const struct lock_loser *loser);
 bool requests_lost_process(const struct requests *requests, uint64_t inode,
                            struct process *ret_process);
 

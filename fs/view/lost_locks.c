@@ -8,6 +8,9 @@
  *
  * If the opener has ended, the daemon cannot know which process has inherited the descriptor. Then
  * no process of that user may remove or move the file, unless it holds a lock on it.
+ *
+ * After the close, its unlinks and renames name it as a loser, and the lock table refuses them
+ * under another holder.
  */
 #include "view.h"
 
@@ -116,25 +119,6 @@ bool requests__has_lost_lock(const struct requests *requests, const struct node_
     return !holder || loser <= generations_to_user(request, holder);
 }
 
-bool requests__takes_from_next_holder(const struct requests *requests,
-                                      const struct node_request *request, uint64_t lock,
-                                      struct span name)
-{
-    struct claim_view claim = {.token = 0};
-    bool is_held = false;
-    if (!lost_processes_next_in(requests->lost, lock, 0))
-        return false;
-    while (!is_held && lock_table_prev_claim_on(requests->table, lock, name, claim.token, &claim))
-        is_held = requests__visible_claim(requests, &claim);
-    const struct handle *handle = requests__nearest_holder(requests, request, lock, name);
-    const size_t holder = handle ? generations_to_user(request, handle) : SIZE_MAX;
-    const struct process *ancestor;
-    for (size_t i = 0; is_held && i < holder && (ancestor = requests__ancestor(request, i)); i++)
-        if (lost_processes_next_on(requests->lost, lock, requests__hash_name(name), ancestor, 0))
-            return true;
-    return false;
-}
-
 bool requests__has_not_locked_again(const struct requests *requests,
                                     const struct node_request *request, uint64_t lock,
                                     struct span name)
@@ -166,4 +150,155 @@ bool requests__shares_loss(const struct requests *requests, const struct handle 
     return !requests__handle_holds(handle) &&
            requests__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
                                       handle);
+}
+
+/* Anybody can send a descriptor to a service of another user, which must not become a loser. */
+bool requests__closes_lost_lock(const struct requests *requests, const struct node_request *request)
+{
+    const struct handle *handle = requests__handle(requests, request->handle);
+    return handle && handle->path && handle_is_lost(handle) &&
+           (!handle->account || handle->account == request->account);
+}
+
+/* Unlink and rename */
+
+/* The top directory in which a request removes or moves a name; 0: it is no ordinary name. */
+static uint64_t top_of(const struct requests *requests, const struct node_request *request)
+{
+    struct inode_view directory = {.lock = 0};
+    lock_table_get_inode(requests->table, requests__ordinary_inode(requests, request->inode),
+                         &directory);
+    return directory.lock;
+}
+
+static bool moves_directory(const struct requests *requests, const struct node_request *request)
+{
+    const uint64_t directory = requests__ordinary_inode(requests, request->inode);
+    struct inode_view moved;
+    return request->op == NODE_OP_RENAME &&
+           lock_table_get_inode(requests->table,
+                                lock_table_look_up(requests->table, directory, request->name),
+                                &moved) &&
+           moved.type == FILE_DIRECTORY;
+}
+
+bool requests__may_move_lost_file(const struct requests *requests,
+                                  const struct node_request *request)
+{
+    const uint64_t top = top_of(requests, request);
+    return top && (requests->losers.used || lost_processes_next_in(requests->lost, top, 0) ||
+                   moves_directory(requests, request));
+}
+
+/* What requests__path_hash() returns for a file of this name. There need not be one yet. */
+static uint64_t hash_of_path(const struct requests *requests, uint64_t top, uint64_t inode,
+                             struct span name)
+{
+    const uint64_t directory = requests__ordinary_inode(requests, inode);
+    char lock_name[INODE_LOCK_NAME_BYTES];
+    char buffer[LIMIT_PATH_BYTES];
+    struct text path = {.data = buffer, .size = sizeof buffer};
+    if (directory != top) {
+        path.len =
+            lock_table_shown_name(requests->table, inode_lock_name(directory, lock_name), buffer)
+                .len;
+        text_string(&path, "/");
+    }
+    text_add(&path, name);
+    return hash_bytes(top, buffer, path.len);
+}
+
+/* Whether the log shows a loss that the last daemon has not saved, so that its path is unknown. */
+static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
+                             const struct process *process)
+{
+    const struct lock_loser *loser = requests__find_loser(requests, process);
+    uint32_t slot = 0;
+    for (int i = 0; (slot = lost_processes_next_of(requests->lost, process, slot)); i++) {
+        const struct lost_process *lost = lost_processes_at(requests->lost, slot);
+        if (i == LIMIT_LOSSES_COMPARED ||
+            (lost->lock == top && !requests__has_lost_file(loser, lost->name)))
+            return true;
+    }
+    return false;
+}
+
+/* Any directory may be above a lost file, since a hash does not show the parts of a path. */
+static bool moves_file_of(const struct requests *requests, const struct node_request *request,
+                          uint64_t top, const struct lock_loser *loser)
+{
+    const struct changed_files changed = requests__changed_files(requests, request);
+    for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
+         file++)
+        if (requests__has_lost_file(loser,
+                                    requests__hash_name((struct span){file->name, file->name_len})))
+            return true;
+    return moves_directory(requests, request) ||
+           requests__has_lost_file(loser,
+                                   hash_of_path(requests, top, request->inode, request->name)) ||
+           (request->op == NODE_OP_RENAME &&
+            requests__has_lost_file(
+                loser, hash_of_path(requests, top, request->rename.inode, request->rename.name)));
+}
+
+/* Returns SIZE_MAX if neither the caller nor an ancestor has lost what the request moves. */
+static size_t generations_to_loser(const struct requests *requests,
+                                   const struct node_request *request)
+{
+    const uint64_t top = top_of(requests, request);
+    const struct process *ancestor;
+    for (size_t i = 0; (ancestor = requests__ancestor(request, i)); i++) {
+        const struct lock_loser *loser = requests__find_loser(requests, ancestor);
+        if (has_unsaved_loss(requests, top, ancestor) ||
+            (loser && moves_file_of(requests, request, top, loser)))
+            return i;
+    }
+    return requests__has_unrecorded_losers(requests, request->account) ? maybe_heir : SIZE_MAX;
+}
+
+struct found_holder {
+    const struct handle **handle;
+};
+
+static bool take_if_holding(const void *context, const struct handle *handle)
+{
+    const struct found_holder *found = context;
+    *found->handle = requests__handle_holds(handle) ? handle : NULL;
+    return *found->handle != NULL;
+}
+
+/* The handle through which the caller or an ancestor holds a lock on a file that it removes or
+ * moves. For a directory, any lock in its top directory counts. */
+static const struct handle *holder_of_moved(const struct requests *requests,
+                                            const struct node_request *request)
+{
+    const struct changed_files changed = requests__changed_files(requests, request);
+    const struct handle *holder = NULL;
+    const struct process *ancestor;
+    for (const struct changed_file *file = changed.files;
+         !holder && file < changed.files + changed.count; file++)
+        holder = requests__nearest_holder(requests, request, file->lock,
+                                          (struct span){file->name, file->name_len});
+    if (moves_directory(requests, request))
+        for (size_t i = 0; !holder && (ancestor = requests__ancestor(request, i)); i++)
+            requests__any_claimant_of(requests, top_of(requests, request), ancestor,
+                                      take_if_holding, &(struct found_holder){&holder});
+    return holder;
+}
+
+void requests__fence_move(const struct requests *requests, const struct node_request *request,
+                          struct command *command)
+{
+    const size_t loser = generations_to_loser(requests, request);
+    const struct handle *holder = holder_of_moved(requests, request);
+    size_t generations = loser == maybe_heir ? 0 : loser;
+    /* A holder above the loser is the next holder, and not the loser that has locked again. */
+    if (holder && generations_to_user(request, holder) <= loser) {
+        command->handle = holder->number;
+        generations = generations_to_user(request, holder);
+    }
+    if (loser == SIZE_MAX)
+        return;
+    command->file.loser_pid = requests__ancestor(request, generations)->pid;
+    command->file.loser_start = requests__ancestor(request, generations)->start;
 }

@@ -57,6 +57,7 @@ static_assert(offsetof(struct command, file) + sizeof(struct file_command) ==
 #define HOLDER_FIELDS                                                                              \
     NUMBER(file.holder.number, holder_number), SPAN(file.holder.comm, holder_comm),                \
         HOLDER_PROCESS(0), HOLDER_PROCESS(1), HOLDER_PROCESS(2)
+#define LOSER_FIELDS    NUMBER(file.loser_pid, loser_pid), NUMBER(file.loser_start, loser_start)
 #define FILE_TYPE_FIELD NUMBER_IN(file.type, file_type, FILE_PLAIN, FILE_DIRECTORY)
 #define ADDRESS_FIELDS                                                                             \
     NUMBER_IN(member.identity, owner, 1, UINT64_MAX),                                              \
@@ -173,14 +174,15 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                            .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
                                             NUMBER(file.linked_inode, target))},
     [COMMAND_FILE_UNLINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
-                             .fields = FIELDS(FILE_FIELDS, FILE_TYPE_FIELD,
-                                              NUMBER(file.expected_inode, target),
-                                              NUMBER(file.name_id, name_id),
-                                              NUMBER(file.content_hash, content_hash))},
+                             .fields =
+                                 FIELDS(FILE_FIELDS, FILE_TYPE_FIELD,
+                                        NUMBER(file.expected_inode, target),
+                                        NUMBER(file.name_id, name_id),
+                                        NUMBER(file.content_hash, content_hash), LOSER_FIELDS)},
     [COMMAND_FILE_RENAME] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
                              .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
                                               NUMBER(file.old_directory, target),
-                                              SPAN(file.old_name, from))},
+                                              SPAN(file.old_name, from), LOSER_FIELDS)},
     [COMMAND_FILE_WRITE] = {.traits = TRAIT_FOR_FILES,
                             .fields =
                                 FIELDS(FILE_FIELDS, HOLDER_FIELDS, SPAN(file.data, data),

@@ -3,7 +3,9 @@
 
 import fcntl
 import os
+import pathlib
 import sqlite3
+import struct
 
 import cluster_test as c
 import lockfs_test as t
@@ -161,6 +163,28 @@ def script(one):
            "a script's rm and flock fail after a loss, until it closes the descriptor")
 
 
+def after_close(one, two):
+    for place, name in (".", "late"), ("files", "sub/late"):
+        parent, b = inside(one, place), inside(two, place)
+        if "/" in name:
+            parent.mkdir("sub")
+        lost = parent.plain(name)
+        parent.flock(lost, TRY)
+        a = parent.child()
+        parent.kill()
+        b.force(name)
+        b.unlink(name)
+        held = b.plain(name)
+        b.flock(held, t.EXCLUSIVE)
+        a.close(lost)
+        label = "%s: a process that has inherited, lost and closed a lock: " % name
+        t.fails("EAGAIN", label + "a try at the next holder's new file", a.flock, a.plain(name), TRY)
+        t.fails("ESTALE", label + "unlink", a.unlink, name)
+        t.ok(a.shell("rm " + name).returncode, label + "rm by a child fails")
+        b.flock(held, t.UNLOCK)
+        succeeds(label + "unlink works when nobody holds the file", a.unlink, name)
+
+
 def heir(one, two):
     """A program locks a file and goes to the background, as daemons do with their pidfile."""
     parent, b, bystander = inside(one, "files"), inside(two, "files"), inside(one, "files")
@@ -199,6 +223,31 @@ def lost_by_restart(cluster, one, two):
     b.close(held)
     a.flock(a.plain(one.path(path)), t.EXCLUSIVE)
     succeeds(label + "unlink works after the process has locked the file again", a.unlink, one.path(path))
+
+
+def lost_in_snapshot(cluster, one, two):
+    """The next daemon gets a leader's snapshot, and never applies the entries of the loss."""
+    def segments(node):
+        return {name for name in os.listdir(node.data) if name.startswith("log-")}
+
+    def has_dropped_log():
+        b.shell("head -c 1M /dev/zero >" + two.path("files/ballast"))
+        return min(segments(two)) > max(segments(one))
+
+    parent, b, path = one.agent(), two.agent(), "files/skipped"
+    parent.flock(parent.plain(one.path(path)), TRY)
+    a, row = parent.child(), struct.pack("II", parent.pid, 0)
+    parent.kill()
+    t.wait_until(lambda: row in pathlib.Path(one.data, "lockers").read_bytes())
+    one.kill()
+    b.flock(b.plain(two.path(path)), t.EXCLUSIVE)
+    t.wait_until(has_dropped_log, 60)
+    for restart in "first", "second":
+        one.start()
+        cluster.wait_ready(one)
+        t.fails("ESTALE", "an heir's unlink after a snapshot and the %s restart" % restart, a.unlink, one.path(path))
+        if restart == "first":
+            one.kill()
 
 
 def journal(cluster, one, two):
@@ -265,7 +314,7 @@ def cut_off(cluster):
 
 
 def body():
-    cluster = c.Cluster(*p.TTL).start()
+    cluster = c.Cluster(*p.TTL, always=("--snapshot-log-bytes", "131072")).start()
     one, two = cluster.followers()[0], cluster.leader()
     two.make_unlimited()
     unlocks(one, two)
@@ -274,8 +323,10 @@ def body():
     second_descriptor(one, two)
     changes(one, two)
     script(one)
+    after_close(one, two)
     heir(one, two)
     close_then_unlink(one, two)
+    lost_in_snapshot(cluster, one, two)
     lost_by_restart(cluster, one, two)
     journal(cluster, one, two)
     cut_off(cluster)

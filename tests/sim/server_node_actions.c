@@ -388,6 +388,7 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_TIMER:
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
+    case NODE_ACTION_SAVE_LOSER:
     case NODE_ACTION_PROMISE: /* see adversary_leases.c */
     case NODE_ACTION_OUTDATED:
         break;

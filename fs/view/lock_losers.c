@@ -1,0 +1,192 @@
+/*
+ * Remembers which processes have lost a flock or fcntl lock on which ordinary files (rule C20). A
+ * record lasts as long as its process. It knows a file both by the name of its lock and by its
+ * path, because the next holder may have moved the file or made a new one.
+ *
+ * Where room is lacking, a record covers more instead of less: all files instead of some, and all
+ * processes of a user instead of one.
+ *
+ * The daemon keeps a copy for its successor. That copy also lists the present holders, since they
+ * lose their locks if the daemon ends.
+ */
+#include "view.h"
+
+uint64_t requests__hash_name(struct span name)
+{
+    return hash_bytes(0, name.data, name.len);
+}
+
+uint64_t requests__path_hash(const struct requests *requests, uint64_t lock, struct span name)
+{
+    char buffer[LIMIT_PATH_BYTES];
+    if (!inode_of_lock_name(name))
+        return 0;
+    const struct span path = lock_table_shown_name(requests->table, name, buffer);
+    return hash_bytes(lock, path.data, path.len);
+}
+
+bool requests__has_lost_file(const struct lock_loser *loser, uint64_t file)
+{
+    for (size_t i = 0; loser && i < LIMIT_LOST_FILES && loser->files[i]; i++)
+        if (loser->files[i] == file || loser->files[i] == LOSER_ALL_FILES)
+            return true;
+    return false;
+}
+
+static void add_file(struct lock_loser *loser, uint64_t file)
+{
+    size_t i = 0;
+    if (!file || requests__has_lost_file(loser, file))
+        return;
+    while (i < LIMIT_LOST_FILES - 1 && loser->files[i])
+        i++;
+    loser->files[i] = loser->files[i] ? LOSER_ALL_FILES : file;
+}
+
+/* Records */
+
+static struct lock_loser *loser_at(const struct requests *requests, uint32_t slot)
+{
+    return &((struct loser_record *)slab_at(&requests->losers, slot))->loser;
+}
+
+static uint64_t hash_of(uint32_t pid, uint64_t start)
+{
+    return hash_number(start ^ (uint64_t)pid << 32);
+}
+
+static uint32_t find(const struct requests *requests, uint32_t pid, uint64_t start)
+{
+    uint32_t slot = index_first(&requests->losers_by_process, hash_of(pid, start));
+    while (slot &&
+           (loser_at(requests, slot)->pid != pid || loser_at(requests, slot)->start != start))
+        slot = index_next(&requests->losers_by_process, slot);
+    return slot;
+}
+
+const struct lock_loser *requests__find_loser(const struct requests *requests,
+                                              const struct process *process)
+{
+    const uint32_t slot = find(requests, process->pid, process->start);
+    return slot ? loser_at(requests, slot) : NULL;
+}
+
+bool requests__has_unrecorded_losers(const struct requests *requests, uint32_t account)
+{
+    return find(requests, LOSER_WHOLE_USER, account) ||
+           requests->losers.used == requests->losers.capacity;
+}
+
+/* Returns the slot of the record that covers the loss, or 0 if all slots are taken. */
+static uint32_t record(struct requests *requests, struct lock_loser loss)
+{
+    if (!find(requests, loss.pid, loss.start) &&
+        !quota_allows(&requests->loser_shares, loss.account, 1))
+        loss = (struct lock_loser){.pid = LOSER_WHOLE_USER,
+                                   .account = loss.account,
+                                   .start = loss.account,
+                                   .files = {LOSER_ALL_FILES}};
+    uint32_t slot = find(requests, loss.pid, loss.start);
+    if (!slot && (slot = slab_take(&requests->losers))) {
+        *loser_at(requests, slot) =
+            (struct lock_loser){.pid = loss.pid, .account = loss.account, .start = loss.start};
+        index_add(&requests->losers_by_process, hash_of(loss.pid, loss.start), slot);
+        quota_take(&requests->loser_shares, loss.account, loss.pid != LOSER_WHOLE_USER);
+    }
+    for (size_t i = 0; slot && i < LIMIT_LOST_FILES; i++)
+        add_file(loser_at(requests, slot), loss.files[i]);
+    return slot;
+}
+
+void requests_add_lock_loser(struct requests *requests, const struct lock_loser *loser)
+{
+    record(requests, *loser);
+}
+
+/* The copy for the next daemon. Its kinds of rows alternate, so that it is short while few slots
+ * are in use. */
+
+enum row_kind { ROW_LOSER, ROW_OPENER, ROW_LOCKER, ROW_KINDS };
+_Static_assert(LIMIT_LOCK_LOSERS + LIMIT_USERS <= LIMIT_HANDLES &&
+                   ROW_KINDS * LIMIT_HANDLES == LIMIT_LOSER_ROWS,
+               "each slot has a row");
+
+static void save(struct requests *requests, enum row_kind kind, uint32_t slot,
+                 struct lock_loser loser)
+{
+    step_emit(requests->step,
+              &(struct node_action){.type = NODE_ACTION_SAVE_LOSER,
+                                    .save_loser = {(slot - 1) * ROW_KINDS + kind, loser}});
+}
+
+static void save_and_watch(struct requests *requests, uint32_t slot)
+{
+    const struct lock_loser *loser = loser_at(requests, slot);
+    save(requests, ROW_LOSER, slot, *loser);
+    if (loser->pid != LOSER_WHOLE_USER)
+        step_emit(requests->step,
+                  &(struct node_action){.type = NODE_ACTION_WATCH,
+                                        .watch = {.pid = loser->pid, .start = loser->start}});
+}
+
+void requests__resume_losers(struct requests *requests)
+{
+    for (uint32_t slot = 1; slot <= requests->losers.touched; slot++)
+        if (loser_at(requests, slot)->pid)
+            save_and_watch(requests, slot);
+}
+
+void requests__forget_loser(struct requests *requests, const struct process *process)
+{
+    const uint32_t slot = find(requests, process->pid, process->start);
+    if (!slot)
+        return;
+    quota_give(&requests->loser_shares, loser_at(requests, slot)->account, 1);
+    index_remove(&requests->losers_by_process, hash_of(process->pid, process->start), slot);
+    *loser_at(requests, slot) = (struct lock_loser){0};
+    slab_give(&requests->losers, slot);
+}
+
+/* Open files */
+
+static struct lock_loser loss_of(const struct requests *requests, const struct handle *handle,
+                                 const struct process *process)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    const struct span name = span_of_name(&copy);
+    struct lock_loser loss = {process->pid, handle->account, process->start, {handle->path}, 0};
+    struct inode_view file = {.id = 0};
+    add_file(&loss, requests__hash_name(name));
+    add_file(&loss, requests__path_hash(requests, inode->lock, name));
+    /* The kernel does not tell by which of several names a file was opened. */
+    if (requests__file_of_handle(requests, handle, &file) && file.links > 1)
+        add_file(&loss, LOSER_ALL_FILES);
+    loss.open_inode = requests__same_process(process, &handle->opener) ? file.id : 0;
+    return loss;
+}
+
+void requests__note_loser(struct requests *requests, const struct handle *handle,
+                          const struct process *process)
+{
+    const uint32_t slot =
+        handle->path && process->pid ? record(requests, loss_of(requests, handle, process)) : 0;
+    if (slot)
+        save_and_watch(requests, slot);
+}
+
+void requests__save_holders(struct requests *requests, const struct handle *handle)
+{
+    const uint32_t slot = requests__handle_slot(requests, handle);
+    struct lock_loser opener = {0};
+    struct lock_loser locker = {0};
+    if (!handle->path)
+        return;
+    if (requests__handle_holds(handle) || handle_is_lost(handle)) {
+        opener = loss_of(requests, handle, &handle->opener);
+        if (!requests__same_process(&handle->locker, &handle->opener))
+            locker = loss_of(requests, handle, &handle->locker);
+    }
+    save(requests, ROW_OPENER, slot, opener);
+    save(requests, ROW_LOCKER, slot, locker);
+}
