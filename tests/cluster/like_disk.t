@@ -18,129 +18,20 @@ Permitted differences, and why:
 """
 
 import collections
-import ctypes
 import fcntl
 import itertools
 import os
 import random
 import signal
-import stat
-import struct
 
 import cluster_test as c
+import disk_test as d
 import lockfs_test as t
 
 RUNS = int(os.environ.get("RUNS") or 2)
 CALLS = 500
-NOBODY = 65534
-FDS = (100, 101, 102)
-RANGE = "hhqqi4x"
-LONG_AGO_NS = 10 ** 15
 
-_libc = ctypes.CDLL(None, use_errno=True)
 _numbers = itertools.count()
-
-# ---- what a process does
-
-Status = collections.namedtuple("Status", "ino mode links uid gid size mtime")
-
-
-def _status(found):
-    return Status(found.st_ino, oct(found.st_mode), found.st_nlink, found.st_uid, found.st_gid,
-                  0 if stat.S_ISDIR(found.st_mode) else found.st_size,
-                  found.st_mtime_ns if found.st_mtime_ns < LONG_AGO_NS else "recent")
-
-
-def _is_directory(fd):
-    return stat.S_ISDIR(os.fstat(fd).st_mode)
-
-
-def _open(fd, path, flags, mode):
-    opened = os.open(path, flags, mode)
-    refused = _is_directory(opened) and not flags & (os.O_DIRECTORY | os.O_NOFOLLOW)
-    if not refused:
-        os.dup2(opened, fd)
-        # Closing the first descriptor would end the process's fcntl locks each time.
-        _close_twin(fd)
-        _twins[fd] = opened
-        return None
-    os.close(opened)
-    return "EOPNOTSUPP"
-
-
-_twins = {}
-
-
-def _close_twin(fd):
-    if fd in _twins:
-        os.close(_twins.pop(fd))
-
-
-def _close(fd):
-    _close_twin(fd)
-    os.close(fd)
-
-
-def _write(fd, size, salt):
-    written = os.write(fd, random.Random(salt).randbytes(size))
-    if fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND:
-        os.lseek(fd, 0, os.SEEK_END)
-    if os.fstat(fd).st_size > 40000:  # the limit of 64 KiB is not compared
-        os.ftruncate(fd, 10)
-        os.lseek(fd, 0, os.SEEK_SET)
-    return written
-
-
-def _fcntl(fd, command, kind, start, length):
-    if _is_directory(fd):
-        return None
-    asked = ctypes.create_string_buffer(struct.pack(RANGE, kind, os.SEEK_SET, start, length, 0))
-    t.check(_libc.fcntl(fd, command, asked))
-    return struct.unpack_from(RANGE, asked)[0] == fcntl.F_UNLCK
-
-
-def _in_child(name, *args):
-    """The child of a fork shares open files, but no fcntl locks."""
-    read_end, write_end = os.pipe()
-    pid = os.fork()
-    if pid == 0:
-        os.write(write_end, repr(t.outcome(CALL[name], *args)).encode())
-        os._exit(0)
-    os.close(write_end)
-    os.waitpid(pid, 0)
-    with os.fdopen(read_end) as file:
-        return file.read()
-
-
-CALL = {
-    "open": _open, "close": _close, "dup2": os.dup2, "write": _write, "read": os.read,
-    "pread": os.pread, "ftruncate": os.ftruncate, "truncate": os.truncate,
-    "lseek": lambda fd, *to: None if _is_directory(fd) else os.lseek(fd, *to),
-    "link": lambda old, new: os.link(old, new, follow_symlinks=False),
-    "symlink": os.symlink, "readlink": os.readlink, "unlink": os.unlink, "mknod": os.mknod,
-    "rename": lambda old, new, flags: t.check(
-        _libc.renameat2(-100, old.encode(), -100, new.encode(), flags)),
-    "mkdir": os.mkdir, "rmdir": os.rmdir, "chmod": os.chmod, "chown": os.lchown,
-    "mkdirat": lambda fd, name: os.mkdir(name, dir_fd=fd),
-    "utime": lambda path, ns: os.utime(path, ns=(ns, ns)) if ns >= 0 else os.utime(path),
-    "stat": lambda path: _status(os.lstat(path)), "fstat": lambda fd: _status(os.fstat(fd)),
-    "list": lambda path: sorted((one.name, one.is_dir(follow_symlinks=False), one.is_symlink())
-                                for one in os.scandir(path)),
-    "flock": lambda fd, how: None if _is_directory(fd) else t.flock(fd, how),
-    "fcntl": _fcntl, "fork": _in_child,
-}
-
-
-def _call(name, args):
-    """The answer, and for a status which of the process's open files are that inode."""
-    answer = t.outcome(CALL[name], *args)
-    if isinstance(answer, Status):
-        same = [fd for fd in FDS if t.outcome(lambda: os.fstat(fd).st_ino) == answer.ino]
-        return (*answer[1:], same)
-    return answer
-
-
-t.ACTS["call"] = _call
 
 # ---- random calls
 
@@ -169,13 +60,13 @@ def draw(rng):
                 pick([fcntl.F_WRLCK, fcntl.F_WRLCK, fcntl.F_RDLCK, fcntl.F_UNLCK]),
                 rng.randrange(4), rng.randrange(3))
 
-    fd = pick(FDS)
+    fd = pick(d.FDS)
     size = pick([0, 1, 7, 100, 4096, 4097, 9000])
     mode = pick([0o777, 0o777, 0o777, 0o666, 0o755, 0o700, 0o1777, 0o2777])
     weights, calls = zip(
         (20, ("open", fd, path(), flags(), mode & 0o777)),
         (1, ("open", fd, directory(), os.O_DIRECTORY, 0)),
-        (2, ("close", fd)), (1, ("dup2", fd, pick(FDS))),
+        (2, ("close", fd)), (1, ("dup2", fd, pick(d.FDS))),
         (6, ("write", fd, size, rng.randrange(1000))), (3, ("read", fd, size)),
         (4, ("pread", fd, 65536, 0)), (1, ("lseek", fd, size, pick([os.SEEK_SET, os.SEEK_END]))),
         (1, ("ftruncate", fd, size)), (1, ("truncate", path(), size)),
@@ -184,8 +75,8 @@ def draw(rng):
         (4, ("rename", path(), path(), pick([0, 0, 1]))),
         (2, ("rename", directory(), directory(), 0)),
         (5, ("mkdir", directory(), mode)), (2, ("rmdir", directory())), (1, ("mkdirat", fd, "e")),
-        (1, ("chmod", directory(), mode)), (1, ("chown", path(), pick([0, NOBODY]), pick([-1, 7]))),
-        (4, ("utime", pick([path(), "."]), pick([-1, 0, rng.randrange(LONG_AGO_NS)]))),
+        (1, ("chmod", directory(), mode)), (1, ("chown", path(), pick([0, d.NOBODY]), pick([-1, 7]))),
+        (4, ("utime", pick([path(), "."]), pick([-1, 0, rng.randrange(d.LONG_AGO_NS)]))),
         (8, ("stat", path())), (1, ("stat", ".")), (5, ("fstat", fd)),
         (2, ("list", pick([".", directory()]))),
         (12, flock(fcntl.LOCK_NB, fcntl.LOCK_NB, 0)),
@@ -207,9 +98,7 @@ class Side:
         for agent, path in zip(agents, paths):
             agent.umask(0)
             agent.chdir(path)
-        agents[-1].setgroups([])
-        agents[-1].setgid(NOBODY)
-        agents[-1].setuid(NOBODY)
+        d.become_nobody(agents[-1])
 
     def call(self, who, name, *args):
         agent = self.agents[who].begin("call", name, args)
@@ -246,8 +135,7 @@ class Lockfs(Side):
     def call(self, who, name, *args):
         answer = super().call(who, name, *args)
         if name in ("open", "close", "dup2", "fork") or answer == "blocks, EINTR":
-            # Any change is ordered behind the releases of its node.
-            self.nodes[who].eye().utime(self.nodes[who].path("files"))
+            d.await_releases(self.nodes[who])
         return answer
 
 
@@ -266,24 +154,8 @@ def compare(top, nodes, calls, seen):
             side.end()
 
 
-def shorten(calls, fails):
-    """Leaves out ever smaller parts, as long as the rest fails."""
-    size = len(calls) // 2
-    while size:
-        for start in reversed(range(0, len(calls) - 1, size)):
-            rest = calls[:start] + calls[min(start + size, len(calls) - 1):]
-            if fails(rest):
-                calls = rest
-        size //= 2
-    return calls
-
-
 def body():
-    top = t.base() + "/ext4"
-    device = t.loop_device(top + ".image", 32 + RUNS // 2)
-    os.mkdir(top)
-    t.same(t.shell('mkfs.ext4 -q "$D" && mount "$D" "$M"', D=device, M=top).returncode, 0,
-           "ext4 is made and mounted for the comparison")
+    top = d.mount_ext4(32 + RUNS // 2)
     cluster = c.Cluster("--ttl", "30").start()
     nodes = [cluster.leader(), cluster.followers()[0]]
     first = c.seed()
@@ -295,7 +167,7 @@ def body():
         differs = compare(top, nodes, calls, seen)
         if not t.ok(not differs, "%d calls of seed %d have the same answers" % (CALLS, seed)):
             t.note("%r\next4: %.200r\nlockfs: %.200r" % (calls[differs[0] - 1], *differs[1]))
-            for call in shorten(calls[:differs[0]], lambda rest: compare(top, nodes, rest, seen)):
+            for call in d.shorten(calls[:differs[0]], lambda rest: compare(top, nodes, rest, seen)):
                 t.note(repr(call))
             return
     t.note(repr(dict(seen)))
