@@ -1,0 +1,315 @@
+#!/usr/bin/python3 -B
+"""
+Lockfiles and removed files differ from a local disk only as lockfs(5) lists it (rules A6, C21, C22).
+
+Root and an ordinary user, on each of three machines, make random calls in the root and in `files`.
+Where disk_differences.py predicts a refusal, lockfs must refuse. Each other call is repeated on ext4,
+and must have the same result. A run that fails is shortened, and printed.
+
+The seeds are fixed. RUNS=n tries new ones instead, and SEED=n beside it chooses the first. TRACE=file
+repeats the calls that a failure has printed.
+"""
+
+import ast
+import collections
+import errno
+import fcntl
+import os
+import random
+import re
+import time
+
+import cluster_test as c
+import disk_differences as m
+import disk_test as d
+import lockfs_test as t
+
+RUNS = int(os.environ.get("RUNS") or 20)
+CALLS = 120
+SHORTEN_S = 60
+REPORT_S = 10  # how long the end of a process may remain unreported
+
+# The machine and the user of each process. A call begins with an index into these.
+LEADER, SPARE, LEARNER = range(3)
+MACHINES = (LEADER, SPARE, LEARNER) * 2
+UIDS = (0,) * 3 + (d.NOBODY,) * 3
+FD = d.FDS[0]
+TRY = fcntl.LOCK_EX | fcntl.LOCK_NB
+APPEND_OFFSET = "Offset after O_APPEND"
+
+# These calls meet each difference, whatever the seed.
+SCENES = {
+    "a holder is killed": [
+        (0, "open", FD, "a.lock", t.CLAIM, 0o666), (1, "unlink", "a.lock"), (0, "put", FD, "{own}\n"),
+        (1, "unlink", "a.lock"), (0, "kill"), (1, "unlink", "a.lock")],
+    "a lockfile is taken from its holder": [
+        (0, "noclobber", "one\n", "a.lock"), (1, "unlink", "a.lock"), (1, "noclobber", "two\n", "a.lock"),
+        (0, "unlink", "a.lock"), (0, "exit"), (0, "unlink", "a.lock")],
+    "a locked file is made again": [
+        (0, "open", FD, "a", t.PLAIN, 0o666), (0, "put", FD, "old\n"), (0, "flock", FD, TRY),
+        (2, "rename", "a", "b", 0), (0, "unlink", "a"),
+        (1, "open", FD, "a", t.PLAIN, 0o666), (0, "look"), (1, "flock", FD, TRY), (1, "unlink", "a"),
+        (1, "symlink", "b", "a"), (0, "exit"), (1, "symlink", "b", "a"), (1, "flock", FD, TRY)],
+    "a file grows": [
+        (0, "open", FD, "a", t.PLAIN | os.O_APPEND, 0o666), (1, "truncate", "a", 9), (0, "put", FD, "end\n"),
+        (1, "truncate", "a", m.FILE_BYTES + 1), (1, "rename", "a", "files/a", 0)],
+    "a file has two names": [(0, "noclobber", "one\n", "a"), (0, "link", "a", "b"), (3, "rename", "a", "b", 0)],
+}
+
+# ---- what a process does
+
+
+def _put(fd, text):
+    """Returns the count, and how far the offset is from the end after an append. That is corrected."""
+    written = os.write(fd, text.encode())
+    appends = fcntl.fcntl(fd, fcntl.F_GETFL) & os.O_APPEND
+    return written, appends and os.lseek(fd, 0, os.SEEK_CUR) - os.lseek(fd, 0, os.SEEK_END)
+
+
+def _create(text, path):
+    os.write(os.open(path, t.CLAIM, 0o666), text.encode())
+
+
+def _names():
+    return sorted(prefix + name for prefix in ("", "files/") for name in os.listdir(prefix or ".")
+                  if name not in ("files", "lost+found", ".lockfs"))
+
+
+def _look():
+    """All that the process can see by names and descriptors, and which of them are one inode."""
+    seen, inodes = {}, {}
+    for one in (*d.FDS, *_names()):
+        is_open = one in d.FDS
+        content = (t.outcome(os.pread, one, m.FILE_BYTES, 0) if is_open else
+                   (t.outcome(os.readlink, one), t.outcome(t.cat, one)))
+        found = t.outcome(d.CALL["fstat" if is_open else "stat"], one)
+        seen[one] = found if isinstance(found, str) else (inodes.setdefault(found.ino, one), *found[1:], content)
+    return seen
+
+
+d.CALL.update(put=_put, create=_create, look=_look, names=_names,
+              noclobber=lambda *args: ast.literal_eval(d.CALL["fork"]("create", *args)))
+
+# ---- random calls
+
+
+def draw(seed):
+    """Each run has few names and its own mix of calls, so that long chains of events meet on one file."""
+    rng = random.Random(seed)
+    pick = rng.choice
+    names = pick([["a", "b"], ["a.lock", "a.lock", "b"], ["a.lock", "b.lock"], ["a", "a.lock", "b.lock"]])
+    places = pick([[""], [""], [""], ["files/"], ["", "", "files/"]])
+    processes = pick([[0, 1], [3, 4], [1, 2], [0, 1, 3, 4], [0, 1, 3, 4], range(6)])
+    factors = collections.defaultdict(lambda: pick([0.1, 1, 1, 2]))
+
+    def path():
+        return pick(places) + pick(names)
+
+    calls = []
+    while len(calls) < CALLS:
+        who, fd = pick(processes), pick(d.FDS)
+        flags = pick([os.O_RDONLY, os.O_WRONLY, os.O_RDWR, os.O_RDWR, os.O_RDWR])
+        for flag, percent in ((os.O_CREAT, 80), (os.O_EXCL, 25), (os.O_TRUNC, 20), (os.O_APPEND, 20),
+                              (os.O_NOFOLLOW, 10)):
+            flags |= flag if rng.randrange(100) < percent else 0
+        mode = pick([0o666, 0o666, 0o666, 0o644, 0o600])
+        text = pick(["{own}\n", "{own}\n", "{own:10}\n", "{own}\nhost\n", "{neighbour}\n", "{remote}\n", "1\n",
+                     "host:{own}", "one line\n", "two\nlines\n", "{own:<1024}", "{own:<1025}", "{own:x>5000}"])
+        size = pick([0, 0, 0, 2, 7, m.LOCKFILE_BYTES + 1, m.FILE_BYTES + 1])
+        opens, put = ("open", fd, path(), flags, mode), ("put", fd, text)
+        flock = ("flock", fd, pick([TRY, TRY, fcntl.LOCK_SH | fcntl.LOCK_NB, fcntl.LOCK_UN]))
+        choices = [
+            (8, opens), (5, opens, put), (6, opens, flock), (5, ("open", fd, path(), t.CLAIM, mode), put),
+            (4, ("noclobber", text, path())), (7, put), (12, flock), (2, ("close", fd)), (2, ("read", fd, 5)),
+            (2, ("ftruncate", fd, size)), (2, ("truncate", path(), size)), (18, ("unlink", path())),
+            (5, ("link", path(), path())), (5, ("rename", path(), path(), pick([0, 0, 1]))),
+            (3, ("symlink", pick([pick(names), "{own}", "host:{own}"]), path())),
+            (4, ("look",)), (1, ("exit",)), (1, ("kill",))]
+        weights = [weight * factors[steps[-1][0]] for weight, *steps in choices]
+        calls += [(who, *step) for step in rng.choices(choices, weights)[0][1:]]
+    return calls
+
+
+# ---- the comparison
+
+
+class Differs(Exception):
+    pass
+
+
+Twins = collections.namedtuple("Twins", "process on_lockfs on_disk")
+
+
+def is_error(answer):
+    return isinstance(answer, str) and hasattr(errno, answer)
+
+
+class Comparison:
+    def __init__(self, top, nodes):
+        self.nodes = nodes
+        self.model = m.Model(top)
+        self.twins = []
+        self.met = collections.Counter()
+
+    def start(self, who):
+        """Each process has a session of its own, so that no other one counts as its script."""
+        node = self.nodes[MACHINES[who]]
+        agents = node.agent(), t.Agent()
+        for agent, top in zip(agents, (node.mount, self.model.top)):
+            agent.setsid()
+            agent.umask(0)
+            agent.chdir(top)
+            if UIDS[who]:
+                d.become_nobody(agent)
+        return Twins(m.Process(agents[0].pid, UIDS[who], MACHINES[who], MACHINES[who] == LEARNER), *agents)
+
+    def end(self, who, how):
+        process, *agents = self.twins[who]
+        for agent in agents:
+            if how == "exit":
+                agent.begin("_exit", 0).ready(60)
+            agent.kill()
+        process.lives = False
+
+    def step(self, who, name, *args):
+        twins, node = self.twins[who], self.nodes[MACHINES[who]]
+        # The disk gets the same bytes, and so the numbers of the processes on lockfs.
+        numbers = {word: self.twins[who - back].process.pid
+                   for word, back in (("own", 0), ("remote", 1), ("neighbour", 3))}
+        call = m.Call(self.model, twins.process, name,
+                      [arg.format(**numbers) if isinstance(arg, str) else arg for arg in args])
+        if name in ("exit", "kill"):
+            self.end(who, name)
+            self.twins[who] = self.start(who)
+            self.model.apply(call)
+        elif not is_error(self.call_both(twins, call)):
+            self.model.apply(call)
+        elif call.locks:
+            # A change of a flock that fails has released it.
+            twins.on_disk.flock(args[0], fcntl.LOCK_UN)
+            self.model.flocks.pop(call.descriptor, None)
+        if name in ("exit", "kill", "open", "close"):
+            d.await_releases(node)
+        if call.made or self.model.holders or name == "look":
+            self.compare_lockfiles(node)
+
+    def call_both(self, twins, call):
+        verdicts = {refusal: verdict for refusal in m.REFUSALS if (verdict := refusal.applies(self.model, call))}
+        lasting = [refusal for refusal, verdict in verdicts.items() if verdict != m.NOT_FOR_LONG]
+        passing = {one.errno for one in verdicts} - {one.errno for one in lasting}
+        answer = None
+
+        def has_last_answer():
+            nonlocal answer
+            answer = twins.on_lockfs.call(call.name, call.args)
+            return not is_error(answer) or answer not in passing
+        t.comes_true(has_last_answer, REPORT_S)
+
+        if reasons := [one.title for one in lasting if one.errno == answer]:
+            self.met.update(reasons)
+            return answer
+        if m.MUST in verdicts.values() and not is_error(answer):
+            raise Differs("lockfs does not refuse: %s" % [one.title for one in lasting])
+        wanted = twins.on_disk.call(call.name, call.args)
+        if call.name == "put" and not is_error(answer) and answer[1] and \
+                call.file.changed_by - {call.process.machine}:
+            self.met[APPEND_OFFSET] += 1
+            answer = (answer[0], 0)
+        if answer != wanted:
+            if isinstance(answer, dict):
+                answer, wanted = answer.items() - wanted.items(), wanted.items() - answer.items()
+            raise Differs("ext4: %.300r\nlockfs: %.300r" % (wanted, answer))
+        return answer
+
+    def compare_lockfiles(self, node):
+        """These are the names that would go with their machine."""
+        def listed():
+            return sorted(place + row.file for place in ("", "files/") for row in node.rows(place, "holders")
+                          if row.mode == "lockfile")
+        if not t.comes_true(lambda: listed() == self.model.lockfiles(), REPORT_S):
+            raise Differs("the lockfiles are %s instead of %s" % (listed(), self.model.lockfiles()))
+
+    def remove_all(self):
+        """Each name can be removed on at least one machine when its processes have ended."""
+        for node in self.nodes:
+            d.await_releases(node)
+
+        def is_empty():
+            for node in self.nodes:
+                node.eye().chdir(node.mount)
+                for name in (names := node.eye().call("names", ())):
+                    node.eye().call("unlink", (name,))
+            return not names
+        t.wait_until(is_empty)
+        t.run(["find", self.model.top, "!", "-type", "d", "-delete"])
+        self.model.clear()
+
+    def run(self, calls):
+        """Returns the calls up to the first that differs, and how it does. None: none differs."""
+        self.remove_all()
+        # A replay writes the same numbers, and no machine has a process with one of the other's.
+        for node in self.nodes:
+            node.eye().put("/proc/sys/kernel/ns_last_pid", str(5000 + 5000 * node.number))
+        self.twins = [self.start(who) for who in range(len(UIDS))]
+        done = []
+        try:
+            for call in calls + [(who, "look") for who in range(len(UIDS))]:
+                done.append(call)
+                self.step(*call)
+            return None
+        except Differs as how:
+            return done, str(how)
+        finally:
+            for who in range(len(UIDS)):
+                self.end(who, "kill")
+
+    def check(self, calls, label, shorten_s=0):
+        failure = self.run(calls)
+        if t.ok(not failure, label + ": lockfs differs from ext4 only as the manual says"):
+            return True
+        end_s = time.monotonic() + shorten_s
+
+        def fails(rest):
+            nonlocal failure
+            shorter = time.monotonic() < end_s and self.run(rest)
+            failure = shorter or failure
+            return shorter
+        d.shorten(failure[0], fails)
+        t.note("\n".join([*map(repr, failure[0]), failure[1]]))
+        return False
+
+
+def differences_in_manual():
+    """The title and the errno of each item in the first list of the section."""
+    section = t.cat(t.REPOSITORY + "/client-tools/lockfs.5").split(".Ss Differences from a local disk\n")[1]
+    return re.findall(r"^\.It (.*?)(?: Pq Er (\w+))?$", section.split("\n.El\n")[0], re.M)
+
+
+def body():
+    differences = [(one.title, one.errno) for one in m.REFUSALS] + [(APPEND_OFFSET, "")]
+    t.same(differences_in_manual(), differences, "lockfs(5) lists the differences that this test allows")
+    top = d.mount_ext4(32)
+    os.mkdir(top + "/files")
+    for path in (top, top + "/files"):
+        os.chmod(path, 0o1777)
+    cluster = c.Cluster("--ttl", "30")
+    *servers, learner = cluster
+    cluster.start(*servers)
+    cluster.wait_ready(learner.start("--join", cluster.invitation("--learner")))
+    comparison = Comparison(top, cluster.nodes)
+    if "TRACE" in os.environ:
+        lines = re.findall(r"^[# ]*(\(\d, .*\))$", t.cat(os.environ["TRACE"]), re.M)
+        comparison.check([ast.literal_eval(line) for line in lines], "the trace")
+        return
+    for label, calls in SCENES.items():
+        comparison.check(calls, label)
+    first = c.seed() if "RUNS" in os.environ else 1
+    for seed in range(first, first + RUNS):
+        if not comparison.check(draw(seed), "seed %d" % seed, SHORTEN_S):
+            break
+    t.note(repr(dict(comparison.met)))
+    t.same(set(comparison.met), {title for title, _ in differences}, "each difference was met")
+    c.check_equal(cluster)
+
+
+t.main(body, limit_s=240 + 2 * RUNS)

@@ -1,0 +1,359 @@
+"""
+When lockfs refuses a call that a local disk allows: one predicate for each such difference in lockfs(5).
+
+The predicates never ask lockfs. They see the files on the disk, and a model that follows the calls
+that have succeeded, by rules C21 and C22.
+"""
+
+import collections
+import dataclasses
+import fcntl
+import os
+import re
+import stat
+import time
+
+import lockfs_test as t
+
+FILE_BYTES = 1 << 20
+LOCKFILE_BYTES = 1024
+EMPTY_S = 5
+
+# A predicate returns one of these, or something false if lockfs must do what the disk does.
+MUST = True
+MAY = "may"  # It depends on the time, or on the kernel's cache.
+NOT_FOR_LONG = "not for long"  # A process has ended, which its machine may not have reported yet.
+
+
+@dataclasses.dataclass(eq=False)
+class Process:
+    pid: int
+    uid: int
+    machine: int
+    is_on_learner: bool
+    lives: bool = True
+
+
+@dataclasses.dataclass
+class Holder:
+    """Who has made or signed a name. It is remembered after the name has become ordinary."""
+    process: Process
+    file: "File"
+    made_s: float
+    has_signed: bool = False
+    has_lockfile: bool = True
+    is_by_subshell: bool = False
+
+
+@dataclasses.dataclass(eq=False)
+class Lock:
+    bearer: "File"
+    is_superseded: bool = False
+
+
+class File:
+    """An inode of the disk. It is kept open, so that no other one gets its number."""
+
+    def __init__(self, path):
+        self.fd = os.open(path, os.O_PATH | os.O_NOFOLLOW)
+        found = os.fstat(self.fd)
+        self.uid, self.mode, self.is_symlink = found.st_uid, found.st_mode, stat.S_ISLNK(found.st_mode)
+        self.lock = Lock(self)
+        self.was_locked = self.is_flock_file = False
+        self.changed_by = set()  # machines
+
+    def text(self):
+        return os.readlink("", dir_fd=self.fd) if self.is_symlink else t.cat("/proc/self/fd/%d" % self.fd)
+
+    def begins_with(self, process):
+        return bool(re.match(r" *%d(?![0-9a-z]|[.-][0-9])" % process.pid, self.text()))
+
+    def allows(self, process, right):
+        return process.uid in (0, self.uid) or bool(self.mode & right)
+
+
+class Call:
+    """A call that is about to be made, and what it would touch."""
+
+    def __init__(self, model, process, name, args):
+        self.process, self.name, self.args = process, name, args
+        self.began_s = time.monotonic()
+        self.descriptor = (process, args[0]) if args else None
+        self.file = model.descriptors.get(self.descriptor)
+        self.made = None  # the name that it gives to a file
+        self.removed = []  # the names that it takes from their files
+        self.size = None  # to which it truncates
+        self.is_exclusive = name in ("link", "symlink", "noclobber") or name == "open" and args[2] & os.O_EXCL
+        if name == "open":
+            self.is_exclusive = self.is_exclusive and args[2] & os.O_CREAT
+            path = args[1] if self.is_exclusive or args[2] & os.O_NOFOLLOW else model.follow(args[1])
+            self.file = model.file(path)
+            self.made = None if self.file else path
+            self.size = 0 if self.file and args[2] & os.O_TRUNC and not self.is_exclusive else None
+        elif name in ("truncate", "ftruncate"):
+            self.file = self.file if name == "ftruncate" else model.file(model.follow(args[0]))
+            self.size = args[1]
+        elif name in ("symlink", "noclobber"):
+            self.made = args[1]
+        elif name == "unlink":
+            self.file, self.removed = model.file(args[0]), [args[0]]
+        elif name in ("link", "rename") and model.file(args[0]) is not model.file(args[1]):
+            self.file, self.made = model.file(args[0]), args[1]
+            self.removed = list(args[:2]) if name == "rename" else []
+        self.locks = name == "flock" and self.file and not args[1] & fcntl.LOCK_UN
+        self.writes = self.file and (name == "put" or self.size is not None)
+        self.keeps_size = self.writes and self.size == len(self.file.text())
+        self.changes_nothing = self.keeps_size and not self.size or name == "rename" and not self.made
+        names = model.names_of(self.file) if self.writes else args[:2] if name == "rename" else self.removed
+        self.holders = {path: model.holders[path] for path in names if path in model.holders}
+
+
+class Model:
+    def __init__(self, top):
+        self.top = top
+        self.files = {}  # by inode number
+        self.descriptors = {}  # the File of each (process, descriptor)
+        self.flocks = {}  # LOCK_SH or LOCK_EX of each (process, descriptor)
+        self.former_names = {}  # the File that was removed from each name of the root
+        self.holders = {}  # by path
+        self.losses = []  # (path, Holder)
+
+    def clear(self):
+        """Follows the removal of all files. The end of a loser may still be unreported then."""
+        for file in self.files.values():
+            os.close(file.fd)
+        for table in (self.files, self.descriptors, self.flocks, self.former_names, self.holders):
+            table.clear()
+
+    def follow(self, path):
+        return os.path.relpath(os.path.realpath(os.path.join(self.top, path)), self.top)
+
+    def file(self, path):
+        path = os.path.join(self.top, path)
+        if not os.path.lexists(path):
+            return None
+        number = os.lstat(path).st_ino
+        if number not in self.files:
+            self.files[number] = File(path)
+        return self.files[number]
+
+    def names_of(self, file):
+        return [path for path in self.holders if self.file(path) is file]
+
+    def lockfiles(self):
+        return sorted(path for path, holder in self.holders.items() if holder.has_lockfile)
+
+    def is_signed(self, path):
+        holder, file = self.holders[path], self.file(path)
+        return holder.has_signed and (not file.text() or file.begins_with(holder.process))
+
+    def lives(self, holder):
+        """Whoever has an unsigned lockfile open on its machine is a holder too."""
+        return holder.process.lives or not holder.has_signed and any(
+            process.machine == holder.process.machine and file.lock is holder.file.lock
+            for (process, _), file in self.descriptors.items())
+
+    def claims(self, lock):
+        return {one: how for one, how in self.flocks.items() if self.descriptors[one].lock is lock}
+
+    def keeps_own_lock(self, call):
+        return call.file and (self.claims(call.file.lock) or
+                              call.name == "link" and not call.file.allows(call.process, stat.S_IROTH))
+
+    def close(self, descriptor):
+        self.descriptors.pop(descriptor, None)
+        self.flocks.pop(descriptor, None)
+
+    def apply(self, call):
+        """Follows a call that has succeeded on the disk."""
+        process = call.process
+        file = self.file(call.made) if call.made else call.file
+        if not process.lives:
+            for descriptor in [one for one in self.descriptors if one[0] is process]:
+                self.close(descriptor)
+        if call.name == "flock":
+            self.flocks.pop(call.descriptor, None)
+        if call.locks:
+            self.flocks[call.descriptor] = call.args[1] & ~fcntl.LOCK_NB
+            file.was_locked |= file.allows(process, stat.S_IWOTH)
+        if call.made and call.name != "rename" or call.writes and not call.changes_nothing:
+            file.is_flock_file = bool(call.made) and not call.is_exclusive
+        for path in call.removed:
+            self._remove(call, path)
+        if call.made in self.former_names:
+            self._inherit(call, self.former_names.pop(call.made), file)
+        if call.made and call.is_exclusive and call.made.endswith(".lock") and not (call.file and _must_stay(file)):
+            self._make_lockfile(call, file)
+        if call.name in ("open", "close"):
+            self.close(call.descriptor)
+        if call.name == "open":
+            self.descriptors[call.descriptor] = file
+        if call.writes and not call.keeps_size:
+            self._write(call)
+        for path, holder in self.holders.items():
+            holder.has_lockfile &= not self._becomes_ordinary(path, holder)
+
+    def _remove(self, call, path):
+        holder = self.holders.pop(path, None)
+        if holder and holder.has_lockfile and holder.process.machine != call.process.machine:
+            self.losses.append((path, holder))
+        file = call.file
+        if call.name == "unlink" and "/" not in path and not os.fstat(file.fd).st_nlink:
+            self.former_names[path] = file
+
+    def _inherit(self, call, removed, heir):
+        if self.claims(removed.lock):
+            passes = not self.keeps_own_lock(call)
+            heir.was_locked |= not call.file and heir.is_flock_file and removed.is_flock_file and removed.was_locked
+        else:
+            passes = (call.name in ("open", "noclobber") and heir.uid == removed.uid and
+                      not removed.mode & ~heir.mode & 0o044)
+        if passes:
+            heir.lock.is_superseded = True
+            heir.lock = removed.lock
+            heir.lock.bearer = heir
+        else:
+            removed.lock.is_superseded = True
+
+    def _forget_losses(self, path, process):
+        """A process that takes a name again knows of its loss. Each subshell is another process."""
+        self.losses = [(lost, loser) for lost, loser in self.losses
+                       if lost != path or loser.process is not process or loser.is_by_subshell]
+
+    def _make_lockfile(self, call, file):
+        process, path = call.process, call.made
+        holder = self.holders[path] = Holder(process, file, time.monotonic(),
+                                             file.begins_with(process) and not _must_stay(file))
+        holder.is_by_subshell = call.name == "noclobber" and not holder.has_signed
+        if not holder.is_by_subshell:
+            self._forget_losses(path, process)
+        if file.is_symlink and not holder.has_signed:
+            target = os.path.join(os.path.dirname(path), file.text())
+            holder.has_lockfile = not target.endswith(".lock") and not self.file(target)
+
+    def _write(self, call):
+        writer = call.process
+        call.file.changed_by.add(writer.machine)
+        for path, holder in call.holders.items():
+            holder.has_lockfile &= holder.process.machine == writer.machine and not _must_stay(call.file)
+            for signer in (writer, holder.process) if holder.has_lockfile and call.name == "put" else ():
+                if signer.lives and call.file.begins_with(signer) and writer.uid in (0, signer.uid):
+                    holder.process, holder.has_signed, holder.is_by_subshell = signer, True, False
+                    self._forget_losses(path, signer)
+
+    def _becomes_ordinary(self, path, holder):
+        file = self.file(path)
+        has_lines = re.search(r"\n.", file.text()) and "\0" not in file.text()
+        return _must_stay(file) or not self.is_signed(path) and (has_lines or not self.lives(holder))
+
+
+def _must_stay(file):
+    return file.was_locked or len(file.text()) > LOCKFILE_BYTES
+
+
+# ---- the differences
+
+
+def _while_all_live(model, cases):
+    """The verdict for reasons of which each lasts as long as all its holders."""
+    if any(all(one.process.lives for one in holders) for holders in cases):
+        return MUST
+    # A file may have been opened only after its holder's end was reported.
+    return MAY if any(all(map(model.lives, holders)) for holders in cases) else cases and NOT_FOR_LONG
+
+
+def _foreign_lockfiles(model, call, names):
+    return [(path, holder) for path, holder in model.holders.items()
+            if path in names and holder.has_lockfile and holder.process.machine != call.process.machine]
+
+
+def _is_signed(model, call, names):
+    return _while_all_live(model, [[holder] for path, holder in _foreign_lockfiles(model, call, names)
+                                   if model.is_signed(path)])
+
+
+def _is_young(model, call, names):
+    return any(model.lives(holder) and not model.file(path).text() and call.began_s - holder.made_s < EMPTY_S
+               for path, holder in _foreign_lockfiles(model, call, names)) and MAY
+
+
+def signed_lockfile(model, call):
+    return not call.changes_nothing and _is_signed(model, call, call.holders)
+
+
+def empty_lockfile(model, call):
+    return not call.changes_nothing and _is_young(model, call, call.holders)
+
+
+def lost_lockfile(model, call):
+    verdict = _while_all_live(model, [
+        [loser, holder] for path, loser in model.losses
+        if (holder := call.holders.get(path)) and loser.process.machine == call.process.machine and
+        (holder.process.machine != loser.process.machine or call.process is loser.process is not holder.process)])
+    return MAY if verdict is MUST and call.changes_nothing else verdict
+
+
+def inherited_lock(model, call):
+    return call.locks and any(model.descriptors[one] is not call.file and (how | call.args[1]) & fcntl.LOCK_EX
+                              for one, how in model.claims(call.file.lock).items())
+
+
+def superseded_lock(model, call):
+    if not call.locks:
+        return False
+    lock = call.file.lock
+    claims = model.claims(lock)
+    return (lock.is_superseded and not claims or
+            not lock.bearer.allows(call.process, stat.S_IROTH) and
+            call.file not in [model.descriptors[one] for one in claims])
+
+
+def locked_name(model, call):
+    removed = model.former_names.get(call.made)
+    brings_lock = call.name == "symlink" or call.file and call.file.is_symlink or model.keeps_own_lock(call)
+    return bool(removed and model.claims(removed.lock) and brings_lock and
+                (not removed.text() or call.process.is_on_learner))
+
+
+def learner(model, call):
+    if not call.process.is_on_learner or not (call.locks or call.name in ("link", "rename", "unlink")):
+        return False
+    paths = call.args[:2] if call.name == "rename" else call.args[:1]
+    files = [call.file] if call.locks else [file for path in paths if (file := model.file(path))]
+    is_held = any(process.machine != call.process.machine for file in files for process, _ in model.claims(file.lock))
+    if call.name == "unlink":
+        return is_held and ("/" in paths[0] or os.fstat(call.file.fd).st_nlink > 1)
+    names = [path for file in files for path in model.names_of(file)]
+    signed = _is_signed(model, call, names)
+    verdict = call.name == "rename" and is_held or signed is MUST or _is_young(model, call, names) or signed
+    is_needless = model.flocks.get(call.descriptor) if call.locks else not call.made
+    return MAY if verdict is MUST and is_needless else verdict
+
+
+def other_directory(_, call):
+    return call.name in ("link", "rename") and os.path.dirname(call.args[0]) != os.path.dirname(call.args[1])
+
+
+def rename_onto_itself(model, call):
+    file = call.name == "rename" and call.args[0] != call.args[1] and model.file(call.args[0])
+    return file and file is model.file(call.args[1]) and call.process.uid not in (0, file.uid) and MAY
+
+
+def large_file(_, call):
+    return (call.size or 0) > FILE_BYTES
+
+
+Refusal = collections.namedtuple("Refusal", "title errno applies")
+
+REFUSALS = [
+    Refusal("Signed lockfile", "EBUSY", signed_lockfile),
+    Refusal("Empty lockfile", "EBUSY", empty_lockfile),
+    Refusal("Lost lockfile", "ESTALE", lost_lockfile),
+    Refusal("Inherited lock", "EAGAIN", inherited_lock),
+    Refusal("Superseded lock", "ESTALE", superseded_lock),
+    Refusal("Locked name", "EEXIST", locked_name),
+    Refusal("Learner", "EPERM", learner),
+    Refusal("Other directory", "EBUSY", other_directory),
+    Refusal("Rename onto itself", "EPERM", rename_onto_itself),
+    Refusal("Large file", "EFBIG", large_file),
+]
