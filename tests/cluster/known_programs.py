@@ -127,7 +127,7 @@ NOCLOBBER = '(set -C; echo $$ >"$F") && exec $HOLD'
 # A server's pid file: made, written anew through a second descriptor, and taken over from the dead.
 POSTMASTER = """
 make() { (set -C; echo $$ >"$F") 2>/dev/null; }
-make || { ! kill -0 "$(head -n 1 "$F")" && rm "$F" && make; } && echo $$ 1<>"$F" && exec $HOLD
+make || { ! kill -0 "$(head -n 1 "$F")" && rm "$F" && make; } && echo $$ 1<>"$F" && $HOLD && rm "$F"
 """
 
 EMACS = """
@@ -152,7 +152,7 @@ NAMES = [
     p.Way("Celery", python("celery.platforms", "lock = celery.platforms.create_pidlock(F)", ""),
           suffix=".pid"),
     p.Way("dotlockfile", 'dotlockfile -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"'),
-    p.Way("dotlockfile", 'dotlockfile -p -r 0 -l "$F" && exec $HOLD', 'dotlockfile -u "$F"', form="-p"),
+    p.Way("dotlockfile -p", 'dotlockfile -p -r 0 -l "$F" && $HOLD && dotlockfile -u "$F"; exit'),
     p.Way("flufl.lock", python("flufl.lock", "lock = flufl.lock.Lock(F, 3600); lock.lock(0)",
                                "lock.unlock()")),
     p.Way("LinkLockFile", python("lockfile.linklockfile",
@@ -170,7 +170,7 @@ NAMES = [
     p.Way("noclobber", "exec busybox sh -c '%s'" % NOCLOBBER, REMOVE, form="in busybox"),
     p.Way("noclobber", 'set -C; : >"$F" && exec $HOLD', REMOVE, form="empty"),
     p.Way("noclobber", 'set -C; exec 9>"$F" && exec $HOLD', REMOVE, form="kept open"),
-    p.Way("noclobber", POSTMASTER, REMOVE, form="in the manner of PostgreSQL", suffix=".pid"),
+    p.Way("noclobber with kill -0", POSTMASTER, form="in the manner of PostgreSQL", suffix=".pid"),
     p.Way("PIDLockFile", python("lockfile.pidlockfile",
                                 "lock = lockfile.pidlockfile.PIDLockFile(F); lock.acquire(0)"),
           suffix=".pid"),

@@ -62,7 +62,7 @@ def read_table():
     t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")
     rows = [Row(way, *table[way.name]) for way in k.WAYS
-            if way.name in os.environ.get("PROGRAMS", way.name).split()]
+            if way.name.split()[0] in os.environ.get("PROGRAMS", way.name).split()]
     return [row._replace(place=os.environ.get("PLACE", row.place)) for row in rows]
 
 
