@@ -262,6 +262,9 @@ def create(node):
     os.close(t.plain(node.path("marker")))
     t.same(code("create", node.path("marker")), 75, "create leaves an empty file that was never locked")
     os.truncate(left, 0)
+    t.same(code("create", left), 75, "create leaves an empty file that has had content")
+    left = node.path("idle")
+    os.close(t.flock_file(left, t.SHARED))
     t.same((code("create", left), os.path.isdir(left)), (0, True), "create replaces an idle flock file")
     result = lockfs("create", "--release", "exit", node.path("refused"))
     t.same((result.returncode, "NAME.lock" in result.stderr), (64, True),
