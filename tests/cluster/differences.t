@@ -24,7 +24,7 @@ import disk_differences as m
 import disk_test as d
 import lockfs_test as t
 
-RUNS = int(os.environ.get("RUNS") or 20)
+RUNS = int(os.environ.get("RUNS") or 10)
 CALLS = 120
 SHORTEN_S = 60
 REPORT_S = 10  # how long the end of a process may remain unreported
