@@ -9,7 +9,7 @@
 
 #include "pending.h"
 
-static const size_t in_ended = offsetof(struct holder_watch, in_ended);
+static const size_t in_list = offsetof(struct holder_watch, in_list);
 
 static struct holder_watch *watch_at(const struct holder_watches *watches, uint32_t slot)
 {
@@ -26,8 +26,10 @@ static void stop(struct holder_watches *watches, uint32_t slot)
     struct holder_watch *watch = watch_at(watches, slot);
     if (watch->state == WATCH_RUNNING)
         index_remove(&watches->by_process, watch->by_process.chain.hash, slot);
+    if (watch->state == WATCH_DUE)
+        list_remove(&watches->slots, in_list, &watches->due, slot);
     if (watch->state == WATCH_ENDED)
-        list_remove(&watches->slots, in_ended, &watches->ended, slot);
+        list_remove(&watches->slots, in_list, &watches->ended, slot);
     watch->state = WATCH_FREE;
 }
 
@@ -40,7 +42,7 @@ static void watch_next_process(struct requests *requests, const struct holder_vi
         watch->left--;
     if (!watch->left) {
         watch->state = WATCH_ENDED;
-        list_insert(&watches->slots, in_ended, &watches->ended, 0, holder->slot);
+        list_insert(&watches->slots, in_list, &watches->ended, 0, holder->slot);
         watches->report_ms = 0;
         return;
     }
@@ -51,17 +53,39 @@ static void watch_next_process(struct requests *requests, const struct holder_vi
     step_emit(requests->step, &(struct node_action){.type = NODE_ACTION_WATCH, .watch = process});
 }
 
+/* Each watch costs the edge system calls, and that of a dead process leads to another step at once.
+ * So the limit counts for a period, and not for a step (rule C28). */
+static bool has_steps_left(struct requests *requests)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    if (watches->period_end_ms <= requests->step->now_ms) {
+        watches->period_end_ms = requests->step->now_ms + LIMIT_HOLDER_PERIOD_MS;
+        watches->steps = 0;
+    }
+    if (watches->steps == LIMIT_HOLDER_STEPS)
+        step_arm_timer(requests->step, watches->period_end_ms);
+    return watches->steps < LIMIT_HOLDER_STEPS;
+}
+
+static void continue_due_watches(struct requests *requests)
+{
+    struct holder_watches *watches = &requests->pending->holder_watches;
+    struct holder_view holder;
+    for (uint32_t slot; (slot = watches->due.head) && has_steps_left(requests); watches->steps++) {
+        stop(watches, slot);
+        if (lock_table_get_holder(requests->table, watch_at(watches, slot)->holder, &holder))
+            watch_next_process(requests, &holder);
+    }
+}
+
 /* The lockfiles of an earlier boot are left to expire: their holders ended with their machine. */
 static void watch_new_holders(struct requests *requests)
 {
     struct holder_watches *watches = &requests->pending->holder_watches;
     struct holder_view holder;
-    for (uint64_t id, count = 0;
-         (id = lock_table_next_holder(requests->table, watches->last_id));) {
-        if (count++ == LIMIT_HOLDER_STEPS) {
-            step_arm_timer(requests->step, requests->step->now_ms + 1);
-            return;
-        }
+    for (uint64_t id; has_steps_left(requests) &&
+                      (id = lock_table_next_holder(requests->table, watches->last_id));
+         watches->steps++) {
         watches->last_id = id;
         if (!lock_table_get_holder(requests->table, id, &holder) ||
             holder.node != requests->step->config.id ||
@@ -80,17 +104,14 @@ void requests__holder_ended(struct requests *requests, const struct process *pro
 {
     struct holder_watches *watches = &requests->pending->holder_watches;
     const uint64_t hash = process_hash(process->pid, process->start);
-    struct holder_view holder;
-    for (uint32_t slot = index_first(&watches->by_process, hash); slot;) {
-        const struct holder_watch *watch = watch_at(watches, slot);
-        if (watch->process.pid != process->pid || watch->process.start != process->start) {
-            slot = index_next(&watches->by_process, slot);
+    for (uint32_t slot = index_first(&watches->by_process, hash), next; slot; slot = next) {
+        struct holder_watch *watch = watch_at(watches, slot);
+        next = index_next(&watches->by_process, slot);
+        if (watch->process.pid != process->pid || watch->process.start != process->start)
             continue;
-        }
         stop(watches, slot);
-        if (lock_table_get_holder(requests->table, watch->holder, &holder))
-            watch_next_process(requests, &holder);
-        slot = index_first(&watches->by_process, hash);
+        watch->state = WATCH_DUE;
+        list_append(&watches->slots, in_list, &watches->due, slot);
     }
 }
 
@@ -118,8 +139,8 @@ static void report_ends(struct requests *requests)
             stop(watches, slot);
             continue;
         }
-        list_remove(&watches->slots, in_ended, &watches->ended, slot);
-        list_append(&watches->slots, in_ended, &watches->ended, slot);
+        list_remove(&watches->slots, in_list, &watches->ended, slot);
+        list_append(&watches->slots, in_list, &watches->ended, slot);
         struct command report = {.type = COMMAND_HOLDER_ENDED, .holder_end.id = holder.id};
         if (!is_kept_open(requests, &holder) && !requests__propose(requests, &report, false))
             watches->report_seq = report.seq;
@@ -136,6 +157,7 @@ void requests__holders_tick(struct requests *requests)
     const struct holder_watches *watches = &requests->pending->holder_watches;
     if (!requests__may_show_table(requests))
         return;
+    continue_due_watches(requests);
     watch_new_holders(requests);
     if (!watches->ended.head || requests__is_reporting_holders(requests))
         return;

@@ -120,6 +120,7 @@ static void sink(void *context, const struct node_action *action)
         break;
     case NODE_ACTION_WATCH:
         bench->watched = action->watch;
+        bench->watches++;
         break;
     case NODE_ACTION_TIMER:
         bench->timer_at_ms = action->timer.at_ms;

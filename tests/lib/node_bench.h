@@ -53,6 +53,7 @@ struct bench {
     uint64_t lost_handle;
     int signal_sent;
     struct process watched; /* the last one */
+    uint32_t watches;
     enum node_notice_type notices[BENCH_NOTICES];
     size_t notices_count;
     uint32_t notice_pid; /* the process in the last notice */

@@ -3,6 +3,7 @@
  * The bytes of the events are counted. Processor time is only printed.
  */
 #include <assert.h>
+#include <stdio.h>
 #include <string.h>
 #include <time.h>
 
@@ -149,6 +150,52 @@ static void test_waiters_of_one_handle(void)
     MEASURE("a break of a handle with waiters", .op = NODE_OP_IOC_FORCE, .handle = other);
 }
 
+static void end_process(uint32_t pid)
+{
+    bench_step(bench,
+               &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED, .process_ended = {pid, 1}});
+}
+
+/* Runs the timers of a minute, and prints the time of the dearest. */
+static void run_timers(const char *what)
+{
+    clock_t most = 0;
+    for (const uint64_t end_ms = bench->now_ms + 60000;
+         bench->timer_at_ms && bench->now_ms < end_ms;) {
+        const clock_t began = clock();
+        bench->now_ms = bench->timer_at_ms > bench->now_ms ? bench->timer_at_ms : bench->now_ms + 1;
+        bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
+        most = clock() - began > most ? clock() - began : most;
+    }
+    tap_note("%6.1f ms: a timer that %s", (double)most * 1000 / CLOCKS_PER_SEC, what);
+}
+
+/* A script has called ln(1) many times. */
+static void test_lockfiles_of_one_script(void)
+{
+    enum { SCRIPT = 7, LOCKFILES = 25000 };
+    struct lineage lineage = {.ancestors[1].process = {SCRIPT, 1}, .count = 2};
+    begin();
+    for (uint32_t i = 1; i <= LOCKFILES; i++) {
+        lineage.ancestors[0].process = (struct process){.pid = SCRIPT + i, .start = 1};
+        ASK(0, .op = NODE_OP_SYMLINK, .inode = NODE_ROOT_INODE,
+            .name = {name, (size_t)snprintf(name, sizeof name, "%u.lock", i)},
+            .symlink.target = {"host", 4}, .lineage = &lineage);
+    }
+    run_timers("watches new holders");
+    bench->watches = 0;
+    end_process(SCRIPT);
+    end_process(bench->watched.pid);
+    tap_ok(bench->watches <= LIMIT_HOLDER_STEPS, "the end of a script begins few watches at once");
+    run_timers("watches their next processes");
+    tap_equal(bench->watches, LOCKFILES, "timers begin the others");
+    for (uint32_t i = 1; i <= LOCKFILES; i++)
+        end_process(SCRIPT + i);
+    run_timers("reports their ends");
+    tap_equal(lock_table_used(node_table(bench->node), POOL_HOLDERS), 0, "all ends are reported");
+    bench_close(bench);
+}
+
 int main(void)
 {
     for (int variant = 0; variant < 2; variant++) {
@@ -158,5 +205,6 @@ int main(void)
         test_grants();
     }
     test_waiters_of_one_handle();
+    test_lockfiles_of_one_script();
     return tap_done();
 }
