@@ -25,6 +25,9 @@ struct watches {
     watch_handler *handler;
     void *context;
     struct watch *buckets[BUCKETS]; /* by process number */
+    /* The timer goes through the buckets in passes. */
+    size_t next_bucket;
+    enum next_pass { PASS_NEVER, PASS_LATER, PASS_AT_ONCE } next_pass;
 };
 
 int watches_open(uv_loop_t *loop, watch_handler *handler, void *context,
@@ -85,22 +88,42 @@ static void on_pidfd(uv_poll_t *poll, int status, int events)
     ended(poll->data);
 }
 
+static void want_pass(struct watches *watches, enum next_pass pass)
+{
+    if (watches->next_pass < pass)
+        watches->next_pass = pass;
+}
+
+/* Returns how many processes were checked. The handler may add watches to any bucket. */
+static size_t check_bucket(struct watches *watches, struct watch *watch)
+{
+    size_t checked = 0;
+    for (struct watch *next; watch != NULL; watch = next) {
+        next = watch->next;
+        if (watch->file >= 0)
+            continue;
+        checked++;
+        if (process_alive(watch->process.pid, watch->process.start))
+            want_pass(watches, PASS_LATER);
+        else
+            ended(watch);
+    }
+    return checked;
+}
+
+/* A long pass is interrupted, so that the loop can serve peers and callers (rule C28). */
 static void on_timer(uv_timer_t *timer)
 {
     struct watches *watches = timer->data;
-    bool more = false;
-    for (size_t i = 0; i < BUCKETS; i++) {
-        for (struct watch *watch = watches->buckets[i]; watch != NULL;) {
-            struct watch *next = watch->next;
-            if (watch->file < 0 && !process_alive(watch->process.pid, watch->process.start))
-                ended(watch);
-            else if (watch->file < 0)
-                more = true;
-            watch = next;
-        }
-    }
-    if (!more)
-        uv_timer_stop(timer);
+    if (watches->next_bucket == 0)
+        watches->next_pass = PASS_NEVER;
+    for (size_t checked = 0; checked < LIMIT_HOLDER_STEPS && watches->next_bucket < BUCKETS;)
+        checked += check_bucket(watches, watches->buckets[watches->next_bucket++]);
+    watches->next_bucket %= BUCKETS;
+    if (watches->next_bucket != 0 || watches->next_pass == PASS_AT_ONCE)
+        uv_timer_start(timer, on_timer, 1, 0);
+    else if (watches->next_pass == PASS_LATER)
+        uv_timer_start(timer, on_timer, LOOK_EVERY_MS, 0);
 }
 
 static bool is_watched(struct watches *watches, const struct process *process)
@@ -140,8 +163,9 @@ int watches_add(struct watches *watches, const struct process *process)
     if (watch->file < 0) {
         /* Without a pidfd the timer checks the process: periodically, or at once if it has ended.
          */
+        want_pass(watches, lives ? PASS_LATER : PASS_AT_ONCE);
         if (!lives || !uv_is_active((uv_handle_t *)&watches->timer))
-            uv_timer_start(&watches->timer, on_timer, 0, LOOK_EVERY_MS);
+            uv_timer_start(&watches->timer, on_timer, 0, 0);
         return 0;
     }
     uv_poll_init(watches->timer.loop, &watch->poll, watch->file);
