@@ -86,17 +86,26 @@ static void add_file_path(const struct lock_table *table, const char *word, uint
     text_field(line, (struct span){buffer, path.len});
 }
 
+/* A directory is judged by all files in it, so the result is kept for their names. */
 static bool would_expire(const struct lock_table *table, uint32_t slot)
 {
-    return dentry_at(table, slot)->lockfile.session && !lock_table__is_data(table, slot);
+    if (!dentry_at(table, slot)->lockfile.session)
+        return false;
+    struct inode *inode = inode_of_dentry(table, slot);
+    if (inode->type != FILE_DIRECTORY)
+        return !lock_table__is_data(table, slot);
+    if (inode->judged_before != table->commands + 1)
+        inode->is_data = lock_table__is_data(table, slot);
+    inode->judged_before = table->commands + 1;
+    return !inode->is_data;
 }
 
 /* Lockfiles and what is in them are left out, since no machine of the old cluster would ever remove
  * them. */
 static bool is_saved(const struct lock_table *table, uint32_t slot)
 {
-    return !dentry_at(table, slot)->is_former && !would_expire(table, slot) &&
-           !would_expire(table, name_above(table, slot));
+    return !dentry_at(table, slot)->is_former && !would_expire(table, name_above(table, slot)) &&
+           !would_expire(table, slot);
 }
 
 /* The next or the previous name of the same inode that belongs in a backup; 0: there is none. */

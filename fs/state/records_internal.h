@@ -168,6 +168,9 @@ struct inode {
      * values of the table's `commands`, and no part of the state. */
     uint64_t unprotected_in; /* lockfiles.c has found no process number in this directory */
     uint64_t walked_in;      /* trust.c has examined it */
+    /* Nor are these: backup.c has judged this directory before that command. */
+    uint64_t judged_before;
+    bool is_data;
 };
 
 /* The creator of a lockfile. */

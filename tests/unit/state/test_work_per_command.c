@@ -10,7 +10,10 @@
 #include <time.h>
 
 #include "fs/base/hash.h"
+#include "fs/state/backup.h"
+#include "fs/state/lockfile_holders.h"
 #include "tests/lib/greedy_user.h"
+#include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
 /* About a user's share of the waiters, and of the ordinary files. */
@@ -131,6 +134,120 @@ static void growth_among_orphans(void)
     tap_equal(most <= LIMIT_BATCH + LIMIT_FILE_BYTES / LIMIT_ORPHAN_EXTRA_BYTES,
               lock_table_has_format(root.bench->table, FORMAT_0_10),
               "only in the format of 0.9.0 does one command end them all");
+}
+
+/* The holders of lockfiles */
+
+static void be_process(uint32_t pid)
+{
+    root.holder = (struct holder_verdict){.processes = {{pid, 1}}};
+}
+
+static void expire_all(void)
+{
+    TIMED("expiry of a batch", root_expire(1, UINT32_MAX));
+    for (int i = 0; i < LIMIT_FILES / LIMIT_BATCH; i++)
+        root_expire(1, UINT32_MAX);
+}
+
+static void many_holders(void)
+{
+    be_process(7);
+    for (int i = 0; root_create(greedy_path("files/%d.pid", i)) > 0;)
+        i++;
+    expire_all();
+    root.user = 0;
+    for (int i = 0; root_create(greedy_path("%d.pid", i)) > 0;)
+        i++;
+    tap_equal(TIMED("refusal of one more holder", root_create("more.pid")), -ENOSPC,
+              "LIMIT_LOCKFILE_HOLDERS holders fill their pool");
+    root.user = 1000;
+    TIMED("eviction of a user's losers", root_create("more.pid"));
+    tap_ok(table_bench_restore(root.bench), "a snapshot restores the holders");
+}
+
+static void losers_of_one_path(void)
+{
+    static const struct process ancestors[LIMIT_ANCESTORS];
+    const struct file_changer caller = {1, ancestors, LIMIT_ANCESTORS};
+    root.user = 0;
+    for (uint32_t i = 1; i <= 30000; i++) {
+        be_process(i);
+        root_mkdir("files/d");
+        root_create("files/d/x.lock");
+        root_rename("files/d", greedy_path("files/%u", i));
+    }
+    expire_all();
+    root_mkdir("files/d");
+    TIMED("lockfile of a path with 30,000 losers", root_mkdir("files/d/x.lock"));
+    const int64_t file = root_create("files/d/x.lock/f");
+    for (int i = 1; i < LIMIT_LOCKFILE_NAMES; i++)
+        root_link(file, greedy_path("files/d/x.lock/%d", i));
+    const uint64_t work = lock_table_work(root.bench->table);
+    tap_equal(TIMED("search for a caller among them",
+                    lock_table_find_loss(root.bench->table, &caller, (uint64_t)file, span_of(""))),
+              LOSS_OF_OTHER_PROCESS, "a process that has lost nothing may change the file");
+    tap_ok(lock_table_work(root.bench->table) - work < 8ULL * 30000,
+           "that search does not visit the losers again for each name");
+}
+
+/* Returns the work. */
+static int64_t back_up(void)
+{
+    static char bytes[LIMIT_CONTROL_LINE_BYTES];
+    const uint64_t work = lock_table_work(root.bench->table);
+    struct backup_cursor cursor = {.part = 0};
+    struct text line = {.data = bytes, .size = sizeof bytes};
+    while (backup_save(root.bench->table, &cursor, 1, &line))
+        line.len = 0;
+    return (int64_t)(lock_table_work(root.bench->table) - work);
+}
+
+/* Each file in the directory 0.lock gets a name in 255 other lockfiles. */
+static void spread_and_back_up(int64_t work_of_name)
+{
+    for (int i = 1; i < LIMIT_LINKS; i++)
+        root_mkdir(greedy_path("files/%d.lock", i));
+    for (int k = 0; k < LIMIT_LOCKFILE_NAMES; k++)
+        for (int i = 1; i < LIMIT_LINKS; i++)
+            root_link(root_find(greedy_path("files/0.lock/%d", k)),
+                      greedy_path("files/%d.lock/%d", i, k));
+    tap_ok(TIMED("backup of 16,384 names in lockfiles", back_up()) <
+               work_of_name * LIMIT_LINKS * LIMIT_LOCKFILE_NAMES,
+           "a backup does not read a directory again for each of its names");
+}
+
+/* Only its last word shows that this text is no document. */
+static void texts_in_lockfiles(void)
+{
+    be_process(7);
+    root_mkdir("files/0.lock");
+    for (int k = 0; k < LIMIT_LOCKFILE_NAMES; k++)
+        root_write(root_create(greedy_path("files/0.lock/%d", k)),
+                   greedy_path("x\n%1000s", "pid 1"));
+    spread_and_back_up(100);
+    root.holder.number = 7;
+    tap_equal(TIMED("signature of 256 directories", root_write(root_find("files/0.lock/63"), "7")),
+              0, "one write signs all directories of a file");
+    expire_all();
+}
+
+/* Each tail of the target leads far down before it fails. */
+static void symlinks_in_lockfiles(void)
+{
+    char target[LIMIT_LOCKFILE_BYTES] = "";
+    struct text text = {.data = target, .size = sizeof target};
+    for (int i = 1; i < LIMIT_DEPTH; i++) {
+        text_string(&text, "/files");
+        root_mkdir(target + 1);
+    }
+    text_string(&text, "/1");
+    be_process(7);
+    root_mkdir("files/0.lock");
+    for (int k = 0; k < LIMIT_LOCKFILE_NAMES; k++)
+        root_symlink(target, greedy_path("files/0.lock/%d", k));
+    spread_and_back_up(3000);
+    expire_all();
 }
 
 /* Claims */
@@ -357,6 +474,10 @@ static const struct {
     SCENE(lockfiles_and_orphans, FORMAT),
     SCENE(growth_among_orphans, FORMAT),
     SCENE(growth_among_orphans, FORMAT_OLDEST),
+    SCENE(many_holders, FORMAT),
+    SCENE(losers_of_one_path, FORMAT),
+    SCENE(texts_in_lockfiles, FORMAT),
+    SCENE(symlinks_in_lockfiles, FORMAT),
     SCENE(many_ranges, FORMAT),
     SCENE(old_ranges, FORMAT_OLDEST),
     SCENE(nested_ranges, FORMAT),
