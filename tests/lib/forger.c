@@ -5,6 +5,7 @@
 
 #include "fs/state/inodes.h"
 #include "fs/state/jobs.h"
+#include "fs/state/lockfile_holders.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 
@@ -115,9 +116,10 @@ static uint64_t choose_inode(struct forger *forger, const struct target *target)
 
 static struct span choose_name(struct forger *forger, struct target *target, struct span usual)
 {
-    static const struct span names[] = {{"a", 1},      {"b", 1},     {"a.lock", 6},  {"x", 1},
-                                        {"a/b", 3},    {"a\0b", 3},  {"..", 2},      {"/0", 2},
-                                        {".limit", 6}, {"token", 5}, {".lockfs", 7}, {"\n\"\\", 3}};
+    static const struct span names[] = {{"a", 1},     {"b", 1},       {"a.lock", 6},  {"x", 1},
+                                        {"b.pid", 5}, {"c.lck", 5},   {".lost-1", 7}, {"a/b", 3},
+                                        {"a\0b", 3},  {"..", 2},      {"/0", 2},      {".limit", 6},
+                                        {"token", 5}, {".lockfs", 7}, {"\n\"\\", 3}};
     if (usual.len && !one_in(forger, 3))
         return usual;
     if (!one_in(forger, 4))
@@ -205,6 +207,27 @@ static void choose_change(struct forger *forger, struct attribute_change *change
     change->mtime_ns = (int64_t)near(forger, 1);
 }
 
+/* One text of choose_data() begins with a 7. */
+static void choose_verdict(struct forger *forger, struct holder_verdict *verdict)
+{
+    const uint32_t count = forger_choose(forger, LIMIT_HOLDER_PROCESSES + 1);
+    verdict->number = one_in(forger, 2) ? (uint32_t)near(forger, 7) : 0;
+    verdict->comm =
+        (struct span){"\33 \n\"\\\377 longer\0xy", forger_choose(forger, LIMIT_COMM_BYTES + 1)};
+    for (uint32_t i = 0; i < count; i++) {
+        verdict->processes[i].pid = (uint32_t)near(forger, 7);
+        verdict->processes[i].start = near(forger, 0);
+    }
+}
+
+static uint64_t choose_holder(struct forger *forger)
+{
+    uint64_t id = 0;
+    for (uint32_t skip = 1 + forger_choose(forger, 6); skip > 0; skip--)
+        id = lock_table_next_holder(forger->table, id);
+    return near(forger, id);
+}
+
 static void choose_file(struct forger *forger, struct file_command *file)
 {
     const uint32_t bits = forger_choose(forger, 256);
@@ -219,6 +242,7 @@ static void choose_file(struct forger *forger, struct file_command *file)
     file->type = one_in(forger, 3) ? forger_choose(forger, 3) : FILE_PLAIN;
     file->data = choose_data(forger);
     choose_change(forger, &file->set);
+    choose_verdict(forger, &file->holder);
 }
 
 static void choose_start(struct forger *forger, const struct target *target,
@@ -397,7 +421,9 @@ static size_t forge_command(struct forger *forger, char *buffer)
     if (needs_own_claim(command.type) && !one_in(forger, 3))
         choose_own(forger, &target);
     choose_shared(forger, &target, &command);
-    if (command_is_for_files(command.type)) {
+    if (command.type == COMMAND_HOLDER_ENDED) {
+        command.holder_end.id = choose_holder(forger);
+    } else if (command_is_for_files(command.type)) {
         aim_at_file(forger, &target, &other, &command);
     } else if (command.type >= COMMAND_BEGIN_RUN && command.type <= COMMAND_FORGET_JOB) {
         aim_at_job(forger, &command);

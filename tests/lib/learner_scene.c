@@ -11,6 +11,7 @@
 #include "fs/state/backup.h"
 #include "fs/state/inodes.h"
 #include "fs/state/jobs.h"
+#include "fs/state/lockfile_holders.h"
 #include "fs/state/manual_claims.h"
 #include "span_of.h"
 
@@ -37,6 +38,13 @@ uint64_t scene_find(const struct scene *scene, const char *path)
 
 static const struct node_reply *ask(struct scene *scene, uint32_t at, struct node_request request)
 {
+    static const struct lineage lineage = {.ancestors[0].process.pid = PID,
+                                           .count = 1,
+                                           .number = PID,
+                                           .named.process.pid = PID,
+                                           .may_signal = true};
+    if (node_needs_of(nodes_at(scene->nodes, at)->node, &request).lineage)
+        request.lineage = &lineage;
     const uint32_t slot = nodes_ask(scene->nodes, at, request, PID);
     return nodes_wait(scene->nodes, at, slot, NODES_PATIENCE_MS) == 0
                ? nodes_reply(scene->nodes, at, slot)
@@ -215,7 +223,10 @@ static uint64_t mix_settings(const struct scene *scene, uint64_t digest, const c
 static uint64_t mix_file(const struct scene *scene, uint64_t digest, const char *path)
 {
     struct inode_view inode = {.id = 0};
+    struct holder_view holder = {.id = 0};
     lock_table_get_inode(table_of(scene), scene_find(scene, path), &inode);
+    lock_table_get_holder_of(table_of(scene), inode.id, &holder);
+    digest = mix(digest, holder.id);
     const uint64_t numbers[] = {inode.id,    inode.mode,
                                 inode.links, inode.uid,
                                 inode.size,  lock_table_is_lockfile(table_of(scene), inode.id)};
@@ -367,6 +378,7 @@ const char *scene_lasting_harm(struct scene *scene)
 static void note_sights(struct scene *scene)
 {
     scene->seen |=
+        (lock_table_used(table_of(scene), POOL_HOLDERS) > 2 ? SCENE_SAW_HOLDER : 0) |
         (lock_table_used(table_of(scene), POOL_MANUAL_CLAIMS) > 2 ? SCENE_SAW_MANUAL : 0) |
         (lock_table_used(table_of(scene), POOL_JOBS) > 1 ? SCENE_SAW_JOB : 0);
 }

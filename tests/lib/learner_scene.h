@@ -20,7 +20,7 @@
 enum { SCENE_LEADER = 1, SCENE_HOLDER = 2, SCENE_WAITER = 3, SCENE_LEARNER = 4, SCENE_HELD = 3 };
 
 /* Signs that forged commands were valid. */
-enum scene_sight { SCENE_SAW_MANUAL = 1, SCENE_SAW_JOB = 2 };
+enum scene_sight { SCENE_SAW_MANUAL = 1, SCENE_SAW_JOB = 2, SCENE_SAW_HOLDER = 4 };
 
 struct scene {
     struct nodes *nodes;

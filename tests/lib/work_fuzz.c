@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/state/lockfile_holders.h"
 #include "fuzz.h"
 #include "greedy_user.h"
 
@@ -32,6 +33,10 @@ enum call_type {
     CALL_TRUNCATE,
     CALL_LOCK_FILE,
     CALL_EXPIRE,
+    CALL_WRITE,
+    CALL_SYMLINK,
+    CALL_BREAK,
+    CALL_END_HOLDER,
     CALL_TYPES,
 };
 
@@ -53,6 +58,11 @@ static uint32_t number_at(uint8_t byte, uint32_t i)
     return (byte & 3U) + (byte >> 2 & 3U) * 32768 + changes[byte >> 5];
 }
 
+static void write_number(int64_t inode, uint32_t number, bool is_last_word)
+{
+    root_write(inode, greedy_path(is_last_word ? "x\npid %1000u" : "%u\n", number));
+}
+
 static void make_call(const struct call *call, int64_t lock, uint32_t i)
 {
     uint32_t n[sizeof call->numbers];
@@ -71,6 +81,8 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
     const char *other =
         greedy_path(call->flags & 2 ? "files/%u.lock/%u.pid" : "files/%u.lock", n[2], n[3]);
     struct delay_view delay;
+    root.holder = (struct holder_verdict){.number = call->flags & 8 ? 1 + n[4] : 0,
+                                          .processes[0].pid = call->flags & 4 ? 1 + n[4] : 0};
     switch (call->type % CALL_TYPES) {
     case CALL_FLOCK:
         request.owner = 0;
@@ -126,6 +138,20 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
         break;
     case CALL_LOCK_FILE:
         root_lock(root_find(path), 1 + n[4], CLAIM_FLOCK, request.waits);
+        break;
+    case CALL_WRITE:
+        write_number(root_find(path), 1 + n[4], call->flags & 2);
+        break;
+    case CALL_SYMLINK:
+        root_symlink(call->flags & 2 ? "/files/0.lock/1" : "1", path);
+        break;
+    case CALL_BREAK:
+        root_break(path);
+        break;
+    case CALL_END_HOLDER:
+        root_submit(
+            (struct command){.type = COMMAND_HOLDER_ENDED,
+                             .holder_end.id = lock_table_next_holder(root.bench->table, n[0])});
         break;
     default:
         root_expire(root.node, UINT32_MAX);

@@ -581,8 +581,8 @@ static void test_at_random(uint64_t rounds)
     }
     tap_ok(!harm, "at random: %s", harm ? harm : "the voters are unharmed");
     tap_ok(entries > 300 * rounds, "the forged messages led to %" PRIu64 " entries", entries);
-    tap_equal(seen, SCENE_SAW_MANUAL | SCENE_SAW_JOB,
-              "the forged messages made manual claims and jobs");
+    tap_equal(seen, SCENE_SAW_MANUAL | SCENE_SAW_JOB | SCENE_SAW_HOLDER,
+              "the forged messages made manual claims, jobs and holders of lockfiles");
 }
 
 int main(void)

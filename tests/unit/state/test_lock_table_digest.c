@@ -3,7 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/lock_table.h"
+#include "fs/state/lockfile_holders.h"
+#include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
@@ -625,10 +626,44 @@ static void test_void_commands_leave_no_trace(void)
     world_free(&world);
 }
 
+/* Without `has_ended`, the report names no holder. */
+static uint64_t digest_with_holder(struct holder_verdict verdict, bool has_ended)
+{
+    root_begin(&table_bench_limits);
+    root.holder = verdict;
+    root_create("a.lock");
+    root_submit((struct command){.type = COMMAND_HOLDER_ENDED,
+                                 .holder_end.id =
+                                     has_ended ? lock_table_next_holder(root.bench->table, 0) : 0});
+    return lock_table_digest(root.bench->table);
+}
+
+static void test_holders_count(void)
+{
+    const struct holder_verdict usual = {.number = 7, .processes = {{7, 1}}};
+    const uint64_t digest = digest_with_holder(usual, false);
+    struct holder_verdict other = usual;
+    tap_ok(digest_with_holder(usual, false) == digest, "equal holders give equal digests");
+    tap_ok(digest_with_holder(usual, true) != digest, "the end of a holder changes the digest");
+    other.number++;
+    tap_ok(digest_with_holder(other, false) != digest, "a signature changes the digest");
+    for (int i = 0; i < 2 * LIMIT_HOLDER_PROCESSES; i++) {
+        other = usual;
+        other.processes[i / 2].pid += i % 2 == 0;
+        other.processes[i / 2].start += i % 2 == 1;
+        tap_ok(digest_with_holder(other, false) != digest,
+               "the %s of a holder's process %d changes the digest", i % 2 ? "start time" : "pid",
+               i / 2);
+    }
+    tap_equal(root_wrong_snapshots, 0, "snapshots keep all parts of a holder");
+    root_end();
+}
+
 int main(void)
 {
     test_each_part_counts();
     test_path_leaves_no_trace();
     test_void_commands_leave_no_trace();
+    test_holders_count();
     return tap_done();
 }

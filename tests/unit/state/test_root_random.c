@@ -4,6 +4,7 @@
 #include <time.h>
 
 #include "fs/base/hash.h"
+#include "fs/state/lockfile_holders.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"
@@ -37,6 +38,8 @@ static uint64_t earlier[ROOT_NODES + 1]; /* the incarnation that each node had b
 static struct {
     unsigned lockfiles_removed;
     unsigned unlinked_holders;
+    unsigned ends_reported;
+    unsigned without_lockfile;
 } seen;
 
 static bool holds(const struct descriptor *descriptor)
@@ -90,6 +93,7 @@ static void replace_by_link(int64_t inode, const char *path)
 
 static void change_path(const char *path)
 {
+    static const char *const texts[] = {"42 ", "42 ", "43 ", "web", "a\nb"};
     switch (random_below(14)) {
     case 0:
     case 1:
@@ -108,7 +112,7 @@ static void change_path(const char *path)
         root_rename(draw_path(), path);
         break;
     case 6:
-        root_write(root_find(path), "42");
+        root_write(root_find(path), texts[random_below(sizeof texts / sizeof *texts)]);
         break;
     case 7:
         root_truncate(root_find(path), random_below(2) * (LIMIT_LOCKFILE_BYTES + 1));
@@ -154,19 +158,58 @@ static void disturb(void)
     seen.lockfiles_removed += table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED) != NULL;
 }
 
+/* The holder may be that of another node. */
+static void report_end(void)
+{
+    struct holder_view holder = {.node = 0};
+    uint64_t id = 0;
+    for (uint64_t skip = 1 + random_below(3); skip > 0; skip--)
+        id = lock_table_next_holder(root.bench->table, id);
+    lock_table_get_holder(root.bench->table, id, &holder);
+    root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
+    seen.ends_reported += holder.node == root.node;
+    seen.without_lockfile += holder.node == root.node && !holder.has_lockfile;
+}
+
+/* Process 0 is invisible. The number need not be in the file. */
+static void draw_verdict(void)
+{
+    root.holder.processes[0].pid = (uint32_t)random_below(4);
+    root.holder.processes[1].pid = (uint32_t)random_below(2);
+    root.holder.number = random_below(3) ? 42 : 43 * (uint32_t)random_below(2);
+}
+
+/* Reports all ends. Returns whether only lockfiles still have the records of their holders. */
+static bool holders_are_freed(void)
+{
+    root.user = 0;
+    for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
+        for (root.node = 1; root.node <= ROOT_NODES; root.node++)
+            root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
+    root.node = 1;
+    struct lockfile_view lockfile = {.id = 0};
+    uint64_t ended = 0;
+    while (lock_table_next_lockfile(root.bench->table, 0, lockfile.id, &lockfile))
+        ended += lockfile.has_ended;
+    return lock_table_used(root.bench->table, POOL_HOLDERS) == ended;
+}
+
 static void step(void)
 {
     const size_t handle = random_below(HANDLES);
-    const uint64_t what = random_below(10);
+    const uint64_t what = random_below(11);
     root.node = 1 + handle % ROOT_NODES;
     root.user = random_below(4) ? 1000 : 1001 * (uint32_t)random_below(2);
     root.now_ms += (int64_t)random_below(500);
+    draw_verdict();
     if (what < 3)
         use_descriptor(handle);
     else if (what < 4)
         change_flock_path(paths[random_below(FLOCK_PATHS)]);
     else if (what < 9)
         change_path(draw_path());
+    else if (what < 10)
+        report_end();
     else
         disturb();
 }
@@ -224,6 +267,8 @@ static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest
             *ret_digest ^= lock_table_digest(root.bench->table);
         wrong = root_wrong_snapshots ? "a snapshot gives another table" : check_holders();
     }
+    if (!wrong && seed % 2 && !holders_are_freed())
+        wrong = "the record of a holder is left";
     if (!wrong && !(root_restore_backup() && table_bench_restore(root.bench)))
         wrong = "a backup is not restored";
     return wrong;
@@ -247,6 +292,9 @@ int main(void)
     tap_ok(seen.lockfiles_removed && seen.unlinked_holders,
            "lockfiles expired %u times, and an unlinked file was held after %u steps",
            seen.lockfiles_removed, seen.unlinked_holders);
+    tap_ok(seen.ends_reported > seen.without_lockfile && seen.without_lockfile,
+           "%u holders ended, %u of them without their lockfile", seen.ends_reported,
+           seen.without_lockfile);
     root_end();
     return tap_done();
 }
