@@ -141,6 +141,8 @@ void callers_interrupt(struct server *server, uint32_t slot)
 
 bool callers_is_alive(const struct server *server, const struct process *process)
 {
+    if (server->sim->plan.profile == PROFILE_HOLDERS && process->pid > CALLERS_PIDS)
+        return holders_is_alive(server->sim, process);
     return process->pid >= 1 && process->pid <= CALLERS_PIDS &&
            callers_process(server, process->pid).start == process->start;
 }
@@ -168,7 +170,7 @@ void callers_watch(struct server *server, const struct process *process)
     callers->watched[callers->watched_count++] = *process;
 }
 
-static void tell_of_dead(struct server *server)
+void callers_tell_of_dead(struct server *server)
 {
     struct node_callers *callers = callers_of(server);
 
@@ -206,7 +208,7 @@ static void die(struct server *server, uint32_t pid)
         callers_close(server, file);
     }
     callers->lives[pid - 1]++;
-    tell_of_dead(server);
+    callers_tell_of_dead(server);
 }
 
 /* The daemon */
@@ -257,6 +259,8 @@ void callers_daemon_gone(struct server *server)
             callers_cancel_read(server, &callers->asks[slot]);
     for (unsigned i = 0; i < WORLD_OBSERVED; i++)
         linear_node_gone(&world_of(sim)->observed[i].linear, server->id);
+    if (sim->plan.profile == PROFILE_HOLDERS)
+        callers_holders_daemon_gone(server);
     memset(&next, 0, sizeof(next));
     memcpy(next.lives, callers->lives, sizeof(next.lives));
     if (server->reboots) {
@@ -338,6 +342,10 @@ void callers_act(struct server *server)
         callers_files_act(server);
         return;
     }
+    if (server->sim->plan.profile == PROFILE_HOLDERS && callers->ordinary.top != 0) {
+        callers_holders_act(server);
+        return;
+    }
     if (server->sim->plan.workload == PROFILE_ROOT) {
         callers_root_act(server);
         return;
@@ -380,8 +388,10 @@ void callers_wind_down(struct server *server)
     }
     for (uint32_t pid = 2; pid <= CALLERS_PIDS; pid++)
         callers->lives[pid - 1]++;
-    tell_of_dead(server);
-    if (server->sim->plan.workload == PROFILE_ROOT)
+    callers_tell_of_dead(server);
+    if (server->sim->plan.profile == PROFILE_HOLDERS)
+        callers_holders_wind_down(server);
+    else if (server->sim->plan.workload == PROFILE_ROOT)
         callers_root_wind_down(server);
     else
         callers_files_wind_down(server);
@@ -440,6 +450,10 @@ void callers_reply(struct server *server, const struct node_reply *reply)
     count_answer(server, &asked, error);
     if (asked.question.inode != 0) {
         callers_question_answered(server, &asked, reply);
+        return;
+    }
+    if (asked.script != 0) {
+        callers_holders_told(server, asked.script, asked.op, reply);
         return;
     }
     if (asked.program != 0 && sim->plan.workload == PROFILE_ROOT) {

@@ -57,7 +57,7 @@ static const char usage[] =
     "                    --servers are learners\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond damage\n"
     "                    loans, of nodes also leases storm waits attack expiry names restore\n"
-    "                    files root operator busy votes manual jobs\n"
+    "                    files root operator busy votes manual jobs holders\n"
     "                    (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
     "                    seed chooses\n"

@@ -18,6 +18,7 @@
  *     jobs.c           runs of jobs, labels and chosen TTLs, and their oracles
  *     files.h          programs in a file directory, and their oracles
  *     root.h           programs with lockfiles and flock files, and their oracles
+ *     holders.h        scripts that hold lockfiles and end, and their oracles
  *     linear.h         the linearizability checker
  */
 #ifndef TESTS_SIM_NODE_KIND_H
@@ -26,6 +27,7 @@
 #include "files.h"
 #include "fs/node.h"
 #include "fs/wire/peer_codec.h"
+#include "holders.h"
 #include "linear.h"
 #include "root.h"
 #include "sim.h"
@@ -138,6 +140,7 @@ struct world {
     struct membership *membership; /* members.c */
     struct files_oracle *files;
     struct root_oracle *root;
+    struct holders_world *holders;
 };
 
 /* What a caller will do with a descriptor once it is open. */
@@ -192,6 +195,7 @@ struct caller_request {
     bool acquires;
     bool waits;
     unsigned program;    /* of callers_files.c, counted from 1; 0: none */
+    size_t script;       /* of holders.h; 0: none */
     enum node_flock was; /* fcntl: held meanwhile; 0: nothing */
     uint64_t downgrades; /* flock: the token of the claim that it keeps; 0: none */
     uint64_t closes;     /* FLUSH: the token of the claim that it ends; 0: none */
@@ -302,6 +306,8 @@ void callers_reply(struct server *server, const struct node_reply *reply);
 void callers_lost(struct server *server, uint64_t handle);
 bool callers_is_alive(const struct server *server, const struct process *process);
 void callers_watch(struct server *server, const struct process *process);
+/* Tells the node of the watched processes that have ended. */
+void callers_tell_of_dead(struct server *server);
 void callers_notice(struct server *server, const struct node_notice *notice);
 void callers_daemon_gone(struct server *server);
 /* Makes the callers release all that they hold, at the end of a run. */

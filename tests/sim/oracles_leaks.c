@@ -37,6 +37,9 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
 
     if (sim->plan.profile == PROFILE_FILES || sim->plan.profile == PROFILE_ROOT)
         return oracle_no_files_left(sim, ret_why, why_size);
+    if (sim->plan.profile == PROFILE_HOLDERS)
+        return oracle_no_holders_left(sim, ret_why, why_size) &&
+               oracle_no_files_left(sim, ret_why, why_size);
     if (sim->plan.profile == PROFILE_JOBS)
         return jobs_are_true(sim, ret_why, why_size);
     if (sim->plan.profile != PROFILE_NAMES)

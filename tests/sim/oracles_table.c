@@ -41,6 +41,7 @@ void world_end(struct sim *sim)
     ledger_destroy(world->ledger);
     files_oracle_destroy(world->files);
     root_oracle_destroy(world->root);
+    holders_destroy(world->holders);
     free(world);
     sim->world = NULL;
 }

@@ -5,15 +5,15 @@
 #include "sim.h"
 
 static const char *const profile_names[PROFILES_COUNT] = {
-    [PROFILE_CALM] = "calm",       [PROFILE_LOSSY] = "lossy",   [PROFILE_CRASHY] = "crashy",
-    [PROFILE_DISKS] = "disks",     [PROFILE_CLOCKS] = "clocks", [PROFILE_MEMBERS] = "members",
-    [PROFILE_HUNTED] = "hunted",   [PROFILE_ALL] = "all",       [PROFILE_BEYOND] = "beyond",
-    [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",   [PROFILE_WAITS] = "waits",
-    [PROFILE_ATTACK] = "attack",   [PROFILE_EXPIRY] = "expiry", [PROFILE_NAMES] = "names",
-    [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",   [PROFILE_OPERATOR] = "operator",
-    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage", [PROFILE_LOANS] = "loans",
-    [PROFILE_ROOT] = "root",       [PROFILE_VOTES] = "votes",   [PROFILE_MANUAL] = "manual",
-    [PROFILE_JOBS] = "jobs",
+    [PROFILE_CALM] = "calm",       [PROFILE_LOSSY] = "lossy",     [PROFILE_CRASHY] = "crashy",
+    [PROFILE_DISKS] = "disks",     [PROFILE_CLOCKS] = "clocks",   [PROFILE_MEMBERS] = "members",
+    [PROFILE_HUNTED] = "hunted",   [PROFILE_ALL] = "all",         [PROFILE_BEYOND] = "beyond",
+    [PROFILE_LEASES] = "leases",   [PROFILE_STORM] = "storm",     [PROFILE_WAITS] = "waits",
+    [PROFILE_ATTACK] = "attack",   [PROFILE_EXPIRY] = "expiry",   [PROFILE_NAMES] = "names",
+    [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",     [PROFILE_OPERATOR] = "operator",
+    [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage",   [PROFILE_LOANS] = "loans",
+    [PROFILE_ROOT] = "root",       [PROFILE_VOTES] = "votes",     [PROFILE_MANUAL] = "manual",
+    [PROFILE_JOBS] = "jobs",       [PROFILE_HOLDERS] = "holders",
 };
 
 /* How often a seed has which profile. */
@@ -229,6 +229,8 @@ static const uint8_t node_weights[FAULTS_COUNT] = {
 
 static const uint8_t *weights_of(enum profile profile)
 {
+    if (profile == PROFILE_HOLDERS)
+        return weights[PROFILE_ROOT];
     return weights[profile == PROFILE_FILES ? PROFILE_NAMES : profile];
 }
 
@@ -334,6 +336,7 @@ static void make_names(struct plan *plan, struct rng *rng)
  * long. */
 static void make_root(struct plan *plan, struct rng *rng)
 {
+    plan->workload = PROFILE_ROOT;
     plan->election_ms = (uint32_t)rng_between(rng, 300, 500);
     plan->heartbeat_ms = plan->election_ms / 2 - 1;
     plan->ttl_ms = plan->election_ms * (uint32_t)rng_between(rng, 10, 20);
@@ -381,7 +384,7 @@ static void choose_for_nodes(struct plan *plan, struct rng *rng)
         plan->call_us *= 10; /* nodes send little but renewals */
     if (plan->profile == PROFILE_NAMES || plan->profile == PROFILE_FILES)
         make_names(plan, rng);
-    if (plan->profile == PROFILE_ROOT)
+    if (plan->profile == PROFILE_ROOT || plan->profile == PROFILE_HOLDERS)
         make_root(plan, rng);
     if (plan->profile == PROFILE_VOTES)
         make_votes(plan, rng);

@@ -191,6 +191,16 @@ enum sim_exit {
     X(expired_asked_for, 0)                                                                        \
     X(flock_files_locked, 0)                                                                       \
     X(flock_files_evicted, 0)                                                                      \
+    X(makers_invisible, 0)                                                                         \
+    X(signed_protected, 0)                                                                         \
+    X(signed_broken, 0)                                                                            \
+    X(signed_expired, 0)                                                                           \
+    X(empty_expired, 0)                                                                            \
+    X(unsigned_set_aside, 0)                                                                       \
+    X(data_kept, 0)                                                                                \
+    X(holders_reported, 0)                                                                         \
+    X(losers_reported, 0)                                                                          \
+    X(losers_refused, 0)                                                                           \
     X(file_reads, 2)                                                                               \
     X(file_reads_checked, 2)                                                                       \
     X(lists_checked, 2)                                                                            \
@@ -548,6 +558,7 @@ enum profile {
     PROFILE_VOTES,    /* servers stop and are away, and their votes move: votes.c */
     PROFILE_MANUAL,   /* callers also take manual claims: manual.c */
     PROFILE_JOBS,     /* callers also run jobs, and choose labels and TTLs: jobs.c */
+    PROFILE_HOLDERS,  /* the holders of lockfiles sign them, lose them and end: holders.h */
     PROFILES_COUNT,
 };
 

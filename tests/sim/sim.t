@@ -88,6 +88,19 @@ def test_root():
            " ".join(["lockfiles go with their machines, and flock files exclude", *takeovers]), result.stdout)
 
 
+def test_holders():
+    counters = ("signed_expired", "unsigned_set_aside", "signed_protected", "signed_broken", "holders_reported",
+                "losers_refused", "losers_reported")
+    for takeovers, events, more in (
+            ([], "300000", ("empty_expired", "data_kept", "makers_invisible", "snapshots_installed", "reboots")),
+            (["--takeovers"], "100000", ("takeovers",))):
+        result = run(SIM, "--kind", "node", "--profile", "holders", *takeovers, "--seed", "1",
+                     "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters + more)
+        ok(result.returncode == 0 and tried,
+           " ".join(["holders are watched, and only signed bytes go with a machine", *takeovers]), result.stdout)
+
+
 def test_manual():
     counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
     for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
@@ -165,6 +178,7 @@ test_all_profiles()
 test_runs()
 test_nodes()
 test_root()
+test_holders()
 test_manual()
 test_jobs()
 test_operator()

@@ -1,0 +1,319 @@
+/*
+ * What must hold of the holders of lockfiles. Who holds a name, and whether it is signed, follows
+ * here from what the scripts did, and not from the verdicts in the commands.
+ *  - Unless a program removes or overwrites them, no bytes are lost but those of a signed lockfile.
+ *  - Data keep their name, as does an unsigned file whose holders were reported to have ended.
+ *  - No other node changes a signed lockfile while its holder lives. After the report it may.
+ *  - While a loser and the next holder live, the loser's node does not change the next one's file.
+ *    If both are on one node, the loser does not.
+ *  - No holder is reported while it lives, nor one that has died with its machine and still has its
+ *    lockfile. In the end all others are, and no record is left.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "fs/base/hash.h"
+#include "fs/state/lockfile_holders.h"
+#include "members.h"
+#include "node_kind.h"
+
+/* An entry that has just been applied. */
+struct applied {
+    struct sim *sim;
+    struct holders_world *world;
+    const struct lock_table *table;
+    const struct command *command;
+    struct script_call call;
+};
+
+/* The sum of the hashes of a file, or of all files below a directory. */
+static uint64_t sum_contents(const struct lock_table *table, uint64_t inode)
+{
+    char text[HOLDERS_TEXT_BYTES];
+    const size_t len = lock_table_read_inode(table, inode, 0, text, sizeof(text));
+    uint64_t sum = len != 0 ? hash_bytes(0, text, len) : 0;
+    struct dentry_view dentry = {.id = 0};
+
+    while (lock_table_next_dentry(table, inode, dentry.id, &dentry))
+        sum += sum_contents(table, dentry.inode);
+    return sum;
+}
+
+static struct name_state read_state(const struct lock_table *table, unsigned name)
+{
+    struct inode_view inode;
+
+    if (!lock_table_get_inode(table, holders_look_up(table, name), &inode))
+        return (struct name_state){.inode = 0};
+    return (struct name_state){inode.id, sum_contents(table, inode.id), inode.mtime_ns};
+}
+
+static bool holder_lives(struct sim *sim, const struct script *script)
+{
+    return script_lives(sim, script, script->holders);
+}
+
+static bool is_change_by_program(const struct command *command)
+{
+    return command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME ||
+           command->type == COMMAND_FILE_WRITE || command->type == COMMAND_FILE_SETATTR;
+}
+
+/* Changes by programs */
+
+static void check_losers(const struct applied *applied, unsigned number)
+{
+    const struct held_name *name = &applied->world->names[number];
+    const struct script *maker = &applied->world->scripts[name->maker];
+    struct session_view session = {.ended = true};
+
+    lock_table_get_session(applied->table, maker->node, &session);
+    if (name->type == HELD_ORDINARY && session.ended)
+        return;
+    for (size_t i = 1; i < applied->world->scripts_count; i++) {
+        const struct script *loser = &applied->world->scripts[i];
+        if (loser->has_lost && loser->name == number && loser->node == applied->command->node &&
+            holder_lives(applied->sim, loser) &&
+            (loser->node != maker->node ||
+             (applied->call.script == i && loser->holders & SCRIPT_SHELL &&
+              applied->call.found == name->state.inode)))
+            sim_fail(applied->sim, SIM_SAFETY,
+                     "server %" PRIu64 " has lost lockfile %u, and changes that of server %" PRIu64,
+                     loser->node, number, maker->node);
+    }
+}
+
+static void check_change(const struct applied *applied, unsigned number)
+{
+    const struct held_name *name = &applied->world->names[number];
+    const struct script *maker = &applied->world->scripts[name->maker];
+    const bool breaks = name->type == HELD_SIGNED && applied->command->node != maker->node;
+
+    applied->sim->stats->signed_broken += breaks;
+    if (!holder_lives(applied->sim, maker))
+        return;
+    if (breaks)
+        sim_fail(applied->sim, SIM_SAFETY,
+                 "server %" PRIu64 " changes lockfile %u, whose signer lives on server %" PRIu64,
+                 applied->command->node, number, maker->node);
+    check_losers(applied, number);
+}
+
+static void check_refused_unlink(const struct applied *applied)
+{
+    const struct holders_world *world = applied->world;
+    const struct held_name *name = &world->names[world->scripts[applied->call.script].name];
+
+    if (applied->call.found != name->state.inode)
+        return;
+    applied->sim->stats->signed_protected += name->type == HELD_SIGNED;
+    if (world->scripts[name->maker].is_reported)
+        sim_fail(applied->sim, SIM_LIVENESS, "a lockfile is protected after its holder's end");
+}
+
+static void note_text(const struct applied *applied, struct held_name *name)
+{
+    struct script *maker = &applied->world->scripts[name->maker];
+    const enum script_text text = applied->call.text;
+
+    if (name->type == HELD_ORDINARY)
+        return;
+    if (memcmp(applied->world->logged_boots[applied->command->node], maker->boot_id,
+               BOOT_ID_BYTES) != 0) {
+        name->type = HELD_ORDINARY;
+    } else if (name->state.content == 0) {
+        name->type = name->type == HELD_SIGNED ? HELD_SIGNED : HELD_UNSIGNED;
+    } else if (text == SAYS_DATA) {
+        name->type = maker->manner == MANNER_MKDIR ? HELD_DATA_DIRECTORY : HELD_ORDINARY;
+    } else if (maker->is_visible && (text == SAYS_SHELL || text == SAYS_CHILD)) {
+        name->type = HELD_SIGNED;
+        maker->holders = text == SAYS_SHELL ? SCRIPT_SHELL : SCRIPT_CHILD;
+    } else {
+        name->type = maker->is_reported ? HELD_ORDINARY : HELD_UNSIGNED;
+    }
+}
+
+static void note_made(const struct applied *applied, struct held_name *name)
+{
+    struct script *maker = &applied->world->scripts[applied->call.script];
+
+    name->maker = applied->call.script;
+    name->type = HELD_UNSIGNED;
+    maker->made = name->state.inode;
+    if (maker->is_visible)
+        maker->holders = (maker->manner == MANNER_COPY ? 0U : SCRIPT_SHELL) |
+                         (maker->manner == MANNER_ITSELF ? 0U : SCRIPT_CHILD);
+    applied->sim->stats->makers_invisible += !maker->is_visible;
+    applied->world->contents += name->state.content;
+    note_text(applied, name);
+}
+
+/* Names that go */
+
+static void check_expiry(const struct applied *applied, unsigned number)
+{
+    const struct held_name *name = &applied->world->names[number];
+    struct sim_stats *stats = applied->sim->stats;
+
+    if (name->type == HELD_ORDINARY || name->type == HELD_DATA_DIRECTORY)
+        sim_fail(applied->sim, SIM_SAFETY, "name %u expires, although it is no lockfile", number);
+    if (name->type == HELD_SIGNED) {
+        applied->world->contents -= name->state.content;
+        stats->signed_expired++;
+    } else if (name->state.content != 0) {
+        stats->unsigned_set_aside++;
+    } else {
+        stats->empty_expired++;
+    }
+}
+
+static void note_gone(const struct applied *applied, unsigned number)
+{
+    const struct command *command = applied->command;
+    const struct held_name *name = &applied->world->names[number];
+    struct script *maker = &applied->world->scripts[name->maker];
+    const bool expires = command->type == COMMAND_EXPIRE_LOCKFILES;
+
+    if (expires)
+        check_expiry(applied, number);
+    /* The maker of that link was told that it had failed. */
+    if (command->type == COMMAND_FILE_UNDO && maker->manner == MANNER_SYMLINK)
+        applied->world->contents -= name->state.content;
+    maker->has_lost = name->maker != 0 && name->type != HELD_ORDINARY &&
+                      (expires || command->node != maker->node);
+}
+
+/* The expiry of a machine has left a name. A directory with data has become ordinary, unless the
+ * batch was full. */
+static void note_kept(const struct applied *applied, struct held_name *name)
+{
+    if (applied->world->scripts[name->maker].node != applied->command->session.node)
+        return;
+    if (name->type == HELD_DATA_DIRECTORY &&
+        !lock_table_is_lockfile(applied->table, name->state.inode))
+        *name = (struct held_name){.state = name->state};
+    applied->sim->stats->data_kept += name->type == HELD_ORDINARY && name->state.content != 0;
+}
+
+static void follow_name(const struct applied *applied, unsigned number)
+{
+    struct held_name *name = &applied->world->names[number];
+    const struct name_state before = name->state;
+    const struct name_state now = read_state(applied->table, number);
+    const enum command_type type = applied->command->type;
+
+    if (is_change_by_program(applied->command) && memcmp(&before, &now, sizeof(now)) != 0)
+        check_change(applied, number);
+    if (now.inode != before.inode) {
+        note_gone(applied, number);
+        *name = (struct held_name){.state = now};
+        if (now.inode != 0 && type == COMMAND_FILE_CREATE)
+            note_made(applied, name);
+        return;
+    }
+    name->state = now;
+    if (type == COMMAND_EXPIRE_LOCKFILES)
+        note_kept(applied, name);
+    else if (now.content != before.content && type != COMMAND_FILE_UNLINK)
+        note_text(applied, name);
+    else if (now.content == 0 && name->type == HELD_DATA_DIRECTORY)
+        name->type = HELD_UNSIGNED;
+}
+
+/* Reports */
+
+static void check_report(const struct applied *applied, size_t number)
+{
+    struct sim *sim = applied->sim;
+    struct script *script = &applied->world->scripts[number];
+    struct held_name *name = &applied->world->names[script->name];
+    const bool has_lockfile = name->maker == number && name->type != HELD_ORDINARY;
+
+    if (holder_lives(sim, script) || (has_lockfile && script->running & script->holders))
+        sim_fail(sim, SIM_SAFETY, "server %" PRIu64 " reports a holder that has not exited",
+                 script->node);
+    script->is_reported = true;
+    sim->stats->holders_reported++;
+    sim->stats->losers_reported += script->has_lost;
+    if (has_lockfile && name->type != HELD_SIGNED &&
+        (name->state.content != 0 || script->text == SAYS_NOTHING))
+        name->type = HELD_ORDINARY;
+}
+
+/* A report names its holder by the id of a record. */
+static void note_records(const struct applied *applied)
+{
+    struct holders_world *world = applied->world;
+    struct holder_view holder;
+
+    for (uint64_t id; (id = lock_table_next_holder(applied->table, world->last_record)) != 0;) {
+        world->last_record = id;
+        if (!lock_table_get_holder(applied->table, id, &holder))
+            continue;
+        for (size_t i = 1; i < world->scripts_count; i++)
+            if (world->scripts[i].made == holder.inode)
+                world->scripts[i].record = id;
+    }
+}
+
+void oracle_holders_entry(struct sim *sim, const struct lock_table *table,
+                          const struct command *command, int error, bool counts)
+{
+    if (sim->plan.profile != PROFILE_HOLDERS)
+        return;
+    struct holders_world *world = holders_of(sim);
+    const struct applied applied = {sim, world, table, command, world->calls[command->gid]};
+    const uint64_t contents =
+        sum_contents(table, LOCK_TABLE_ROOT) + sum_contents(table, files_top(table));
+
+    if (command->type == COMMAND_INCARNATION && error == 0)
+        memcpy(world->logged_boots[command->node], command->start.boot_id, BOOT_ID_BYTES);
+    if (counts && command->type == COMMAND_HOLDER_ENDED && error == 0)
+        for (size_t i = 1; i < world->scripts_count; i++)
+            if (world->scripts[i].record == command->holder_end.id)
+                check_report(&applied, i);
+    if (counts && command->type == COMMAND_FILE_UNLINK && error == -EBUSY)
+        check_refused_unlink(&applied);
+    for (unsigned i = 0; i < HOLDERS_NAMES; i++)
+        follow_name(&applied, i);
+    if (contents != world->contents && !is_change_by_program(command))
+        sim_fail(sim, SIM_SAFETY, "command %d destroys unsigned bytes, or keeps a signed lockfile",
+                 (int)command->type);
+    world->contents = contents;
+    note_records(&applied);
+}
+
+/* The records of a former member stay until their room is needed, since its machine may join again.
+ * Returns how many holders there are of such nodes, or else of the others. */
+static uint64_t count_holders(struct sim *sim, bool of_former_members)
+{
+    const struct lock_table *table = ledger_table(sim);
+    struct holder_view holder;
+    uint64_t count = 0;
+
+    for (uint64_t id = 0; (id = lock_table_next_holder(table, id)) != 0;) {
+        if (!lock_table_get_holder(table, id, &holder))
+            continue;
+        const struct server *server = server_by_id(sim, holder.node);
+        count +=
+            of_former_members == (server == NULL || server->held_down || members_has_left(server));
+    }
+    return count;
+}
+
+bool oracle_holders_have_ended(struct sim *sim)
+{
+    return count_holders(sim, false) == 0;
+}
+
+bool oracle_no_holders_left(struct sim *sim, char *ret_why, size_t why_size)
+{
+    const uint64_t left =
+        lock_table_used(ledger_table(sim), POOL_HOLDERS) - count_holders(sim, true);
+
+    snprintf(ret_why, why_size, "%" PRIu64 " holders are left, and %" PRIu64 " are not reported",
+             left, count_holders(sim, false));
+    return left == 0;
+}
