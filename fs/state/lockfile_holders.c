@@ -197,6 +197,12 @@ void lock_table__adopt_holders(struct lock_table *table, const struct table_sess
 
 /* Queries */
 
+bool lock_table__may_holder_live(const struct lock_table *table, uint32_t slot)
+{
+    const struct holder *holder = holder_at(table, slot);
+    return holder->state == HOLDER_LIVES && is_of_last_boot(table, holder);
+}
+
 static bool view_holder(const struct lock_table *table, uint32_t slot, struct holder_view *ret_view)
 {
     const struct holder *holder = holder_at(table, slot);

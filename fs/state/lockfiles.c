@@ -22,7 +22,7 @@ void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum eff
 {
     struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
     const uint32_t holder = dentry_at(table, slot)->holder;
-    if (cause != CAUSE_CONVERTED || holder_at(table, holder)->state == HOLDER_ENDED)
+    if (cause != CAUSE_CONVERTED || !lock_table__may_holder_live(table, holder))
         lock_table__drop_holder(table, holder);
     if (!lockfile->session)
         return;

@@ -254,6 +254,16 @@ static void test_joining_anew(void)
     tap_equal(root_unlink("x.lock"), -ESTALE, "a machine that joins anew is still the loser");
 }
 
+static void test_converted_after_reboot(void)
+{
+    begin();
+    const int64_t file = make("a.lock", "web1");
+    table_bench_start(root.bench, 1, 9);
+    write_text(file, "web2");
+    tap_ok(!root_is_lockfile("a.lock") && !count_holders(),
+           "a holder of an earlier boot is forgotten when its lockfile becomes ordinary");
+}
+
 static void test_older_format(void)
 {
     begin();
@@ -342,6 +352,7 @@ int main(void)
     }
     test_successor_directory();
     test_joining_anew();
+    test_converted_after_reboot();
     test_older_format();
     test_backup();
     test_limit();
