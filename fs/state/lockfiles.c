@@ -242,7 +242,15 @@ bool lock_table__is_protected_from_node(const struct applying *applying, const s
     return slot;
 }
 
-/* A protected successor is left to the check that answers EBUSY. */
+static bool truncates(const struct command *command)
+{
+    return command->type == COMMAND_FILE_SETATTR
+               ? (command->file.set.attributes & ATTRIBUTE_SIZE) != 0
+               : command->file.truncates;
+}
+
+/* A protected successor is left to the check that answers EBUSY. That check allows the truncation
+ * of an empty file, which would renew it. */
 static bool is_successor(const struct applying *applying, uint64_t id, struct span name)
 {
     const struct lock_table *table = applying->table;
@@ -250,7 +258,8 @@ static bool is_successor(const struct applying *applying, uint64_t id, struct sp
     if (lock_table_find_loss(table, &sender, id, name) != LOSS_TO_OTHER_NODE)
         return false;
     const uint32_t inode = lock_table__inode(table, id);
-    return !(name.len
+    return truncates(applying->command) ||
+           !(name.len
                  ? lock_table__is_name_protected(applying, lock_table__dentry(table, inode, name))
                  : lock_table__is_protected(applying, inode_at(table, inode)));
 }

@@ -218,6 +218,18 @@ static void test_successor(int how, const char *text)
               "the successor can be removed when either holder has ended");
 }
 
+static void test_young_successor(void)
+{
+    begin();
+    make("x.lock", "");
+    root_expire(1, LIFETIME_MS);
+    be(2, 8);
+    const int64_t next = root_create("x.lock");
+    be(1, 7);
+    tap_equal(root_truncate(next, 0), -ESTALE,
+              "a loser cannot renew an empty successor by O_TRUNC");
+}
+
 static void test_successor_directory(void)
 {
     begin();
@@ -350,6 +362,7 @@ int main(void)
         test_successor(how, "");
         test_successor(how, "two\nlines\n");
     }
+    test_young_successor();
     test_successor_directory();
     test_joining_anew();
     test_converted_after_reboot();
