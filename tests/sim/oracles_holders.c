@@ -89,7 +89,12 @@ static void check_change(const struct applied *applied, unsigned number)
 {
     const struct held_name *name = &applied->world->names[number];
     const struct script *maker = &applied->world->scripts[name->maker];
-    const bool breaks = name->type == HELD_SIGNED && applied->command->node != maker->node;
+    /* Anybody may open an empty file with O_TRUNC, as a shell does for flock(1). */
+    const bool only_opens = name->state.content == 0 &&
+                            applied->command->type == COMMAND_FILE_SETATTR &&
+                            applied->command->file.set.attributes & ATTRIBUTE_SIZE;
+    const bool breaks =
+        name->type == HELD_SIGNED && !only_opens && applied->command->node != maker->node;
 
     applied->sim->stats->signed_broken += breaks;
     if (!holder_lives(applied->sim, maker))
@@ -264,7 +269,9 @@ void oracle_holders_entry(struct sim *sim, const struct lock_table *table,
     if (sim->plan.profile != PROFILE_HOLDERS)
         return;
     struct holders_world *world = holders_of(sim);
-    const struct applied applied = {sim, world, table, command, world->calls[command->gid]};
+    const uint32_t call =
+        command->type == COMMAND_FILE_SETATTR ? command->file.set.gid : command->gid;
+    const struct applied applied = {sim, world, table, command, world->calls[call]};
     const uint64_t contents =
         sum_contents(table, LOCK_TABLE_ROOT) + sum_contents(table, files_top(table));
 

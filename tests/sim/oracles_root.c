@@ -266,6 +266,15 @@ static void note_within(const struct root_oracle *oracle, const struct lock_tabl
     name->within = within;
 }
 
+/* Nor is a file that another machine has written. */
+static void note_write(struct sim *sim, const struct command *command)
+{
+    struct known_name *name = find_lockfile(sim, command->inode);
+
+    if (name != NULL && oracle_of(sim)->logged_boots[command->node] != name->boot)
+        name->type = NAME_ORDINARY;
+}
+
 static void note_unlink(struct sim *sim, const struct command *command, int error)
 {
     struct known_name *name = find_lockfile(sim, command->file.expected_inode);
@@ -324,6 +333,8 @@ void oracle_root_entry(struct sim *sim, const struct lock_table *table,
         check_left(sim, command->member.id);
     if (command->type == COMMAND_FILE_UNLINK)
         note_unlink(sim, command, result->error);
+    if (command->type == COMMAND_FILE_WRITE && result->error == 0)
+        note_write(sim, command);
     if (command->type == COMMAND_ACQUIRE)
         note_acquire(sim,
                      command->claim.heir ? command->claim.heir : inode_of_lock_name(command->name),
