@@ -188,7 +188,7 @@ static void losers_of_one_path(void)
                     lock_table_find_loss(root.bench->table, &caller, (uint64_t)file, span_of(""))),
               LOSS_OF_OTHER_PROCESS, "a process that has lost nothing may change the file");
     tap_ok(lock_table_work(root.bench->table) - work < 8ULL * 30000,
-           "that search does not visit the losers again for each name");
+           "the search for a loss does not visit the losers again for each name");
 }
 
 /* Returns the work. */
