@@ -154,7 +154,7 @@ static void test_successor_on_same_node(void)
     nodes_run(nodes, SETTLE_MS);
     tap_equal(call(NODE_OP_MKDIR, OTHER_SCRIPT), 0, "another script gets a lockfile that was lost");
     tap_equal(call(NODE_OP_RMDIR, SCRIPT), -ESTALE, "the loser cannot remove it");
-    tap_equal(call(NODE_OP_RMDIR, OTHER_SCRIPT), 0, "its holder can remove it");
+    tap_equal(call(NODE_OP_RMDIR, OTHER_SCRIPT), 0, "the new holder can remove it");
     tap_ok(!call(NODE_OP_MKDIR, SCRIPT) && !call(NODE_OP_RMDIR, SCRIPT),
            "the loser can lock and unlock again");
     nodes_close(nodes);

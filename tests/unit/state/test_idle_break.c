@@ -27,7 +27,7 @@ static void test_place(const char *path, const char *other)
     root.user = 1001;
     tap_equal(break_idle(inode), -EPERM, "another user cannot remove %s", path);
     root.user = 1000;
-    tap_ok(!break_idle(inode) && !root_find(path), "its owner removes %s", path);
+    tap_ok(!break_idle(inode) && !root_find(path), "the owner removes %s", path);
 
     const int64_t next = root_open(path);
     tap_ok(root_flock(next, 2) > 0 && root_flock(inode, 3) < 0,
