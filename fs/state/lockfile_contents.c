@@ -37,9 +37,16 @@ static bool ends_with(struct span name, const char *lower_case)
            has_at(name, name.len - strlen(lower_case), lower_case);
 }
 
+static bool is_one_of(char c, const char *characters)
+{
+    while (*characters && *characters != c)
+        characters++;
+    return *characters != 0;
+}
+
 static size_t skip(struct span text, size_t at, const char *characters)
 {
-    while (char_at(text, at) && memchr(characters, text.data[at], strlen(characters)))
+    while (is_one_of(char_at(text, at), characters))
         at++;
     return at;
 }
