@@ -135,11 +135,10 @@ static void begin(struct server *server, struct program *program)
     program->name = what < 10
                         ? ROOT_FLOCK_NAMES + callers_draw(server, ROOT_NAMES - ROOT_FLOCK_NAMES)
                         : callers_draw(server, ROOT_FLOCK_NAMES);
-    if (what < 2 && node_leader(node_of(server)) == 0) {
-        remove_name(server, program, PROGRAM_ENDS);
-    } else if (what < 6 || what == 10 || what == 11) {
+    const bool removes_in_cut = what < 2 && node_leader(node_of(server)) == 0;
+    if (!removes_in_cut && (what < 6 || what == 10 || what == 11)) {
         make_name(server, program);
-    } else if (what < 9) {
+    } else if (!removes_in_cut && what < 9) {
         send_by_name(server, program, PROGRAM_COMPARES,
                      (struct node_request){.op = NODE_OP_LOOKUP});
     } else if (what == 9 && callers_draw(server, 4) == 0) {

@@ -152,8 +152,8 @@ static void test_waiters_of_one_handle(void)
 
 static void end_process(uint32_t pid)
 {
-    bench_step(bench,
-               &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED, .process_ended = {pid, 1}});
+    bench_step(bench, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
+                                           .process_ended = {.pid = pid, .start = 1}});
 }
 
 /* Runs the timers of a minute, and prints the time of the dearest. */
@@ -174,7 +174,7 @@ static void run_timers(const char *what)
 static void test_lockfiles_of_one_script(void)
 {
     enum { SCRIPT = 7, LOCKFILES = 25000 };
-    struct lineage lineage = {.ancestors[1].process = {SCRIPT, 1}, .count = 2};
+    struct lineage lineage = {.ancestors[1].process = {.pid = SCRIPT, .start = 1}, .count = 2};
     begin();
     for (uint32_t i = 1; i <= LOCKFILES; i++) {
         lineage.ancestors[0].process = (struct process){.pid = SCRIPT + i, .start = 1};
