@@ -82,3 +82,16 @@ bool requests__serve_own_lockfile(struct requests *requests, const struct target
         requests__serve(requests, target);
     return is_served;
 }
+
+/* Many programs remove their lockfile only if it still has their text. If that read failed in a
+ * short cut, the lockfile would stay for ever. */
+bool requests__read_waits_on(const struct requests *requests, enum node_op op, uint64_t inode)
+{
+    const uint32_t wait_ms = requests->step->config.op_timeout_ms;
+    const uint64_t id = requests__ordinary_inode(requests, inode);
+    struct own_lockfile lockfile;
+    return (op == NODE_OP_READ || op == NODE_OP_READLINK) &&
+           requests__get_own_lockfile(requests, id, &lockfile) &&
+           shown_of(requests, &lockfile, id) == SHOWN_NAME && lockfile.lifetime_ms > wait_ms &&
+           session_was_heard_within(requests->session, lockfile.lifetime_ms - wait_ms);
+}

@@ -43,6 +43,22 @@ def run_scripts(cluster, node, signs):
         t.same(output.read_text(), "status 0\n", name + " is removed without a majority")
 
 
+def check_comparison(cluster, node, other, signs):
+    """A script removes its unsigned lockfile only if that still has its text."""
+    script = 'echo me >$F; touch $S/works; until [ -e $S/cut ]; do sleep 0.2; done; ' \
+        'exec <$F; touch $S/reads; read -r text; [ $text = me ]; rm $F'
+    p.run(node, 'sh -Cec "$SCRIPT" >/dev/null 2>&1 </dev/null &', F=node.path("text.lock"), SCRIPT=script, S=str(signs))
+    t.wait_until((signs / "works").exists, 60)
+    cluster.isolate_from_reads(node)
+    (signs / "cut").touch()
+    t.wait_until((signs / "reads").exists, 60)
+    t.same(p.run(node, 'timeout 3 cat "$F"', F=node.path("text.lock")).returncode, 124,
+           "a read of an unsigned lockfile waits for a majority, and a signal ends it")
+    cluster.heal()
+    t.ok(t.comes_true(lambda: not os.path.exists(other.path("text.lock"))),
+         "the script compares and removes its lockfile after the cut")
+
+
 def body():
     cluster = c.Cluster("--ttl", "60", *c.QUICK[2:], always=("--op-timeout", "2")).start()
     node, other = cluster.followers()[0], cluster.leader()
@@ -59,6 +75,8 @@ def body():
     node.start()
     t.comes_true(lambda: not left())
     t.same(left(), [], "the next daemon completes the removals")
+    with tempfile.TemporaryDirectory() as signs:
+        check_comparison(cluster, node, other, pathlib.Path(signs))
 
 
 t.main(body)

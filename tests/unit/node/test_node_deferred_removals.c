@@ -188,12 +188,23 @@ static void test_own_write(void)
     tap_ok(!exists_after_healing("j.lock"), "the holder's own late write does not keep a lockfile");
 }
 
-static void test_unprotected(void)
+static void test_unprotected(bool is_stalled, bool heals)
 {
     const uint64_t inode = begin(N, "mine");
     cut(N, 1000);
-    tap_ok(read_file(N, inode) && !shows_identity(N, inode),
-           "a lockfile that others can take is neither read nor identified");
+    if (is_stalled)
+        tap_ok(!shows_identity(N, inode), "a lockfile that others can take is not identified");
+    in(N, NODE_OP_OPEN, inode, "");
+    const struct node_request read = {
+        .op = NODE_OP_READ, .inode = inode, .handle = reply.handle, .read.size = 9};
+    const uint32_t slot = nodes_ask(nodes, N, read, MAKER);
+    nodes_run(nodes, NODES_TTL_MS + 1000);
+    if (heals)
+        nodes_heal(nodes, N);
+    tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), heals ? 0 : -ETIMEDOUT, "%s",
+              heals ? "a read of a lockfile that others can take outlasts a short cut"
+                    : "a read of a lockfile that others can take fails in a long cut");
+    tap_equal(named(C, NODE_OP_LOOKUP, "j.lock"), 0, "the read ends before the lockfile expires");
 }
 
 static void test_made_again(void)
@@ -293,7 +304,8 @@ int main(void)
     test_outage();
     test_changed_meanwhile();
     test_own_write();
-    test_unprotected();
+    for (int manner = 0; manner < 4; manner++)
+        test_unprotected(manner & 1, manner & 2);
     test_made_again();
     test_directory(false);
     test_directory(true);
