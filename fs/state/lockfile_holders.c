@@ -295,18 +295,30 @@ static enum lockfile_loss loss_of_name(const struct lock_table *table,
     return loss;
 }
 
-enum lockfile_loss lock_table_find_loss(const struct lock_table *table,
-                                        const struct file_changer *caller, uint64_t inode,
-                                        struct span name)
+static bool is_among(uint32_t slot, const uint32_t *slots, size_t count)
+{
+    while (count && slots[count - 1] != slot)
+        count--;
+    return count;
+}
+
+unsigned lock_table_find_loss(const struct lock_table *table, const struct file_changer *caller,
+                              uint64_t inode, struct span name)
 {
     const uint32_t subject = table->losers_by_path.count ? lock_table__inode(table, inode) : 0;
     const uint32_t named = subject && name.len ? lock_table__dentry(table, subject, name) : 0;
-    enum lockfile_loss loss = LOSS_NONE;
-    for (uint32_t slot = named ? named : inode_at(table, subject)->names.head; slot && !loss;
-         slot = named ? 0 : dentry_at(table, slot)->in_inode.next) {
-        loss = loss_of_name(table, caller, slot);
-        if (!loss)
-            loss = loss_of_name(table, caller, name_above(table, slot));
+    /* The losers of a directory may be many, so they are not visited again for each name in it. */
+    uint32_t visited[LIMIT_LINKS];
+    size_t count = 0;
+    unsigned losses = LOSS_NONE;
+    for (uint32_t slot = named ? named : inode_at(table, subject)->names.head;
+         slot && count < LIMIT_LINKS; slot = named ? 0 : dentry_at(table, slot)->in_inode.next) {
+        const uint32_t above = name_above(table, slot);
+        const unsigned of_directory =
+            is_among(above, visited, count) ? LOSS_NONE : loss_of_name(table, caller, above);
+        if (of_directory)
+            visited[count++] = above;
+        losses |= of_directory | loss_of_name(table, caller, slot);
     }
-    return loss;
+    return losses;
 }

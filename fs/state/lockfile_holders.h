@@ -46,12 +46,13 @@ uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after);
  * LIMIT_SIGNATURE_BYTES count. */
 uint32_t lockfile_first_number(struct span text);
 
+/* One change can concern several names, so these are bits. */
 enum lockfile_loss {
-    LOSS_NONE,
-    LOSS_TO_OTHER_NODE, /* no process of the caller's node may change the file */
+    LOSS_NONE = 0,
+    LOSS_TO_OTHER_NODE = 1, /* no process of the caller's node may change the file */
     /* With these two, the name is held on the caller's own node again. */
-    LOSS_OF_OTHER_PROCESS,
-    LOSS_OF_CALLER, /* the loser is a nearer ancestor of the caller than the holder is */
+    LOSS_OF_OTHER_PROCESS = 2,
+    LOSS_OF_CALLER = 4, /* the loser is a nearer ancestor of the caller than the holder is */
 };
 
 /* A process that changes ordinary files. `ancestors` begins with itself, and may be empty. */
@@ -61,10 +62,9 @@ struct file_changer {
     size_t ancestors_count;
 };
 
-/* Whether a change concerns the successor of a lockfile that was lost on the caller's node. The
+/* The losses on the caller's node whose successors a change concerns: enum lockfile_loss. The
  * change is of `name` in the directory `inode`, or of `inode` itself if it has no such name. */
-enum lockfile_loss lock_table_find_loss(const struct lock_table *table,
-                                        const struct file_changer *caller, uint64_t inode,
-                                        struct span name);
+unsigned lock_table_find_loss(const struct lock_table *table, const struct file_changer *caller,
+                              uint64_t inode, struct span name);
 
 #endif

@@ -255,7 +255,7 @@ static bool is_successor(const struct applying *applying, uint64_t id, struct sp
 {
     const struct lock_table *table = applying->table;
     const struct file_changer sender = {.node = applying->command->node};
-    if (lock_table_find_loss(table, &sender, id, name) != LOSS_TO_OTHER_NODE)
+    if (!(lock_table_find_loss(table, &sender, id, name) & LOSS_TO_OTHER_NODE))
         return false;
     const uint32_t inode = lock_table__inode(table, id);
     return truncates(applying->command) ||

@@ -117,8 +117,8 @@ struct holder_verdict requests__judge_holder(const struct requests *requests,
                                    .comm = {signer->comm, strlen(signer->comm)}};
 }
 
-enum lockfile_loss requests__find_lockfile_loss(const struct requests *requests,
-                                                const struct node_request *request)
+unsigned requests__find_lockfile_loss(const struct requests *requests,
+                                      const struct node_request *request)
 {
     const struct file_changer caller = {requests->step->config.id, request->ancestors,
                                         request->ancestors_count};
@@ -129,9 +129,10 @@ enum lockfile_loss requests__find_lockfile_loss(const struct requests *requests,
         !(op == NODE_OP_OPEN && request->open.truncate))
         return LOSS_NONE;
     const uint64_t id = destination_of(requests, request, &name);
-    const enum lockfile_loss loss = lock_table_find_loss(requests->table, &caller, id, name);
-    if (loss || op != NODE_OP_RENAME)
-        return loss;
-    return lock_table_find_loss(requests->table, &caller,
-                                requests__ordinary_inode(requests, request->inode), request->name);
+    const unsigned losses = lock_table_find_loss(requests->table, &caller, id, name);
+    if (op != NODE_OP_RENAME)
+        return losses;
+    return losses | lock_table_find_loss(requests->table, &caller,
+                                         requests__ordinary_inode(requests, request->inode),
+                                         request->name);
 }

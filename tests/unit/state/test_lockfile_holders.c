@@ -247,6 +247,22 @@ static void test_successor_directory(void)
     tap_equal(count_holders(), 1, "a process that has held the name again is no loser");
 }
 
+static void test_successor_with_two_names(void)
+{
+    begin();
+    make("a.lock", "");
+    make("b.lock", "");
+    root_expire(1, LIFETIME_MS);
+    be(1, 9);
+    const int64_t file = make("a.lock", "");
+    be(2, 8);
+    root_link(file, "b.lock");
+    root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
+    be(1, 7);
+    tap_equal(root_write(file, "a"), -ESTALE,
+              "a loss to a neighbour does not hide a loss to another machine");
+}
+
 static void test_joining_anew(void)
 {
     begin();
@@ -364,6 +380,7 @@ int main(void)
     }
     test_young_successor();
     test_successor_directory();
+    test_successor_with_two_names();
     test_joining_anew();
     test_converted_after_reboot();
     test_older_format();
