@@ -182,12 +182,7 @@ static void mark_blocked_waiters(struct deadlock_search *search, const struct cl
 static uint32_t next_of_actor(const struct lock_table *table, const struct claim *actor,
                               uint32_t slot)
 {
-    const struct index *index = &table->claims_by_actor;
-    slot =
-        slot ? index_next(index, slot) : index_first(index, lock_table__actor_hash(table, actor));
-    while (slot && !lock_table__is_same_actor(claim_at(table, slot), actor))
-        slot = index_next(index, slot);
-    return slot;
+    return lock_table__next_of_actor(table, &table->claims_by_actor, actor, slot);
 }
 
 /* Marks all claims of an actor as stuck, and the waiters that they block. Returns false if the

@@ -55,8 +55,7 @@ static bool allow_bypasses(struct applying *applying, const struct claim *claim)
         any |= mark_holder(applying, waiter_at(table, slot), queue);
     slot = 0;
     while (claim->kind == CLAIM_FCNTL &&
-           (slot = lock_table__next_of_fcntl(table, &table->waiters_by_actor, claim->session,
-                                             claim->owner, slot)))
+           (slot = lock_table__next_of_actor(table, &table->waiters_by_actor, claim, slot)))
         any |= mark_holder(applying, waiter_at(table, slot), queue);
     return any;
 }

@@ -30,6 +30,11 @@ uint64_t inode_of_lock_name(struct span name)
     return id;
 }
 
+uint64_t inode_owner_mask(uint64_t heir)
+{
+    return heir ? hash_number(heir) : 0;
+}
+
 uint32_t lock_table__inode(const struct lock_table *table, uint64_t id)
 {
     return id ? index_find(&table->inodes_by_id, offsetof(struct inode, id), id) : 0;

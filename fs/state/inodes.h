@@ -135,6 +135,9 @@ enum { INODE_LOCK_NAME_BYTES = 21 };
 struct span inode_lock_name(uint64_t lock_number, char *buffer);
 /* The lock number in such a name; 0 for any other name. */
 uint64_t inode_of_lock_name(struct span name);
+/* What an fcntl owner is XORed with in the file `heir` (0: the file has its own lock). A process
+ * is another owner in each file of a lock, so that closing one does not unlock another. */
+uint64_t inode_owner_mask(uint64_t heir);
 /* The name of a claim as it is shown to users. For a lock on an inode that is a path from the lock
  * on, or `#ID` if the inode has no name. `buffer` has LIMIT_PATH_BYTES. */
 struct span lock_table_shown_name(const struct lock_table *table, struct span name, char *buffer);

@@ -68,37 +68,40 @@ uint32_t lock_table__waiter_of(const struct lock_table *table, uint32_t session,
     return next_of_handle(table, &table->waiters_by_handle, session, handle, slot);
 }
 
-uint32_t lock_table__next_of_fcntl(const struct lock_table *table, const struct index *index,
-                                   uint32_t session, uint64_t owner, uint32_t slot)
+/* The fcntl owner as the kernel knows it, which is the same in all files. */
+static uint64_t kernel_owner(const struct claim *claim)
 {
-    slot = slot ? index_next(index, slot)
-                : index_first(index, lock_table__owner_hash(table, session, owner));
-    for (; slot; slot = index_next(index, slot)) {
-        const struct claim *claim = slab_at(index->slab, slot);
-        if (claim->session == session && claim->owner == owner && claim->kind == CLAIM_FCNTL)
-            return slot;
-    }
-    return 0;
+    return claim->owner ^ inode_owner_mask(claim->heir);
 }
 
 uint64_t lock_table__actor_hash(const struct lock_table *table, const struct claim *claim)
 {
     if (claim->kind == CLAIM_FCNTL)
-        return lock_table__owner_hash(table, claim->session, claim->owner);
+        return lock_table__owner_hash(table, claim->session, kernel_owner(claim));
     if (!claim->pid) /* an owner with the same number gets another bucket */
         return lock_table__owner_hash(table, claim->session, claim->handle) ^ 1;
     return lock_table__owner_hash(table, claim->session,
                                   secret_hash(table, claim->process_start) ^ claim->pid);
 }
 
-bool lock_table__is_same_actor(const struct claim *a, const struct claim *b)
+static bool is_same_actor(const struct claim *a, const struct claim *b)
 {
     if (a->session != b->session || (a->kind == CLAIM_FCNTL) != (b->kind == CLAIM_FCNTL))
         return false;
     if (a->kind == CLAIM_FCNTL)
-        return a->owner == b->owner;
+        return kernel_owner(a) == kernel_owner(b);
     return a->pid == b->pid &&
            (a->pid ? a->process_start == b->process_start : a->handle == b->handle);
+}
+
+uint32_t lock_table__next_of_actor(const struct lock_table *table, const struct index *index,
+                                   const struct claim *actor, uint32_t slot)
+{
+    slot =
+        slot ? index_next(index, slot) : index_first(index, lock_table__actor_hash(table, actor));
+    while (slot && !is_same_actor(slab_at(index->slab, slot), actor))
+        slot = index_next(index, slot);
+    return slot;
 }
 
 /* The next claim of an fcntl owner on a file. */

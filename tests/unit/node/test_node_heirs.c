@@ -1,0 +1,56 @@
+/* Deadlocks by fcntl are recognized also on files that have inherited their lock (rule C22). */
+#include <errno.h>
+
+#include "tests/lib/node_cluster.h"
+#include "tests/lib/span_of.h"
+#include "tests/lib/tap.h"
+
+enum { AT = 2, ROOT_INODE = 1, PID = 7, OTHER = 8 };
+
+static struct nodes *nodes;
+
+static struct nodes_file open_file(const char *name, uint32_t pid)
+{
+    struct nodes_file file;
+    const uint32_t slot = nodes_ask_create(nodes, AT, ROOT_INODE, name, false, pid);
+    nodes_wait(nodes, AT, slot, NODES_PATIENCE_MS);
+    nodes_file_of(nodes, AT, slot, &file);
+    return file;
+}
+
+static void remove_file(const char *name)
+{
+    const struct node_request request = {
+        .op = NODE_OP_UNLINK, .inode = ROOT_INODE, .name = span_of(name)};
+    nodes_wait(nodes, AT, nodes_ask(nodes, AT, request, PID), NODES_PATIENCE_MS);
+}
+
+static int lock(const char *name, uint32_t pid)
+{
+    const struct nodes_file file = open_file(name, pid);
+    return nodes_wait(nodes, AT,
+                      nodes_ask_fcntl(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, pid, pid), 1000);
+}
+
+int main(void)
+{
+    nodes = nodes_open(3, 0, NODES_TTL_MS);
+    for (uint32_t at = 1; at <= 3; at++) {
+        nodes_crash(nodes, at, false);
+        nodes_at(nodes, at)->creates_default_directory = true;
+        nodes_start(nodes, at);
+    }
+    nodes_lead(nodes, 1);
+
+    open_file("heir", PID);
+    remove_file("heir");
+    tap_ok(!lock("heir", PID) && !lock("plain", OTHER) && lock("heir", OTHER) == -EINPROGRESS,
+           "a process holds one file, and waits for another that was made again");
+    tap_equal(lock("plain", PID), -EDEADLK, "the wait that closes the cycle fails");
+
+    remove_file("heir");
+    tap_equal(lock("heir", PID), -EDEADLK,
+              "the holder of a removed file does not wait for itself on the next one");
+    nodes_close(nodes);
+    return tap_done();
+}
