@@ -74,6 +74,18 @@ static bool is_for_manual_claim(const struct inode *inode)
            !inode->content_len;
 }
 
+/* Whether a claim through the predecessor `opened` may become a manual claim on the bearer. That
+ * would keep the holder of a lockfile from removing it, and no path leads to the lock of a symlink.
+ */
+static bool may_keep_bearer(const struct applying *applying, uint32_t opened,
+                            const struct inode *bearer)
+{
+    const struct lock_table *table = applying->table;
+    return bearer->type == FILE_PLAIN && !lock_table__lockfile_of(table, bearer) &&
+           (is_for_manual_claim(bearer) ||
+            lock_table__has_right_to_bearer(applying->command, inode_at(table, opened), bearer, 2));
+}
+
 bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t opened)
 {
     struct lock_table *table = applying->table;
@@ -82,9 +94,7 @@ bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t 
     char buffer[LIMIT_NAME_BYTES];
     const struct span name = {buffer, former->name_len};
     if (!inode->former_name)
-        return inode->links && (opened == slot || is_for_manual_claim(inode) ||
-                                lock_table__has_right_to_bearer(applying->command,
-                                                                inode_at(table, opened), inode, 2));
+        return inode->links && (opened == slot || may_keep_bearer(applying, opened, inode));
     chunks_read(&table->chunks, former->name, 0, buffer, name.len);
     /* Data that somebody has removed do not come back. */
     if (!opened || !lock_table__keeps_former_name(table, inode, name) ||

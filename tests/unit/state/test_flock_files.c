@@ -422,9 +422,37 @@ static void test_loss(void)
            "a loss voids the writes under way to the holder's file and to its heir");
 }
 
-static void test_keep(void)
+/* Makes the claim of the handle 1 a manual one. */
+static int64_t keep(int64_t inode, int64_t token)
 {
     char name[INODE_LOCK_NAME_BYTES];
+    return root_submit((struct command){.type = COMMAND_KEEP,
+                                        .lock = LOCK_TABLE_ROOT,
+                                        .name = inode_lock_name((uint64_t)inode, name),
+                                        .handle = 1,
+                                        .token = (uint64_t)token,
+                                        .manual = {.holder = {"me", 2}, .duration_ms = 60000}});
+}
+
+static void test_keep_under_heir(bool is_symlink)
+{
+    const char *path = is_symlink ? "symlink" : "f.lock";
+    begin();
+    const int64_t old = hold_removed(path, 1);
+    root.user = 1001;
+    if (is_symlink)
+        root_symlink("target", path);
+    else
+        root_create(path);
+    root.user = 1000;
+    tap_equal(keep(old, root_flock(old, 1)), -ESTALE,
+              "a removed file gives no manual claim on the new %s", path);
+    root.user = 1001;
+    tap_equal(root_unlink(path), 0, "the maker of %s can remove it", path);
+}
+
+static void test_keep(void)
+{
     begin();
     struct command create = root_naming(COMMAND_FILE_CREATE, "f");
     create.file.mode = 01644;
@@ -436,12 +464,7 @@ static void test_keep(void)
     tap_ok(is_held(second) && lock_table_is_unnamed(root.bench->table, (uint64_t)first),
            "two unnamed files stand for one name");
     root.user = 1000;
-    root_submit((struct command){.type = COMMAND_KEEP,
-                                 .lock = LOCK_TABLE_ROOT,
-                                 .name = inode_lock_name((uint64_t)first, name),
-                                 .handle = 1,
-                                 .token = (uint64_t)token,
-                                 .manual = {.holder = {"me", 2}, .duration_ms = 60000}});
+    keep(first, token);
     tap_ok(root_find("f") == first && is_held(second),
            "a manual claim gives the name to its own file");
 }
@@ -583,6 +606,8 @@ int main(void)
     test_lockfile_as_heir();
     test_loss();
     test_keep();
+    test_keep_under_heir(true);
+    test_keep_under_heir(false);
     test_upgrade();
     test_delay();
     test_idle_files();
