@@ -25,24 +25,6 @@ uint64_t requests__path_hash(const struct requests *requests, uint64_t lock, str
     return hash_bytes(lock, path.data, path.len);
 }
 
-bool requests__has_lost_file(const struct lock_loser *loser, uint64_t file)
-{
-    for (size_t i = 0; loser && i < LIMIT_LOST_FILES && loser->files[i]; i++)
-        if (loser->files[i] == file || loser->files[i] == LOSER_ALL_FILES)
-            return true;
-    return false;
-}
-
-static void add_file(struct lock_loser *loser, uint64_t file)
-{
-    size_t i = 0;
-    if (!file || requests__has_lost_file(loser, file))
-        return;
-    while (i < LIMIT_LOST_FILES - 1 && loser->files[i])
-        i++;
-    loser->files[i] = loser->files[i] ? LOSER_ALL_FILES : file;
-}
-
 /* Records */
 
 static struct lock_loser *loser_at(const struct requests *requests, uint32_t slot)
@@ -55,52 +37,102 @@ static uint64_t hash_of(uint32_t pid, uint64_t start)
     return hash_number(start ^ (uint64_t)pid << 32);
 }
 
-static uint32_t find(const struct requests *requests, uint32_t pid, uint64_t start)
+/* The next record of a process after `slot`, or its first one after 0. */
+static uint32_t next_of(const struct requests *requests, uint32_t pid, uint64_t start,
+                        uint32_t slot)
 {
-    uint32_t slot = index_first(&requests->losers_by_process, hash_of(pid, start));
+    const struct index *index = &requests->losers_by_process;
+    slot = slot ? index_next(index, slot) : index_first(index, hash_of(pid, start));
     while (slot &&
            (loser_at(requests, slot)->pid != pid || loser_at(requests, slot)->start != start))
-        slot = index_next(&requests->losers_by_process, slot);
+        slot = index_next(index, slot);
     return slot;
 }
 
-const struct lock_loser *requests__find_loser(const struct requests *requests,
-                                              const struct process *process)
+bool requests__is_loser(const struct requests *requests, const struct process *process)
 {
-    const uint32_t slot = find(requests, process->pid, process->start);
-    return slot ? loser_at(requests, slot) : NULL;
+    return next_of(requests, process->pid, process->start, 0);
+}
+
+static bool covers(const struct lock_loser *loser, uint64_t file)
+{
+    for (size_t i = 0; i < LIMIT_LOST_FILES && loser->files[i]; i++)
+        if (loser->files[i] == file || loser->files[i] == LOSER_ALL_FILES)
+            return true;
+    return false;
+}
+
+bool requests__has_lost_file(const struct requests *requests, const struct process *process,
+                             uint64_t file)
+{
+    for (uint32_t slot = 0; (slot = next_of(requests, process->pid, process->start, slot));)
+        if (covers(loser_at(requests, slot), file))
+            return true;
+    return false;
 }
 
 bool requests__has_unrecorded_losers(const struct requests *requests, uint32_t account)
 {
-    return find(requests, LOSER_WHOLE_USER, account) ||
+    return next_of(requests, LOSER_WHOLE_USER, account, 0) ||
            requests->losers.used == requests->losers.capacity;
 }
 
-/* Returns the slot of the record that covers the loss, or 0 if all slots are taken. */
-static uint32_t record(struct requests *requests, struct lock_loser loss)
+static bool is_full(const struct lock_loser *loser)
 {
-    if (!find(requests, loss.pid, loss.start) &&
-        !quota_allows(&requests->loser_shares, loss.account, 1))
-        loss = (struct lock_loser){.pid = LOSER_WHOLE_USER,
-                                   .account = loss.account,
-                                   .start = loss.account,
-                                   .files = {LOSER_ALL_FILES}};
-    uint32_t slot = find(requests, loss.pid, loss.start);
-    if (!slot && (slot = slab_take(&requests->losers))) {
-        *loser_at(requests, slot) =
-            (struct lock_loser){.pid = loss.pid, .account = loss.account, .start = loss.start};
-        index_add(&requests->losers_by_process, hash_of(loss.pid, loss.start), slot);
-        quota_take(&requests->loser_shares, loss.account, loss.pid != LOSER_WHOLE_USER);
-    }
-    for (size_t i = 0; slot && i < LIMIT_LOST_FILES; i++)
-        add_file(loser_at(requests, slot), loss.files[i]);
+    return loser->files[LIMIT_LOST_FILES - 1];
+}
+
+static void add_file(struct lock_loser *loser, uint64_t file)
+{
+    size_t i = 0;
+    if (!file || covers(loser, file))
+        return;
+    while (i < LIMIT_LOST_FILES - 1 && loser->files[i])
+        i++;
+    loser->files[i] = is_full(loser) ? LOSER_ALL_FILES : file;
+}
+
+static uint32_t make_record(struct requests *requests, uint32_t pid, uint64_t start,
+                            uint32_t account, uint64_t file)
+{
+    const uint32_t slot = slab_take(&requests->losers);
+    if (!slot)
+        return 0;
+    *loser_at(requests, slot) =
+        (struct lock_loser){.pid = pid, .account = account, .start = start, .files = {file}};
+    index_add(&requests->losers_by_process, hash_of(pid, start), slot);
+    quota_take(&requests->loser_shares, account, pid != LOSER_WHOLE_USER);
     return slot;
+}
+
+/* Records one file of a loss. Returns the slot of the record that has changed, or 0. */
+static uint32_t record(struct requests *requests, const struct lock_loser *loss, uint64_t file)
+{
+    const uint32_t account = loss->account;
+    uint32_t count = 0;
+    uint32_t chosen = 0;
+    for (uint32_t slot = 0; (slot = next_of(requests, loss->pid, loss->start, slot)); count++) {
+        if (covers(loser_at(requests, slot), file))
+            return 0;
+        if (!chosen || is_full(loser_at(requests, chosen)))
+            chosen = slot;
+    }
+    const bool grows = chosen && is_full(loser_at(requests, chosen)) &&
+                       count < LIMIT_RECORDS_OF_LOSER &&
+                       requests->losers.used < LIMIT_LOSERS_CROWDED;
+    if ((!chosen || grows) && quota_allows(&requests->loser_shares, account, 1))
+        return make_record(requests, loss->pid, loss->start, account, file);
+    if (chosen)
+        add_file(loser_at(requests, chosen), file);
+    else if (!requests__has_unrecorded_losers(requests, account))
+        chosen = make_record(requests, LOSER_WHOLE_USER, account, account, LOSER_ALL_FILES);
+    return chosen;
 }
 
 void requests_add_lock_loser(struct requests *requests, const struct lock_loser *loser)
 {
-    record(requests, *loser);
+    for (size_t i = 0; i < LIMIT_LOST_FILES && loser->files[i]; i++)
+        record(requests, loser, loser->files[i]);
 }
 
 /* The copy for the next daemon. Its kinds of rows alternate, so that it is short while few slots
@@ -138,13 +170,12 @@ void requests__resume_losers(struct requests *requests)
 
 void requests__forget_loser(struct requests *requests, const struct process *process)
 {
-    const uint32_t slot = find(requests, process->pid, process->start);
-    if (!slot)
-        return;
-    quota_give(&requests->loser_shares, loser_at(requests, slot)->account, 1);
-    index_remove(&requests->losers_by_process, hash_of(process->pid, process->start), slot);
-    *loser_at(requests, slot) = (struct lock_loser){0};
-    slab_give(&requests->losers, slot);
+    for (uint32_t slot; (slot = next_of(requests, process->pid, process->start, 0));) {
+        quota_give(&requests->loser_shares, loser_at(requests, slot)->account, 1);
+        index_remove(&requests->losers_by_process, hash_of(process->pid, process->start), slot);
+        *loser_at(requests, slot) = (struct lock_loser){0};
+        slab_give(&requests->losers, slot);
+    }
 }
 
 /* Open files */
@@ -169,10 +200,14 @@ static struct lock_loser loss_of(const struct requests *requests, const struct h
 void requests__note_loser(struct requests *requests, const struct handle *handle,
                           const struct process *process)
 {
-    const uint32_t slot =
-        handle->path && process->pid ? record(requests, loss_of(requests, handle, process)) : 0;
-    if (slot)
-        save_and_watch(requests, slot);
+    if (!handle->path || !process->pid)
+        return;
+    const struct lock_loser loss = loss_of(requests, handle, process);
+    for (size_t i = 0; i < LIMIT_LOST_FILES && loss.files[i]; i++) {
+        const uint32_t slot = record(requests, &loss, loss.files[i]);
+        if (slot)
+            save_and_watch(requests, slot);
+    }
 }
 
 void requests__save_holders(struct requests *requests, const struct handle *handle)

@@ -212,12 +212,11 @@ static uint64_t hash_of_path(const struct requests *requests, uint64_t top, uint
 static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
                              const struct process *process)
 {
-    const struct lock_loser *loser = requests__find_loser(requests, process);
     uint32_t slot = 0;
     for (int i = 0; (slot = lost_processes_next_of(requests->lost, process, slot)); i++) {
         const struct lost_process *lost = lost_processes_at(requests->lost, slot);
         if (i == LIMIT_LOSSES_COMPARED ||
-            (lost->lock == top && !requests__has_lost_file(loser, lost->name)))
+            (lost->lock == top && !requests__has_lost_file(requests, process, lost->name)))
             return true;
     }
     return false;
@@ -225,20 +224,21 @@ static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
 
 /* Any directory may be above a lost file, since a hash does not show the parts of a path. */
 static bool moves_file_of(const struct requests *requests, const struct node_request *request,
-                          uint64_t top, const struct lock_loser *loser)
+                          uint64_t top, const struct process *loser)
 {
     const struct changed_files changed = requests__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++)
-        if (requests__has_lost_file(loser,
+        if (requests__has_lost_file(requests, loser,
                                     requests__hash_name((struct span){file->name, file->name_len})))
             return true;
     return moves_directory(requests, request) ||
-           requests__has_lost_file(loser,
+           requests__has_lost_file(requests, loser,
                                    hash_of_path(requests, top, request->inode, request->name)) ||
            (request->op == NODE_OP_RENAME &&
             requests__has_lost_file(
-                loser, hash_of_path(requests, top, request->rename.inode, request->rename.name)));
+                requests, loser,
+                hash_of_path(requests, top, request->rename.inode, request->rename.name)));
 }
 
 /* Returns SIZE_MAX if neither the caller nor an ancestor has lost what the request moves. */
@@ -248,9 +248,9 @@ static size_t generations_to_loser(const struct requests *requests,
     const uint64_t top = top_of(requests, request);
     const struct process *ancestor;
     for (size_t i = 0; (ancestor = requests__ancestor(request, i)); i++) {
-        const struct lock_loser *loser = requests__find_loser(requests, ancestor);
         if (has_unsaved_loss(requests, top, ancestor) ||
-            (loser && moves_file_of(requests, request, top, loser)))
+            (requests__is_loser(requests, ancestor) &&
+             moves_file_of(requests, request, top, ancestor)))
             return i;
     }
     return requests__has_unrecorded_losers(requests, request->account) ? maybe_heir : SIZE_MAX;

@@ -237,17 +237,67 @@ static void test_directories(void)
     nodes_close(nodes);
 }
 
+static void test_closed_meanwhile(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = open_holding(FORMAT, &file);
+    make_directory(nodes, "unrelated");
+    const struct node_request request = renaming(nodes, "unrelated", "away");
+    nodes_hold(nodes, HOLDER, LEADER, NODES_COMMANDS);
+    const uint32_t unlocks = nodes_ask_flock(nodes, &file, NODE_FLOCK_UNLOCK, false, PID);
+    nodes_run(nodes, 10);
+    struct nodes_message *unlock = nodes_take(nodes, HOLDER, LEADER, NODES_COMMANDS);
+    uint32_t slot = nodes_ask(nodes, HOLDER, request, PID);
+    nodes_give(nodes, unlock);
+    nodes_free(unlock);
+    tap_equal(nodes_wait(nodes, HOLDER, unlocks, 1000), 0, "an unlock ends before a later rename");
+    nodes_release(nodes, &file);
+    nodes_let_go_all(nodes);
+    tap_equal(nodes_wait(nodes, HOLDER, slot, NODES_PATIENCE_MS), 0,
+              "a directory is renamed while another thread unlocks and closes a file");
+
+    nodes_set(nodes, LEADER, "d", ".ttl", "5");
+    file = hold(nodes, HOLDER, "f", NODE_FLOCK_EXCLUSIVE, PID);
+    nodes_hold(nodes, HOLDER, LEADER, NODES_COMMANDS | NODES_RENEW);
+    ask_unlink(nodes, request.inode);
+    nodes_release(nodes, &file);
+    nodes_open_file(nodes, LEADER, "d", "f", NEXT, &file);
+    slot = nodes_ask_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, true, NEXT);
+    nodes_wait(nodes, LEADER, slot, 7000);
+    nodes_let_go_all(nodes);
+    nodes_run(nodes, 1000);
+    tap_equal(nodes_lookup(nodes, HOLDER, request.inode, "f"), 0,
+              "a late unlink leaves the next holder's file, although the close hid the loss");
+    nodes_close(nodes);
+}
+
 static void test_many_files(void)
 {
+    enum { FILES = LIMIT_RECORDS_OF_LOSER * LIMIT_LOST_FILES / 2 };
     struct nodes *nodes = open_after_loss(FORMAT);
-    char name[] = "A";
-    for (; name[0] < 'A' + LIMIT_LOST_FILES; name[0]++)
+    char name[16];
+    int refused = 0;
+    for (int i = 1; i < FILES; i++) {
+        snprintf(name, sizeof name, "%d", i);
         lose_and_close(nodes, hold(nodes, HOLDER, name, NODE_FLOCK_EXCLUSIVE, PID));
-    hold(nodes, LEADER, name, NODE_FLOCK_EXCLUSIVE, NEXT);
-    tap_equal(unlink_as(nodes, name, PID), -ESTALE, "a loser of too many files has lost all");
+        hold(nodes, LEADER, name, NODE_FLOCK_EXCLUSIVE, NEXT);
+    }
+    nodes_take_over(nodes, HOLDER, 100);
+    nodes_run(nodes, 1000);
+    for (int i = 1; i < FILES; i++) {
+        snprintf(name, sizeof name, "%d", i);
+        refused += unlink_as(nodes, name, PID) == -ESTALE;
+    }
+    tap_equal(refused, FILES - 1, "a loser of many files can remove none of them");
+    hold(nodes, LEADER, "other", NODE_FLOCK_EXCLUSIVE, NEXT);
+    tap_equal(unlink_as(nodes, "other", PID), 0, "a loser of many files removes another held one");
+    lose_and_close(nodes, hold(nodes, HOLDER, "one more", NODE_FLOCK_EXCLUSIVE, PID));
+    hold(nodes, LEADER, "other", NODE_FLOCK_EXCLUSIVE, NEXT);
+    tap_equal(unlink_as(nodes, "other", PID), -ESTALE, "a loser of too many files has lost all");
     tap_equal(nodes_at(nodes, HOLDER)->watched_pid, PID, "the node watches a loser");
     nodes_process_ended(nodes, HOLDER, PID);
-    tap_equal(unlink_as(nodes, name, PID), 0, "the node forgets a loser that has ended");
+    tap_ok(!unlink_as(nodes, "1", PID) && !unlink_as(nodes, name, PID),
+           "the node forgets a loser that has ended");
     nodes_close(nodes);
 }
 
@@ -272,6 +322,11 @@ static void test_flood(void)
               "all processes of the greedy user count as losers");
     request.account = GREEDY + 1;
     tap_equal(call(nodes, request, OTHER), 0, "the processes of other users are no losers");
+    for (char name[] = "A"; name[0] < 'A' + LIMIT_LOST_FILES; name[0]++)
+        lose_and_close(nodes, hold(nodes, HOLDER, name, NODE_FLOCK_EXCLUSIVE, PID));
+    hold(nodes, LEADER, "other", NODE_FLOCK_EXCLUSIVE, NEXT);
+    tap_equal(unlink_as(nodes, "other", PID), -ESTALE,
+              "a loser gets no second record on a crowded node");
     nodes_close(nodes);
 }
 
@@ -301,6 +356,7 @@ int main(void)
     test_granted_meanwhile();
     test_waiter_after_restart();
     test_directories();
+    test_closed_meanwhile();
     test_many_files();
     test_flood();
     test_in_lock();
