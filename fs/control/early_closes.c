@@ -55,7 +55,7 @@ bool requests_early_close(struct requests *requests, const struct node_notice *n
     return is_new;
 }
 
-/* The paths may be private. Without a read, the file is only being measured. */
+/* The paths may be private. If no read is under way, only the size of the text is wanted. */
 static bool may_see(const struct requests *requests, const struct early_close *entry)
 {
     const struct node_request *read = requests->control->read;

@@ -15,7 +15,7 @@
 
 #define FILE_NAME "lockers"
 
-/* The pause after a write lets the changes of a busy lock cancel each other. */
+/* The thread pauses after each write, so that a row that changes often is written seldom. */
 enum { BATCH_ROWS = 128, PAUSE_MS = 5 };
 
 struct row {
@@ -152,8 +152,8 @@ int lockers_open(uv_loop_t *loop, int directory, struct lockers **ret_lockers)
     return 0;
 }
 
-/* The rows of openers that have ended. A daemon that locks its pidfile and then forks leaves one.
- */
+/* The rows of openers that have ended. Another process may have inherited the descriptor, as when a
+ * service locks its pidfile and then forks. */
 struct ended_openers {
     struct node *node;
     struct lock_loser *rows;
@@ -167,7 +167,8 @@ static int compare_inodes(const void *one, const void *other)
     return (a > b) - (a < b);
 }
 
-/* Another filesystem may have the same number. Its user is then refused more than is needed. */
+/* Makes a process a loser if it has the file of an ended opener open. A file of another filesystem
+ * may have the same inode number, and its process then becomes a loser needlessly. */
 static void add_if_heir(void *context, const struct process *process, uint64_t inode)
 {
     const struct ended_openers *ended = context;

@@ -94,20 +94,22 @@ void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t hei
                                 role == ROLE_PREDECESSOR ? ROLE_FLOCK_FILE : role);
 }
 
-/* Whether the name of a removed file that is locked may come to lead to another lock, as on a disk.
- * A program that has removed data must be able to put their replacement there. */
+/* Whether a file with another lock may take the name of a removed file that is still locked. It may
+ * if the removed file had data, since a program must be able to replace those. */
 static bool may_divert(const struct applying *applying, const struct inode *removed)
 {
     return removed->content_len && !applying->learner;
 }
 
-/* The holder of an unnamed file has found no lockfile, and is about to make the name. */
+/* Whether O_EXCL, link or symlink must fail because `lockfs lock` or `lockfs run` holds the name by
+ * an unnamed file. The tool has already checked that there is no lockfile. */
 static bool is_reserved(const struct applying *applying, const struct inode *removed)
 {
     return removed->awaits_name && command_can_be_undone(applying->command);
 }
 
-/* Two queues cannot be joined. Nor may a link get its maker the lock of a private file. */
+/* Whether a file that is linked or renamed cannot inherit. If it is locked, two queues would have
+ * to be joined. If the caller may not read it, a link would let the caller lock it. */
 static bool keeps_own_lock(const struct applying *applying, const struct inode *inode)
 {
     const struct command *command = applying->command;
@@ -162,7 +164,7 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
         return;
     if (lock_table__locks_of(table, removed)) {
         made->awaits_name = made->awaits_name && removed->awaits_name;
-        /* Such a file is idle afterwards, even if only its predecessors were locked. */
+        /* The heir counts in the limit of idle files, even if only its predecessors were locked. */
         made->was_locked = made->role == ROLE_FLOCK_FILE && removed->role == ROLE_FLOCK_FILE &&
                            removed->was_locked;
         lock_table__pass_lock(table, slot, heir);
@@ -175,8 +177,8 @@ void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t
     }
 }
 
-/* The caller's groups are not known here. The group of the file that the caller has opened stands
- * for them, unless anybody could use that file. */
+/* The caller's groups are not known here. The caller is assumed to be in the group of the file that
+ * it has opened, unless that file gives the right to everybody. */
 bool lock_table__has_right_to_bearer(const struct command *command, const struct inode *opened,
                                      const struct inode *bearer, uint32_t right)
 {

@@ -50,7 +50,7 @@ static bool leads_to_other(struct holder_search *search, uint64_t directory, str
     const uint32_t slot = lock_table__inode(table, lock_table_look_up(table, directory, name));
     if (!slot || !is_held_by_other(search, inode_at(table, slot)))
         return false;
-    /* A directory that is too large to search can move while nothing at all is held around it. */
+    /* A directory that is too large to search counts as held if its top directory has a claim. */
     return search->steps <= LIMIT_HOLDER_SEARCH_STEPS ||
            lock_at(table, lock_table__lock(table, inode_at(table, slot)->lock))->claims_count;
 }

@@ -135,8 +135,8 @@ void requests_add_lock_loser(struct requests *requests, const struct lock_loser 
         record(requests, loser, loser->files[i]);
 }
 
-/* The copy for the next daemon. Its kinds of rows alternate, so that it is short while few slots
- * are in use. */
+/* The copy for the next daemon. The rows of the three kinds are interleaved, so that the file is
+ * short while few slots are in use. */
 
 enum row_kind { ROW_LOSER, ROW_OPENER, ROW_LOCKER, ROW_KINDS };
 _Static_assert(LIMIT_LOCK_LOSERS + LIMIT_USERS <= LIMIT_HANDLES &&

@@ -222,7 +222,8 @@ static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
     return false;
 }
 
-/* Any directory may be above a lost file, since a hash does not show the parts of a path. */
+/* Whether a request removes, moves or replaces a file that `loser` has lost. Only the hashes of
+ * paths are kept, so every directory is assumed to contain such a file. */
 static bool moves_file_of(const struct requests *requests, const struct node_request *request,
                           uint64_t top, const struct process *loser)
 {
@@ -292,7 +293,8 @@ void requests__fence_move(const struct requests *requests, const struct node_req
     const size_t loser = generations_to_loser(requests, request);
     const struct handle *holder = holder_of_moved(requests, request);
     size_t generations = loser == maybe_heir ? 0 : loser;
-    /* A holder above the loser is the next holder, and not the loser that has locked again. */
+    /* A holder that is an ancestor of the loser is the next holder. Only a lock of the loser or of
+     * its descendants counts as the caller's own. */
     if (holder && generations_to_user(request, holder) <= loser) {
         command->handle = holder->number;
         generations = generations_to_user(request, holder);
