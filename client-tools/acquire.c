@@ -82,10 +82,9 @@ static void obey_signals(struct acquisition *acquisition)
     }
 }
 
-/* Prints who holds the lock that this process waits for. Without --verbose it is called once. */
-static void tell_of_waiting(struct acquisition *acquisition)
+/* Prints who holds the lock that this process waits for. Unless `verbose`, it is called once. */
+static void tell_of_waiting(struct acquisition *acquisition, bool verbose)
 {
-    const bool verbose = acquisition->options.verbose;
     char words[PATH_MAX + 32];
 
     stop_teller(acquisition);
@@ -105,7 +104,7 @@ static void await_news(struct acquisition *acquisition, int64_t end_ms)
     };
 
     if (now_ms() >= acquisition->tell_ms)
-        tell_of_waiting(acquisition);
+        tell_of_waiting(acquisition, acquisition->options.verbose);
     poll(waits, 2, timeout_until(end_ms < acquisition->tell_ms ? end_ms : acquisition->tell_ms));
 }
 
@@ -192,8 +191,10 @@ int acquire_or_retry(struct acquisition *acquisition)
         int code = acquire(acquisition, &failure);
         const int64_t pause_ms = retry_ms(acquisition, code);
         const int64_t next_ms = now_ms() + pause_ms;
-        if (code < 0)
+        if (code < 0) {
+            stop_teller(acquisition);
             return code;
+        }
         stop_keeper(acquisition);
         if (acquisition->miss == MISS_OUTDATED)
             continue;
@@ -204,6 +205,7 @@ int acquire_or_retry(struct acquisition *acquisition)
             continue;
         }
         if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
+            stop_teller(acquisition);
             code = give_up(acquisition, &failure);
             remove_new_lock(acquisition);
             return code;
@@ -211,6 +213,10 @@ int acquire_or_retry(struct acquisition *acquisition)
         if (options->verbose && strcmp(told, failure.text) != 0)
             tell("%s; it is tried again", failure.text);
         strcpy(told, failure.text);
+        /* A lockfile has the name, and stays for ever if its holder has ended. */
+        if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
+            acquisition->teller == 0)
+            tell_of_waiting(acquisition, false);
         while (now_ms() < next_ms) {
             signals_await(acquisition->signals, next_ms);
             obey_signals(acquisition);

@@ -294,8 +294,8 @@ static void judge_early_closes(struct judge *judge)
             newline[0] = '?';
         if (fields_parse(line, &fields))
             add(judge, SEVERITY_WARNING,
-                "%s of user %s closed %s/%s at once and ran on, but in a lock a lockfile ends with "
-                "its close\n"
+                "%s of user %s closed %s/%s at once and ran on, but that directory is a lock, "
+                "where a file vanishes when it is closed\n"
                 "unless that is meant, keep the descriptor open, or put the lockfile directly into "
                 "%s or below %s/files",
                 fields_text(&fields, "program", "?"), fields_text(&fields, "uid", "?"), point,
@@ -316,7 +316,7 @@ static void judge_lockfiles(struct judge *judge)
             ended->first[i].path, ended->first[i].holder);
     if (ended->count > ENDED_LOCKFILES_MAX)
         add(judge, SEVERITY_WARNING,
-            "the holders of %zu lockfiles have ended in all\nlockfs ls %s | grep 'has ended'",
+            "in all, the holders of %zu lockfiles have ended\nlockfs ls %s | grep 'has ended'",
             ended->count, point);
     if (has_key(judge->facts->status, "set_aside"))
         add(judge, SEVERITY_WARNING,
@@ -375,7 +375,8 @@ static void judge_mount(struct judge *judge)
     }
     if (has_key(judge->facts->status, "files_is_lock"))
         add(judge, SEVERITY_WARNING,
-            "%s/files is a lock, so lockfiles in it end with their close and keep nobody out\n"
+            "%s/files is a lock, so lockfiles in it vanish when they are closed, and keep nobody "
+            "out\n"
             "stop the programs that use it, remove it by rm -r, then: lockfs create --files "
             "%s/files",
             mount->point, mount->point);

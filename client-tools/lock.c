@@ -22,7 +22,7 @@ static const char help[] =
     "  -n, --try              if the lock is held, say by whom and exit with 75\n"
     "  -w, --timeout TIME     the same, after waiting for so long (default: for ever)\n"
     "      --slots N          N hold it at once; LOCK is a directory, made if missing\n"
-    "      --retry-every TIME try again where lockfsd does not run or answer\n"
+    "      --retry-every TIME wait also for a lockfile, or for lockfsd to answer\n"
     "      --any-owner        use LOCK although it belongs to another ordinary user\n"
     "\n"
     "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"

@@ -318,6 +318,10 @@ static bool is_selected(const struct fields *event, const char *selected)
 
     if (strcmp(selected, "/") == 0 || lock == NULL)
         return strcmp(selected, "/") == 0;
+    /* The name of a file that is set aside is unique, and its directory may have been renamed. */
+    if (fields_has(event, "event", "lockfile_removed") &&
+        fields_has(event, "value", strrchr(selected, '/') + 1))
+        return true;
     /* A claim may be selected by the name that it has in its lock. */
     snprintf(path, sizeof path, "%s/%s", lock[1] != '\0' ? lock : "",
              fields_text(event, "file", ""));

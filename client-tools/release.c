@@ -68,9 +68,9 @@ struct breaking {
     size_t count;
     uint64_t ttl_ms; /* the longest of their TTLs */
     bool is_delayed;
-    const char *left_type; /* of the ordinary file at PATH that was not removed; NULL: none */
-    char node[80];         /* where one of them is still held; empty: all have ended */
-    char holder[400];      /* its command and its user */
+    const char *advice; /* about the ordinary file at PATH that was not removed; NULL: none */
+    char node[80];      /* where one of them is still held; empty: all have ended */
+    char holder[400];   /* its command and its user */
 };
 
 static int take_away(int argc, char *argv[], bool force);
@@ -126,8 +126,8 @@ static int tell_error(const struct breaking *breaking, int error)
     else if (error == -ENODATA && breaking->is_delayed)
         tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
              options->path);
-    else if (error == -ENODATA && breaking->left_type != NULL)
-        tell("%s: nothing is held, and " ORDINARY_ADVICE, options->path, breaking->left_type);
+    else if (error == -ENODATA && breaking->advice != NULL)
+        tell("%s: nothing is held, and %s", options->path, breaking->advice);
     else if (error == -EPERM && options->dead)
         tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
     else
@@ -230,7 +230,7 @@ static int remove_file(struct breaking *breaking, __u64 kind)
     __u64 argument = status.st_ino | kind;
     const int error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
     if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->place))
-        breaking->left_type = place_presence(&breaking->place).type;
+        breaking->advice = place_advice(&breaking->place, false);
     if (error == 0 && kind == LOCKFS_IDLE_FILE)
         tell("%s: nothing was held; removed the empty file", breaking->options->path);
     return error;

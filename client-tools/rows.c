@@ -359,7 +359,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
     if (holders->count > 0)
         row_describe_reason(row, &text);
     if (lasting != NULL && row_is_lockfile(lasting))
-        text_string(&text, "; lockfs break removes it");
+        text_string(&text, "; " ENDED_ADVICE);
     ret_text[text.len] = '\0';
 }
 

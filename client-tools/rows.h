@@ -86,10 +86,8 @@ bool row_parse(char *line, struct row *ret_row);
 /* The name of its user, as user_name() gives it, or "-" for a delay. */
 const char *row_user(const struct row *row);
 
-/* An unsigned lockfile becomes ordinary when its holder is killed, and still keeps its program out.
- * This format takes the `type` of a presence. */
-#define ORDINARY_ADVICE                                                                            \
-    "it is an ordinary %s; if it shuts a script out, look at it and remove it by rm"
+/* What to do about a lockfile whose holder has ended. */
+#define ENDED_ADVICE "lockfs break removes the lockfile, but check first that no child still runs"
 
 /* Room for the words of the following functions. */
 enum { ROWS_WORDS_BYTES = 2048 };

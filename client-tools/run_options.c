@@ -34,7 +34,7 @@ static const char help[] =
     "      --ttl TIME         if this machine dies, the lock is free after so long\n"
     "      --reason TEXT      tell others why the lock is held\n"
     "      --slots N          let N run at a time; LOCK is made a directory\n"
-    "      --retry-every TIME try again if lockfsd does not run or answer\n"
+    "      --retry-every TIME wait also for a lockfile, or for lockfsd to answer\n"
     "      --wait-all         hold the lock for COMMAND's background processes, too\n"
     "      --any-owner        use LOCK although it belongs to another ordinary user\n"
     "      --verbose          say who holds the lock, as on a terminal\n"

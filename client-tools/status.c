@@ -111,7 +111,7 @@ struct lock {
     char last[32];
     char token[32]; /* of the only claim there can be */
     struct presence presence;
-    bool is_ordinary; /* it exists, and is neither a lock nor held */
+    const char *advice; /* NULL unless it exists, and is neither a lock nor held */
     struct rows holders;
     struct rows waiters;
 };
@@ -170,8 +170,8 @@ static int read_lock(const struct place *place, struct lock *lock, struct failur
     if (error != 0)
         return fail(ret_failure, exit_code_of(-error), "%s: %s", lock->path, explain(-error));
     lock->presence = place_presence(place);
-    lock->is_ordinary = is_own_lock && lock->presence.type != NULL && lock->holders.count == 0 &&
-                        setting_keeps_files(place);
+    if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(place))
+        lock->advice = place_advice(place, true);
     /* The token comes from `holders`, because `token` answers differently for each caller. Of
      * shared claims the last one is shown. */
     for (size_t i = 0; i < lock->holders.count; i++) {
@@ -187,7 +187,7 @@ static void print_ended(const struct row *row)
 {
     printf("    process %s has ended; ", row->columns[COLUMN_PID]);
     if (row_is_lockfile(row))
-        fputs("lockfs break removes its lockfile", stdout);
+        fputs(ENDED_ADVICE, stdout);
     else if (row->openers_count == 0)
         fputs(geteuid() == 0 ? "no process was found that has the file open"
                              : "root can see who has the file open",
@@ -258,8 +258,8 @@ static void print_lock(const struct lock *lock)
         printf("%-8s as a %s\n", "exists", lock->presence.type);
     if (lock->presence.maker[0] != '\0')
         printf("%-8s %s\n", "maker", lock->presence.maker);
-    if (lock->is_ordinary)
-        printf("%-8s " ORDINARY_ADVICE "\n", "note", lock->presence.type);
+    if (lock->advice != NULL)
+        printf("%-8s %s\n", "note", lock->advice);
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
         if (lock->settings[i][0] != '\0')
             printf("%-8s %s\n", settings_names[i], lock->settings[i]);

@@ -53,6 +53,9 @@ enum control {
  * directory's own job. */
 #define NAMES_XATTR_JOB NAMES_XATTR_PREFIX "job."
 
+/* A lockfile that is set aside is named by this and a number. */
+#define SET_ASIDE_PREFIX ".lost-"
+
 /* The kind of directory in which a name is looked up. */
 enum names_place {
     NAMES_LOCK,   /* a lock's directory */

@@ -5,6 +5,7 @@
 #include "fs/base/hash.h"
 #include "fs/base/memory.h"
 #include "fs/base/range_tree.h"
+#include "fs/base/reserved_names.h"
 #include "history_internal.h"
 #include "inodes.h"
 #include "jobs.h"
@@ -205,8 +206,6 @@ struct holder {
     struct link in_order;
 };
 
-/* A lockfile that is set aside is named by this and a number. */
-#define SET_ASIDE_PREFIX ".lost-"
 enum { SET_ASIDE_NAME_BYTES = sizeof SET_ASIDE_PREFIX + TEXT_NUMBER_BYTES };
 
 /* A name of an ordinary file. */

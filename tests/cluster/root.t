@@ -119,6 +119,8 @@ def with_its_machine(cluster, dying, living):
     tool = t.BUILD + "/lockfs"
     t.ok("set aside as %s\n" % aside in says(living, tool + " log ./unsigned.lock"),
          "lockfs log names the file that is set aside")
+    t.ok(" unsigned.lock " in says(living, tool + " log ./" + aside), "lockfs log finds the former name of that file")
+    t.ok("set aside" in says(living, tool + " status ./" + aside), "lockfs status explains that file")
     t.ok("may be data: 1 in all" in says(living, tool + " doctor ."), "doctor counts the files that are set aside")
 
 

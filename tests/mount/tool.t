@@ -5,6 +5,7 @@ import json
 import os
 import re
 import socket
+import subprocess
 
 import lockfs_test as t
 
@@ -567,7 +568,18 @@ def ended_lockfiles(node):
         for user, shell in (("root", t.shell), ("a user", nobody.shell)):
             said = shell("'%s' doctor '%s'" % (t.for_all_users(LOCKFS), node.mount)).stdout
             t.ok(path + " is a lockfile of " in said and words in said, name + "doctor names the lockfile to " + user)
+        messages = os.path.join(t.base(), "retry-messages")
+        with open(messages, "w") as output:
+            waiter = subprocess.Popen([LOCKFS, "run", "--retry-every", "100ms", path, "true"], stderr=output)
+        t.ok(t.comes_true(lambda: words in t.cat(messages)), name + "run --retry-every names the holder while it waits")
+        t.ok("child" in lockfs("ls", path).stdout and "child" in lockfs("status", path).stdout,
+             name + "ls and status warn of the holder's children")
         t.same(code("break", path), 0, name + "break removes the lockfile")
+        t.same((waiter.wait(60 * t.SLOW), t.cat(messages).count("\n")), (0, 1),
+               name + "run --retry-every runs its command after one message")
+        t.ok("remove it by lockfs break" in lockfs("status", path).stdout,
+             name + "status advises break for the file that run has left, since rm may hit a new holder")
+        os.unlink(path)
     nobody.kill()
     t.shell("cd '%s'; set -C; for i in 1 2 3 4 5; do echo $$ >left$i.lock; done; echo x >left6.lock" % node.mount)
     t.wait_until(lambda: t.cat(node.path("holders")).count(" ended") == 5 and "left6" not in t.cat(node.path("holders")))

@@ -247,6 +247,14 @@ static void selection(void)
     tap_equal(reader.shown, 2, "a clock that was set back repeats nothing");
     read_log(&reader, EVENT(1, 40, "/a") EVENT(2, 40, "/a"));
     tap_equal(reader.shown, 4, "the events of a new cluster are new despite their numbers");
+
+#define LOST(seq, rest)                                                                            \
+    "kind=event seq=" #seq " time=1 event=lockfile_removed cause=lease " rest "\n"
+    reader = (struct log_reader){.path = "/files/d/.lost-7"};
+    read_log(&reader, LOST(1, "path=/files/d/a.lock value=.lost-70") //
+             LOST(2, "path=/files/d/b.lock value=.lost-7") LOST(3, "path=/files/d/c.lock"));
+    tap_ok(reader.shown == 1 && strstr(output, "b.lock"),
+           "the name of a file that is set aside selects the loss of its lockfile");
 }
 
 static void since(void)
