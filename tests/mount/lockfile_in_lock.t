@@ -1,8 +1,9 @@
 #!/usr/bin/python3 -B
-"""In a lock a lockfile ends with its close. The log and `lockfs doctor` name the scripts that do not expect it, and nothing is refused."""
+"""In a lock a lockfile ends with its close. The log and `lockfs doctor` name the scripts that do not expect it. Only mv(1) is refused."""
 
 import os
 import shutil
+import tempfile
 
 import lockfs_test as t
 
@@ -12,6 +13,16 @@ AS_USER = ["setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"]
 CLOSES = 'for try in 1 2 3; do (set -C; echo $$ >"$1") || exit 75; rm -f "$1"; done; exit 0'
 WORK = 'sleep 0.3; test -s "$1"'
 KEEPS = '(set -Ce; exec 9>"$1"; echo $$ >&9; %s); a=$?; (set -Ce; { echo $$; %s; } >"$1"); exit $((a + $?))' % (WORK, WORK)
+
+
+def check_moves(node):
+    for number, mv in enumerate(["mv"] + ["busybox mv"] * bool(shutil.which("busybox"))):
+        for what, move in (("a directory into the root", 'd "$2"'), ("a file into a lock", 'd/data "$2"/')):
+            with tempfile.TemporaryDirectory() as source:
+                script = 'cd "$1"; mkdir d; echo 1 >d/data; : >"$3"; exec %s %s' % (mv, move)
+                done = t.run(["sh", "-c", script, "sh", source, node.path("moved%d" % number), node.path("touched")])
+                t.same((done.returncode, os.path.exists(source + "/d/data")), (1, True),
+                       "%s of %s fails and keeps its source" % (mv, what))
 
 
 def test():
@@ -59,6 +70,7 @@ def test():
     for _ in range(3):
         os.close(t.acquire(lockfile))
     t.ok("lockfile_in_loc of user 0" in doctor(), "doctor names a program that is no shell")
+    check_moves(node)
 
 
 t.main(test)
