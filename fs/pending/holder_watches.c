@@ -120,9 +120,8 @@ void requests__holder_ended(struct requests *requests, const struct process *pro
 static bool is_kept_open(const struct requests *requests, const struct holder_view *holder)
 {
     char name[INODE_LOCK_NAME_BYTES];
-    struct inode_view file;
-    return !holder->number && lock_table_get_inode(requests->table, holder->inode, &file) &&
-           tree_find_name(&requests->tree, file.lock, inode_lock_name(file.lock_number, name));
+    return !holder->number && tree_find_name(&requests->tree, holder->lock,
+                                             inode_lock_name(holder->lock_number, name));
 }
 
 /* A watch stays listed until the table has dropped its holder, since a report may be refused. */

@@ -141,6 +141,7 @@ static uint64_t mix_holders(const struct lock_table *table, uint64_t digest)
         const struct holder *holder = holder_at(table, slot);
         digest = mix(mix(mix(digest, holder->id), holder->node), holder->boot);
         digest = mix(mix(mix(digest, holder->data_file), holder->path), holder->inode);
+        digest = mix(mix(digest, holder->lock), holder->lock_number);
         digest =
             mix(mix(digest, dentry_at(table, holder->dentry)->id), payer_number(holder->payer));
         digest = mix(digest, (uint64_t)holder->state << 32 | holder->number);

@@ -110,7 +110,7 @@ static inline bool command_may_make_lockfile(const struct command *command)
 bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
                               struct lockfile_view *ret_view);
 /* Whether an inode is a lockfile of a node, or a file in such a lockfile. If so, `ret_namespace` is
- * the pid namespace of its creator. */
+ * the pid namespace of its creator or signer, or 0 if its holder has ended. */
 bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
                                    struct pid_namespace *ret_namespace);
 bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id);

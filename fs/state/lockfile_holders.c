@@ -154,12 +154,15 @@ void lock_table__set_holder(struct applying *applying, uint32_t dentry)
         return;
     const struct holder_verdict *verdict = &applying->command->file.holder;
     const struct table_session *session = session_at(table, applying->session);
+    const struct inode *inode = inode_of_dentry(table, dentry);
     const uint32_t old = dentry_at(table, dentry)->holder;
     struct holder holder = {.node = session->node,
                             .boot = boot_of(session),
                             .data_file = data_file_of(session),
                             .path = path_of(table, dentry),
-                            .inode = inode_of_dentry(table, dentry)->id,
+                            .inode = inode->id,
+                            .lock = inode->lock,
+                            .lock_number = lock_number_of(inode),
                             .dentry = dentry,
                             .number = verdict->number,
                             .state = HOLDER_LIVES,
@@ -214,6 +217,8 @@ static bool view_holder(const struct lock_table *table, uint32_t slot, struct ho
                                      .is_of_last_boot = is_of_last_boot(table, holder),
                                      .has_lockfile = has_lockfile(table, holder),
                                      .inode = holder->inode,
+                                     .lock = holder->lock,
+                                     .lock_number = holder->lock_number,
                                      .number = holder->number};
     memcpy(ret_view->processes, holder->processes, sizeof holder->processes);
     return true;

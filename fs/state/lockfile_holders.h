@@ -27,7 +27,10 @@ struct holder_view {
     uint64_t node;
     bool is_of_last_boot; /* its node has not rebooted since */
     bool has_lockfile;
-    uint64_t inode;  /* that has or had the name */
+    uint64_t inode; /* that has or had the name */
+    /* The node finds the descriptors of that inode by these two, also when it has expired. */
+    uint64_t lock;
+    uint64_t lock_number;
     uint32_t number; /* these two: see struct holder_verdict */
     struct process_id processes[LIMIT_HOLDER_PROCESSES];
 };

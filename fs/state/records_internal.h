@@ -196,8 +196,10 @@ struct holder {
     uint64_t data_file; /* a hash of the daemon's locked file; 0: unknown */
     uint64_t path;      /* a hash of the lockfile's path */
     uint64_t inode;     /* an id */
-    uint32_t dentry;    /* 0 in HOLDER_LOST */
-    uint32_t number;    /* these two: see struct holder_verdict */
+    uint64_t lock;      /* these two: see struct holder_view */
+    uint64_t lock_number;
+    uint32_t dentry; /* 0 in HOLDER_LOST */
+    uint32_t number; /* these two: see struct holder_verdict */
     struct process_id processes[LIMIT_HOLDER_PROCESSES];
     enum holder_state state;
     struct payer payer;

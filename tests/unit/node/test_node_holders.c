@@ -160,6 +160,70 @@ static void test_successor_on_same_node(void)
     nodes_close(nodes);
 }
 
+/* A process in a container of its own creates, signs or removes `f.pid`. The containers of the
+ * processes below `oldest` have ended. */
+static int call_in_container(enum node_op op, uint32_t pid, uint32_t oldest,
+                             struct nodes_file *file)
+{
+    const struct relative caller = {.process = process_of(pid)};
+    struct lineage lineage = {.ancestors = {caller}, .count = 1, .named = caller};
+    struct node_request request = {.op = op,
+                                   .inode = nodes_lock(nodes, N, "l"),
+                                   .name = span_of(op == NODE_OP_WRITE ? "" : "f.pid"),
+                                   .pid_namespace = {pid, caller.process.start}};
+    const char digit = (char)('0' + pid);
+    if (op == NODE_OP_CREATE)
+        request.open.exclusive = request.open.write = true;
+    if (op == NODE_OP_WRITE) {
+        request.inode = file->inode;
+        request.handle = file->handle;
+        request.write.data = (struct span){&digit, 1};
+    }
+    const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &request);
+    lineage.number = needs.number;
+    lineage.may_signal = needs.number;
+    request.lineage = needs.lineage ? &lineage : NULL;
+    if (needs.makers.pid < oldest)
+        request.ended_namespace = needs.makers;
+    const uint32_t slot = nodes_ask(nodes, N, request, pid);
+    const int error = nodes_wait(nodes, N, slot, NODES_PATIENCE_MS);
+    const struct node_reply *reply = nodes_reply(nodes, N, slot);
+    if (op == NODE_OP_CREATE)
+        *file = (struct nodes_file){N, reply->inode, reply->handle};
+    return error;
+}
+
+static void test_next_container(void)
+{
+    struct nodes_file file;
+    begin();
+    call_in_container(NODE_OP_CREATE, 2, 2, &file);
+    call_in_container(NODE_OP_WRITE, 2, 2, &file);
+    end_if_watched(2);
+    tap_equal(call_in_container(NODE_OP_WRITE, 3, 3, &file), 0,
+              "a container signs the lockfile of one that has ended");
+    tap_equal(call_in_container(NODE_OP_UNLINK, 4, 3, &file), -EBUSY,
+              "the lockfile is then protected from a third container");
+    nodes_close(nodes);
+}
+
+static void test_loser_by_descriptor(void)
+{
+    struct nodes_file file;
+    begin();
+    call(NODE_OP_RMDIR, SCRIPT);
+    call_in_container(NODE_OP_CREATE, 2, 2, &file);
+    end_if_watched(2);
+    miss_entries(SILENCE_MS);
+    end_if_watched(2);
+    tap_ok(!lock_table_held_by(table(), N).lockfiles && lock_table_used(table(), POOL_HOLDERS),
+           "the heir of a descriptor is a loser when the lockfile has expired");
+    nodes_release(nodes, &file);
+    nodes_run(nodes, SETTLE_MS);
+    tap_equal(lock_table_used(table(), POOL_HOLDERS), 0, "that ends with the descriptor");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
     test_watched_after(take_over, "a takeover");
@@ -169,5 +233,7 @@ int main(void)
     test_removed_in_time();
     test_reboot();
     test_successor_on_same_node();
+    test_next_container();
+    test_loser_by_descriptor();
     return tap_done();
 }
