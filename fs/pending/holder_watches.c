@@ -158,7 +158,10 @@ void requests__holders_tick(struct requests *requests)
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
-    if (!watches->ended.head || requests__is_reporting_holders(requests))
+    /* A report may make a lockfile ordinary, whose deferred removal no later daemon would inherit.
+     */
+    if (!watches->ended.head || requests__is_reporting_holders(requests) ||
+        requests->pending->removals.used)
         return;
     if (watches->report_ms <= requests->step->now_ms)
         report_ends(requests);

@@ -1,5 +1,6 @@
 /*
- * Removing a lockfile of this node is an unlock, and so succeeds without a majority (rule C21).
+ * Removing a lockfile of this node is an unlock, and so succeeds without a majority, and on full
+ * disks (rule C21).
  *
  * Its FILE_UNLINK is *pinned* to the name and the content that this node knows, so it does no harm
  * however late it is applied. If it is not applied in time, the caller is told of success, and the
@@ -25,6 +26,14 @@ static uint32_t find(const struct requests *requests, uint64_t name_id)
     while (slot && removal_at(requests, slot)->what.name_id != name_id)
         slot = index_next(index, slot);
     return slot;
+}
+
+/* The deferred removal of the name in a command; 0: none. */
+static uint32_t find_name(const struct requests *requests, const struct command *command)
+{
+    if (!requests->pending->removals.used || !command->name.len)
+        return 0;
+    return find(requests, lock_table_name_id(requests->table, command->inode, command->name));
 }
 
 bool requests__is_removed(const struct requests *requests, uint64_t name_id)
@@ -133,6 +142,13 @@ static void propose(struct requests *requests, uint32_t slot)
         removal_at(requests, slot)->seq = command.seq;
 }
 
+void requests__repeat_removal_of(struct requests *requests, const struct command *command)
+{
+    const uint32_t slot = find_name(requests, command);
+    if (slot && !removal_at(requests, slot)->seq)
+        propose(requests, slot);
+}
+
 void requests__repeat_removals(struct requests *requests, bool is_new_session)
 {
     requests->pending->removals_due_ms = 0;
@@ -146,19 +162,39 @@ void requests__repeat_removals(struct requests *requests, bool is_new_session)
     }
 }
 
-void requests__removal_applied(struct requests *requests, const struct command *command, int error)
+static bool lacks_room(int error)
+{
+    return error == -ENOSPC || error == -ENOLCK;
+}
+
+static void unlink_applied(struct requests *requests, const struct command *command, int error)
 {
     const uint32_t slot = find(requests, command->file.name_id);
     if (!slot || (error && removal_at(requests, slot)->seq != command->seq))
         return;
     /* A directory waits for earlier removals, which may empty it. */
-    if (error == -ENOSPC || error == -ENOLCK ||
+    if (lacks_room(error) ||
         (error == -ENOTEMPTY && slot != requests->pending->removals_in_order.head)) {
         removal_at(requests, slot)->seq = 0;
         retry_later(requests);
     } else {
         forget(requests, slot);
     }
+}
+
+void requests__removals_applied(struct requests *requests, const struct command *command, int error)
+{
+    if (!requests->pending->removals.used)
+        return;
+    if (command->type == COMMAND_FILE_UNLINK)
+        unlink_applied(requests, command, error);
+    if (command->type != COMMAND_FILE_CREATE || error)
+        return;
+    /* The leader has refused the removal, but not the O_CREAT behind it. That caller takes the old
+     * file for its new one, so the file must stay. */
+    const uint32_t slot = find_name(requests, command);
+    if (slot)
+        forget(requests, slot);
 }
 
 /* The notes may be of another boot or cluster. Then they name no lockfile of this session. */
@@ -197,7 +233,8 @@ static bool is_emptied(const struct requests *requests, uint64_t directory)
     return true;
 }
 
-bool requests__defer_removal(struct requests *requests, const struct command *command)
+/* `seq` is that of the command if it is under way, or else 0. */
+static bool defer(struct requests *requests, const struct command *command, uint64_t seq)
 {
     if (command->type != COMMAND_FILE_UNLINK || !command->file.name_id)
         return false;
@@ -219,10 +256,15 @@ bool requests__defer_removal(struct requests *requests, const struct command *co
     step_emit(requests->step,
               &(struct node_action){.type = NODE_ACTION_NOTE_REMOVAL, .removal = what});
     const uint32_t slot = requests->pending->removals_in_order.tail;
-    removal_at(requests, slot)->seq = command->seq;
-    if (!command->seq)
+    removal_at(requests, slot)->seq = seq;
+    if (!seq)
         propose(requests, slot);
     return true;
+}
+
+bool requests__defer_removal(struct requests *requests, const struct command *command, int error)
+{
+    return (error == -ETIMEDOUT || lacks_room(error)) && defer(requests, command, 0);
 }
 
 /* The inode whose content or name a command changes; 0: none. */
@@ -252,7 +294,7 @@ void requests__abandon_change(struct requests *requests, struct request *request
         return;
     session_get_command(requests->session, request->seq, &command);
     const uint64_t id = inode_changed_by(requests, &command);
-    if (requests__defer_removal(requests, &command))
+    if (defer(requests, &command, command.seq))
         request->kind = KIND_UNLOCK;
     else if (requests__get_own_lockfile(requests, id, &lockfile))
         recent_put(&requests->pending->changed_lockfiles, id);

@@ -118,12 +118,16 @@ static void review_content(struct applying *applying, uint32_t slot)
 
 void lock_table__content_changed(struct applying *applying, const struct inode *inode)
 {
-    const struct lock_table *table = applying->table;
-    if (!table->lockfiles_count || !lock_table_has_format(table, FORMAT_0_10))
+    struct lock_table *table = applying->table;
+    if (!lock_table_has_format(table, FORMAT_0_10))
         return;
     for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
         review_content(applying, slot);
         review_content(applying, name_above(table, slot));
+        /* Another node has taken the file over, so no late removal by its holder may succeed. */
+        const uint32_t holder = dentry_at(table, slot)->holder;
+        if (holder_at(table, holder)->node != applying->command->node)
+            lock_table__drop_holder(table, holder);
     }
 }
 
@@ -298,6 +302,27 @@ uint32_t lock_table__lockfile_of(const struct lock_table *table, const struct in
     while (slot && !dentry_at(table, slot)->lockfile.session)
         slot = dentry_at(table, slot)->in_inode.next;
     return slot;
+}
+
+bool lock_table__is_held_by(const struct lock_table *table, uint32_t slot, uint32_t session)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (dentry->lockfile.session)
+        return dentry->lockfile.session == session;
+    return dentry->holder &&
+           holder_at(table, dentry->holder)->node == session_at(table, session)->node &&
+           inode->type != FILE_DIRECTORY && !must_stay(inode);
+}
+
+uint32_t lock_table__held_name(const struct lock_table *table, uint32_t inode, uint32_t session)
+{
+    uint32_t slot = inode_at(table, inode)->names.head;
+    while (slot && !lock_table__is_held_by(table, slot, session))
+        slot = dentry_at(table, slot)->in_inode.next;
+    if (!slot)
+        slot = inode_at(table, lock_table__parent(table, inode))->names.head;
+    return lock_table__is_held_by(table, slot, session) ? slot : 0;
 }
 
 /* Queries */

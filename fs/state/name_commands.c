@@ -343,13 +343,16 @@ static int check_removal(const struct applying *applying, uint32_t slot, bool as
 }
 
 /* Whether a name is no longer the lockfile that its node has removed, maybe long ago (rule C21). */
-static bool has_changed(const struct lock_table *table, uint32_t slot,
-                        const struct file_command *file)
+static bool has_changed(const struct applying *applying, uint32_t slot)
 {
+    const struct lock_table *table = applying->table;
+    const struct file_command *file = &applying->command->file;
     const struct inode *inode = inode_of_dentry(table, slot);
     return file->name_id != dentry_at(table, slot)->id || inode->was_locked ||
            inode->content_len > LIMIT_LOCKFILE_BYTES ||
-           (file->content_hash && file->content_hash != lock_table_content_hash(table, inode->id));
+           (file->content_hash
+                ? file->content_hash != lock_table_content_hash(table, inode->id)
+                : !lock_table__held_name(table, dentry_at(table, slot)->inode, applying->session));
 }
 
 int lock_table__check_unlink(const struct applying *applying, uint32_t slot)
@@ -358,8 +361,7 @@ int lock_table__check_unlink(const struct applying *applying, uint32_t slot)
     const struct file_command *file = &applying->command->file;
     if (!slot || (file->expected_inode && file->expected_inode != inode_of_dentry(table, slot)->id))
         return -ENOENT;
-    if (file->name_id && lock_table_has_format(table, FORMAT_0_10) &&
-        has_changed(table, slot, file))
+    if (file->name_id && lock_table_has_format(table, FORMAT_0_10) && has_changed(applying, slot))
         return -EAGAIN;
     return check_removal(applying, slot, file->type == FILE_DIRECTORY);
 }

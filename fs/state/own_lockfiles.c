@@ -17,12 +17,10 @@ static struct applying dry_run(struct lock_table *table, const struct command *c
 bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64_t id,
                                  struct own_lockfile *ret_lockfile)
 {
-    const uint32_t inode = lock_table__inode(table, id);
-    uint32_t slot = lock_table__lockfile_of(table, inode_at(table, inode));
-    if (!slot)
-        slot = inode_at(table, lock_table__parent(table, inode))->names.head;
+    const uint32_t slot = lock_table__held_name(table, lock_table__inode(table, id),
+                                                lock_table__session(table, node));
     const struct dentry *name = dentry_at(table, slot);
-    if (!name->lockfile.session || name->lockfile.session != lock_table__session(table, node))
+    if (!slot)
         return false;
     const struct command of_stranger = {
         .stamp_ms = (int64_t)((uint64_t)name->lockfile.stamp_ms + LIMIT_LOCKFILE_EMPTY_MS)};
@@ -46,6 +44,17 @@ static bool is_at_or_below(const struct lock_table *table, uint32_t directory, u
     return directory || lock;
 }
 
+/* Neighbours in a list are often in one directory, which is not `examined` again. */
+static bool is_held_below(const struct lock_table *table, uint32_t slot, uint32_t session,
+                          uint64_t id, uint32_t *examined)
+{
+    const uint32_t directory = dentry_at(table, slot)->directory;
+    if (directory == *examined || !lock_table__is_held_by(table, slot, session))
+        return false;
+    *examined = directory;
+    return is_at_or_below(table, directory, id);
+}
+
 bool lock_table_leads_to_own_lockfile(const struct lock_table *table, uint64_t node, uint64_t id)
 {
     const uint32_t session = lock_table__session(table, node);
@@ -54,15 +63,18 @@ bool lock_table_leads_to_own_lockfile(const struct lock_table *table, uint64_t n
     if (!lock_table__lock(table, id) &&
         inode_at(table, lock_table__inode(table, id))->type != FILE_DIRECTORY)
         return false;
-    for (uint32_t slot = table->lockfiles.head; left;) {
-        const struct dentry *name = dentry_at(table, slot);
-        slot = name->in_lockfiles.next;
-        if (name->lockfile.session != session)
-            continue;
-        if (name->directory != examined && is_at_or_below(table, name->directory, id))
+    for (uint32_t slot = table->lockfiles.head; left;
+         slot = dentry_at(table, slot)->in_lockfiles.next) {
+        if (is_held_below(table, slot, session, id, &examined))
             return true;
-        examined = name->directory;
-        left--;
+        left -= dentry_at(table, slot)->lockfile.session == session;
+    }
+    for (uint32_t slot = table->holders_in_order.head; slot;) {
+        const struct holder *holder = holder_at(table, slot);
+        if (holder->node == node && !dentry_at(table, holder->dentry)->lockfile.session &&
+            is_held_below(table, holder->dentry, session, id, &examined))
+            return true;
+        slot = holder->in_order.next;
     }
     return false;
 }

@@ -2,6 +2,9 @@
  * What a node's own lock table says about that node's lockfiles. Without a majority the node lets
  * programs find and remove them (rule C21).
  *
+ * A file that has become ordinary only because it looks like data still counts here, until its
+ * holder ends or another node writes it. Its program may use it as a lock all the same.
+ *
  * The *parts* of a lockfile are the names of its inode, and the names in it if it is a directory.
  */
 #ifndef FS_STATE_OWN_LOCKFILES_H

@@ -123,6 +123,9 @@ static void note_text(const struct applied *applied, struct held_name *name)
     struct script *maker = &applied->world->scripts[name->maker];
     const enum script_text text = applied->call.text;
 
+    /* A node that writes the file of another one has taken it over. */
+    if (applied->command->node != maker->node && maker->manner != MANNER_MKDIR)
+        *name = (struct held_name){.state = name->state};
     if (name->type == HELD_ORDINARY)
         return;
     if (memcmp(applied->world->logged_boots[applied->command->node], maker->boot_id,

@@ -14,9 +14,13 @@ static uint64_t tops[N + 1]; /* the directory for files, as each server's kernel
 static struct node_reply reply;
 static uint32_t user;
 static uint32_t namespace;
+static bool is_visible; /* the node can name the caller as a holder */
 
 static int ask(uint32_t at, struct node_request request)
 {
+    const struct lineage lineage = {.ancestors = {{.process = {.pid = MAKER, .start = MAKER * 10}}},
+                                    .count = 1};
+    request.lineage = is_visible ? &lineage : NULL;
     request.uid = request.account = user;
     request.pid_namespace = (struct pid_namespace){namespace, 10};
     const uint32_t slot = nodes_ask(nodes, at, request, MAKER);
@@ -96,6 +100,7 @@ static uint64_t begin_with(uint32_t at, const char *text, uint32_t format)
         tops[each] = nodes_lock(nodes, each, "l");
     user = 0;
     namespace = 1;
+    is_visible = false;
     return make(at, tops[at], "j.lock", text);
 }
 
@@ -207,6 +212,89 @@ static void test_unprotected(bool is_stalled, bool heals)
     tap_equal(named(C, NODE_OP_LOOKUP, "j.lock"), 0, "the read ends before the lockfile expires");
 }
 
+/* Returns the inode of `held.lock`, whose holder N knows. */
+static uint64_t begin_held(const char *text)
+{
+    begin(C, "7\n");
+    is_visible = true;
+    return make(N, tops[N], "held.lock", text);
+}
+
+static void test_several_lines(bool is_written_late)
+{
+    const uint64_t inode = begin_held(is_written_late ? "host" : "host\ndate\n");
+    cut(N, 0);
+    if (is_written_late)
+        write_into(N, inode, "host\ndate\n");
+    tap_ok(!in(N, NODE_OP_LOOKUP, NODE_ROOT_INODE, "l") && !named(N, NODE_OP_LOOKUP, "held.lock") &&
+               !named(N, NODE_OP_UNLINK, "held.lock"),
+           "a holder removes a lockfile of several lines without a majority");
+    nodes_process_ended(nodes, N, MAKER);
+    tap_ok(!exists_after_healing("held.lock"), "that file is gone after the cut");
+}
+
+static void test_both_write(const char *text)
+{
+    const uint64_t inode = begin_held(text);
+    cut(N, 0);
+    write_into(N, inode, "again");
+    tap_equal(named(N, NODE_OP_UNLINK, "held.lock"), 0, "a removal follows a write that timed out");
+    write_into(C, inode, "the text of another machine");
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_ok(exists_after_healing("held.lock"), "it spares what another machine has written since");
+}
+
+static void set_log_room(uint64_t bytes)
+{
+    for (uint32_t at = A; at <= C; at++)
+        nodes_at(nodes, at)->log_room = bytes;
+}
+
+static void test_full_disks(uint32_t at, uint64_t before_ms, bool is_cut)
+{
+    begin(at, "7\n");
+    if (is_cut)
+        cut(at, 0);
+    set_log_room(LIMIT_LOG_RESERVE_BYTES);
+    nodes_run(nodes, before_ms);
+    tap_equal(named(at, NODE_OP_UNLINK, "j.lock"), 0, "server %u removes a lockfile on full disks",
+              (unsigned)at);
+    tap_ok(exists_after_healing("j.lock"), "the removal waits for room");
+    set_log_room(UINT64_MAX / 2);
+    tap_ok(!exists_after_healing("j.lock"), "the lockfile is gone when there is room");
+}
+
+/* Returns as soon as N can log again, which may be before it repeats the removal of `held.lock`. */
+static void remove_on_full_disks(uint64_t before_ms)
+{
+    begin_held("mine");
+    set_log_room(LIMIT_LOG_RESERVE_BYTES);
+    nodes_run(nodes, SETTLE_MS + before_ms);
+    named(N, NODE_OP_UNLINK, "held.lock");
+    set_log_room(UINT64_MAX / 2);
+    for (int ms = 0; ms < SETTLE_MS && named(N, NODE_OP_MKDIR, "other"); ms++)
+        nodes_run(nodes, 1);
+}
+
+static void test_overtaken(uint64_t before_ms)
+{
+    remove_on_full_disks(before_ms);
+    tap_equal(ask(N, (struct node_request){.op = NODE_OP_CREATE,
+                                           .inode = tops[N],
+                                           .name = span_of("held.lock"),
+                                           .open.write = true}),
+              0, "a file is created while the removal of its name waits");
+    tap_ok(exists_after_healing("held.lock"), "that file stays");
+
+    remove_on_full_disks(before_ms);
+    nodes_process_ended(nodes, N, MAKER);
+    nodes_run(nodes, NODES_ELECTION_MS / 4);
+    nodes_crash(nodes, N, false);
+    nodes_start(nodes, N);
+    tap_ok(!exists_after_healing("held.lock"),
+           "a removal that waits outlasts the end of its holder and a restart");
+}
+
 static void test_made_again(void)
 {
     begin(B, "7\n");
@@ -300,10 +388,19 @@ int main(void)
         test_cut(servers[i], 1000, true);
         test_cut(servers[i], NODES_TTL_MS - 3000, false);
         test_cut(servers[i], NODES_TTL_MS + 2000, true);
+        test_full_disks(servers[i], 0, false);
+        test_full_disks(servers[i], SETTLE_MS, false);
     }
     test_outage();
     test_changed_meanwhile();
     test_own_write();
+    test_several_lines(false);
+    test_several_lines(true);
+    test_both_write("mine");
+    test_both_write("host\ndate\n");
+    test_full_disks(N, 0, true);
+    test_overtaken(0);
+    test_overtaken(NODES_ELECTION_MS / 2);
     for (int manner = 0; manner < 4; manner++)
         test_unprotected(manner & 1, manner & 2);
     test_made_again();
