@@ -185,8 +185,9 @@ static uint64_t silent_from(const struct session *session, const struct lessee *
                             const struct session_view *view)
 {
     const uint64_t heard_ms = latest(lessee->received_ms, lessee->restarting_ms);
+    const uint32_t format = session__known_format(session, view);
     return latest(latest(counts_from(session, lessee), session->leader.awake_ms), heard_ms) +
-           (view->format && view->format < FORMAT_0_10 ? lessee->ttl_ms / RENEWALS_PER_TTL : 0);
+           (format && format < FORMAT_0_10 ? lessee->ttl_ms / RENEWALS_PER_TTL : 0);
 }
 
 /* Logs the end of the lockfiles of a session that has been silent since `silent_ms`, if their time

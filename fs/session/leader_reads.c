@@ -89,6 +89,9 @@ void session__take_renewal(struct session *session, const struct session_message
 {
     lessee->renewed_ms = session->step->now_ms;
     lessee->has_room = message->has_room;
+    if (message->format > lessee->format && !lock_table_has_format(session->table, message->format))
+        session->leader.members_ms = session->step->now_ms;
+    lessee->format = message->format;
     if (lessee->node != session->step->config.id)
         session__compare_clocks(session, lessee, message->clock_ms);
     lessee->ttl_ms = session_ttl_ms(session);

@@ -74,6 +74,12 @@ bool session__is_current(const struct session *session, const struct lessee *les
            ret_session->incarnation == lessee->incarnation && !ret_session->ended;
 }
 
+uint32_t session__known_format(const struct session *session, const struct session_view *view)
+{
+    const struct lessee *lessee = find(session, view->node, view->incarnation);
+    return lessee && lessee->format ? lessee->format : view->format;
+}
+
 bool session__reported_room(const struct session *session, uint64_t id)
 {
     struct session_view view;

@@ -167,8 +167,9 @@ static bool log_format(struct session *session, const struct member *members, si
     for (size_t i = 0; i < count; i++) {
         if (!lock_table_get_session(session->table, members[i].id, &view))
             return false;
-        if (view.format < command.cluster.format)
-            command.cluster.format = view.format;
+        const uint32_t known = session__known_format(session, &view);
+        if (known < command.cluster.format)
+            command.cluster.format = known;
     }
     return command.cluster.format > settings.format && session__log(session, &command);
 }

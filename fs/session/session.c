@@ -49,7 +49,8 @@ void session_renew(struct session *session)
                                       .incarnation = session->incarnation,
                                       .number = own->renewal,
                                       .clock_ms = session->step->now_ms,
-                                      .has_room = own->sent_has_room};
+                                      .has_room = own->sent_has_room,
+                                      .format = session->step->config.format};
     session_send_to_leader(session, &message);
 }
 

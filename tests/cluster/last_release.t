@@ -110,6 +110,9 @@ def upgrade(cluster, programs, old_tool):
         tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
                   for each in cluster for program in (old_tool, NEW_TOOL)]
         t.same(tokens, sorted(set(tokens)), after + "both tools get growing tokens on all nodes")
+    latest = re.search(r"FORMAT = (\d+)", t.cat(revisions.REPOSITORY + "/fs/wire/format.h"))[1]
+    t.ok(t.comes_true(lambda: all(node.state()["format"] == latest for node in cluster)),
+         "the cluster changes to the format of this tree without a restart")
     return tokens[-1]
 
 

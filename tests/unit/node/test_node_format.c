@@ -117,8 +117,32 @@ static void test_upgrade(void)
     nodes_close(nodes);
 }
 
+static void test_takeover(uint32_t last)
+{
+    struct nodes *nodes = nodes_open(3, N - 3, NODES_TTL_MS);
+    for (uint32_t at = A; at <= N; at++) {
+        nodes_crash(nodes, at, false);
+        nodes_at(nodes, at)->is_mirrored = true;
+        nodes_at(nodes, at)->format = 7;
+        nodes_start(nodes, at);
+    }
+    nodes_lead(nodes, A);
+    nodes_run(nodes, 3000);
+    for (uint32_t i = 0; i < N; i++) {
+        const uint32_t at = (last + i) % N + 1;
+        tap_equal(format_at(nodes, A), 7, "the format stays while server %u is old", (unsigned)at);
+        nodes_at(nodes, at)->format = 8;
+        nodes_take_over(nodes, at, 0);
+        nodes_run(nodes, 5000);
+    }
+    tap_equal(format_at(nodes, A), 8, "the format is raised when new servers have taken over");
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    test_takeover(A);
+    test_takeover(N);
     test_upgrade();
     test_new_command();
     return tap_done();

@@ -11,7 +11,7 @@ static bool is_same(const struct session_message *a, const struct session_messag
     return a->type == b->type && a->from == b->from && a->incarnation == b->incarnation &&
            a->number == b->number && a->index == b->index && a->flags == b->flags &&
            a->clock_ms == b->clock_ms && a->has_room == b->has_room && a->full == b->full &&
-           a->refuses == b->refuses && a->command.len == b->command.len &&
+           a->refuses == b->refuses && a->format == b->format && a->command.len == b->command.len &&
            (!a->command.len || memcmp(a->command.data, b->command.data, a->command.len) == 0);
 }
 
@@ -24,6 +24,7 @@ static struct session_message example(enum session_message_type type)
     message.index = type == SESSION_RENEWED || type == SESSION_READ_INDEX ? 9 : 0;
     message.flags = type == SESSION_COMMAND ? SESSION_IS_RELEASE | SESSION_DEFERRED : 0;
     message.clock_ms = type == SESSION_RENEW ? 123456 : 0;
+    message.format = type == SESSION_RENEW ? 14 : 0;
     message.has_room = type == SESSION_RENEW;
     message.full = message.refuses = type == SESSION_RENEWED;
     if (type == SESSION_COMMAND)
