@@ -33,7 +33,8 @@ static bool is_free_name(const struct lock_table *table, uint32_t directory, str
            !lock_table_find(table, inode_at(table, directory)->id, name);
 }
 
-/* The inodes get new ids as if they were removed (rule C19). */
+/* Renames a lockfile to `.lost-NUMBER`. Its inodes get new ids, so that no descriptor that was
+ * opened under the old name can lock them (rule C19). */
 static void set_aside(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -70,8 +71,8 @@ static bool has_room_aside(const struct lock_table *table, uint32_t account)
            (!has_half(table, account, POOL_FILES) && !has_half(table, account, POOL_FILE_BYTES));
 }
 
-/* That an unsigned file is a lock is only a guess, so its bytes are kept. Returns how many names
- * were concerned. */
+/* An unsigned file may be no lock at all, so its bytes are kept. Returns the number of names that
+ * the lockfile had, including those in it. */
 static uint32_t expire(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -98,8 +99,8 @@ static bool is_locked(const struct lock_table *table, const struct inode *inode)
            lock_table__locks_of(table, inode);
 }
 
-/* A lockfile does not expire while a reader has locked it or a file in it, or anybody a
- * predecessor. Otherwise another program could lock a new file of that name (rule C19). */
+/* A lockfile does not expire while it, a file in it, or its predecessor is locked.
+ * Otherwise another program could lock a new file of that name (rule C19). */
 static bool is_in_use(const struct lock_table *table, const struct inode *inode)
 {
     uint32_t slot = inode->dentries.head;

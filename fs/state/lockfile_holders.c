@@ -256,8 +256,8 @@ uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after)
 
 /* The successors of lost lockfiles */
 
-/* The node on which the holder of a name may be at work; 0: none. Programs may break any other name
- * by their own rules, also after a loss. */
+/* The node on which the holder of a name may still run; 0: none. A name without such a holder is
+ * stale, so even a loser may remove it. */
 static uint64_t node_at_work(const struct lock_table *table, const struct dentry *dentry)
 {
     const struct holder *holder = holder_at(table, dentry->holder);

@@ -61,8 +61,8 @@ static bool has_many_names(const struct lock_table *table, uint32_t slot)
     return lock_table__exceeds(table, count, LIMIT_LOCKFILE_NAMES);
 }
 
-/* Only a signature says that a file is of no use without its holder. A directory may still be
- * signed by another file, so its data count only when it is about to expire. */
+/* An unsigned lockfile becomes ordinary when its holder has ended, or when it looks like data. The
+ * content of a directory is judged only at its expiry, since a later file may still sign it. */
 static void convert_if_data(struct lock_table *table, uint32_t slot)
 {
     const struct dentry *dentry = dentry_at(table, slot);
@@ -102,7 +102,8 @@ static void sign(struct applying *applying, uint32_t slot)
     dentry->lockfile.pid_namespace = command->pid_namespace;
 }
 
-/* What another machine has written, such as its own number, must not go with this one. */
+/* A write by another machine makes a lockfile ordinary, or the new content would be removed when
+ * the maker's machine is gone. */
 static void review_content(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
@@ -253,8 +254,9 @@ static bool truncates(const struct command *command)
                : command->file.truncates;
 }
 
-/* A protected successor is left to the check that answers EBUSY. That check allows the truncation
- * of an empty file, which would renew it. */
+/* Whether the sender has lost a lockfile, and would change that of the next holder. A protected one
+ * gives EBUSY later instead. But protection allows the truncation of an empty file, which would
+ * renew the lock, so truncation is refused here. */
 static bool is_successor(const struct applying *applying, uint64_t id, struct span name)
 {
     const struct lock_table *table = applying->table;

@@ -1,9 +1,8 @@
 /*
  * Decides which processes hold a lockfile (rule C21).
  *
- * A lockfile is *signed* if its first word is the number of a process for which the caller can
- * speak. Otherwise its holders are *presumed*: its maker, and perhaps the script that has called
- * it.
+ * A lockfile is *signed* if its first word is the number of the writer or of a close relative.
+ * Otherwise its holders are *presumed*: its maker, and perhaps the script that has called it.
  */
 #include "view.h"
 
@@ -78,7 +77,8 @@ static void presume(const struct node_request *request, struct process_id *ret_p
     }
 }
 
-/* All processes of a container may descend from its process 1, and many data begin with a 1. */
+/* A 1 counts only if it names a presumed holder: many data begin with a 1, and in a container that
+ * process is an ancestor of nearly every writer. */
 static bool is_signature(const struct lineage *lineage, const struct process_id *presumed)
 {
     const struct relative *named = &lineage->named;
