@@ -239,6 +239,10 @@ static void made(struct server *server, struct program *program, enum node_op op
         program->old_name = temporary;
         send_by_name(server, program, PROGRAM_MAKES,
                      (struct node_request){.op = NODE_OP_LINK, .link.inode = program->inode});
+    } else if (program->name >= ROOT_FLOCK_NAMES && callers_draw(server, 2) == 0) {
+        /* A lockfile with bytes is set aside when it expires. */
+        program_send_by_handle(server, program, PROGRAM_ENDS,
+                               (struct node_request){.op = NODE_OP_WRITE, .write.data = {"x", 1}});
     }
 }
 
