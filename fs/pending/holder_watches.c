@@ -158,8 +158,8 @@ void requests__holders_tick(struct requests *requests)
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
-    /* A report may make a lockfile ordinary, whose deferred removal no later daemon would inherit.
-     */
+    /* Reports wait for deferred removals. A report may make a lockfile ordinary, and a later daemon
+     * continues only the removals of lockfiles. */
     if (!watches->ended.head || requests__is_reporting_holders(requests) ||
         requests->pending->removals.used)
         return;
