@@ -93,7 +93,7 @@ static bool would_expire(const struct lock_table *table, uint32_t slot)
         return false;
     struct inode *inode = inode_of_dentry(table, slot);
     if (inode->type != FILE_DIRECTORY)
-        return !lock_table__is_data(table, slot);
+        return !lock_table__is_data(table, slot) && !lock_table__is_alias(table, slot);
     if (inode->judged_before != table->commands + 1)
         inode->is_data = lock_table__is_data(table, slot);
     inode->judged_before = table->commands + 1;

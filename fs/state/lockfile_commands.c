@@ -80,10 +80,12 @@ static uint32_t expire(struct applying *applying, uint32_t slot)
     uint32_t names = 1;
     for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next)
         names++;
+    const bool is_alias = lock_table__is_alias(table, slot);
     if (!lock_table_has_format(table, FORMAT_0_10) || lock_table__is_signed(table, slot) ||
-        lock_table__has_no_bytes(table, inode)) {
+        (lock_table__has_no_bytes(table, inode) && !is_alias)) {
         end_lockfile(applying, slot, CAUSE_EXPIRED);
-    } else if (lock_table__is_data(table, slot) || !has_room_aside(table, inode->payer.account)) {
+    } else if (is_alias || lock_table__is_data(table, slot) ||
+               !has_room_aside(table, inode->payer.account)) {
         lock_table__drop_holder(table, dentry_at(table, slot)->holder);
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
     } else {

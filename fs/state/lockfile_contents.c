@@ -64,6 +64,14 @@ bool lockfile_has_name(struct span name)
            (name.len >= sizeof uucp - 1 && memcmp(name.data, uucp, sizeof uucp - 1) == 0);
 }
 
+bool lock_table__has_lockfile_name(const struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    char name[LIMIT_NAME_BYTES];
+    chunks_read(&table->chunks, dentry->name, 0, name, dentry->name_len);
+    return lockfile_has_name((struct span){name, dentry->name_len});
+}
+
 /* Signatures */
 
 uint32_t lockfile_first_number(struct span text)
@@ -209,4 +217,11 @@ bool lock_table__is_data(const struct lock_table *table, uint32_t slot)
             ? lock_table__is_signed(table, slot)
             : lock_table__begins_with_digit(table, inode_of_dentry(table, slot));
     return !names_holder && has_data(table, slot);
+}
+
+bool lock_table__is_alias(const struct lock_table *table, uint32_t slot)
+{
+    const uint32_t oldest = inode_of_dentry(table, slot)->names.head;
+    return dentry_at(table, slot)->holder && !dentry_at(table, oldest)->lockfile.session &&
+           lock_table__has_lockfile_name(table, oldest) && !lock_table__is_signed(table, slot);
 }

@@ -60,12 +60,25 @@ bool requests__needs_lineage(const struct requests *requests, const struct node_
     return makes_lockfile(request) || (*ret_number && *ret_number != holder.number);
 }
 
+/* These programs make links and directories by the same calls as ln(1) and mkdir(1), so only their
+ * names tell that they copy. */
+static bool is_copier(const struct process *process)
+{
+    static const char *const names[] = {"bsdtar", "cp",  "cpio",  "git", "install",
+                                        "mv",     "pax", "rsync", "tar", "unzip"};
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
+        if (text_equals((struct span){process->comm, strlen(process->comm)}, names[i]))
+            return true;
+    return false;
+}
+
 /* mkdir(1), ln(1) and a subshell lock for their script. cp(1) and tar(1) use O_EXCL too, but only
  * to make files. Of several nested subshells, the innermost ones are named beside the script. */
 static void presume(const struct node_request *request, struct process_id *ret_processes)
 {
     const struct lineage *lineage = request->lineage;
-    const bool acts_for_script = request->op != NODE_OP_CREATE && request->op != NODE_OP_MKNOD;
+    const bool acts_for_script = request->op != NODE_OP_CREATE && request->op != NODE_OP_MKNOD &&
+                                 !is_copier(&lineage->ancestors[0].process);
     for (size_t i = 0; i < lineage->count; i++) {
         const struct relative *relative = &lineage->ancestors[i];
         if (i && relative->is_interactive)

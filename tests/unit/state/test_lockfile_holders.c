@@ -307,6 +307,23 @@ static void test_older_format(void)
     check_expiry(STAYS, "a document from before the upgrade");
 }
 
+static void test_hard_links(void)
+{
+    begin();
+    root_link(make("files/temporary", ""), "files/x.lock");
+    check_expiry(REMOVED, "a link to a temporary file");
+    for (int restores = 0; restores < 2; restores++) {
+        begin();
+        const int64_t inode = make("files/new.lock", "");
+        end_holders();
+        root_link(inode, "files/x.lock");
+        if (restores)
+            tap_ok(root_restore_backup() && root_find("files/x.lock"), "a backup has an alias");
+        else
+            check_expiry(STAYS, "an alias of an ordinary file");
+    }
+}
+
 static void test_backup(void)
 {
     begin();
@@ -384,6 +401,7 @@ int main(void)
     test_joining_anew();
     test_converted_after_reboot();
     test_older_format();
+    test_hard_links();
     test_backup();
     test_limit();
     test_room_aside();
