@@ -55,6 +55,29 @@ static void reply_masked(struct requests *requests, const struct node_request *r
     requests__reply(requests, &reply);
 }
 
+static bool outlasts_timeout(const struct requests *requests, uint32_t lifetime_ms)
+{
+    const uint32_t timeout_ms = requests->step->config.op_timeout_ms;
+    return lifetime_ms > timeout_ms &&
+           session_was_heard_within(requests->session, lifetime_ms - timeout_ms);
+}
+
+static uint32_t find_lookalike(const struct requests *requests, uint64_t id, bool searches_below)
+{
+    return session_state_is_wrong(requests->session)
+               ? 0
+               : lock_table_find_lookalike(requests->table, requests->step->config.id, id,
+                                           searches_below);
+}
+
+/* Whether a directory leads to a lockfile, or to a lookalike whose lookup would wait. */
+static bool is_on_path(const struct requests *requests, uint64_t id)
+{
+    return lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id) ||
+           (!find_lookalike(requests, id, false) &&
+            outlasts_timeout(requests, find_lookalike(requests, id, true)));
+}
+
 bool requests__serve_own_lockfile(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
@@ -74,24 +97,54 @@ bool requests__serve_own_lockfile(struct requests *requests, const struct target
                         : shown == SHOWN_ALL && (op == NODE_OP_GETATTR || op == NODE_OP_READ ||
                                                  op == NODE_OP_READLINK);
     } else {
-        is_served =
-            (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) &&
-            lock_table_leads_to_own_lockfile(requests->table, requests->step->config.id, id);
+        is_served = (op == NODE_OP_LOOKUP || op == NODE_OP_GETATTR) && is_on_path(requests, id);
     }
     if (is_served)
         requests__serve(requests, target);
     return is_served;
 }
 
-/* Many programs remove their lockfile only if it still has their text. If that read failed in a
- * short cut, the lockfile would stay for ever. */
-bool requests__read_waits_on(const struct requests *requests, enum node_op op, uint64_t inode)
+/* A program that has linked its lockfile recognizes it by stat(2) of both names. */
+static bool has_links(const struct requests *requests, uint64_t id)
 {
-    const uint32_t wait_ms = requests->step->config.op_timeout_ms;
-    const uint64_t id = requests__ordinary_inode(requests, inode);
+    struct node_attr attr = {.nlink = 0};
+    requests__ordinary_attr(requests, id, &attr);
+    return attr.type != NODE_DIRECTORY && attr.nlink > 1;
+}
+
+/* The lifetime of the lockfile whose removal may depend on a request that cannot be answered
+ * locally; 0: there is none. */
+static uint32_t lifetime_at_stake(struct requests *requests, const struct node_request *request)
+{
+    const uint64_t id = subject_of(requests, request);
+    const enum node_op op = request->op;
     struct own_lockfile lockfile;
-    return (op == NODE_OP_READ || op == NODE_OP_READLINK) &&
-           requests__get_own_lockfile(requests, id, &lockfile) &&
-           shown_of(requests, &lockfile, id) == SHOWN_NAME && lockfile.lifetime_ms > wait_ms &&
-           session_was_heard_within(requests->session, lockfile.lifetime_ms - wait_ms);
+    bool waits;
+    if (requests__get_own_lockfile(requests, id, &lockfile)) {
+        waits = op == NODE_OP_SETATTR ||
+                (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
+                 (op == NODE_OP_READ || op == NODE_OP_READLINK ||
+                  (op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id)))));
+    } else if (op != NODE_OP_LOOKUP) {
+        return 0;
+    } else if (find_lookalike(requests, id, false)) {
+        return find_lookalike(requests, id, false);
+    } else {
+        /* This may be the second lookup of a rename. */
+        waits = requests__get_own_lockfile(requests, requests__last_looked_up(requests, request),
+                                           &lockfile) &&
+                !is_on_path(requests, id);
+    }
+    return waits && !requests__is_removed(requests, lockfile.name_id) ? lockfile.lifetime_ms : 0;
+}
+
+/* Many programs compare, touch or rename their lockfile before they remove it. If that failed in a
+ * short cut, the lockfile would stay for ever. */
+bool requests__waits_on(struct requests *requests, const struct node_request *request,
+                        uint64_t waited_ms)
+{
+    const uint64_t total_ms = waited_ms + requests->step->config.op_timeout_ms;
+    const uint32_t kernel_ms = requests__wait_max_ms(requests);
+    return total_ms < LIMIT_LOCKFILE_WAIT_MS && (!kernel_ms || total_ms <= kernel_ms) &&
+           outlasts_timeout(requests, lifetime_at_stake(requests, request));
 }

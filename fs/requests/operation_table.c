@@ -192,6 +192,17 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
     return session_is_stalled(requests->session);
 }
 
+/* A touch of this node's lockfile waits for a majority as a read does, since a command would fail
+ * with its session. */
+static bool if_renewal_is_stalled(const struct requests *requests,
+                                  const struct node_request *request)
+{
+    struct own_lockfile lockfile;
+    return session_is_stalled(requests->session) && !(request->setattr.valid & NODE_SET_SIZE) &&
+           requests__get_own_lockfile(requests, requests__ordinary_inode(requests, request->inode),
+                                      &lockfile);
+}
+
 static bool unless_for_job(const struct requests *requests, const struct node_request *request)
 {
     (void)requests;
@@ -204,7 +215,8 @@ static const struct operation operations[] = {
     [NODE_OP_GETATTR] = {.in_lock = {requests__getattr, getattr_needs_read},
                          .ordinary = {is_ordinary_inode, requests__getattr_ordinary, always}},
     [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
-                         .ordinary = {is_ordinary_setattr, requests__change_ordinary, never},
+                         .ordinary = {is_ordinary_setattr, requests__change_ordinary,
+                                      if_renewal_is_stalled},
                          .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
     [NODE_OP_MKDIR] = {.in_lock = {requests__mkdir, never},
                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},

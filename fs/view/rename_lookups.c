@@ -34,6 +34,14 @@ uint64_t requests__note_lookup(struct requests *requests, const struct node_requ
     return row->last_number;
 }
 
+uint64_t requests__last_looked_up(struct requests *requests, const struct node_request *request)
+{
+    if (!recent_has(&requests->lookup_rows, request->thread))
+        return 0;
+    const struct lookup_row *row = recent_put(&requests->lookup_rows, request->thread);
+    return tree_ordinary_id(row->last_number);
+}
+
 void requests__end_lookup_row(struct requests *requests, const struct node_request *request)
 {
     uint64_t renamed = 0;

@@ -295,6 +295,67 @@ static void test_overtaken(uint64_t before_ms)
            "a removal that waits outlasts the end of its holder and a restart");
 }
 
+enum last_step { TOUCHES, CHECKS_NAME, COUNTS_LINKS, RENAMES, FINDS_CONVERTED, LAST_STEPS };
+
+/* Cuts the learner off, and begins a request that precedes the removal of its lockfile. */
+static uint32_t begin_last_step(enum last_step step)
+{
+    struct node_request request = {.op = NODE_OP_LOOKUP, .thread = MAKER, .pid_namespace = {1, 10}};
+    request.inode = begin(N, step == FINDS_CONVERTED ? "host\n7\n" : "mine");
+    if (step == CHECKS_NAME && !named(N, NODE_OP_MKDIR, "d.lock"))
+        request.inode = make(N, reply.inode, "host.7", "");
+    if (step == COUNTS_LINKS)
+        ask(N, (struct node_request){.op = NODE_OP_LINK,
+                                     .inode = tops[N],
+                                     .name = span_of("host.7"),
+                                     .link.inode = request.inode});
+    cut(N, 1000);
+    tap_ok(named(N, NODE_OP_LOOKUP, "other") == -ETIMEDOUT &&
+               !in(N, NODE_OP_LOOKUP, NODE_ROOT_INODE, "l"),
+           "the directory of the lockfile is found, and another name fails in time");
+    if (step == TOUCHES) {
+        request.op = NODE_OP_SETATTR;
+        request.setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME;
+    } else if (step == CHECKS_NAME || step == COUNTS_LINKS) {
+        request.op = NODE_OP_GETATTR;
+    } else {
+        request.inode = tops[N];
+        request.name = span_of("j.lock");
+    }
+    if (step == RENAMES && !ask(N, request))
+        request.name = span_of("old");
+    return nodes_ask(nodes, N, request, MAKER);
+}
+
+static void test_last_step(enum last_step step)
+{
+    static const char *const what[] = {
+        "touching a lockfile", "stat of a name in a lockfile", "stat of a lockfile with two links",
+        "the lookup of a lockfile's new name", "the lookup of a lockfile that has become ordinary"};
+    uint32_t slot = begin_last_step(step);
+    nodes_run(nodes, NODES_TTL_MS);
+    nodes_heal(nodes, N);
+    tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), step == RENAMES ? -ENOENT : 0,
+              "%s outlasts a short cut", what[step]);
+    if (step == COUNTS_LINKS)
+        tap_equal(nodes_reply(nodes, N, slot)->attr.nlink, 2, "stat then shows both links");
+    slot = begin_last_step(step);
+    tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), step == COUNTS_LINKS ? 0 : -ETIMEDOUT,
+              "%s ends in a long cut", what[step]);
+}
+
+static void test_longest_wait(void)
+{
+    begin(N, "host\n7\n");
+    nodes_set(nodes, A, "l", ".delay", "3600");
+    nodes_run(nodes, SETTLE_MS);
+    cut(N, 1000);
+    const struct node_request request = {
+        .op = NODE_OP_LOOKUP, .inode = tops[N], .name = span_of("j.lock")};
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, request, MAKER), LIMIT_LOCKFILE_WAIT_MS),
+              -ETIMEDOUT, "the wait is limited, however late lockfiles expire");
+}
+
 static void test_made_again(void)
 {
     begin(B, "7\n");
@@ -403,6 +464,9 @@ int main(void)
     test_overtaken(NODES_ELECTION_MS / 2);
     for (int manner = 0; manner < 4; manner++)
         test_unprotected(manner & 1, manner & 2);
+    for (enum last_step step = TOUCHES; step < LAST_STEPS; step++)
+        test_last_step(step);
+    test_longest_wait();
     test_made_again();
     test_directory(false);
     test_directory(true);
