@@ -121,7 +121,9 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     struct own_lockfile lockfile;
     bool waits;
     if (requests__get_own_lockfile(requests, id, &lockfile)) {
-        waits = op == NODE_OP_SETATTR ||
+        /* Others may break an unprotected lockfile by its age, so its holder must learn at once
+         * that a renewal has failed. */
+        waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
                 (shown_of(requests, &lockfile, id) == SHOWN_NAME &&
                  (op == NODE_OP_READ || op == NODE_OP_READLINK ||
                   (op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id)))));

@@ -192,8 +192,8 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
     return session_is_stalled(requests->session);
 }
 
-/* A touch of this node's lockfile waits for a majority as a read does, since a command would fail
- * with its session. */
+/* A touch of this node's lockfile may wait for a majority as a read does, since a command would
+ * fail with its session. */
 static bool if_renewal_is_stalled(const struct requests *requests,
                                   const struct node_request *request)
 {

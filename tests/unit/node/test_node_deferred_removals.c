@@ -301,7 +301,9 @@ enum last_step { TOUCHES, CHECKS_NAME, COUNTS_LINKS, RENAMES, FINDS_CONVERTED, L
 static uint32_t begin_last_step(enum last_step step)
 {
     struct node_request request = {.op = NODE_OP_LOOKUP, .thread = MAKER, .pid_namespace = {1, 10}};
-    request.inode = begin(N, step == FINDS_CONVERTED ? "host\n7\n" : "mine");
+    request.inode = begin(N, step == FINDS_CONVERTED ? "host\n7\n"
+                             : step == TOUCHES       ? "7\n"
+                                                     : "mine");
     if (step == CHECKS_NAME && !named(N, NODE_OP_MKDIR, "d.lock"))
         request.inode = make(N, reply.inode, "host.7", "");
     if (step == COUNTS_LINKS)
@@ -342,6 +344,18 @@ static void test_last_step(enum last_step step)
     slot = begin_last_step(step);
     tap_equal(nodes_wait(nodes, N, slot, LIFETIME_MS), step == COUNTS_LINKS ? 0 : -ETIMEDOUT,
               "%s ends in a long cut", what[step]);
+}
+
+static void test_unprotected_renewal(void)
+{
+    const struct node_request touch = {.op = NODE_OP_SETATTR,
+                                       .inode = begin(N, "mine"),
+                                       .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
+    cut(N, 1000);
+    named(N, NODE_OP_LOOKUP, "j.lock");
+    tap_equal(nodes_wait(nodes, N, nodes_ask(nodes, N, touch, MAKER), NODES_ELECTION_MS),
+              -ETIMEDOUT,
+              "the renewal of a lockfile that others can break fails without a further wait");
 }
 
 static void test_longest_wait(void)
@@ -466,6 +480,7 @@ int main(void)
         test_unprotected(manner & 1, manner & 2);
     for (enum last_step step = TOUCHES; step < LAST_STEPS; step++)
         test_last_step(step);
+    test_unprotected_renewal();
     test_longest_wait();
     test_made_again();
     test_directory(false);
