@@ -230,7 +230,8 @@ static void test_several_lines(bool is_written_late)
                !named(N, NODE_OP_UNLINK, "held.lock"),
            "a holder removes a lockfile of several lines without a majority");
     nodes_process_ended(nodes, N, MAKER);
-    tap_ok(!exists_after_healing("held.lock"), "that file is gone after the cut");
+    tap_ok(!exists_after_healing("held.lock"),
+           "the lockfile of several lines is gone after the cut");
 }
 
 static void test_both_write(const char *text)
@@ -241,7 +242,8 @@ static void test_both_write(const char *text)
     tap_equal(named(N, NODE_OP_UNLINK, "held.lock"), 0, "a removal follows a write that timed out");
     write_into(C, inode, "the text of another machine");
     nodes_run(nodes, NODES_TTL_MS);
-    tap_ok(exists_after_healing("held.lock"), "it spares what another machine has written since");
+    tap_ok(exists_after_healing("held.lock"),
+           "a deferred removal spares what another machine has written since");
 }
 
 static void set_log_room(uint64_t bytes)
@@ -284,7 +286,7 @@ static void test_overtaken(uint64_t before_ms)
                                            .name = span_of("held.lock"),
                                            .open.write = true}),
               0, "a file is created while the removal of its name waits");
-    tap_ok(exists_after_healing("held.lock"), "that file stays");
+    tap_ok(exists_after_healing("held.lock"), "a deferred removal spares a newer file of its name");
 
     remove_on_full_disks(before_ms);
     nodes_process_ended(nodes, N, MAKER);

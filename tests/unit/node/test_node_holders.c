@@ -220,7 +220,8 @@ static void test_loser_by_descriptor(void)
            "the heir of a descriptor is a loser when the lockfile has expired");
     nodes_release(nodes, &file);
     nodes_run(nodes, SETTLE_MS);
-    tap_equal(lock_table_used(table(), POOL_HOLDERS), 0, "that ends with the descriptor");
+    tap_equal(lock_table_used(table(), POOL_HOLDERS), 0,
+              "the loser is forgotten when its descriptor is closed");
     nodes_close(nodes);
 }
 
