@@ -344,10 +344,10 @@ bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, 
     const struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
     if (!lockfile->session || session_at(table, lockfile->session)->node != node)
         return false;
+    *ret_namespace = lockfile->pid_namespace;
     /* A caller that acted for the namespace of an ended holder would sign in that one's name. */
-    *ret_namespace = holder_at(table, dentry_at(table, slot)->holder)->state == HOLDER_ENDED
-                         ? (struct pid_namespace){.pid = 0}
-                         : lockfile->pid_namespace;
+    if (holder_at(table, dentry_at(table, slot)->holder)->state == HOLDER_ENDED)
+        *ret_namespace = (struct pid_namespace){.pid = 0};
     return true;
 }
 
