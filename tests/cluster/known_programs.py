@@ -198,12 +198,12 @@ GIT = """
 GIT_EDITOR=$HOLD exec git -C "$F" -c user.name=a -c user.email=a@localhost commit -a --allow-empty
 """
 
-# cvs would try again every 30 seconds.
+# cvs would try again every 30 seconds. It may wait with a part of its lock, which SIGKILL would leave behind.
 CVS = """
 export CVSROOT=$SAYS.cvs && cvs init && mkdir "$CVSROOT/m" && cvs checkout -d "$SAYS.work" m &&
 cd "$SAYS.work" && touch file && cvs add file &&
 echo "LockDir=$F" >>"$CVSROOT/CVSROOT/config" && echo "ALL $HOLD %s" >"$CVSROOT/CVSROOT/commitinfo" &&
-cvs commit -m m 2>&1 | { grep -m 1 "waiting for .* lock" && kill -9 0; }
+cvs commit -m m 2>&1 | { grep -m 1 "waiting for .* lock" && kill 0; }
 """
 
 SYMFONY = """
