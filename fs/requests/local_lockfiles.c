@@ -129,9 +129,10 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
                   (op == NODE_OP_GETATTR && (id != lockfile.inode || has_links(requests, id)))));
     } else if (op != NODE_OP_LOOKUP) {
         return 0;
-    } else if (find_lookalike(requests, id, false)) {
-        return find_lookalike(requests, id, false);
     } else {
+        const uint32_t lookalike_ms = find_lookalike(requests, id, false);
+        if (lookalike_ms)
+            return lookalike_ms;
         /* This may be the second lookup of a rename. */
         waits = requests__get_own_lockfile(requests, requests__last_looked_up(requests, request),
                                            &lockfile) &&

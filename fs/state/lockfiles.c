@@ -120,7 +120,8 @@ static void review_content(struct applying *applying, uint32_t slot)
 void lock_table__content_changed(struct applying *applying, const struct inode *inode)
 {
     struct lock_table *table = applying->table;
-    if (!lock_table_has_format(table, FORMAT_0_10))
+    if ((!table->lockfiles_count && !table->holders.used) ||
+        !lock_table_has_format(table, FORMAT_0_10))
         return;
     for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
         review_content(applying, slot);
