@@ -34,16 +34,14 @@ void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum eff
     *lockfile = (struct lockfile){.session = 0};
 }
 
-/* Whether an inode must never expire. Removing the name of a locked inode would allow two holders,
- * and a large file is data. */
-static bool must_stay(const struct inode *inode)
+bool lock_table__never_expires(const struct inode *inode)
 {
     return inode->was_locked || inode->content_len > LIMIT_LOCKFILE_BYTES;
 }
 
 void lock_table__review_lockfiles(struct lock_table *table, const struct inode *inode)
 {
-    if (!table->lockfiles_count || !must_stay(inode))
+    if (!table->lockfiles_count || !lock_table__never_expires(inode))
         return;
     for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
@@ -139,12 +137,13 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
     const struct command *command = applying->command;
     const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
     const uint32_t above = name_above(table, slot);
-    if (must_stay(inode) || inode->type == FILE_DIRECTORY ||
+    if (lock_table__never_expires(inode) || inode->type == FILE_DIRECTORY ||
         dentry_at(table, above)->lockfile.session != applying->session ||
         has_many_names(table, above))
         lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
     review_content(applying, above);
-    if (!applying->session || !command_may_make_lockfile(command) || must_stay(inode))
+    if (!applying->session || !command_may_make_lockfile(command) ||
+        lock_table__never_expires(inode))
         return;
     const bool has_verdicts = lock_table_has_format(table, FORMAT_0_10);
     lock_table__put_lockfile(
@@ -315,7 +314,7 @@ bool lock_table__is_held_by(const struct lock_table *table, uint32_t slot, uint3
         return dentry->lockfile.session == session;
     return dentry->holder &&
            holder_at(table, dentry->holder)->node == session_at(table, session)->node &&
-           inode->type != FILE_DIRECTORY && !must_stay(inode);
+           inode->type != FILE_DIRECTORY && !lock_table__never_expires(inode);
 }
 
 uint32_t lock_table__held_name(const struct lock_table *table, uint32_t inode, uint32_t session)

@@ -84,9 +84,8 @@ static bool is_lookalike(const struct lock_table *table, uint64_t node, uint32_t
 {
     const struct dentry *name = dentry_at(table, slot);
     const struct inode *inode = inode_of_dentry(table, slot);
-    return slot && inode->maker == node && !name->lockfile.session && !inode->was_locked &&
-           inode->content_len <= LIMIT_LOCKFILE_BYTES &&
-           lock_table__has_lockfile_name(table, slot) &&
+    return slot && inode->maker == node && !name->lockfile.session &&
+           !lock_table__never_expires(inode) && lock_table__has_lockfile_name(table, slot) &&
            (name->maker_seq ||
             (inode->type != FILE_DIRECTORY && lock_table__begins_with_digit(table, inode)));
 }
