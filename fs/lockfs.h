@@ -27,6 +27,13 @@
  * replaces it. It is sent only if the user who asked may then still send signals to the process. */
 #define LOCKFS_IOC_ON_LOSS _IOW('L', 3, __s32)
 
+/* lockfsd neither pauses nor kills the holders of a handle that has such a signal. With this bit
+ * beside the signal, the opener and the locker of the handle only guard a command, and lockfsd does
+ * pause and kill the children that the opener has started after the locker. While the claim is in
+ * doubt, TOKEN and LEASE fail with EINPROGRESS. EOPNOTSUPP: fencing is off. EINVAL: lockfsd has
+ * version 0.9.0. */
+#define LOCKFS_ON_LOSS_PAUSE 0x100
+
 /* Revoke every claim on this file, or the one with this token if it is not 0. Only for root and
  * the owner of the lock, else EPERM. ENODATA: there is no such claim. On the file `holders` of a
  * lock: revoke the claim of that lock with this token, whatever its file. It returns when the

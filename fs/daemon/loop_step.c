@@ -173,6 +173,10 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_ON_LOSS:
         supervised_signal_on_loss(action);
         break;
+    case NODE_ACTION_FENCE:
+    case NODE_ACTION_OPEN_FILE:
+    case NODE_ACTION_FENCE_LEASE:
+        break;
     case NODE_ACTION_TOOK_OVER:
         fuse_edge_took_over(daemon->fuse);
         supervised_withdraw_signals();

@@ -10,8 +10,10 @@ void requests_answer_granted(struct requests *requests);
 void requests_process_ended(struct requests *requests, const struct process *process);
 /* Tells the session the TTLs of all claims that are held or requested. */
 void requests_note_ttls(struct requests *requests);
-/* Makes each handle whose lease has run out lose its claims. Returns how many handles still hold a
- * claim. */
+/* Handles NODE_EVENT_FENCED. */
+void requests_fenced(struct requests *requests, const struct fence_report *report);
+/* Makes each handle whose lease and grace have run out lose its claims. Returns how many handles
+ * still hold a claim. */
 uint32_t requests_lose_uncovered(struct requests *requests);
 
 #endif

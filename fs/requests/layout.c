@@ -7,6 +7,12 @@ uint32_t requests_handle_slots(const struct node_limits *limits)
     return limits->handles + limits->pending_entries;
 }
 
+/* Each handle has a claim by creating and one by flock, and there are as many fcntl records. */
+uint32_t requests_fence_rows(const struct node_limits *limits)
+{
+    return 3 * limits->handles + lockfile_holders_max(&limits->table);
+}
+
 static void lay_out_view(struct requests *requests, struct arena *arena,
                          const struct node_limits *limits)
 {
@@ -48,6 +54,10 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
     quota_layout(&requests->loser_shares, arena, LIMIT_LOCK_LOSERS);
     recent_layout(&requests->lookup_rows, arena, sizeof(struct lookup_row), LIMIT_LOOKUP_ROWS);
     recent_layout(&requests->closed_claims, arena, sizeof(struct recent), LIMIT_CLOSED_CLAIMS);
+    slab_layout(&requests->fences.records, arena, sizeof(struct fence_record),
+                requests_fence_rows(limits));
+    index_layout(&requests->fences.by_key, arena, &requests->fences.records,
+                 offsetof(struct fence_record, by_key));
     requests->data = arena_take(arena, LIMIT_FILE_BYTES);
 }
 

@@ -2,8 +2,9 @@
  * This node's lease (rules C1 and C2).
  *
  * The lease counts from the *sending* of the latest renewal that the leader has confirmed, and each
- * transmission is a renewal of its own. A claim that the lease no longer covers is lost for good.
- * So each step checks the clock first (check_leases() in fs/node.c), before it answers any caller.
+ * transmission is a renewal of its own. A claim that the lease no longer covers is lost or in
+ * doubt. So each step checks the clock first (check_leases() in fs/node.c), before it answers any
+ * caller.
  */
 #include <string.h>
 
@@ -42,12 +43,20 @@ bool session_lease_covers(const struct session *session, uint32_t ttl_ms)
     return session_lease_left_ms(session, ttl_ms) > 0;
 }
 
-bool session_was_heard_within(const struct session *session, uint32_t period_ms)
+int64_t session_heard_ms(const struct session *session)
 {
     const struct own_session *own = &session->own;
     const uint64_t from_ms = own->lease_from_ms ? own->lease_from_ms : own->earlier_from_ms;
-    return from_ms &&
-           session->step->now_ms + own->paused_ms < from_ms + session_lease_ms(session, period_ms);
+    if (!from_ms)
+        return 0;
+    return from_ms == own->paused_ms ? -1 : (int64_t)from_ms - (int64_t)own->paused_ms;
+}
+
+bool session_was_heard_within(const struct session *session, uint32_t period_ms)
+{
+    const int64_t heard_ms = session_heard_ms(session);
+    return heard_ms && (int64_t)session->step->now_ms <
+                           heard_ms + (int64_t)session_lease_ms(session, period_ms);
 }
 
 bool session_lease_ran_out(const struct session *session, uint32_t ttl_ms)
@@ -63,8 +72,22 @@ void session_note_held(struct session *session, uint32_t ttl_ms)
     session_note_ttl(session, ttl_ms);
 }
 
+void session_review_claims_at(struct session *session, uint64_t at_ms)
+{
+    const uint64_t due_ms = at_ms > session->step->now_ms ? at_ms : session->step->now_ms;
+    if (!session->own.review_ms || due_ms < session->own.review_ms)
+        session->own.review_ms = due_ms;
+}
+
+void session_review_claims(struct session *session)
+{
+    if (session->own.review_ms)
+        session_review_claims_at(session, 0);
+}
+
 void session_forget_held(struct session *session)
 {
+    session->own.review_ms = 0;
     session->own.held_ms = 0;
 }
 
@@ -77,7 +100,8 @@ void session_note_ttl(struct session *session, uint32_t ttl_ms)
 
 void session_forget_ttls(struct session *session)
 {
-    session->own.shortest_ms = session->own.held_ms = 0;
+    session->own.shortest_ms = 0;
+    session_forget_held(session);
 }
 
 /* A shorter TTL counts from the next renewal on, as it does for the leader. */
@@ -94,7 +118,8 @@ uint64_t session__loss_due_ms(const struct session *session)
     uint32_t ttl_ms = own->held_ms ? own->held_ms : session__own_ttl_ms(session);
     if (!own->begun || !own->lease_from_ms)
         return 0;
-    return lease_end_ms(session, ttl_ms);
+    const uint64_t end_ms = lease_end_ms(session, ttl_ms);
+    return own->review_ms && (!own->held_ms || own->review_ms < end_ms) ? own->review_ms : end_ms;
 }
 
 uint64_t session_lease_from_ms(const struct session *session)
@@ -105,7 +130,8 @@ uint64_t session_lease_from_ms(const struct session *session)
 
 uint64_t session_held_until_ms(const struct session *session)
 {
-    return session->own.held_ms ? session__loss_due_ms(session) : 0;
+    const uint32_t held_ms = session->own.held_ms;
+    return held_ms && session__loss_due_ms(session) ? lease_end_ms(session, held_ms) : 0;
 }
 
 uint64_t session_takeover_due_ms(const struct session *session)
@@ -171,6 +197,7 @@ void session_apply_confirmations(struct session *session)
             own->paused_ms = 0;
             own->lease_ttl_ms = session_ttl_ms(session);
             own->lease_grew = true;
+            session_review_claims(session);
         }
         if (number > own->confirmed)
             own->confirmed = number;

@@ -375,6 +375,7 @@ struct settings_view {
     /* It is created once, when the cluster begins, and may have been removed since. */
     bool default_directory_created;
     uint32_t format; /* see wire/format.h; 0: no member has reported one yet */
+    enum fence_mode fence;
 };
 
 /* The record of a member. The records describe the desired membership, and the leader changes the
@@ -424,6 +425,8 @@ bool lock_table_is_of_boot(const struct lock_table *table, uint64_t node, uint64
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 void lock_table_get_settings(const struct lock_table *table, struct settings_view *ret_view);
+/* The fencing of what is granted in a lock, or below it, from now on. */
+enum fence_mode lock_table_fence_of(const struct lock_table *table, uint64_t lock);
 /* Whether the cluster has reached this format. Until then its rules must not apply, and its
  * commands must stay out of the log, because some members are not upgraded yet. */
 bool lock_table_has_format(const struct lock_table *table, uint32_t format);

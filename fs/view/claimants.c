@@ -256,6 +256,8 @@ void requests__handle_set_locker(struct requests *requests, struct handle *handl
         process_loses_handle(requests, handle, &handle->locker, 0);
     unlist_locker(requests, handle);
     handle->locker = *process;
+    if (has_other_locker(handle))
+        requests__publish_open_file(requests, handle);
     if (is_claimant(handle) && handle->token)
         list_locker(requests, handle);
     if (holds && has_other_locker(handle))
@@ -310,6 +312,7 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
             process_gains_handle(requests, handle, &handle->locker);
     }
     if (!after.holds && before.holds) {
+        handle->withheld_until_ms = 0;
         process_loses_handle(requests, handle, &handle->opener, given_back);
         if (has_other_locker(handle))
             process_loses_handle(requests, handle, &handle->locker, given_back);

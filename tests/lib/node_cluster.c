@@ -197,6 +197,9 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_PROMISE:
     case NODE_ACTION_SAVE_LOSER:
+    case NODE_ACTION_FENCE:
+    case NODE_ACTION_OPEN_FILE:
+    case NODE_ACTION_FENCE_LEASE:
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:

@@ -389,6 +389,9 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_ON_LOSS:
     case NODE_ACTION_SAVE_LOSER:
+    case NODE_ACTION_FENCE:
+    case NODE_ACTION_OPEN_FILE:
+    case NODE_ACTION_FENCE_LEASE:
     case NODE_ACTION_PROMISE: /* see adversary_leases.c */
     case NODE_ACTION_OUTDATED:
         break;

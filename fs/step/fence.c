@@ -1,0 +1,53 @@
+/* Decides when a job is paused, resumed and killed (rule C30). */
+#include "fence.h"
+
+enum fence_verdict fence_verdict(const struct fence *fence, const struct fence_times *times,
+                                 int64_t *ret_until_ms)
+{
+    const int64_t pause_ms = times->heard_ms + fence->lease_ms - fence->margin_ms;
+    /* For a claim that is half of its lease. */
+    const int64_t prepare_ms = pause_ms - (int64_t)fence->margin_ms * 5 / 2;
+    /* The grace counts from the pause, so a machine that has slept gets time to ask, too. */
+    const int64_t kill_ms = (times->paused_ms ? times->paused_ms : times->now_ms) +
+                            fence->margin_ms + LIMIT_FENCE_GRACE_MS;
+    *ret_until_ms = INT64_MAX;
+    if (fence->cause)
+        return FENCE_KILL;
+    if (times->now_ms < pause_ms) {
+        *ret_until_ms = times->now_ms < prepare_ms ? prepare_ms : pause_ms;
+        return times->now_ms < prepare_ms ? FENCE_RUN : FENCE_PREPARE;
+    }
+    if (times->now_ms >= kill_ms)
+        return FENCE_KILL;
+    *ret_until_ms = kill_ms;
+    return FENCE_PAUSE;
+}
+
+static const struct {
+    const char *name;
+    const char *text;
+} causes[] = {
+    [FENCE_NO_CAUSE] = {"unknown", "the cause is not known"},
+    [FENCE_LOCK_LOST] = {"lost", "the lock was lost"},
+    [FENCE_LOCK_BROKEN] = {"broken", "the lock was broken"},
+    [FENCE_DAEMON_STOPS] = {"stop", "lockfsd was stopped"},
+    [FENCE_GRACE_OVER] = {"grace", "the cluster did not confirm the lock in time"},
+    [FENCE_CANNOT_PAUSE] = {"untraceable", "the lock was in doubt, and ptrace(2) was refused"},
+    [FENCE_DAEMON_DIED] = {"crash", "the lock ended with lockfsd"},
+};
+
+/* A later version may know more causes. */
+static size_t known(enum fence_cause cause)
+{
+    return cause < sizeof causes / sizeof *causes ? cause : FENCE_NO_CAUSE;
+}
+
+const char *fence_cause_name(enum fence_cause cause)
+{
+    return causes[known(cause)].name;
+}
+
+const char *fence_cause_text(enum fence_cause cause)
+{
+    return causes[known(cause)].text;
+}

@@ -1,0 +1,139 @@
+/* Decides which claims have a fence, and describes their holders to the fencer (rule C30). A claim
+ * has its fence from the moment at which it is told until its caller asks to give it back. */
+#include "view.h"
+
+static struct process_id id_of(const struct process *process)
+{
+    return (struct process_id){process->pid, process->start};
+}
+
+static uint64_t ino_of(const struct handle *handle, uint64_t lock, struct span name)
+{
+    const uint64_t id = handle->heir ? handle->heir : inode_of_lock_name(name);
+    return id ? id : requests__file_ino(lock, name);
+}
+
+void requests__publish_open_file(struct requests *requests, const struct handle *handle)
+{
+    if (handle->type != HANDLE_FILE || !requests->step->config.has_fencer)
+        return;
+    struct node_action action = {.type = NODE_ACTION_OPEN_FILE,
+                                 .open_file.row = requests__handle_slot(requests, handle)};
+    if (handle_is_open(handle)) {
+        const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+        const struct copied_name copy = tree_name(&requests->tree, inode);
+        action.open_file.file = (struct fence_open_file){
+            handle->number, ino_of(handle, inode->lock, span_of_name(&copy)),
+            id_of(&handle->opener), id_of(&handle->locker)};
+    }
+    step_emit(requests->step, &action);
+}
+
+enum fence_exemption requests__fence_exemption(const struct requests *requests,
+                                               const struct handle *handle)
+{
+    if (!requests->step->config.has_fencer)
+        return EXEMPT_NO_FENCER;
+    if (lock_table_fence_of(requests->table, tree_at(&requests->tree, handle->inode)->lock) ==
+        FENCE_OFF)
+        return EXEMPT_SETTING;
+    if (handle->on_loss_signal && !handle->guards_command)
+        return EXEMPT_ON_LOSS;
+    return handle->opener.pid || handle->locker.pid ? EXEMPT_NOT : EXEMPT_INVISIBLE;
+}
+
+static uint32_t lease_ms_of(const struct requests *requests, const struct handle *handle)
+{
+    return (uint32_t)session_lease_ms(requests->session, handle->ttl_ms);
+}
+
+uint32_t requests__fence_claim(struct requests *requests, const struct handle *handle,
+                               uint64_t token)
+{
+    struct claim_view claim;
+    struct lock_view lock;
+    char shown[LIMIT_PATH_BYTES];
+    if (requests__fence_exemption(requests, handle) ||
+        !lock_table_find_token(requests->table, token, &claim) ||
+        !lock_table_get_lock(requests->table, claim.lock, &lock))
+        return 0;
+    const struct span name = {claim.name, claim.name_len};
+    struct fence fence = {
+        .kind = handle->guards_command      ? FENCE_COMMAND
+                : claim.kind == CLAIM_FCNTL ? FENCE_LOCKER
+                                            : FENCE_OPEN_FILE,
+        .lease_ms = lease_ms_of(requests, handle),
+        .lock = claim.lock,
+        .inode = ino_of(handle, claim.lock, name),
+        .handle = handle->number,
+        .token = token,
+        .processes =
+            {[FENCE_OPENER_AT] = id_of(&handle->opener), [FENCE_LOCKER_AT] = id_of(&claim.process)},
+        .users = {[FENCE_HOLDER_AT] = claim.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
+    struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
+    fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
+    requests__path_add(requests, claim.lock, &path);
+    text_add(&path, lock_table_shown_name(requests->table, name, shown));
+    return requests__use_fence(requests, &fence);
+}
+
+uint32_t *requests__next_fence_of(const struct requests *requests, struct handle *handle,
+                                  struct fence_walk *walk)
+{
+    for (;;) {
+        uint32_t *row;
+        if (walk->steps++ < 2) {
+            row = walk->steps == 1 ? &handle->create_fence : &handle->flock_fence;
+            walk->record = handle->fcntl.head;
+        } else if (walk->record) {
+            struct fcntl_record *record = slab_at(&requests->fcntl_records, walk->record);
+            walk->record = record->in_handle.next;
+            row = &record->fence;
+        } else {
+            return NULL;
+        }
+        if (*row)
+            return row;
+    }
+}
+
+void requests__shorten_fences_of(struct requests *requests, struct handle *handle)
+{
+    const uint32_t lease_ms = lease_ms_of(requests, handle);
+    struct fence_walk walk = {0};
+    for (const uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));)
+        requests__shorten_fence(requests, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
+}
+
+void requests__leave_fences_of(struct requests *requests, struct handle *handle)
+{
+    struct fence_walk walk = {0};
+    for (uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));)
+        requests__leave_fence(requests, row);
+}
+
+void requests__fence_anew(struct requests *requests, struct handle *handle)
+{
+    requests__leave_fences_of(requests, handle);
+    handle->create_fence = requests__fence_claim(requests, handle, handle->create_token);
+    if (!handle->unlocks_pending)
+        handle->flock_fence = requests__fence_claim(requests, handle, handle->flock_token);
+    for (uint32_t slot = handle->fcntl.head; slot;) {
+        struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
+        if (record->unlock_seq <= session_applied_seq(requests->session))
+            record->fence = requests__fence_claim(requests, handle, record->token);
+        slot = record->in_handle.next;
+    }
+}
+
+bool requests__kill_jobs_of(struct requests *requests, struct handle *handle,
+                            enum fence_cause cause)
+{
+    struct fence_walk walk = {0};
+    bool is_killing = false;
+    for (const uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));) {
+        requests__kill_job(requests, *row, cause);
+        is_killing |= requests__fence_at(requests, *row)->job == JOB_BEING_KILLED;
+    }
+    return is_killing;
+}

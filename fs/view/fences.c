@@ -1,0 +1,154 @@
+/*
+ * The table of fences, which tells the fencer whom to stop (rule C30): see step/fence.h.
+ *
+ * A fence counts the claims or lockfiles that use it. An unused one stays until the end of the
+ * step, so that no job is resumed between the end of an fcntl claim and the grant that replaces it.
+ * One whose job is to be killed stays until the fencer has reported that.
+ */
+#include <assert.h>
+
+#include "view.h"
+
+static const size_t in_unused = offsetof(struct fence_record, in_unused);
+
+static uint64_t key_of(const struct fence *fence)
+{
+    return hash_number(hash_number(fence->handle + fence->kind) ^
+                       fence->processes[FENCE_LOCKER_AT].pid);
+}
+
+static void publish(struct requests *requests, uint32_t row)
+{
+    const struct node_action action = {.type = NODE_ACTION_FENCE,
+                                       .fence = {row, &requests__fence_at(requests, row)->fence}};
+    step_emit(requests->step, &action);
+}
+
+static bool is_unused(const struct fence_record *record)
+{
+    return !record->uses && record->job != JOB_BEING_KILLED;
+}
+
+static void list_if_unused(struct requests *requests, uint32_t row)
+{
+    if (is_unused(requests__fence_at(requests, row)))
+        list_append(&requests->fences.records, in_unused, &requests->fences.unused, row);
+}
+
+static void unlist_if_unused(struct requests *requests, uint32_t row)
+{
+    if (is_unused(requests__fence_at(requests, row)))
+        list_remove(&requests->fences.records, in_unused, &requests->fences.unused, row);
+}
+
+uint32_t requests__find_fence(const struct requests *requests, const struct fence *like)
+{
+    uint32_t row = index_first(&requests->fences.by_key, key_of(like));
+    for (; row; row = index_next(&requests->fences.by_key, row)) {
+        const struct fence *fence = &requests__fence_at(requests, row)->fence;
+        const struct process_id *locker = &fence->processes[FENCE_LOCKER_AT];
+        if (fence->handle == like->handle && fence->kind == like->kind &&
+            locker->pid == like->processes[FENCE_LOCKER_AT].pid &&
+            locker->start == like->processes[FENCE_LOCKER_AT].start)
+            return row;
+    }
+    return 0;
+}
+
+uint32_t requests__use_fence(struct requests *requests, const struct fence *wanted)
+{
+    struct fences *fences = &requests->fences;
+    uint32_t row = requests__find_fence(requests, wanted);
+    if (row) {
+        unlist_if_unused(requests, row);
+        requests__fence_at(requests, row)->uses++;
+        requests__shorten_fence(requests, row, wanted->lease_ms, wanted->margin_ms);
+        return row;
+    }
+    row = slab_take(&fences->records);
+    if (!row)
+        return 0;
+    struct fence_record *record = requests__fence_at(requests, row);
+    record->fence = *wanted;
+    record->uses = 1;
+    while (!record->fence.id)
+        record->fence.id = requests->step->config.incarnation + ++fences->made;
+    index_add(&fences->by_key, key_of(wanted), row);
+    publish(requests, row);
+    return row;
+}
+
+void requests__shorten_fence(struct requests *requests, uint32_t row, uint32_t lease_ms,
+                             uint32_t margin_ms)
+{
+    struct fence *fence = &requests__fence_at(requests, row)->fence;
+    if (lease_ms >= fence->lease_ms)
+        return;
+    fence->lease_ms = lease_ms;
+    fence->margin_ms = margin_ms;
+    publish(requests, row);
+}
+
+void requests__leave_fence(struct requests *requests, uint32_t *row)
+{
+    if (!*row)
+        return;
+    struct fence_record *record = requests__fence_at(requests, *row);
+    assert(record->uses);
+    record->uses--;
+    list_if_unused(requests, *row);
+    *row = 0;
+    session_review_claims(requests->session);
+}
+
+void requests__set_job_state(struct requests *requests, uint32_t row, enum job_state state)
+{
+    struct fence_record *record = requests__fence_at(requests, row);
+    assert(record->job < JOB_BEING_KILLED || (state == JOB_KILLED && record->job != JOB_KILLED));
+    unlist_if_unused(requests, row);
+    requests->fences.killing -= record->job == JOB_BEING_KILLED;
+    record->job = state;
+    record->heard_ms = session_heard_ms(requests->session);
+    requests->fences.killing += state == JOB_BEING_KILLED;
+    list_if_unused(requests, row);
+}
+
+void requests__kill_job(struct requests *requests, uint32_t row, enum fence_cause cause)
+{
+    struct fence_record *record = requests__fence_at(requests, row);
+    struct lock_view lock;
+    if (record->job >= JOB_BEING_KILLED)
+        return;
+    /* The lock may have got another owner, who can have caused this. */
+    if (lock_table_get_lock(requests->table, record->fence.lock, &lock) && lock.uid)
+        record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
+    record->fence.cause = cause;
+    requests__set_job_state(requests, row, JOB_BEING_KILLED);
+    publish(requests, row);
+}
+
+void requests__publish_fences(struct requests *requests)
+{
+    struct fences *fences = &requests->fences;
+    for (uint32_t row; (row = fences->unused.head);) {
+        struct fence_record *record = requests__fence_at(requests, row);
+        list_remove(&fences->records, in_unused, &fences->unused, row);
+        index_remove(&fences->by_key, key_of(&record->fence), row);
+        record->fence.id = 0;
+        publish(requests, row);
+        slab_give(&fences->records, row);
+    }
+    const int64_t heard_ms = session_heard_ms(requests->session);
+    if (!requests->step->config.has_fencer || !heard_ms || heard_ms == fences->published_ms)
+        return;
+    fences->published_ms = heard_ms;
+    step_emit(requests->step,
+              &(struct node_action){.type = NODE_ACTION_FENCE_LEASE, .heard_ms = heard_ms});
+}
+
+void requests__repeat_fences(struct requests *requests)
+{
+    for (uint32_t row = 1; row <= requests->fences.records.touched; row++)
+        if (requests__fence_at(requests, row)->fence.id)
+            publish(requests, row);
+}
