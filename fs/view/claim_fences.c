@@ -18,7 +18,7 @@ void requests__publish_open_file(struct requests *requests, const struct handle 
     if (handle->type != HANDLE_FILE || !requests->step->config.has_fencer)
         return;
     struct node_action action = {.type = NODE_ACTION_OPEN_FILE,
-                                 .open_file.row = requests__handle_slot(requests, handle)};
+                                 .open_file.row = (uint32_t)handle->number};
     if (handle_is_open(handle)) {
         const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
         const struct copied_name copy = tree_name(&requests->tree, inode);
