@@ -17,6 +17,7 @@
 #include "fs/base/text.h"
 #include "fs/net/peer_address.h"
 #include "fs/os/mounts.h"
+#include "fs/state/event_names.h"
 
 /* The variable in which a daemon passes its invitation to its next program. */
 #define HANDOVER "LOCKFSD_HANDOVER_INVITATION"
@@ -40,6 +41,7 @@ enum value_kind {
     KIND_JOIN_FILE,
     KIND_STEP,
     KIND_LOG_FORMAT,
+    KIND_FENCE,
 };
 
 struct option_row {
@@ -114,6 +116,8 @@ static const struct option_row rows[] = {
     {"max-drift", "PERCENT", NUMBER(KIND_PERCENT, cluster.settings.max_drift_permille),
      RANGE(CONFIG_MAX_DRIFT_PERMILLE), .setting = CONFIG_NAMED_MAX_DRIFT,
      .help = "difference in the rates of clocks (default 5)"},
+    {"fence", "off|on|all", .kind = KIND_FENCE,
+     .help = "a new cluster stops who loses a lock; default on"},
     {"op-timeout", "TIME", NUMBER(KIND_DURATION, op_timeout_ms), RANGE(CONFIG_OP_TIMEOUT_MS),
      .help = "longest wait for a majority (default 5s)"},
     {"drain-timeout", "TIME", NUMBER(KIND_DURATION, drain_timeout_ms),
@@ -475,6 +479,10 @@ static bool set_option(struct option_parser *parser, const struct option_row *ro
         return set_file(row, text, member, problem);
     case KIND_STEP:
         return set_step(text, &config->prepare, problem);
+    case KIND_FENCE:
+        config->names_fence = true;
+        return fence_mode_parse((struct span){text, strlen(text)}, &config->fence) ||
+               complain(problem, "--fence: '%s' is not off, on or all", text);
     case KIND_LOG_FORMAT:
         return set_log_format(text, &config->log_format, problem);
     }
@@ -802,6 +810,7 @@ enum config_action config_parse(int argc, char *argv[], struct config *ret_confi
     for (const struct option_row *row = rows; row < rows + ROWS; row++)
         if (row->initial)
             *(uint32_t *)member_of(config, row) = row->initial;
+    config->fence = FENCE_ON;
     const char *path = find_file(argc, argv);
     if (path && !read_files(&parser, path))
         return CONFIG_USAGE_ERROR;

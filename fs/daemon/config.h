@@ -17,6 +17,7 @@
 #include "fs/net/cluster.h"
 #include "fs/net/invitation.h"
 #include "fs/os/report.h"
+#include "fs/wire/command.h"
 
 enum {
     CONFIG_PORT_DEFAULT = DEFAULT_PORT,
@@ -103,6 +104,8 @@ struct config {
     enum config_step prepare;
     bool others_stopped;
     bool ignores_clock;
+    enum fence_mode fence; /* of a cluster that this daemon begins */
+    bool names_fence;
     uint32_t op_timeout_ms;
     uint32_t drain_timeout_ms;
     uint32_t snapshot_log_bytes;

@@ -70,6 +70,8 @@ struct settings_view session_settings(const struct session *session)
             .election_ms = step_election_ms(session->step),
             .heartbeat_ms = step_heartbeat_ms(session->step),
             .max_drift_permille = step_max_drift_permille(session->step),
+            /* Only a restored cluster has that directory already. It keeps its setting. */
+            .fence = settings.default_directory_created ? settings.fence : config->fence,
         };
     if (!settings.away_ms)
         settings.away_ms = NODE_AWAY_MS_DEFAULT;

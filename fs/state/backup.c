@@ -211,8 +211,10 @@ static void add_settings(const struct lock_table *table, struct text *line)
     text_next_number(line, settings.heartbeat_ms);
     text_next_number(line, settings.max_drift_permille);
     text_next_number(line, settings.default_directory_created);
-    if (settings.away_ms)
+    if (settings.away_ms || settings.fence)
         text_next_number(line, settings.away_ms);
+    if (settings.fence)
+        text_next_number(line, settings.fence);
 }
 
 bool backup_save(const struct lock_table *table, struct backup_cursor *cursor, int64_t wall_ms,
@@ -636,9 +638,9 @@ static bool restore_token(struct lock_table *table, struct span field)
 
 static bool restore_settings(struct lock_table *table, const struct span *fields, size_t count)
 {
-    static const uint64_t maxima[] = {LIMIT_TTL_MS, UINT32_MAX, UINT32_MAX,
-                                      UINT32_MAX,   1,          LIMIT_AWAY_MS};
-    uint64_t numbers[6] = {0};
+    static const uint64_t maxima[] = {LIMIT_TTL_MS,  UINT32_MAX, UINT32_MAX, UINT32_MAX, 1,
+                                      LIMIT_AWAY_MS, FENCE_ALL};
+    uint64_t numbers[7] = {0};
     if (!read_numbers(fields, count, maxima, numbers))
         return false;
     table->settings = (struct settings_view){.ttl_ms = (uint32_t)numbers[0],
@@ -646,6 +648,7 @@ static bool restore_settings(struct lock_table *table, const struct span *fields
                                              .heartbeat_ms = (uint32_t)numbers[2],
                                              .max_drift_permille = (uint32_t)numbers[3],
                                              .away_ms = (uint32_t)numbers[5],
+                                             .fence = (enum fence_mode)numbers[6],
                                              .default_directory_created = numbers[4]};
     return true;
 }
@@ -711,7 +714,7 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
         restoring->time_ms = (int64_t)number;
         return true;
     case PART_SETTINGS:
-        return (count == 6 || count == 7) && text_equals(fields[0], "settings") &&
+        return count >= 6 && count <= 8 && text_equals(fields[0], "settings") &&
                restore_settings(table, &fields[1], count - 1);
     case PART_LOCKS:
     case PART_FILES:

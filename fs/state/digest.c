@@ -242,6 +242,8 @@ uint64_t lock_table_digest_by(const struct lock_table *table, bytes_hash *hash_c
     digest = mix(digest,
                  (uint64_t)table->settings.format << 1 | table->settings.default_directory_created);
     digest = mix(digest, table->settings.away_ms);
+    if (table->settings.fence)
+        digest = mix(digest, table->settings.fence);
     digest = mix(mix(digest, table->last_member), table->member_changes);
     for (uint32_t i = 0; i < table->invitations_count; i++) {
         const struct invitation_terms *terms = &table->invitations[i];

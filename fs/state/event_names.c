@@ -101,6 +101,9 @@ static const char *cluster_setting(const struct command *command, struct text *v
     case COMMAND_SET_AWAY:
         text_seconds(value, command->cluster.away_ms);
         return "away";
+    case COMMAND_SET_FENCE:
+        text_string(value, fence_mode_name(command->cluster.fence));
+        return "fence";
     case COMMAND_END_QUARANTINE:
         text_seconds(value, 0);
         return "quarantine";
@@ -126,6 +129,23 @@ const char *lock_table_release_name(enum release_mode release)
 {
     static const char *const names[] = {[RELEASE_CLOSE] = "close", [RELEASE_NEVER] = "never"};
     return names[release];
+}
+
+const char *fence_mode_name(enum fence_mode mode)
+{
+    static const char *const names[] = {
+        [FENCE_OFF] = "off", [FENCE_ON] = "on", [FENCE_ALL] = "all"};
+    return names[mode];
+}
+
+bool fence_mode_parse(struct span name, enum fence_mode *ret_mode)
+{
+    for (enum fence_mode mode = FENCE_OFF; mode <= FENCE_ALL; mode++)
+        if (text_equals(name, fence_mode_name(mode))) {
+            *ret_mode = mode;
+            return true;
+        }
+    return false;
 }
 
 const char *run_end_name(enum run_end end)

@@ -29,6 +29,9 @@ const char *event_name(enum event_type type);
 /* NULL for CAUSE_NONE, and for a number that is no cause. */
 const char *event_cause_name(enum effect_cause cause);
 
+const char *fence_mode_name(enum fence_mode mode);
+bool fence_mode_parse(struct span name, enum fence_mode *ret_mode);
+
 /* Whether the end of a claim is a loss for its holder. An unlink is a loss unless the holder's own
  * process has done it. */
 bool event_is_loss(const struct command *command, const struct effect *ended);

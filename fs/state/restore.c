@@ -63,6 +63,8 @@ static void expect_claims(struct lock_table *table, uint64_t count)
 static bool restore_table(struct lock_table *table, struct lock_table_restoring *restoring,
                           const lockfs_SnapshotTable *message)
 {
+    if (message->fence > FENCE_ALL)
+        return false;
     expect_claims(table, message->claims);
     restoring->expected.sessions = message->sessions;
     restoring->expected.locks = message->locks;
@@ -84,6 +86,7 @@ static bool restore_table(struct lock_table *table, struct lock_table_restoring 
                                .heartbeat_ms = message->heartbeat_ms,
                                .max_drift_permille = message->max_drift_permille,
                                .away_ms = message->away_ms,
+                               .fence = (enum fence_mode)message->fence,
                                .default_directory_created = message->default_directory_created,
                                .format = message->format};
     restoring->expected.more_pieces = message->more_pieces;

@@ -148,6 +148,7 @@ static void save_table(const struct lock_table *table, lockfs_SnapshotTable *ret
     ret_message->heartbeat_ms = table->settings.heartbeat_ms;
     ret_message->max_drift_permille = table->settings.max_drift_permille;
     ret_message->away_ms = table->settings.away_ms;
+    ret_message->fence = table->settings.fence;
     ret_message->default_directory_created = table->settings.default_directory_created;
     ret_message->format = table->settings.format;
     ret_message->more_pieces = table->pieces.used - table->waiters.used - table->claims.used;

@@ -520,6 +520,7 @@ static bool is_allowed(const struct applying *applying)
     /* These are for operators. */
     case COMMAND_SET_TTL:
     case COMMAND_SET_AWAY:
+    case COMMAND_SET_FENCE:
     case COMMAND_JOIN:
     case COMMAND_LEAD:
     case COMMAND_INVITE:

@@ -59,6 +59,7 @@ static_assert(offsetof(struct command, file) + sizeof(struct file_command) ==
         HOLDER_PROCESS(0), HOLDER_PROCESS(1), HOLDER_PROCESS(2)
 #define LOSER_FIELDS    NUMBER(file.loser_pid, loser_pid), NUMBER(file.loser_start, loser_start)
 #define FILE_TYPE_FIELD NUMBER_IN(file.type, file_type, FILE_PLAIN, FILE_DIRECTORY)
+#define FENCE_FIELD     NUMBER_IN(cluster.fence, fence, FENCE_OFF, FENCE_ALL)
 #define ADDRESS_FIELDS                                                                             \
     NUMBER_IN(member.identity, owner, 1, UINT64_MAX),                                              \
         SPAN_IN(member.address, data, 0, LIMIT_ADDRESS_BYTES)
@@ -158,7 +159,8 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                           .fields = FIELDS(NUMBER(cluster.ttl_ms, ttl_ms),
                                            NUMBER(cluster.election_ms, election_ms),
                                            NUMBER(cluster.heartbeat_ms, heartbeat_ms),
-                                           NUMBER(cluster.max_drift_permille, max_drift_permille))},
+                                           NUMBER(cluster.max_drift_permille, max_drift_permille),
+                                           FENCE_FIELD)},
     [COMMAND_TOKEN_FLOOR] = {.traits = TRAIT_FROM_LEADER,
                              .fields = FIELDS(NUMBER(cluster.token_floor, token))},
     [COMMAND_CREATE_DEFAULT_DIRECTORY] = {.traits = TRAIT_FROM_LEADER | TRAIT_NEEDS_NAME,
@@ -273,6 +275,10 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_HOLDER_ENDED] = {.traits = TRAIT_FOR_FILES,
                               .since = FORMAT_0_10,
                               .fields = FIELDS(NUMBER(holder_end.id, target))},
+
+    [COMMAND_SET_FENCE] = {.traits = TRAIT_NAMES_CALLER,
+                           .since = FORMAT_0_10,
+                           .fields = FIELDS(FENCE_FIELD)},
 };
 
 const struct command_layout *command_layout_of(uint32_t type)

@@ -215,11 +215,18 @@ def base():
     return _base
 
 
+def fence_options(daemon=LOCKFSD):
+    """Fencing would kill clients whose node a benchmark stops, so it is off unless FENCE is on or all.
+    Release 0.9.0 has no such option."""
+    with open(daemon, "rb") as file:
+        return ["--fence", os.environ.get("FENCE", "off")] if b"--fence" in file.read() else []
+
+
 def lockfsd(name, *wrapper, **named):
     """A daemon with a new data directory, which the guard would not make slower or faster."""
     data = "%s/%s.data" % (base(), name)
     os.makedirs(data)
-    argv = [LOCKFSD, "-f", "--unguarded", "--drain-timeout", "1", "--data", data]
+    argv = [LOCKFSD, "-f", "--unguarded", "--drain-timeout", "1", "--data", data, *fence_options()]
     mount = "%s/%s.mnt" % (base(), name)
     return Server([*argv, *(["--alone"] if wrapper else []), mount], mount, wrapper).wait_mounted(**named)
 

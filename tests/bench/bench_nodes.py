@@ -9,7 +9,7 @@ import signal
 import subprocess
 import time
 
-from bench_lib import base, clients, LOCKFSD, Server, SMOKE, wait_until
+from bench_lib import base, clients, fence_options, LOCKFSD, Server, SMOKE, wait_until
 import slow_network
 
 NODES = (1, 2, 3)
@@ -120,7 +120,7 @@ class Cluster:
             os.makedirs(data, exist_ok=True)
             mount = self.mount(number)
             argv = [self.daemon, "-f", "--unguarded", "--drain-timeout", "1", "--data", data,
-                    *(("--id", str(number)) if self.has_ids else ()),
+                    *(("--id", str(number)) if self.has_ids else ()), *fence_options(self.daemon),
                     "--listen", self.addresses[number], *self.options, *options, mount]
             with (slow_network.inside(self.network.hosts[number]) if self.network
                   else contextlib.nullcontext()):

@@ -83,7 +83,7 @@ def modes(node):
 
 def cluster(node):
     path = file(node, "settings")
-    t.same(t.cat(path), "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\n",
+    t.same(t.cat(path), "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\nfence off\n",
            ".lockfs/settings shows the default settings")
     for line in ("ttl 4.9\n", "ttl 3601\n", "ttl\n", "election_ms 300\n", "20\n"):
         t.fails("EINVAL", "writing %r to .lockfs/settings" % line, t.put, path, line)

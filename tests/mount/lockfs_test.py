@@ -69,6 +69,14 @@ _old = 0
 CLONE_NEWTIME = 0x00000080
 
 
+def unfenced(program=LOCKFSD):
+    """The options that keep a new cluster from killing the test, which holds locks itself. A later --fence wins.
+    Release 0.9.0 has no such option."""
+    with open(program, "rb") as file:
+        content = file.read()
+    return ["--fence", "off"] if b"--fence" in content or content.startswith(b"#!") else []
+
+
 def _sanitized():
     with open(LOCKFSD, "rb") as file:
         return b"__asan_init" in file.read()
@@ -441,7 +449,7 @@ class Node:
         return True
 
     def argv(self, *options):
-        return [LOCKFSD, "-f", *self.alone, "--data", self.data, *self.options, *options, self.mount]
+        return [LOCKFSD, "-f", *self.alone, *unfenced(), "--data", self.data, *self.options, *options, self.mount]
 
     def spawn(self, *options):
         """Starts the daemon, and waits for nothing."""

@@ -35,7 +35,7 @@ class Machine(t.Node):
 
     def argv(self, *options):
         return [t.LOCKFSD, "--config", self.etc + "/lockfsd.conf", "--wait-for-cluster", "--foreground",
-                *self.alone, *options]
+                *self.alone, *t.unfenced(), *options]
 
     def configure(self, line):
         write(self.etc + "/conf.d/join.conf", line + "\n")

@@ -41,7 +41,8 @@ static void test_settings(void)
         "ttl 4.999\n",   "ttl 3600.001\n", "ttl 0\n",           "ttl -5\n", "ttl\n", "ttl20\n",
         "ttl 20 30\n",   "ttl 20\nttl 30", "election_ms 400\n", "20\n",     "\n",    "TTL 20\n",
         "max_drift 4\n", "away 4\n",       "away 15d\n",        "away\n"};
-    const char *const before = "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\n";
+    const char *const before =
+        "ttl 10\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\nfence off\n";
     struct nodes *nodes = nodes_open(3, 1, NODES_TTL_MS);
     expect_text(nodes, A, "settings", before);
     nodes_lead(nodes, A);
@@ -52,8 +53,9 @@ static void test_settings(void)
     tap_equal(set_ttl(nodes, N, "ttl 20.500\n"), 0, "a learner sets the TTL");
     nodes_run(nodes, 200);
     for (uint32_t at = A; at <= N; at++)
-        expect_text(nodes, at, "settings",
-                    "ttl 20.500\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\n");
+        expect_text(
+            nodes, at, "settings",
+            "ttl 20.500\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 300\nfence off\n");
     tap_ok(has(nodes, B, "events",
                "\"event\":\"setting\",\"setting\":\"ttl\",\"value\":\"20.500\","
                "\"node\":\"4\"}"),
@@ -76,10 +78,10 @@ static void test_settings(void)
     nodes_start(nodes, C);
     nodes_run(nodes, 3000);
     expect_text(nodes, C, "settings",
-                "ttl 3600\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 600\n");
+                "ttl 3600\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 600\nfence off\n");
     nodes_lose(nodes, 0, 0, NODES_ALL);
     expect_text(nodes, C, "settings",
-                "ttl 3600\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 600\n");
+                "ttl 3600\nelection_ms 500\nheartbeat_ms 100\nmax_drift 5\naway 600\nfence off\n");
     struct nodes_file file = {C, 0, 0};
     uint32_t slot = nodes_ask_lookup(nodes, C, nodes_lock(nodes, C, ".lockfs"), "settings");
     file.inode = nodes_reply(nodes, C, slot)->inode;
