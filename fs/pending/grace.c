@@ -73,11 +73,12 @@ static enum fence_cause cause_of_taking(const struct requests *requests,
 void requests__take_claims(struct requests *requests, struct handle *handle,
                            enum node_notice_type why)
 {
-    const uint64_t left_ms = session_lease_left_ms(requests->session, handle->ttl_ms);
     const bool is_fenced = has_fence(requests, handle);
+    const uint64_t left_ms = is_fenced ? session_lease_left_ms(requests->session, handle->ttl_ms)
+                                       : requests__promised_ms(requests, handle);
     if (handle->withheld_until_ms)
         return;
-    if (!is_fenced && !(handle->promised_to && left_ms)) {
+    if (!is_fenced && !left_ms) {
         requests__handle_lose(requests, handle, why);
         return;
     }
@@ -170,7 +171,7 @@ static void job_killed(struct requests *requests, const struct fence_report *rep
     struct handle *handle = requests__handle(requests, record->fence.handle);
     const bool is_killing = requests__kill_jobs_of(requests, handle, report->fence.cause);
     const bool is_command = record->fence.kind == FENCE_COMMAND && report->count;
-    if (is_killing || (handle->promised_to && !is_command))
+    if (is_killing || (requests__promised_ms(requests, handle) && !is_command))
         requests__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     else
         requests__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);

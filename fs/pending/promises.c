@@ -9,11 +9,14 @@
 
 /* Only the first process that asks is recorded by name. After a second one, the next daemon assumes
  * that some process relies on the lease. */
-static void note(struct requests *requests, struct handle *handle, const struct process *asker)
+static void note(struct requests *requests, struct handle *handle, const struct process *asker,
+                 uint64_t until_ms)
 {
     const bool is_only_asker =
         asker->pid && (!handle->promised_to || handle->promised_to == asker->pid);
     const uint32_t promised_to = is_only_asker ? asker->pid : PROMISED_TO_MANY;
+    if (until_ms > handle->promised_until_ms)
+        handle->promised_until_ms = until_ms;
     if (promised_to == handle->promised_to)
         return;
     handle->promised_to = promised_to;
@@ -24,12 +27,14 @@ static void note(struct requests *requests, struct handle *handle, const struct 
     step_emit(requests->step, &action);
 }
 
-static void note_for_requests_of(struct requests *requests, uint32_t inode, uint64_t owner)
+static void note_for_requests_of(struct requests *requests, const struct handle *holder,
+                                 uint64_t owner)
 {
     const struct request *request = NULL;
-    while ((request = requests__next_of_owner(requests, inode, owner, request)))
+    while ((request = requests__next_of_owner(requests, holder->inode, owner, request)))
         if (requests__may_become_claim(request))
-            note(requests, requests__handle(requests, request->handle), &request->process);
+            note(requests, requests__handle(requests, request->handle), &request->process,
+                 holder->promised_until_ms);
 }
 
 /* This is true for exactly one of the records that an owner has through a handle. */
@@ -47,13 +52,14 @@ static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
 void requests__promise_lease(struct requests *requests, struct handle *handle,
                              const struct process *asker)
 {
-    note(requests, handle, asker);
+    note(requests, handle, asker,
+         requests->step->now_ms + session_lease_left_ms(requests->session, handle->ttl_ms));
     if (!tree_at(&requests->tree, handle->inode)->fcntl_requests)
         return;
     for (uint32_t slot = handle->fcntl.head; slot;) {
         const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (is_last_of_owner(requests, slot))
-            note_for_requests_of(requests, handle->inode, record->owner);
+            note_for_requests_of(requests, handle, record->owner);
         slot = record->in_handle.next;
     }
 }
@@ -69,8 +75,17 @@ void requests__pass_promise_on(struct requests *requests, struct handle *handle,
          start = last + 1) {
         const struct handle *holder = requests__handle(requests, claim.handle);
         if (holder && holder != handle && holder->promised_to)
-            note(requests, handle, &acquire->process);
+            note(requests, handle, &acquire->process, holder->promised_until_ms);
         if (last >= acquire->claim.range_end)
             return;
     }
+}
+
+uint64_t requests__promised_ms(const struct requests *requests, const struct handle *handle)
+{
+    const uint64_t now_ms = requests->step->now_ms;
+    /* A server of release 0.9.0 has not noted the end. */
+    if (handle->promised_to && !handle->promised_until_ms)
+        return session_lease_left_ms(requests->session, handle->ttl_ms);
+    return handle->promised_until_ms > now_ms ? handle->promised_until_ms - now_ms : 0;
 }

@@ -98,7 +98,10 @@ static void test_ended(const struct way *way, bool with_takeover)
     prepare(nodes, &file, requests);
     nodes_lose(nodes, 0, N, NODES_ALL);
     for (size_t i = 0; i < CALLS && !with_takeover; i++)
-        tap_equal(ask(nodes, requests[i]), 0, "before %s, %s needs no leader", way->name, calls[i]);
+        if (way->ending != BY_LOSS ||
+            requests[i].op != NODE_OP_IOC_LEASE) /* a promise would keep the claim */
+            tap_equal(ask(nodes, requests[i]), 0, "before %s, %s needs no leader", way->name,
+                      calls[i]);
     end_claim(nodes, way, &file, requests[0].inode);
     nodes_run(nodes, 50);
     rows_hold(nodes, C, "a", CLAIM_CREATE, NEXT_HOLDER, &next);
