@@ -194,12 +194,17 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_FORGET_REMOVALS:
         server->removals_count = 0;
         break;
+    case NODE_ACTION_FENCE:
+        if (action->fence.row < NODES_FENCES)
+            server->fences[action->fence.row] = *action->fence.fence;
+        break;
+    case NODE_ACTION_FENCE_LEASE:
+        server->heard_ms = action->heard_ms;
+        break;
     case NODE_ACTION_TOOK_OVER:
     case NODE_ACTION_PROMISE:
     case NODE_ACTION_SAVE_LOSER:
-    case NODE_ACTION_FENCE:
     case NODE_ACTION_OPEN_FILE:
-    case NODE_ACTION_FENCE_LEASE:
     case NODE_ACTION_FORGET_PROMISES:
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:
@@ -538,6 +543,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     assert(!server->node);
     for (uint32_t i = 0; i < nodes->count; i++)
         members[i] = (struct raft_member){.id = i + 1, .voter = i < nodes->voters};
+    memset(server->fences, 0, sizeof server->fences);
     server->incarnation = ++nodes->incarnations * 1000 + server->id;
     struct node_config config = {
         .id = server->id,
@@ -550,6 +556,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .ttl_min_ms = 10 * NODES_ELECTION_MS,
         .op_timeout_ms = NODES_OP_TIMEOUT_MS,
         .version = "test",
+        .has_fencer = true,
         .members = members,
         .members_count = server->dropped_log ? 0 : nodes->count,
         .joins = server->dropped_log,

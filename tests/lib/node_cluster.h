@@ -20,6 +20,7 @@ enum {
     NODES_WATCHED = 8,
     NODES_RULES = 16,
     NODES_NOTICES = 32,
+    NODES_FENCES = 64, /* higher rows are ignored */
     NODES_TTL_MS = 10000,
     NODES_ELECTION_MS = 500,
     NODES_HEARTBEAT_MS = 100,
@@ -174,6 +175,8 @@ struct nodes_server {
     uint32_t watched_pid; /* the last process whose exit the node asked to watch */
     uint32_t on_loss_pid; /* of the last process that its supervisor is to signal at a loss */
     uint32_t losses;
+    struct fence fences[NODES_FENCES];
+    int64_t heard_ms;
     size_t notices_count;
     enum node_notice_type notices[NODES_NOTICES];
 };
@@ -346,6 +349,13 @@ void nodes_process_ended(struct nodes *nodes, uint32_t at, uint32_t pid);
 /* Adds a file to those of which at most one may have a valid claim at a time. */
 void nodes_watch(struct nodes *nodes, const struct nodes_file *file);
 void nodes_check_watched(struct nodes *nodes);
+
+/* node_cluster_fencer.c: the fence of the process `pid`. Its id is 0 if there is none. */
+const struct fence *nodes_fence(const struct nodes *nodes, uint32_t at, uint32_t pid);
+enum fence_verdict nodes_verdict(const struct nodes *nodes, uint32_t at, uint32_t pid);
+/* Reports what was done to that process, or that nobody was found. */
+void nodes_report(struct nodes *nodes, uint32_t at, uint32_t pid, enum fence_outcome outcome,
+                  bool is_found);
 
 /* The rest inspects a server without changing it. */
 /* Counts the commands in the log of this type from `node` (0: from any). */

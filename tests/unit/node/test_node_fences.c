@@ -1,0 +1,276 @@
+/* Which claims have a fence, their grace, and for how long they are withheld (rule C30). */
+#include "fs/lockfs.h"
+#include "interleavings.h"
+
+enum { HOLDER = 7, WAITER = 8, OPERATOR = 9, SIGNAL = 10 };
+
+static const char *const kinds[] = {
+    [CLAIM_CREATE] = "O_EXCL", [CLAIM_FLOCK] = "flock", [CLAIM_FCNTL] = "fcntl"};
+
+static struct nodes *begin(enum claim_kind kind, struct nodes_file *ret_file)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    rows_mirror(nodes, N);
+    rows_hold(nodes, N, "a", kind, HOLDER, ret_file);
+    return nodes;
+}
+
+static enum fence_verdict verdict(const struct nodes *nodes)
+{
+    return nodes_verdict(nodes, N, HOLDER);
+}
+
+static bool must_stop(struct nodes *nodes, const void *context)
+{
+    (void)context;
+    return verdict(nodes) >= FENCE_PAUSE;
+}
+
+static bool is_decided(struct nodes *nodes, const void *context)
+{
+    (void)context;
+    return verdict(nodes) != FENCE_PAUSE;
+}
+
+static void cut_from(struct nodes *nodes, uint32_t first)
+{
+    for (uint32_t at = first; at <= N; at++)
+        nodes_cut(nodes, at);
+}
+
+static void pause_job(struct nodes *nodes, bool is_found)
+{
+    nodes_run_until(nodes, must_stop, NULL, NODES_TTL_MS);
+    nodes_report(nodes, N, HOLDER, FENCE_PAUSED, is_found);
+}
+
+static enum fence_verdict heal(struct nodes *nodes)
+{
+    for (uint32_t at = A; at <= N; at++)
+        nodes_heal(nodes, at);
+    nodes_run_until(nodes, is_decided, NULL, NODES_TTL_MS);
+    return verdict(nodes);
+}
+
+static int on_loss(struct nodes *nodes, const struct nodes_file *file, int32_t number)
+{
+    const struct node_request request = {.op = NODE_OP_IOC_ON_LOSS,
+                                         .inode = file->inode,
+                                         .handle = file->handle,
+                                         .signal = {.number = number}};
+    return nodes_answer(nodes, N, nodes_ask(nodes, N, request, HOLDER));
+}
+
+static void test_verdicts(void)
+{
+    const struct fence fence = {.id = 1, .lease_ms = 7000, .margin_ms = 1000};
+    static const struct {
+        struct fence_times times;
+        enum fence_verdict verdict;
+        int64_t until_ms;
+    } rows[] = {{{3499, 0, 0}, FENCE_RUN, 3500},           {{5999, 0, 0}, FENCE_PREPARE, 6000},
+                {{6000, 0, 0}, FENCE_PAUSE, 52000},        {{51999, 0, 6000}, FENCE_PAUSE, 52000},
+                {{52000, 0, 6000}, FENCE_KILL, INT64_MAX}, {{52000, 51000, 6000}, FENCE_RUN, 54500},
+                {{100000, 0, 0}, FENCE_PAUSE, 146000}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        int64_t until_ms;
+        tap_ok(fence_verdict(&fence, &rows[i].times, &until_ms) == rows[i].verdict &&
+                   until_ms == rows[i].until_ms,
+               "verdict %zu and its end are right", i);
+    }
+}
+
+static void test_outage(enum claim_kind kind, uint64_t outage_ms)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(kind, &file);
+    const uint64_t end_ms = nodes->true_ms + outage_ms;
+    const uint64_t token = nodes_fence(nodes, N, HOLDER)->token;
+    uint64_t after = 0;
+    cut_from(nodes, A);
+    pause_job(nodes, true);
+    nodes_run(nodes, end_ms - nodes->true_ms);
+    nodes_take_over(nodes, N, 0);
+    tap_equal(verdict(nodes), FENCE_PAUSE, "%s: the job is paused during an outage and a takeover",
+              kinds[kind]);
+    tap_ok(heal(nodes) == FENCE_RUN && !nodes_token(nodes, &file, &after) && after == token,
+           "%s: the job goes on with its token after %llu ms", kinds[kind],
+           (unsigned long long)outage_ms);
+    nodes_cut(nodes, N);
+    nodes_run(nodes, NODES_TTL_MS + LIMIT_FENCE_REPORT_MS);
+    tap_equal(nodes_at(nodes, N)->losses, 1, "%s: the old report gives no grace in the next cut",
+              kinds[kind]);
+    nodes_close(nodes);
+}
+
+static void test_next_holder(enum claim_kind kind, bool by_snapshot)
+{
+    struct nodes_file file, next;
+    struct nodes *nodes = begin(kind, &file);
+    const uint32_t slot = rows_ask_claim(nodes, C, "b", CLAIM_FLOCK, true, WAITER, &next);
+    cut_from(nodes, N);
+    pause_job(nodes, true);
+    tap_ok(nodes_wait(nodes, C, slot, NODES_TTL_MS / 7) == -EINPROGRESS &&
+               !nodes_wait(nodes, C, slot, NODES_TTL_MS / 10),
+           "%s: a waiter gets the lock after the pause, and within the TTL", kinds[kind]);
+    for (uint32_t at = A; by_snapshot && at <= C; at++)
+        nodes_make_snapshot(nodes, at);
+    tap_equal(heal(nodes), FENCE_KILL, "%s: the old job is killed without being resumed",
+              kinds[kind]);
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, true);
+    tap_equal(nodes_fence(nodes, N, HOLDER)->id, 0, "%s: the fence ends with the report",
+              kinds[kind]);
+    nodes_close(nodes);
+}
+
+static void test_no_grace(void)
+{
+    static const struct {
+        const char *why;
+        bool is_found;
+        bool asks;
+        uint64_t ms;
+    } rows[] = {{"nobody was paused", false, false, 0},
+                {"a caller asks for its token", true, true, 0},
+                {"the fencer does not end the grace", true, false,
+                 LIMIT_FENCE_GRACE_MS + LIMIT_FENCE_REPORT_MS}};
+    for (size_t i = 0; i < sizeof rows / sizeof *rows; i++) {
+        struct nodes_file file;
+        struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+        cut_from(nodes, N);
+        pause_job(nodes, rows[i].is_found);
+        nodes_run(nodes, NODES_TTL_MS / 7 + rows[i].ms);
+        tap_ok((!rows[i].asks || rows_is_lost(nodes, &file)) && nodes_at(nodes, N)->losses == 1 &&
+                   verdict(nodes) == FENCE_KILL,
+               "a claim in doubt is lost if %s", rows[i].why);
+        nodes_close(nodes);
+    }
+}
+
+static void test_given_back(enum claim_kind kind)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(kind, &file);
+    cut_from(nodes, N);
+    if (kind == CLAIM_FLOCK)
+        nodes_ask_flock(nodes, &file, NODE_FLOCK_UNLOCK, false, HOLDER);
+    else if (kind == CLAIM_FCNTL)
+        nodes_ask_fcntl(nodes, &file, NODE_FLOCK_UNLOCK, false, HOLDER, HOLDER);
+    else
+        nodes_release(nodes, &file);
+    tap_ok(!nodes_run_until(nodes, must_stop, NULL, 2 * (uint64_t)NODES_TTL_MS),
+           "%s: a program that gives its lock back during a cut is left alone", kinds[kind]);
+    nodes_close(nodes);
+}
+
+static void test_exemptions(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_CREATE, &file);
+    tap_ok(!on_loss(nodes, &file, SIGNAL) && !nodes_fence(nodes, N, HOLDER)->id,
+           "a holder that wants a signal has no fence");
+    tap_ok(!on_loss(nodes, &file, 0) && nodes_fence(nodes, N, HOLDER)->id,
+           "the fence is back when the signal is cancelled");
+    tap_ok(!nodes_unlink(nodes, N, "l", "a", OPERATOR) && !nodes_fence(nodes, N, HOLDER)->id,
+           "an unlink kills nobody");
+    nodes_set(nodes, A, ".lockfs", "settings", "fence off\n");
+    rows_hold(nodes, N, "b", CLAIM_FLOCK, HOLDER, &file);
+    tap_equal(on_loss(nodes, &file, SIGNAL | LOCKFS_ON_LOSS_PAUSE), -EOPNOTSUPP,
+              "a guard learns that fencing is off");
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on\n");
+    nodes_run(nodes, 500);
+    tap_equal(nodes_fence(nodes, N, HOLDER)->id, 0, "the setting applies to later grants only");
+    nodes_close(nodes);
+}
+
+static void take_away(struct nodes *nodes, enum fence_cause cause)
+{
+    struct nodes_file file;
+    if (cause == FENCE_LOCK_BROKEN && !nodes_open_file(nodes, C, "l", "a", OPERATOR, &file))
+        nodes_ask_force(nodes, &file, 0);
+    for (int i = 0; cause == FENCE_DAEMON_STOPS && i < 2; i++)
+        nodes_event(nodes, N, &(struct node_event){.type = NODE_EVENT_DRAIN});
+}
+
+static bool is_held_after(struct nodes *nodes, uint64_t ms)
+{
+    nodes_run(nodes, ms);
+    return nodes_claims(nodes, A, "l", N);
+}
+
+static void test_kill_first(enum claim_kind kind, enum fence_cause cause)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(kind, &file);
+    take_away(nodes, cause);
+    tap_ok(is_held_after(nodes, 2000) && nodes_fence(nodes, N, HOLDER)->cause == cause &&
+               !nodes_at(nodes, N)->drained,
+           "%s, %s: the claim stays while its job is being killed", kinds[kind],
+           fence_cause_name(cause));
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, true);
+    tap_ok(!is_held_after(nodes, 100), "%s, %s: the claim ends with the report", kinds[kind],
+           fence_cause_name(cause));
+    nodes_close(nodes);
+}
+
+static void test_promise(enum fence_cause cause, bool closes)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    uint64_t left_ms = 0;
+    on_loss(nodes, &file, SIGNAL);
+    nodes_lease(nodes, &file, &left_ms);
+    const uint64_t end_ms = nodes->true_ms + left_ms;
+    nodes_run(nodes, 3000);
+    take_away(nodes, cause);
+    tap_ok(is_held_after(nodes, closes ? 500 : end_ms - nodes->true_ms - 1) &&
+               rows_is_lost(nodes, &file),
+           "%s: the holder is told, and its promised lease is kept", fence_cause_name(cause));
+    if (closes)
+        nodes_release(nodes, &file);
+    tap_ok(!is_held_after(nodes, 100), "%s: the claim ends with the %s", fence_cause_name(cause),
+           closes ? "close" : "promise");
+    nodes_close(nodes);
+}
+
+static void test_guard(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FLOCK, &file);
+    on_loss(nodes, &file, SIGNAL | LOCKFS_ON_LOSS_PAUSE);
+    cut_from(nodes, A);
+    pause_job(nodes, true);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_ok(rows_token(nodes, &file) == -EINPROGRESS && heal(nodes) == FENCE_RUN &&
+               !rows_token(nodes, &file),
+           "a guard may ask about a claim in doubt");
+    take_away(nodes, FENCE_LOCK_BROKEN);
+    tap_ok(is_held_after(nodes, LIMIT_FENCE_GUARD_MS - 1) && verdict(nodes) == FENCE_RUN,
+           "a guard gets time to end its command");
+    tap_ok(is_held_after(nodes, 500) && verdict(nodes) == FENCE_KILL,
+           "the fencer kills the command of a guard that does nothing");
+    nodes_close(nodes);
+}
+
+int main(void)
+{
+    test_verdicts();
+    for (enum claim_kind kind = CLAIM_CREATE; kind <= CLAIM_FCNTL; kind++) {
+        test_outage(kind, 12000);
+        test_outage(kind, 40000);
+        test_next_holder(kind, false);
+        test_next_holder(kind, true);
+        test_given_back(kind);
+        test_kill_first(kind, FENCE_LOCK_BROKEN);
+        test_kill_first(kind, FENCE_DAEMON_STOPS);
+    }
+    test_no_grace();
+    test_exemptions();
+    for (int closes = 0; closes < 2; closes++) {
+        test_promise(FENCE_LOCK_BROKEN, closes);
+        test_promise(FENCE_DAEMON_STOPS, closes);
+    }
+    test_guard();
+    return tap_done();
+}
