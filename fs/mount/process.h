@@ -12,17 +12,13 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/fence/proc.h"
 #include "fs/step/events.h"
 
 /* Whether the numbers in /proc are those that the kernel uses for the daemon. They are not if /proc
  * belongs to another pid namespace, as after `unshare --pid`; then all functions below would find
  * the wrong processes. */
 bool process_proc_is_ours(void);
-
-/* Call this before the functions below. /proc shows start times relative to the reader's time
- * namespace. This removes that offset, so that a daemon in another time namespace still recognizes
- * the processes of earlier claims. False if the offset cannot be found. */
-bool process_correct_start_times(void);
 
 /* Finds the process of the thread `tid`. Always writes `ret_process`. Its pid is 0, and the rest
  * unknown, if `tid` is 0, which means that the caller is outside the daemon's pid namespace

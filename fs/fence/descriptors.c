@@ -1,0 +1,246 @@
+/* Searches the descriptors of processes for the files of all jobs at once. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include "finder_internal.h"
+
+static bool is_about_file(const struct fence *fence)
+{
+    return fence->kind == FENCE_OPEN_FILE || fence->kind == FENCE_LOCKER;
+}
+
+bool finder__needs_descriptors(struct finder *finder, const struct fence *fence)
+{
+    return fence->kind == FENCE_OPEN_FILE ||
+           (fence->kind == FENCE_LOCKER &&
+            !finder__find(finder, fence->processes[FENCE_LOCKER_AT]));
+}
+
+size_t finder__first_row(const struct finder *finder, uint64_t inode)
+{
+    size_t low = 0;
+
+    for (size_t high = finder->row_count; low < high;) {
+        const size_t middle = (low + high) / 2;
+        if (finder->rows[middle].file.inode < inode)
+            low = middle + 1;
+        else
+            high = middle;
+    }
+    return low;
+}
+
+static bool is_wanted(const struct finder *finder, uint64_t inode)
+{
+    const size_t first = finder__first_row(finder, inode);
+
+    return first < finder->row_count && finder->rows[first].file.inode == inode;
+}
+
+static int compare_rows(const void *left, const void *right)
+{
+    const struct row *a = left;
+    const struct row *b = right;
+
+    if (a->file.inode != b->file.inode)
+        return COMPARE(a->file.inode, b->file.inode);
+    return a->file.handle != b->file.handle ? COMPARE(a->file.handle, b->file.handle)
+                                            : COMPARE(b->verdict, a->verdict);
+}
+
+/* A fence describes its own handle, whose row may be gone. */
+static bool collect_rows(struct finder *finder, const struct finder_mount *mount)
+{
+    struct row *rows =
+        reallocarray(finder->rows, finder->job_count + mount->file_count, sizeof *rows);
+    size_t count = 0;
+
+    finder->row_count = 0;
+    if (!rows)
+        return false;
+    finder->rows = rows;
+    for (size_t i = 0; i < finder->job_count; i++) {
+        const struct finder_job *job = &finder->jobs[i].shown;
+        const struct fence *fence = &job->fence;
+        if (is_about_file(fence) && job->state != FINDER_KILLED)
+            rows[count++] = (struct row){.file = {fence->handle, fence->inode,
+                                                  fence->processes[FENCE_OPENER_AT],
+                                                  fence->processes[FENCE_LOCKER_AT]},
+                                         .verdict = job->verdict};
+    }
+    qsort(rows, count, sizeof *rows, compare_rows);
+    finder->row_count = count;
+    for (size_t i = 0; i < mount->file_count; i++)
+        if (mount->files[i].handle && is_wanted(finder, mount->files[i].inode))
+            rows[count++] = (struct row){.file = mount->files[i]};
+    qsort(rows, count, sizeof *rows, compare_rows);
+    finder->row_count = 0;
+    for (size_t i = 0; i < count; i++)
+        if (i == 0 || rows[i].file.handle != rows[i - 1].file.handle ||
+            rows[i].file.inode != rows[i - 1].file.inode)
+            rows[finder->row_count++] = rows[i];
+    return true;
+}
+
+/* Returns the inode of a descriptor if it is a wanted one, else 0. Some filesystems ask their
+ * server in spite of AT_STATX_DONT_SYNC, so statx(2) only confirms what fdinfo shows. That has no
+ * inode before Linux 5.14, and a folded one on 32-bit machines. */
+static uint64_t wanted_inode(const struct finder *finder, uint32_t task, uint32_t fd)
+{
+    char path[PROC_PATH_BYTES];
+    char text[256];
+    size_t len;
+    struct statx file;
+
+    snprintf(path, sizeof path, "/proc/%u/fdinfo/%u", task, fd);
+    if (proc_read_file(path, text, sizeof text, &len) != 0)
+        return 0;
+    const char *flags = strstr(text, "\nflags:");
+    const char *inode = sizeof(long) < sizeof(uint64_t) ? NULL : strstr(text, "\nino:");
+    if ((flags && (strtoul(flags + strlen("\nflags:"), NULL, 8) & O_PATH)) ||
+        (inode && !is_wanted(finder, strtoull(inode + strlen("\nino:"), NULL, 10))))
+        return 0;
+    snprintf(path, sizeof path, "/proc/%u/fd/%u", task, fd);
+    if (statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &file) != 0 ||
+        makedev(file.stx_dev_major, file.stx_dev_minor) != finder->device)
+        return 0;
+    return is_wanted(finder, file.stx_ino) ? file.stx_ino : 0;
+}
+
+bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor)
+{
+    return wanted_inode(finder, descriptor->entry->task, descriptor->fd) == descriptor->inode;
+}
+
+static int compare_descriptors(const void *left, const void *right)
+{
+    const struct descriptor *a = left;
+    const struct descriptor *b = right;
+
+    if (a->inode != b->inode)
+        return COMPARE(a->inode, b->inode);
+    return a->entry->pid != b->entry->pid ? COMPARE(a->entry->pid, b->entry->pid)
+                                          : COMPARE(a->fd, b->fd);
+}
+
+/* The first `sorted` descriptors are those of earlier rounds. */
+static void note(struct finder *finder, size_t sorted, struct entry *entry, uint32_t fd)
+{
+    const struct descriptor found = {wanted_inode(finder, entry->task, fd), entry, fd, 0};
+    struct descriptor *all = finder->descriptors;
+
+    if (!found.inode || (sorted && bsearch(&found, all, sorted, sizeof found, compare_descriptors)))
+        return;
+    all = finder->payer->descriptors < LIMIT_FINDER_DESCRIPTORS
+              ? finder__grow(all, finder->descriptor_count, sizeof found)
+              : NULL;
+    if (!all) {
+        entry->is_opaque = true;
+        return;
+    }
+    finder->payer->descriptors++;
+    finder->descriptors = all;
+    all[finder->descriptor_count++] = found;
+}
+
+static void search(struct finder *finder, size_t sorted, struct entry *entry)
+{
+    uint32_t fd;
+    char first;
+
+    if (!finder__may_work(finder, entry->status.real) || !finder__refresh(finder, entry) ||
+        entry->status.is_in_exec)
+        return;
+    DIR *files = proc_list(entry->task, "fd");
+    if (!entry->searching_round) {
+        entry->searching_round = finder->round;
+        entry->is_opaque = !files && errno != ENOENT;
+    } else if (files) {
+        seekdir(files, entry->position);
+    }
+    for (const struct dirent *name; (name = proc_next(files, &fd));) {
+        /* The link is cheap, and rules out sockets, pipes and the long fdinfo of epoll. */
+        const bool has_link = readlinkat(dirfd(files), name->d_name, &first, 1) == 1;
+        if (!has_link && errno == EACCES)
+            entry->is_opaque = true;
+        else if (!has_link || first == '/')
+            note(finder, sorted, entry, fd);
+        if (!finder__may_work(finder, entry->status.real)) {
+            entry->position = telldir(files);
+            closedir(files);
+            return;
+        }
+    }
+    entry->searched_round = entry->searching_round;
+    entry->searching_round = 0;
+}
+
+/* Drops the descriptors that are closed or no longer wanted, and counts each user's others. */
+static void review(struct finder *finder)
+{
+    size_t kept = 0;
+
+    for (size_t i = 0; i < finder->descriptor_count; i++) {
+        const struct descriptor descriptor = finder->descriptors[i];
+        if (descriptor.fd == FD_CLOSED || descriptor.entry->is_gone ||
+            !is_wanted(finder, descriptor.inode))
+            continue;
+        finder__may_work(finder, descriptor.entry->status.real);
+        finder->payer->descriptors++;
+        finder->payer = NULL;
+        finder->descriptors[kept++] = descriptor;
+    }
+    finder->descriptor_count = kept;
+}
+
+void finder__search_descriptors(struct finder *finder, const struct finder_mount *mount)
+{
+    uint64_t oldest_start = UINT64_MAX;
+    uint64_t needed_round = 0;
+    uint64_t wanted_round = 0;
+
+    finder->is_listed &= collect_rows(finder, mount);
+    for (size_t i = 0; i < finder->job_count; i++) {
+        const struct job *job = &finder->jobs[i];
+        if (!job->is_active)
+            continue;
+        needed_round = MAX(needed_round, job->first_round);
+        wanted_round = MAX(wanted_round, job->verdict_round);
+        if (finder__needs_descriptors(finder, &job->shown.fence))
+            oldest_start = MIN(oldest_start, job->shown.fence.processes[FENCE_OPENER_AT].start);
+    }
+    finder__renew_shares(finder);
+    review(finder);
+    const size_t sorted = finder->descriptor_count;
+    /* Openers and lockers come first, and those of the jobs before those of the waiters. */
+    for (int of_jobs = 1; of_jobs >= 0; of_jobs--)
+        for (size_t i = 0; i < 2 * finder->row_count; i++) {
+            const struct row *row = &finder->rows[i / 2];
+            if ((row->verdict != FENCE_RUN) != of_jobs)
+                continue;
+            struct entry *entry =
+                finder__look_up(finder, i % 2 ? row->file.opener.pid : row->file.locker.pid);
+            if (!entry)
+                continue;
+            entry->witness_round = finder->round;
+            if (entry->searched_round < wanted_round)
+                search(finder, sorted, entry);
+        }
+    /* A descriptor may have been passed on since FENCE_PREPARE, so each verdict has all processes
+     * searched again. That comes last, and no result waits for it. */
+    const uint64_t rounds[] = {1, needed_round, wanted_round};
+    for (size_t i = 0; i < sizeof rounds / sizeof *rounds; i++)
+        for (struct entry *entry = finder->entries; entry; entry = entry->next)
+            if (entry->read_round && entry->searched_round < rounds[i] &&
+                entry->stat.process.start >= oldest_start && !proc_has_ended(&entry->stat))
+                search(finder, sorted, entry);
+    if (finder->descriptor_count > sorted)
+        qsort(finder->descriptors, finder->descriptor_count, sizeof *finder->descriptors,
+              compare_descriptors);
+}

@@ -1,0 +1,433 @@
+/*
+ * The rounds of the finder. See finder.h.
+ *
+ * A job is the holders, their descendants, and the process groups that these lead. A process that
+ * has been stopped for a job stays its *member*. The job is paused once a search finds nothing new,
+ * although all members had stopped before /proc was listed.
+ */
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "finder_internal.h"
+#include "fs/os/clock.h"
+
+struct finder *finder_new(void)
+{
+    return calloc(1, sizeof(struct finder));
+}
+
+static void dismiss(struct finder *finder, const struct job *job, struct entry *entry)
+{
+    finder->member_count--;
+    if (--entry->pauses == 0 && entry->has_sigstop) {
+        finder__signal(finder, &job->shown.fence, entry, SIGCONT);
+        entry->has_sigstop = false;
+    }
+}
+
+static void dismiss_all(struct finder *finder, struct job *job)
+{
+    while (job->member_count)
+        dismiss(finder, job, job->members[--job->member_count]);
+    free(job->members);
+    job->members = NULL;
+}
+
+void finder_free(struct finder *finder)
+{
+    if (!finder)
+        return;
+    for (size_t i = 0; i < finder->job_count; i++)
+        free(finder->jobs[i].members);
+    for (struct entry *entry; (entry = finder->entries); free(entry))
+        finder->entries = entry->next;
+    free(finder->jobs);
+    free(finder->rows);
+    free(finder->descriptors);
+    free(finder);
+}
+
+/* The members of a job */
+
+static enum finder_spared why_spared(const struct fence *fence, const struct entry *entry)
+{
+    const char *name = entry->stat.process.comm;
+    const bool is_multiplexer =
+        !strcmp(name, "tmux: server") || !strcmp(name, "tmux") || !strcasecmp(name, "screen");
+
+    if (entry->pid == 1 || entry->pid == (uint32_t)getpid() || finder__is_lockfsd(name))
+        return SPARED_SYSTEM;
+    if (proc_is_interactive(&entry->stat) || (is_multiplexer && !entry->stat.terminal))
+        return SPARED_SHELL;
+    return finder__users_may_signal(fence, entry) ? SPARED_NOT : SPARED_RIGHTS;
+}
+
+static void name_process(struct finder_job *shown, const struct entry *entry)
+{
+    shown->count++;
+    if (shown->named < LIMIT_FENCE_NAMED)
+        shown->processes[shown->named++] = entry->stat.process;
+}
+
+/* Stops a process for a job. Returns false if there is no room to remember that. */
+static bool admit(struct finder *finder, struct job *job, struct entry *entry)
+{
+    struct entry **members = NULL;
+
+    if (finder->member_count < LIMIT_FINDER_MEMBERS || job->member_count < LIMIT_FENCE_NAMED)
+        members = finder__grow(job->members, job->member_count, sizeof(struct entry *));
+    if (!members)
+        return false;
+    job->members = members;
+    members[job->member_count++] = entry;
+    finder->member_count++;
+    if (entry->pauses++ == 0)
+        finder__stop(entry);
+    return true;
+}
+
+/* A link of the census may be out of date, and a number in it may have been reused. */
+static void reach_relatives(const struct entry *entry, bool with_group, struct walk *walk)
+{
+    const uint64_t start = entry->stat.process.start;
+
+    for (struct entry *child = entry->children; child; child = child->next_child)
+        if (child->stat.process.start >= start && child->status.parent == entry->pid)
+            finder__reach(walk, child);
+    for (struct entry *other = entry->followers; other && with_group; other = other->next_follower)
+        finder__reach(walk, other);
+}
+
+/* What a job still waits for, from the least to the most. */
+enum lack {
+    LACKS_NOTHING,
+    LACKS_REPETITION, /* a search that no result waits for */
+    LACKS_OTHERS,     /* what other users can prolong */
+    LACKS_OWN,
+};
+
+static enum lack lack_of_search(struct finder *finder, const struct job *job)
+{
+    const struct fence *fence = &job->shown.fence;
+    const bool needs_descriptors = finder__needs_descriptors(finder, fence);
+    enum lack lack = finder->is_listed ? LACKS_NOTHING : LACKS_OWN;
+
+    for (const struct entry *entry = finder->entries; entry && lack != LACKS_OWN;
+         entry = entry->next) {
+        const bool is_unread = !entry->read_round || entry->stat.process.start == START_UNKNOWN;
+        const bool may_hold = needs_descriptors
+                                  ? entry->witness_round == finder->round ||
+                                        !finder__is_older(entry, fence->processes[FENCE_OPENER_AT])
+                                  : fence->kind == FENCE_LOCKER &&
+                                        entry->pid == fence->processes[FENCE_LOCKER_AT].pid;
+        const bool is_own = entry->status.real == fence->users[FENCE_HOLDER_AT];
+        if ((!is_unread && (!may_hold || entry->searched_round >= job->verdict_round)) ||
+            entry->is_gone || proc_has_ended(&entry->stat) ||
+            (!is_unread && !finder__users_may_signal(fence, entry) &&
+             entry->witness_round != finder->round))
+            continue;
+        if (!is_unread && entry->searched_round >= job->first_round)
+            lack = MAX(lack, LACKS_REPETITION);
+        else
+            lack = is_own && !entry->status.is_in_exec ? LACKS_OWN : LACKS_OTHERS;
+    }
+    return lack;
+}
+
+static bool is_enough(const struct job *job, enum lack lack)
+{
+    return lack <= LACKS_REPETITION ||
+           job->round_ms - job->verdict_ms >=
+               (lack == LACKS_OWN ? LIMIT_FINDER_OWN_MS : LIMIT_FINDER_OTHERS_MS);
+}
+
+/* Begins a walk with the members. One may have changed its user just before it stopped. */
+static enum hold reach_members(struct finder *finder, struct job *job, struct walk *walk)
+{
+    enum hold hold = HOLD_STOPPED;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < job->member_count; i++) {
+        struct entry *entry = job->members[i];
+        if (!entry->is_gone && why_spared(&job->shown.fence, entry)) {
+            dismiss(finder, job, entry);
+            continue;
+        }
+        job->members[kept++] = entry;
+        name_process(&job->shown, entry);
+        if (entry->is_gone)
+            continue;
+        entry->walk = walk->number;
+        if (entry->hold != HOLD_REFUSED || job->shown.verdict != FENCE_KILL) {
+            hold = MAX(hold, entry->hold);
+        } else if (!entry->has_sigstop || entry->status.state == 'R') {
+            /* SIGSTOP would outlast the fencer, so it comes only just before SIGKILL. */
+            entry->has_sigstop =
+                job->was_searched && finder__signal(finder, &job->shown.fence, entry, SIGSTOP);
+            hold = MAX(hold, HOLD_STOPPING);
+        }
+    }
+    job->member_count = kept;
+    return hold;
+}
+
+/* Follows a walk that has reached the holders, and stops what is new. Returns HOLD_NONE if nothing
+ * is. */
+static enum hold extend(struct finder *finder, struct job *job, struct walk *walk)
+{
+    struct finder_job *shown = &job->shown;
+    const struct entry *last_holder = walk->last;
+    const bool stops = shown->verdict >= FENCE_PAUSE;
+    const uint64_t end_ms = clock_ms() + LIMIT_FINDER_ROUND_MS;
+    enum hold hold = HOLD_NONE;
+
+    for (size_t i = 0; i < job->member_count; i++)
+        if (!job->members[i]->is_gone)
+            reach_relatives(job->members[i], true, walk);
+    for (struct entry *entry = walk->first; entry; entry = entry->next_in_walk) {
+        const bool is_holder = last_holder != NULL;
+        if (entry == last_holder)
+            last_holder = NULL;
+        if (hold && clock_ms() >= end_ms)
+            break;
+        if (stops ? !finder__refresh(finder, entry)
+                  : !entry->read_round || proc_has_ended(&entry->stat))
+            continue;
+        enum finder_spared why = why_spared(&shown->fence, entry);
+        if (!why && stops && kill((pid_t)entry->pid, 0) != 0 && errno == EPERM)
+            why = SPARED_RIGHTS;
+        if (why <= SPARED_RIGHTS)
+            reach_relatives(entry, !why, walk);
+        if (why && !shown->why_spared && entry->pid != (uint32_t)getpid()) {
+            shown->why_spared = why;
+            shown->spared = entry->stat.process;
+        }
+        shown->spares_holder |= why && is_holder;
+        if (why)
+            continue;
+        name_process(shown, entry);
+        if (stops && admit(finder, job, entry))
+            hold = MAX(hold, HOLD_STOPPING);
+        else if (shown->verdict == FENCE_KILL)
+            finder__signal(finder, &shown->fence, entry, SIGKILL);
+        else if (stops)
+            hold = HOLD_REFUSED;
+    }
+    return hold;
+}
+
+/* The holders come last, since their end may release the lock. */
+static void kill_members(struct finder *finder, struct job *job)
+{
+    for (size_t i = job->member_count; i-- > 0;) {
+        struct entry *entry = job->members[i];
+        entry->is_killed =
+            entry->is_killed || finder__signal(finder, &job->shown.fence, entry, SIGKILL);
+    }
+    dismiss_all(finder, job);
+    job->shown.state = FINDER_KILLED;
+    job->due_ms = UINT64_MAX;
+}
+
+static void advance(struct finder *finder, struct job *job, struct matching *matching)
+{
+    struct finder_job *shown = &job->shown;
+    struct walk walk = {.number = ++finder->walks};
+    enum lack lack = lack_of_search(finder, job);
+
+    *shown = (struct finder_job){
+        .fence = shown->fence, .verdict = shown->verdict, .state = shown->state};
+    job->was_searched |= is_enough(job, lack);
+    const enum hold hold = reach_members(finder, job, &walk);
+    if (!finder__reach_holders(finder, job, matching, &walk) || hold >= HOLD_STOPPING)
+        lack = MAX(lack, LACKS_OTHERS);
+    const enum hold of_new = extend(finder, job, &walk);
+    const bool is_done = !of_new && is_enough(job, lack);
+
+    if (of_new || (lack && finder->is_behind))
+        job->due_ms = 0;
+    else if (lack || hold > HOLD_STOPPED)
+        job->due_ms = clock_ms() + (is_done ? LIMIT_FINDER_WATCH_MS : LIMIT_FINDER_RETRY_MS);
+    else
+        job->due_ms = UINT64_MAX;
+
+    if (shown->verdict == FENCE_KILL) {
+        if (is_done || is_enough(job, LACKS_OWN))
+            kill_members(finder, job);
+    } else if (hold == HOLD_REFUSED || of_new == HOLD_REFUSED) {
+        shown->state = FINDER_UNTRACEABLE;
+    } else if (is_done && hold != HOLD_BLOCKED) {
+        shown->state = shown->verdict == FENCE_PAUSE ? FINDER_PAUSED : FINDER_FOUND;
+    }
+}
+
+/* The table of jobs */
+
+/* Jobs of one file are neighbours, so that they share its matching. */
+static int compare_jobs(const void *left, const void *right)
+{
+    const struct fence *a = left; /* a job begins with its fence */
+    const struct fence *b = right;
+
+    return a->inode != b->inode ? COMPARE(a->inode, b->inode) : COMPARE(a->id, b->id);
+}
+
+static struct job *find_job(const struct finder *finder, size_t sorted, const struct fence *fence)
+{
+    return sorted ? bsearch(fence, finder->jobs, sorted, sizeof *finder->jobs, compare_jobs) : NULL;
+}
+
+static void take_verdict(struct finder *finder, size_t sorted, const struct finder_job *wanted)
+{
+    struct job *job = find_job(finder, sorted, &wanted->fence);
+
+    if (!job) {
+        struct job *jobs = finder__grow(finder->jobs, finder->job_count, sizeof *jobs);
+        if (!jobs)
+            return;
+        finder->jobs = jobs;
+        job = &jobs[finder->job_count++];
+        *job = (struct job){.first_round = finder->round};
+    }
+    job->asked_round = finder->round;
+    job->round_ms = clock_ms();
+    job->shown.fence = wanted->fence;
+    if (job->shown.verdict == wanted->verdict || job->shown.state == FINDER_KILLED)
+        return;
+    if (wanted->verdict == FENCE_PREPARE)
+        dismiss_all(finder, job);
+    job->shown.verdict = wanted->verdict;
+    job->shown.state = FINDER_WORKING;
+    job->verdict_round = finder->round;
+    job->verdict_ms = job->round_ms;
+    job->due_ms = 0;
+}
+
+/* Returns whether any job is to be searched now. */
+static bool take_verdicts(struct finder *finder, const struct finder_job *jobs, size_t count)
+{
+    const size_t sorted = finder->job_count;
+    const uint64_t now_ms = clock_ms();
+    bool is_any_active = false;
+    size_t kept = 0;
+
+    for (size_t i = 0; i < count; i++)
+        if (jobs[i].verdict != FENCE_RUN)
+            take_verdict(finder, sorted, &jobs[i]);
+    if (finder->job_count > sorted)
+        qsort(finder->jobs, finder->job_count, sizeof *finder->jobs, compare_jobs);
+    for (size_t i = 0; i < finder->job_count; i++) {
+        struct job *job = &finder->jobs[i];
+        if (job->asked_round != finder->round) {
+            dismiss_all(finder, job);
+            continue;
+        }
+        job->is_active = job->due_ms <= now_ms;
+        is_any_active |= job->is_active;
+        if (kept++ != i)
+            finder->jobs[kept - 1] = *job;
+    }
+    finder->job_count = kept;
+    return is_any_active;
+}
+
+/* Jobs whose user has no time left are the first in the next round. */
+static void advance_jobs(struct finder *finder)
+{
+    const size_t first = finder->first_turn;
+    struct matching matching = {0};
+    bool has_skipped = false;
+
+    finder__renew_shares(finder);
+    for (size_t turn = 0; turn < finder->job_count; turn++) {
+        const size_t i = (first + turn) % finder->job_count;
+        struct job *job = &finder->jobs[i];
+        if (!job->is_active)
+            continue;
+        if (finder__may_work(finder, job->shown.fence.users[FENCE_HOLDER_AT])) {
+            advance(finder, job, &matching);
+        } else if (!has_skipped) {
+            has_skipped = true;
+            finder->first_turn = i;
+        }
+    }
+    free(matching.descriptions);
+}
+
+/* The traced processes */
+
+static void complete_stops(struct finder *finder)
+{
+    finder__renew_shares(finder);
+    /* Those that may stay as they are for long come last. */
+    for (int is_urgent = 1; is_urgent >= 0; is_urgent--)
+        for (struct entry *entry = finder->entries; entry; entry = entry->next) {
+            if (!entry->pauses || entry->hold <= HOLD_STOPPED || entry->is_gone ||
+                entry->read_round == finder->round || (entry->hold == HOLD_STOPPING) != is_urgent ||
+                !finder__may_work(finder, entry->status.real))
+                continue;
+            /* Only a traced process is sure to keep its number. */
+            if (!finder__read(finder, entry) || entry->is_killed) {
+                entry->hold = HOLD_STOPPED;
+                continue;
+            }
+            finder__stop(entry);
+            finder__read(finder, entry);
+        }
+}
+
+/* Returns when it should be called again. */
+static uint64_t release_unwanted(struct finder *finder)
+{
+    uint64_t wait_ms = UINT64_MAX;
+
+    finder__renew_shares(finder);
+    for (struct entry *entry = finder->entries; entry; entry = entry->next) {
+        if (!entry->hold)
+            continue;
+        const bool is_unwanted = !entry->pauses || entry->is_gone;
+        if (is_unwanted)
+            finder__release(entry);
+        wait_ms = MIN(wait_ms, is_unwanted || entry->hold >= HOLD_BORROWED ? LIMIT_FINDER_RETRY_MS
+                                                                           : LIMIT_FINDER_WATCH_MS);
+    }
+    /* The parent learns of the end of a traced process only after the tracer has. */
+    while (wait_ms != UINT64_MAX && waitpid(-1, NULL, WNOHANG | __WALL) > 0)
+        if (!finder__may_work(finder, 0))
+            return 0;
+    return wait_ms == UINT64_MAX ? wait_ms : clock_ms() + wait_ms;
+}
+
+int finder_round(struct finder *finder, const struct finder_mount *mount, struct finder_job *jobs,
+                 size_t count)
+{
+    finder->round++;
+    finder->device = mount->device;
+    finder->is_behind = false;
+    const bool searches = take_verdicts(finder, jobs, count);
+    complete_stops(finder);
+    if (searches) {
+        finder__take_census(finder);
+        finder__search_descriptors(finder, mount);
+        advance_jobs(finder);
+    }
+    finder__sweep(finder, finder->job_count == 0);
+    uint64_t due_ms = release_unwanted(finder);
+    const uint64_t now_ms = clock_ms();
+    for (size_t i = 0; i < count; i++) {
+        const struct job *job = find_job(finder, finder->job_count, &jobs[i].fence);
+        const enum fence_verdict verdict = jobs[i].verdict;
+        if (job)
+            jobs[i] = job->shown;
+        else
+            jobs[i] = (struct finder_job){.fence = jobs[i].fence};
+        jobs[i].verdict = verdict;
+        if (verdict != FENCE_RUN)
+            due_ms = MIN(due_ms, job ? job->due_ms : now_ms + LIMIT_FINDER_WATCH_MS);
+    }
+    return due_ms == UINT64_MAX ? -1 : (int)(MAX(due_ms, now_ms) - now_ms);
+}

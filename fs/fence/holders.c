@@ -1,0 +1,305 @@
+/*
+ * Decides which processes hold the lock of a fence.
+ *
+ * A claim belongs to a handle, which the kernel knows as an open file description. Waiters have the
+ * same file open. kcmp(2) tells which descriptors share a description, but not which handle that
+ * is. So descriptions are matched to the node's rows by elimination: a row gets the only unmatched
+ * one that its locker has, or else its opener, or else that no process older than its opener has.
+ * Where several remain, a process is a holder only if it would be one in each case.
+ */
+#include <linux/kcmp.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+#include "finder_internal.h"
+
+/* Descriptions are numbered from 1. */
+struct description {
+    const struct entry *oldest; /* of the processes that have it */
+    bool is_matched;
+    bool is_possible;            /* it may be that of the present job */
+    const struct entry *counted; /* the last process for which it was counted */
+};
+
+enum evidence { BY_LOCKER, BY_OPENER, BY_AGE };
+
+void finder__reach(struct walk *walk, struct entry *entry)
+{
+    if (!entry || entry->walk == walk->number)
+        return;
+    entry->walk = walk->number;
+    entry->next_in_walk = NULL;
+    *(walk->last ? &walk->last->next_in_walk : &walk->first) = entry;
+    walk->last = entry;
+}
+
+/* Returns how many descriptors come before those of this inode and process. */
+static size_t count_before(const struct descriptor *all, size_t count, uint64_t inode, uint32_t pid)
+{
+    size_t low = 0;
+
+    while (low < count) {
+        const size_t middle = (low + count) / 2;
+        if (all[middle].inode < inode ||
+            (all[middle].inode == inode && all[middle].entry->pid < pid))
+            low = middle + 1;
+        else
+            count = middle;
+    }
+    return low;
+}
+
+static bool is_process(const struct entry *entry, struct process_id id)
+{
+    return entry->pid == id.pid && entry->stat.process.start == id.start;
+}
+
+/* Returns the open descriptor of a process after `last`, or its first one. */
+static const struct descriptor *next_of(const struct matching *matching, struct process_id id,
+                                        const struct descriptor *last)
+{
+    const struct descriptor *all = matching->descriptors;
+    size_t i = last ? (size_t)(last - all) + 1
+                    : count_before(all, matching->count, matching->inode, id.pid);
+
+    for (; i < matching->count && is_process(all[i].entry, id); i++)
+        if (all[i].fd != FD_CLOSED)
+            return &all[i];
+    return NULL;
+}
+
+/* 0: the same description; 1: less; 2: greater; -1: an error. */
+static long compare(const struct descriptor *a, const struct descriptor *b)
+{
+    return syscall(SYS_kcmp, a->entry->task, b->entry->task, KCMP_FILE, (unsigned long)a->fd,
+                   (unsigned long)b->fd);
+}
+
+/* `samples` has one descriptor of each description, in the order of kcmp(2). */
+static void describe(struct matching *matching, struct descriptor *descriptor,
+                     struct descriptor *samples)
+{
+    const struct entry *entry = descriptor->entry;
+    size_t low = 0;
+
+    if (compare(descriptor, descriptor) != 0)
+        return;
+    for (size_t high = matching->description_count; low < high;) {
+        const size_t middle = (low + high) / 2;
+        const long order = compare(descriptor, &samples[middle]);
+        if (order == 0) {
+            descriptor->description = samples[middle].description;
+            const struct entry **oldest = &matching->descriptions[descriptor->description].oldest;
+            if (!finder__is_older(*oldest,
+                                  (struct process_id){entry->pid, entry->stat.process.start}))
+                *oldest = entry;
+            return;
+        }
+        matching->is_split |= order < 0;
+        if (order == 1)
+            high = middle;
+        else
+            low = middle + 1;
+    }
+    memmove(samples + low + 1, samples + low,
+            (matching->description_count - low) * sizeof *samples);
+    descriptor->description = ++matching->description_count;
+    matching->descriptions[descriptor->description].oldest = entry;
+    samples[low] = *descriptor;
+}
+
+/* Returns the unmatched description of a process: 0 if it has none, UINT32_MAX if several. */
+static uint32_t unmatched_of(const struct matching *matching, struct process_id id)
+{
+    uint32_t only = 0;
+
+    for (const struct descriptor *at = NULL;
+         only != UINT32_MAX && (at = next_of(matching, id, at));)
+        if (!matching->descriptions[at->description].is_matched && at->description != only)
+            only = only ? UINT32_MAX : at->description;
+    return only;
+}
+
+static bool match_row(struct matching *matching, struct row *row, enum evidence evidence)
+{
+    uint32_t only = unmatched_of(matching, row->file.locker);
+
+    if (evidence >= BY_OPENER && (!only || only == UINT32_MAX)) {
+        const uint32_t of_opener = unmatched_of(matching, row->file.opener);
+        only = of_opener ? of_opener : only;
+    }
+    if (evidence == BY_AGE && !only)
+        for (uint32_t i = 1; i <= matching->description_count && only != UINT32_MAX; i++)
+            if (!matching->descriptions[i].is_matched &&
+                !finder__is_older(matching->descriptions[i].oldest, row->file.opener))
+                only = only ? UINT32_MAX : i;
+    if (!only || only == UINT32_MAX)
+        return false;
+    row->description = only;
+    matching->descriptions[only].is_matched = true;
+    return true;
+}
+
+/* If two rows fit one description, that with the milder verdict gets it. */
+static bool match_rows(struct matching *matching, enum evidence evidence)
+{
+    bool has_matched = false;
+
+    for (enum fence_verdict verdict = FENCE_RUN; verdict <= FENCE_KILL; verdict++)
+        for (size_t i = 0; i < matching->row_count; i++)
+            if (matching->rows[i].verdict == verdict && !matching->rows[i].description)
+                has_matched |= match_row(matching, &matching->rows[i], evidence);
+    return has_matched;
+}
+
+static void match(struct finder *finder, uint64_t inode, struct matching *matching)
+{
+    const size_t first = count_before(finder->descriptors, finder->descriptor_count, inode, 0);
+    const size_t count =
+        count_before(finder->descriptors, finder->descriptor_count, inode, UINT32_MAX) - first;
+    const size_t first_row = finder__first_row(finder, inode);
+    struct descriptor *samples = calloc(count + 1, sizeof *samples);
+
+    free(matching->descriptions);
+    *matching = (struct matching){
+        .inode = inode, .descriptions = calloc(count + 1, sizeof *matching->descriptions)};
+    matching->is_unsteady = !samples || !matching->descriptions;
+    if (count && !matching->is_unsteady) {
+        matching->descriptors = finder->descriptors + first;
+        matching->count = count;
+        matching->descriptions[0].is_matched = true;
+        matching->rows = finder->rows + first_row;
+        for (size_t i = first_row; i < finder->row_count && finder->rows[i].file.inode == inode;
+             i++)
+            matching->rows[matching->row_count++].description = 0;
+    }
+    for (size_t i = 0; i < matching->count; i++) {
+        struct descriptor *descriptor = &matching->descriptors[i];
+        struct entry *entry = descriptor->entry;
+        descriptor->description = 0;
+        if (finder__refresh(finder, entry) && !entry->status.is_in_exec &&
+            finder__is_still_open(finder, descriptor)) {
+            describe(matching, descriptor, samples);
+            continue;
+        }
+        /* The file may have moved to another number, or to a new child. */
+        descriptor->fd = FD_CLOSED;
+        entry->searched_round = entry->searching_round = 0;
+        matching->is_unsteady = true;
+    }
+    free(samples);
+    for (enum evidence evidence = BY_LOCKER; evidence <= BY_AGE; evidence++)
+        for (int pass = 0; pass < LIMIT_FINDER_PASSES; pass++)
+            if (!match_rows(matching, evidence))
+                break;
+}
+
+/* Marks the descriptions that may be the job's. Returns how many of them make a holder. */
+static uint32_t mark_possible(struct matching *matching, const struct row *own)
+{
+    const struct process_id witness =
+        unmatched_of(matching, own->file.locker) ? own->file.locker : own->file.opener;
+    const bool has_witness = !own->description && unmatched_of(matching, witness);
+    uint32_t possible = 0;
+    uint32_t alike = 0;
+
+    for (uint32_t i = 0; i <= matching->description_count; i++) {
+        struct description *description = &matching->descriptions[i];
+        description->counted = NULL;
+        description->is_possible =
+            own->description ? i == own->description : !has_witness && !description->is_matched;
+    }
+    for (const struct descriptor *at = NULL; has_witness && (at = next_of(matching, witness, at));)
+        matching->descriptions[at->description].is_possible =
+            !matching->descriptions[at->description].is_matched;
+    for (uint32_t i = 1; i <= matching->description_count; i++)
+        possible += matching->descriptions[i].is_possible;
+    /* Holders of a shared lock need not be told apart if all get the same verdict. */
+    for (size_t i = 0; i < matching->row_count; i++) {
+        if (!matching->rows[i].description && matching->rows[i].verdict != own->verdict)
+            return possible;
+        alike += !matching->rows[i].description;
+    }
+    return alike >= possible ? 1 : possible;
+}
+
+static void reach_sharers(const struct job *job, struct matching *matching, struct walk *walk)
+{
+    const struct process_id opener = job->shown.fence.processes[FENCE_OPENER_AT];
+    const struct process_id locker = job->shown.fence.processes[FENCE_LOCKER_AT];
+    const struct row *own = NULL;
+    size_t of_opener = 0;
+    uint32_t count = 0;
+
+    for (size_t i = 0; i < matching->row_count; i++) {
+        of_opener += matching->rows[i].file.opener.pid == opener.pid;
+        if (matching->rows[i].file.handle == job->shown.fence.handle)
+            own = &matching->rows[i];
+    }
+    if (!own)
+        return;
+    /* Elimination is sound only when all descriptors are known. */
+    const bool is_sound =
+        job->was_searched &&
+        (!matching->is_split || next_of(matching, locker, NULL) || next_of(matching, opener, NULL));
+    const uint32_t needed = mark_possible(matching, own);
+    for (size_t i = 0; i < matching->count; i++) {
+        const struct descriptor *descriptor = &matching->descriptors[i];
+        struct description *description = &matching->descriptions[descriptor->description];
+        struct entry *entry = descriptor->entry;
+        const bool is_locker = is_process(entry, locker);
+        const bool is_evident =
+            is_locker || matching->row_count == 1 || (of_opener == 1 && is_process(entry, opener));
+        if (i > 0 && entry != descriptor[-1].entry)
+            count = 0;
+        if (descriptor->fd == FD_CLOSED || (!is_locker && finder__is_older(entry, opener)))
+            continue;
+        count += description->is_possible && description->counted != entry;
+        description->counted = entry;
+        if (descriptor->description ? count && count >= needed && (is_sound || is_evident)
+                                    : is_evident)
+            finder__reach(walk, entry);
+    }
+}
+
+bool finder__reach_holders(struct finder *finder, const struct job *job, struct matching *matching,
+                           struct walk *walk)
+{
+    const struct fence *fence = &job->shown.fence;
+    const struct process_id locker_id = fence->processes[FENCE_LOCKER_AT];
+    struct entry *opener = finder__find(finder, fence->processes[FENCE_OPENER_AT]);
+    struct entry *locker = finder__find(finder, locker_id);
+
+    switch (fence->kind) {
+    case FENCE_LOCKFILE:
+        for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+            finder__reach(walk, finder__find(finder, fence->processes[i]));
+        return true;
+    case FENCE_COMMAND:
+        /* The guards count as reached, so that no process group brings them in. */
+        if (locker)
+            locker->walk = walk->number;
+        if (opener)
+            opener->walk = walk->number;
+        for (struct entry *child = opener ? opener->children : NULL; child;
+             child = child->next_child)
+            if (!finder__is_older(child, locker_id))
+                finder__reach(walk, child);
+        return true;
+    case FENCE_LOCKER:
+    case FENCE_OPEN_FILE:
+        if (matching->inode != fence->inode)
+            match(finder, fence->inode, matching);
+        if (locker && locker->is_opaque)
+            finder__reach(walk, locker);
+        if (finder__needs_descriptors(finder, fence))
+            reach_sharers(job, matching, walk);
+        else if (next_of(matching, locker_id, NULL))
+            finder__reach(walk, locker);
+        return !matching->is_unsteady && !matching->is_split;
+    default:
+        return true; /* a later version may know more kinds */
+    }
+}

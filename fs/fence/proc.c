@@ -1,0 +1,218 @@
+/* Reads processes from /proc. See proc.h. */
+#include "proc.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+/* By how many ticks this time namespace shifts the start times in /proc. */
+static int64_t start_shift;
+
+bool process_correct_start_times(void)
+{
+    static const char clock[] = "boottime";
+    char text[256];
+    char ours[64] = "";
+    char of_children[64] = "";
+    size_t len;
+
+    /* A kernel without the file has no time namespaces. The offsets are those of the namespace that
+     * children are given, which must be our own, too. */
+    if (proc_read_file("/proc/self/timens_offsets", text, sizeof text, &len) != 0)
+        return true;
+    if (readlink("/proc/self/ns/time", ours, sizeof ours - 1) < 0 ||
+        readlink("/proc/self/ns/time_for_children", of_children, sizeof of_children - 1) < 0 ||
+        strcmp(ours, of_children) != 0)
+        return false;
+    char *offset = strstr(text, clock);
+    if (offset == NULL)
+        return false;
+    int64_t seconds = strtoll(offset + strlen(clock), &offset, 10);
+    int64_t nanoseconds = strtoll(offset, NULL, 10);
+    int64_t ticks_per_second = sysconf(_SC_CLK_TCK);
+    int64_t tick_ns = 1000000000 / ticks_per_second;
+    if (nanoseconds % tick_ns != 0)
+        return false;
+    start_shift = seconds * ticks_per_second + nanoseconds / tick_ns;
+    return true;
+}
+
+/* The fields of /proc/PID/stat, counted from 1 as proc(5) does. */
+enum {
+    FIELD_STATE = 3,
+    FIELD_PARENT = 4,
+    FIELD_GROUP = 5,
+    FIELD_SESSION = 6,
+    FIELD_TERMINAL = 7,
+    FIELD_FLAGS = 9,
+    FIELD_THREADS = 20,
+    FIELD_START = 22,
+    FIELD_IGNORED = 33,
+};
+
+int proc_read_stat(uint32_t pid, struct proc_stat *ret_status)
+{
+    struct proc_stat status = {.process.pid = pid};
+    char text[1024];
+    size_t len;
+
+    int error = proc_read(pid, "stat", text, sizeof text, &len);
+    if (error != 0)
+        return error;
+    /* The name may contain any character, but later fields have no ')', so the last one ends it. */
+    const char *open = memchr(text, '(', len);
+    const char *close = memrchr(text, ')', len);
+    if (open == NULL || close == NULL || close < open)
+        return -EPROTO;
+    size_t comm_len = (size_t)(close - open) - 1;
+    if (comm_len > LIMIT_COMM_BYTES)
+        comm_len = LIMIT_COMM_BYTES;
+    memcpy(status.process.comm, open + 1, comm_len);
+
+    const char *cursor = close + 1;
+    uint64_t fields[FIELD_IGNORED + 1];
+    for (int field = FIELD_STATE; field <= FIELD_IGNORED; field++) {
+        if (*cursor != ' ')
+            return -EPROTO;
+        cursor++;
+        fields[field] = field == FIELD_STATE ? (uint8_t)*cursor : proc_number(&cursor);
+        while (*cursor != ' ' && *cursor != '\n' && *cursor != '\0')
+            cursor++;
+    }
+    status.state = (char)fields[FIELD_STATE];
+    status.parent = (uint32_t)fields[FIELD_PARENT];
+    status.group = (uint32_t)fields[FIELD_GROUP];
+    status.session = fields[FIELD_SESSION];
+    status.terminal = fields[FIELD_TERMINAL];
+    status.flags = fields[FIELD_FLAGS];
+    status.threads = fields[FIELD_THREADS];
+    status.process.start = fields[FIELD_START] - (uint64_t)start_shift;
+    status.ignored_signals = fields[FIELD_IGNORED];
+    *ret_status = status;
+    return 0;
+}
+
+uint64_t proc_number(const char **cursor)
+{
+    uint64_t number = 0;
+
+    for (; **cursor >= '0' && **cursor <= '9'; (*cursor)++)
+        number = 10 * number + (uint64_t)(**cursor - '0');
+    return number;
+}
+
+int proc_read(uint32_t pid, const char *name, char *buffer, size_t size, size_t *ret_len)
+{
+    char path[PROC_PATH_BYTES];
+
+    proc_path(pid, name, path);
+    int error = proc_read_file(path, buffer, size, ret_len);
+    return error == -ENOENT ? -ESRCH : error;
+}
+
+void proc_path(uint32_t pid, const char *name, char *ret_path)
+{
+    char digits[10];
+    size_t count = 0;
+
+    do {
+        digits[count++] = (char)('0' + pid % 10);
+        pid /= 10;
+    } while (pid > 0);
+    char *end = stpcpy(ret_path, "/proc/");
+    while (count > 0)
+        *end++ = digits[--count];
+    *end++ = '/';
+    assert((size_t)(end - ret_path) + strlen(name) < PROC_PATH_BYTES);
+    strcpy(end, name);
+}
+
+int proc_read_file(const char *path, char *buffer, size_t size, size_t *ret_len)
+{
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    ssize_t len = read(fd, buffer, size - 1);
+    int error = len < 0 ? -errno : 0;
+    close(fd);
+    if (error != 0)
+        return error;
+    buffer[len] = '\0';
+    *ret_len = (size_t)len;
+    return 0;
+}
+
+bool proc_has_ended(const struct proc_stat *status)
+{
+    /* A process whose first thread has ended looks like a zombie while its other threads work. */
+    return (status->state == 'Z' || status->state == 'X') && status->threads <= 1;
+}
+
+bool proc_is_interactive(const struct proc_stat *status)
+{
+    return status->terminal != 0 && (status->ignored_signals & SIGNAL_BIT(SIGTSTP)) != 0;
+}
+
+/* Returns "" if there is no such line. A newline in the name of the process is escaped, so the name
+ * cannot pose as a line. */
+static const char *value_of(const char *text, const char *key)
+{
+    const char *found = strstr(text, key);
+
+    return found == NULL ? "" : found + strlen(key) + strspn(found + strlen(key), " \t");
+}
+
+static uint32_t number_of(const char *text, const char *key, int column)
+{
+    const char *cursor = value_of(text, key);
+    uint64_t number = proc_number(&cursor);
+
+    while (column-- > 0 && *cursor++ == '\t')
+        number = proc_number(&cursor);
+    return (uint32_t)number;
+}
+
+int proc_read_status(uint32_t tid, struct proc_status *ret_status)
+{
+    char text[16 << 10]; /* the user's groups come before the memory */
+    size_t len;
+
+    const int error = proc_read(tid, "status", text, sizeof text, &len);
+    if (error != 0)
+        return error;
+    *ret_status = (struct proc_status){.state = *value_of(text, "\nState:"),
+                                       .pid = number_of(text, "\nTgid:", 0),
+                                       .parent = number_of(text, "\nPPid:", 0),
+                                       .tracer = number_of(text, "\nTracerPid:", 0),
+                                       .real = number_of(text, "\nUid:", 0),
+                                       .saved = number_of(text, "\nUid:", 2),
+                                       .is_in_exec = *value_of(text, "\nVmExe:") == '0' &&
+                                                     *value_of(text, "\nVmLib:") == '0'};
+    return ret_status->pid != 0 ? 0 : -ESRCH;
+}
+
+DIR *proc_list(uint32_t pid, const char *name)
+{
+    char path[PROC_PATH_BYTES];
+
+    proc_path(pid, name, path);
+    return opendir(path);
+}
+
+const struct dirent *proc_next(DIR *directory, uint32_t *ret_number)
+{
+    if (directory == NULL)
+        return NULL;
+    for (const struct dirent *entry; (entry = readdir(directory)) != NULL;) {
+        const char *cursor = entry->d_name;
+        *ret_number = (uint32_t)proc_number(&cursor);
+        if (*cursor == '\0')
+            return entry;
+    }
+    closedir(directory);
+    return NULL;
+}

@@ -1,0 +1,66 @@
+/* Reads processes from /proc, for the daemon and the tool. Functions that return an int return 0 or
+ * a negative errno: -ESRCH if there is no such process, or if /proc hides it. */
+#ifndef FS_FENCE_PROC_H
+#define FS_FENCE_PROC_H
+
+#include <dirent.h>
+
+#include "fs/wire/command.h"
+
+#define SIGNAL_BIT(number) (UINT64_C(1) << ((number)-1))
+
+/* Call this first. /proc shows start times relative to the reader's time namespace. This removes
+ * that offset, so that a daemon in another time namespace still recognizes the processes of earlier
+ * claims. False if the offset cannot be found. */
+bool process_correct_start_times(void);
+
+/* The fields of /proc/PID/stat that are used. */
+struct proc_stat {
+    struct process process;
+    uint32_t parent;
+    uint32_t group;
+    char state;
+    uint64_t flags;
+    uint64_t threads;
+    uint64_t session;
+    uint64_t terminal;
+    uint64_t ignored_signals;
+};
+
+int proc_read_stat(uint32_t pid, struct proc_stat *ret_status);
+/* Whether all threads have ended, so that the process only waits to be reaped. */
+bool proc_has_ended(const struct proc_stat *status);
+/* Whether it has a terminal and ignores SIGTSTP, as a shell with job control does. */
+bool proc_is_interactive(const struct proc_stat *status);
+
+/* The fields of /proc/PID/status that are used. Reading that file never waits for the process. */
+struct proc_status {
+    char state;
+    uint32_t pid; /* of the process, if a thread was read */
+    uint32_t parent;
+    uint32_t tracer;
+    /* The two users who may send signals to the process, besides root. */
+    uint32_t real;
+    uint32_t saved;
+    /* The process is between two programs. There it closes descriptors, which can wait for a
+     * filesystem, and holds a lock for which kcmp(2) and much of /proc/PID wait. */
+    bool is_in_exec;
+};
+
+int proc_read_status(uint32_t tid, struct proc_status *ret_status);
+
+enum { PROC_PATH_BYTES = 48 };
+void proc_path(uint32_t pid, const char *name, char *ret_path);
+/* These read the beginning of a file, or of /proc/PID/`name`, as a NUL-terminated string. */
+int proc_read_file(const char *path, char *buffer, size_t size, size_t *ret_len);
+int proc_read(uint32_t pid, const char *name, char *buffer, size_t size, size_t *ret_len);
+/* Parses decimal digits, and moves the cursor behind them. */
+uint64_t proc_number(const char **cursor);
+
+/* Opens the directory /proc/PID/`name`. */
+DIR *proc_list(uint32_t pid, const char *name);
+/* Returns the next entry whose name is a number. At the end it closes the directory, and returns
+ * NULL. A `directory` of NULL is empty. */
+const struct dirent *proc_next(DIR *directory, uint32_t *ret_number);
+
+#endif
