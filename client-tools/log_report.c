@@ -120,6 +120,8 @@ static const struct sentence {
      "{path}: its holder[ {who}] was declared dead[ by {by}]" DETAILS},
     {"lockfile_removed", "lease", "LOST",
      "{path}" HELD ", a lockfile: {why}[; set aside as {value}]"},
+    {"lockfile_removed", "killed", "LOST",
+     "{path}" HELD ", a lockfile: its job was killed[; set aside as {value}]"},
     {"lockfile_removed", NULL, "BROKEN", "{path}[ by {by}], a lockfile[ of {who}]"},
     {"kept", NULL, "locked", "{path} by hand[ by {who}][ for {value_ms}]" DETAILS},
     {"ran", NULL, "ran", "{path}: {outcome}[ after {held}][, {who}]" DETAILS},

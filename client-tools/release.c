@@ -22,7 +22,8 @@ static const char help[] =
     "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
     "not notice at once: only a resource that compares tokens is safe from\n"
     "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
-    "A lockfile, or a lock of 'lockfs lock', ends at once, and nobody is told.\n"
+    "Where fencing is on, they are killed first. A lockfile that is not fenced, or a\n"
+    "lock of 'lockfs lock', ends at once, and nobody is told.\n"
     "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
     "If a holder's machine does not answer, the lock is free only after its TTL and\n"
     "delay. This command waits if that is a minute at most, and says how long it is.\n"
@@ -66,7 +67,8 @@ struct breaking {
     int holders;
     uint64_t *tokens; /* in ascending order, as `holders` lists them */
     size_t count;
-    uint64_t ttl_ms; /* the longest of their TTLs */
+    uint64_t lockfile; /* the inode number of a revoked lockfile; 0: none */
+    uint64_t ttl_ms;   /* the longest of their TTLs */
     bool is_delayed;
     const char *advice; /* about the ordinary file at PATH that was not removed; NULL: none */
     char node[80];      /* where one of them is still held; empty: all have ended */
@@ -216,9 +218,8 @@ static int revoke_claim(struct breaking *breaking, uint64_t token)
     return 0;
 }
 
-/* Removes a file of the `kind` LOCKFS_LOCKFILE or LOCKFS_IDLE_FILE. Returns 0 or a negative errno;
- * -ENODATA if there is no such file by then. */
-static int remove_file(struct breaking *breaking, __u64 kind)
+/* Finds the inode number of PATH. Returns 0 or a negative errno; -ENODATA if there is no file. */
+static int find_inode(const struct breaking *breaking, uint64_t *ret_inode)
 {
     char path[PATH_MAX];
     struct stat status;
@@ -227,8 +228,28 @@ static int remove_file(struct breaking *breaking, __u64 kind)
         return -ENAMETOOLONG;
     if (lstat(path, &status) != 0)
         return errno == ENOENT ? -ENODATA : -errno;
-    __u64 argument = status.st_ino | kind;
-    const int error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
+    *ret_inode = status.st_ino;
+    return 0;
+}
+
+/* Removes or revokes a file of the `kind` LOCKFS_LOCKFILE or LOCKFS_IDLE_FILE. Returns 0 or a
+ * negative errno; -ENODATA if there is no such file by then. */
+static int remove_file(struct breaking *breaking, __u64 kind)
+{
+    uint64_t inode = 0;
+    int error = find_inode(breaking, &inode);
+
+    if (error != 0)
+        return error;
+    __u64 argument = inode | kind;
+    if (kind == LOCKFS_LOCKFILE) {
+        error = revoke_claim(breaking, argument);
+        breaking->lockfile = error == 0 && breaking->ttl_ms != 0 ? inode : 0;
+        /* A daemon of release 0.9.0 takes the argument for a token. */
+        if (error != -ENODATA && (error != -EPERM || breaking->options->dead))
+            return error;
+    }
+    error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
     if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->place))
         breaking->advice = place_advice(&breaking->place, false);
     if (error == 0 && kind == LOCKFS_IDLE_FILE)
@@ -298,6 +319,15 @@ static int compare_tokens(const void *a, const void *b)
     return (*first > *second) - (*first < *second);
 }
 
+/* The next holder's lockfile has another inode number. */
+static bool is_revoked_lockfile(const struct breaking *breaking, const struct row *row)
+{
+    uint64_t inode = breaking->lockfile;
+
+    return inode != 0 && row_is_lockfile(row) && row_is_of(row, &breaking->place) &&
+           find_inode(breaking, &inode) != -ENODATA && inode == breaking->lockfile;
+}
+
 /* Finds out whether a revoked claim or a delay is left. Returns 0 or a negative errno. */
 static int look(struct breaking *breaking)
 {
@@ -315,8 +345,8 @@ static int look(struct breaking *breaking)
         const uint64_t token = token_of(row);
         if (is_delay(row) && row_is_of(row, &breaking->place))
             breaking->is_delayed = true;
-        if (bsearch(&token, breaking->tokens, breaking->count, sizeof token, compare_tokens) !=
-            NULL) {
+        if (is_revoked_lockfile(breaking, row) || bsearch(&token, breaking->tokens, breaking->count,
+                                                          sizeof token, compare_tokens) != NULL) {
             snprintf(breaking->node, sizeof breaking->node, "%s", row->columns[COLUMN_NODE]);
             snprintf(breaking->holder, sizeof breaking->holder, "%s, user %s",
                      row->columns[COLUMN_COMMAND], row_user(row));
@@ -354,8 +384,9 @@ static int end_as_dead(struct breaking *breaking)
 
     if (error != -EBUSY)
         return error;
-    for (size_t i = 0; i < breaking->count; i++) {
-        __u64 argument = breaking->tokens[i];
+    for (size_t i = 0; i < breaking->count + (breaking->lockfile != 0); i++) {
+        __u64 argument =
+            i < breaking->count ? breaking->tokens[i] : breaking->lockfile | LOCKFS_LOCKFILE;
         if (ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) != 0 && errno != ENODATA)
             return -errno;
     }
@@ -368,7 +399,9 @@ static uint64_t longest_wait_ms(const struct breaking *breaking)
     char text[32];
     uint64_t delay_ms;
 
-    if (setting_read(&breaking->place, "delay", text, sizeof text) != 0 ||
+    /* The lifetime of a lockfile includes the delay. */
+    if (breaking->lockfile != 0 ||
+        setting_read(&breaking->place, "delay", text, sizeof text) != 0 ||
         !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))
         delay_ms = 0;
     return (breaking->is_delayed && breaking->node[0] == '\0' ? 0 : breaking->ttl_ms) + delay_ms;

@@ -43,7 +43,8 @@
 #define LOCKFS_IOC_FORCE _IOW('L', 4, __u64)
 
 /* On `holders`, LOCKFS_IOC_FORCE with this bit and an inode number removes that lockfile. Its owner
- * may do so, too. ENODATA: it is no lockfile. */
+ * may do so, too. ENODATA: it is no lockfile. One whose holder is fenced is revoked first, like a
+ * claim, so LOCKFS_IOC_REVOKE and LOCKFS_IOC_DEAD take this argument as well. */
 #define LOCKFS_LOCKFILE ((__u64)1 << 63)
 /* With these bits instead, it removes an empty file that is no lockfile, has one name, and is
  * neither locked, waited for nor delayed. Outside the root it must have been locked, or be named

@@ -87,12 +87,17 @@ void node_list_losers(const struct node *node, node_note_loser *note, void *cont
 void node_add_loser(struct node *node, const struct node_loser *loser);
 /* The same for a process of NODE_ACTION_SAVE_LOSER. */
 void node_add_lock_loser(struct node *node, const struct lock_loser *loser);
+/* The same for a FENCE_LOCKFILE of the last daemon of this boot. START publishes it with its old
+ * id, in any row. It is compared with the lock table before the first NODE_ACTION_FENCE_LEASE. */
+void node_add_fence(struct node *node, const struct fence *fence);
 
 /* Bytes of the log that must stay free for releasing what is held and requested. */
 uint64_t node_log_reserve(const struct node *node);
 
 /* The number of claims that this node holds, for which a drain waits. */
 uint32_t node_claims_held(const struct node *node);
+/* The same for fenced lockfiles. */
+uint32_t node_lockfiles_held(const struct node *node);
 
 /* Snapshots: the state after the last applied entry, as a sequence of records. */
 

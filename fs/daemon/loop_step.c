@@ -357,9 +357,16 @@ void loop__answer_task(struct daemon *daemon, uint64_t handle, bool failed, cons
     daemon->turn_end_wanted = true;
 }
 
+void loop__end_lockfile_jobs(struct daemon *daemon)
+{
+    if (daemon->node && node_lockfiles_held(daemon->node))
+        loop__step(daemon, &(struct node_event){.type = NODE_EVENT_QUIT});
+}
+
 void loop__stop_as_removed(struct daemon *daemon)
 {
     report_error("%s", loop__removed);
+    loop__end_lockfile_jobs(daemon);
     daemon->cluster.removed = true;
     loop__store_cluster_later(daemon);
     loop__stop(daemon, EXIT_REMOVED);

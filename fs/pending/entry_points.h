@@ -10,6 +10,10 @@ void requests_answer_granted(struct requests *requests);
 void requests_process_ended(struct requests *requests, const struct process *process);
 /* Tells the session the TTLs of all claims that are held or requested. */
 void requests_note_ttls(struct requests *requests);
+/* Has the jobs of all fenced lockfiles killed, unless nothing can expire without this node. */
+void requests_end_lockfile_jobs(struct requests *requests);
+/* Counts up to `most` of the fenced lockfiles for which a drain waits. */
+uint32_t requests_count_lockfile_jobs(const struct requests *requests, uint32_t most);
 /* Handles NODE_EVENT_FENCED. */
 void requests_fenced(struct requests *requests, const struct fence_report *report);
 /* Makes each handle whose lease and grace have run out lose its claims. Returns how many handles

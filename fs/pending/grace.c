@@ -166,6 +166,8 @@ static void job_killed(struct requests *requests, const struct fence_report *rep
 {
     const struct fence_record *record = requests__fence_at(requests, report->row);
     requests__set_job_state(requests, report->row, JOB_KILLED);
+    if (record->fence.kind == FENCE_LOCKFILE && record->uses)
+        requests__lockfile_job_killed(requests, record->fence.handle);
     if (record->fence.kind == FENCE_LOCKFILE || !record->uses)
         return;
     struct handle *handle = requests__handle(requests, record->fence.handle);
@@ -179,6 +181,8 @@ static void job_killed(struct requests *requests, const struct fence_report *rep
 
 void requests_fenced(struct requests *requests, const struct fence_report *report)
 {
+    if (report->outcome == FENCE_KILLED)
+        requests__note_killed(requests, report);
     if (!report->row || report->row > requests->fences.records.touched)
         return;
     const struct fence_record *record = requests__fence_at(requests, report->row);

@@ -1,8 +1,8 @@
 /*
  * Watches the processes that hold or have lost the lockfiles of this node, and reports when the
- * last one of a lockfile has ended (rule C21).
+ * last one of a lockfile has ended (rule C21). The same report confirms a revocation (rule C30).
  *
- * Everything here follows from the lock table, so it is neither mirrored nor saved. The processes
+ * The watches follow from the lock table, so they are neither mirrored nor saved. The processes
  * of a holder are watched one after another, beginning with the script, which usually ends last.
  */
 #include <assert.h>
@@ -95,7 +95,9 @@ static void watch_new_holders(struct requests *requests)
             slab_take(&watches->slots);
         stop(watches, holder.slot);
         *watch_at(watches, holder.slot) = (struct holder_watch){
-            .holder = id, .left = holder.is_of_last_boot ? LIMIT_HOLDER_PROCESSES : 0};
+            .holder = id,
+            .confirms = holder.is_revoked,
+            .left = holder.is_of_last_boot && !holder.is_revoked ? LIMIT_HOLDER_PROCESSES : 0};
         watch_next_process(requests, &holder);
     }
 }
@@ -124,6 +126,51 @@ static bool is_kept_open(const struct requests *requests, const struct holder_vi
                                              inode_lock_name(holder->lock_number, name));
 }
 
+void requests__note_killed(struct requests *requests, const struct fence_report *report)
+{
+    struct pending_part *pending = requests->pending;
+    for (uint32_t i = 0; i < report->named && i < LIMIT_FENCE_NAMED; i++)
+        recent_put(&pending->killed_processes,
+                   process_hash(report->processes[i].pid, report->processes[i].start));
+    if (report->count)
+        pending->exits_due_ms = requests->step->now_ms + LIMIT_FENCE_EXIT_MS;
+    pending->holder_watches.report_ms = 0;
+}
+
+static enum holder_ending ending_of(const struct requests *requests,
+                                    const struct holder_view *holder)
+{
+    if (watch_at(&requests->pending->holder_watches, holder->slot)->confirms)
+        return ENDING_STOPPED;
+    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+        if (recent_has(&requests->pending->killed_processes,
+                       process_hash(holder->processes[i].pid, holder->processes[i].start)))
+            return ENDING_KILLED;
+    return ENDING_EXITED;
+}
+
+/* The end of a process may be seen before the fencer reports that it has killed it. The fencer also
+ * kills by itself, but only when a lease is nearly over. */
+static bool may_kill_be_unreported(const struct requests *requests)
+{
+    const uint64_t lease_ms = session_shortest_lease_ms(requests->session);
+    const uint32_t period_ms =
+        lease_ms < LIMIT_LOCKFILE_GRACE_MS ? (uint32_t)lease_ms : LIMIT_LOCKFILE_GRACE_MS;
+    return requests->fences.killing ||
+           (requests->fences.records.used &&
+            !session_was_heard_within(requests->session, period_ms / 4 * 3));
+}
+
+static bool may_report(const struct requests *requests, const struct holder_view *holder,
+                       enum holder_ending how)
+{
+    const uint32_t row = requests__lockfile_fence(requests, holder->fence_key);
+    if (how == ENDING_STOPPED)
+        return !row || requests__fence_at(requests, row)->job == JOB_KILLED;
+    return !is_kept_open(requests, holder) &&
+           (how == ENDING_KILLED || !holder->has_lockfile || !may_kill_be_unreported(requests));
+}
+
 /* A watch stays listed until the table has dropped its holder, since a report may be refused. */
 static void report_ends(struct requests *requests)
 {
@@ -140,8 +187,10 @@ static void report_ends(struct requests *requests)
         }
         list_remove(&watches->slots, in_list, &watches->ended, slot);
         list_append(&watches->slots, in_list, &watches->ended, slot);
-        struct command report = {.type = COMMAND_HOLDER_ENDED, .holder_end.id = holder.id};
-        if (!is_kept_open(requests, &holder) && !requests__propose(requests, &report, false))
+        struct command report = {.type = COMMAND_HOLDER_ENDED,
+                                 .holder_end = {holder.id, ending_of(requests, &holder)}};
+        if (may_report(requests, &holder, report.holder_end.how) &&
+            !requests__propose(requests, &report, false))
             watches->report_seq = report.seq;
     }
 }
@@ -161,7 +210,7 @@ void requests__holders_tick(struct requests *requests)
     /* Reports wait for deferred removals. A report may make a lockfile ordinary, and a later daemon
      * continues only the removals of lockfiles. */
     if (!watches->ended.head || requests__is_reporting_holders(requests) ||
-        requests->pending->removals.used)
+        requests->pending->removals.used || requests__are_fences_behind(requests))
         return;
     if (watches->report_ms <= requests->step->now_ms)
         report_ends(requests);

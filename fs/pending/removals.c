@@ -86,6 +86,7 @@ static bool remember(struct requests *requests, const struct node_removal *what)
     index_add(&pending->removals_by_name, hash_number(what->name_id), slot);
     list_append(&pending->removals, in_order, &pending->removals_in_order, slot);
     quota_take(&pending->removal_shares, what->account, 1);
+    requests__give_up_fence(requests, lock_table_fence_of_name(requests->table, what->name_id));
     return true;
 }
 

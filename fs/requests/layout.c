@@ -13,6 +13,12 @@ uint32_t requests_fence_rows(const struct node_limits *limits)
     return 3 * limits->handles + lockfile_holders_max(&limits->table);
 }
 
+static uint32_t fence_memories(const struct node_limits *limits)
+{
+    const uint32_t rows = requests_fence_rows(limits);
+    return rows < LIMIT_FENCE_MEMORIES ? rows : LIMIT_FENCE_MEMORIES;
+}
+
 static void lay_out_view(struct requests *requests, struct arena *arena,
                          const struct node_limits *limits)
 {
@@ -58,6 +64,7 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
                 requests_fence_rows(limits));
     index_layout(&requests->fences.by_key, arena, &requests->fences.records,
                  offsetof(struct fence_record, by_key));
+    recent_layout(&requests->fences.given_up, arena, sizeof(struct recent), fence_memories(limits));
     requests->data = arena_take(arena, LIMIT_FILE_BYTES);
 }
 
@@ -75,6 +82,8 @@ static void lay_out_pending(struct requests *requests, struct arena *arena,
                         offsetof(struct request, by_token));
     chunks_layout(&requests->pending->saved_chunks, arena, CHUNK_DATA_BYTES,
                   limits->pending_bytes / CHUNK_DATA_BYTES);
+    recent_layout(&requests->pending->killed_processes, arena, sizeof(struct recent),
+                  fence_memories(limits));
     struct holder_watches *watches = &requests->pending->holder_watches;
     slab_layout(&watches->slots, arena, sizeof(struct holder_watch),
                 lockfile_holders_max(&limits->table));

@@ -135,6 +135,13 @@ static uint64_t mix_lockfile(const struct lock_table *table, uint64_t digest,
     return mix(digest, hash_bytes(process->pid, process->comm, strlen(process->comm)));
 }
 
+static uint64_t mix_holder_fence(uint64_t digest, const struct holder_fence *fence)
+{
+    digest = mix(mix(digest, fence->key), (uint64_t)fence->ttl_ms << 32 | fence->lifetime_ms);
+    digest = mix(mix(digest, (uint64_t)fence->uid << 32 | fence->breaker), fence->is_broken);
+    return mix(mix(digest, fence->needs_signature), fence->includes_script);
+}
+
 static uint64_t mix_holders(const struct lock_table *table, uint64_t digest)
 {
     for (uint32_t slot = table->holders_in_order.head; slot;) {
@@ -145,6 +152,8 @@ static uint64_t mix_holders(const struct lock_table *table, uint64_t digest)
         digest =
             mix(mix(digest, dentry_at(table, holder->dentry)->id), payer_number(holder->payer));
         digest = mix(digest, (uint64_t)holder->state << 32 | holder->number);
+        if (holder->fence.key)
+            digest = mix_holder_fence(digest, &holder->fence);
         for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
             digest = mix(mix(digest, holder->processes[i].pid), holder->processes[i].start);
         slot = holder->in_order.next;

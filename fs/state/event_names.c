@@ -32,7 +32,7 @@ const char *event_cause_name(enum effect_cause cause)
         [CAUSE_UNLINKED] = "unlinked",   [CAUSE_CANCELLED] = "cancelled",
         [CAUSE_INCARNATION] = "restart", [CAUSE_FORCED] = "forced",
         [CAUSE_LOST] = "lease",          [CAUSE_EXPIRED] = "lease",
-        [CAUSE_TIME_OVER] = "time_over",
+        [CAUSE_TIME_OVER] = "time_over", [CAUSE_KILLED] = "killed",
     };
     return cause < sizeof names / sizeof *names ? names[cause] : NULL;
 }

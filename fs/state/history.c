@@ -246,8 +246,9 @@ void history__record_lockfile(struct lock_table *table, uint32_t slot, enum effe
     const struct command *command = table->history.command;
     char path[LIMIT_PATH_BYTES];
     if (!command || command->type == COMMAND_FILE_BREAK ||
-        (command->type == COMMAND_EXPIRE_LOCKFILES && cause != CAUSE_CONVERTED))
-        return; /* these two are recorded by their effects */
+        ((command->type == COMMAND_EXPIRE_LOCKFILES || command->type == COMMAND_HOLDER_ENDED) &&
+         cause != CAUSE_CONVERTED))
+        return; /* these are recorded by their effects */
     const struct effect effect = lock_table__lockfile_effect(
         table, slot, command->type == COMMAND_FILE_UNDO ? CAUSE_CANCELLED : cause, path);
     record_claim(table,

@@ -207,6 +207,7 @@ enum effect_cause {
     CAUSE_LOST,        /* its lease ran out by its node's clock: LOSE */
     CAUSE_EXPIRED,     /* its lease ran out by the leader's clock */
     CAUSE_TIME_OVER,   /* it was manual, and its time is over */
+    CAUSE_KILLED,      /* it was a lockfile, and lockfs has killed its holder (rule C30) */
 };
 
 /* Something that a command did beyond its result, such as granting another node's waiter. */

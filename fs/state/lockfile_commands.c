@@ -1,6 +1,6 @@
-/* The lock table: commands that remove a lockfile, because its machine is gone or an operator
- * breaks it (rule C21). session/leader_expiry.c decides when a machine has been silent for long
- * enough. */
+/* The lock table: commands that remove a lockfile, because its machine is gone, its job was killed,
+ * or an operator breaks it (rule C21). session/leader_expiry.c decides when a machine has been
+ * silent for long enough. */
 #include <assert.h>
 #include <errno.h>
 #include <string.h>
@@ -14,7 +14,8 @@ static void announce_loss(struct applying *applying, uint32_t slot, enum effect_
     struct effect effect = lock_table__lockfile_effect(applying->table, slot, cause, path);
     effect.set_aside = new_name;
     applying->sink(applying->context, &effect);
-    lock_table__note_lost_lockfile(applying->table, slot);
+    lock_table__note_lost_lockfile(applying->table, slot,
+                                   lock_table__is_fenced(applying->table, slot));
 }
 
 static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_cause cause)
@@ -35,7 +36,7 @@ static bool is_free_name(const struct lock_table *table, uint32_t directory, str
 
 /* Renames a lockfile to `.lost-NUMBER`. Its inodes get new ids, so that no descriptor that was
  * opened under the old name can lock them (rule C19). */
-static void set_aside(struct applying *applying, uint32_t slot)
+static void set_aside(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
     struct lock_table *table = applying->table;
     const struct dentry *dentry = dentry_at(table, slot);
@@ -47,7 +48,7 @@ static void set_aside(struct applying *applying, uint32_t slot)
         text_number(&text, table->next_id++);
         name.len = text.len;
     } while (!is_free_name(table, dentry->directory, name));
-    announce_loss(applying, slot, CAUSE_EXPIRED, name);
+    announce_loss(applying, slot, cause, name);
     lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
     lock_table__forget_maker(table, slot);
     lock_table__rename_dentry(table, slot, name);
@@ -73,7 +74,7 @@ static bool has_room_aside(const struct lock_table *table, uint32_t account)
 
 /* An unsigned file may be no lock at all, so its bytes are kept. Returns the number of names that
  * the lockfile had, including those in it. */
-static uint32_t expire(struct applying *applying, uint32_t slot)
+static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cause cause)
 {
     struct lock_table *table = applying->table;
     const struct inode *inode = inode_of_dentry(table, slot);
@@ -81,15 +82,17 @@ static uint32_t expire(struct applying *applying, uint32_t slot)
     for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next)
         names++;
     const bool is_alias = lock_table__is_alias(table, slot);
-    if (!lock_table_has_format(table, FORMAT_0_10) || lock_table__is_signed(table, slot) ||
-        (lock_table__has_no_bytes(table, inode) && !is_alias)) {
-        end_lockfile(applying, slot, CAUSE_EXPIRED);
+    if (is_revoked_lockfile(table, slot)) {
+        end_lockfile(applying, slot, CAUSE_FORCED);
+    } else if (!lock_table_has_format(table, FORMAT_0_10) || lock_table__is_signed(table, slot) ||
+               (lock_table__has_no_bytes(table, inode) && !is_alias)) {
+        end_lockfile(applying, slot, cause);
     } else if (is_alias || lock_table__is_data(table, slot) ||
                !has_room_aside(table, inode->payer.account)) {
         lock_table__drop_holder(table, dentry_at(table, slot)->holder);
         lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
     } else {
-        set_aside(applying, slot);
+        set_aside(applying, slot, cause);
     }
     return names;
 }
@@ -111,19 +114,9 @@ static bool is_in_use(const struct lock_table *table, const struct inode *inode)
     return slot || is_locked(table, inode);
 }
 
-/* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
-uint32_t lock_table__lockfile_lifetime_ms(const struct lock_table *table, uint32_t slot)
-{
-    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
-    const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
-    const uint32_t ttl_ms = table->settings.ttl_ms;
-    return (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
-           (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
-}
-
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
-    return is_in_use(table, inode_of_dentry(table, slot))
+    return is_in_use(table, inode_of_dentry(table, slot)) && !is_revoked_lockfile(table, slot)
                ? UINT32_MAX
                : lock_table__lockfile_lifetime_ms(table, slot);
 }
@@ -163,9 +156,51 @@ int lock_table__expire_lockfiles(struct applying *applying)
         older = dentry_at(table, slot)->in_lockfiles.prev;
         if (dentry_at(table, slot)->lockfile.session == session &&
             lifetime_ms(table, slot) <= command->session.silent_ms)
-            names += expire(applying, slot);
+            names += expire(applying, slot, CAUSE_EXPIRED);
     }
     return 0;
+}
+
+void lock_table__holder_ended(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const enum holder_ending how = applying->command->holder_end.how;
+    const uint32_t slot = lock_table__holder(table, applying->command->holder_end.id);
+    struct holder *holder = holder_at(table, slot);
+    const uint32_t name = holder->dentry;
+    if (!slot || holder->node != applying->command->node)
+        return;
+    if (is_revoked_lockfile(table, name)) {
+        end_lockfile(applying, name, CAUSE_FORCED);
+    } else if (how == ENDING_STOPPED) { /* the file has become ordinary meanwhile */
+        lock_table__set_revoked(table, slot, false, 0);
+    } else if (how == ENDING_KILLED && dentry_at(table, name)->lockfile.session &&
+               !is_in_use(table, inode_of_dentry(table, name))) {
+        holder->state = HOLDER_ENDED;
+        expire(applying, name, CAUSE_KILLED);
+    } else {
+        lock_table__end_holder(table, slot);
+    }
+}
+
+/* A machine that has been removed from the cluster may still run. One that has rebooted does not.
+ */
+static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
+{
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    return lock_table__is_fenced(table, slot) &&
+           (lock_table__may_holder_live(table, holder) ||
+            !lock_table__session(table, holder_at(table, holder)->node));
+}
+
+static void revoke(struct applying *applying, uint32_t slot)
+{
+    char path[LIMIT_PATH_BYTES];
+    struct lock_table *table = applying->table;
+    struct effect effect = lock_table__lockfile_effect(table, slot, CAUSE_NONE, path);
+    effect.type = EFFECT_REVOKED;
+    applying->sink(applying->context, &effect);
+    lock_table__set_revoked(table, dentry_at(table, slot)->holder, true, applying->command->uid);
 }
 
 int lock_table__break_lockfile(struct applying *applying)
@@ -179,6 +214,17 @@ int lock_table__break_lockfile(struct applying *applying)
     if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
         !lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account))
         return -EPERM;
-    end_lockfile(applying, slot, CAUSE_FORCED);
+    if (!has_job_to_stop(table, slot) ||
+        (command->file.is_dead && is_revoked_lockfile(table, slot)))
+        end_lockfile(applying, slot, CAUSE_FORCED);
+    else if (!is_revoked_lockfile(table, slot))
+        revoke(applying, slot);
     return 0;
+}
+
+uint32_t lock_table_revoked_lifetime_ms(const struct lock_table *table, uint64_t inode)
+{
+    const uint32_t slot =
+        lock_table__lockfile_of(table, inode_at(table, lock_table__inode(table, inode)));
+    return is_revoked_lockfile(table, slot) ? lock_table__lockfile_lifetime_ms(table, slot) : 0;
 }

@@ -64,6 +64,18 @@ uint32_t lock_table__holder(const struct lock_table *table, uint64_t id)
     return index_find(&table->holders_by_id, offsetof(struct holder, id), id);
 }
 
+uint32_t lock_table__fenced_holder(const struct lock_table *table, uint64_t key)
+{
+    return index_find(&table->holders_by_fence, offsetof(struct holder, fence.key), key);
+}
+
+void lock_table__note_fence_change(struct lock_table *table, uint32_t slot)
+{
+    const uint64_t key = holder_at(table, slot)->fence.key;
+    if (key)
+        table->changed_fences[table->fence_changes++ % LIMIT_FENCE_CHANGES] = key;
+}
+
 void lock_table__put_holder(struct lock_table *table, const struct holder *from)
 {
     const uint32_t slot = slab_take(&table->holders);
@@ -71,6 +83,9 @@ void lock_table__put_holder(struct lock_table *table, const struct holder *from)
     *holder_at(table, slot) = *from;
     index_add(&table->holders_by_id, hash_number(from->id), slot);
     list_append(&table->holders, in_order, &table->holders_in_order, slot);
+    if (from->fence.key)
+        index_add(&table->holders_by_fence, hash_number(from->fence.key), slot);
+    lock_table__note_fence_change(table, slot);
     if (from->dentry)
         dentry_at(table, from->dentry)->holder = slot;
     else
@@ -85,6 +100,9 @@ void lock_table__drop_holder(struct lock_table *table, uint32_t slot)
         return;
     index_remove(&table->holders_by_id, hash_number(holder->id), slot);
     list_remove(&table->holders, in_order, &table->holders_in_order, slot);
+    if (holder->fence.key)
+        index_remove(&table->holders_by_fence, hash_number(holder->fence.key), slot);
+    lock_table__note_fence_change(table, slot);
     if (holder->dentry)
         dentry_at(table, holder->dentry)->holder = 0;
     else
@@ -115,6 +133,19 @@ static int check_room(struct applying *applying)
     return lock_table__admit(applying, POOL_HOLDERS, 1) ? 0 : -EDQUOT;
 }
 
+/* Only its record tells a node that it must kill a paused loser. A machine that has been removed
+ * may join again, so its records go only where that helps. */
+static bool gives_way(const struct lock_table *table, const struct holder *holder, uint64_t sender,
+                      int error)
+{
+    const bool is_own = payer_number(holder->payer) == sender;
+    if (has_lockfile(table, holder))
+        return false;
+    if (holder->state == HOLDER_LOST && holder->fence.key)
+        return !lock_table__session(table, holder->node) && (is_own || error == -ENOSPC);
+    return is_own || !lock_table__session(table, holder->node);
+}
+
 int lock_table__make_room_for_holder(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -125,8 +156,7 @@ int lock_table__make_room_for_holder(struct applying *applying)
     for (uint32_t slot = table->holders_in_order.head, next; error && slot; slot = next) {
         const struct holder *holder = holder_at(table, slot);
         next = holder->in_order.next;
-        if (has_lockfile(table, holder) ||
-            (payer_number(holder->payer) != sender && lock_table__session(table, holder->node)))
+        if (!gives_way(table, holder, sender, error))
             continue;
         lock_table__drop_holder(table, slot);
         error = check_room(applying);
@@ -147,7 +177,7 @@ static void forget_losses(struct lock_table *table, const struct holder *holder)
     }
 }
 
-void lock_table__set_holder(struct applying *applying, uint32_t dentry)
+void lock_table__set_holder(struct applying *applying, uint32_t dentry, struct holder_fence fence)
 {
     struct lock_table *table = applying->table;
     if (!names_holder(applying))
@@ -166,6 +196,7 @@ void lock_table__set_holder(struct applying *applying, uint32_t dentry)
                             .dentry = dentry,
                             .number = verdict->number,
                             .state = HOLDER_LIVES,
+                            .fence = fence,
                             .payer =
                                 old ? holder_at(table, old)->payer : lock_table__sender(applying)};
     memcpy(holder.processes, verdict->processes, sizeof holder.processes);
@@ -173,15 +204,25 @@ void lock_table__set_holder(struct applying *applying, uint32_t dentry)
     forget_losses(table, &holder);
 }
 
-void lock_table__note_lost_lockfile(struct lock_table *table, uint32_t dentry)
+void lock_table__note_lost_lockfile(struct lock_table *table, uint32_t dentry, bool ends_job)
 {
     const uint32_t slot = dentry_at(table, dentry)->holder;
     struct holder loser = *holder_at(table, slot);
     if (loser.state != HOLDER_LIVES || !has_lockfile(table, &loser))
         return;
+    if (!loser.fence.is_broken && !ends_job)
+        loser.fence = (struct holder_fence){.key = 0};
     loser.state = HOLDER_LOST;
     loser.dentry = 0;
     replace(table, slot, &loser);
+}
+
+void lock_table__set_revoked(struct lock_table *table, uint32_t slot, bool is_revoked, uint32_t uid)
+{
+    struct holder holder = *holder_at(table, slot);
+    holder.fence.is_broken = is_revoked;
+    holder.fence.breaker = uid;
+    replace(table, slot, &holder);
 }
 
 void lock_table__adopt_holders(struct lock_table *table, const struct table_session *session)
@@ -216,6 +257,8 @@ static bool view_holder(const struct lock_table *table, uint32_t slot, struct ho
                                      .node = holder->node,
                                      .is_of_last_boot = is_of_last_boot(table, holder),
                                      .has_lockfile = has_lockfile(table, holder),
+                                     .is_revoked = is_revoked_lockfile(table, holder->dentry),
+                                     .fence_key = holder->fence.key,
                                      .inode = holder->inode,
                                      .lock = holder->lock,
                                      .lock_number = holder->lock_number,

@@ -8,11 +8,16 @@
  *
  * A record outlasts a lockfile that has become ordinary or was lost, for as long as its holder
  * lives. That keeps a loser from changing the file of the next holder. Such records give way to new
- * lockfiles of the same user.
+ * lockfiles of the same user, unless a member may still have to kill the holder.
+ *
+ * A holder is *fenced* (rule C30) by the setting at the time at which it made or signed its
+ * lockfile. A break only *revokes* such a lockfile, which ends when its node confirms that, or by
+ * expiry.
  */
 #ifndef FS_STATE_LOCKFILE_HOLDERS_H
 #define FS_STATE_LOCKFILE_HOLDERS_H
 
+#include "fs/base/text.h"
 #include "lock_table.h"
 
 static inline uint32_t lockfile_holders_max(const struct lock_table_limits *limits)
@@ -27,7 +32,9 @@ struct holder_view {
     uint64_t node;
     bool is_of_last_boot; /* its node has not rebooted since */
     bool has_lockfile;
-    uint64_t inode; /* that has or had the name */
+    bool is_revoked;
+    uint64_t fence_key; /* 0: it is not fenced */
+    uint64_t inode;     /* that has or had the name */
     /* The node finds the descriptors of that inode by these two, also when it has expired. */
     uint64_t lock;
     uint64_t lock_number;
@@ -44,6 +51,50 @@ bool lock_table_get_holder_of(const struct lock_table *table, uint64_t inode,
 /* The lowest id of a record above `after`; 0: none. Fast if `after` exists, or few ids are above.
  */
 uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after);
+
+/* How a holder is fenced. All 0: it is not. */
+struct holder_fence {
+    uint64_t key; /* the id of its first fenced record, which stays when the record gets another */
+    uint32_t ttl_ms;
+    uint32_t lifetime_ms; /* the lockfile expires after no less silence, whatever the TTL becomes */
+    uint32_t uid;         /* who has made or signed the lockfile */
+    uint32_t breaker;     /* the user who has broken it */
+    bool needs_signature; /* the fence applies only while the lockfile is signed */
+    bool includes_script; /* it applies to all presumed holders, and not only to the maker */
+    bool is_broken;
+};
+
+struct fenced_holder {
+    struct holder_fence fence;
+    uint64_t lock;
+    uint64_t inode;
+    uint64_t name_id; /* 0: the lockfile is gone */
+    struct undo_command made_by;
+    struct process_id processes[LIMIT_HOLDER_PROCESSES];
+};
+
+enum holder_fate {
+    FATE_UNKNOWN, /* the node has no record with that key, as after `rm` */
+    FATE_FREE,    /* the holder has ended, or its file is no fenced lockfile now */
+    FATE_HOLDS,
+    FATE_LOST, /* by expiry or by a break */
+};
+
+/* Leaves `ret_holder` as it is for FATE_UNKNOWN. */
+enum holder_fate lock_table_get_fenced(const struct lock_table *table, uint64_t node, uint64_t key,
+                                       struct fenced_holder *ret_holder);
+/* The table counts the changes that may alter such an answer, and keeps the keys of the last
+ * LIMIT_FENCE_CHANGES. They are no part of the replicated state. */
+uint64_t lock_table_fence_changes(const struct lock_table *table);
+uint64_t lock_table_changed_fence(const struct lock_table *table, uint64_t number);
+/* Gets the next key, which may be 0. `cursor` begins at 0. Returns false at the end. */
+bool lock_table_walk_fences(const struct lock_table *table, uint32_t *cursor, uint64_t *ret_key);
+/* The key for the holder of a name; 0: none. */
+uint64_t lock_table_fence_of_name(const struct lock_table *table, uint64_t name_id);
+/* Adds the path of an existing name, from its lock on. */
+void lock_table_add_name_path(const struct lock_table *table, uint64_t name_id, struct text *path);
+/* After how much silence a revoked lockfile expires; 0: the inode is no revoked lockfile. */
+uint32_t lock_table_revoked_lifetime_ms(const struct lock_table *table, uint64_t inode);
 
 /* The process number that is the first word of a text; 0: there is none. Only the first
  * LIMIT_SIGNATURE_BYTES count. */

@@ -22,6 +22,7 @@ void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum eff
 {
     struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
     const uint32_t holder = dentry_at(table, slot)->holder;
+    lock_table__note_fence_change(table, holder);
     if (cause != CAUSE_CONVERTED || !lock_table__may_holder_live(table, holder))
         lock_table__drop_holder(table, holder);
     if (!lockfile->session)
@@ -91,11 +92,11 @@ static void sign(struct applying *applying, uint32_t slot)
     struct dentry *dentry = dentry_at(table, slot);
     const struct holder *holder = holder_at(table, dentry->holder);
     const struct inode *inode = inode_of_dentry(table, slot);
-    if (!dentry->holder || !command->file.holder.number ||
+    if (!dentry->holder || !command->file.holder.number || holder->fence.is_broken ||
         !lock_table__has_number(table, inode, command->file.holder.number) ||
         (holder->state == HOLDER_LIVES && lock_table__has_number(table, inode, holder->number)))
         return;
-    lock_table__set_holder(applying, slot);
+    lock_table__set_holder(applying, slot, lock_table__fence_for(applying, slot));
     dentry->lockfile.process = shown_process(command);
     dentry->lockfile.pid_namespace = command->pid_namespace;
 }
@@ -108,6 +109,7 @@ static void review_content(struct applying *applying, uint32_t slot)
     const uint32_t session = dentry_at(table, slot)->lockfile.session;
     if (!session || !lock_table_has_format(table, FORMAT_0_10))
         return;
+    lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
     if (session == applying->session)
         sign(applying, slot);
     else
@@ -152,29 +154,26 @@ void lock_table__name_added(struct applying *applying, uint32_t slot)
                            .stamp_ms = command->stamp_ms,
                            .process = has_verdicts ? shown_process(command) : command->process,
                            .pid_namespace = command->pid_namespace});
-    lock_table__set_holder(applying, slot);
+    lock_table__set_holder(applying, slot, lock_table__fence_for(applying, slot));
     convert_if_data(table, slot);
 }
 
-void lock_table__holder_ended(struct applying *applying)
+void lock_table__end_holder(struct lock_table *table, uint32_t slot)
 {
-    struct lock_table *table = applying->table;
-    const uint32_t slot = lock_table__holder(table, applying->command->holder_end.id);
     struct holder *holder = holder_at(table, slot);
-    if (!slot || holder->node != applying->command->node)
-        return;
     if (!dentry_at(table, holder->dentry)->lockfile.session) {
         lock_table__drop_holder(table, slot);
         return;
     }
     holder->state = HOLDER_ENDED;
+    lock_table__note_fence_change(table, slot);
     convert_if_data(table, holder->dentry);
 }
 
 void lock_table__note_if_taken(struct applying *applying, uint32_t slot)
 {
     if (dentry_at(applying->table, slot)->lockfile.session != applying->session)
-        lock_table__note_lost_lockfile(applying->table, slot);
+        lock_table__note_lost_lockfile(applying->table, slot, false);
 }
 
 /* Protection */

@@ -105,3 +105,8 @@ uint64_t lock_table_find(const struct lock_table *table, uint64_t lock, struct s
     uint32_t slot = parent ? lock_table__child(table, parent, name) : 0;
     return slot ? lock_at(table, slot)->id : 0;
 }
+
+enum fence_mode lock_table_fence_of(const struct lock_table *table, uint64_t lock)
+{
+    return lock_table__lock(table, lock) ? table->settings.fence : FENCE_OFF;
+}

@@ -202,6 +202,8 @@ struct holder {
     uint32_t number; /* these two: see struct holder_verdict */
     struct process_id processes[LIMIT_HOLDER_PROCESSES];
     enum holder_state state;
+    struct holder_fence fence;
+    struct chain by_fence; /* if it has a key */
     struct payer payer;
     struct chain by_id;
     struct shared_chain by_path; /* in HOLDER_LOST */
@@ -411,6 +413,9 @@ struct lock_table {
     struct list holders_in_order; /* of their ids */
     struct index holders_by_id;
     struct index losers_by_path;
+    struct index holders_by_fence;
+    uint64_t fence_changes; /* see lock_table_fence_changes() */
+    uint64_t changed_fences[LIMIT_FENCE_CHANGES];
     struct list lockfiles; /* dentries, in order of their ids */
     uint32_t lockfiles_count;
     /* Within a command: a retired session may have become empty, and must then be deleted. */

@@ -24,6 +24,14 @@ bool lock_table__save_holder(const struct lock_table *table, struct lock_table_c
                                            .dentry = dentry_at(table, holder->dentry)->id,
                                            .number = holder->number,
                                            .state = holder->state,
+                                           .fence_key = holder->fence.key,
+                                           .ttl_ms = holder->fence.ttl_ms,
+                                           .lifetime_ms = holder->fence.lifetime_ms,
+                                           .uid = holder->fence.uid,
+                                           .breaker = holder->fence.breaker,
+                                           .needs_signature = holder->fence.needs_signature,
+                                           .includes_script = holder->fence.includes_script,
+                                           .is_broken = holder->fence.is_broken,
                                            .account = payer_number(holder->payer),
                                            .pids_count = LIMIT_HOLDER_PROCESSES,
                                            .starts_count = LIMIT_HOLDER_PROCESSES};
@@ -47,12 +55,21 @@ bool lock_table__restore_holder(struct lock_table *table, const lockfs_SnapshotH
                             .dentry = lock_table__dentry_by_id(table, message->dentry),
                             .number = message->number,
                             .state = (enum holder_state)message->state,
+                            .fence = {.key = message->fence_key,
+                                      .ttl_ms = message->ttl_ms,
+                                      .lifetime_ms = message->lifetime_ms,
+                                      .uid = message->uid,
+                                      .breaker = message->breaker,
+                                      .needs_signature = message->needs_signature,
+                                      .includes_script = message->includes_script,
+                                      .is_broken = message->is_broken},
                             .payer = payer_from_number(message->account)};
     const struct dentry *dentry = dentry_at(table, holder.dentry);
     if (holder.id <= holder_at(table, table->holders_in_order.tail)->id ||
         holder.id >= table->next_id || table->holders.used == table->holders.capacity ||
         message->state < HOLDER_LIVES || message->state > HOLDER_LOST ||
         (holder.state == HOLDER_LOST) != !holder.dentry || dentry->holder || dentry->is_former ||
+        holder.fence.key > holder.id || lock_table__fenced_holder(table, holder.fence.key) ||
         message->pids_count != LIMIT_HOLDER_PROCESSES ||
         message->starts_count != LIMIT_HOLDER_PROCESSES)
         return false;

@@ -351,6 +351,13 @@ static bool may_unlink(const struct applying *applying)
 static bool may_break(const struct applying *applying)
 {
     const struct inode *inode = inode_of(applying, applying->command->inode);
+    const struct lock_table *table = applying->table;
+    const uint32_t name = inode ? lock_table__lockfile_of(table, inode) : 0;
+    /* A learner has no process killed on another machine. */
+    if (lock_table__is_fenced(table, name) &&
+        (applying->command->file.is_dead ||
+         dentry_at(table, name)->lockfile.session != applying->session))
+        return false;
     return may_change_inode(applying, inode) &&
            !(inode && inode->inherited_lock && inode->links > 1 &&
              lock_table__locks_of(applying->table, inode));

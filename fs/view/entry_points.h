@@ -19,6 +19,7 @@ void requests_refused(struct requests *requests, enum node_resource what, uint32
 bool requests_next_lost_process(const struct requests *requests, uint32_t *cursor,
                                 struct process *ret_process);
 void requests_list_losers(const struct requests *requests, node_note_loser *note, void *context);
+void requests_add_fence(struct requests *requests, const struct fence *fence);
 void requests_add_loser(struct requests *requests, const struct node_loser *loser);
 void requests_add_lock_loser(struct requests *requests, const struct lock_loser *loser);
 bool requests_lost_process(const struct requests *requests, uint64_t inode,

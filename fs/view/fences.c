@@ -11,10 +11,22 @@
 
 static const size_t in_unused = offsetof(struct fence_record, in_unused);
 
+/* The fence of a lockfile is found by its `handle` alone. */
+static struct process_id locker_of(const struct fence *fence)
+{
+    if (fence->kind == FENCE_LOCKFILE)
+        return (struct process_id){.pid = 0};
+    return fence->processes[FENCE_LOCKER_AT];
+}
+
+static bool is_same_process(struct process_id a, struct process_id b)
+{
+    return a.pid == b.pid && a.start == b.start;
+}
+
 static uint64_t key_of(const struct fence *fence)
 {
-    return hash_number(hash_number(fence->handle + fence->kind) ^
-                       fence->processes[FENCE_LOCKER_AT].pid);
+    return hash_number(hash_number(fence->handle + fence->kind) ^ locker_of(fence).pid);
 }
 
 static void publish(struct requests *requests, uint32_t row)
@@ -46,18 +58,34 @@ uint32_t requests__find_fence(const struct requests *requests, const struct fenc
     uint32_t row = index_first(&requests->fences.by_key, key_of(like));
     for (; row; row = index_next(&requests->fences.by_key, row)) {
         const struct fence *fence = &requests__fence_at(requests, row)->fence;
-        const struct process_id *locker = &fence->processes[FENCE_LOCKER_AT];
         if (fence->handle == like->handle && fence->kind == like->kind &&
-            locker->pid == like->processes[FENCE_LOCKER_AT].pid &&
-            locker->start == like->processes[FENCE_LOCKER_AT].start)
+            is_same_process(locker_of(fence), locker_of(like)))
             return row;
     }
     return 0;
 }
 
+static uint32_t add(struct requests *requests, const struct fence *fence)
+{
+    const uint32_t row = slab_take(&requests->fences.records);
+    if (!row)
+        return 0;
+    requests__fence_at(requests, row)->fence = *fence;
+    requests__fence_at(requests, row)->uses = 1;
+    index_add(&requests->fences.by_key, key_of(fence), row);
+    return row;
+}
+
+static void publish_as_new(struct requests *requests, uint32_t row)
+{
+    struct fence *fence = &requests__fence_at(requests, row)->fence;
+    while (!fence->id)
+        fence->id = requests->step->config.incarnation + ++requests->fences.made;
+    publish(requests, row);
+}
+
 uint32_t requests__use_fence(struct requests *requests, const struct fence *wanted)
 {
-    struct fences *fences = &requests->fences;
     uint32_t row = requests__find_fence(requests, wanted);
     if (row) {
         unlist_if_unused(requests, row);
@@ -65,17 +93,47 @@ uint32_t requests__use_fence(struct requests *requests, const struct fence *want
         requests__shorten_fence(requests, row, wanted->lease_ms, wanted->margin_ms);
         return row;
     }
-    row = slab_take(&fences->records);
-    if (!row)
-        return 0;
-    struct fence_record *record = requests__fence_at(requests, row);
-    record->fence = *wanted;
-    record->uses = 1;
-    while (!record->fence.id)
-        record->fence.id = requests->step->config.incarnation + ++fences->made;
-    index_add(&fences->by_key, key_of(wanted), row);
-    publish(requests, row);
+    row = add(requests, wanted);
+    if (row)
+        publish_as_new(requests, row);
     return row;
+}
+
+uint32_t requests__lockfile_fence(const struct requests *requests, uint64_t key)
+{
+    const uint32_t row =
+        requests__find_fence(requests, &(struct fence){.kind = FENCE_LOCKFILE, .handle = key});
+    return row && requests__fence_at(requests, row)->uses ? row : 0;
+}
+
+void requests_add_fence(struct requests *requests, const struct fence *fence)
+{
+    if (!fence->id || fence->kind != FENCE_LOCKFILE || requests__find_fence(requests, fence))
+        return;
+    const uint32_t row = add(requests, fence);
+    if (row && fence->cause)
+        requests__set_job_state(requests, row, JOB_BEING_KILLED);
+}
+
+void requests__pass_fence_on(struct requests *requests, uint32_t row, const struct fence *wanted)
+{
+    struct fence_record *record = requests__fence_at(requests, row);
+    size_t same = 0;
+    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
+        same += is_same_process(record->fence.processes[i], wanted->processes[i]);
+    if (same == LIMIT_HOLDER_PROCESSES || record->job == JOB_BEING_KILLED)
+        return;
+    record->fence = *wanted;
+    record->job = JOB_RUNS;
+    publish_as_new(requests, row);
+}
+
+void requests__give_up_fence(struct requests *requests, uint64_t key)
+{
+    uint32_t row = requests__lockfile_fence(requests, key);
+    if (key)
+        recent_put(&requests->fences.given_up, key);
+    requests__leave_fence(requests, &row);
 }
 
 void requests__shorten_fence(struct requests *requests, uint32_t row, uint32_t lease_ms,
@@ -127,7 +185,7 @@ void requests__kill_job(struct requests *requests, uint32_t row, enum fence_caus
     publish(requests, row);
 }
 
-void requests__publish_fences(struct requests *requests)
+void requests__publish_fences(struct requests *requests, int64_t heard_ms)
 {
     struct fences *fences = &requests->fences;
     for (uint32_t row; (row = fences->unused.head);) {
@@ -138,8 +196,7 @@ void requests__publish_fences(struct requests *requests)
         publish(requests, row);
         slab_give(&fences->records, row);
     }
-    const int64_t heard_ms = session_heard_ms(requests->session);
-    if (!requests->step->config.has_fencer || !heard_ms || heard_ms == fences->published_ms)
+    if (!heard_ms || heard_ms == fences->published_ms)
         return;
     fences->published_ms = heard_ms;
     step_emit(requests->step,

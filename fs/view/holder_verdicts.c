@@ -60,16 +60,30 @@ bool requests__needs_lineage(const struct requests *requests, const struct node_
     return makes_lockfile(request) || (*ret_number && *ret_number != holder.number);
 }
 
+static bool is_named(const struct process *process, const char *const *names, size_t count)
+{
+    while (count &&
+           !text_equals((struct span){process->comm, strlen(process->comm)}, names[count - 1]))
+        count--;
+    return count;
+}
+
+/* Any other maker may lock for itself, and then its caller is a bystander (rule C30). */
+static bool locks_for_script(const struct relative *maker)
+{
+    static const char *const names[] = {
+        "busybox",  "coreutils",       "dotlock", "dotlock.mailuti", "dotlockfile", "link",  "ln",
+        "lockfile", "lockfile-create", "mkdir",   "mutt_dotlock",    "shlock",      "toybox"};
+    return maker->is_subshell || is_named(&maker->process, names, sizeof names / sizeof *names);
+}
+
 /* These programs make links and directories by the same calls as ln(1) and mkdir(1), so only their
  * names tell that they copy. */
 static bool is_copier(const struct process *process)
 {
     static const char *const names[] = {"bsdtar", "cp",  "cpio",  "git", "install",
                                         "mv",     "pax", "rsync", "tar", "unzip"};
-    for (size_t i = 0; i < sizeof names / sizeof *names; i++)
-        if (text_equals((struct span){process->comm, strlen(process->comm)}, names[i]))
-            return true;
-    return false;
+    return is_named(process, names, sizeof names / sizeof *names);
 }
 
 /* mkdir(1), ln(1) and a subshell lock for their script. cp(1) and tar(1) use O_EXCL too, but only
@@ -122,6 +136,7 @@ struct holder_verdict requests__judge_holder(const struct requests *requests,
     else
         lock_table_get_holder_of(requests->table, destination_of(requests, request, &name),
                                  &present);
+    verdict.is_for_script = verdict.processes[1].pid && locks_for_script(&lineage->ancestors[0]);
     if (!is_signature(lineage, makes_lockfile(request) ? verdict.processes : present.processes))
         return verdict;
     const struct process *signer = &lineage->named.process;

@@ -56,7 +56,8 @@ static_assert(offsetof(struct command, file) + sizeof(struct file_command) ==
         NUMBER(file.holder.processes[i].start, holder_start##i)
 #define HOLDER_FIELDS                                                                              \
     NUMBER(file.holder.number, holder_number), SPAN(file.holder.comm, holder_comm),                \
-        HOLDER_PROCESS(0), HOLDER_PROCESS(1), HOLDER_PROCESS(2)
+        HOLDER_PROCESS(0), HOLDER_PROCESS(1), HOLDER_PROCESS(2),                                   \
+        NUMBER(file.holder.is_for_script, holder_is_for_script)
 #define LOSER_FIELDS    NUMBER(file.loser_pid, loser_pid), NUMBER(file.loser_start, loser_start)
 #define FILE_TYPE_FIELD NUMBER_IN(file.type, file_type, FILE_PLAIN, FILE_DIRECTORY)
 #define FENCE_FIELD     NUMBER_IN(cluster.fence, fence, FENCE_OFF, FENCE_ALL)
@@ -201,7 +202,8 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                                             NUMBER(undo.seq, target))},
     [COMMAND_FILE_BREAK] = {.traits = TRAIT_FOR_FILES | TRAIT_NAMES_CALLER,
                             .fields =
-                                FIELDS(NUMBER(file.losses, losses), NUMBER(file.if_idle, if_idle))},
+                                FIELDS(NUMBER(file.losses, losses), NUMBER(file.if_idle, if_idle),
+                                       NUMBER(file.is_dead, is_dead))},
     [COMMAND_EXPIRE_LOCKFILES] = {.traits = TRAIT_FROM_LEADER,
                                   .fields =
                                       FIELDS(SESSION_FIELDS, NUMBER(session.silent_ms, ttl_ms))},
@@ -274,7 +276,9 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
 
     [COMMAND_HOLDER_ENDED] = {.traits = TRAIT_FOR_FILES,
                               .since = FORMAT_0_10,
-                              .fields = FIELDS(NUMBER(holder_end.id, target))},
+                              .fields = FIELDS(
+                                  NUMBER(holder_end.id, target),
+                                  NUMBER_IN(holder_end.how, kind, ENDING_EXITED, ENDING_STOPPED))},
 
     [COMMAND_SET_FENCE] = {.traits = TRAIT_NAMES_CALLER,
                            .since = FORMAT_0_10,

@@ -480,6 +480,7 @@ void nodes_crash(struct nodes *nodes, uint32_t at, bool power_loss)
         server->term = server->durable_term;
         server->vote = server->durable_vote;
         server->boot++;
+        memset(server->fences, 0, sizeof server->fences);
     } else { /* what the page cache has is rewritten, and synced, by the next one */
         nodes__make_durable(server);
     }
@@ -521,6 +522,9 @@ static void recover(struct nodes *nodes, struct nodes_server *server)
                                                       entry->type,
                                                       {entry->data, entry->len}}});
     }
+    for (uint32_t row = 1; row < NODES_FENCES && !server->inherited; row++)
+        node_add_fence(server->node, &server->fences[row]);
+    memset(server->fences, 0, sizeof server->fences);
     step(nodes, server, &(struct node_event){.type = NODE_EVENT_START});
 }
 
@@ -543,7 +547,6 @@ void nodes_start(struct nodes *nodes, uint32_t at)
     assert(!server->node);
     for (uint32_t i = 0; i < nodes->count; i++)
         members[i] = (struct raft_member){.id = i + 1, .voter = i < nodes->voters};
-    memset(server->fences, 0, sizeof server->fences);
     server->incarnation = ++nodes->incarnations * 1000 + server->id;
     struct node_config config = {
         .id = server->id,

@@ -1,0 +1,435 @@
+/* Which lockfiles have a fence, when their jobs are paused and killed, and what becomes of the
+ * lockfiles of killed jobs (rule C30). */
+#include "bench_calls.h"
+#include "fs/state/inodes.h"
+#include "interleavings.h"
+
+enum {
+    SCRIPT = 6,
+    HOLDER = 7,
+    OPERATOR = 9,
+    LIFETIME_MS = NODES_TTL_MS + LIMIT_LOCKFILE_GRACE_MS,
+    PATIENCE_MS = 3 * NODES_OP_TIMEOUT_MS,
+    SETTLE_MS = 3000
+};
+
+static struct nodes *nodes;
+static uint64_t directory;
+static struct nodes_file file;
+static uint64_t lockfile;
+
+/* HOLDER, a child of SCRIPT, makes a call on N. */
+static int call_as(const char *comm, struct node_request request)
+{
+    struct relative holder = {.process = {.pid = HOLDER, .start = 10 * (uint64_t)HOLDER}};
+    const struct relative script = {.process = {.pid = SCRIPT, .start = 10 * (uint64_t)SCRIPT}};
+    const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &request);
+    memcpy(holder.process.comm, comm, strlen(comm));
+    const struct lineage lineage = {.ancestors = {holder, script},
+                                    .count = 2,
+                                    .named = holder,
+                                    .number = needs.number,
+                                    .may_signal = needs.number == HOLDER};
+    request.lineage = needs.lineage ? &lineage : NULL;
+    const uint32_t slot = nodes_ask(nodes, N, request, HOLDER);
+    const int error = nodes_wait(nodes, N, slot, PATIENCE_MS);
+    const struct node_reply *reply = nodes_reply(nodes, N, slot);
+    if (!error && node_makes_new_name(&request)) {
+        file = (struct nodes_file){N, reply->inode, reply->handle};
+        lockfile = reply->attr.ino;
+    }
+    return error;
+}
+
+static int create_in(uint64_t parent, const char *name)
+{
+    return call_as("job", (struct node_request){.op = NODE_OP_CREATE,
+                                                .inode = parent,
+                                                .name = span_of(name),
+                                                .mode = 0644,
+                                                .open = {.exclusive = true, .write = true}});
+}
+
+static int write_text(const char *text)
+{
+    return call_as("job", (struct node_request){.op = NODE_OP_WRITE,
+                                                .inode = file.inode,
+                                                .handle = file.handle,
+                                                .write.data = span_of(text)});
+}
+
+static void make(const char *text)
+{
+    create_in(directory, "j.lock");
+    if (*text)
+        write_text(text);
+    nodes_release(nodes, &file);
+}
+
+static int remove_own(void)
+{
+    return call_as("job", (struct node_request){
+                              .op = NODE_OP_UNLINK, .inode = directory, .name = span_of("j.lock")});
+}
+
+static void begin_with(const char *setting, uint32_t ttl_ms)
+{
+    if (nodes)
+        nodes_close(nodes);
+    nodes = nodes_open(3, N - 3, ttl_ms);
+    nodes_crash(nodes, N, false);
+    nodes_at(nodes, N)->is_mirrored = true;
+    nodes_start(nodes, N);
+    nodes_lead(nodes, A);
+    nodes_set(nodes, A, ".lockfs", "settings", setting);
+    nodes_mkdir(nodes, A, "l");
+    nodes_set(nodes, A, "l", ".release", "never");
+    directory = nodes_lock(nodes, N, "l");
+}
+
+static void begin(const char *setting)
+{
+    begin_with(setting, NODES_TTL_MS);
+}
+
+static void begin_signed(void)
+{
+    begin("fence on");
+    make("7\n");
+}
+
+static const struct fence *fence(void)
+{
+    return nodes_fence(nodes, N, HOLDER);
+}
+
+static enum fence_verdict verdict(void)
+{
+    return nodes_verdict(nodes, N, HOLDER);
+}
+
+static bool exists(void)
+{
+    struct inode_view inode;
+    return lock_table_get_inode(node_table(nodes_at(nodes, A)->node), lockfile, &inode) &&
+           inode.links;
+}
+
+static bool is_gone(struct nodes *unused, const void *context)
+{
+    (void)unused;
+    (void)context;
+    return !exists();
+}
+
+static bool is_decided(struct nodes *unused, const void *context)
+{
+    (void)unused;
+    (void)context;
+    return verdict() != FENCE_PAUSE;
+}
+
+/* Returns the first verdict after the pause. */
+static enum fence_verdict heal(void)
+{
+    nodes_heal(nodes, N);
+    nodes_run_until(nodes, is_decided, NULL, NODES_TTL_MS);
+    return verdict();
+}
+
+static void cut_for(uint64_t ms)
+{
+    nodes_cut(nodes, N);
+    nodes_run(nodes, ms);
+}
+
+static void settle(void)
+{
+    nodes_run(nodes, SETTLE_MS);
+}
+
+static void test_who_is_fenced(void)
+{
+    static const struct {
+        const char *setting;
+        const char *text;
+        bool is_fenced;
+    } cases[] = {{"fence off", "7", false}, {"fence on", "7", true},
+                 {"fence on", "", false},   {"fence on", "8", false},
+                 {"fence all", "", true},   {"fence all", "a\nb\n", false}};
+    for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
+        begin(cases[i].setting);
+        make(cases[i].text);
+        tap_ok((fence()->id != 0) == cases[i].is_fenced && !nodes_fence(nodes, N, SCRIPT)->id,
+               "case %zu: the setting and the content decide on a fence, which spares the caller",
+               i);
+        tap_ok(!remove_own() && !fence()->id, "case %zu: no fence outlasts the removal", i);
+    }
+}
+
+static void test_directory(const char *maker, bool is_for_script)
+{
+    begin("fence all");
+    call_as(maker,
+            (struct node_request){
+                .op = NODE_OP_MKDIR, .inode = directory, .name = span_of("j.lock"), .mode = 0755});
+    tap_ok(fence()->id && (nodes_fence(nodes, N, SCRIPT)->id != 0) == is_for_script,
+           "the caller of %s is %s", maker, is_for_script ? "fenced" : "spared");
+    create_in(file.inode, "info");
+    write_text("a\nb\n");
+    tap_ok(!fence()->id, "a directory with data has no fence");
+    write_text("7\n");
+    tap_ok(fence()->id && !nodes_fence(nodes, N, SCRIPT)->id, "a signature fences only the signer");
+}
+
+static void miss_entries(void)
+{
+    nodes_mkdir(nodes, A, "missed");
+    nodes_make_snapshot(nodes, A);
+}
+
+static void restart(void)
+{
+    nodes_crash(nodes, N, false);
+    nodes_start(nodes, N);
+}
+
+static void take_over(void)
+{
+    nodes_take_over(nodes, N, 0);
+}
+
+static void lower_ttl(void)
+{
+    nodes_set(nodes, A, "l", ".ttl", "5");
+}
+
+static void test_cut(void (*event)(void), const char *what)
+{
+    begin_signed();
+    const uint64_t id = fence()->id;
+    cut_for(12000);
+    event();
+    tap_equal(verdict(), FENCE_RUN, "with %s, a cut of 12 s pauses no job", what);
+    heal();
+    settle();
+    tap_ok(fence()->id == id && verdict() == FENCE_RUN, "the fence outlasts %s", what);
+    nodes_cut(nodes, N);
+    tap_ok(nodes_run_until(nodes, is_gone, NULL, 4 * (uint64_t)LIFETIME_MS) &&
+               verdict() == FENCE_PAUSE,
+           "after %s, the job is paused before its lockfile expires", what);
+    event();
+    tap_equal(heal(), FENCE_KILL, "with %s, the loser is killed and never resumed", what);
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, false);
+    restart();
+    settle();
+    tap_ok(!fence()->id, "a lockfile that is lost already gets no new fence");
+}
+
+static void test_outage(void)
+{
+    begin_signed();
+    for (uint32_t at = A; at < N; at++)
+        nodes_cut(nodes, at);
+    cut_for(40000);
+    tap_equal(verdict(), FENCE_PAUSE, "a long outage pauses the job");
+    for (uint32_t at = A; at < N; at++)
+        nodes_heal(nodes, at);
+    tap_ok(heal() == FENCE_RUN && exists() && fence()->id, "the job goes on with its lockfile");
+}
+
+static void test_removals(void)
+{
+    begin("fence all");
+    make("mine");
+    nodes_cut(nodes, N);
+    nodes_unlink(nodes, A, "l", "j.lock", OPERATOR);
+    nodes_run(nodes, LIFETIME_MS);
+    tap_ok(verdict() == FENCE_PAUSE && heal() == FENCE_RUN, "rm on another node kills nobody");
+
+    begin_signed();
+    nodes_cut(nodes, N);
+    tap_ok(!remove_own() && !fence()->id, "a deferred removal ends the fence");
+    nodes_run(nodes, 4 * (uint64_t)LIFETIME_MS);
+    miss_entries();
+    heal();
+    settle();
+    tap_ok(!exists() && !fence()->id, "the expiry of that lockfile kills nobody");
+}
+
+static void test_untold_signature(void)
+{
+    begin_with("fence on", 6 * NODES_TTL_MS);
+    create_in(directory, "j.lock");
+    nodes_hold(nodes, A, N, NODES_ALL);
+    tap_equal(write_text("7"), -ETIMEDOUT, "a signature times out");
+    nodes_let_go_all(nodes);
+    settle();
+    tap_ok(!fence()->id, "a signature that has timed out makes no fence");
+}
+
+static void test_old_lease(void)
+{
+    begin_with("fence all", 60 * NODES_TTL_MS);
+    lower_ttl();
+    nodes_run(nodes, 2 * (uint64_t)LIFETIME_MS);
+    nodes->latency_ms = 20;
+    create_in(directory, "j.lock");
+    tap_equal(verdict(), FENCE_RUN, "an old lease does not pause the maker of a new lockfile");
+    nodes_run(nodes, LIMIT_FENCE_RENEWAL_MS / 2);
+    tap_ok(fence()->id && verdict() == FENCE_RUN, "the fence comes with the next renewal");
+}
+
+static void test_many_changes(void)
+{
+    begin("fence all");
+    make("");
+    nodes_cut(nodes, N);
+    nodes_run_until(nodes, is_gone, NULL, 4 * (uint64_t)LIFETIME_MS);
+    const struct lineage lineage = {.ancestors = {{.process = {.pid = OPERATOR}}}, .count = 1};
+    struct node_request request = {
+        .inode = nodes_lock(nodes, A, "l"), .name = span_of("k.lock"), .lineage = &lineage};
+    for (int i = 0; i < 2 * LIMIT_FENCE_CHANGES; i++) {
+        request.op = i % 2 ? NODE_OP_RMDIR : NODE_OP_MKDIR;
+        const uint32_t slot = nodes_ask(nodes, A, request, OPERATOR);
+        if (!nodes_wait(nodes, A, slot, PATIENCE_MS) && request.op == NODE_OP_MKDIR)
+            nodes_event(nodes, A,
+                        &(struct node_event){.type = NODE_EVENT_FORGET,
+                                             .forget = {nodes_reply(nodes, A, slot)->inode, 1}});
+    }
+    tap_equal(heal(), FENCE_KILL, "a loss is found among more changes than the table lists");
+}
+
+static uint32_t ask_break(uint32_t at, enum node_op op)
+{
+    uint32_t slot = nodes_ask_lookup(nodes, at, nodes_lock(nodes, at, "l"), "holders");
+    nodes_wait(nodes, at, slot, PATIENCE_MS);
+    struct node_request request = {.op = NODE_OP_OPEN,
+                                   .inode = nodes_reply(nodes, at, slot)->inode};
+    slot = nodes_ask(nodes, at, request, OPERATOR);
+    nodes_wait(nodes, at, slot, PATIENCE_MS);
+    request.op = op;
+    request.handle = nodes_reply(nodes, at, slot)->handle;
+    request.force.token = lockfile | NODE_LOCKFILE;
+    return nodes_ask(nodes, at, request, OPERATOR);
+}
+
+static int break_by(enum node_op op)
+{
+    return nodes_wait(nodes, A, ask_break(A, op), PATIENCE_MS);
+}
+
+static void test_break(void (*event)(void), const char *what)
+{
+    begin_signed();
+    const uint32_t slot = ask_break(A, NODE_OP_IOC_FORCE);
+    nodes_run(nodes, 100);
+    event();
+    nodes_run(nodes, 1000);
+    tap_ok(exists() && fence()->cause == FENCE_LOCK_BROKEN &&
+               !nodes_at(nodes, A)->slots[slot].answered,
+           "with %s, a break waits for the kill", what);
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, false);
+    tap_ok(!nodes_wait(nodes, A, slot, SETTLE_MS) && !exists(),
+           "with %s, the lockfile goes after the report", what);
+}
+
+static void test_break_of_silent(bool is_dead)
+{
+    begin_signed();
+    nodes_cut(nodes, N);
+    tap_equal(break_by(NODE_OP_IOC_DEAD), -EBUSY, "a lockfile must be revoked before --dead");
+    tap_ok(break_by(NODE_OP_IOC_FORCE) == -EINPROGRESS && exists(),
+           "the revoked lockfile of a silent machine stays");
+    if (is_dead)
+        tap_ok(!break_by(NODE_OP_IOC_DEAD) && !exists(), "--dead removes the lockfile at once");
+    else
+        tap_ok(nodes_run_until(nodes, is_gone, NULL, LIFETIME_MS) && verdict() == FENCE_PAUSE,
+               "a revoked lockfile expires after the pause of its job");
+    miss_entries();
+    heal();
+    settle();
+    tap_equal(fence()->cause, FENCE_LOCK_BROKEN, "a snapshot tells the node of the break");
+}
+
+static void send_event(enum node_event_type type)
+{
+    nodes_event(nodes, N, &(struct node_event){.type = type});
+    settle();
+}
+
+static void test_drain(bool is_found)
+{
+    begin_signed();
+    send_event(NODE_EVENT_DRAIN);
+    tap_ok(!nodes_at(nodes, N)->drained && verdict() == FENCE_RUN,
+           "a drain waits for a fenced lockfile");
+    send_event(NODE_EVENT_DRAIN);
+    tap_ok(fence()->cause == FENCE_DAEMON_STOPS && exists(), "the end of a drain kills first");
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, is_found);
+    if (is_found) {
+        tap_ok(!nodes_at(nodes, N)->drained, "a drain waits for the end of a killed holder");
+        nodes_process_ended(nodes, N, HOLDER);
+    }
+    settle();
+    tap_ok(nodes_at(nodes, N)->drained && exists() != is_found,
+           "a drain frees a lockfile only if its holder has ended");
+}
+
+static void test_quit(void)
+{
+    begin_signed();
+    send_event(NODE_EVENT_QUIT);
+    tap_equal(verdict(), FENCE_KILL, "a daemon that ends without a drain has the job killed");
+}
+
+/* The fencer kills the job for a claim by itself, and the node sees its end before the report. */
+static void test_killed_job(const char *text, bool stays)
+{
+    struct nodes_file claim;
+    begin("fence on");
+    make(text);
+    nodes_mkdir(nodes, A, "other");
+    nodes_claim(nodes, N, "other", "a", HOLDER, &claim);
+    nodes_hold(nodes, A, N, NODES_ALL);
+    while (nodes_at(nodes, N)->now_ms <
+           (uint64_t)nodes_at(nodes, N)->heard_ms + fence()->lease_ms - fence()->margin_ms)
+        nodes_run(nodes, 10);
+    nodes_process_ended(nodes, N, HOLDER);
+    nodes_run(nodes, 200);
+    nodes_report(nodes, N, HOLDER, FENCE_KILLED, true);
+    nodes_let_go_all(nodes);
+    settle();
+    tap_equal(nodes_lookup(nodes, N, directory, "j.lock"), stays ? 0 : -ENOENT,
+              "a killed job's file of %zu bytes %s its name", strlen(text),
+              stays ? "keeps" : "loses");
+}
+
+int main(void)
+{
+    test_who_is_fenced();
+    test_directory("mkdir", true);
+    test_directory("python3", false);
+    test_cut(lower_ttl, "a lower TTL");
+    test_cut(miss_entries, "a snapshot");
+    test_cut(restart, "a restart");
+    test_cut(take_over, "a takeover");
+    test_outage();
+    test_removals();
+    test_untold_signature();
+    test_old_lease();
+    test_many_changes();
+    test_break(restart, "a restart");
+    test_break(take_over, "a takeover");
+    test_break_of_silent(false);
+    test_break_of_silent(true);
+    test_drain(false);
+    test_drain(true);
+    test_quit();
+    test_killed_job("", false);
+    test_killed_job("7", false);
+    test_killed_job("mine", false);
+    test_killed_job("data\ndata\n", true);
+    nodes_close(nodes);
+    return tap_done();
+}
