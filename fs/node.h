@@ -215,6 +215,7 @@ struct node_lease {
     /* When the mount is to be given up unless a server has taken over. Any user can make a claim
      * that is about to be lost, so this is not before the end of the session's lease. */
     uint64_t takeover_due_ms;
+    bool is_alone; /* no other node could grant a lock */
 };
 
 struct node_lease node_lease(const struct node *node);

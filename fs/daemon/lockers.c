@@ -169,11 +169,12 @@ static int compare_inodes(const void *one, const void *other)
 
 /* Makes a process a loser if it has the file of an ended opener open. A file of another filesystem
  * may have the same inode number, and its process then becomes a loser needlessly. */
-static void add_if_heir(void *context, const struct process *process, uint64_t inode)
+static void add_if_heir(void *context, const struct process *process,
+                        const struct process_file *file)
 {
     const struct ended_openers *ended = context;
     const struct lock_loser *opener =
-        bsearch(&(struct lock_loser){.open_inode = inode}, ended->rows, ended->count,
+        bsearch(&(struct lock_loser){.open_inode = file->inode}, ended->rows, ended->count,
                 sizeof *opener, compare_inodes);
     if (!opener || process->pid == 1)
         return;

@@ -176,8 +176,10 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_FENCE:
     case NODE_ACTION_OPEN_FILE:
     case NODE_ACTION_FENCE_LEASE:
+        fencing_carry_out(daemon->fencing, action);
         break;
     case NODE_ACTION_TOOK_OVER:
+        fencing_carry_out(daemon->fencing, action);
         fuse_edge_took_over(daemon->fuse);
         supervised_withdraw_signals();
         lockers_load(daemon->lockers, NULL);
@@ -240,6 +242,7 @@ void loop__commit(struct daemon *daemon)
     if (daemon->sharing != SHARING_INHERITED) {
         const struct node_lease lease = node_lease(daemon->node);
         supervised_lease(&lease);
+        fencing_end_step(daemon->fencing, &lease, daemon->step_ns / 1000000);
     }
     if (daemon->serves && !daemon->stopping)
         supervised_next_step(MAX(daemon->step_ns / 1000000, daemon->timer_at_ms));

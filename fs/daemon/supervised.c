@@ -229,6 +229,13 @@ volatile uint64_t *supervised_applying_index(void)
     return supervision.record ? &supervision.record->applying_index : NULL;
 }
 
+bool supervised_fences(struct fence_table **ret_table, int *ret_file)
+{
+    *ret_table = supervision.fencer.table;
+    *ret_file = supervision.fencer.file;
+    return supervision.fencer.table;
+}
+
 struct rtc_watch *supervised_rtc(void)
 {
     static struct rtc_watch without_supervisor;

@@ -6,6 +6,7 @@
 #include <stdint.h>
 #include <uv.h>
 
+struct fence_table;
 struct node_action;
 struct node_lease;
 struct rtc_watch;
@@ -50,6 +51,9 @@ void supervised_next_step(uint64_t due_ms);
 
 /* The value for `applying_index` in struct node_config. */
 volatile uint64_t *supervised_applying_index(void);
+
+/* The supervisor's table of fences and its file. Returns false if it has none. */
+bool supervised_fences(struct fence_table **ret_table, int *ret_file);
 
 /* The last reading of the RTC, by this server or an earlier one. */
 struct rtc_watch *supervised_rtc(void);

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/mount.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
@@ -16,6 +17,7 @@
 
 #include "fs/mount/process.h"
 #include "fs/node.h"
+#include "fs/os/child.h"
 #include "fs/os/mounts.h"
 #include "fs/os/service.h"
 
@@ -36,13 +38,15 @@ static int map_record(struct supervision *supervision)
     if (fstat(file, &status) < 0)
         return -errno;
     if ((size_t)status.st_size >= size)
-        size = (size_t)status.st_size;
+        size = (size_t)MIN(status.st_size, FENCE_TABLE_OFFSET);
     else if (ftruncate(file, (off_t)size) < 0)
         return -errno;
     void *memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (memory == MAP_FAILED)
         return -errno;
     supervision->record = memory;
+    /* The server reports a failure. */
+    supervision->fencer = (struct fencer_watch){.table = fence_table_map(file), .file = file};
     return 0;
 }
 
@@ -155,19 +159,13 @@ int supervision_hand_over(const struct supervision *supervision, int program,
 {
     const int *files = supervision->files;
     char handover[128];
-    size_t count = 0;
 
-    while (environ[count])
-        count++;
-    char **environment = calloc(count + 3, sizeof *environment);
-    if (!environment)
-        return -ENOMEM;
-    memcpy(environment, environ, count * sizeof *environment);
     snprintf(handover, sizeof handover, HANDOVER "=%d %d %d %d %d %d %d %d", (int)origin,
              files[KEPT_RECORD], files[KEPT_LIFELINE], files[KEPT_FUSE], files[KEPT_SHARED],
              files[KEPT_DATA_LOCK], files[KEPT_LISTENER], supervision->channel);
-    environment[count] = handover;
-    environment[count + 1] = supervision->invitation;
+    char **environment = child_environment(handover, supervision->invitation);
+    if (!environment)
+        return -ENOMEM;
     int result = origin == ORIGIN_RELOAD ? 0 : fork();
     if (result < 0) {
         result = -errno;
@@ -222,6 +220,7 @@ void supervision_give_up_mount(struct supervision *supervision)
     struct supervision_record *record = supervision->record;
 
     supervision_signal_losses(supervision, UINT64_MAX);
+    fencer_watch_end_mount(&supervision->fencer, FENCE_DAEMON_DIED);
     supervision_keep(supervision, KEPT_FUSE, -1);
     supervision_keep(supervision, KEPT_SHARED, -1);
     /* MNT_FORCE frees the callers even while another process has a copy of the descriptor. */

@@ -12,11 +12,12 @@
 #include <stdint.h>
 
 #include "config.h"
+#include "fencer_watch.h"
 #include "fs/os/rtc.h"
 
 /* The descriptors that outlive both processes. */
 enum kept_file {
-    KEPT_RECORD,    /* a memfd with the struct supervision_record */
+    KEPT_RECORD,    /* a memfd with the struct supervision_record and the table of fences */
     KEPT_LIFELINE,  /* a pipe that hangs up when systemd does not store these descriptors */
     KEPT_FUSE,      /* /dev/fuse */
     KEPT_SHARED,    /* the state that a server leaves to its successor */
@@ -95,6 +96,7 @@ struct supervision {
     int files[KEPT_COUNT]; /* -1: missing */
     int channel;           /* for the messages of a server that starts this supervisor; else -1 */
     struct supervision_record *record;
+    struct fencer_watch fencer;
     char **argv;
     char *invitation; /* for the environment of the next supervisor: see config_handover() */
 };
@@ -116,8 +118,8 @@ int supervision_hand_over(const struct supervision *supervision, int program,
 /* Sends the signals of those holders whose claims have run out by this time of clock_ms(). */
 void supervision_signal_losses(struct supervision *supervision, uint64_t by_ms);
 
-/* Gives the mount up when no server runs: holders get the signals that they have asked for, and all
- * calls on its files fail from now on. */
+/* Gives the mount up when no server runs: holders get the signals that they have asked for, the
+ * jobs of claims are killed, and all calls on its files fail from now on. */
 void supervision_give_up_mount(struct supervision *supervision);
 
 #endif

@@ -199,14 +199,15 @@ static void on_message(struct supervisor *self)
 }
 
 /* Sets the time by which a successor must serve. Until then calls wait, and check_deadlines()
- * signals the holders whose claims end. */
+ * signals the holders whose claims end. Jobs that are fenced can outlast their lease. */
 static void start_deadline(struct supervisor *self)
 {
+    const struct fence_table *fences = self->supervision->fencer.table;
     const uint64_t lease_end_ms = self->record->lease_end_ms;
 
     if (!self->let_go_at_ms)
         self->let_go_at_ms = clock_ms() + LIMIT_TAKEOVER_MS;
-    if (lease_end_ms)
+    if (lease_end_ms && !(fences && fence_table_has_live_claims(fences)))
         self->let_go_at_ms =
             MIN(self->let_go_at_ms, MAX(lease_end_ms, self->record->takeover_due_ms));
 }
@@ -328,6 +329,7 @@ static void check_deadlines(struct supervisor *self)
     const uint64_t now_ms = clock_ms();
 
     watch_steps(self, now_ms);
+    fencer_watch_check(&self->supervision->fencer);
     /* A live server may still fail to signal holders: it may hang, be stopped, or be dumping
      * core. */
     if (lease_ends_by(self, now_ms - TICK_MS))
@@ -491,6 +493,18 @@ static int open_signals(void)
     return signalfd(-1, &signals, SFD_CLOEXEC);
 }
 
+/* A fencer that finds neither a supervisor nor a server knows that the mount has ended. */
+static void introduce_to_fencer(const struct supervisor *self)
+{
+    struct fence_table *fences = self->supervision->fencer.table;
+    struct process own;
+
+    if (!fences || process_identify((uint32_t)getpid(), &own) != 0)
+        return;
+    fences->supervisor = (struct process_id){own.pid, own.start};
+    fences->is_stored = self->has_store;
+}
+
 /* Handles one event. The last messages of a server are handled before its exit. */
 static void turn(struct supervisor *self)
 {
@@ -511,6 +525,7 @@ static void turn(struct supervisor *self)
         on_server_ended(self);
     } else if (sources[LIFELINE].revents) {
         self->has_store = false;
+        introduce_to_fencer(self);
         report_warning("'systemctl restart' will end the locks of this machine: the unit lacks "
                        "FileDescriptorStoreMax=%d",
                        KEPT_COUNT);
@@ -543,6 +558,7 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
     self.record = supervision->record;
     self.has_store = supervision->files[KEPT_LIFELINE] >= 0;
     process_correct_start_times(); /* the server reports a failure */
+    introduce_to_fencer(&self);
     if (supervision->origin == ORIGIN_FIRST)
         start_server(&self);
     else

@@ -84,10 +84,17 @@ bool process_lineage(uint32_t pid, uint32_t uid, uint32_t number, struct lineage
  * is no descriptor left to find out, the answer is yes. */
 bool process_alive(uint32_t pid, uint64_t start);
 
-/* Calls `found` with the st_ino of each regular file that a process has open on a filesystem
+struct process_file {
+    uint64_t device;
+    uint64_t inode;
+    const char *descriptor; /* its name in /proc/PID/fd */
+};
+
+/* Calls `found` for each regular file that a process has open on a filesystem
  * without a device, such as a FUSE mount that has ended. It examines the lowest
  * LIMIT_HEIR_DESCRIPTORS descriptors of each process, and waits for no filesystem. */
-typedef void process_file_handler(void *context, const struct process *process, uint64_t inode);
+typedef void process_file_handler(void *context, const struct process *process,
+                                  const struct process_file *file);
 void process_list_open_files(process_file_handler *found, void *context);
 
 /* Whether this process is running and not about to end. */

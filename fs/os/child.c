@@ -3,12 +3,14 @@
 
 #include <errno.h>
 #include <signal.h>
+#include <stdlib.h>
+#include <string.h>
 #include <sys/prctl.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 /* Linux 5.8 and some seccomp profiles lack close_range(2). */
-static int close_from(unsigned first)
+int child_close_from(unsigned first)
 {
     struct rlimit limit;
 
@@ -24,7 +26,8 @@ static int close_from(unsigned first)
 static void set_up(pid_t parent, int input)
 {
     if ((input >= 0 && dup2(input, STDIN_FILENO) < 0) ||
-        close_from(input >= 0 ? STDIN_FILENO + 1 : 0) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
+        child_close_from(input >= 0 ? STDIN_FILENO + 1 : 0) < 0 ||
+        prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
         _exit(errno);
     if (getppid() != parent)
         _exit(ECANCELED);
@@ -47,4 +50,19 @@ pid_t child_fork(pid_t (*do_fork)(void), int input)
     else
         pthread_sigmask(SIG_SETMASK, &before, NULL);
     return pid < 0 ? -error : pid;
+}
+
+char **child_environment(char *first, char *second)
+{
+    size_t count = 0;
+
+    while (environ[count])
+        count++;
+    char **environment = calloc(count + 3, sizeof *environment);
+    if (!environment)
+        return NULL;
+    memcpy(environment, environ, count * sizeof *environment);
+    environment[count] = first;
+    environment[count + 1] = second;
+    return environment;
 }

@@ -1,4 +1,4 @@
-/* A child process that works on a copy of the server's memory. */
+/* Child processes, such as one that works on a copy of the server's memory. */
 #ifndef FS_OS_CHILD_H
 #define FS_OS_CHILD_H
 
@@ -13,5 +13,11 @@
  * the child may call only async-signal-safe functions.
  */
 pid_t child_fork(pid_t (*do_fork)(void), int input);
+
+/* Closes all descriptors from `first` on. Returns 0, or -1 and errno. */
+int child_close_from(unsigned first);
+
+/* This process's environment with one or two more variables, or NULL. The caller frees it. */
+char **child_environment(char *first, char *second);
 
 #endif

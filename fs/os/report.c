@@ -112,6 +112,16 @@ static bool stderr_is_journal(void)
     return strcmp(stream, own) == 0;
 }
 
+enum report_target report_lasting_target(void)
+{
+    return targets == REPORT_BOTH ? REPORT_SYSLOG : targets;
+}
+
+enum report_format report_line_format(void)
+{
+    return line_format;
+}
+
 void report_leave_stderr(int pipe)
 {
     targets = REPORT_SYSLOG;

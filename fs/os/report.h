@@ -47,6 +47,10 @@ void report_by_children(enum report_target target, enum report_format format);
  * ones. */
 void report_leave_stderr(int pipe);
 
+/* For another process of the daemon: where messages go once it has started, and in which form. */
+enum report_target report_lasting_target(void);
+enum report_format report_line_format(void);
+
 /* Call this before the process ends: waits up to a second until the messages are read. */
 void report_finish(void);
 

@@ -34,6 +34,7 @@ static const struct {
     [FENCE_GRACE_OVER] = {"grace", "the cluster did not confirm the lock in time"},
     [FENCE_CANNOT_PAUSE] = {"untraceable", "the lock was in doubt, and ptrace(2) was refused"},
     [FENCE_DAEMON_DIED] = {"crash", "the lock ended with lockfsd"},
+    [FENCE_FENCER_DIED] = {"fencer", "the lock was in doubt, and the fencer of lockfsd died"},
 };
 
 /* A later version may know more causes. */

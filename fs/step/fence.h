@@ -45,6 +45,7 @@ enum fence_cause {
     FENCE_GRACE_OVER,
     FENCE_CANNOT_PAUSE,
     FENCE_DAEMON_DIED,
+    FENCE_FENCER_DIED,
 };
 
 /* The places in `processes` of a fence for a claim. */

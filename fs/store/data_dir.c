@@ -381,7 +381,7 @@ static int check_is_new(const struct opening *opening, const char *missing)
     static const char *const expected[] = {".",        "..",       "lock",       "identity.new",
                                            "promises", "original", "lost+found", "identity",
                                            "invited",  "losers",   "lockers",    "unserved",
-                                           "tags",     "removals", NULL};
+                                           "tags",     "removals", "fences",     NULL};
     bool rest = false; /* of a node's directory */
     char foreign[NAME_MAX + 1] = "";
     struct dirent *entry;

@@ -1,0 +1,20 @@
+/*
+ * The file `fences` of the data directory is a copy of the table of fences, for a daemon that
+ * starts after all processes of the last one have ended. It is never synced, because no job
+ * outlives a reboot.
+ */
+#ifndef FS_DAEMON_FENCE_FILE_H
+#define FS_DAEMON_FENCE_FILE_H
+
+#include "fence_table.h"
+
+/* Returns 0 or a negative errno. Another thread may write the table meanwhile. */
+int fence_file_save(int directory, const struct fence_table *table);
+
+/* Fills an unused table, unless the file is of another boot, pid namespace or directory. */
+void fence_file_load(int directory, struct fence_table *table);
+
+/* Whether a daemon with another table has taken the fences of this one from the file. */
+bool fence_file_is_superseded(const struct fence_table *table);
+
+#endif

@@ -1,0 +1,359 @@
+/* See fencer.h. */
+#include "fencer.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <unistd.h>
+
+#include "fence_file.h"
+#include "fs/base/text.h"
+#include "fs/fence/finder.h"
+#include "fs/mount/process.h"
+#include "fs/os/child.h"
+#include "fs/os/clock.h"
+#include "fs/os/report.h"
+
+/* Each round reads all rows, so the wait between two rounds grows by 1 ms for so many of them. */
+enum { ROWS_PER_MS = 2048 };
+
+/* What the fencer knows of a job, beside struct finder_job. */
+struct progress {
+    uint32_t row;
+    int64_t paused_ms;
+    struct fence_report paused; /* the last report of its pause; all 0 while it runs */
+};
+
+struct fencer {
+    struct fence_table *table;
+    struct finder *finder;
+    bool finder_is_busy;     /* it may still trace a resumed process, which an exit would kill */
+    struct finder_job *jobs; /* those whose verdict is not RUN, or was not in the last round */
+    struct progress *progress;
+    size_t count;
+    size_t capacity;
+    uint64_t now_ms;
+    struct fence_times times;
+    uint32_t rebuilds;         /* of the table, when this round began */
+    uint32_t settled_rebuilds; /* the last even one of an earlier round */
+    enum fence_cause ended;    /* of the mount */
+    uint64_t attended_ms;      /* when a server or a supervisor was last seen */
+    enum {
+        ATTENDED,
+        DESERTED,   /* nobody will renew the lease */
+        SUPERSEDED, /* and another daemon has the fences of lockfiles now */
+    } company;
+    uint32_t lines;
+    struct report_limit limit;
+    bool has_job[FENCE_TABLE_ROWS];
+    struct fence_open_file files[FENCE_TABLE_ROWS];
+};
+
+/* Reports */
+
+static void tell_operator(struct fencer *self, const struct fence_report *report)
+{
+    static const char *const verbs[] = {
+        [FENCE_PAUSED] = "paused", [FENCE_RESUMED] = "resumed", [FENCE_KILLED] = "killed"};
+    char names[(LIMIT_FENCE_NAMED + 1) * (LIMIT_COMM_BYTES + 20)] = "";
+    char *end = names;
+    struct report_limit unused = {0};
+
+    if (!report->count)
+        return;
+    for (uint32_t i = 0; i < report->named; i++)
+        end += sprintf(end, "%s%u (%s)", i ? ", " : "", report->processes[i].pid,
+                       report->processes[i].comm);
+    if (report->count > report->named)
+        sprintf(end, " and %u more", report->count - report->named);
+    report_limited(self->lines++ < LIMIT_FENCER_LINES ? &unused : &self->limit,
+                   report->outcome == FENCE_RESUMED ? REPORT_INFO : REPORT_WARNING,
+                   "%s/%s: %s process%s %s: %s", self->table->mount_point,
+                   report->fence.path + (report->fence.path[0] == '/'), verbs[report->outcome],
+                   report->count == 1 ? "" : "es", names,
+                   report->outcome == FENCE_KILLED   ? fence_cause_text(report->fence.cause)
+                   : report->outcome == FENCE_PAUSED ? "the lock is in doubt"
+                                                     : "the lock is no longer in doubt");
+}
+
+static bool is_known_as_paused(const struct fencer *self, size_t at, struct fence_report *ret_last)
+{
+    return fence_table_get_outcome(self->table, self->progress[at].row, ret_last) &&
+           ret_last->fence.id == self->jobs[at].fence.id && ret_last->outcome == FENCE_PAUSED;
+}
+
+static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
+{
+    const struct finder_job *job = &self->jobs[at];
+    struct progress *progress = &self->progress[at];
+    struct fence_report report = progress->paused;
+
+    /* The finder does not know the processes that have died with an earlier fencer. */
+    if (outcome == FENCE_PAUSED || (outcome == FENCE_KILLED && job->count >= report.count)) {
+        report.count = job->count;
+        report.named = job->named;
+        memcpy(report.processes, job->processes, sizeof report.processes);
+    }
+    report.row = progress->row;
+    report.fence = job->fence;
+    report.outcome = outcome;
+    report.heard_ms = self->times.heard_ms;
+    fence_table_put_outcome(self->table, &report);
+    if (outcome != progress->paused.outcome)
+        tell_operator(self, &report);
+    memset(&progress->paused, 0, sizeof report);
+    if (outcome == FENCE_PAUSED)
+        progress->paused = report;
+}
+
+/* Publishes what the round has achieved. Returns whether the job is done with. */
+static bool conclude(struct fencer *self, size_t at)
+{
+    struct finder_job *job = &self->jobs[at];
+    struct fence_report last;
+
+    if (job->verdict < FENCE_PAUSE) {
+        if (self->progress[at].paused.outcome)
+            publish(self, at, FENCE_RESUMED);
+        return job->verdict == FENCE_RUN;
+    }
+    if (job->state == FINDER_KILLED)
+        publish(self, at, FENCE_KILLED);
+    else if (job->verdict == FENCE_PAUSE && job->state == FINDER_UNTRACEABLE)
+        job->fence.cause = FENCE_CANNOT_PAUSE;
+    else if (job->verdict == FENCE_PAUSE && job->state == FINDER_PAUSED &&
+             (!is_known_as_paused(self, at, &last) || last.heard_ms != self->times.heard_ms))
+        publish(self, at, FENCE_PAUSED);
+    return job->state == FINDER_KILLED;
+}
+
+/* Verdicts */
+
+/* The verdict of the node's rules, and what the end of the mount or of the daemon adds to it. A
+ * fence with the verdict KILL gets its cause. */
+static enum fence_verdict judge(const struct fencer *self, struct fence *fence, int64_t paused_ms)
+{
+    struct fence_times times = self->times;
+    int64_t until_ms;
+
+    if (self->ended && !fence->cause) {
+        if (fence->kind != FENCE_LOCKFILE)
+            fence->cause = self->ended;
+        else if (self->table->alone_ms || (self->company == SUPERSEDED && !paused_ms))
+            return FENCE_RUN;
+    }
+    times.paused_ms = paused_ms;
+    if (paused_ms)
+        times.now_ms = (int64_t)self->now_ms;
+    const enum fence_verdict verdict = fence_verdict(fence, &times, &until_ms);
+    if (verdict == FENCE_PAUSE && self->company != ATTENDED)
+        fence->cause = self->ended;
+    else if (verdict == FENCE_KILL && !fence->cause)
+        fence->cause = FENCE_GRACE_OVER;
+    return fence->cause ? FENCE_KILL : verdict;
+}
+
+static bool add_job(struct fencer *self, uint32_t row, const struct fence *fence)
+{
+    if (self->count == self->capacity) {
+        const size_t capacity = 2 * self->capacity + 16;
+        struct finder_job *jobs = reallocarray(self->jobs, capacity, sizeof *jobs);
+        struct progress *progress = reallocarray(self->progress, capacity, sizeof *progress);
+        self->jobs = jobs ? jobs : self->jobs;
+        self->progress = progress ? progress : self->progress;
+        if (!jobs || !progress)
+            return false;
+        self->capacity = capacity;
+    }
+    self->jobs[self->count] = (struct finder_job){.fence = *fence};
+    self->progress[self->count++] = (struct progress){.row = row};
+    return true;
+}
+
+static void decide(struct fencer *self, size_t at)
+{
+    struct finder_job *job = &self->jobs[at];
+    struct progress *progress = &self->progress[at];
+
+    job->verdict = judge(self, &job->fence, progress->paused_ms);
+    if (job->verdict < FENCE_PAUSE)
+        progress->paused_ms = 0;
+    else if (!progress->paused_ms)
+        progress->paused_ms = (int64_t)self->now_ms;
+}
+
+static bool may_have_moved(const struct fencer *self, const struct fence *fence)
+{
+    return fence->kind == FENCE_LOCKFILE && self->table->rebuilds != self->settled_rebuilds;
+}
+
+/* Returns the row that the job's fence has now; 0: none. */
+static uint32_t find_row(const struct fencer *self, size_t at, struct fence *ret_fence)
+{
+    const struct fence *known = &self->jobs[at].fence;
+
+    if (fence_table_get(self->table, self->progress[at].row, ret_fence) &&
+        ret_fence->id == known->id)
+        return self->progress[at].row;
+    for (uint32_t row = 1; may_have_moved(self, known) && row < self->table->rows_end; row++)
+        if (fence_table_get(self->table, row, ret_fence) && ret_fence->id == known->id)
+            return row;
+    return 0;
+}
+
+/* A kill is completed even if the fence leaves the table, as when the holder has died first. */
+static void review_job(struct fencer *self, size_t at)
+{
+    struct finder_job *job = &self->jobs[at];
+    struct progress *progress = &self->progress[at];
+    struct fence fence;
+    struct fence_report last;
+    const uint32_t row = find_row(self, at, &fence);
+
+    if (row) {
+        if (row != progress->row && is_known_as_paused(self, at, &last))
+            fence_table_put_outcome(self->table, &(struct fence_report){.row = progress->row});
+        progress->row = row;
+        self->has_job[row] = true;
+        if (!job->fence.cause)
+            job->fence = fence;
+    }
+    if (row || job->fence.cause || self->rebuilds % 2 || self->rebuilds != self->table->rebuilds)
+        decide(self, at);
+    else
+        job->verdict = FENCE_RUN;
+}
+
+static bool has_job_elsewhere(const struct fencer *self, const struct fence *fence)
+{
+    for (size_t at = 0; may_have_moved(self, fence) && at < self->count; at++)
+        if (self->jobs[at].fence.id == fence->id)
+            return true;
+    return false;
+}
+
+static void read_table(struct fencer *self)
+{
+    const struct fence_table *table = self->table;
+    struct fence fence;
+
+    self->rebuilds = table->rebuilds;
+    self->times = fence_table_times(table, self->now_ms);
+    memset(self->has_job, 0, table->rows_end);
+    for (size_t at = 0; at < self->count; at++)
+        review_job(self, at);
+    for (uint32_t row = 1; row < table->rows_end; row++) {
+        if (self->has_job[row] || !fence_table_get_live(table, row, &fence))
+            continue;
+        if (self->company == ATTENDED && !table->ended)
+            self->ended = FENCE_NO_CAUSE; /* this may be a claim on the next mount */
+        if (judge(self, &fence, 0) != FENCE_RUN && !has_job_elsewhere(self, &fence) &&
+            add_job(self, row, &fence))
+            decide(self, self->count - 1);
+    }
+    if (self->rebuilds % 2 == 0)
+        self->settled_rebuilds = self->rebuilds;
+}
+
+/* The process */
+
+static void check_company(struct fencer *self)
+{
+    const struct fence_table *table = self->table;
+    const uint64_t patience_ms =
+        table->is_stored && !table->ended ? LIMIT_TAKEOVER_MS : LIMIT_FENCER_SILENCE_MS;
+
+    if (process_alive(table->server.pid, table->server.start) ||
+        process_alive(table->supervisor.pid, table->supervisor.start)) {
+        self->attended_ms = self->now_ms;
+        self->company = ATTENDED;
+    } else if (self->company == SUPERSEDED || fence_file_is_superseded(table)) {
+        self->company = SUPERSEDED;
+    } else if (self->now_ms - self->attended_ms > patience_ms) {
+        self->company = DESERTED;
+    }
+    self->ended = table->ended;
+    if (!self->ended && self->company != ATTENDED)
+        self->ended = FENCE_DAEMON_DIED;
+}
+
+/* Returns the milliseconds until the next round. */
+static int run_round(struct fencer *self)
+{
+    struct finder_mount mount = {.files = self->files};
+    const int tick_ms = LIMIT_FENCER_TICK_MS + (int)(self->table->rows_end / ROWS_PER_MS);
+
+    self->table->rounds++;
+    self->now_ms = clock_ms();
+    check_company(self);
+    read_table(self);
+    mount.device = self->table->device;
+    for (uint32_t row = 1; row < self->table->files_end; row++)
+        mount.file_count += fence_table_get_file(self->table, row, &self->files[mount.file_count]);
+    const int due_ms = finder_round(self->finder, &mount, self->jobs, self->count);
+    self->finder_is_busy = due_ms >= 0;
+    for (size_t at = self->count; at--;) {
+        if (!conclude(self, at) || at == --self->count)
+            continue;
+        self->jobs[at] = self->jobs[self->count];
+        self->progress[at] = self->progress[self->count];
+    }
+    return due_ms >= 0 && due_ms < tick_ms ? due_ms : tick_ms;
+}
+
+/* The kernel has killed whom an earlier fencer had paused when it died. */
+static void succeed_dead_fencer(struct fencer *self)
+{
+    struct fence_report last;
+
+    for (uint32_t row = 1; row < self->table->rows_end; row++) {
+        if (!fence_table_get_outcome(self->table, row, &last) || last.outcome != FENCE_PAUSED)
+            continue;
+        if (last.count)
+            last.fence.cause = FENCE_FENCER_DIED;
+        if (add_job(self, row, &last.fence))
+            self->progress[self->count - 1].paused = last;
+    }
+}
+
+/* Once the mount has ended, nobody may be left to start a fencer when a lockfile's lease ends. */
+static bool has_work(const struct fencer *self)
+{
+    return self->count || self->finder_is_busy ||
+           (self->ended && self->company != SUPERSEDED &&
+            fence_table_has_exposed_lockfiles(self->table));
+}
+
+enum exit_code fencer_run(const char *variable)
+{
+    static struct fencer self;
+    char *format;
+    const long target = strtol(variable, &format, 10);
+
+    child_close_from(STDERR_FILENO + 1);
+    prctl(PR_SET_NAME, "lockfsd");
+    setpriority(PRIO_PROCESS, 0, PRIO_MIN);
+    signal(SIGCHLD, SIG_DFL);
+    if (fcntl(STDIN_FILENO, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
+        return EXIT_DONE;
+    if (report_open((enum report_target)target, (enum report_format)strtol(format, NULL, 10)))
+        report_by_children((enum report_target)target, REPORT_TEXT);
+    process_correct_start_times();
+    self.table = fence_table_map(STDIN_FILENO);
+    self.finder = finder_new();
+    if (!self.table || !self.finder)
+        return EXIT_UNAVAILABLE;
+    self.attended_ms = clock_ms();
+    self.settled_rebuilds = self.table->rebuilds & ~1U;
+    succeed_dead_fencer(&self);
+    for (int wait_ms = run_round(&self); has_work(&self); wait_ms = run_round(&self))
+        poll(NULL, 0, wait_ms);
+    close(STDIN_FILENO); /* the next fencer need not wait for the reader of the messages */
+    report_finish();
+    return EXIT_DONE;
+}

@@ -1,0 +1,139 @@
+/* See fencer_watch.h. */
+#include "fencer_watch.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fencer.h"
+#include "fs/mount/process.h"
+#include "fs/os/child.h"
+#include "fs/os/clock.h"
+#include "fs/os/report.h"
+
+/* The fencer blocks all signals, so that one which is sent to all processes of the daemon kills no
+ * paused job. Returns 0 or an errno. */
+static int spawn(struct fencer_watch *watch, char **environment)
+{
+    char name[] = "lockfsd: fencer";
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t all;
+
+    sigfillset(&all);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &all);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSID);
+    posix_spawn_file_actions_init(&files);
+    int error = posix_spawn_file_actions_adddup2(&files, watch->file, STDIN_FILENO);
+    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    if (report_lasting_target() != REPORT_STDERR)
+        posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+    if (!error)
+        error = posix_spawn(&watch->child, "/proc/self/exe", &files, &attributes,
+                            (char *[]){name, NULL}, environment);
+    posix_spawn_file_actions_destroy(&files);
+    posix_spawnattr_destroy(&attributes);
+    return error;
+}
+
+static void start(struct fencer_watch *watch)
+{
+    static struct report_limit limit;
+    char variable[64];
+
+    snprintf(variable, sizeof variable, FENCER_VARIABLE "=%d %d", (int)report_lasting_target(),
+             (int)report_line_format());
+    char **environment = child_environment(variable, NULL);
+    const int error = environment ? spawn(watch, environment) : ENOMEM;
+    free(environment);
+    if (error)
+        report_limited(&limit, REPORT_ERROR,
+                       "programs may run on without their locks: cannot start the fencer: %s",
+                       strerror(error));
+}
+
+static bool has_work(const struct fence_table *table, uint64_t now_ms)
+{
+    const struct fence_times times = fence_table_times(table, now_ms);
+    struct fence fence;
+    struct fence_report last;
+    int64_t until_ms;
+
+    for (uint32_t row = 1; row < table->rows_end; row++)
+        if ((fence_table_get_live(table, row, &fence) &&
+             fence_verdict(&fence, &times, &until_ms) != FENCE_RUN) ||
+            (fence_table_get_outcome(table, row, &last) && last.outcome == FENCE_PAUSED))
+            return true;
+    return table->ended &&
+           (fence_table_has_live_claims(table) || fence_table_has_exposed_lockfiles(table));
+}
+
+/* Only time in which this process ran counts, since the whole machine may have stood still. */
+static void watch_rounds(struct fencer_watch *watch, pid_t fencer, uint64_t now_ms)
+{
+    const uint32_t rounds = watch->table->rounds;
+
+    if (fencer == watch->watched && rounds == watch->rounds)
+        watch->silent_ms += MIN(now_ms - watch->checked_ms, LIMIT_FENCER_SILENCE_MS / 4);
+    else
+        watch->silent_ms = 0;
+    watch->watched = fencer;
+    watch->rounds = rounds;
+    watch->checked_ms = now_ms;
+    if (!fencer || watch->silent_ms < LIMIT_FENCER_SILENCE_MS ||
+        (watch->silent_ms < LIMIT_HANG_MS && process_is_busy((uint32_t)fencer)))
+        return;
+    kill(fencer, SIGKILL);
+    report_error("the fencer, process %d, has hung for %.1f s, and is killed", (int)fencer,
+                 (double)watch->silent_ms / 1000);
+    watch->silent_ms = 0;
+}
+
+bool fencer_watch_check(struct fencer_watch *watch)
+{
+    const struct fence_table *table = watch->table;
+    struct flock lock = {.l_type = F_WRLCK};
+
+    if (!table || !table->id || !table->rows_end)
+        return false;
+    const uint64_t now_ms = clock_ms();
+    if (!watch->watched && !table->ended && fence_table_idle_ms(table, now_ms) > 0)
+        return false;
+    if (watch->child && waitpid(watch->child, NULL, WNOHANG) != 0)
+        watch->child = 0;
+    const bool runs = fcntl(watch->file, F_GETLK, &lock) == 0 && lock.l_pid > 0;
+    const bool is_missing = !runs && !watch->child && has_work(table, now_ms);
+    if (is_missing)
+        start(watch);
+    watch_rounds(watch, runs ? lock.l_pid : watch->child, now_ms);
+    return watch->watched || is_missing;
+}
+
+void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
+{
+    const uint64_t end_ms = clock_ms() + LIMIT_FENCER_END_MS;
+
+    if (!watch->table)
+        return;
+    if (!watch->table->ended)
+        watch->table->ended = cause;
+    /* A fencer that is about to exit may not have seen the end. One that begins two rounds has. */
+    const uint32_t rounds = watch->table->rounds;
+    while (fencer_watch_check(watch) &&
+           (watch->table->rounds - rounds < 2 || fence_table_has_live_claims(watch->table))) {
+        if (clock_ms() > end_ms) {
+            report_error("programs may run on without their locks: the fencer has not killed them");
+            return;
+        }
+        poll(NULL, 0, LIMIT_FENCER_TICK_MS);
+    }
+}
