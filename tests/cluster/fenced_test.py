@@ -1,0 +1,106 @@
+"""
+Clusters with fencing on, and jobs for them. Each node has a pid namespace of its own, so its fencer sees neither the
+test nor anything else outside. An agent that holds a lock is a job too, and answers no call while it is paused.
+"""
+
+import itertools
+import os
+import signal
+import sys
+
+import cluster_test as c
+import supervised_test as s
+from cluster_test import t
+
+ON = ("--fence", "on")
+
+# $WORK notes its pid and the time in the file $N, twenty times a second.
+WORK = """import os, time
+file = os.open(os.environ["N"], os.O_WRONLY | os.O_CREAT)
+while True:
+    os.pwrite(file, b"%10d %20.3f" % (os.getpid(), time.monotonic()), 0)
+    time.sleep(0.05)
+"""
+# Scripts that work under the lock $F.
+FLOCK = "flock $F $WORK"
+LOCKFILE = "set -C; echo $$ >$F && $WORK"
+
+_numbers = itertools.count()
+
+
+def own_pid_namespace():
+    """For a test whose fenced daemon is a t.Node. Call this before t.main(): it executes the test again."""
+    if os.geteuid() == 0 and not os.environ.get("LOCKFS_TEST_CONTAINED"):
+        os.environ["LOCKFS_TEST_CONTAINED"] = "1"
+        os.execvp("unshare", ["unshare", "-mpf", "--mount-proc", "--kill-child",
+                              "sh", "-c", '"$@"; exit', "sh", sys.executable, "-B", *sys.argv])
+
+
+def cluster(*options, learners=0):
+    """Three voters, and then the learners, all with supervisors."""
+    made = c.Cluster(*ON, *options, count=3 + learners, always=("--op-timeout", "60s"))
+    for node in made:
+        node.alone = []
+    made.start(*made.nodes[:3])
+    for node in made.nodes[3:]:
+        node.start("--join", made.invitation("--learner"))
+    return made.wait_ready()
+
+
+def proc(node, *names):
+    return os.path.join("/proc/%d/root/proc" % node.init.pid_here, *map(str, names))
+
+
+def state(node, pid):
+    """"runs", "paused" or "ended"."""
+    letter = t.outcome(t.cat, proc(node, pid, "stat")).rpartition(") ")[2][:1]
+    return "paused" if letter == "t" else "runs" if letter in ("R", "S", "D") else "ended"
+
+
+def fencers(node):
+    return [int(pid) for pid in os.listdir(proc(node))
+            if pid.isdigit() and t.outcome(t.cat, proc(node, pid, "cmdline")) == "lockfsd: fencer\0"]
+
+
+def kill_daemon(node):
+    """Kills the server and the supervisor, so that neither replaces the other."""
+    node.stop_clock()
+    s.send(node, node.server(), signal.SIGKILL)
+    node.kill()
+
+
+class Job:
+    """A script in a session of its own, whose $WORK has begun."""
+
+    def __init__(self, node, name, script=FLOCK, uid=0):
+        folder = t.base() + "/jobs"
+        if not os.path.exists(folder):
+            os.mkdir(folder)
+            os.chmod(folder, 0o777)
+            t.put(folder + "/work", WORK, t.PLAIN)
+        self.node = node
+        self.name = name
+        self.notes = "%s/%d" % (folder, next(_numbers))
+        node.init.spawn(["setpriv", "--reuid", str(uid), "setsid", "sh", "-c", script], self.notes + ".log",
+                        {"F": node.path(name), "N": self.notes, "LOCKFS": t.BUILD + "/lockfs",
+                         "WORK": "%s -S %s/work" % (sys.executable, folder)})
+        t.wait_until(lambda: os.path.exists(self.notes) and t.cat(self.notes))
+        self.pid = int(t.cat(self.notes).split()[0])
+
+    def worked_at(self):
+        return float(t.cat(self.notes).split()[1])
+
+    def state(self):
+        return state(self.node, self.pid)
+
+    def is_reported(self, verb, cause=""):
+        words = ("%s: %s process" % (self.node.path(self.name), verb), " %d (python" % self.pid, cause)
+        return t.comes_true(lambda: any(all(word in line for word in words) for line in self.node.log().splitlines()))
+
+
+def become(wanted, *jobs, timeout_s=30):
+    """Whether all these jobs come to have this state."""
+    if t.comes_true(lambda: all(job.state() == wanted for job in jobs), timeout_s):
+        return True
+    t.note(", ".join("%s %s" % (job.name, job.state()) for job in jobs))
+    return False
