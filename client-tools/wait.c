@@ -1,5 +1,6 @@
 /* lockfs wait: returns when nobody holds the lock, and does not acquire it. */
 #include <errno.h>
+#include <fcntl.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <time.h>
@@ -24,6 +25,19 @@ static const char help[] =
  * limit. */
 enum { PAUSE_MS_MIN = 20, PAUSE_MS_MAX = 500 };
 
+/* The claim of a silent machine on an ordinary file stays beyond its TTL until somebody asks for
+ * it, as F_GETLK does. */
+static void ask_for(const char *path)
+{
+    struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    const int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    if (file < 0)
+        return;
+    fcntl(file, F_GETLK, &whole);
+    close(file);
+}
+
 /* Returns how many claims and delays there are, or a negative errno. */
 static int count_holders(const struct place *place)
 {
@@ -44,6 +58,10 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
 
     for (;;) {
         int count = count_holders(place);
+        if (count > 0 && place->file[0]) {
+            ask_for(path);
+            count = count_holders(place);
+        }
         have_answers();
         int64_t left_ms = end_ms - now_ms();
         /* Like flock(2), it keeps waiting while no majority answers. */

@@ -58,6 +58,8 @@ operation_in_lock requests__release;
 operation_in_lock requests__flock;
 operation_in_lock requests__setlk;
 operation_in_lock requests__getlk;
+/* Answers the F_GETLK that a TEST_LOCK describes. */
+int requests__answer_test(struct requests *requests, uint32_t slot, const struct command *test);
 operation_in_lock requests__fsync;
 /* LOCKFS_IOC_FORCE, LOCKFS_IOC_REVOKE and LOCKFS_IOC_DEAD. */
 operation_in_lock requests__force;

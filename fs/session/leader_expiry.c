@@ -1,12 +1,13 @@
 /*
  * A leader logs which leases have run out (rule C3) and which nodes are silent (rule C9).
  *
- * The TTLs of a session count from the latest of: the beginning of this term, the arrival of the
- * session's last renewal, and its last grant or start that was applied here.
+ * The TTLs of a session count from the latest of: the beginning of this period (leader_silence.c),
+ * the arrival of the session's last renewal, and its last grant or start that was applied here.
  */
 #include <string.h>
 
 #include "fs/state/inodes.h"
+#include "fs/state/overdue.h"
 #include "fs/wire/format.h"
 #include "session_internal.h"
 
@@ -21,6 +22,7 @@ static uint64_t ttl_min_ms(const struct session *session)
 static void note_grant(struct session *session, struct lessee *lessee, uint64_t token)
 {
     uint32_t count = lessee->grants_count;
+    lessee->silence.carried_ms = 0;
     if (count &&
         session->step->now_ms < lessee->grants[count - 1].first_ms + ttl_min_ms(session) / 16) {
         lessee->grants[count - 1].last_ms = session->step->now_ms;
@@ -69,20 +71,10 @@ void session__note_grant(struct session *session, uint64_t id, uint64_t incarnat
         note_grant(session, lessee, token);
 }
 
-static uint64_t latest(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t counts_from(const struct session *session, const struct lessee *lessee)
 {
     uint64_t own_ms = latest(lessee->renewed_ms, lessee->before_ms);
-    return latest(own_ms, session->leader.leads_ms);
-}
-
-static uint64_t shorter(uint64_t a, uint64_t b)
-{
-    return !a || (b && b < a) ? b : a;
+    return latest(own_ms, session->leader.period_ms);
 }
 
 /* What a survey has missed cannot be due within this time. */
@@ -112,10 +104,43 @@ static void note_expiry(struct session *session, struct lessee *lessee, uint32_t
     session__add_to_batch(session, &session->leader.expiry.batch, weight);
 }
 
+/* One millisecond is added because the start time was rounded down. */
+static uint64_t claim_due_ms(const struct session *session, const struct lessee *lessee,
+                             uint64_t token, uint64_t ttl_ms)
+{
+    return latest(counts_from(session, lessee), granted_ms(lessee, token)) +
+           session__time_left_ms(session, lessee, ttl_ms) + 1;
+}
+
+/* What finds no room here expires by a later request, or by the next survey if somebody waits. */
+static void expire_if_overdue(struct session *session, uint64_t token)
+{
+    struct claim_view claim;
+    if (!lock_table_find_token(session->table, token, &claim))
+        return;
+    struct lessee *lessee = session__get_lessee(session, claim.node, claim.incarnation);
+    if (lessee && lessee->suspect && session__has_room(session, LIMIT_COMMAND_BYTES) &&
+        session__batch_has_room(session, &session->leader.expiry.batch) &&
+        session__has_counted_to(session, claim_due_ms(session, lessee, token, claim.ttl_ms)) &&
+        session__log_about(session, COMMAND_EXPIRE_CLAIM, lessee, token))
+        note_expiry(session, lessee, 1);
+}
+
+void session__expire_wanted(struct session *session, const struct command *command)
+{
+    uint64_t tokens[LIMIT_OVERDUE_CLAIMS];
+    if (!session->leader.expiry.has_suspects)
+        return;
+    session__skip_stall(session);
+    const uint32_t count = lock_table_find_wanted(session->table, command, tokens);
+    for (uint32_t i = 0; i < count; i++)
+        expire_if_overdue(session, tokens[i]);
+}
+
 /* Logs the expiry of each claim of a session whose TTL has passed. This is where a lease ends for
  * all nodes except its holder, which has stopped relying on it earlier. Returns false if claims are
  * left for a later step. */
-static bool expire_claims(struct session *session, struct lessee *lessee, uint64_t from_ms)
+static bool expire_claims(struct session *session, struct lessee *lessee)
 {
     struct claim_survey *survey = &lessee->survey;
     struct claim_view claim = {.token = survey->token};
@@ -125,10 +150,14 @@ static bool expire_claims(struct session *session, struct lessee *lessee, uint64
         if (logged == EXPIRIES_AT_A_TIME || !take_step(session))
             return false;
         uint64_t ttl_ms = claim.ttl_ms;
-        /* One millisecond is added because the start time was rounded down. */
-        uint64_t due_ms = latest(from_ms, granted_ms(lessee, claim.token)) + ttl_ms + 1;
+        uint64_t due_ms = claim_due_ms(session, lessee, claim.token, ttl_ms);
+        if (session__has_counted_to(session, due_ms) &&
+            lock_table_may_be_overdue(session->table, &claim)) {
+            survey->has_overdue = true;
+            due_ms = claim_due_ms(session, lessee, claim.token, ttl_ms + LIMIT_FENCE_GRACE_MS);
+        }
         survey->shortest_ms = shorter(survey->shortest_ms, ttl_ms);
-        if (session->step->now_ms >= due_ms &&
+        if (session__has_counted_to(session, due_ms) &&
             session__log_about(session, COMMAND_EXPIRE_CLAIM, lessee, claim.token)) {
             logged++;
             note_expiry(session, lessee, 1);
@@ -158,17 +187,18 @@ static bool survey_waits(struct session *session, struct lessee *lessee)
 }
 
 /* Continues the survey of a session unless it is up to date. Returns when to call this again. */
-static uint64_t survey_session(struct session *session, struct lessee *lessee, uint64_t from_ms)
+static uint64_t survey_session(struct session *session, struct lessee *lessee)
 {
     struct claim_survey *survey = &lessee->survey;
     if (session__is_due(session, survey->until_ms))
         *survey = (struct claim_survey){.token = 0};
     if (!survey->until_ms) {
-        if (!expire_claims(session, lessee, from_ms) || !survey_waits(session, lessee))
+        if (!expire_claims(session, lessee) || !survey_waits(session, lessee))
             return session->step->now_ms + 1;
         survey->until_ms = shorter(survey->due_ms, survey_until_ms(session));
     }
-    return shorter(survey->due_ms, UINT64_MAX);
+    /* An overdue claim must end soon if anything changes that has let it stay. */
+    return survey->has_overdue ? survey->until_ms : shorter(survey->due_ms, UINT64_MAX);
 }
 
 /* A session is suspect after this much silence: two thirds of its shortest TTL as a slow clock
@@ -186,7 +216,7 @@ static uint64_t silent_from(const struct session *session, const struct lessee *
 {
     const uint64_t heard_ms = latest(lessee->received_ms, lessee->restarting_ms);
     const uint32_t format = session__known_format(session, view);
-    return latest(latest(counts_from(session, lessee), session->leader.awake_ms), heard_ms) +
+    return latest(counts_from(session, lessee), heard_ms) +
            (format && format < FORMAT_0_10 ? lessee->ttl_ms / RENEWALS_PER_TTL : 0);
 }
 
@@ -197,21 +227,25 @@ static uint64_t expire_lockfiles(struct session *session, struct lessee *lessee,
     const uint64_t now_ms = session->step->now_ms;
     struct expiry_pass *pass = &session->leader.expiry;
     uint32_t *lifetime_ms = &pass->lockfiles.lifetimes_ms[pass->cursor];
-    if (now_ms < silent_ms + LIMIT_LOCKFILE_GRACE_MS)
-        return silent_ms + LIMIT_LOCKFILE_GRACE_MS;
+    const uint64_t first_ms =
+        silent_ms + session__time_left_ms(session, lessee, LIMIT_LOCKFILE_GRACE_MS);
+    if (now_ms < first_ms)
+        return first_ms;
     if (!*lifetime_ms || now_ms >= pass->lockfiles_until_ms)
         pass->wants_lockfiles = true;
+    if (!*lifetime_ms)
+        return now_ms;
     /* One millisecond is added because the start time was rounded down. */
-    const uint64_t due_ms = silent_ms + *lifetime_ms + 1;
-    if (!*lifetime_ms || now_ms < due_ms)
+    const uint64_t due_ms = silent_ms + session__time_left_ms(session, lessee, *lifetime_ms) + 1;
+    if (!session__has_counted_to(session, due_ms))
         return due_ms;
     /* The lock table compares each lifetime with the silence, so an old survey does no harm.
      * No silence reaches UINT32_MAX, which is the lifetime of a lockfile that is locked. */
+    const uint64_t over_ms = session__time_over_ms(session, lessee, now_ms - silent_ms - 1);
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = lessee->node,
                               .session.incarnation = lessee->incarnation,
-                              .session.silent_ms =
-                                  (uint32_t)shorter(now_ms - silent_ms - 1, UINT32_MAX - 1)};
+                              .session.silent_ms = (uint32_t)shorter(over_ms, UINT32_MAX - 1)};
     if (session__log(session, &command)) {
         note_expiry(session, lessee, EXPIRIES_AT_A_TIME);
         *lifetime_ms = 0;
@@ -234,19 +268,22 @@ static uint64_t expire_session(struct session *session, const struct session_vie
         return session__poll_ms(session);
     uint64_t from_ms = counts_from(session, lessee);
     uint64_t received_ms = latest(from_ms, lessee->received_ms);
-    if (session->step->now_ms < received_ms + ttl_min_ms(session) / 2) {
+    const uint64_t first_ms =
+        received_ms + session__time_left_ms(session, lessee, ttl_min_ms(session) / 2);
+    if (session->step->now_ms < first_ms) {
         lessee->survey = (struct claim_survey){.token = 0};
-        return received_ms + ttl_min_ms(session) / 2;
+        return first_ms;
     }
 
-    uint64_t next_ms = survey_session(session, lessee, from_ms);
+    uint64_t next_ms = survey_session(session, lessee);
     if (view->lockfiles_count)
         next_ms =
             shorter(next_ms, expire_lockfiles(session, lessee, silent_from(session, lessee, view)));
     if (!view->current || view->ended)
         return next_ms;
     if (!view->claims_count &&
-        session->step->now_ms > latest(from_ms, granted_ms(lessee, UINT64_MAX)) + ttl_ms) {
+        session__has_counted_to(session,
+                                latest(from_ms, granted_ms(lessee, UINT64_MAX)) + ttl_ms + 1)) {
         if (session__log_about(session, COMMAND_EXPIRE_SESSION, lessee, 0))
             note_expiry(session, lessee, 1 + view->waiters_count);
         return session->step->now_ms + 1;
@@ -254,10 +291,31 @@ static uint64_t expire_session(struct session *session, const struct session_vie
     if (lessee->suspect)
         return view->claims_count ? next_ms : shorter(next_ms, from_ms + ttl_ms + 1);
     ttl_ms = shorter(ttl_ms, lessee->survey.shortest_ms);
-    uint64_t suspect_ms = received_ms + suspect_after_ms(session, ttl_ms) + 1;
+    uint64_t suspect_ms =
+        received_ms + session__time_left_ms(session, lessee, suspect_after_ms(session, ttl_ms)) + 1;
     if (session->step->now_ms >= suspect_ms)
         lessee->suspect = session__log_about(session, COMMAND_SUSPECT, lessee, 0);
+    session->leader.expiry.has_suspects |= lessee->suspect && view->claims_count;
     return suspect_ms < next_ms ? suspect_ms : next_ms;
+}
+
+/* Logs the silence of a session if a healthy one would have renewed. Returns when to call this
+ * again. */
+static uint64_t check_silence(struct session *session, const struct session_view *view)
+{
+    if (!view->claims_count && !view->waiters_count && !view->lockfiles_count)
+        return UINT64_MAX;
+    struct lessee *lessee = session__get_lessee(session, view->node, view->incarnation);
+    if (!lessee)
+        return UINT64_MAX;
+    /* Each node renews at once when there is a new leader. */
+    if (!lessee->received_ms && !lessee->renewed_ms)
+        return session__hand_silence_on(session, lessee, step_election_ms(session->step));
+    const uint64_t ttl_ms = shorter(shorter(lessee->ttl_ms, lessee->survey.shortest_ms),
+                                    view->lockfiles_count ? LIMIT_LOCKFILE_GRACE_MS : 0);
+    return session__hand_silence_on(
+        session, lessee,
+        latest(ttl_ms * RENEWALS_MISSED / RENEWALS_PER_TTL, ttl_min_ms(session) / 2));
 }
 
 /* Continues the check of all sessions. They take turns, so one with many claims delays no other for
@@ -282,6 +340,7 @@ static uint64_t continue_pass(struct session *session)
             return pass->wants_lockfiles ? soon_ms : next_ms;
         }
         next_ms = shorter(next_ms, expire_session(session, &view));
+        next_ms = shorter(next_ms, check_silence(session, &view));
     }
     return pass->steps ? session__poll_ms(session) : soon_ms;
 }
@@ -289,11 +348,13 @@ static uint64_t continue_pass(struct session *session)
 void session__expiry_begin(struct session *session)
 {
     session->leader.expiry = (struct expiry_pass){.cursor = 0};
-    session->leader.check_ms = session->step->now_ms + ttl_min_ms(session) / 2;
+    session->leader.period_ms = session->leader.ran_ms = session->step->now_ms;
+    session->leader.check_ms = session->step->now_ms + step_election_ms(session->step);
 }
 
 void session__expiry_tick(struct session *session)
 {
+    session__skip_stall(session);
     if (session->step->now_ms < session->leader.check_ms)
         return;
     if (session->step->now_ms > session->leader.check_ms + ttl_min_ms(session) / 2)

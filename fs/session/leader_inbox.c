@@ -14,6 +14,8 @@
 static bool note_received(struct session *session, struct lessee *lessee)
 {
     lessee->received_ms = session->step->now_ms;
+    if (!session__end_silence(session, lessee))
+        return false;
     if (!lessee->suspect)
         return true;
     if (!session__log_about(session, COMMAND_SOUND, lessee, 0))
@@ -135,8 +137,10 @@ static void note_restart(struct session *session, const struct command *command)
     struct session_view view;
     struct lessee *older = session__lessee_of(session, command->node);
     if (older && lock_table_get_session(session->table, command->node, &view) &&
-        memcmp(view.boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0)
+        memcmp(view.boot_id, command->start.boot_id, BOOT_ID_BYTES) == 0) {
         older->restarting_ms = session->step->now_ms;
+        session__end_silence(session, older);
+    }
 }
 
 /* Returns true if the command is in the log, whether by this call or an earlier one. */
@@ -169,6 +173,8 @@ static bool take_command(struct session *session, const struct session_message *
         return false;
     if (starts)
         note_restart(session, &command);
+    if (command.type == COMMAND_ACQUIRE || command.type == COMMAND_TEST_LOCK)
+        session__expire_wanted(session, &command);
     return session_trusts(session, lessee->node)
                ? log_command(session, message, lessee, &command)
                : log_learners_command(session, message, lessee, &command);

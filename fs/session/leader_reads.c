@@ -135,6 +135,7 @@ static void answer_lessee(struct session *session, struct lessee *lessee)
     for (uint32_t i = 0; i < lessee->acks_count; i++) {
         bool ready = session_leads(session) &&
                      lessee->acks[i].read <= replica_read_ready(session->replica) &&
+                     session__is_silence_void(session, lessee) &&
                      is_applied_for_renewal(session, lessee, lessee->acks[i].index);
         if (!ready)
             lessee->acks[kept++] = lessee->acks[i];

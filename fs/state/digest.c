@@ -40,6 +40,8 @@ static uint64_t mix_session(const struct lock_table *table, uint64_t digest,
                              session->suspect);
     digest = mix(digest,
                  hash_bytes(session->format, session->former_name, strlen(session->former_name)));
+    if (session->silent_ms)
+        digest = mix(digest, session->silent_ms);
     if (!is_current(session))
         return digest;
     for (uint64_t seq = lock_table__results_after(table, session); seq < session->seq; seq++) {

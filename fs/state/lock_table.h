@@ -360,7 +360,8 @@ struct session_view {
     bool current;
     bool ended;
     bool suspect;
-    uint32_t format; /* the latest one that its daemon knows */
+    uint32_t silent_ms; /* as leaders have logged it (rule C1) */
+    uint32_t format;    /* the latest one that its daemon knows */
     uint32_t claims_count;
     uint32_t waiters_count;
     uint32_t lockfiles_count;

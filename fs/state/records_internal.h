@@ -76,8 +76,9 @@ struct table_session {
     uint8_t boot_id[BOOT_ID_BYTES];
     enum table_session_state state;
     bool suspect;
-    uint32_t format; /* the latest one that its daemon knows */
-    uint32_t window; /* the slot of its results in `windows`, while it is current */
+    uint32_t silent_ms; /* as leaders have logged it (rule C1) */
+    uint32_t format;    /* the latest one that its daemon knows */
+    uint32_t window;    /* the slot of its results in `windows`, while it is current */
     uint32_t claims_count;
     uint32_t waiters_count;
     uint32_t lockfiles_count;

@@ -133,6 +133,7 @@ static bool restore_session(struct lock_table *table, const lockfs_SnapshotSessi
                  : message->current ? TABLE_SESSION_LIVE
                                     : TABLE_SESSION_RETIRED,
         .suspect = message->suspect,
+        .silent_ms = message->silent_ms,
     };
     memcpy(session.boot_id, message->boot_id.bytes, BOOT_ID_BYTES);
     memcpy(session.former_name, message->former_name, strlen(message->former_name));

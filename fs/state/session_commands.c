@@ -294,6 +294,21 @@ int lock_table__set_suspect(struct applying *applying, bool suspect)
     return 0;
 }
 
+int lock_table__set_silence(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t slot =
+        lock_table__session_of(table, command->session.node, command->session.incarnation);
+    if (!slot)
+        return -ESTALE;
+    struct table_session *silent = session_at(table, slot);
+    const bool has_later_grant =
+        silent->claims.tail && claim_at(table, silent->claims.tail)->order > command->token;
+    silent->silent_ms = has_later_grant ? 0 : command->session.silent_ms;
+    return 0;
+}
+
 void lock_table__remove_member(struct applying *applying, uint64_t id)
 {
     struct lock_table *table = applying->table;

@@ -205,6 +205,7 @@ static void save_session(const struct table_session *session, lockfs_SnapshotSes
     ret_message->current = is_current(session);
     ret_message->ended = session->state == TABLE_SESSION_EXPIRED;
     ret_message->suspect = session->suspect;
+    ret_message->silent_ms = session->silent_ms;
     memcpy(ret_message->former_name, session->former_name, sizeof session->former_name);
 }
 

@@ -484,6 +484,7 @@ static bool is_allowed(const struct applying *applying)
     case COMMAND_DIGEST:
     case COMMAND_END_RUN:
     case COMMAND_HOLDER_ENDED:
+    case COMMAND_TEST_LOCK:
         return true;
     case COMMAND_LEAVE:
         return command->member.id == command->node;
@@ -538,6 +539,7 @@ static bool is_allowed(const struct applying *applying)
     case COMMAND_END_DELAY:
     case COMMAND_EXPIRE_CLAIM:
     case COMMAND_EXPIRE_SESSION:
+    case COMMAND_SILENCE:
     case COMMAND_SUSPECT:
     case COMMAND_SOUND:
     case COMMAND_SETTINGS:

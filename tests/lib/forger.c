@@ -268,6 +268,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
         command->mkdir.mode = (uint32_t)near(forger, 0755);
         break;
     case COMMAND_ACQUIRE:
+    case COMMAND_TEST_LOCK:
     case COMMAND_UNLOCK:
         choose_claim(forger, target, &command->claim);
         break;
@@ -297,6 +298,7 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     case COMMAND_EXPIRE_CLAIM:
     case COMMAND_EXPIRE_SESSION:
     case COMMAND_SUSPECT:
+    case COMMAND_SILENCE:
     case COMMAND_EXPIRE_LOCKFILES:
         command->session =
             (struct session_command){target->session.node, target->session.incarnation, 60000};

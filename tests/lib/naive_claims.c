@@ -356,6 +356,7 @@ static void grant(struct naive_model *model, struct naive_claim *claim, int64_t 
     if (claim->ttl_ms < claim->replaced_ttl_ms)
         claim->ttl_ms = claim->replaced_ttl_ms;
     lock->last_token = claim->token;
+    naive_session_of(model, claim->node, claim->incarnation)->silent_ms = 0;
     lock->stamp_ms = stamp_ms;
     lock->mtime_ns = LOCK_MTIME_IS_STAMP;
     naive__append(&model->claims, claim);

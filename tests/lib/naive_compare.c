@@ -83,6 +83,7 @@ static bool check_session_view(struct naive_compare *c, const struct session_vie
            same(c, "current", view->current, session->current) &&
            same(c, "ended", view->ended, session->ended) &&
            same(c, "suspect", view->suspect, session->suspect) &&
+           same(c, "silent_ms", view->silent_ms, session->silent_ms) &&
            same(c, "claims_count", view->claims_count,
                 naive_count_of(&c->model->claims, session)) &&
            same(c, "waiters_count", view->waiters_count,

@@ -120,6 +120,7 @@ void naive__lose(struct naive_model *model, const struct command *command);
 struct command_result naive__force(struct naive_model *model, const struct command *command);
 int naive__expire_claim(struct naive_model *model, const struct command *command);
 int naive__expire_session(struct naive_model *model, const struct command *command);
+int naive__silence(struct naive_model *model, const struct command *command);
 int naive__suspect(struct naive_model *model, const struct command *command);
 int naive__settings(struct naive_model *model, const struct command *command);
 int naive__set_ttl(struct naive_model *model, const struct command *command);

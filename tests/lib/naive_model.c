@@ -624,6 +624,9 @@ static struct command_result apply(struct naive_model *model, const struct comma
     case COMMAND_EXPIRE_SESSION:
         result.error = naive__expire_session(model, command);
         break;
+    case COMMAND_SILENCE:
+        result.error = naive__silence(model, command);
+        break;
     case COMMAND_SUSPECT:
     case COMMAND_SOUND:
         result.error = naive__suspect(model, command);

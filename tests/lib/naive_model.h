@@ -122,6 +122,7 @@ struct naive_session {
     bool current;
     bool ended;
     bool suspect;
+    uint32_t silent_ms;
     struct naive_list results; /* that are kept, the oldest first */
 };
 

@@ -317,6 +317,22 @@ int naive__suspect(struct naive_model *model, const struct command *command)
     return 0;
 }
 
+int naive__silence(struct naive_model *model, const struct command *command)
+{
+    struct naive_session *session =
+        naive_session_of(model, command->session.node, command->session.incarnation);
+    if (!session)
+        return -ESTALE;
+    session->silent_ms = command->session.silent_ms;
+    for (size_t i = 0; i < model->claims.count; i++) {
+        const struct naive_claim *claim = naive_claim_at(model, i);
+        if (claim->token > command->token &&
+            naive_session_of(model, claim->node, claim->incarnation) == session)
+            session->silent_ms = 0;
+    }
+    return 0;
+}
+
 int naive__settings(struct naive_model *model, const struct command *command)
 {
     if (model->settings.ttl_ms != 0)
@@ -345,5 +361,7 @@ int naive__token_floor(struct naive_model *model, const struct command *command)
         return -EINVAL;
     if (command->cluster.token_floor > model->token)
         model->token = command->cluster.token_floor;
+    for (size_t i = 0; i < model->sessions.count; i++)
+        naive_session_at(model, i)->silent_ms = 0;
     return 0;
 }

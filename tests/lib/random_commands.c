@@ -443,7 +443,7 @@ static void choose_expired_claim(struct random_commands *r, struct command *comm
     command->session.incarnation = claim->incarnation + chance(r, 5);
 }
 
-/* EXPIRE_SESSION, SUSPECT, SOUND. */
+/* EXPIRE_SESSION, which may become SILENCE, and SUSPECT and SOUND. */
 static void choose_session(struct random_commands *r, struct command *command)
 {
     const struct naive_model *model = r->model;
@@ -458,6 +458,11 @@ static void choose_session(struct random_commands *r, struct command *command)
     }
     command->session.node = session ? session->node + chance(r, 3) : 1;
     command->session.incarnation = session ? session->incarnation + chance(r, 3) : 1;
+    if (command->type == COMMAND_EXPIRE_SESSION && chance(r, 25)) {
+        command->type = COMMAND_SILENCE;
+        command->token = model->token / (1 + below(r, 2));
+        command->session.silent_ms = (uint32_t)below(r, 5);
+    }
 }
 
 static void choose_ttl(struct random_commands *r, struct command *command)

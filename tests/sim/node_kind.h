@@ -420,6 +420,8 @@ void oracle_claims(struct server *server);
 void oracle_entry(struct server *server, uint64_t index, const struct entry *entry);
 /* Checks that a grant which a caller receives is durable on a majority. */
 void oracle_durable(struct server *server, uint64_t token);
+/* Compares the logged silence of a server with its lease. */
+void oracle_silence(struct server *server);
 /* The lock table after the last entry that any server has applied. */
 const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* NULL is fine */

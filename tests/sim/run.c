@@ -13,7 +13,7 @@ enum {
     /* Election timeouts that recovery may take, and milliseconds on top. What a machine held that
      * stays down is free after its TTL: up to 400 and 40,000 of them (callers_control.c). */
     RECOVERY_ELECTIONS = 600,
-    RECOVERY_MS = 70000,
+    RECOVERY_MS = 70000 + LIMIT_FENCE_GRACE_MS,
     RECOVERY_STEPS = 1000000, /* in which much less is to be done */
     CHECK_US = 2000,
 };

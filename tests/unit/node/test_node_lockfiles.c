@@ -120,10 +120,10 @@ static void test_new_leader(void)
 {
     struct nodes *nodes = begin();
     nodes_crash(nodes, N, true);
-    nodes_run(nodes, SILENCE_MS - 5000);
+    nodes_run(nodes, SILENCE_MS - 2000);
     nodes_crash(nodes, A, true);
     tap_ok(nodes_elect(nodes, A) != 0, "another server leads");
-    check_goes(nodes, SILENCE_MS, "under a new leader");
+    check_goes(nodes, LIMIT_RESPITE_MS, "under a new leader");
 }
 
 /* All voters are paused together. If there is only one, it still leads afterwards. */

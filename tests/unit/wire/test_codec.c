@@ -67,7 +67,7 @@ static struct command full_command(enum command_type type)
         command.name = (struct span){text, LIMIT_NAME_BYTES};
     for (const struct command_field *field = layout->fields; field->kind; field++)
         fill_member(field, &command);
-    if (type == COMMAND_ACQUIRE || type == COMMAND_UNLOCK) {
+    if (type == COMMAND_ACQUIRE || type == COMMAND_UNLOCK || type == COMMAND_TEST_LOCK) {
         command.claim.kind = CLAIM_FCNTL;
         command.claim.mode = CLAIM_SHARED;
         command.claim.range_start = command.claim.range_end - 1;

@@ -1,0 +1,159 @@
+/*
+ * A leader counts the silence of sessions only while it has a majority, and hands its count on to
+ * later leaders through the log. Rule C1 says why that is safe.
+ *
+ * A *period* of counting begins with the term, and after each stall. What a session has carried
+ * over from earlier periods is dropped as soon as it is heard or is granted a claim.
+ */
+#include "session_internal.h"
+
+/* A leader with other members runs at each heartbeat. It has stalled after so many election
+ * timeouts without a step. */
+enum { STALL_ELECTIONS = 2 };
+
+/* The latest moment at or after which a majority has answered. */
+static uint64_t majority_heard_ms(const struct session *session)
+{
+    const struct raft *raft = replica_raft(session->replica);
+    const uint64_t now_ms = session->step->now_ms;
+    uint64_t voters[RAFT_VOTERS_MAX];
+    uint64_t heard_ms[RAFT_VOTERS_MAX];
+    uint64_t found_ms = 0;
+    const size_t count = raft_get_voters(raft, voters);
+    for (size_t i = 0; i < count; i++)
+        heard_ms[i] = voters[i] == session->step->config.id
+                          ? now_ms
+                          : now_ms - raft_get_silence_ms(raft, voters[i], now_ms);
+    for (size_t i = 0; i < count; i++) {
+        size_t since = 0;
+        for (size_t other = 0; other < count; other++)
+            since += heard_ms[other] >= heard_ms[i];
+        if (since > count / 2)
+            found_ms = latest(found_ms, heard_ms[i]);
+    }
+    return found_ms;
+}
+
+bool session__has_counted_to(struct session *session, uint64_t due_ms)
+{
+    if (session->step->now_ms < due_ms)
+        return false;
+    if (majority_heard_ms(session) >= due_ms)
+        return true;
+    /* A waiter is not to wait for the next heartbeats. */
+    if (replica_read_ready(session->replica) >= session->leader.read)
+        session->leader.shared_read_ms = session->step->now_ms;
+    return false;
+}
+
+/* Since when nothing has happened in this period from which any time of the session counts. */
+static uint64_t quiet_from_ms(const struct session *session, const struct lessee *lessee)
+{
+    const uint64_t granted_ms =
+        lessee->grants_count ? lessee->grants[lessee->grants_count - 1].last_ms : lessee->before_ms;
+    return latest(latest(latest(lessee->received_ms, lessee->restarting_ms), granted_ms),
+                  latest(lessee->before_ms, session->leader.period_ms));
+}
+
+/* One millisecond is taken off because the start time was rounded down. */
+static uint32_t silence_at(const struct session *session, const struct lessee *lessee,
+                           uint64_t at_ms)
+{
+    const uint64_t from_ms = quiet_from_ms(session, lessee) + 1;
+    const uint64_t sum_ms = lessee->silence.carried_ms + (latest(at_ms, from_ms) - from_ms);
+    return sum_ms < UINT32_MAX ? (uint32_t)sum_ms : UINT32_MAX;
+}
+
+void session__skip_stall(struct session *session)
+{
+    struct leader *leader = &session->leader;
+    const uint64_t now_ms = session->step->now_ms;
+    if (now_ms > leader->ran_ms + STALL_ELECTIONS * (uint64_t)step_election_ms(session->step) &&
+        !raft_is_alone(replica_raft(session->replica))) {
+        for (uint32_t i = 0; i < leader->lessees_count; i++)
+            leader->lessees[i].silence.carried_ms =
+                silence_at(session, &leader->lessees[i], leader->ran_ms);
+        leader->period_ms = now_ms;
+    }
+    leader->ran_ms = now_ms;
+}
+
+static uint64_t respite_ms(const struct session *session)
+{
+    return latest(LIMIT_RESPITE_MS,
+                  LIMIT_TTL_ELECTIONS * (uint64_t)step_election_ms(session->step));
+}
+
+uint64_t session__time_left_ms(const struct session *session, const struct lessee *lessee,
+                               uint64_t ttl_ms)
+{
+    const uint64_t carried_ms = lessee->silence.carried_ms;
+    const uint64_t least_ms = shorter(respite_ms(session), ttl_ms);
+    if (carried_ms <= ttl_ms)
+        return latest(ttl_ms - carried_ms, least_ms);
+    return latest(ttl_ms + least_ms, carried_ms) - carried_ms;
+}
+
+uint64_t session__time_over_ms(const struct session *session, const struct lessee *lessee,
+                               uint64_t counted_ms)
+{
+    const uint64_t sum_ms = lessee->silence.carried_ms + counted_ms;
+    if (counted_ms >= respite_ms(session))
+        return sum_ms;
+    return latest(sum_ms, counted_ms + respite_ms(session)) - respite_ms(session);
+}
+
+static bool log_silence(struct session *session, struct lessee *lessee, uint32_t silent_ms)
+{
+    struct lock_table_counts counts;
+    lock_table_get_counts(session->table, &counts);
+    struct command command = {.type = COMMAND_SILENCE,
+                              .token = counts.token,
+                              .session = {lessee->node, lessee->incarnation, silent_ms}};
+    if (!session__log(session, &command))
+        return false;
+    lessee->silence.is_logged = silent_ms != 0;
+    lessee->silence.index = raft_get_last_index(replica_raft(session->replica));
+    return true;
+}
+
+bool session__end_silence(struct session *session, struct lessee *lessee)
+{
+    lessee->silence.carried_ms = 0;
+    lessee->silence.next_ms = 0;
+    return !lessee->silence.is_logged || log_silence(session, lessee, 0);
+}
+
+void session__inherit_silence(struct session *session, struct lessee *lessee, uint32_t silent_ms)
+{
+    lessee->silence.is_logged = silent_ms != 0;
+    if (lessee->renewed_ms)
+        session__end_silence(session, lessee);
+    else if (!raft_count_lost_entries(replica_raft(session->replica)))
+        lessee->silence.carried_ms = silent_ms;
+}
+
+bool session__is_silence_void(const struct session *session, const struct lessee *lessee)
+{
+    return !lessee->silence.is_logged && lessee->silence.index <= replica_applied(session->replica);
+}
+
+uint64_t session__hand_silence_on(struct session *session, struct lessee *lessee, uint64_t after_ms)
+{
+    const uint64_t now_ms = session->step->now_ms;
+    const uint64_t from_ms = quiet_from_ms(session, lessee);
+    const uint64_t due_ms = latest(from_ms + after_ms, lessee->silence.next_ms);
+    if (lessee->node == session->step->config.id && lessee->incarnation == session->incarnation)
+        return UINT64_MAX;
+    if (now_ms < due_ms)
+        return due_ms;
+    /* The entry must not use the reserve (rule C10). If full disks kept it from being committed, it
+     * would also keep the session from renewing. */
+    if (lessee->silence.index <= replica_applied(session->replica) &&
+        session__has_room(session, LIMIT_COMMAND_BYTES) && !session__voters_lack_room(session) &&
+        log_silence(session, lessee, silence_at(session, lessee, majority_heard_ms(session))))
+        session__add_to_batch(session, &session->leader.expiry.batch, 1);
+    lessee->silence.next_ms =
+        now_ms + latest(step_election_ms(session->step), (now_ms - from_ms) / LIMIT_SILENCE_PARTS);
+    return lessee->silence.next_ms;
+}
