@@ -103,8 +103,10 @@ static bool sweep_one(struct requests *requests)
     if (fences->row < requests->fences.records.touched) {
         const struct fence *fence = &requests__fence_at(requests, ++fences->row)->fence;
         key = fence->id && fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
-    } else if (!lock_table_walk_fences(requests->table, &fences->cursor, &key)) {
-        return false;
+    } else {
+        fences->is_new_member = false; /* all inherited fences are reviewed */
+        if (!lock_table_walk_fences(requests->table, &fences->cursor, &key))
+            return false;
     }
     if (key)
         review(requests, key);
@@ -124,7 +126,7 @@ static void sweep(struct requests *requests)
     for (uint32_t steps = 0; fences->sweeps && steps < LIMIT_HOLDER_STEPS; steps++) {
         if (sweep_one(requests))
             continue;
-        fences->sweeps = fences->is_new_member = false;
+        fences->sweeps = false;
         fences->reviewed_ms = fences->sweep_heard_ms;
     }
 }

@@ -376,6 +376,19 @@ static void test_drain(bool is_found)
            "a drain frees a lockfile only if its holder has ended");
 }
 
+static void test_other_cluster(void)
+{
+    begin_signed();
+    const struct fence inherited = *fence();
+    nodes_close(nodes);
+    nodes = nodes_open(3, N - 3, NODES_TTL_MS);
+    nodes_at(nodes, N)->fences[1] = inherited;
+    restart();
+    nodes_lead(nodes, A);
+    settle();
+    tap_equal(verdict(), FENCE_KILL, "a lockfile of the cluster before a recovery is lost");
+}
+
 static void test_quit(void)
 {
     begin_signed();
@@ -426,6 +439,7 @@ int main(void)
     test_drain(false);
     test_drain(true);
     test_quit();
+    test_other_cluster();
     test_killed_job("", false);
     test_killed_job("7", false);
     test_killed_job("mine", false);

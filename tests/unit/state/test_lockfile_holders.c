@@ -364,6 +364,56 @@ static void test_limit(void)
               "the losers of a user give way to that user's new lockfiles, and to nobody else's");
 }
 
+static void begin_fenced(void)
+{
+    begin();
+    root_submit((struct command){.type = COMMAND_SET_FENCE, .cluster.fence = FENCE_ALL});
+}
+
+static void test_fenced_losers_stay(void)
+{
+    begin_fenced();
+    root.skips_snapshots = true;
+    fill(1000, "");
+    while (lock_table_held_by(root.bench->table, 1).lockfiles)
+        root_expire(1, LIFETIME_MS);
+    be(2, 8);
+    tap_equal(root_create("job.lock"), -EDQUOT,
+              "a loser that is yet to be killed does not give way");
+    be(1, 7);
+    end_holders();
+    tap_ok(root_create("job.lock") > 0, "the end of fenced losers makes room");
+}
+
+static void test_revocation(void)
+{
+    struct holder_view holder;
+    struct fenced_holder fenced;
+    begin_fenced();
+    const int64_t inode = make("job.lock", "mine");
+    root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = 1, .identity = 1}});
+    root_add_learner(2, "");
+    be(2, 8);
+    tap_equal(root_break("job.lock"), -EPERM, "a learner has no job of another node killed");
+    be(1, 8);
+    root_break("job.lock");
+    tap_ok(lock_table_get_holder_of(root.bench->table, (uint64_t)inode, &holder) &&
+               holder.is_revoked &&
+               lock_table_get_fenced(root.bench->table, 1, holder.fence_key, &fenced) ==
+                   FATE_HOLDS &&
+               fenced.fence.breaker == root.user,
+           "a break revokes a fenced lockfile, and records the user");
+    const struct command confirmation = {.type = COMMAND_HOLDER_ENDED,
+                                         .holder_end = {holder.id, ENDING_STOPPED}};
+    be(2, 8);
+    root_submit(confirmation);
+    tap_ok(root_is_lockfile("job.lock"), "another node cannot confirm a revocation");
+    be(1, 7);
+    root_flock(inode, 1);
+    root_submit(confirmation);
+    tap_equal(root_find("job.lock"), inode, "a revoked lockfile stays if it has been locked since");
+}
+
 static void test_room_aside(void)
 {
     begin();
@@ -404,6 +454,8 @@ int main(void)
     test_hard_links();
     test_backup();
     test_limit();
+    test_fenced_losers_stay();
+    test_revocation();
     test_room_aside();
     tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
     root_end();
