@@ -93,7 +93,7 @@ static void begin_save(struct fencing *self)
 
 /* The timer */
 
-/* A report whose fence has left the table gets the row 0. */
+/* A report whose fence has left the table has no row. */
 static void deliver(struct fencing *self)
 {
     struct fence_table *table = self->watch.table;
