@@ -22,6 +22,7 @@ static const char help[] =
     "      --ttl TIME            the length of a holder's lease\n"
     "      --release MODE        close (default), or never, which is --files\n"
     "      --delay TIME          so long nobody gets it after an unclean end\n"
+    "      --fence off|on        off: its holders are never paused or killed\n"
     "      --mode MODE           permissions, in octal, whatever the umask\n"
     "  -h, --help                print this, and exit\n"
     "\n"
@@ -30,7 +31,7 @@ static const char help[] =
 
 struct options {
     const char *lock;
-    const char *settings[SETTINGS_COUNT]; /* in the order of settings_names; NULL: as it is */
+    const char *settings[SETTINGS_KNOWN]; /* in the order of settings_names; NULL: as it is */
     mode_t mode;
     bool has_mode;
 };
@@ -95,6 +96,7 @@ static int parse(int argc, char *argv[], struct options *ret_options)
         {"ttl", required_argument, NULL, OPTION_SETTING + 1},
         {"release", required_argument, NULL, OPTION_SETTING + 2},
         {"delay", required_argument, NULL, OPTION_SETTING + 3},
+        {"fence", required_argument, NULL, OPTION_SETTING + 4},
         {"mode", required_argument, NULL, OPTION_MODE},
         {"files", no_argument, NULL, OPTION_FILES},
         {"help", no_argument, NULL, 'h'},
@@ -111,6 +113,7 @@ static int parse(int argc, char *argv[], struct options *ret_options)
         case OPTION_SETTING + 1:
         case OPTION_SETTING + 2:
         case OPTION_SETTING + 3:
+        case OPTION_SETTING + 4:
             options.settings[option - OPTION_SETTING] = optarg;
             break;
         case OPTION_MODE: {
@@ -200,7 +203,7 @@ static int set_all(const struct options *options, struct failure *ret_failure)
     if (code == 0 && place.file[0] != '\0')
         code = fail(ret_failure, EXIT_NO_LOCK, "%s: a directory for files has no locks in it",
                     options->lock);
-    for (size_t i = 0; code == 0 && i < SETTINGS_COUNT; i++) {
+    for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
         if (options->settings[i] != NULL)
             code =
                 setting_write(&place, settings_names[i], options->settings[i], true, ret_failure);

@@ -16,6 +16,8 @@ static const char help[] =
     "  release=close      creating a file takes the lock until it is closed, or\n"
     "  release=never      creating takes no lock: a directory of ordinary files\n"
     "  delay=TIME         so long nobody gets the lock after an unclean end\n"
+    "  fence=off          later holders are never paused or killed, or\n"
+    "  fence=on           they are, as far as the cluster's setting says\n"
     "\n"
     "  -h, --help  print this, and exit\n"
     "\n"
@@ -24,7 +26,7 @@ static const char help[] =
 
 static bool is_setting(const char *name)
 {
-    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+    for (size_t i = 0; i < SETTINGS_KNOWN; i++) {
         if (strcmp(name, settings_names[i]) == 0)
             return true;
     }

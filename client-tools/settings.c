@@ -4,16 +4,20 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
-const char *const settings_names[SETTINGS_COUNT] = {"limit", "ttl", "release", "delay"};
+#include "fs/base/reserved_names.h"
+
+const char *const settings_names[SETTINGS_KNOWN] = {"limit", "ttl", "release", "delay", "fence"};
 
 /* The values that the daemon accepts, for error messages. */
-static const char *const values[SETTINGS_COUNT] = {
+static const char *const values[SETTINGS_KNOWN] = {
     "1 to 1048576, or unlimited",
     "5s to 1h",
     "close or never, and only while it is empty; the root and its 'files' stay as they are",
     "0 to 1d",
+    "off, or on for the setting of the cluster",
 };
 
 static const char *values_of(const char *name)
@@ -47,6 +51,14 @@ static bool is_root(const struct place *place)
     return place_join(place, ".lockfs/status", path, sizeof path) && access(path, F_OK) == 0;
 }
 
+/* Release 0.9.0 has let users take the name `.fence`. */
+static bool is_hidden(const char *path)
+{
+    struct stat status;
+
+    return lstat(path, &status) == 0 && (status.st_ino & NAMES_CONTROL_INO) != NAMES_CONTROL_INO;
+}
+
 int setting_write(const struct place *place, const char *name, const char *value, bool is_new,
                   struct failure *ret_failure)
 {
@@ -58,8 +70,16 @@ int setting_write(const struct place *place, const char *name, const char *value
                     explain(PART_ONLY_ERROR));
     if (!path_of(place, name, path, sizeof path))
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", place->directory, explain(ENAMETOOLONG));
+    const bool is_fence = strcmp(name, "fence") == 0;
+    if (is_fence && is_hidden(path))
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s is not the setting, but hides it: remove it first", path);
     int length = snprintf(text, sizeof text, "%s\n", value);
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
+    if (is_fence &&
+        (error == -EOPNOTSUPP || (error == -ENOENT && access(place->directory, F_OK) == 0)))
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "fence=%s: all machines must be upgraded first: see 'lockfs member'", value);
     if (error == -EINVAL && strcmp(name, "release") == 0 && is_former_release(value))
         return fail(ret_failure, EXIT_USAGE,
                     "release=%s: claims end with their descriptor; for a lock that outlasts it, "

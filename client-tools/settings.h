@@ -7,9 +7,11 @@
 
 #include "tool.h"
 
-/* Their names, without the dot, in the order in which they are set and shown. */
+/* Their names, without the dot, in the order in which they are set and shown. Every lock has the
+ * first SETTINGS_COUNT, also under release 0.9.0. */
 #define SETTINGS_COUNT 4
-extern const char *const settings_names[SETTINGS_COUNT];
+#define SETTINGS_KNOWN 5
+extern const char *const settings_names[SETTINGS_KNOWN];
 
 /* Writes a setting. `is_new` says that the lock was just created, which only affects the error
  * message. Returns 0 or an exit code. */

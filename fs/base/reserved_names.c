@@ -16,11 +16,11 @@ static bool is_in(enum names_place place, enum control control)
 {
     switch (place) {
     case NAMES_LOCK:
-        return control >= CONTROL_TOKEN && control < CONTROL_LOCKFS;
+        return control >= CONTROL_TOKEN && !names_is_of_lockfs(control);
     case NAMES_ROOT:
-        return control >= CONTROL_TOKEN && control <= CONTROL_LOCKFS;
+        return control == CONTROL_LOCKFS || is_in(NAMES_LOCK, control);
     case NAMES_LOCKFS:
-        return control > CONTROL_LOCKFS && control < CONTROL_COUNT;
+        return control != CONTROL_LOCKFS && names_is_of_lockfs(control);
     }
     return false;
 }
@@ -56,7 +56,8 @@ int names_check(enum names_place place, bool refuse_hidden, struct span name)
         return -EPERM;
     if (name.len > LIMIT_NAME_BYTES)
         return -ENAMETOOLONG;
-    if (names_control(place, name) != CONTROL_NONE)
+    const enum control control = names_control(place, name);
+    if (control && control != CONTROL_FENCE)
         return -EEXIST;
     if (!name.len || (refuse_hidden && name.data[0] == '.'))
         return -EPERM;

@@ -11,9 +11,9 @@
 
 /*
  * The control files, one in each row: enumerator, name, mode, and the functions that serve it (see
- * struct control_file in control/control_files.c). The rows before LOCKFS are in every lock. Those
- * after it are in the directory `.lockfs`, where a new file goes last: inode numbers and the mirror
- * contain the position of a row.
+ * struct control_file in control/control_files.c). FENCE and the rows before LOCKFS are in every
+ * lock, and the others in the directory `.lockfs`. A new row goes last: inode numbers and the
+ * mirror contain the position of a row.
  *
  * In a lock, a file can be read by those who may read the lock. Files with the mode 0400 name the
  * holders of all locks. A write to a file with the mode 0666 needs no privilege, or checks its own.
@@ -38,7 +38,8 @@
     X(BACKUP, "backup", 0400, .next_line = next_of_backup, .read = control__read_backup) \
     X(USERS, "users", 0444, .next_line = next_user) \
     X(JOBS, "jobs", 0666, .next_line = control__next_of_jobs, .write = control__write_jobs) \
-    X(HISTORY, "history", 0666, .read = control__read_history, .write = control__write_history)
+    X(HISTORY, "history", 0666, .read = control__read_history, .write = control__write_history) \
+    X(FENCE, ".fence", 0644, .show = show_fence, .write = control__write_fence)
 /* clang-format on */
 
 #define CONTROL_ENUMERATOR(id, ...) CONTROL_##id,
@@ -46,6 +47,15 @@ enum control {
     CONTROL_NONE = 0, /* not a control file */
     CONTROL_FILES(CONTROL_ENUMERATOR) CONTROL_COUNT,
 };
+
+/* Whether this is `.lockfs` or a file in it. */
+static inline bool names_is_of_lockfs(enum control control)
+{
+    return control >= CONTROL_LOCKFS && control != CONTROL_FENCE;
+}
+
+/* The bit that only a control file has in its st_ino. */
+#define NAMES_CONTROL_INO (UINT64_C(1) << 62)
 
 /* The prefix of the extended attributes of lockfs. */
 #define NAMES_XATTR_PREFIX "user.lockfs."
@@ -63,7 +73,7 @@ enum names_place {
     NAMES_LOCKFS, /* .lockfs */
 };
 
-/* The control file `name` of a place, or CONTROL_NONE. */
+/* The control file `name` of a place, or CONTROL_NONE. See also lock_table_control(). */
 enum control names_control(enum names_place place, struct span name);
 
 /* The name of a control file. */
@@ -76,7 +86,7 @@ uint32_t names_mode_of_control(enum control control);
  * numeric limit. */
 bool names_listed(enum names_place place, bool numbered, enum control control);
 
-/* Checks the name of a new file or lock. Returns 0, -EEXIST if it is reserved, -EPERM or
+/* Checks the name of a new file or lock. Returns 0, -EEXIST if it is always reserved, -EPERM or
  * -ENAMETOOLONG. With `refuse_hidden`, names that begin with a dot get -EPERM too, because an
  * editor's temporary file would otherwise acquire a lock whose limit is a number. */
 int names_check(enum names_place place, bool refuse_hidden, struct span name);

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "control.h"
+#include "fs/state/event_names.h"
 
 bool control__is_own(const struct requests *requests, const struct node_request *request,
                      const struct handle *handle)
@@ -194,6 +195,19 @@ int control__write_setting(struct requests *requests, const struct node_request 
         error = parse_setting(requests, handle->control, &lock, request->write.data, &command);
     if (error)
         return error;
+    return requests__submit(requests, request, &command, 0, false);
+}
+
+/* An owner can exempt a lock, but cannot have more processes stopped than root allows. */
+int control__write_fence(struct requests *requests, const struct node_request *request,
+                         const struct handle *handle)
+{
+    struct command command = {.type = COMMAND_SET_FENCE,
+                              .lock = tree_at(&requests->tree, handle->inode)->lock};
+    if (!fence_mode_parse(text_trim(request->write.data), &command.cluster.fence) ||
+        (command.cluster.fence == FENCE_ALL &&
+         session_settings(requests->session).fence != FENCE_ALL))
+        return -EINVAL;
     return requests__submit(requests, request, &command, 0, false);
 }
 

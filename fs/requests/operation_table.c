@@ -129,7 +129,7 @@ static bool handle_needs_read(const struct requests *requests, const struct node
         return request->op == NODE_OP_READ &&
                (requests__may_be_releasing(requests, handle) ||
                 (!requests__handle_holds(handle) && !is_own_inode(requests, request->inode)));
-    if (handle->type != HANDLE_CONTROL || handle->control >= CONTROL_LOCKFS)
+    if (handle->type != HANDLE_CONTROL || names_is_of_lockfs(handle->control))
         return false;
     if (handle->control == CONTROL_TOKEN)
         return !control__is_own(requests, request, handle);
@@ -146,7 +146,9 @@ static bool begins_to_read(const struct requests *requests, const struct node_re
 static bool lookup_needs_read(const struct requests *requests, const struct node_request *request)
 {
     struct lock_view lock;
-    if (!requests__is_control_name(requests, request->inode, request->name))
+    /* A node of release 0.9.0 may just have made a file `.fence`. */
+    if (!requests__is_control_name(requests, request->inode, request->name) ||
+        names_control(NAMES_LOCK, request->name) == CONTROL_FENCE)
         return !is_own_name(requests, request);
     /* Each lock has its control files, but a lock that was removed may have been made again. */
     return !lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
@@ -315,7 +317,7 @@ void requests__find_target(const struct requests *requests, const struct node_re
     if (ret_target->error || !tree_inode(&requests->tree, inode))
         ret_target->type = TARGET_GONE;
     else
-        ret_target->type = tree_control(inode) >= CONTROL_LOCKFS ? TARGET_LOCKFS : TARGET_IN_LOCK;
+        ret_target->type = names_is_of_lockfs(tree_control(inode)) ? TARGET_LOCKFS : TARGET_IN_LOCK;
 }
 
 bool requests__needs_read(const struct requests *requests, const struct target *target)

@@ -69,6 +69,8 @@ static void add_lock(const struct lock_table *table, uint64_t id, struct text *l
     text_string(line, " ");
     text_string(line, lock_table_release_name(lock.release));
     text_next_number(line, lock.delay_ms);
+    if (lock.is_unfenced)
+        text_string(line, " unfenced");
 }
 
 static void add_file_path(const struct lock_table *table, const char *word, uint32_t dentry,
@@ -403,7 +405,8 @@ static bool read_release(struct span text, bool may_have_files, enum release_mod
     return has_files || had_lockfiles || text_equals(text, "exit") || text_equals(text, "close");
 }
 
-static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct span *fields)
+static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct span *fields,
+                         bool is_unfenced)
 {
     static const uint64_t maxima[] = {UINT32_MAX, UINT32_MAX, LIMIT_CLAIMS, LIMIT_TTL_MS};
     uint64_t numbers[4];
@@ -437,6 +440,7 @@ static bool restore_lock(struct lock_table *table, int64_t time_ms, const struct
     lock->ttl_ms = (uint32_t)numbers[3];
     lock->release = release;
     lock->delay_ms = (uint32_t)delay_ms;
+    lock->is_unfenced = is_unfenced;
     return true;
 }
 
@@ -690,8 +694,11 @@ bool backup_restore(struct lock_table *table, struct backup_restoring *restoring
     }
     if (!count)
         return false;
-    if (part == PART_LOCKS && count == LOCK_FIELDS + 1 && text_equals(fields[0], "lock"))
-        return count_line(restoring, restore_lock(table, restoring->time_ms, &fields[1]));
+    const bool is_unfenced = count == LOCK_FIELDS + 2 && text_equals(fields[count - 1], "unfenced");
+    if (part == PART_LOCKS && (count == LOCK_FIELDS + 1 || is_unfenced) &&
+        text_equals(fields[0], "lock"))
+        return count_line(restoring,
+                          restore_lock(table, restoring->time_ms, &fields[1], is_unfenced));
     if (part == PART_LOCKS && count == FILE_FIELDS + 1 && text_equals(fields[0], "file"))
         return count_line(restoring, restore_file(table, restoring, &fields[1]));
     if (part == PART_LOCKS && count == 2 && text_equals(fields[0], "data"))
@@ -758,4 +765,9 @@ void backup_begin_cluster(struct lock_table *table, const struct backup_restorin
     table->quarantine_ms = ttl_max_ms;
     table->settings.ttl_ms = 0;
     history__record_restore(table, restoring->time_ms, wall_ms);
+}
+
+void backup_set_fence(struct lock_table *table, enum fence_mode fence)
+{
+    table->settings.fence = fence;
 }

@@ -5,10 +5,10 @@
  *
  *     lockfs-backup 1                                  the version of this format
  *     time 1766484000000                               when it was made, in ms since 1970
- *     settings 10000 500 100 50 1 60000                as struct settings_view; the last one is
- *                                                      `away`, and is missing if it was never set
+ *     settings 10000 500 100 50 1 60000 1              as struct settings_view; `away` and `fence`
+ *                                                      come last, and may be missing if they are 0
  *     lock /backup 755 0 0 1 0 close 0                 path, mode, uid, gid, limit, ttl_ms,
- *                                                      release, delay_ms
+ *                                                      release, delay_ms, and perhaps `unfenced`
  *     token 4711                                       the highest that was granted
  *     end 8c73e7a9a2a1b0cd                             a checksum of all that is above
  *
@@ -100,5 +100,7 @@ int64_t backup_earliest_ms(const struct lock_table *table);
  * leader logs its own settings, as in any new cluster. */
 void backup_begin_cluster(struct lock_table *table, const struct backup_restoring *restoring,
                           int64_t wall_ms, bool ignores_clock, uint32_t ttl_max_ms);
+/* Overrides the setting `fence`, which the new cluster otherwise keeps. */
+void backup_set_fence(struct lock_table *table, enum fence_mode fence);
 
 #endif

@@ -209,6 +209,8 @@ static uint64_t mix_lock(const struct lock_table *table, uint64_t digest, const 
     digest = mix(mix(digest, (uint64_t)lock->stamp_ms), (uint64_t)lock->mtime_ns);
     digest = mix(mix(digest, lock->maker_incarnation), lock->maker_seq);
     digest = mix(digest, (uint64_t)lock->ttl_ms << 32 | lock->delay_ms);
+    if (lock->is_unfenced)
+        digest = mix(digest, 1);
     digest = mix(digest, (uint64_t)lock->payer.account << 32 | lock->release);
     digest = mix_learner(digest, lock->payer);
     for (uint32_t slot = lock->files.head; slot; slot = file_at(table, slot)->siblings.next)

@@ -103,13 +103,19 @@ static const char *cluster_setting(const struct command *command, struct text *v
         return "away";
     case COMMAND_SET_FENCE:
         text_string(value, fence_mode_name(command->cluster.fence));
-        return "fence";
+        return command->lock ? ".fence" : "fence";
     case COMMAND_END_QUARANTINE:
         text_seconds(value, 0);
         return "quarantine";
     default:
         return NULL;
     }
+}
+
+bool event_sets_lock(const struct command *command)
+{
+    return command->type == COMMAND_SET_LOCK ||
+           (command->type == COMMAND_SET_FENCE && command->lock);
 }
 
 bool event_next_setting(const struct command *command, struct event_setting *setting)

@@ -44,6 +44,8 @@ struct event_setting {
     char buffer[TEXT_NUMBER_BYTES + 4];
 };
 
+/* Whether the settings are those of the command's lock, and not of the cluster. */
+bool event_sets_lock(const struct command *command);
 /* Advances to the next such setting. Returns false if there is none. */
 bool event_next_setting(const struct command *command, struct event_setting *setting);
 

@@ -368,7 +368,7 @@ static void record_settings(struct lock_table *table)
     struct draft draft;
     for (struct event_setting setting = {.place = 0}; event_next_setting(command, &setting);) {
         begin(&draft, EVENT_SETTING, command->stamp_ms);
-        if (command->type == COMMAND_SET_LOCK) {
+        if (event_sets_lock(command)) {
             draft.head.lock = command->lock;
             add_path(table, &draft, (struct span){NULL, 0});
         } else {

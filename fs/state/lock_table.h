@@ -127,6 +127,7 @@
 #ifndef FS_STATE_LOCK_TABLE_H
 #define FS_STATE_LOCK_TABLE_H
 
+#include "fs/base/reserved_names.h"
 #include "fs/base/text.h"
 #include "fs/wire/command.h"
 #include "fs/wire/format.h"
@@ -275,6 +276,7 @@ struct lock_view {
     uint32_t limit;  /* how many claims; 0: unlimited */
     uint32_t ttl_ms; /* 0: the session's */
     uint32_t delay_ms;
+    bool is_unfenced; /* its `.fence` is off */
     enum release_mode release;
     uint64_t last_token;
     /* When the lock was made or touched, or a lock or a claim in it was made or ended. */
@@ -427,8 +429,12 @@ bool lock_table_is_of_boot(const struct lock_table *table, uint64_t node, uint64
 bool lock_table_get_result(const struct lock_table *table, uint64_t node, uint64_t seq,
                            struct command_result *ret_result);
 void lock_table_get_settings(const struct lock_table *table, struct settings_view *ret_view);
-/* The fencing of what is granted in a lock, or below it, from now on. */
+/* The fencing of what is granted in a lock, or in its ordinary files, from now on. */
 enum fence_mode lock_table_fence_of(const struct lock_table *table, uint64_t lock);
+/* As names_control(). Release 0.9.0 has let users take the name `.fence`, and what they have made
+ * hides that control file until it is removed. */
+enum control lock_table_control(const struct lock_table *table, uint64_t lock,
+                                enum names_place place, struct span name);
 /* Whether the cluster has reached this format. Until then its rules must not apply, and its
  * commands must stay out of the log, because some members are not upgraded yet. */
 bool lock_table_has_format(const struct lock_table *table, uint32_t format);

@@ -108,5 +108,6 @@ uint64_t lock_table_find(const struct lock_table *table, uint64_t lock, struct s
 
 enum fence_mode lock_table_fence_of(const struct lock_table *table, uint64_t lock)
 {
-    return lock_table__lock(table, lock) ? table->settings.fence : FENCE_OFF;
+    const uint32_t slot = lock_table__lock(table, lock);
+    return slot && !lock_at(table, slot)->is_unfenced ? table->settings.fence : FENCE_OFF;
 }

@@ -103,6 +103,7 @@ struct lock {
     struct payer payer; /* its creator, or the user to whom root has given it */
     uint32_t limit;     /* 0: unlimited */
     uint32_t ttl_ms;
+    bool is_unfenced;
     uint32_t delay_ms;
     enum release_mode release;
     uint32_t delays_count;

@@ -214,6 +214,7 @@ static bool restore_lock(struct lock_table *table, struct lock_table_restoring *
     lock->ttl_ms = message->ttl_ms;
     lock->release = message->release;
     lock->delay_ms = message->delay_ms;
+    lock->is_unfenced = message->is_unfenced;
     lock->last_token = message->last_token;
     lock->stamp_ms = (int64_t)message->stamp_ms;
     lock->mtime_ns = (int64_t)message->mtime_ns;

@@ -239,6 +239,7 @@ static void save_lock(const struct lock_table *table, const struct lock *lock,
     ret_message->ttl_ms = lock->ttl_ms;
     ret_message->release = lock->release;
     ret_message->delay_ms = lock->delay_ms;
+    ret_message->is_unfenced = lock->is_unfenced;
     ret_message->last_token = lock->last_token;
     ret_message->stamp_ms = (uint64_t)lock->stamp_ms;
     ret_message->mtime_ns = (uint64_t)lock->mtime_ns;

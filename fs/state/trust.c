@@ -16,9 +16,12 @@ static bool is_valid_name(const struct applying *applying, uint64_t directory)
 {
     const struct span name = applying->command->name;
     const enum names_place place = directory == LOCK_TABLE_ROOT ? NAMES_ROOT : NAMES_LOCK;
+    const enum control control = lock_table_control(applying->table, directory, place, name);
+    const bool is_reserved = control && (control != CONTROL_FENCE ||
+                                         lock_table_has_format(applying->table, FORMAT_0_10));
     return !memchr(name.data, '/', name.len) && !memchr(name.data, '\0', name.len) &&
            !text_equals(name, ".") && !text_equals(name, "..") &&
-           !(lock_table__lock(applying->table, directory) && names_control(place, name));
+           !(lock_table__lock(applying->table, directory) && is_reserved);
 }
 
 static bool covers_path(const struct applying *applying, struct span path)
@@ -287,6 +290,14 @@ static bool may_set_lock(const struct applying *applying)
            (is_own(applying, lock) && !others_use(applying, lock));
 }
 
+static bool may_set_fence(const struct applying *applying)
+{
+    const uint32_t slot = lock_table__lock(applying->table, applying->command->lock);
+    const struct lock *lock = lock_at(applying->table, slot);
+    return slot && covers(applying, slot, 0, no_name) && is_own(applying, lock) &&
+           !others_use(applying, lock);
+}
+
 /* A machine may come back as another member, so all learners may change what learners have kept. */
 static bool may_change_manual(const struct applying *applying, uint32_t slot)
 {
@@ -498,6 +509,8 @@ static bool is_allowed(const struct applying *applying)
         return may_acquire(applying);
     case COMMAND_SET_LOCK:
         return may_set_lock(applying);
+    case COMMAND_SET_FENCE:
+        return may_set_fence(applying);
     case COMMAND_SET_CLAIM:
         return !is_others_claim(applying, command->token);
     case COMMAND_FORCE:
@@ -528,7 +541,6 @@ static bool is_allowed(const struct applying *applying)
     /* These are for operators. */
     case COMMAND_SET_TTL:
     case COMMAND_SET_AWAY:
-    case COMMAND_SET_FENCE:
     case COMMAND_JOIN:
     case COMMAND_LEAD:
     case COMMAND_INVITE:

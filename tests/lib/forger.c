@@ -307,6 +307,9 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     case COMMAND_SET_AWAY:
         command->cluster.ttl_ms = command->cluster.away_ms = (uint32_t)near(forger, 60000);
         break;
+    case COMMAND_SET_FENCE:
+        command->cluster.fence = (enum fence_mode)(near(forger, 1) % (FENCE_ALL + 1));
+        break;
     case COMMAND_JOIN:
         command->member.identity = near(forger, 9);
         command->member.invitation = near(forger, 1);

@@ -215,8 +215,9 @@ static uint64_t mix_settings(const struct scene *scene, uint64_t digest, const c
 {
     struct lock_view lock = {.id = 0};
     lock_table_get_lock(table_of(scene), scene_find(scene, path), &lock);
-    const uint64_t numbers[] = {lock.id,    lock.mode,   lock.uid,      lock.gid,
-                                lock.limit, lock.ttl_ms, lock.delay_ms, lock.release};
+    const uint64_t numbers[] = {lock.id,       lock.mode,    lock.uid,
+                                lock.gid,      lock.limit,   lock.ttl_ms,
+                                lock.delay_ms, lock.release, lock.is_unfenced};
     return hash_bytes(digest, numbers, sizeof numbers);
 }
 
@@ -256,6 +257,7 @@ static uint64_t mix_cluster(const struct scene *scene, uint64_t digest)
     lock_table_get_settings(table_of(scene), &settings);
     lock_table_get_counts(table_of(scene), &counts);
     digest = mix(mix(mix(digest, settings.ttl_ms), settings.away_ms), (uint64_t)counts.backup_ms);
+    digest = mix(digest, settings.fence);
     while (lock_table_next_member(table_of(scene), member.id, &member))
         digest = mix(mix(mix(digest, member.id), member.leaves), member.learner);
     for (uint32_t at = 1; at < SCENE_LEARNER; at++)

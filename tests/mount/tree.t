@@ -9,7 +9,7 @@ import time
 import lockfs_test as t
 
 PLAIN_TRUNC = os.O_CREAT | os.O_RDWR | os.O_TRUNC
-RESERVED = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release", ".delay")
+RESERVED = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release", ".delay", ".fence")
 
 
 def directories(node):

@@ -611,7 +611,7 @@ static void test_help(void)
         widest = width > widest ? width : widest;
         lines++;
     }
-    tap_ok(lines <= 49, "--help fits a screen with a prompt: %zu lines", lines);
+    tap_ok(lines <= 48, "--help fits a screen with a prompt: %zu lines", lines);
     tap_ok(widest < 80, "--help fits the width of a screen: %zu columns", widest);
     for (size_t i = 0; i < sizeof parts / sizeof parts[0]; i++)
         tap_ok(strstr(text, parts[i]) != NULL, "--help contains: %s", parts[i]);

@@ -485,8 +485,8 @@ static void test_names(void)
     struct bench *bench = bench_open(&bench_limits);
     uint64_t lock;
     char text[8192];
-    static const char *const reserved[] = {"token",  "last", "holders",  "waiters",
-                                           ".limit", ".ttl", ".release", ".delay"};
+    static const char *const reserved[] = {"token", "last",     "holders", "waiters", ".limit",
+                                           ".ttl",  ".release", ".delay",  ".fence"};
     bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
     for (size_t i = 0; i < sizeof reserved / sizeof *reserved; i++) {
         tap_equal(bench_mkdir(bench, lock, reserved[i], NULL), -EEXIST,
@@ -518,7 +518,8 @@ static void test_names(void)
     bench_request(bench, readdir, 0, 7);
     char expected[512];
     snprintf(expected, sizeof expected,
-             ".\n..\ntoken\nlast\nholders\nwaiters\n.limit\n.ttl\n.release\n.delay\n%s\n", name);
+             ".\n..\ntoken\nlast\nholders\nwaiters\n.limit\n.ttl\n.release\n.delay\n.fence\n%s\n",
+             name);
     tap_ok(strcmp(bench->data[0], expected) == 0,
            "readdir of a lock lists its control files and children");
     readdir.inode = NODE_ROOT_INODE;

@@ -165,6 +165,8 @@ static void test_claims_and_settings(void)
         {"make a reserved name", EPERM, {COMMAND_MKDIR, .lock = own, .name = NAME("token")}},
         {"set the cluster's TTL", EPERM, {COMMAND_SET_TTL, .cluster.ttl_ms = 60000}},
         {"set `away`", EPERM, {COMMAND_SET_AWAY, .cluster.away_ms = 60000}},
+        {"set `fence`", EPERM, {COMMAND_SET_FENCE, .cluster.fence = FENCE_ALL}},
+        {"exempt the root from fencing", EPERM, {COMMAND_SET_FENCE, .lock = LOCK_TABLE_ROOT}},
         {"end a quarantine", EPERM, {.type = COMMAND_END_QUARANTINE}},
         {"report a backup", EPERM, {.type = COMMAND_BACKED_UP}},
         {"invite", EPERM, {COMMAND_INVITE, .invite.number = 2, .invite.uses = 1}},

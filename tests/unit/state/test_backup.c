@@ -78,6 +78,8 @@ static struct lock_table *table_with_locks(void)
     apply(table,
           (struct command){.type = COMMAND_RMDIR, .lock = LOCK_TABLE_ROOT, .name = {"first", 5}});
     const uint64_t within = make(table, second, "within");
+    apply(table, (struct command){.type = COMMAND_SET_FENCE, .cluster.fence = FENCE_ALL});
+    apply(table, (struct command){.type = COMMAND_SET_FENCE, .lock = within});
     apply(table,
           (struct command){.type = COMMAND_SET_LOCK,
                            .lock = within,
@@ -148,6 +150,8 @@ static void test_same(void)
     tap_ok(settings.ttl_ms == 20000 && settings.max_drift_permille == 50,
            "a restored backup has the cluster's settings");
     tap_equal(settings.away_ms, 60000, "a restored backup has the setting `away`");
+    tap_ok(lock.is_unfenced && lock_table_fence_of(twin, lock.parent) == FENCE_ALL,
+           "a restored backup has `fence` and `.fence`");
     lock_table_get_counts(twin, &counts);
     tap_equal(counts.locks, 3, "a restored backup has no other locks");
     tap_equal(counts.token, 1, "a restored backup has the counter of tokens");
