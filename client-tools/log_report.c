@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "display.h"
+#include "fs/base/limits.h"
 #include "tool.h"
 
 /* --since */
@@ -108,6 +109,7 @@ static const struct sentence {
     const char *text;
 } sentences[] = {
 #define DETAILS "[, token {token}][, reason \"{reason}\"]"
+#define JOB     DETAILS "[, processes {processes}][, {late} before this entry]"
 #define HELD    "[ by {who}][ after {held}]"
     {"granted", NULL, "granted", "{path}[ to {who}][, {odd_mode}]" DETAILS},
     {"released", "time_over", "expired", "{path}[, held by {who}][ for {held}]" DETAILS},
@@ -123,6 +125,8 @@ static const struct sentence {
     {"lockfile_removed", "killed", "LOST",
      "{path}" HELD ", a lockfile: its job was killed[; set aside as {value}]"},
     {"lockfile_removed", NULL, "BROKEN", "{path}[ by {by}], a lockfile[ of {who}]"},
+    {"killed", NULL, "KILLED", "{path}:[ {who}][ after a pause of {value_ms}][: {why}]" JOB},
+    {"resumed", NULL, "resumed", "{path}:[ {who}][ after a pause of {value_ms}]" JOB},
     {"kept", NULL, "locked", "{path} by hand[ by {who}][ for {value_ms}]" DETAILS},
     {"ran", NULL, "ran", "{path}: {outcome}[ after {held}][, {who}]" DETAILS},
     {"forgot", NULL, "forgot", "the record of {path}[, by {actor}]"},
@@ -134,6 +138,7 @@ static const struct sentence {
     {"member", NULL, "member", "[{member} ]{change}[, by {by}]"},
     {"restored", NULL, "restored", "the cluster from a backup[ that was {held} old]"},
 #undef DETAILS
+#undef JOB
 #undef HELD
 };
 
@@ -176,13 +181,19 @@ static bool print_actor(FILE *out, const struct fields *event, const char *prefi
     return true;
 }
 
-/* Explains the cause of a loss, or the change of a member. Many need no other words. */
+/* Explains the cause of a loss or a kill, or the change of a member. Many need no other words. */
 static const char *in_words(const char *value)
 {
     static const char *const texts[][2] = {
         {"lease", "its machine was silent or cut off for too long"},
         {"restart", "its daemon was restarted"},
         {"unlinked", "its file was removed"},
+        {"lost", "the lock was lost"},
+        {"broken", "the lock was broken"},
+        {"stop", "its daemon was stopped"},
+        {"grace", "the cluster did not confirm the lock in time"},
+        {"untraceable", "the lock was in doubt, and it could not be paused"},
+        {"crash", "the lock ended with its daemon"},
         {"invited", "invitation made"},
         {"uninvited", "invitation revoked"},
         {"leaves", "begins to leave"},
@@ -223,7 +234,9 @@ static const char *phrase_of(const struct fields *event, const char *name, struc
         return setting + (setting[0] == '.');
     if (strcmp(name, "outcome") == 0)
         *words = display_end(event);
-    else if (strcmp(name, "held") == 0 && since >= 0)
+    else if (since >= 0 &&
+             (strcmp(name, "held") == 0 ||
+              (strcmp(name, "late") == 0 && record_number(event, "time", 0) - since >= 1000)))
         *words = display_duration(record_number(event, "time", 0) - since);
     else if (strcmp(name, "value_ms") == 0 && record_number(event, "value", 0) > 0)
         *words = display_duration(record_number(event, "value", 0));
@@ -323,6 +336,11 @@ static bool is_selected(const struct fields *event, const char *selected)
     /* The name of a file that is set aside is unique, and its directory may have been renamed. */
     if (fields_has(event, "event", "lockfile_removed") &&
         fields_has(event, "value", strrchr(selected, '/') + 1))
+        return true;
+    /* Of a long path, an event may have only the beginning. */
+    const size_t known = strlen(lock);
+    if (known > LIMIT_FENCE_PATH_BYTES && strcmp(lock + known - 3, "...") == 0 &&
+        strncmp(lock, selected, known - 3) == 0)
         return true;
     /* A claim may be selected by the name that it has in its lock. */
     snprintf(path, sizeof path, "%s/%s", lock[1] != '\0' ? lock : "",

@@ -51,6 +51,15 @@ groups:
           summary: Programs have lost locks that they still held (cause {{ $labels.cause }})
           description: The file .lockfs/events says which. Look for work that was done twice or only in part.
 
+      - alert: LockfsProgramsKilled
+        # Whoever breaks a lock knows that its holder ends.
+        expr: max by (job, cause) (increase(lockfs_fence_kills_total{cause!="broken"}[5m])) > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: lockfs has killed programs that could not keep their locks (cause {{ $labels.cause }})
+          description: The command "lockfs log" and the metric lockfs_fence_kill_time_seconds name them.
+
       - alert: LockfsLongWait
         expr: max by (job) (lockfs_longest_wait_seconds) > 3600
         for: 1m

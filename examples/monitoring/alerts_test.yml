@@ -92,6 +92,24 @@ tests:
               description: The file .lockfs/events says which. Look for work that was done twice or only in part.
       - {eval_time: 10m, alertname: LockfsClaimsLost, exp_alerts: []}
 
+  - name: a program is killed after a cut, and another one by a break
+    interval: 30s
+    input_series:
+      - series: lockfs_fence_kills_total{job="lockfs", instance="a:7102", cause="lost"}
+        values: 0x4 1x40
+      - series: lockfs_fence_kills_total{job="lockfs", instance="a:7102", cause="broken"}
+        values: 0x4 1x40
+    alert_rule_test:
+      - {eval_time: 1m, alertname: LockfsProgramsKilled, exp_alerts: []}
+      - eval_time: 3m
+        alertname: LockfsProgramsKilled
+        exp_alerts:
+          - exp_labels: {job: lockfs, cause: lost, severity: warning}
+            exp_annotations:
+              summary: lockfs has killed programs that could not keep their locks (cause lost)
+              description: The command "lockfs log" and the metric lockfs_fence_kill_time_seconds name them.
+      - {eval_time: 10m, alertname: LockfsProgramsKilled, exp_alerts: []}
+
   - name: a program waits for hours
     interval: 1m
     input_series:

@@ -33,14 +33,23 @@ static void add_event(struct text *line, const struct history_event *event)
                                                      [HISTORY_LOCKFILE] = "lockfile",
                                                      [HISTORY_MANUAL] = "manual"};
     static const char *const keys[HISTORY_KEYS] = {
-        [HISTORY_PATH] = "path",         [HISTORY_FILE] = "file",
-        [HISTORY_NODE] = "node",         [HISTORY_COMMAND] = "command",
-        [HISTORY_REASON] = "reason",     [HISTORY_HOLDER] = "holder",
-        [HISTORY_END] = "end",           [HISTORY_CODE] = "code",
-        [HISTORY_OVERTIME] = "overtime", [HISTORY_MEMBER] = "member",
-        [HISTORY_SETTING] = "setting",   [HISTORY_VALUE] = "value",
-        [HISTORY_BY_NODE] = "by_node",   [HISTORY_BY_UID] = "by_uid",
-        [HISTORY_BY_PID] = "by_pid",     [HISTORY_BY_COMMAND] = "by_command",
+        [HISTORY_PATH] = "path",
+        [HISTORY_FILE] = "file",
+        [HISTORY_NODE] = "node",
+        [HISTORY_COMMAND] = "command",
+        [HISTORY_REASON] = "reason",
+        [HISTORY_HOLDER] = "holder",
+        [HISTORY_END] = "end",
+        [HISTORY_CODE] = "code",
+        [HISTORY_OVERTIME] = "overtime",
+        [HISTORY_MEMBER] = "member",
+        [HISTORY_SETTING] = "setting",
+        [HISTORY_VALUE] = "value",
+        [HISTORY_BY_NODE] = "by_node",
+        [HISTORY_BY_UID] = "by_uid",
+        [HISTORY_BY_PID] = "by_pid",
+        [HISTORY_BY_COMMAND] = "by_command",
+        [HISTORY_PROCESSES] = "processes",
     };
     const struct history_head *head = &event->head;
     text_string(line, "kind=event seq=");
@@ -61,7 +70,9 @@ static void add_event(struct text *line, const struct history_event *event)
         control__add_key(line, "uid");
         text_number(line, head->uid);
     }
-    add_word(line, "cause", event_cause_name(head->cause));
+    add_word(line, "cause",
+             head->type == EVENT_KILLED ? fence_cause_name(head->cause)
+                                        : event_cause_name(head->cause));
     add_positive(line, "since", head->since_ms);
     text_string(line, "\n");
 }

@@ -3,14 +3,6 @@
 
 #include "control.h"
 
-static void add_sample(struct text *text, const char *type, const char *name, const char *help,
-                       const char *labels, uint64_t value)
-{
-    control__begin_sample(text, type, name, help, labels);
-    text_number(text, value);
-    text_string(text, "\n");
-}
-
 static void add_seconds(struct text *text, const char *name, const char *help, const char *labels,
                         uint64_t us)
 {
@@ -31,12 +23,12 @@ static void add_signed(struct text *text, const char *name, const char *help, co
 static void add_counter(struct text *text, const char *name, const char *help, const char *labels,
                         uint64_t value)
 {
-    add_sample(text, "counter", name, help, labels, value);
+    control__add_sample(text, "counter", name, help, labels, value);
 }
 
 static void add_gauge(struct text *text, const char *name, const char *help, uint64_t value)
 {
-    add_sample(text, "gauge", name, help, NULL, value);
+    control__add_sample(text, "gauge", name, help, NULL, value);
 }
 
 static void add_claim_counters(const struct node_counts *counts, struct text *text)
@@ -169,7 +161,7 @@ static void add_for_voters(const struct requests *requests, struct text *text,
         text_string(&labels, "\"");
         buffer[labels.len] = '\0';
         if (gauge == VOTER_LAG)
-            add_sample(text, "gauge", name, help, buffer, peer->behind);
+            control__add_sample(text, "gauge", name, help, buffer, peer->behind);
         else if (gauge == VOTER_DATE)
             add_signed(text, name, help, buffer, step_date_ahead_ms(requests->step, peer) / 1000);
         else
@@ -278,10 +270,11 @@ static void add_locks(const struct requests *requests, struct text *text)
     int64_t waiter_ms;
     lock_table_get_counts(requests->table, &counts);
     lock_table_get_oldest(requests->table, &claim_ms, &waiter_ms);
-    add_sample(text, "gauge", name, "Locks by state; awaited: somebody waits there.",
-               "state=\"free\"", counts.locks - 1 - counts.locks_held - counts.locks_awaited);
-    add_sample(text, "gauge", name, NULL, "state=\"held\"", counts.locks_held);
-    add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
+    control__add_sample(text, "gauge", name, "Locks by state; awaited: somebody waits there.",
+                        "state=\"free\"",
+                        counts.locks - 1 - counts.locks_held - counts.locks_awaited);
+    control__add_sample(text, "gauge", name, NULL, "state=\"held\"", counts.locks_held);
+    control__add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
     add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest present claim.", NULL,
                 control__us_since(requests, claim_ms));
     add_seconds(text, "lockfs_longest_wait_seconds", "How long the first waiter has waited.", NULL,
@@ -292,8 +285,8 @@ static void add_locks(const struct requests *requests, struct text *text)
 static void add_use(struct text *text, const char *labels, bool first, bool limit, uint64_t value)
 {
     const char *help = limit ? "How many there can be at most." : "How many there are.";
-    add_sample(text, "gauge", limit ? "lockfs_limit" : "lockfs_used", first ? help : NULL, labels,
-               value);
+    control__add_sample(text, "gauge", limit ? "lockfs_limit" : "lockfs_used", first ? help : NULL,
+                        labels, value);
 }
 
 static void add_uses(const struct requests *requests, struct text *text)
@@ -353,10 +346,11 @@ static void add_backup(const struct requests *requests, struct text *text)
                 (uint64_t)counts.quarantine_ms * 1000);
 }
 
-static void add_jobs_left_out(const struct requests *requests, struct text *text)
+static void add_jobs(const struct requests *requests, struct text *text)
 {
     struct lock_table_counts counts;
     lock_table_get_counts(requests->table, &counts);
+    control__add_fence_metrics(requests, text);
     add_gauge(text, "lockfs_jobs_left_out", "The newest jobs, for which the metrics have no room.",
               counts.jobs > LIMIT_METRICS_JOBS ? counts.jobs - LIMIT_METRICS_JOBS : 0);
 }
@@ -395,7 +389,7 @@ static void add_gauges(const struct requests *requests, struct text *text)
 /* The metrics before those of the jobs. With long names and large counters they would nearly fill
  * LIMIT_CONTROL_LINE_BYTES, so a reader gets them in parts. */
 static void (*const parts[NODE_METRICS_PARTS])(const struct requests *, struct text *) = {
-    add_counters, add_gauges, add_times, add_jobs_left_out};
+    add_counters, add_gauges, add_times, add_jobs};
 
 static void add_part(const struct requests *requests, uint64_t part, struct text *text)
 {

@@ -18,6 +18,14 @@ void control__begin_sample(struct text *text, const char *type, const char *name
     text_string(text, " ");
 }
 
+void control__add_sample(struct text *text, const char *type, const char *name, const char *help,
+                         const char *labels, uint64_t value)
+{
+    control__begin_sample(text, type, name, help, labels);
+    text_number(text, value);
+    text_string(text, "\n");
+}
+
 /* Prometheus refuses a whole scrape for one byte that is no UTF-8. Such bytes, control characters
  * and backslashes are therefore given as a backslash and three octal digits. */
 bool control__add_label_value(struct text *text, struct span value, size_t room)

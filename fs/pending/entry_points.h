@@ -16,6 +16,8 @@ void requests_end_lockfile_jobs(struct requests *requests);
 uint32_t requests_count_lockfile_jobs(const struct requests *requests, uint32_t most);
 /* Handles NODE_EVENT_FENCED. */
 void requests_fenced(struct requests *requests, const struct fence_report *report);
+/* Keeps a report for the history, also if its fence has left the table. */
+void requests_note_fenced(struct requests *requests, const struct fence_report *report);
 /* Makes each handle whose lease and grace have run out lose its claims. Returns how many handles
  * still hold a claim. */
 uint32_t requests_lose_uncovered(struct requests *requests);

@@ -26,6 +26,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
                      LIMIT_FENCE_MARGIN_PARTS,
         .lock = holder->lock,
         .inode = holder->inode,
+        .account = holder->account,
         .handle = holder->fence.key,
         .users = {[FENCE_HOLDER_AT] = holder->fence.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};

@@ -105,6 +105,15 @@ static void lay_out_removals(struct pending_part *pending, struct arena *arena,
     recent_layout(&pending->changed_lockfiles, arena, sizeof(struct recent), most);
 }
 
+static void lay_out_fence_notes(struct fence_notes *notes, struct arena *arena,
+                                const struct node_limits *limits)
+{
+    const uint32_t most = limits->handles < LIMIT_FENCE_NOTES ? limits->handles : LIMIT_FENCE_NOTES;
+    slab_layout(&notes->slots, arena, sizeof(struct fence_note), most);
+    index_layout(&notes->by_fence, arena, &notes->slots, offsetof(struct fence_note, by_fence));
+    quota_layout(&notes->shares, arena, most);
+}
+
 static void lay_out_control(struct requests *requests, struct arena *arena)
 {
     slab_layout(&requests->readers, arena, sizeof(struct reader), LIMIT_CONTROL_READERS);
@@ -150,6 +159,7 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     lay_out_view(requests, arena, limits);
     lay_out_pending(requests, arena, limits);
     lay_out_removals(requests->pending, arena, limits);
+    lay_out_fence_notes(&requests->pending->fence_notes, arena, limits);
     lay_out_control(requests, arena);
     lay_out_operations(requests, arena);
     lay_out_reads(requests, arena);

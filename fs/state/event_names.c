@@ -21,6 +21,8 @@ const char *event_name(enum event_type type)
         [EVENT_KEPT] = "kept",
         [EVENT_RAN] = "ran",
         [EVENT_FORGOT] = "forgot",
+        [EVENT_KILLED] = "killed",
+        [EVENT_RESUMED] = "resumed",
     };
     return names[type];
 }

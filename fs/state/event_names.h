@@ -22,6 +22,8 @@ enum event_type {
     EVENT_KEPT,
     EVENT_RAN,
     EVENT_FORGOT,
+    EVENT_KILLED,
+    EVENT_RESUMED,
     EVENT_TYPES,
 };
 

@@ -83,7 +83,8 @@ enum holder_fate lock_table_get_fenced(const struct lock_table *table, uint64_t 
     const struct dentry *name = dentry_at(table, holder->dentry);
     if (!slot || holder->node != node)
         return FATE_UNKNOWN;
-    *ret_holder = (struct fenced_holder){.fence = holder->fence,
+    *ret_holder = (struct fenced_holder){.account = holder->payer.account,
+                                         .fence = holder->fence,
                                          .lock = holder->lock,
                                          .inode = holder->inode,
                                          .name_id = name->id,

@@ -10,7 +10,12 @@ enum { LANE_LONG_CLAIMS, LANE_RUNS, LANE_SHORT_CLAIMS };
 /* Other users can cause a holder's losses by breaks and unlinks, so these events have a lane of
  * their own. The lane of EVENT_GRANTED is free for that, since grants are plain events. */
 enum { LANE_CLUSTER_SETTINGS = 0, LANE_TAKEN_CLAIMS = EVENT_GRANTED };
-static_assert((int)EVENT_TYPES <= (int)HISTORY_LANES, "a lane for each type");
+/* The types beyond the last lane borrow those of other plain events. */
+enum { LANE_KILLED = EVENT_MKDIR, LANE_RESUMED = EVENT_RMDIR };
+static_assert((int)EVENT_KILLED == (int)HISTORY_LANES && EVENT_TYPES == EVENT_RESUMED + 1,
+              "a lane for each type");
+static_assert(LIMIT_FENCE_PROCESSES_BYTES <= LIMIT_REASON_BYTES,
+              "processes fit in place of a reason");
 
 /* An event that is being put together. */
 struct draft {
@@ -312,6 +317,31 @@ static void record_forgotten(struct lock_table *table, const struct job *job)
     finish(table, &draft);
 }
 
+static void record_fenced(struct lock_table *table)
+{
+    const struct command *command = table->history.command;
+    const struct fenced_command *fenced = &command->fenced;
+    struct draft draft;
+    begin(&draft, fenced->is_killed ? EVENT_KILLED : EVENT_RESUMED, command->stamp_ms);
+    draft.place.lane = fenced->is_killed ? LANE_KILLED : LANE_RESUMED;
+    draft.head.since_ms = fenced->time_ms;
+    draft.head.token = command->token;
+    draft.head.lock = command->lock;
+    draft.head.uid = command->uid;
+    draft.head.has_uid = true;
+    draft.head.pid = command->process.pid;
+    draft.head.cause = fenced->is_killed ? fenced->cause : 0;
+    add_whole_path(&draft, fenced->path);
+    add_text(&draft, HISTORY_FILE, command->name);
+    add_node(table, &draft, HISTORY_NODE, command->node);
+    add_string(&draft, HISTORY_COMMAND, command->process.comm);
+    add_text(&draft, HISTORY_PROCESSES, fenced->processes);
+    if (fenced->paused_ms)
+        add_number(&draft, HISTORY_VALUE, fenced->paused_ms);
+    count_for(table, &draft, command->node, command->account);
+    finish(table, &draft);
+}
+
 /* Effects */
 
 void history__record_effect(struct lock_table *table, const struct effect *effect)
@@ -517,6 +547,9 @@ void history__record_result(struct lock_table *table, const struct command_resul
     case COMMAND_SET_FENCE:
     case COMMAND_END_QUARANTINE:
         record_settings(table);
+        break;
+    case COMMAND_FENCED:
+        record_fenced(table);
         break;
     case COMMAND_INCARNATION:
         if (command->start.replaces && !command->start.lapsed)

@@ -33,6 +33,7 @@ enum history_key {
     HISTORY_BY_UID,
     HISTORY_BY_PID,
     HISTORY_BY_COMMAND,
+    HISTORY_PROCESSES,
     HISTORY_KEYS,
 };
 
@@ -57,7 +58,7 @@ struct history_head {
     uint32_t pid;
     uint32_t bytes;  /* of the whole event */
     uint8_t type;    /* enum event_type */
-    uint8_t cause;   /* enum effect_cause */
+    uint8_t cause;   /* enum effect_cause; for EVENT_KILLED, enum fence_cause */
     uint8_t mode;    /* enum history_mode */
     uint8_t has_uid; /* `uid` is that of a holder */
 };

@@ -71,6 +71,7 @@ struct fenced_holder {
     uint64_t name_id; /* 0: the lockfile is gone */
     struct undo_command made_by;
     struct process_id processes[LIMIT_HOLDER_PROCESSES];
+    uint32_t account;
 };
 
 enum holder_fate {

@@ -298,6 +298,16 @@ static bool may_set_fence(const struct applying *applying)
            !others_use(applying, lock);
 }
 
+/* The history names the learner as the job's machine, and charges the event to it. */
+static bool may_report_fenced(const struct applying *applying)
+{
+    const struct fenced_command *fenced = &applying->command->fenced;
+    return fenced->path.data[0] == '/' && covers_path(applying, fenced->path) &&
+           !memchr(fenced->path.data, '\0', fenced->path.len) &&
+           !memchr(fenced->processes.data, '\0', fenced->processes.len) &&
+           (!applying->command->name.len || is_valid_name(applying, 0));
+}
+
 /* A machine may come back as another member, so all learners may change what learners have kept. */
 static bool may_change_manual(const struct applying *applying, uint32_t slot)
 {
@@ -511,6 +521,8 @@ static bool is_allowed(const struct applying *applying)
         return may_set_lock(applying);
     case COMMAND_SET_FENCE:
         return may_set_fence(applying);
+    case COMMAND_FENCED:
+        return may_report_fenced(applying);
     case COMMAND_SET_CLAIM:
         return !is_others_claim(applying, command->token);
     case COMMAND_FORCE:

@@ -48,6 +48,8 @@ enum fence_cause {
     FENCE_FENCER_DIED,
 };
 
+enum { FENCE_CAUSES = FENCE_DAEMON_DIED + 1 };
+
 /* The places in `processes` of a fence for a claim. */
 enum { FENCE_OPENER_AT, FENCE_LOCKER_AT };
 /* The places in `users`. The owner of a lockfile may break it. */
@@ -68,6 +70,7 @@ struct fence {
     /* A job has only processes that each of these users may signal: the holder's user, and those
      * who could bring about a loss. Unused places have 0, as root may signal all. */
     uint32_t users[FENCE_USERS];
+    uint32_t account;                  /* in whose share the reports count (rule C17) */
     char path[LIMIT_FENCE_PATH_BYTES]; /* below the mount point, for messages; it may be cut */
 };
 

@@ -67,6 +67,7 @@ uint32_t requests__fence_claim(struct requests *requests, const struct handle *h
         .inode = ino_of(handle, claim.lock, name),
         .handle = handle->number,
         .token = token,
+        .account = handle->account,
         .processes =
             {[FENCE_OPENER_AT] = id_of(&handle->opener), [FENCE_LOCKER_AT] = id_of(&claim.process)},
         .users = {[FENCE_HOLDER_AT] = claim.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};

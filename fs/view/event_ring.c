@@ -81,6 +81,8 @@ static char *put_actors(char *end, const struct event *event)
         end = put_name(KEY(end, "command"), event->label.command);
     if (event->label.reason.len)
         end = put_name(KEY(end, "reason"), event->label.reason);
+    if (event->processes.len)
+        end = put_name(KEY(end, "processes"), event->processes);
     if (by) {
         end = text_put_number(KEY(end, "by_pid"), by->pid);
         end = text_put_number(KEY(end, "by_uid"), event->by.uid);

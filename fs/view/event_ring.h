@@ -47,6 +47,7 @@ struct event {
     /* The holder of the claim; without a claim, the process that caused the event. */
     struct event_actor actor;
     struct label label;
+    struct span processes; /* of a job that was killed or resumed */
     struct event_actor by; /* the process that took the claim away */
 };
 

@@ -290,6 +290,13 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_SET_FENCE] = {.traits = TRAIT_NAMES_CALLER,
                            .since = FORMAT_0_10,
                            .fields = FIELDS(FENCE_FIELD)},
+    [COMMAND_FENCED] = {.since = FORMAT_0_10,
+                        .fields = FIELDS(
+                            FLAG(fenced.is_killed, attributes, 8),
+                            BITS_IN(fenced.cause, attributes, 0, 8, 0, UINT8_MAX),
+                            NUMBER(fenced.paused_ms, delay_ms), NUMBER(fenced.time_ms, stop_ms),
+                            SPAN_IN(fenced.path, data, 1, LIMIT_HISTORY_PATH_BYTES),
+                            SPAN_IN(fenced.processes, from, 1, LIMIT_FENCE_PROCESSES_BYTES))},
 };
 
 const struct command_layout *command_layout_of(uint32_t type)

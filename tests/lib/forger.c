@@ -307,6 +307,15 @@ static void choose_family(struct forger *forger, struct target *target, struct c
     case COMMAND_SET_AWAY:
         command->cluster.ttl_ms = command->cluster.away_ms = (uint32_t)near(forger, 60000);
         break;
+    case COMMAND_FENCED:
+        command->fenced =
+            (struct fenced_command){.is_killed = one_in(forger, 2),
+                                    .cause = (uint8_t)near(forger, 3),
+                                    .paused_ms = (uint32_t)near(forger, 0),
+                                    .time_ms = (int64_t)near(forger, 0),
+                                    .path = {"/a\n", 1 + forger_choose(forger, 4)},
+                                    .processes = {"\"\377", 1 + forger_choose(forger, 3)}};
+        break;
     case COMMAND_SET_FENCE:
         command->cluster.fence = (enum fence_mode)(near(forger, 1) % (FENCE_ALL + 1));
         break;

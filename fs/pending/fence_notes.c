@@ -1,0 +1,253 @@
+/*
+ * Brings the fencer's kills and pauses into the log, so that every node can tell of them (rule
+ * C30).
+ *
+ * They mostly happen while no leader can be reached, so a note keeps each until its command has
+ * been applied. If a snapshot hides that, the event is logged twice rather than never.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "pending.h"
+
+static const size_t in_list = offsetof(struct fence_note, in_list);
+
+static struct fence_note *note_at(const struct fence_notes *notes, uint32_t slot)
+{
+    return slab_at(&notes->slots, slot);
+}
+
+static struct list *list_of(struct fence_notes *notes, enum fence_note_state state)
+{
+    return state == NOTE_PAUSED ? &notes->paused : state == NOTE_DUE ? &notes->due : &notes->logged;
+}
+
+static void set_state(struct fence_notes *notes, uint32_t slot, enum fence_note_state state)
+{
+    struct fence_note *note = note_at(notes, slot);
+    if (note->state != NOTE_FREE)
+        list_remove(&notes->slots, in_list, list_of(notes, note->state), slot);
+    if (note->state == NOTE_PAUSED || note->state == NOTE_DUE)
+        quota_give(&notes->shares, note->fence.account, 1);
+    notes->paused_count -= note->state == NOTE_PAUSED;
+    notes->paused_count += state == NOTE_PAUSED;
+    note->state = state;
+    if (state == NOTE_PAUSED || state == NOTE_DUE)
+        quota_take(&notes->shares, note->fence.account, 1);
+    if (state != NOTE_FREE) {
+        list_append(&notes->slots, in_list, list_of(notes, state), slot);
+        return;
+    }
+    index_remove(&notes->by_fence, hash_number(note->fence.id), slot);
+    slab_give(&notes->slots, slot);
+}
+
+/* The note of the present pause of a job, or of its kill; 0: none. */
+static uint32_t find(const struct fence_notes *notes, uint64_t id)
+{
+    uint32_t slot = index_first(&notes->by_fence, hash_number(id));
+    for (; slot; slot = index_next(&notes->by_fence, slot)) {
+        const struct fence_note *note = note_at(notes, slot);
+        if (note->fence.id == id && note->outcome != FENCE_RESUMED)
+            break;
+    }
+    return slot;
+}
+
+/* Returns 0 if the user has no share left. */
+static uint32_t make(struct requests *requests, const struct fence *fence)
+{
+    struct fence_notes *notes = &requests->pending->fence_notes;
+    if (!quota_allows(&notes->shares, fence->account, 1)) {
+        notes->dropped++;
+        return 0;
+    }
+    if (notes->slots.used == notes->slots.capacity)
+        set_state(notes, notes->logged.head, NOTE_FREE);
+    const uint32_t slot = slab_take(&notes->slots);
+    note_at(notes, slot)->fence = *fence;
+    note_at(notes, slot)->first_ms = requests->step->now_ms;
+    index_add(&notes->by_fence, hash_number(fence->id), slot);
+    return slot;
+}
+
+/* Writes "sh[7],sleep[8],+3". */
+static void name_processes(struct fence_note *note, const struct fence_report *report)
+{
+    enum { LAST_BYTES = LIMIT_COMM_BYTES + sizeof ",[4294967295],+4294967295" };
+    struct text text = {.data = note->processes.text, .size = sizeof note->processes.text};
+    uint32_t named = 0;
+    for (; named < report->named && text.len + LAST_BYTES <= text.size; named++) {
+        text_string(&text, named ? "," : "");
+        text_string(&text, report->processes[named].comm);
+        text_string(&text, "[");
+        text_number(&text, report->processes[named].pid);
+        text_string(&text, "]");
+    }
+    if (named < report->count) {
+        text_string(&text, named ? ",+" : "+");
+        text_number(&text, report->count - named);
+    }
+    note->processes.text[text.len] = '\0';
+    if (named)
+        note->holder = report->processes[0];
+}
+
+void requests_note_fenced(struct requests *requests, const struct fence_report *report)
+{
+    struct fence_notes *notes = &requests->pending->fence_notes;
+    uint32_t slot = find(notes, report->fence.id);
+    if (!slot && report->count && report->outcome != FENCE_RESUMED)
+        slot = make(requests, &report->fence);
+    if (!slot || note_at(notes, slot)->outcome == FENCE_KILLED)
+        return;
+    if (!report->count && report->outcome != FENCE_RESUMED) {
+        set_state(notes, slot, NOTE_FREE); /* somebody else has ended the paused job */
+        return;
+    }
+    struct fence_note *note = note_at(notes, slot);
+    note->outcome = report->outcome;
+    note->fence.cause = report->fence.cause;
+    note->last_ms = requests->step->now_ms;
+    if (report->count)
+        name_processes(note, report);
+    set_state(notes, slot, report->outcome == FENCE_PAUSED ? NOTE_PAUSED : NOTE_DUE);
+}
+
+/* Proposing */
+
+/* A fence has only the beginning of a long path, but the table may still know the rest. */
+static void complete_path(const struct requests *requests, const struct fence *fence,
+                          struct text *path)
+{
+    const struct span known = {fence->path, sizeof fence->path - 1};
+    const size_t begin = path->len;
+    char name[INODE_LOCK_NAME_BYTES];
+    char shown[LIMIT_PATH_BYTES];
+    struct inode_view file;
+    requests__path_add(requests, fence->lock, path);
+    if (lock_table_get_inode(requests->table, fence->inode, &file))
+        text_add(path, lock_table_shown_name(requests->table,
+                                             inode_lock_name(file.lock_number, name), shown));
+    if (path->len >= begin + known.len && memcmp(path->data + begin, known.data, known.len) == 0)
+        return;
+    path->len = begin;
+    text_add(path, known);
+    text_string(path, "...");
+}
+
+/* As in other events, the name of a claim in a lock is no part of the path. */
+static void add_place(const struct requests *requests, const struct fence *fence, struct text *path,
+                      struct command *command)
+{
+    struct lock_view lock;
+    text_string(path, "/");
+    if (strlen(fence->path) < sizeof fence->path - 1)
+        text_string(path, fence->path);
+    else
+        complete_path(requests, fence, path);
+    size_t slash = path->len - 1;
+    while (path->data[slash] != '/')
+        slash--;
+    command->fenced.path = (struct span){path->data, path->len};
+    if (!lock_table_get_lock(requests->table, fence->lock, &lock) || lock.release == RELEASE_NEVER)
+        return;
+    command->fenced.path.len = slash ? slash : 1;
+    command->name = (struct span){path->data + slash + 1, path->len - slash - 1};
+}
+
+static int propose(struct requests *requests, struct fence_note *note)
+{
+    char path[LIMIT_HISTORY_PATH_BYTES] = "";
+    const struct step *step = requests->step;
+    struct command command = {
+        .type = COMMAND_FENCED,
+        .account = note->fence.account,
+        .uid = note->fence.users[FENCE_HOLDER_AT],
+        .process = note->holder,
+        .lock = note->fence.lock,
+        .token = note->fence.token,
+        .fenced = {.is_killed = note->outcome == FENCE_KILLED,
+                   .cause = (uint8_t)note->fence.cause,
+                   .paused_ms = (uint32_t)(note->last_ms - note->first_ms),
+                   .time_ms = step->wall_ms - (int64_t)(step->now_ms - note->last_ms),
+                   .processes = {note->processes.text, strlen(note->processes.text)}}};
+    add_place(requests, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
+    const int error = requests__propose(requests, &command, false);
+    if (!error) {
+        note->incarnation = command.incarnation;
+        note->seq = command.seq;
+    }
+    return error;
+}
+
+/* A fencer that has died does not report the end of a pause. */
+static void forget_old_pauses(struct requests *requests)
+{
+    struct fence_notes *notes = &requests->pending->fence_notes;
+    while (notes->paused.head) {
+        const struct fence_note *note = note_at(notes, notes->paused.head);
+        if (requests->step->now_ms <
+            note->last_ms + note->fence.margin_ms + LIMIT_FENCE_GRACE_MS + LIMIT_FENCE_REPORT_MS)
+            return;
+        set_state(notes, notes->paused.head, NOTE_FREE);
+    }
+}
+
+static bool is_under_way(const struct requests *requests, const struct fence_note *note)
+{
+    return note->incarnation == session_incarnation(requests->session) &&
+           note->seq > session_applied_seq(requests->session);
+}
+
+void requests__fence_notes_tick(struct requests *requests)
+{
+    struct fence_notes *notes = &requests->pending->fence_notes;
+    uint32_t slot = notes->due.head;
+    forget_old_pauses(requests);
+    if (!slot || !requests__may_show_table(requests) ||
+        is_under_way(requests, note_at(notes, slot)))
+        return;
+    if (notes->retry_ms <= requests->step->now_ms) {
+        notes->retry_ms = requests->step->now_ms + LIMIT_FENCE_NOTE_RETRY_MS;
+        requests_serve_for(requests, 0);
+        for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
+            struct fence_note *note = note_at(notes, slot);
+            if (!is_under_way(requests, note) && propose(requests, note))
+                break;
+            slot = note->in_list.next;
+        }
+    }
+    step_arm_timer(requests->step, notes->retry_ms);
+}
+
+void requests__fence_note_applied(struct requests *requests, const struct command *command,
+                                  int error)
+{
+    struct fence_notes *notes = &requests->pending->fence_notes;
+    uint32_t slot = notes->due.head;
+    /* What a learner may not report now, it never may. */
+    if (command->node != requests->step->config.id || (error && error != -EPERM))
+        return;
+    for (uint32_t count = 0; slot && count < LIMIT_FENCE_NOTE_BATCH; count++) {
+        const struct fence_note *note = note_at(notes, slot);
+        if (note->incarnation == command->incarnation && note->seq == command->seq) {
+            set_state(notes, slot, note->outcome == FENCE_KILLED ? NOTE_LOGGED : NOTE_FREE);
+            notes->retry_ms = 0;
+            return;
+        }
+        slot = note->in_list.next;
+    }
+}
+
+bool requests__wait_for_fence_notes(struct requests *requests)
+{
+    const struct fence_notes *notes = &requests->pending->fence_notes;
+    if (!notes->due.tail)
+        return false;
+    const uint64_t end_ms = note_at(notes, notes->due.tail)->last_ms + LIMIT_FENCE_NOTE_DRAIN_MS;
+    if (end_ms <= requests->step->now_ms)
+        return false;
+    step_arm_timer(requests->step, end_ms);
+    return session_wait_for_log(requests->session);
+}
