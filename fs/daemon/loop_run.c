@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "fs/os/report.h"
+#include "fs/state/event_names.h"
 #include "loop.h"
 #include "loop_internal.h"
 #include "losers.h"
@@ -17,6 +18,16 @@ static void check_name(const struct daemon *daemon)
     const char *name = lock_table_member_name(node_table(daemon->node), daemon->cluster.id);
     if (name && strncmp(name, wanted, strlen(wanted)) != 0)
         report_warning("--name %s has no effect: this node keeps the name %s", wanted, name);
+}
+
+static void check_fence(const struct daemon *daemon)
+{
+    struct settings_view settings;
+    lock_table_get_settings(node_table(daemon->node), &settings);
+    if (daemon->config->names_fence && settings.ttl_ms && daemon->config->fence != settings.fence)
+        report_info("--fence counts only for a new cluster, and this one has 'fence %s'. To change "
+                    "that, write 'fence %s' into .lockfs/settings",
+                    fence_mode_name(settings.fence), fence_mode_name(daemon->config->fence));
 }
 
 static void save_losers(const struct daemon *daemon)
@@ -90,6 +101,7 @@ enum exit_code loop_run(const struct config *config, void (*ready)(void *context
             looked = true;
             loop__check_lost_processes(&daemon);
             check_name(&daemon);
+            check_fence(&daemon);
         }
         /* Returns when the session begins, or at a stop. */
         uv_run(&daemon.loop, UV_RUN_DEFAULT);

@@ -12,6 +12,7 @@ import os
 import re
 import signal
 import struct
+from unittest import mock
 
 import cluster_test as c
 import revisions
@@ -116,6 +117,19 @@ def upgrade(cluster, programs, old_tool):
     return tokens[-1]
 
 
+def fence_settings(node):
+    """The release has made an ordinary file `files/.fence`."""
+    exempt = [NEW_TOOL, "set", node.path("files"), "fence=off"]
+    t.same(node.state()["fence"], "off", "fencing is off after the upgrade")
+    t.same((node.eye().code_and_output(exempt)[0], node.cat("files", ".fence")), (66, "mine"),
+           "a user's file `.fence` stays readable, and lockfs set leaves it alone")
+    node.eye().unlink(node.path("files", ".fence"))
+    tool(node, *exempt)
+    node.put("fence on\n", ".lockfs", "settings")
+    t.same((node.cat(".fence"), node.cat("files", ".fence")), ("on\n", "off\n"),
+           "fencing can be turned on for all but one directory")
+
+
 def restart_all(cluster):
     for node in cluster:
         node.stop()
@@ -155,19 +169,26 @@ def test():
 
     cluster = s.cluster("--ttl", "60s", program=old_daemon)
     programs = [Programs(node, old_tool) for node in cluster]
+    lacks_fence = not t.unfenced(old_daemon)
+    if lacks_fence:
+        cluster.leader().eye().put(cluster.leader().path("files", ".fence"), "mine", t.PLAIN)
     backup = t.base() + "/backup"
     tool(cluster.leader(), old_tool, "backup", "--mount", cluster.leader().mount, backup)
 
     last_token = upgrade(cluster, programs, old_tool)
+    if lacks_fence:
+        fence_settings(cluster.leader())
     for each in programs:
         each.release()
     restart_all(cluster)
 
-    restored = s.Lone().start("--restore", backup, "--others-stopped")
+    with mock.patch.object(t, "unfenced", return_value=[]):
+        restored = s.Lone().start("--restore", backup, "--others-stopped")
     t.ok(all(node.name + "-directory" in restored.ls() for node in cluster),
          "this tree restores the locks of a backup that the release wrote")
     t.ok(int(tool(restored, NEW_TOOL, "run", restored.path("turns"), "-c", "echo $LOCKFS_TOKEN")) > last_token,
          "tokens after that restore are larger than all before")
+    t.same(restored.state()["fence"], "off", "fencing is off after a restore of the release's backup")
 
 
 t.main(test, limit_s=500)

@@ -482,6 +482,7 @@ static void test_file(void)
     refused_file("ttl #20", 1, "'ttl' needs a value");
     refused_file("unguarded yes\n", 1, "'unguarded' takes no value");
     refused_file("data =\n", 1, "empty name");
+    refused_file("fence yes\n", 1, "not off, on or all");
     refused_file("help\n", 1, "command line only");
     refused_file("config other\n", 1, "command line only");
 
