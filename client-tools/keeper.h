@@ -7,6 +7,9 @@
  * the lock until the group is gone. If the keeper dies, the lock is gone, and `run` kills the
  * group.
  *
+ * Where fencing is on, lockfsd pauses CMD when the lease runs low (rule C30). The keeper does not
+ * rely on that, and spares CMD only while /proc shows it paused.
+ *
  * For `lockfs lock` the keeper turns the claim into a manual one, and ends.
  */
 #ifndef KEEPER_H

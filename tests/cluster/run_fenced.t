@@ -1,0 +1,189 @@
+#!/usr/bin/python3 -B
+"""
+`lockfs run` where fencing is on (rule C30). Commands of many kinds run side by side through a break,
+an outage, a cut, a frozen daemon and a stop. OUTAGE_S=40 prolongs the outage.
+"""
+
+import os
+import signal
+import time
+
+import cluster_test as c
+import fenced_test as f
+import lockfs_test as t
+
+TTL_S = 8
+OUTAGE_S = int(os.environ.get("OUTAGE_S") or TTL_S + 2)
+
+# It notes its work and each SIGTERM in $NOTES, until $NOTES.end exists. With an argument, it ends so
+# many beats after SIGTERM.
+WORK = """#!/usr/bin/perl
+sub note { open my $file, ">>", $ENV{NOTES}; print $file "@_\\n" }
+$left = -1;
+$SIG{TERM} = sub { note "TERM"; $left = $ARGV[0] // -1 };
+until (-e "$ENV{NOTES}.end" or $left-- == 0) { note "beat"; select undef, undef, undef, 0.1 }
+note "done";
+"""
+USER = "setpriv --reuid=65534 --regid=65534 --clear-groups "
+# As under sudo, `lockfs run` may not signal what follows.
+SUDO = USER + "--inh-caps +setuid --ambient-caps +setuid $RUN %s $L -c 'setpriv --reuid=1 %s'"
+DETACHED = "$RUN $L -c '(setsid $WORK &); ($WORK &); $WORK'"
+
+
+class Run:
+    def __init__(self, node, name, script):
+        self.name, self.file = name, "".join(filter(str.isalnum, name))
+        self.path = "%s/%s.notes" % (t.base(), self.file)
+        c.touch(self.path)
+        os.chmod(self.path, 0o666)
+        self.process = c.Process(node.init, ["setsid", "sh", "-c", "exec " + script], self.path + ".log",
+                                 {"RUN": lockfs() + " run", "L": node.path(self.file), "NOTES": self.path,
+                                  "WORK": t.base() + "/work", "SHELL": "/bin/sh"})
+        t.wait_until(self.notes)
+
+    def notes(self):
+        return t.cat(self.path).split()
+
+    def follow(self, node):
+        """Starts the next holder."""
+        self.next = c.Process(node.init, ["flock", node.path(self.file), "-c", "echo next >>$NOTES; sleep 0.5"],
+                              self.path + ".log", {"NOTES": self.path})
+
+    def expect_next(self):
+        t.same((self.next.wait(), self.notes()[-1]), (0, "next"), self.name + ": the work ends before the next holder's")
+
+    def expect(self, code, *notes):
+        if not t.same((self.process.wait(), set(self.notes()) - {"beat", "next"}), (code, set(notes)),
+                      "%s: lockfs run exits with %d, and the command has noted %s" % (self.name, code, list(notes))):
+            t.note(t.cat(self.path + ".log"))
+
+
+def lockfs():
+    return t.for_all_users(t.BUILD + "/lockfs")
+
+
+def broken(node, other):
+    runs = slow, detached, *stopped = [
+        Run(node, "a break with --grace", "$RUN --ttl 300 --grace 100 $L $WORK 20"),
+        Run(node, "a break of detached processes", DETACHED),
+        Run(node, "a break of a stopped run", DETACHED),
+        Run(node, "a break of a stopped run with --grace", DETACHED.replace("$L", "--ttl 300 --grace 1 $L"))]
+    dead = Run(node, "break --dead", "$RUN --ttl 300 --grace 100 $L $WORK")
+    survivor = Run(node, "a break under sudo", SUDO % ("--ttl 300", "$WORK"))
+    for run in stopped:
+        run.process.send_signal(signal.SIGSTOP)
+    for run in (*runs, survivor):
+        run.follow(other)
+        other.init.spawn([lockfs(), "break", other.path(run.file)], run.path + ".log", {})
+    for run in runs:
+        run.expect_next()
+        run.process.send_signal(signal.SIGCONT)
+    slow.expect(70, "TERM", "done")
+    for run in (detached, *stopped):
+        run.expect(70, "TERM")
+    other.init.run(lockfs(), "break", "--dead", other.path(dead.file))
+    dead.expect(70, "TERM")
+    survivor.expect(70)
+    c.touch(survivor.path + ".end")
+    survivor.expect_next()
+
+
+def outage(cluster, node):
+    lasting = [Run(node, "an outage " + name, script) for name, script in {
+        "of a job": "$RUN --slots 1 --record $L -c '$WORK; test $(cat $L/token) = $LOCKFS_TOKEN'",
+        "of detached processes": DETACHED,
+        "of an ordinary user": USER + "$RUN $L $WORK",
+        "in a container": "unshare -mpf --mount-proc $RUN $L $WORK",
+        "of nested runs": "$RUN $L.outer -- $RUN $L $WORK",
+        "under flock": "flock $L.outer $RUN $L $WORK"}.items()]
+    ended = [Run(node, "an outage " + name, script) for name, script in {
+        "with --grace": "$RUN --grace 1 $L $WORK 0",
+        "under sudo": SUDO % ("", "sleep %d & $WORK 0" % OUTAGE_S),
+        "under strace": "strace -fo /dev/null $RUN $L $WORK 0"}.items()]
+    early, signalled = (Run(node, name, "$RUN $L $WORK 0") for name in ("an end in an outage", "a signal in a pause"))
+    shell = Run(node, "an outage of an interactive shell", """script -qec "$RUN $L -- bash --norc -ic '$WORK; :'" /dev/null""")
+    late = Run(node, "--max-time in a pause", "$RUN --max-time %d $L $WORK" % TTL_S)
+    for each in cluster:
+        cluster.isolate(each)
+    c.touch(early.path + ".end")
+    time.sleep(TTL_S)
+    before = [run.notes() for run in (*lasting, signalled)]
+    signalled.process.terminate()
+    for run in lasting[::2]:
+        c.touch(run.path + ".end")
+    time.sleep(OUTAGE_S - TTL_S)
+    t.ok([run.notes() for run in (*lasting, signalled)] == before, "no command works after the end of its lease")
+    cluster.heal()
+    cluster.wait_ready()
+    time.sleep(TTL_S / 4)
+    for run in lasting:
+        c.touch(run.path + ".end")
+    for run in (*lasting, early):
+        run.expect(0, "done")
+    t.same(shell.process.wait(), 70, "an interactive shell, which is never paused, is ended in an outage")
+    t.same(late.process.wait(), 124, "--max-time ends a command that was paused")
+    signalled.expect(0, "TERM", "done")
+    for run in ended:
+        run.expect(70, "TERM", "done")
+
+
+def cut(cluster, node, other):
+    runs = [Run(node, "a cut", "$RUN --record $L $WORK"),
+            Run(node, "a cut with --wait-all", "$RUN --record --wait-all $L -c 'setsid $WORK &'")]
+    cluster.isolate(node)
+    for run in runs:
+        run.follow(other)
+    for run in runs:
+        run.next.wait()
+    cluster.heal()
+    for run in runs:
+        run.expect(70)
+        run.expect_next()
+        said = other.eye().code_and_output([lockfs(), "jobs", other.path(run.file)])[1]
+        if not t.ok("lost" in said, run.name + ": the run is recorded as lost"):
+            t.note(said)
+    cluster.wait_ready()
+
+
+def frozen(cluster, node, other):
+    runs = [Run(node, "a frozen daemon", DETACHED),
+            Run(node, "a frozen daemon and strace", "strace -fo /dev/null $RUN $L $WORK")]
+    pids = t.daemon_pids(node.data)
+    for pid in pids:
+        t.suspend(pid)
+    try:
+        for run in runs:
+            run.follow(other)
+        for run in runs:
+            run.expect_next()
+    finally:
+        for pid in pids:
+            os.kill(pid, signal.SIGCONT)
+    for run in runs:
+        run.expect(70, "TERM")
+    cluster.wait_ready()
+
+
+def stop(node, other):
+    slow, deaf = runs = [Run(node, "a stop with --grace", "$RUN --ttl 300 --grace 100 $L $WORK 20"),
+                         Run(node, "a stop", DETACHED)]
+    for run in runs:
+        run.follow(other)
+    node.process.terminate()
+    for run in runs:
+        run.expect_next()
+    slow.expect(70, "TERM", "done")
+    deaf.expect(70, "TERM")
+
+
+def test():
+    t.put(t.base() + "/work", WORK, t.PLAIN)
+    cluster = f.cluster("--ttl", str(TTL_S))
+    broken(*cluster.followers())
+    outage(cluster, cluster.followers()[0])
+    cut(cluster, *cluster.followers())
+    frozen(cluster, *cluster.followers())
+    stop(*cluster.followers())
+
+
+t.main(test)
