@@ -30,12 +30,12 @@ DROP_BALLAST = "truncate -c -s0 files/ballast*"
 
 
 class Faults:
-    def __init__(self, fleet, names, seed, ttl_s):
+    def __init__(self, fleet, names, seed, ttl_s, groups=GROUPS):
         """`names` has groups and single faults."""
-        chosen = {fault for name in names for fault in GROUPS.get(name, [name])}
-        if unknown := chosen.difference(*GROUPS.values()):
+        chosen = {fault for name in names for fault in groups.get(name, [name])}
+        if unknown := chosen.difference(*groups.values()):
             raise ValueError("no such fault: " + ", ".join(unknown))
-        self.groups = {group: [fault for fault in faults if fault in chosen] for group, faults in GROUPS.items()}
+        self.groups = {group: [fault for fault in faults if fault in chosen] for group, faults in groups.items()}
         self.fleet, self.cluster, self.ttl_s = fleet, fleet.cluster, ttl_s
         self.locks = {group: threading.Lock() for group in GROUPS}
         self.decks = {group: [] for group in GROUPS}
