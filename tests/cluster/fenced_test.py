@@ -69,6 +69,13 @@ def kill_daemon(node):
     node.kill()
 
 
+def give_up_mount(node):
+    """Makes the supervisor start over with a new mount, as if its time for a stop had run out."""
+    before = s.starts(node)
+    node.process.send_signal(signal.SIGALRM)
+    t.wait_until(lambda: s.starts(node) > before)
+
+
 class Job:
     """A script in a session of its own, whose $WORK has begun."""
 

@@ -1,0 +1,108 @@
+#!/usr/bin/python3 -B
+"""No job stays paused, or runs on without its lock, when parts of lockfsd hang, die or are replaced."""
+
+import signal
+import subprocess
+import time
+
+import cluster_test as c
+import fenced_test as f
+import supervised_test as s
+from cluster_test import t
+
+TTL_S = 4 * t.SLOW
+OPTIONS = ("--ttl", str(TTL_S), *c.QUICK[2:])
+
+
+def is_saved(job):
+    with open(job.node.data + "/fences", "rb") as file:
+        content = file.read()
+    return any(content[:8]) and job.name.encode() in content
+
+
+def wait_until_saved(job):
+    t.wait_until(lambda: t.outcome(is_saved, job) is True)
+
+
+def is_logged(job):
+    def lines():
+        return job.node.eye().shell("%s/lockfs log %s" % (t.BUILD, job.node.mount)).stdout.splitlines()
+    return t.comes_true(lambda: any("KILLED" in line and job.name in line for line in lines()))
+
+
+def check_during_pause(cluster):
+    """The first node keeps its job, since the cluster has no majority meanwhile."""
+    replaced, killed, stopped, deserted = jobs = [f.Job(node, "on-" + node.name) for node in cluster]
+    node = replaced.node
+    for one in cluster:
+        cluster.isolate(one)
+    s.send(node, node.server(), signal.SIGSTOP)
+    deserted.node.stop_clock()
+    t.ok(f.become("paused", *jobs), "jobs are paused, also if their server or their supervisor hangs")
+    t.wait_until(lambda: all(job.is_reported("paused") for job in jobs))
+    s.send(killed.node, *f.fencers(killed.node), signal.SIGKILL)
+    s.send(stopped.node, *f.fencers(stopped.node), signal.SIGSTOP)
+    f.kill_daemon(deserted.node)
+
+    t.wait_until(lambda: s.starts(node) > 1)
+    s.crash(node)
+    t.same(s.reload(node), 0, "a reload during a pause succeeds")
+    node.kill()
+    node.says("takes its place")
+    t.same(replaced.state(), "paused", "a job stays paused through a crash, a reload and the supervisor's death")
+    t.ok(f.become("ended", killed) and killed.is_reported("killed", "fencer"), "a job dies with its fencer")
+    t.ok(f.become("ended", stopped) and stopped.is_reported("killed", "fencer"), "a stopped fencer is killed")
+    t.ok(f.become("ended", deserted) and t.comes_true(lambda: not f.fencers(deserted.node)),
+         "a fencer without a daemon kills the job, and exits")
+    cluster.heal()
+    t.ok(f.become("runs", replaced), "the job goes on under the new server")
+    t.ok(is_logged(killed), "lockfs log shows the job that has died with its fencer")
+    deserted.node.start()
+    cluster.wait_ready()
+
+
+def check_next_daemon(cluster):
+    node = cluster.nodes[3]
+    unlocked = f.Job(node, "unlocked", "exec 9>>$F; flock 9; sleep 0.3; flock -u 9; $WORK")
+    job = f.Job(node, "outlives")
+    wait_until_saved(job)
+    f.kill_daemon(node)
+    node.start()
+    t.ok(f.become("ended", job) and job.is_reported("killed", "ended with lockfsd"),
+         "the next daemon kills the job of one that was killed")
+    t.ok(is_logged(job), "lockfs log shows the job that the next daemon has killed")
+    t.same(unlocked.state(), "runs", "the next daemon spares a process that has unlocked")
+
+    cluster.wait_ready(node)
+    job = f.Job(node, "unmounted")
+    node.init.run_program(["umount", "-f", node.mount])
+    t.ok(f.become("ended", job), "a job is killed when its mount is aborted")
+    node.wait()
+
+
+def test():
+    lone = s.Lone(*f.ON, *OPTIONS).start()
+    job = f.Job(lone, "alone")
+    wait_until_saved(job)
+    subprocess.run(["cp", "-a", lone.data, lone.data + ".copy"], check=True)
+    said = lone.eye().shell("mkdir {1}.copy; {0} -f --unguarded --data {2}.copy {1}.copy".format(
+        t.LOCKFSD, lone.mount, lone.data)).stderr
+    t.ok("is a copy" in said and job.state() == "runs", "a daemon on a copy of the data kills no job of the original")
+    lone.stop_clock()
+    s.send(lone, lone.server(), signal.SIGSTOP)
+
+    cluster = f.cluster(*OPTIONS, learners=1)
+    check_during_pause(cluster)
+    s.send(lone, lone.server(), signal.SIGCONT)
+    lone.go_on()
+    check_next_daemon(cluster)
+    now = time.monotonic()
+    t.ok(t.comes_true(lambda: job.worked_at() > now), "the only voter's job outlasts a server that has stood still")
+    s.send(lone, lone.server(), signal.SIGSTOP)
+    f.give_up_mount(lone)
+    t.ok(f.become("ended", job), "a job is killed when the supervisor gives the mount up")
+    lone.die()
+    cluster.nodes[0].die()
+
+
+t.main(test)
