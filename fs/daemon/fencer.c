@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "fence_file.h"
-#include "fs/base/text.h"
 #include "fs/fence/finder.h"
 #include "fs/mount/process.h"
 #include "fs/os/child.h"
@@ -329,6 +328,18 @@ static bool has_work(const struct fencer *self)
             fence_table_has_exposed_lockfiles(self->table));
 }
 
+/* Where the kernel shares processors among sessions, the session's priority counts: sched(7). */
+static void raise_priority(void)
+{
+    const int session = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
+
+    setpriority(PRIO_PROCESS, 0, PRIO_MIN);
+    if (session < 0)
+        return;
+    dprintf(session, "%d", PRIO_MIN);
+    close(session);
+}
+
 enum exit_code fencer_run(const char *variable)
 {
     static struct fencer self;
@@ -337,7 +348,7 @@ enum exit_code fencer_run(const char *variable)
 
     child_close_from(STDERR_FILENO + 1);
     prctl(PR_SET_NAME, "lockfsd");
-    setpriority(PRIO_PROCESS, 0, PRIO_MIN);
+    raise_priority();
     signal(SIGCHLD, SIG_DFL);
     if (fcntl(STDIN_FILENO, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
         return EXIT_DONE;
@@ -346,8 +357,11 @@ enum exit_code fencer_run(const char *variable)
     process_correct_start_times();
     self.table = fence_table_map(STDIN_FILENO);
     self.finder = finder_new();
-    if (!self.table || !self.finder)
+    if (!self.table || !self.finder) {
+        report_error("programs may run on without their locks: the fencer has no memory");
+        poll(NULL, 0, LIMIT_FENCER_SILENCE_MS / 2); /* the next one starts when this one exits */
         return EXIT_UNAVAILABLE;
+    }
     self.attended_ms = clock_ms();
     self.settled_rebuilds = self.table->rebuilds & ~1U;
     succeed_dead_fencer(&self);

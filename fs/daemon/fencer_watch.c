@@ -118,6 +118,17 @@ bool fencer_watch_check(struct fencer_watch *watch)
     return watch->watched || is_missing;
 }
 
+static bool has_jobs_to_kill(const struct fence_table *table)
+{
+    struct fence fence;
+
+    for (uint32_t row = 1; row < table->rows_end; row++)
+        if (fence_table_get_live(table, row, &fence) &&
+            (fence.cause || fence.kind != FENCE_LOCKFILE))
+            return true;
+    return false;
+}
+
 void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
 {
     const uint64_t end_ms = clock_ms() + LIMIT_FENCER_END_MS;
@@ -129,7 +140,7 @@ void fencer_watch_end_mount(struct fencer_watch *watch, enum fence_cause cause)
     /* A fencer that is about to exit may not have seen the end. One that begins two rounds has. */
     const uint32_t rounds = watch->table->rounds;
     while (fencer_watch_check(watch) &&
-           (watch->table->rounds - rounds < 2 || fence_table_has_live_claims(watch->table))) {
+           (watch->table->rounds - rounds < 2 || has_jobs_to_kill(watch->table))) {
         if (clock_ms() > end_ms) {
             report_error("programs may run on without their locks: the fencer has not killed them");
             return;
