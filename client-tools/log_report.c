@@ -194,6 +194,7 @@ static const char *in_words(const char *value)
         {"grace", "the cluster did not confirm the lock in time"},
         {"untraceable", "the lock was in doubt, and it could not be paused"},
         {"crash", "the lock ended with its daemon"},
+        {"fencer", "the lock was in doubt, and the fencer of its daemon died"},
         {"invited", "invitation made"},
         {"uninvited", "invitation revoked"},
         {"leaves", "begins to leave"},

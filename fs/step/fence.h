@@ -48,7 +48,7 @@ enum fence_cause {
     FENCE_FENCER_DIED,
 };
 
-enum { FENCE_CAUSES = FENCE_DAEMON_DIED + 1 };
+enum { FENCE_CAUSES = FENCE_FENCER_DIED + 1 };
 
 /* The places in `processes` of a fence for a claim. */
 enum { FENCE_OPENER_AT, FENCE_LOCKER_AT };
