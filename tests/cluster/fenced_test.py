@@ -28,14 +28,6 @@ LOCKFILE = "set -C; echo $$ >$F && $WORK"
 _numbers = itertools.count()
 
 
-def own_pid_namespace():
-    """For a test whose fenced daemon is a t.Node. Call this before t.main(): it executes the test again."""
-    if os.geteuid() == 0 and not os.environ.get("LOCKFS_TEST_CONTAINED"):
-        os.environ["LOCKFS_TEST_CONTAINED"] = "1"
-        os.execvp("unshare", ["unshare", "-mpf", "--mount-proc", "--kill-child",
-                              "sh", "-c", '"$@"; exit', "sh", sys.executable, "-B", *sys.argv])
-
-
 def cluster(*options, learners=0):
     """Three voters, and then the learners, all with supervisors."""
     made = c.Cluster(*ON, *options, count=3 + learners, always=("--op-timeout", "60s"))
