@@ -2,7 +2,8 @@
 """
 The table in the section PROGRAMS of lockfs(5): each row is read from the manual, and tried with the
 real programs on two nodes. They keep a second one out, also under contention, and after the death of
-a process or a machine their locks are as the table says.
+a process or a machine their locks are as the table says. So is the setting of `fence` that stops them
+when their machine is cut off.
 
 PLACE=files tries all programs in that directory. PROGRAMS="a b" tries only those.
 """
@@ -10,6 +11,7 @@ PLACE=files tries all programs in that directory. PROGRAMS="a b" tries only thos
 import collections
 import os
 import re
+import time
 
 import cluster_test as c
 import known_programs as k
@@ -18,6 +20,7 @@ import programs_test as p
 
 AT_ONCE = 4  # More programs that start together could starve the daemons of a small machine.
 HOLDS = 4  # So often each node gets the lock of each program under contention.
+LOCKFILE_S = int(p.TTL[1]) + 15  # So long after a cut another machine can get a lockfile.
 
 # A script that takes and gives a lock until it has had it HOLDS times. Some programs kill their
 # process group, so each try has its own.
@@ -43,7 +46,7 @@ rmdir "$COUNTS/inside"
 """
 
 
-class Row(collections.namedtuple("Row", "way place process machine")):
+class Row(collections.namedtuple("Row", "way place process machine cut")):
     """A way with what the manual says of it. Each part of the test has a file of its own."""
 
     def file(self, part):
@@ -57,7 +60,7 @@ def read_table():
     with open(t.REPOSITORY + "/client-tools/lockfs.5") as file:
         text = file.read().replace("\\\n", "")
     table = {name: results
-             for *results, names in re.findall(r"^\.It /locks/?(\w*) Ta (\w+) Ta (\w+) Ta (.*)$", text, re.M)
+             for *results, names in re.findall(r"^\.It /locks/?(\w*) Ta (\w+) Ta (\w+) Ta (\w+) Ta (.*)$", text, re.M)
              for name in names.split(", ")}
     t.same(sorted(table), sorted({way.name for way in k.WAYS}), "the manual lists the known programs")
     t.ok(len(table) >= 50, "the manual lists at least 50 programs")
@@ -154,6 +157,23 @@ def contend(rows, nodes):
             t.note(t.cat(counts(row) + "/log")[-1000:])
 
 
+def cut_off(cluster, node, rows, runs, setting):
+    """A program runs on if one of its ways does."""
+    t.same([run.way.label for run in runs if not run.works()], [], "all programs work before the cut")
+    cluster.isolate(node)
+    time.sleep(LOCKFILE_S)
+    ways = [run.way for run in runs if run.works()]
+    names = {way.name for way in ways}
+    t.note("with fence %s, %d of %d programs run on, in %d of %d ways: %s" %
+           (setting, len(names), len({row.way.name for row in rows}), len(ways), len(runs),
+            ", ".join(way.label for way in ways)))
+    t.same(sorted(names), sorted({row.way.name for row in rows if row.cut not in ("on", setting)}),
+           "with fence %s, a cut stops the programs for which the manual says so" % setting)
+    t.same([way.label for way in ways if re.search(r"(echo|ln -s) \$\$", way.take)], [],
+           "with fence %s, no script that signs its lockfile runs on" % setting)
+    node.die()
+
+
 def separate_process_numbers(cluster):
     """A program that looks for another machine's process must not find one of its own by chance."""
     step = int(t.cat("/proc/sys/kernel/pid_max")) // 4
@@ -163,21 +183,27 @@ def separate_process_numbers(cluster):
 
 def body():
     rows = read_table()
-    cluster = c.Cluster(*p.TTL).start()
+    cluster = c.Cluster(*p.TTL, "--fence", "on")
+    for node in cluster:
+        node.alone = []
+    cluster.start()
     (one, victim), two = cluster.followers(), cluster.leader()
     separate_process_numbers(cluster)
     k.make_package()
 
     # The machine dies first, so that its locks expire during the other parts.
-    hold(rows, victim, "machine")
+    runs = hold(rows, victim, "machine")
     expect(rows, two, "machine", "while it holds", lambda row: "stays")
-    victim.die()
+    cut_off(cluster, victim, rows, runs, "on")
 
     for run in hold(rows, one, "process"):
         run.kill()
     expect(rows, two, "process", "after its process was killed", lambda row: row.process)
     contend([row for row in rows if row.way.atomic], (one, two))
     expect(rows, two, "machine", "after its machine has died", lambda row: row.machine)
+
+    one.put("fence all\n", ".lockfs", "settings")
+    cut_off(cluster, one, rows, hold(rows, one, "cut"), "all")
 
 
 t.main(body, limit_s=480)

@@ -46,6 +46,7 @@ class _Run:
     """A program that runs on a node."""
 
     def __init__(self, way, node, path, holds_s):
+        self.way = way
         self.says = "%s/says-%d" % (t.base(), next(_numbers))
         self.process = c.Process(node.init, ["setsid", way.shell, "-c", way.take],
                                  self.says + ".log",
@@ -57,6 +58,11 @@ class _Run:
         """Whether it has the lock: waits until it knows."""
         t.wait_until(lambda: os.path.exists(self.says) or self.process.poll() is not None)
         return os.path.exists(self.says)
+
+    def works(self):
+        """Whether what it runs under the lock is neither paused nor killed."""
+        path = "/proc/%d/root/proc/%d/stat" % (self.process.init.pid_here, int(t.wait_until(lambda: t.cat(self.says))))
+        return t.outcome(t.cat, path).partition(") ")[2][:1] in ("R", "S", "D")
 
     def said(self):
         with open(self.says + ".log", errors="replace") as file:
@@ -76,7 +82,7 @@ def _hold():
     path = t.base() + "/hold"
     if not os.path.exists(path):
         with open(path, "w") as file:
-            file.write('#!/bin/sh\necho held >"$SAYS"\nexec sleep "$HOLDS_S"\n')
+            file.write('#!/bin/sh\necho $$ >"$SAYS"\nexec sleep "$HOLDS_S"\n')
         os.chmod(path, 0o755)
     return path
 
