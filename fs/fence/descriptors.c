@@ -149,10 +149,16 @@ static void note(struct finder *finder, size_t sorted, struct entry *entry, uint
     all[finder->descriptor_count++] = found;
 }
 
+/* The link costs a third of fdinfo, and far less for epoll. It rules out most descriptors. */
+static bool may_be_file(const char *link)
+{
+    return link[0] == '/' && strcmp(link, "/dev/null") != 0 &&
+           strncmp(link, "/dev/pts/", strlen("/dev/pts/")) != 0;
+}
+
 static void search(struct finder *finder, size_t sorted, struct entry *entry)
 {
     uint32_t fd;
-    char first;
 
     if (!finder__may_work(finder, entry->status.real) || !finder__refresh(finder, entry) ||
         entry->status.is_in_exec)
@@ -165,11 +171,11 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
         seekdir(files, entry->position);
     }
     for (const struct dirent *name; (name = proc_next(files, &fd));) {
-        /* The link is cheap, and rules out sockets, pipes and the long fdinfo of epoll. */
-        const bool has_link = readlinkat(dirfd(files), name->d_name, &first, 1) == 1;
+        char link[16] = "";
+        const bool has_link = readlinkat(dirfd(files), name->d_name, link, sizeof link - 1) > 0;
         if (!has_link && errno == EACCES)
             entry->is_opaque = true;
-        else if (!has_link || first == '/')
+        else if (!has_link || may_be_file(link))
             note(finder, sorted, entry, fd);
         if (!finder__may_work(finder, entry->status.real)) {
             entry->position = telldir(files);

@@ -9,15 +9,23 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "ability.h"
 #include "finder_internal.h"
 #include "fs/os/clock.h"
 
 struct finder *finder_new(void)
 {
-    return calloc(1, sizeof(struct finder));
+    struct finder *finder = calloc(1, sizeof *finder);
+
+    if (finder) {
+        finder->has_ptrace = ability_has_call(SYS_ptrace);
+        finder->has_kcmp = ability_has_call(SYS_kcmp);
+    }
+    return finder;
 }
 
 static void dismiss(struct finder *finder, const struct job *job, struct entry *entry)
@@ -86,7 +94,7 @@ static bool admit(struct finder *finder, struct job *job, struct entry *entry)
     members[job->member_count++] = entry;
     finder->member_count++;
     if (entry->pauses++ == 0)
-        finder__stop(entry);
+        finder__stop(finder, entry);
     return true;
 }
 
@@ -375,7 +383,7 @@ static void complete_stops(struct finder *finder)
                 entry->hold = HOLD_STOPPED;
                 continue;
             }
-            finder__stop(entry);
+            finder__stop(finder, entry);
             finder__read(finder, entry);
         }
 }
@@ -391,7 +399,7 @@ static uint64_t release_unwanted(struct finder *finder)
             continue;
         const bool is_unwanted = !entry->pauses || entry->is_gone;
         if (is_unwanted)
-            finder__release(entry);
+            finder__release(finder, entry);
         wait_ms = MIN(wait_ms, is_unwanted || entry->hold >= HOLD_BORROWED ? LIMIT_FINDER_RETRY_MS
                                                                            : LIMIT_FINDER_WATCH_MS);
     }

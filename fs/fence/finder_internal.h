@@ -89,6 +89,7 @@ enum { FINDER_BUCKETS = 8192 };
 struct finder {
     uint64_t round, walks;
     uint64_t device;
+    bool has_ptrace, has_kcmp;
     struct entry *entries;
     struct entry *buckets[FINDER_BUCKETS];
     bool is_listed; /* /proc could be listed in this round */
@@ -173,8 +174,8 @@ bool finder__reach_holders(struct finder *finder, const struct job *job, struct 
 /* tracer.c */
 
 /* These do what can be done without waiting, and update `hold`. */
-void finder__stop(struct entry *entry);
-void finder__release(struct entry *entry);
+void finder__stop(const struct finder *finder, struct entry *entry);
+void finder__release(const struct finder *finder, struct entry *entry);
 /* Sends a signal if the process is still the same, and the fence's users may still send it. */
 bool finder__signal(const struct finder *finder, const struct fence *fence, struct entry *entry,
                     int signal_number);

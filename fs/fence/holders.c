@@ -181,7 +181,8 @@ static void match(struct finder *finder, uint64_t inode, struct matching *matchi
         descriptor->description = 0;
         if (finder__refresh(finder, entry) && !entry->status.is_in_exec &&
             finder__is_still_open(finder, descriptor)) {
-            describe(matching, descriptor, samples);
+            if (finder->has_kcmp)
+                describe(matching, descriptor, samples);
             continue;
         }
         /* The file may have moved to another number, or to a new child. */
@@ -231,18 +232,21 @@ static void reach_sharers(const struct job *job, struct matching *matching, stru
     const struct process_id locker = job->shown.fence.processes[FENCE_LOCKER_AT];
     const struct row *own = NULL;
     size_t of_opener = 0;
+    size_t unmatched = 0;
     uint32_t count = 0;
 
     for (size_t i = 0; i < matching->row_count; i++) {
         of_opener += matching->rows[i].file.opener.pid == opener.pid;
         if (matching->rows[i].file.handle == job->shown.fence.handle)
             own = &matching->rows[i];
+        else
+            unmatched += !matching->rows[i].description;
     }
     if (!own)
         return;
-    /* Elimination is sound only when all descriptors are known. */
+    /* Elimination is sound only when all descriptors are known, or those of all other rows. */
     const bool is_sound =
-        job->was_searched &&
+        (job->was_searched || !unmatched) &&
         (!matching->is_split || next_of(matching, locker, NULL) || next_of(matching, opener, NULL));
     const uint32_t needed = mark_possible(matching, own);
     for (size_t i = 0; i < matching->count; i++) {

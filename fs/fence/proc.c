@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -215,4 +216,13 @@ const struct dirent *proc_next(DIR *directory, uint32_t *ret_number)
     }
     closedir(directory);
     return NULL;
+}
+
+void proc_describe(const struct process *process, char *ret_text, size_t size)
+{
+    snprintf(ret_text, size, "%s (%u)", process->comm, process->pid);
+    /* A process chooses its own name, which must not control the terminal of root. */
+    for (char *c = ret_text; *c != '\0'; c++)
+        if (*c < ' ' || *c > '~')
+            *c = '?';
 }

@@ -49,6 +49,9 @@ struct proc_status {
 
 int proc_read_status(uint32_t tid, struct proc_status *ret_status);
 
+/* Writes a text such as "ssh-agent (1234)", in printable ASCII. */
+void proc_describe(const struct process *process, char *ret_text, size_t size);
+
 enum { PROC_PATH_BYTES = 48 };
 void proc_path(uint32_t pid, const char *name, char *ret_path);
 /* These read the beginning of a file, or of /proc/PID/`name`, as a NUL-terminated string. */

@@ -88,8 +88,12 @@ static enum hold stop_thread(uint32_t pid, uint32_t tid)
     return HOLD_REFUSED;
 }
 
-void finder__stop(struct entry *entry)
+void finder__stop(const struct finder *finder, struct entry *entry)
 {
+    if (!finder->has_ptrace) {
+        entry->hold = HOLD_REFUSED;
+        return;
+    }
     DIR *threads = proc_list(entry->pid, "task");
 
     entry->hold = threads || errno == ENOENT || errno == ESRCH ? HOLD_STOPPED : HOLD_BLOCKED;
@@ -101,11 +105,11 @@ void finder__stop(struct entry *entry)
     }
 }
 
-void finder__release(struct entry *entry)
+void finder__release(const struct finder *finder, struct entry *entry)
 {
     siginfo_t info;
-    DIR *threads = proc_list(entry->pid, "task");
-    bool is_free = threads || errno == ENOENT || errno == ESRCH;
+    DIR *threads = finder->has_ptrace ? proc_list(entry->pid, "task") : NULL;
+    bool is_free = !finder->has_ptrace || threads || errno == ENOENT || errno == ESRCH;
 
     for (uint32_t tid; proc_next(threads, &tid);) {
         const bool is_stopped = trace(PTRACE_GETSIGINFO, tid, (uintptr_t)&info);

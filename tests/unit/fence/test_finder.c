@@ -25,6 +25,7 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
+#include "fs/fence/ability.h"
 #include "fs/fence/finder.h"
 #include "fs/os/clock.h"
 #include "tests/lib/tap.h"
@@ -710,25 +711,30 @@ static void test_other_tracers(void)
            "a fencer without root kills and counts only its own user's processes");
 }
 
-static void forbid(uint32_t call)
+static void forbid(uint32_t call, uint32_t action)
 {
     struct sock_filter filter[] = {
         BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
         BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, call, 0, 1),
-        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ERRNO | EPERM),
+        BPF_STMT(BPF_RET | BPF_K, action),
         BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
     };
 
+    set_scene(stay);
     must(prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &(struct sock_fprog){4, filter}) == 0);
+    finder_free(finder);
+    finder = finder_new();
 }
 
 static void test_forbidden_calls(void)
 {
-    forbid(SYS_kcmp);
+    forbid(SYS_kcmp, SECCOMP_RET_ERRNO | EPERM);
     tap_ok(is_fenced(command_and_waiter) && is_fenced(subshell_and_older_waiter) &&
                is_fenced(paths) && is_fenced(ended_holder),
            "holders are found and waiters are spared without kcmp");
-    forbid(SYS_ptrace);
+    forbid(SYS_ptrace, SECCOMP_RET_KILL_PROCESS);
+    tap_ok(strstr(ability_describe(true), "ptrace,kcmp"),
+           "the forbidden calls are found out, even if they kill");
     set_scene(command_and_waiter);
     tap_ok(ask(0, FENCE_PAUSE) == FINDER_UNTRACEABLE && ask(0, FENCE_KILL) == FINDER_KILLED &&
                job_is('-'),
@@ -742,7 +748,7 @@ static void crowd(void)
     CHILD('A', opens(HOLDER); BRIEFLY(locks(HOLDER)); BRIEFLY(CHILD('B', stay())));
     CHILD('w', takes(OTHER));
     for (int i = 3; i < 22; i++)
-        must(open("/dev/null", O_RDONLY) >= 0);
+        must(open("/etc/passwd", O_RDONLY) >= 0);
     for (long i = 0; i < crowd_size; i++)
         if (fork() == 0)
             rest_in_thread(NULL);
@@ -751,7 +757,8 @@ static void crowd(void)
 static void measure(void)
 {
     set_scene(crowd);
-    must(setpriority(PRIO_PROCESS, 0, -20) == 0);
+    must(setsid() > 0);
+ability_raise_priority();
     for (int i = 0; i < 5; i++) {
         const uint64_t start_ms = clock_ms();
         ask(0, FENCE_PREPARE);

@@ -1,0 +1,74 @@
+/* See ability.h. */
+#include "ability.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/capability.h>
+#include <signal.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/ptrace.h>
+#include <sys/resource.h>
+#include <sys/syscall.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+/* The second argument of both calls is a process, and none has the number 0. */
+static bool reaches_kernel(long number)
+{
+    return syscall(number, (long)PTRACE_SEIZE, 0L, 0L, 0L, 0L) != 0 && errno == ESRCH;
+}
+
+bool ability_has_call(long number)
+{
+    int status = 0;
+
+    if (prctl(PR_GET_SECCOMP) <= 0)
+        return reaches_kernel(number);
+    /* A filter may kill the caller, as SystemCallFilter= of systemd does. */
+    const pid_t child = fork();
+    if (child == 0) {
+        prctl(PR_SET_DUMPABLE, 0);
+        signal(SIGSYS, SIG_DFL);
+        _exit(!reaches_kernel(number));
+    }
+    while (child > 0 && waitpid(child, &status, 0) < 0 && errno == EINTR)
+        continue;
+    return status == 0;
+}
+
+static bool has_capability(int number)
+{
+    struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3};
+    struct __user_cap_data_struct sets[_LINUX_CAPABILITY_U32S_3] = {{.effective = 0}};
+
+    return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & 1U << number);
+}
+
+const char *ability_describe(bool has_supervisor)
+{
+    static char text[96];
+    const bool reads_all = has_capability(CAP_DAC_OVERRIDE) || has_capability(CAP_DAC_READ_SEARCH);
+    const int len = snprintf(
+        text, sizeof text, "lacks:%s%s%s%s%s%s", has_capability(CAP_KILL) ? "" : "CAP_KILL,",
+        has_capability(CAP_SYS_PTRACE) ? "" : "CAP_SYS_PTRACE,",
+        reads_all ? "" : "CAP_DAC_READ_SEARCH,", ability_has_call(SYS_ptrace) ? "" : "ptrace,",
+        ability_has_call(SYS_kcmp) ? "" : "kcmp,", has_supervisor ? "" : "supervisor,");
+
+    if (text[len - 1] == ':')
+        return "ready";
+    text[len - 1] = '\0';
+    return text;
+}
+
+void ability_raise_priority(void)
+{
+    /* With sched_autogroup_enabled, the priority of a process counts only within its session. */
+    const int group = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
+
+    setpriority(PRIO_PROCESS, 0, PRIO_MIN);
+    if (group < 0)
+        return;
+    dprintf(group, "%d", PRIO_MIN);
+    close(group);
+}

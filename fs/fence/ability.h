@@ -1,0 +1,15 @@
+/* What this process, and so a fencer that it starts, is allowed to do. */
+#ifndef FS_FENCE_ABILITY_H
+#define FS_FENCE_ABILITY_H
+
+#include <stdbool.h>
+
+/* Whether seccomp and the kernel's configuration allow SYS_ptrace or SYS_kcmp. */
+bool ability_has_call(long number);
+/* The value of `fencer` in `.lockfs/status`: "ready", or "lacks:" and a list. It is never freed. */
+const char *ability_describe(bool has_supervisor);
+
+/* Takes the highest priority, where that is allowed. The caller must have a session of its own. */
+void ability_raise_priority(void);
+
+#endif
