@@ -14,8 +14,8 @@ enum { SETTLE_S = 3 };
 static const char help[] =
     "Usage: lockfs doctor [PATH]\n"
     "Checks this machine and its cluster, and says what to do about each fault:\n"
-    "kernel, mount, clocks, disk, ports, votes, and layers above the mount. It\n"
-    "changes nothing. PATH is where a program locks; the default is the mount.\n"
+    "kernel, mount, clocks, disk, ports, votes, fencing, and layers above the mount.\n"
+    "It changes nothing. PATH is where a program locks; the default is the mount.\n"
     "It also names lockfiles whose holders have ended, on any machine.\n"
     "Any user may run it, but only root can find the data directory.\n"
     "\n"
@@ -26,9 +26,9 @@ static const char help[] =
 static void print_verdict(const struct verdict *verdict)
 {
     static const char *const areas[] = {
-        [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount", [AREA_CLOCKS] = "clocks",
-        [AREA_DISK] = "disk",     [AREA_PORTS] = "ports", [AREA_VOTES] = "votes",
-        [AREA_LAYERS] = "layers"};
+        [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount",  [AREA_CLOCKS] = "clocks",
+        [AREA_DISK] = "disk",     [AREA_PORTS] = "ports",  [AREA_VOTES] = "votes",
+        [AREA_FENCE] = "fence",   [AREA_LAYERS] = "layers"};
     static const char *const severities[] = {[SEVERITY_OK] = "ok",
                                              [SEVERITY_UNCHECKED] = "unchecked",
                                              [SEVERITY_WARNING] = "warning",

@@ -12,6 +12,9 @@
 
 #include "member_list.h"
 
+/* The kernel gives this inode to the pid namespace of the whole machine. */
+#define FIRST_PID_NAMESPACE 0xEFFFFFFCU
+
 struct kernel_facts {
     char release[72]; /* as `uname -r` prints it */
     bool is_gvisor;
@@ -21,6 +24,8 @@ struct kernel_facts {
     bool is_virtual;
     bool has_hardware_clock;
     bool is_container;
+    bool is_in_first_namespace; /* this process is in the pid namespace of the whole machine */
+    int ptrace_scope;           /* of Yama; 0 without it */
 };
 
 enum mount_state {
@@ -119,7 +124,16 @@ struct facts {
  * within seconds whatever hangs. The result is never freed. Returns NULL if memory is short. */
 struct facts *doctor_gather(const char *path);
 
-enum area { AREA_KERNEL, AREA_MOUNT, AREA_CLOCKS, AREA_DISK, AREA_PORTS, AREA_VOTES, AREA_LAYERS };
+enum area {
+    AREA_KERNEL,
+    AREA_MOUNT,
+    AREA_CLOCKS,
+    AREA_DISK,
+    AREA_PORTS,
+    AREA_VOTES,
+    AREA_FENCE,
+    AREA_LAYERS
+};
 
 enum severity {
     SEVERITY_OK,

@@ -302,8 +302,14 @@ static void read_exports(struct facts *facts, size_t row)
 static void examine_kernel(struct kernel_facts *kernel)
 {
     char memory[16384] = "";
+    char scope[16] = "";
     struct utsname system;
+    struct stat own;
 
+    append_file("/proc/sys/kernel/yama/ptrace_scope", scope, sizeof scope);
+    kernel->ptrace_scope = (int)strtol(scope, NULL, 10);
+    kernel->is_in_first_namespace =
+        stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == FIRST_PID_NAMESPACE;
     if (uname(&system) == 0) {
         snprintf(kernel->release, sizeof kernel->release, "%s", system.release);
         /* gVisor reports a fixed date of its build. */

@@ -960,12 +960,89 @@ static void judge_layers(struct judge *judge)
     add(judge, SEVERITY_OK, "nothing was found above %s", mount->point);
 }
 
+/* ---- Fencing */
+
+#define KILLS_INSTEAD ", so a short outage kills programs instead of pausing them\n"
+#define SHARE_PIDS    "a container of lockfsd needs --pid=host, or hostPID in Kubernetes"
+
+/* `fencer` lists what the daemon has found that it lacks. */
+static void judge_fencer(struct judge *judge, const char *fencer)
+{
+    const int scope = judge->facts->kernel.ptrace_scope;
+
+    if (strstr(fencer, "ptrace") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "seccomp forbids lockfsd to call ptrace" KILLS_INSTEAD
+            "allow ptrace and kcmp in SystemCallFilter= of its unit, or in its container's "
+            "profile");
+    else if (scope >= 3)
+        add(judge, SEVERITY_WARNING,
+            "Yama forbids ptrace" KILLS_INSTEAD
+            "set kernel.yama.ptrace_scope to 2 or less in /etc/sysctl.d, and reboot");
+    else if (scope > 0 && strstr(fencer, "CAP_SYS_PTRACE") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "Yama forbids ptrace without CAP_SYS_PTRACE" KILLS_INSTEAD
+            "give lockfsd that capability, or: sysctl kernel.yama.ptrace_scope=0");
+    if (strstr(fencer, "CAP_") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has not all rights of root (%s), so it can pause only programs of its own "
+            "user\n"
+            "if others lock here, run it as root with these capabilities; in a container by "
+            "--cap-add",
+            fencer);
+    if (strstr(fencer, "kcmp") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd cannot call kcmp, so it misses a detached holder while a program of this "
+            "machine waits\n"
+            "allow kcmp in its seccomp filter, or use a kernel with CONFIG_KCMP");
+    if (strstr(fencer, "supervisor") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has no supervisor, so nothing stops programs while it hangs or after a crash\n"
+            "start it without --alone");
+}
+
+static void judge_fence(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct word fencer = word_of(facts->status, "fencer");
+    const bool sees_all =
+        (uint64_t)number_of(facts->status, "pid_namespace") == FIRST_PID_NAMESPACE;
+
+    if (!require_cluster(judge))
+        return;
+    if (!has_key(facts->status, "fencer")) {
+        add(judge, SEVERITY_OK, "fencing is off: this lockfsd is too old for it");
+        return;
+    }
+    if (has_word(facts->settings, "fence", "off")) {
+        add(judge, SEVERITY_OK,
+            "fencing is off, so a program that loses its lock runs on; once all machines are "
+            "upgraded, this turns it on: echo fence on >%s/.lockfs/settings",
+            facts->mount.point);
+        return;
+    }
+    if (strcmp(fencer.text, "none") == 0)
+        add(judge, SEVERITY_WARNING,
+            "fencing is on, but lockfsd could not set it up on this machine\n" READ_LOG);
+    judge_fencer(judge, fencer.text);
+    if (!sees_all && facts->kernel.is_in_first_namespace)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has a pid namespace of its own, and stops no program outside it\n" SHARE_PIDS);
+    else if (!sees_all && facts->mount.daemon_is_remote)
+        add(judge, SEVERITY_UNCHECKED,
+            "fencing is on, but the pid namespace of lockfsd may not contain this "
+            "one; " SHARE_PIDS);
+    add(judge, SEVERITY_OK, "fencing is on%s, and lockfsd can pause and kill programs%s",
+        has_word(facts->settings, "fence", "all") ? ", also for unsigned lockfiles" : "",
+        sees_all ? "" : ", but only in this pid namespace; for others " SHARE_PIDS);
+}
+
 void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts)
 {
     static void (*const areas[])(struct judge *) = {
-        [AREA_KERNEL] = judge_kernel, [AREA_MOUNT] = judge_mount, [AREA_CLOCKS] = judge_clocks,
-        [AREA_DISK] = judge_disk,     [AREA_PORTS] = judge_ports, [AREA_VOTES] = judge_votes,
-        [AREA_LAYERS] = judge_layers};
+        [AREA_KERNEL] = judge_kernel, [AREA_MOUNT] = judge_mount,  [AREA_CLOCKS] = judge_clocks,
+        [AREA_DISK] = judge_disk,     [AREA_PORTS] = judge_ports,  [AREA_VOTES] = judge_votes,
+        [AREA_FENCE] = judge_fence,   [AREA_LAYERS] = judge_layers};
 
     ret_verdicts->count = 0;
     ret_verdicts->worst = SEVERITY_OK;

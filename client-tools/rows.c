@@ -258,8 +258,10 @@ void row_find_openers(const struct place *place, struct row *row)
 
 void rows_free(struct rows *rows)
 {
-    for (size_t i = 0; i < rows->count; i++)
+    for (size_t i = 0; i < rows->count; i++) {
         free(rows->rows[i].openers);
+        free(rows->rows[i].forecast);
+    }
     free(rows->rows);
     free(rows->text);
     *rows = (struct rows){.text = NULL};
@@ -408,6 +410,21 @@ static void print_names_json(struct json *json, const struct row *row)
         json_number(json, "left", row->left_s);
 }
 
+static void print_forecast_json(struct json *json, const struct forecast *forecast)
+{
+    json_open(json, "fencing", '{');
+    json_number(json, "count", forecast->count);
+    json_open(json, "stops", '[');
+    for (size_t i = 0; i < forecast->named; i++)
+        json_string(json, NULL, forecast->stops[i]);
+    json_close(json, ']');
+    if (forecast->spares[0] != '\0')
+        json_string(json, "spares", forecast->spares);
+    if (forecast->why != NULL)
+        json_string(json, "why", forecast->why);
+    json_close(json, '}');
+}
+
 void rows_print_json(struct json *json, const char *key, const struct rows *rows)
 {
     json_open(json, key, '[');
@@ -431,6 +448,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
             json_literal(json, "deadlock", "true");
         if (row->ended)
             json_literal(json, "ended", "true");
+        if (row->forecast != NULL)
+            print_forecast_json(json, row->forecast);
         if (row->openers != NULL) {
             json_open(json, "open_in", '[');
             for (size_t j = 0; j < row->openers_count; j++)

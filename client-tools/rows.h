@@ -7,6 +7,7 @@
 
 #include "fields.h"
 #include "fs/base/json.h"
+#include "fs/base/limits.h"
 #include "tool.h"
 
 enum column {
@@ -23,6 +24,18 @@ enum column {
 
 extern const char *const column_names[COLUMN_COUNT];
 
+/* Whom fencing would stop for a holder: see forecast.h. */
+struct forecast {
+    size_t count;
+    size_t named;
+    char stops[LIMIT_FENCE_NAMED][32];
+    char spares[32]; /* the first process that is left out; empty: none */
+    /* Why that is, or why none is named: as a word, and for people. NULL: there is nothing to
+     * explain. */
+    const char *why;
+    const char *text;
+};
+
 struct row {
     char *columns[COLUMN_COUNT]; /* into the text of the file */
     const char *reason;          /* readable, as the command is; NULL: none was given */
@@ -32,7 +45,8 @@ struct row {
     char *note;                  /* a line of another kind; the columns are NULL */
     bool ended;                  /* a holder whose process is gone, see rows_find_ended() */
     size_t openers_count;
-    char (*openers)[40]; /* if `ended`: local processes with the file open */
+    char (*openers)[40];       /* if `ended`: local processes with the file open */
+    struct forecast *forecast; /* NULL: there is none */
 };
 
 struct rows {

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "forecast.h"
 #include "fs/base/json.h"
 #include "fs/base/no_cluster.h"
 #include "rows.h"
@@ -16,6 +17,7 @@ static const char help[] =
     "Usage: lockfs status [--json] [PATH]\n"
     "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
     "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
+    "For each holder it says which processes fencing would stop, or why none.\n"
     "\n"
     "      --json  print a JSON object\n"
     "  -h, --help  print this, and exit\n"
@@ -130,7 +132,13 @@ static int show_lock(const char *path, bool as_json, struct failure *ret_failure
         code = place_refuse_reserved(path, &place, ret_failure);
     if (code == 0)
         code = read_lock(&place, &lock, ret_failure);
+    char status[4096] = "";
+    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&place) : NULL;
+    if (fences != NULL && place_read_status(&place, status, sizeof status) < 0)
+        status[0] = '\0';
     have_answers();
+    forecast_make(&place, fences, status, &lock.holders);
+    free(fences);
     for (size_t i = 0; i < lock.holders.count; i++)
         row_find_openers(&place, &lock.holders.rows[i]);
     if (code == 0 && as_json)
@@ -248,6 +256,8 @@ static void print_rows(const char *title, const struct rows *rows)
             printf("    reason: %s\n", row->reason);
         if (row->ended)
             print_ended(row);
+        if (row->forecast != NULL)
+            forecast_print(row->forecast);
     }
 }
 

@@ -9,7 +9,7 @@ spec:
     metadata:
       labels: {app: lockfs-learner}
     spec:
-      # The daemon must see the processes that hold locks, to signal them when a lock is lost.
+      # The daemon must see the processes that hold locks, to pause or kill them when a lock is in doubt.
       hostPID: true
       automountServiceAccountToken: false
       priorityClassName: system-node-critical

@@ -62,6 +62,8 @@ static inline bool names_is_of_lockfs(enum control control)
 /* A directory has this attribute, followed by NAME, for the job of each NAME in it. "." is the
  * directory's own job. */
 #define NAMES_XATTR_JOB NAMES_XATTR_PREFIX "job."
+/* A lock has this attribute, followed by the name of a page: see control/fence_pages.c. */
+#define NAMES_XATTR_FENCES NAMES_XATTR_PREFIX "fences."
 
 /* A lockfile that is set aside is named by this and a number. */
 #define SET_ASIDE_PREFIX ".lost-"

@@ -82,9 +82,9 @@ operation_in_lock requests__end_run;
 /* operations/xattr.c */
 operation_in_lock requests__getxattr;
 operation_in_lock requests__listxattr;
-/* Whether a request is a GETXATTR for a job. It is answered without a linearizable read, and so may
- * be out of date. Only BEGIN_RUN decides whether a job runs. */
-bool requests__asks_for_job(const struct node_request *request);
+/* Whether a request is a GETXATTR for a job or for fences. It is answered without a linearizable
+ * read, and so may be out of date. Only BEGIN_RUN decides whether a job runs. */
+bool requests__asks_for_records(const struct node_request *request);
 
 /* operations/manual_claims.c: LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
 operation_in_lock requests__manual;

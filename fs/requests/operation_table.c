@@ -205,10 +205,10 @@ static bool if_renewal_is_stalled(const struct requests *requests,
                                       &lockfile);
 }
 
-static bool unless_for_job(const struct requests *requests, const struct node_request *request)
+static bool unless_for_records(const struct requests *requests, const struct node_request *request)
 {
     (void)requests;
-    return !requests__asks_for_job(request);
+    return !requests__asks_for_records(request);
 }
 
 static const struct operation operations[] = {
@@ -263,9 +263,9 @@ static const struct operation operations[] = {
     [NODE_OP_READDIR] = {.in_lock = {requests__readdir, always},
                          .ordinary = {is_ordinary_name, requests__readdir_ordinary, always}},
     [NODE_OP_RELEASEDIR] = {.in_lock = {requests__release, never}},
-    [NODE_OP_GETXATTR] = {.in_lock = {requests__getxattr, unless_for_job},
+    [NODE_OP_GETXATTR] = {.in_lock = {requests__getxattr, unless_for_records},
                           .ordinary = {is_ordinary_inode, requests__getxattr_ordinary,
-                                       unless_for_job},
+                                       unless_for_records},
                           .caller = CALLER_GROUPS},
     [NODE_OP_LISTXATTR] = {.in_lock = {requests__listxattr, always},
                            .ordinary = {is_ordinary_inode, requests__listxattr_ordinary, never},

@@ -95,7 +95,8 @@ struct lockfile_view {
     uint32_t uid;
     int64_t stamp_ms;
     struct process process; /* its signer, or else its maker */
-    bool has_ended;         /* it is signed, and that process has ended */
+    bool is_signed;
+    bool has_ended; /* it is signed, and that process has ended */
     size_t path_len;
     char path[LIMIT_PATH_BYTES]; /* from the lock on */
 };

@@ -370,6 +370,7 @@ bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uin
         ret_view->uid = inode->uid;
         ret_view->stamp_ms = dentry->lockfile.stamp_ms;
         ret_view->process = dentry->lockfile.process;
+        ret_view->is_signed = lock_table__is_signed(table, slot);
         ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
         return true;
     }

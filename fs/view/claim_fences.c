@@ -13,19 +13,24 @@ static uint64_t ino_of(const struct handle *handle, uint64_t lock, struct span n
     return id ? id : requests__file_ino(lock, name);
 }
 
+struct fence_open_file requests__describe_open_file(const struct requests *requests,
+                                                    const struct handle *handle)
+{
+    const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
+    const struct copied_name copy = tree_name(&requests->tree, inode);
+    return (struct fence_open_file){handle->number,
+                                    ino_of(handle, inode->lock, span_of_name(&copy)),
+                                    id_of(&handle->opener), id_of(&handle->locker)};
+}
+
 void requests__publish_open_file(struct requests *requests, const struct handle *handle)
 {
     if (handle->type != HANDLE_FILE || !requests->step->config.has_fencer)
         return;
     struct node_action action = {.type = NODE_ACTION_OPEN_FILE,
                                  .open_file.row = (uint32_t)handle->number};
-    if (handle_is_open(handle)) {
-        const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
-        const struct copied_name copy = tree_name(&requests->tree, inode);
-        action.open_file.file = (struct fence_open_file){
-            handle->number, ino_of(handle, inode->lock, span_of_name(&copy)),
-            id_of(&handle->opener), id_of(&handle->locker)};
-    }
+    if (handle_is_open(handle))
+        action.open_file.file = requests__describe_open_file(requests, handle);
     step_emit(requests->step, &action);
 }
 

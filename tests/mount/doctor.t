@@ -8,7 +8,7 @@ import subprocess
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-AREAS = ["kernel", "mount", "clocks", "disk", "ports", "votes", "layers"]
+AREAS = ["kernel", "mount", "clocks", "disk", "ports", "votes", "fence", "layers"]
 
 
 def doctor(*args, program=LOCKFS, **named):

@@ -39,8 +39,9 @@ static void become_healthy(void)
         .point = "/locks", .state = MOUNT_ANSWERS, .has_guard = true, .is_of_service = true};
     facts.disk = (struct disk_facts){"/data", DISK_MEASURED, EXT4_SUPER_MAGIC, 1 << 30};
     strcpy(facts.status, "version 1.0\nrole leader\nstate serving\nnode a\nleader a\n"
+                         "fencer ready\npid_namespace 4026531836\n"
                          "op_timeout_ms 5000\nlog_room_bytes 9000\nlog_reserve_bytes 100\n");
-    strcpy(facts.settings, "election_ms 500\n");
+    strcpy(facts.settings, "election_ms 500\nfence on\n");
     strcpy(facts.metrics, "lockfs_serving 1\nlockfs_failures_tolerated 1\n"
                           "lockfs_peer_date_ahead_seconds{peer=\"b\"} -1\n"
                           "lockfs_peer_date_ahead_seconds{peer=\"c\"} 5\n"
@@ -324,6 +325,41 @@ static void test_votes(void)
     expect(AREA_VOTES, SEVERITY_WARNING, "op-timeout 21s");
 }
 
+static void test_fence(void)
+{
+    facts.kernel.ptrace_scope = 2;
+    expect(AREA_FENCE, SEVERITY_OK, "can pause and kill");
+    prepend(facts.settings, "fence off\n");
+    expect(AREA_FENCE, SEVERITY_OK, "echo fence on >/locks/.lockfs/settings");
+    prepend(facts.settings, "fence all\n");
+    expect(AREA_FENCE, SEVERITY_OK, "also for unsigned");
+    prepend(facts.status, "fencer -\n");
+    expect(AREA_FENCE, SEVERITY_OK, "too old for it");
+    prepend(facts.status, "fencer none\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "could not set it up");
+    prepend(facts.status, "fencer lacks:ptrace\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "seccomp forbids");
+    facts.kernel.ptrace_scope = 3;
+    expect(AREA_FENCE, SEVERITY_WARNING, "to 2 or less");
+    facts.kernel.ptrace_scope = 1;
+    prepend(facts.status, "fencer lacks:CAP_SYS_PTRACE\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "ptrace_scope=0");
+    prepend(facts.status, "fencer lacks:CAP_KILL\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "only programs of its own user");
+    prepend(facts.status, "fencer lacks:kcmp\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "CONFIG_KCMP");
+    prepend(facts.status, "fencer lacks:supervisor\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "without --alone");
+    prepend(facts.status, "pid_namespace 7\n");
+    expect(AREA_FENCE, SEVERITY_OK, "only in this pid namespace");
+    facts.kernel.is_in_first_namespace = true;
+    prepend(facts.status, "pid_namespace 7\n");
+    expect(AREA_FENCE, SEVERITY_WARNING, "--pid=host");
+    facts.mount.daemon_is_remote = true;
+    prepend(facts.status, "pid_namespace 7\n");
+    expect(AREA_FENCE, SEVERITY_UNCHECKED, "may not contain this one");
+}
+
 static void test_layers(void)
 {
     facts.kernel.is_gvisor = true;
@@ -386,6 +422,7 @@ int main(void)
     test_disk();
     test_ports();
     test_votes();
+    test_fence();
     test_layers();
     test_largest_cluster();
     return tap_done();

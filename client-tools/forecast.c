@@ -1,0 +1,229 @@
+/* See forecast.h, and fs/control/fence_pages.c for what the daemon tells. */
+#include "forecast.h"
+
+#include <fcntl.h>
+#include <linux/limits.h>
+#include <poll.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <sys/xattr.h>
+
+#include "fs/base/reserved_names.h"
+#include "fs/fence/finder.h"
+
+static const struct {
+    const char *why;
+    const char *text;
+} reasons[] = {
+    {"unknown", "would stop nobody, for a reason that only a later version knows"},
+    {"off", "would stop nobody: it is off for this lock"},
+    {"earlier", "would stop nobody: it did not apply when this lock was taken"},
+    {"no_fencer", "would stop nobody: lockfsd could not set it up, as its log says"},
+    {"on_loss", "would stop nobody: the holder has asked for a signal at a loss instead"},
+    {"invisible", "would stop nobody: the holder is outside the pid namespace of lockfsd"},
+    {"unsigned", "would stop nobody: the lockfile does not contain its holder's process number, "
+                 "and the setting is not 'all'"},
+    {"manual", "would stop nobody: a lock that is held by hand has no process"},
+    {"ended", "would stop nobody: no process of the holder was found"},
+    {"shell", "an interactive shell, tmux and screen are never stopped"},
+    {"system", "lockfsd and process 1 are never stopped"},
+    {"rights", "the holder's user, the owner of the lock or lockfsd may not signal it"},
+    {"private", "applies; root and the holder's user can see whom it would stop"},
+    {"container", "applies; run this in the pid namespace of lockfsd to see whom it would stop"},
+    {"elsewhere", "is on for this lock; run this on the holder's node to see whom it would stop"},
+};
+
+static void set_reason(struct forecast *forecast, const char *why)
+{
+    size_t i = sizeof reasons / sizeof *reasons - 1;
+
+    while (i > 0 && strcmp(reasons[i].why, why) != 0)
+        i--;
+    forecast->why = reasons[i].why;
+    forecast->text = reasons[i].text;
+}
+
+char *forecast_read(const struct place *place)
+{
+    char name[64] = NAMES_XATTR_FENCES "a0";
+    char *text = NULL;
+
+    for (size_t len = 0;;) {
+        char *grown = realloc(text, len + XATTR_SIZE_MAX + 1);
+        const ssize_t got =
+            grown != NULL ? getxattr(place->directory, name, grown + len, XATTR_SIZE_MAX) : -1;
+        if (got <= 0) {
+            free(grown != NULL ? grown : text);
+            return NULL;
+        }
+        text = grown;
+        text[len + got] = '\0';
+        const char *next = strstr(text + len, " next=");
+        if (next == NULL || sscanf(next, " next=%30s", name + strlen(NAMES_XATTR_FENCES)) != 1)
+            return text;
+        len += got;
+    }
+}
+
+static uint64_t number_of(const struct fields *line, const char *key)
+{
+    uint64_t number = 0;
+
+    fields_number(line, key, &number);
+    return number;
+}
+
+static struct fence fence_of(const struct fields *line)
+{
+    const char *cursor = fields_text(line, "processes", "");
+    struct fence fence = {.kind = (uint32_t)number_of(line, "type"),
+                          .inode = number_of(line, "inode"),
+                          .handle = number_of(line, "handle"),
+                          .users = {(uint32_t)number_of(line, "user"),
+                                    (uint32_t)number_of(line, "owner"),
+                                    (uint32_t)number_of(line, "daemon")}};
+
+    for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++) {
+        fence.processes[i].pid = (uint32_t)proc_number(&cursor);
+        cursor += *cursor == ',';
+        fence.processes[i].start = proc_number(&cursor);
+        cursor += *cursor == ',';
+    }
+    return fence;
+}
+
+static bool describes(const struct fields *line, const struct row *row)
+{
+    char file[4 * LIMIT_PATH_BYTES + 1];
+
+    if (row->forecast == NULL || row_is_manual(row))
+        return false;
+    if (!row_is_lockfile(row))
+        return fields_has(line, "token", row->columns[COLUMN_TOKEN]);
+    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
+    field_decode(file);
+    return fields_has(line, "file", file);
+}
+
+/* The id of a job's fence is the position of its holder. */
+struct search {
+    struct rows *holders;
+    size_t last_holder; /* the daemon's lines come in the order of the holders */
+    bool sees_processes;
+    struct finder_job *jobs;
+    size_t job_count;
+    struct fence_open_file *files;
+    size_t file_count;
+};
+
+static void take_line(struct search *search, const struct fields *line)
+{
+    struct fence fence = fence_of(line);
+
+    if (fields_has(line, "kind", "open"))
+        search->files[search->file_count++] =
+            (struct fence_open_file){fence.handle, fence.inode, fence.processes[FENCE_OPENER_AT],
+                                     fence.processes[FENCE_LOCKER_AT]};
+    for (size_t i = search->last_holder;
+         i < search->holders->count && fields_has(line, "kind", "holder"); i++) {
+        if (!describes(line, &search->holders->rows[i]))
+            continue;
+        set_reason(search->holders->rows[i].forecast, fields_text(line, "why", "container"));
+        fence.id = search->last_holder = i + 1;
+        if (fence.kind != 0 && search->sees_processes)
+            search->jobs[search->job_count++] =
+                (struct finder_job){.fence = fence, .verdict = FENCE_PREPARE};
+        return;
+    }
+}
+
+static void take_result(const struct finder_job *job, struct forecast *forecast)
+{
+    static const char *const spared[] = {[SPARED_NOT] = "ended",
+                                         [SPARED_RIGHTS] = "rights",
+                                         [SPARED_SHELL] = "shell",
+                                         [SPARED_SYSTEM] = "system"};
+
+    *forecast = (struct forecast){.count = job->count, .named = job->named};
+    for (size_t i = 0; i < job->named; i++)
+        proc_describe(&job->processes[i], forecast->stops[i], sizeof forecast->stops[i]);
+    if (job->why_spared)
+        proc_describe(&job->spared, forecast->spares, sizeof forecast->spares);
+    if (job->why_spared || job->count == 0)
+        set_reason(forecast, spared[job->why_spared]);
+}
+
+static void find_jobs(const struct place *place, const struct search *search)
+{
+    struct finder *finder = search->job_count > 0 ? finder_new() : NULL;
+    struct statx directory;
+
+    if (finder != NULL &&
+        statx(AT_FDCWD, place->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
+        const struct finder_mount mount = {
+            makedev(directory.stx_dev_major, directory.stx_dev_minor), search->files,
+            search->file_count};
+        for (size_t i = 0; i < search->job_count; i++) {
+            const struct finder_job *job = &search->jobs[i];
+            for (int wait_ms = 0; job->state == FINDER_WORKING && wait_ms >= 0;) {
+                poll(NULL, 0, wait_ms);
+                wait_ms = finder_round(finder, &mount, search->jobs, search->job_count);
+            }
+            take_result(job, search->holders->rows[job->fence.id - 1].forecast);
+        }
+    }
+    finder_free(finder);
+}
+
+void forecast_make(const struct place *place, char *fences, const char *status,
+                   struct rows *holders)
+{
+    struct own_node own;
+    struct fields line;
+    char node[sizeof own.name];
+    size_t lines = 1;
+
+    if (fences == NULL || holders->count == 0)
+        return;
+    own_node_init(&own, status);
+    status_value(status, "node", node, sizeof node);
+    const bool is_off = strstr(fences, " setting=off") != NULL;
+    for (size_t i = 0; i < holders->count; i++) {
+        struct row *row = &holders->rows[i];
+        if (row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") != 0)
+            row->forecast = calloc(1, sizeof *row->forecast);
+        if (row->forecast != NULL)
+            set_reason(row->forecast, row_is_manual(row)                             ? "manual"
+                                      : is_off                                       ? "off"
+                                      : strcmp(row->columns[COLUMN_NODE], node) != 0 ? "elsewhere"
+                                                                                     : "ended");
+    }
+    for (const char *c = fences; *c != '\0'; c++)
+        lines += *c == '\n';
+    struct search search = {.holders = holders,
+                            .sees_processes = own.name[0] != '\0' && process_correct_start_times(),
+                            .jobs = calloc(holders->count, sizeof *search.jobs),
+                            .files = calloc(lines, sizeof *search.files)};
+    while (fences != NULL && search.jobs != NULL && search.files != NULL)
+        if (fields_parse(strsep(&fences, "\n"), &line))
+            take_line(&search, &line);
+    find_jobs(place, &search);
+    free(search.jobs);
+    free(search.files);
+}
+
+void forecast_print(const struct forecast *forecast)
+{
+    fputs("    fencing ", stdout);
+    for (size_t i = 0; i < forecast->named; i++)
+        printf("%s%s", i == 0 ? "would stop " : ", ", forecast->stops[i]);
+    if (forecast->count > forecast->named)
+        printf(" and %zu more", forecast->count - forecast->named);
+    if (forecast->spares[0] != '\0')
+        printf("%s; it spares %s: ", forecast->count == 0 ? "would stop nobody" : "",
+               forecast->spares);
+    puts(forecast->text != NULL ? forecast->text : "");
+}

@@ -1,0 +1,154 @@
+/*
+ * The attributes NAMES_XATTR_FENCES of a lock, from which `lockfs status` learns whom this node
+ * would stop (rule C30). Each is a page of lines with words key=value. Its name ends with a letter
+ * for claims, lockfiles or open files, and with a position among those. Its last line names the
+ * next page.
+ */
+#include "control.h"
+#include "fs/state/event_names.h"
+
+struct page {
+    const struct requests *requests;
+    uint64_t lock;
+    uint32_t reader;
+    uint64_t position;
+    struct text *text;
+};
+
+static void add_number(const struct page *page, const char *key, uint64_t number)
+{
+    control__add_key(page->text, key);
+    text_number(page->text, number);
+}
+
+static void add_processes(const struct page *page, const struct process_id *ids, size_t count)
+{
+    control__add_key(page->text, "processes");
+    for (size_t i = 0; i < count; i++) {
+        text_number(page->text, ids[i].pid);
+        text_string(page->text, ",");
+        text_number(page->text, ids[i].start);
+        text_string(page->text, i + 1 < count ? "," : "\n");
+    }
+}
+
+/* Ends the line of a holder with its fence, or with the reason why it has none. */
+static void add_fence(const struct page *page, uint32_t row, const char *reason)
+{
+    const struct fence *fence = row ? &requests__fence_at(page->requests, row)->fence : NULL;
+    if (!fence || (page->reader && page->reader != fence->users[FENCE_HOLDER_AT])) {
+        control__add_key(page->text, "why");
+        text_string(page->text, fence ? "private" : reason);
+        text_string(page->text, "\n");
+        return;
+    }
+    add_number(page, "type", fence->kind);
+    add_number(page, "inode", fence->inode);
+    add_number(page, "handle", fence->handle);
+    add_number(page, "user", fence->users[FENCE_HOLDER_AT]);
+    add_number(page, "owner", fence->users[FENCE_LOCK_OWNER_AT]);
+    add_number(page, "daemon", page->requests->step->config.uid);
+    add_processes(page, fence->processes, LIMIT_HOLDER_PROCESSES);
+}
+
+static bool add_next_claim(struct page *page)
+{
+    static const char *const reasons[] = {[EXEMPT_NOT] = "earlier",
+                                          [EXEMPT_NO_FENCER] = "no_fencer",
+                                          [EXEMPT_SETTING] = "off",
+                                          [EXEMPT_ON_LOSS] = "on_loss",
+                                          [EXEMPT_INVISIBLE] = "invisible"};
+    const struct requests *requests = page->requests;
+    struct claim_view claim;
+    if (!lock_table_next_claim(requests->table, page->lock, page->position, &claim))
+        return false;
+    page->position = claim.token;
+    const struct handle *handle =
+        claim.node == requests->step->config.id ? requests__handle(requests, claim.handle) : NULL;
+    if (!handle)
+        return true;
+    const struct fcntl_record *record =
+        requests__find_fcntl(requests, handle->inode, claim.owner, claim.token);
+    text_string(page->text, "kind=holder");
+    add_number(page, "token", claim.token);
+    add_fence(page,
+              record                                ? record->fence
+              : claim.token == handle->create_token ? handle->create_fence
+              : claim.token == handle->flock_token  ? handle->flock_fence
+                                                    : 0,
+              reasons[requests__fence_exemption(requests, handle)]);
+    return true;
+}
+
+static bool add_next_lockfile(struct page *page)
+{
+    const struct requests *requests = page->requests;
+    const enum fence_mode mode = lock_table_fence_of(requests->table, page->lock);
+    struct lockfile_view lockfile;
+    if (!lock_table_next_lockfile(requests->table, page->lock, page->position, &lockfile))
+        return false;
+    page->position = lockfile.id;
+    const uint64_t key = lock_table_fence_of_name(requests->table, lockfile.id);
+    const bool is_here = lockfile.node == requests->step->config.id;
+    text_string(page->text, "kind=holder file=");
+    text_field(page->text, (struct span){lockfile.path, lockfile.path_len});
+    add_fence(page, is_here ? requests__lockfile_fence(requests, key) : 0,
+              lockfile.has_ended                              ? "ended"
+              : key && !is_here                               ? "elsewhere"
+              : mode == FENCE_OFF                             ? "off"
+              : is_here && !requests->step->config.has_fencer ? "no_fencer"
+              : !lockfile.process.pid                         ? "invisible"
+              : mode != FENCE_ALL && !lockfile.is_signed      ? "unsigned"
+                                                              : "earlier");
+    return true;
+}
+
+static bool add_next_open_file(struct page *page)
+{
+    const struct requests *requests = page->requests;
+    if (page->position >= requests->handles.touched)
+        return false;
+    const struct handle *handle = requests__handle_at(requests, (uint32_t)++page->position);
+    if (handle->type != HANDLE_FILE || !handle_is_open(handle) ||
+        tree_at(&requests->tree, handle->inode)->lock != page->lock ||
+        (page->reader && handle->account != requests->step->account))
+        return true;
+    const struct fence_open_file file = requests__describe_open_file(requests, handle);
+    const struct process_id ids[] = {
+        [FENCE_OPENER_AT] = file.opener, [FENCE_LOCKER_AT] = file.locker};
+    text_string(page->text, "kind=open");
+    add_number(page, "inode", file.inode);
+    add_number(page, "handle", file.handle);
+    add_processes(page, ids, 2);
+    return true;
+}
+
+bool control__add_fence_page(const struct requests *requests, const struct node_request *request,
+                             uint64_t lock, struct span name, struct text *text)
+{
+    static bool (*const parts[])(struct page *) = {add_next_claim, add_next_lockfile,
+                                                   add_next_open_file};
+    struct page page = {requests, lock, request->uid, 0, text};
+    char part = name.data[0];
+    if (part < 'a' || part > 'c' ||
+        !text_parse_number((struct span){name.data + 1, name.len - 1}, &page.position) ||
+        !control__may_read_holders(requests, request, lock))
+        return false;
+    for (int steps = 0; part <= 'c' && steps < LIMIT_FENCE_PAGE_STEPS &&
+                        text->size - text->len > LIMIT_CONTROL_LINE_BYTES;
+         steps++) {
+        if (!parts[part - 'a'](&page)) {
+            part++;
+            page.position = 0;
+        }
+    }
+    text_string(text, "kind=end setting=");
+    text_string(text, fence_mode_name(lock_table_fence_of(requests->table, lock)));
+    if (part <= 'c') {
+        control__add_key(text, "next");
+        text_add(text, (struct span){&part, 1});
+        text_number(text, page.position);
+    }
+    text_string(text, "\n");
+    return true;
+}
