@@ -8,10 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
-#include <sys/resource.h>
 #include <unistd.h>
 
 #include "fence_file.h"
+#include "fs/fence/ability.h"
 #include "fs/fence/finder.h"
 #include "fs/mount/process.h"
 #include "fs/os/child.h"
@@ -328,18 +328,6 @@ static bool has_work(const struct fencer *self)
             fence_table_has_exposed_lockfiles(self->table));
 }
 
-/* Where the kernel shares processors among sessions, the session's priority counts: sched(7). */
-static void raise_priority(void)
-{
-    const int session = open("/proc/self/autogroup", O_WRONLY | O_CLOEXEC);
-
-    setpriority(PRIO_PROCESS, 0, PRIO_MIN);
-    if (session < 0)
-        return;
-    dprintf(session, "%d", PRIO_MIN);
-    close(session);
-}
-
 enum exit_code fencer_run(const char *variable)
 {
     static struct fencer self;
@@ -348,7 +336,7 @@ enum exit_code fencer_run(const char *variable)
 
     child_close_from(STDERR_FILENO + 1);
     prctl(PR_SET_NAME, "lockfsd");
-    raise_priority();
+    ability_raise_priority();
     signal(SIGCHLD, SIG_DFL);
     if (fcntl(STDIN_FILENO, F_SETLK, &(struct flock){.l_type = F_WRLCK}) < 0)
         return EXIT_DONE;

@@ -188,7 +188,6 @@ static enum hold reach_members(struct finder *finder, struct job *job, struct wa
 static enum hold extend(struct finder *finder, struct job *job, struct walk *walk)
 {
     struct finder_job *shown = &job->shown;
-    const struct entry *last_holder = walk->last;
     const bool stops = shown->verdict >= FENCE_PAUSE;
     const uint64_t end_ms = clock_ms() + LIMIT_FINDER_ROUND_MS;
     enum hold hold = HOLD_NONE;
@@ -197,9 +196,6 @@ static enum hold extend(struct finder *finder, struct job *job, struct walk *wal
         if (!job->members[i]->is_gone)
             reach_relatives(job->members[i], true, walk);
     for (struct entry *entry = walk->first; entry; entry = entry->next_in_walk) {
-        const bool is_holder = last_holder != NULL;
-        if (entry == last_holder)
-            last_holder = NULL;
         if (hold && clock_ms() >= end_ms)
             break;
         if (stops ? !finder__refresh(finder, entry)
@@ -214,7 +210,6 @@ static enum hold extend(struct finder *finder, struct job *job, struct walk *wal
             shown->why_spared = why;
             shown->spared = entry->stat.process;
         }
-        shown->spares_holder |= why && is_holder;
         if (why)
             continue;
         name_process(shown, entry);

@@ -46,7 +46,6 @@ struct finder_job {
     struct process processes[LIMIT_FENCE_NAMED];
     enum finder_spared why_spared;
     struct process spared; /* the first process that was left out */
-    bool spares_holder;    /* a holder is left out, and runs on */
 };
 
 struct finder;

@@ -512,8 +512,7 @@ static void test_scenes(void)
     tap_ok(is_fenced(protected_children),
            "the search ends at an interactive shell, tmux and lockfsd");
     tap_ok(is_fenced(other_users), "a job has only what its user may signal");
-    tap_ok(is_fenced(root_in_users_lock) && jobs[0].why_spared == SPARED_RIGHTS &&
-               jobs[0].spares_holder,
+    tap_ok(is_fenced(root_in_users_lock) && jobs[0].why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
     tap_ok(is_fenced(container), "the first process of a container can be a holder");
     tap_ok(is_fenced(user_namespace), "a job has the other ids of its user's own user namespace");
@@ -758,7 +757,7 @@ static void measure(void)
 {
     set_scene(crowd);
     must(setsid() > 0);
-ability_raise_priority();
+    ability_raise_priority();
     for (int i = 0; i < 5; i++) {
         const uint64_t start_ms = clock_ms();
         ask(0, FENCE_PREPARE);
