@@ -170,7 +170,7 @@ static void search(struct finder *finder, size_t sorted, struct entry *entry)
     } else if (files) {
         seekdir(files, entry->position);
     }
-    for (const struct dirent *name; (name = proc_next(files, &fd));) {
+    for (const struct dirent *name; files && (name = proc_next(files, &fd));) {
         char link[16] = "";
         const bool has_link = readlinkat(dirfd(files), name->d_name, link, sizeof link - 1) > 0;
         if (!has_link && errno == EACCES)

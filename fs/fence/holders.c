@@ -73,6 +73,7 @@ static const struct descriptor *next_of(const struct matching *matching, struct 
 /* 0: the same description; 1: less; 2: greater; -1: an error. */
 static long compare(const struct descriptor *a, const struct descriptor *b)
 {
+    // NOLINTNEXTLINE(clang-analyzer-core.NullDereference): only filled samples are compared
     return syscall(SYS_kcmp, a->entry->task, b->entry->task, KCMP_FILE, (unsigned long)a->fd,
                    (unsigned long)b->fd);
 }
@@ -163,18 +164,20 @@ static void match(struct finder *finder, uint64_t inode, struct matching *matchi
     struct descriptor *samples = calloc(count + 1, sizeof *samples);
 
     free(matching->descriptions);
-    *matching = (struct matching){
-        .inode = inode, .descriptions = calloc(count + 1, sizeof *matching->descriptions)};
+    memset(matching, 0, sizeof *matching);
+    matching->inode = inode;
+    matching->descriptions = calloc(count + 1, sizeof *matching->descriptions);
     matching->is_unsteady = !samples || !matching->descriptions;
-    if (count && !matching->is_unsteady) {
-        matching->descriptors = finder->descriptors + first;
-        matching->count = count;
-        matching->descriptions[0].is_matched = true;
-        matching->rows = finder->rows + first_row;
-        for (size_t i = first_row; i < finder->row_count && finder->rows[i].file.inode == inode;
-             i++)
-            matching->rows[matching->row_count++].description = 0;
+    if (!count || !samples || !matching->descriptions) {
+        free(samples);
+        return;
     }
+    matching->descriptors = finder->descriptors + first;
+    matching->count = count;
+    matching->descriptions[0].is_matched = true;
+    matching->rows = finder->rows + first_row;
+    for (size_t i = first_row; i < finder->row_count && finder->rows[i].file.inode == inode; i++)
+        matching->rows[matching->row_count++].description = 0;
     for (size_t i = 0; i < matching->count; i++) {
         struct descriptor *descriptor = &matching->descriptors[i];
         struct entry *entry = descriptor->entry;
