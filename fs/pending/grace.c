@@ -89,6 +89,15 @@ void requests__take_claims(struct requests *requests, struct handle *handle,
     withhold(requests, handle, guard_ends_job ? LIMIT_FENCE_GUARD_MS : left_ms);
 }
 
+void requests__withhold_replacement(struct requests *requests, struct handle *handle)
+{
+    const bool is_killing = requests__kill_jobs_of(requests, handle, FENCE_LOCK_LOST);
+    if (!handle->withheld_until_ms)
+        withhold(requests, handle,
+                 is_killing ? session_lease_left_ms(requests->session, handle->ttl_ms)
+                            : requests__promised_ms(requests, handle));
+}
+
 /* A guard that has not ended its command in time may be stopped, so the fencer takes over. */
 static void overrule_guard(struct requests *requests, struct handle *handle)
 {

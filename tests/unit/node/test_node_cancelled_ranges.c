@@ -110,14 +110,6 @@ static void test_queued_upgrade(bool by_snapshot, bool in_part)
     fall_behind();
     set(&other, unlock, 0, 9);
     nodes_interrupt(nodes, N, upgrade);
-    if (by_snapshot && !in_part) {
-        /* The snapshot lacks the claim that the reader was granted, and does not record why. */
-        catch_up(true);
-        tap_ok(rows_is_lost(nodes, &own) || set(&other, exclusive, 0, 0) == -EAGAIN,
-               "nobody else may write unless the reader's handle is stale");
-        finish();
-        return;
-    }
     check_still_reads(in_part ? "a wait for a part" : "a wait", by_snapshot);
 }
 
