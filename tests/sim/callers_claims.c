@@ -257,7 +257,7 @@ static uint64_t draw_name(struct server *server)
 
 /* What becomes of a request comes to its server inside a snapshot: what it is sent meanwhile is
  * lost, and others make snapshots of that. */
-static void lag(struct server *server)
+void callers_lag(struct server *server)
 {
     struct sim *sim = server->sim;
     const uint64_t election_us = 1000 * (uint64_t)sim->plan.election_ms;
@@ -292,7 +292,7 @@ void callers_claim(struct server *server)
     };
 
     if (are_kept && parent != 0 && callers_draw(server, 60) == 0)
-        lag(server);
+        callers_lag(server);
     if (callers_draw(server, 24) == 0) {
         file.kind = CLAIM_FLOCK;
         file.intent = INTENT_FORCE;

@@ -143,6 +143,8 @@ bool callers_is_alive(const struct server *server, const struct process *process
 {
     if (server->sim->plan.profile == PROFILE_HOLDERS && process->pid > CALLERS_PIDS)
         return holders_is_alive(server->sim, process);
+    if (server->sim->plan.profile == PROFILE_FENCES)
+        return workers_is_alive(server, process);
     return process->pid >= 1 && process->pid <= CALLERS_PIDS &&
            callers_process(server, process->pid).start == process->start;
 }
@@ -261,6 +263,7 @@ void callers_daemon_gone(struct server *server)
         linear_node_gone(&world_of(sim)->observed[i].linear, server->id);
     if (sim->plan.profile == PROFILE_HOLDERS)
         callers_holders_daemon_gone(server);
+    workers_daemon_gone(server);
     memset(&next, 0, sizeof(next));
     memcpy(next.lives, callers->lives, sizeof(next.lives));
     if (server->reboots) {
@@ -350,6 +353,10 @@ void callers_act(struct server *server)
         callers_root_act(server);
         return;
     }
+    if (server->sim->plan.profile == PROFILE_FENCES) {
+        workers_act(server);
+        return;
+    }
     if (jobs_act(server))
         return;
     if (what < 35)
@@ -391,6 +398,8 @@ void callers_wind_down(struct server *server)
     callers_tell_of_dead(server);
     if (server->sim->plan.profile == PROFILE_HOLDERS)
         callers_holders_wind_down(server);
+    else if (server->sim->plan.profile == PROFILE_FENCES)
+        workers_act(server);
     else if (server->sim->plan.workload == PROFILE_ROOT)
         callers_root_wind_down(server);
     else
@@ -450,6 +459,10 @@ void callers_reply(struct server *server, const struct node_reply *reply)
     count_answer(server, &asked, error);
     if (asked.question.inode != 0) {
         callers_question_answered(server, &asked, reply);
+        return;
+    }
+    if (asked.worker != 0) {
+        workers_told(server, asked.worker, asked.op, reply);
         return;
     }
     if (asked.script != 0) {

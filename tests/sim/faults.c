@@ -1,6 +1,7 @@
 /* What goes wrong: at random, by the weights of the plan. */
 #include <string.h>
 
+#include "fences.h"
 #include "members.h"
 #include "root.h"
 #include "sim.h"
@@ -268,6 +269,9 @@ static void strike_node(struct sim *sim, enum fault fault)
         break;
     case FAULT_ABSENCE:
         be_absent(sim, server);
+        break;
+    case FAULT_FENCES:
+        workers_strike(server);
         break;
     case FAULT_VOTES:
         votes_strike(sim);

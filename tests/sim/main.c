@@ -57,7 +57,7 @@ static const char usage[] =
     "                    --servers are learners\n"
     "  --profile NAME    calm lossy crashy disks clocks members hunted all beyond damage\n"
     "                    loans, of nodes also leases storm waits attack expiry names restore\n"
-    "                    files root operator busy votes manual jobs holders\n"
+    "                    files root operator busy votes manual jobs holders fences\n"
     "                    (default: the seed's choice)\n"
     "  --all-profiles    half of the seeds take the profiles in turn, also those that no\n"
     "                    seed chooses\n"
@@ -65,6 +65,7 @@ static const char usage[] =
     "  --takeovers       of nodes: callers outlive a server, and the next one takes over\n"
     "  --every-write     the same, and the run branches at each write to a mirror: there the\n"
     "                    server dies, and that branch goes on until the cluster agrees\n"
+    "  --fence           of nodes: claims have fences, as with some seeds of --all-profiles\n"
     "  --old AGE         the cluster is old when it begins: 33 or 62 (tests/README.md)\n"
     "  --trace           print every event\n"
     "  --total-events N  run seed after seed until so many events were simulated\n"
@@ -108,6 +109,8 @@ static void print_replay(const struct program *program, uint64_t seed)
         printf(" --kind node");
     if (options->all_profiles)
         printf(" --all-profiles");
+    if (options->fence)
+        printf(" --fence");
     if (options->takeovers)
         printf(options->every_write ? " --every-write" : " --takeovers");
     if (options->old != 0)
@@ -321,17 +324,29 @@ static const char *mutant_by_name(const char *name)
 static void read_options(struct program *program, int argc, char **argv)
 {
     static const struct option longs[] = {
-        {"seed", required_argument, NULL, 's'},    {"events", required_argument, NULL, 'e'},
-        {"servers", required_argument, NULL, 'n'}, {"members", required_argument, NULL, 'N'},
-        {"profile", required_argument, NULL, 'p'}, {"all-profiles", no_argument, NULL, 'A'},
-        {"trace", no_argument, NULL, 't'},         {"total-events", required_argument, NULL, 'E'},
-        {"minutes", required_argument, NULL, 'm'}, {"runs", required_argument, NULL, 'r'},
-        {"jobs", required_argument, NULL, 'j'},    {"keep-going", no_argument, NULL, 'k'},
-        {"want-all", no_argument, NULL, 'w'},      {"mutant", required_argument, NULL, 'M'},
-        {"search", required_argument, NULL, 'S'},  {"list-mutants", no_argument, NULL, 'L'},
-        {"takeovers", no_argument, NULL, 'V'},     {"every-write", no_argument, NULL, 'W'},
-        {"kind", required_argument, NULL, 'K'},    {"old", required_argument, NULL, 'O'},
-        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0},
+        {"seed", required_argument, NULL, 's'},
+        {"events", required_argument, NULL, 'e'},
+        {"servers", required_argument, NULL, 'n'},
+        {"members", required_argument, NULL, 'N'},
+        {"profile", required_argument, NULL, 'p'},
+        {"all-profiles", no_argument, NULL, 'A'},
+        {"trace", no_argument, NULL, 't'},
+        {"total-events", required_argument, NULL, 'E'},
+        {"minutes", required_argument, NULL, 'm'},
+        {"runs", required_argument, NULL, 'r'},
+        {"jobs", required_argument, NULL, 'j'},
+        {"keep-going", no_argument, NULL, 'k'},
+        {"want-all", no_argument, NULL, 'w'},
+        {"mutant", required_argument, NULL, 'M'},
+        {"search", required_argument, NULL, 'S'},
+        {"list-mutants", no_argument, NULL, 'L'},
+        {"takeovers", no_argument, NULL, 'V'},
+        {"every-write", no_argument, NULL, 'W'},
+        {"kind", required_argument, NULL, 'K'},
+        {"old", required_argument, NULL, 'O'},
+        {"fence", no_argument, NULL, 'F'},
+        {"help", no_argument, NULL, 'h'},
+        {NULL, 0, NULL, 0},
     };
     int option;
 
@@ -388,6 +403,9 @@ static void read_options(struct program *program, int argc, char **argv)
                 fprintf(stderr, "sim: no such kind: %s\n", optarg);
                 exit(SIM_USAGE);
             }
+            break;
+        case 'F':
+            program->options.fence = true;
             break;
         case 'V':
         case 'W':

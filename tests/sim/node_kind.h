@@ -19,11 +19,13 @@
  *     files.h          programs in a file directory, and their oracles
  *     root.h           programs with lockfiles and flock files, and their oracles
  *     holders.h        scripts that hold lockfiles and end, and their oracles
+ *     fences.h         the fencer, the programs that it stops, and their oracles
  *     linear.h         the linearizability checker
  */
 #ifndef TESTS_SIM_NODE_KIND_H
 #define TESTS_SIM_NODE_KIND_H
 
+#include "fences.h"
 #include "files.h"
 #include "fs/node.h"
 #include "fs/wire/peer_codec.h"
@@ -195,6 +197,7 @@ struct caller_request {
     bool acquires;
     bool waits;
     unsigned program;    /* of callers_files.c, counted from 1; 0: none */
+    unsigned worker;     /* of fences.h, counted from 1; 0: none */
     size_t script;       /* of holders.h; 0: none */
     enum node_flock was; /* fcntl: held meanwhile; 0: nothing */
     uint64_t downgrades; /* flock: the token of the claim that it keeps; 0: none */
@@ -317,6 +320,7 @@ bool callers_is_busy(const struct server *server, char *ret_why, size_t why_size
 
 /* callers_claims.c */
 void callers_claim(struct server *server);
+void callers_lag(struct server *server);
 /* Opens the file, which also acquires the claim if that is one by creating. */
 void callers_create(struct server *server, struct caller_file file, uint64_t parent);
 /* Locks by flock or fcntl, whichever the descriptor is used for. */

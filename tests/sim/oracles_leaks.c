@@ -40,6 +40,8 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size)
     if (sim->plan.profile == PROFILE_HOLDERS)
         return oracle_no_holders_left(sim, ret_why, why_size) &&
                oracle_no_files_left(sim, ret_why, why_size);
+    if (sim->plan.profile == PROFILE_FENCES)
+        return oracle_no_fences_left(sim, ret_why, why_size);
     if (sim->plan.profile == PROFILE_JOBS)
         return jobs_are_true(sim, ret_why, why_size);
     if (sim->plan.profile != PROFILE_NAMES)

@@ -13,7 +13,7 @@ static const char *const profile_names[PROFILES_COUNT] = {
     [PROFILE_RESTORE] = "restore", [PROFILE_FILES] = "files",     [PROFILE_OPERATOR] = "operator",
     [PROFILE_BUSY] = "busy",       [PROFILE_DAMAGE] = "damage",   [PROFILE_LOANS] = "loans",
     [PROFILE_ROOT] = "root",       [PROFILE_VOTES] = "votes",     [PROFILE_MANUAL] = "manual",
-    [PROFILE_JOBS] = "jobs",       [PROFILE_HOLDERS] = "holders",
+    [PROFILE_JOBS] = "jobs",       [PROFILE_HOLDERS] = "holders", [PROFILE_FENCES] = "fences",
 };
 
 /* How often a seed has which profile. */
@@ -199,6 +199,19 @@ static const uint8_t weights[PROFILES_COUNT][FAULTS_COUNT] = {
                       [FAULT_RATE] = 1,
                       [FAULT_TRANSFER] = 2,
                       [FAULT_SNAPSHOT] = 3},
+    [PROFILE_FENCES] = {[FAULT_FENCES] = 12,
+                        [FAULT_LONG_PAUSE] = 2,
+                        [FAULT_LONG_PARTITION] = 1,
+                        [FAULT_LONG_CUT] = 5,
+                        [FAULT_RESTART_DAEMON] = 2,
+                        [FAULT_LAG] = 3,
+                        [FAULT_LATE_SESSION] = 3,
+                        [FAULT_STALL] = 2,
+                        [FAULT_SLOW_DISK] = 1,
+                        [FAULT_FULL_DISK] = 1,
+                        [FAULT_RATE] = 1,
+                        [FAULT_TRANSFER] = 1,
+                        [FAULT_SNAPSHOT] = 3},
     [PROFILE_BUSY] = {[FAULT_LONG_PAUSE] = 1,
                       [FAULT_LONG_CUT] = 1,
                       [FAULT_RESTART_DAEMON] = 1,
@@ -351,6 +364,34 @@ static void make_votes(struct plan *plan, struct rng *rng)
     plan->heartbeat_ms = plan->election_ms / (uint32_t)rng_between(rng, 3, 5);
     plan->fault_us = 250 * (uint64_t)plan->election_ms * rng_between(rng, 3, 10);
     plan->call_us = 1000 * plan->election_ms / rng_between(rng, 1, 4);
+}
+
+/* In a quarter of the runs nothing goes wrong that could cost a worker its lock. */
+static void make_fences(struct plan *plan, struct rng *rng, bool has_takeovers)
+{
+    if (rng_below(rng, 2) == 0) { /* the run lasts for several graces */
+        plan->ttl_ms = plan->ttl_ms / plan->election_ms * 700;
+        plan->election_ms = 700;
+    }
+    plan->heartbeat_ms = plan->election_ms / 3;
+    plan->fault_us = 250 * (uint64_t)plan->ttl_ms * rng_between(rng, 1, 6);
+    plan->call_us = 1000 * plan->election_ms / rng_between(rng, 2, 8);
+    plan->batch_max = 4;
+    plan->has_only_outages = rng_below(rng, 4) == 0 && !has_takeovers;
+    if (!plan->has_only_outages)
+        return;
+    memset(plan->weights, 0, sizeof(plan->weights));
+    plan->weights[FAULT_FENCES] = 1;
+    plan->loss = plan->late = 0;
+}
+
+/* The oracles of lockfiles in other profiles do not expect their holders to be killed. */
+static bool has_fencers(const struct plan *plan, const struct options *options)
+{
+    if (!options->nodes || plan->workload == PROFILE_ROOT || plan->workload == PROFILE_FILES)
+        return false;
+    return plan->profile == PROFILE_FENCES || options->fence ||
+           (options->all_profiles && options->seed % 5 < 2);
 }
 
 /* Each server reads several times in a loan, and the cluster mostly recovers between two faults. */
@@ -537,6 +578,9 @@ void plan_make(struct plan *plan, const struct options *options)
         choose_for_nodes(plan, &rng);
     if (plan->profile == PROFILE_LOANS)
         make_loans(plan, &rng);
+    if (options->nodes && plan->profile == PROFILE_FENCES)
+        make_fences(plan, &rng, options->takeovers);
+    plan->has_fencers = has_fencers(plan, options);
     if ((plan->profile == PROFILE_STORM || plan->profile == PROFILE_WAITS ||
          plan->profile == PROFILE_EXPIRY) &&
         options->events == 0)

@@ -90,6 +90,10 @@ static void handle(struct sim *sim, const struct event *event)
     case EVENT_DEPOSAL:
         deposal_event(sim);
         break;
+    case EVENT_FENCER:
+    case EVENT_FENCER_REPORT:
+        fencer_event(&sim->servers[event->slot], event);
+        break;
     case EVENT_CONNECT:
         network_connect(sim, event);
         break;

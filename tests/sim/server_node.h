@@ -64,6 +64,7 @@ struct node_server {
     struct node_restoring restoring;
 
     /* These belong to the machine, and outlive the node. */
+    struct fencer fencer;
     size_t scripts[HOLDERS_SCRIPTS];
     uint8_t boot_id[BOOT_ID_BYTES];
     uint64_t file_inode;              /* of the data directory's locked file */

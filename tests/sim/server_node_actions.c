@@ -90,6 +90,8 @@ void node_kind_sink(void *context, const struct node_action *action)
     struct node_server *own = node_kind_of(server);
     struct kept_action *kept;
 
+    if (fencer_takes(server, action))
+        return;
     if (action->type == NODE_ACTION_TOOK_OVER) {
         takeover_done(server);
         return;

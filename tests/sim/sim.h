@@ -201,6 +201,14 @@ enum sim_exit {
     X(holders_reported, 0)                                                                         \
     X(losers_reported, 0)                                                                          \
     X(losers_refused, 0)                                                                           \
+    X(workers_resumed, 0)                                                                          \
+    X(killed_at_loss, 0)                                                                           \
+    X(killed_at_break, 0)                                                                          \
+    X(killed_at_stop, 0)                                                                           \
+    X(killed_after_grace, 0)                                                                       \
+    X(leases_promised, 0)                                                                          \
+    X(signers_killed, 0)                                                                           \
+    X(outages, 0)                                                                                  \
     X(file_reads, 2)                                                                               \
     X(file_reads_checked, 2)                                                                       \
     X(lists_checked, 2)                                                                            \
@@ -340,6 +348,7 @@ struct item {
         ITEM_CONNECTED, /* this and the following: nodes only */
         ITEM_PROBE,
         ITEM_QUESTION,
+        ITEM_FENCED,
     } type;
     struct message *message;
     struct call call;
@@ -529,6 +538,7 @@ enum fault {
     FAULT_LOANS,       /* adversary_loans.c; likewise */
     FAULT_ABSENCE,     /* a node is away until its lockfiles are about to expire */
     FAULT_VOTES,       /* votes.c */
+    FAULT_FENCES,      /* callers_fences.c */
     FAULTS_COUNT,
 };
 
@@ -559,6 +569,7 @@ enum profile {
     PROFILE_MANUAL,   /* callers also take manual claims: manual.c */
     PROFILE_JOBS,     /* callers also run jobs, and choose labels and TTLs: jobs.c */
     PROFILE_HOLDERS,  /* the holders of lockfiles sign them, lose them and end: holders.h */
+    PROFILE_FENCES,   /* programs work under their locks until they are stopped: fences.h */
     PROFILES_COUNT,
 };
 
@@ -576,6 +587,7 @@ struct options {
     const char *mutant; /* NULL: none */
     bool every_write;   /* the run branches at each write to a mirror */
     bool takeovers;     /* callers outlive the server of their node */
+    bool fence;         /* nodes have fencers */
     bool nodes;         /* servers are nodes */
     uint64_t old;       /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
 };
@@ -587,6 +599,8 @@ struct plan {
     unsigned learners; /* further members; nodes join, plain Raft servers exist from the start */
     enum profile profile;
     enum profile workload; /* callers of nodes act as in this profile */
+    bool has_fencers;
+    bool has_only_outages; /* of all servers, which are shorter than the grace */
 
     uint32_t election_ms;
     uint32_t heartbeat_ms;
@@ -644,6 +658,8 @@ enum event_type {
     EVENT_CONNECT, /* two nodes try to reconnect */
     EVENT_ATTACK,
     EVENT_DEPOSAL,
+    EVENT_FENCER,
+    EVENT_FENCER_REPORT,
 };
 
 enum strike {

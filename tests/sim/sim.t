@@ -101,6 +101,18 @@ def test_holders():
            " ".join(["holders are watched, and only signed bytes go with a machine", *takeovers]), result.stdout)
 
 
+def test_fences():
+    counters = ("workers_resumed", "killed_at_loss", "killed_at_break", "killed_at_stop", "leases_promised", "outages")
+    for takeovers, events in (([], "300000"), (["--takeovers"], "50000")):
+        result = run(SIM, "--kind", "node", "--profile", "fences", *takeovers, "--seed", "1",
+                     "--total-events", events)
+        tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
+        ok(result.returncode == 0 and (tried or takeovers),
+           " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
+    result = run(SIM, "--kind", "node", "--fence", "--profile", "leases", "--seed", "1", "--total-events", "100000")
+    ok(result.returncode == 0, "claims exclude each other although the fencer stops nobody", result.stdout)
+
+
 def test_manual():
     counters = ("manual_renewed", "manual_expired", "manual_given_back", "manual_forced")
     for takeovers, events in (([], "150000"), (["--takeovers"], "50000")):
@@ -179,6 +191,7 @@ test_runs()
 test_nodes()
 test_root()
 test_holders()
+test_fences()
 test_manual()
 test_jobs()
 test_operator()

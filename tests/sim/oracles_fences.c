@@ -1,0 +1,264 @@
+/*
+ * What must hold of workers (rule C30):
+ *
+ * Two never work under one lock, and none works beyond its lease or under a lock that has expired.
+ * One that the fencer cannot stop works only within a promised lease, so this also shows that such
+ * a lease is kept at a break, a stop and a restart.
+ *
+ * One that holds nothing has no fence. None stays paused beyond the grace, and none has grace
+ * without being paused. None is killed without a cause, and an outage of all servers that is
+ * shorter than the grace is no cause. In the end no fence is left.
+ */
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "fs/view/tree.h"
+#include "server_node.h"
+
+static __attribute__((noreturn)) void fail(struct server *server, const struct worker *worker,
+                                           const char *text)
+{
+    sim_fail(server->sim, SIM_SAFETY, "worker %" PRIu32 " of server %" PRIu64 " %s",
+             worker->process.pid, server->id, text);
+}
+
+bool oracle_is_working(const struct sim *sim, const struct worker *worker)
+{
+    return worker->state == WORKER_RUNS &&
+           (worker->reach < REACH_HIDDEN || sim->now_us < worker->promised_us);
+}
+
+static bool are_in_conflict(const struct worker *a, const struct worker *b)
+{
+    for (unsigned part = 0; part < WORKER_PARTS && a != b && a->file == b->file; part++)
+        if (a->modes[part] != 0 && b->modes[part] != 0 &&
+            (a->modes[part] == NODE_FLOCK_EXCLUSIVE || b->modes[part] == NODE_FLOCK_EXCLUSIVE))
+            return true;
+    return false;
+}
+
+/* Whether anybody could get its lock. */
+static bool has_lost(struct sim *sim, const struct worker *worker)
+{
+    if (worker->manner == WORKS_BY_LOCKFILE)
+        return worker->inode != (worker_look_up(ledger_table(sim), worker) | TREE_ORDINARY);
+    return worker->has_lost;
+}
+
+void oracle_stopped_in_time(struct server *server, const struct worker *worker,
+                            const struct fence *fence)
+{
+    if (worker->state == WORKER_RUNS && worker_relies(worker) && fence->kind != FENCE_LOCKFILE &&
+        (int64_t)server_clock_ms(server) > fencer_of(server)->heard_ms + fence->lease_ms)
+        fail(server, worker, "has run beyond its lease");
+}
+
+void oracle_works_alone(struct server *server, const struct worker *worker)
+{
+    struct sim *sim = server->sim;
+
+    if (worker_relies(worker) && has_lost(sim, worker))
+        fail(server, worker, "runs under a lock that it has lost");
+
+    for (unsigned slot = 0; slot < sim->plan.servers; slot++)
+        for (unsigned i = 0; i < WORKERS; i++) {
+            const struct worker *other = &fencer_of(&sim->servers[slot])->workers[i];
+            if (oracle_is_working(sim, other) && are_in_conflict(worker, other))
+                sim_fail(sim, SIM_SAFETY,
+                         "worker %" PRIu32 " of server %" PRIu64 " and worker %" PRIu32
+                         " of server %" PRIu64 " run under one lock",
+                         worker->process.pid, server->id, other->process.pid,
+                         sim->servers[slot].id);
+        }
+}
+
+/* Causes */
+
+/* A worker whose CREATE is not answered yet is known only by its fence. */
+void oracle_may_kill(struct server *server, uint64_t handle)
+{
+    for (unsigned i = 0; i < WORKERS; i++) {
+        struct worker *worker = &fencer_of(server)->workers[i];
+        worker->may_be_killed |= handle == 0 || worker_has_handle(worker, handle) ||
+                                 (worker->manner == WORKS_BY_EXCL && worker->step == WORKER_OPENS);
+    }
+}
+
+/* A handle loses all its claims together, also those of other processes. */
+static void may_kill_sharers(struct server *server, const struct worker *worker)
+{
+    for (unsigned at = 0; at < WORKER_HANDLES && worker->handles[at] != 0; at++)
+        oracle_may_kill(server, worker->handles[at]);
+}
+
+void oracle_may_kill_signer(struct sim *sim, uint64_t inode)
+{
+    for (unsigned slot = 0; slot < sim->plan.servers; slot++)
+        for (unsigned i = 0; i < WORKERS; i++) {
+            struct worker *worker = &fencer_of(&sim->servers[slot])->workers[i];
+            worker->may_be_killed |=
+                worker->inode == (inode | TREE_ORDINARY) ||
+                (worker->manner == WORKS_BY_LOCKFILE && worker->step == WORKER_OPENS);
+        }
+}
+
+static bool has_lockfile_expired(struct sim *sim, const struct worker *worker)
+{
+    return worker->manner == WORKS_BY_LOCKFILE && !sim->plan.has_only_outages &&
+           has_lost(sim, worker);
+}
+
+static bool relies_on_all(const struct worker *worker)
+{
+    return worker->modes[0] != 0 && worker->modes[1] != 0 && worker->modes[2] != 0;
+}
+
+void oracle_fences_effect(struct sim *sim, const struct effect *effect)
+{
+    struct server *server = server_by_id(sim, effect->node);
+
+    if (sim->plan.profile != PROFILE_FENCES || server == NULL)
+        return;
+    trace_say(sim, server, "the ledger has effect %04llu for claim %llu of handle %llx",
+              100 * effect->type + effect->cause, effect->token, effect->handle);
+    if (effect->type == EFFECT_REVOKED ||
+        (effect->type == EFFECT_ENDED && effect->cause == CAUSE_EXPIRED &&
+         !sim->plan.has_only_outages))
+        oracle_may_kill(server, effect->handle);
+    for (unsigned i = 0;
+         i < WORKERS && effect->type == EFFECT_ENDED && effect->cause >= CAUSE_FORCED; i++) {
+        struct worker *worker = &fencer_of(server)->workers[i];
+        /* The claim may be an fcntl claim whose unlock is under way. */
+        if (worker->process.pid != effect->process.pid || !worker_relies(worker) ||
+            (worker->manner == WORKS_BY_FCNTL && !relies_on_all(worker)))
+            continue;
+        worker->has_lost = true;
+        if (oracle_is_working(sim, worker))
+            oracle_works_alone(server, worker);
+    }
+}
+
+/* A snapshot does not show whether a claim in doubt has expired, or was ended by a request. Nor
+ * does it always show what a cancelled conversion has replaced. */
+void oracle_fences_restored(struct server *server)
+{
+    for (unsigned i = 0; i < WORKERS; i++) {
+        const struct worker *worker = &fencer_of(server)->workers[i];
+        if (worker->state == WORKER_PAUSED ? worker->slot != 0 || worker->is_ahead
+                                           : worker->is_unsure && worker->manner == WORKS_BY_FCNTL)
+            may_kill_sharers(server, worker);
+    }
+}
+
+static uint64_t paused_for_ms(const struct sim *sim, const struct worker *worker, uint64_t rate)
+{
+    return worker->state == WORKER_PAUSED ? (sim->now_us - worker->paused_us) * rate / 1000000000
+                                          : 0;
+}
+
+void oracle_killed(struct server *server, const struct worker *worker, enum fence_cause cause)
+{
+    struct sim *sim = server->sim;
+    const bool is_overdue = paused_for_ms(sim, worker, sim->plan.rate_max) >= LIMIT_FENCE_GRACE_MS;
+
+    sim->stats->killed_at_loss += cause == FENCE_LOCK_LOST;
+    sim->stats->killed_at_break += cause == FENCE_LOCK_BROKEN;
+    sim->stats->killed_at_stop += cause == FENCE_DAEMON_STOPS;
+    sim->stats->killed_after_grace += cause == FENCE_GRACE_OVER;
+    sim->stats->signers_killed += worker->manner == WORKS_BY_LOCKFILE && cause == FENCE_LOCK_LOST;
+    if (!worker->may_be_killed && !is_overdue && !has_lockfile_expired(sim, worker) &&
+        cause != FENCE_DAEMON_DIED && cause != FENCE_CANNOT_PAUSE)
+        fail(server, worker, "is killed without a cause");
+    may_kill_sharers(server, worker);
+}
+
+/* Rows */
+
+/* The node waits only so long for the report of a pause. */
+static void check_grace(struct server *server, struct fencer_row *row, const struct worker *worker)
+{
+    const int64_t heard_ms = fencer_of(server)->heard_ms;
+    const uint64_t now_ms = node_kind_of(server)->now_ms;
+
+    if (row->doubted_ms != 0 && now_ms >= row->doubted_ms + LIMIT_FENCE_REPORT_MS &&
+        row->told_heard_ms != row->doubted_heard_ms) {
+        oracle_may_kill(server, row->fence.handle);
+        if (worker->reach == REACH_HIDDEN && row->fence.cause == 0)
+            fail(server, worker, "has grace without being paused");
+    }
+    if ((int64_t)now_ms < heard_ms + row->fence.lease_ms)
+        row->doubted_ms = 0;
+    else if (row->doubted_ms == 0 || row->doubted_heard_ms != heard_ms)
+        row->doubted_ms = now_ms;
+    row->doubted_heard_ms = heard_ms;
+}
+
+/* The fencer needs the whole margin. The first step of a server that takes over is not seen here.
+ */
+static void check_new_fence(struct server *server, struct fencer_row *row,
+                            const struct worker *worker)
+{
+    if (!row->is_checked && worker->step < WORKER_HOLDS && !server->sim->options.takeovers &&
+        node_kind_of(server)->now_ms + row->fence.margin_ms >
+            node_lease(node_of(server)).from_ms + row->fence.lease_ms)
+        fail(server, worker, "gets its lock when it is too late to pause it");
+    row->is_checked = true;
+}
+
+static bool holds_nothing(const struct worker *worker)
+{
+    return worker->step != WORKER_HOLDS && worker->slot == 0 && !worker->is_unsure;
+}
+
+void oracle_fences(struct server *server, bool is_followed)
+{
+    const struct sim *sim = server->sim;
+    const struct fencer *fencer = fencer_of(server);
+
+    if (sim->plan.profile != PROFILE_FENCES || node_kind_of(server)->takeover.catches_up)
+        return;
+    for (size_t at = 0; at < fencer->rows_count; at++) {
+        struct fencer_row *row = &fencer->rows[at];
+        const struct worker *worker = fencer_worker_of(server, &row->fence);
+        if (worker == NULL)
+            continue;
+        if (!is_followed && row->fence.cause == 0 && holds_nothing(worker))
+            fail(server, worker, "holds nothing, and has a fence");
+        if (worker->reach == REACH_EXEMPT)
+            fail(server, worker, "has asked for a signal, and has a fence");
+        if (paused_for_ms(sim, worker, sim->plan.rate_min) >
+            LIMIT_FENCE_GRACE_MS + 2 * sim->plan.ttl_ms)
+            fail(server, worker, "stays paused beyond the grace");
+        /* A conversion that was given up may move the bytes to a handle that is lost by then. */
+        if (worker->state == WORKER_PAUSED && worker->handles[1] != 0 && worker->is_unsure)
+            may_kill_sharers(server, worker);
+        if (row->fence.kind == FENCE_LOCKFILE)
+            continue;
+        check_new_fence(server, row, worker);
+        check_grace(server, row, worker);
+    }
+}
+
+static const char *what_is_left(const struct fencer *fencer)
+{
+    for (unsigned i = 0; i < WORKERS; i++)
+        if (fencer->workers[i].state != WORKER_NONE)
+            return "worker";
+    for (size_t at = 0; at < fencer->rows_count; at++)
+        if (fencer->rows[at].fence.id != 0)
+            return "fence";
+    return NULL;
+}
+
+bool oracle_no_fences_left(struct sim *sim, char *ret_why, size_t why_size)
+{
+    for (unsigned slot = 0; slot < sim->plan.servers; slot++) {
+        const struct server *server = &sim->servers[slot];
+        const char *left = server->state == SERVER_UP ? what_is_left(fencer_of(server)) : NULL;
+        if (left != NULL) {
+            snprintf(ret_why, why_size, "a %s is left on server %" PRIu64, left, server->id);
+            return false;
+        }
+    }
+    return true;
+}
