@@ -30,9 +30,9 @@
 /* lockfsd neither pauses nor kills the holders of a handle that has such a signal. With this bit
  * beside the signal, the opener and the locker of the handle only guard a command, and lockfsd does
  * pause and kill the children that the opener has started after the locker. While the claim is in
- * doubt, TOKEN and LEASE fail with EINPROGRESS. EOPNOTSUPP: fencing is off. EINVAL: lockfsd has
- * version 0.9.0. EBUSY instead of ESTALE: the claim is lost, but nobody else gets the lock
- * before this handle is unlocked or the lease that it was promised is over. */
+ * doubt, TOKEN and LEASE fail with EINPROGRESS. EOPNOTSUPP: fencing is off, or cannot pause.
+ * EINVAL: lockfsd has version 0.9.0. EBUSY instead of ESTALE: the claim is lost, but nobody else
+ * gets the lock before this handle is unlocked or the lease that it was promised is over. */
 #define LOCKFS_ON_LOSS_PAUSE 0x100
 
 /* Revoke every claim on this file, or the one with this token if it is not 0. Only for root and

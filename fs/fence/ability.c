@@ -45,6 +45,16 @@ static bool has_capability(int number)
     return syscall(SYS_capget, &header, sets) == 0 && (sets[0].effective & 1U << number);
 }
 
+bool ability_can_pause(void)
+{
+    FILE *file = fopen("/proc/sys/kernel/yama/ptrace_scope", "re");
+    const int scope = file ? fgetc(file) - '0' : 0;
+
+    if (file)
+        fclose(file);
+    return scope <= (has_capability(CAP_SYS_PTRACE) ? 2 : 0) && ability_has_call(SYS_ptrace);
+}
+
 const char *ability_describe(bool has_supervisor)
 {
     static char text[96];

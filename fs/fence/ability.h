@@ -6,6 +6,8 @@
 
 /* Whether seccomp and the kernel's configuration allow SYS_ptrace or SYS_kcmp. */
 bool ability_has_call(long number);
+/* Whether seccomp and Yama let it trace processes that are not its descendants. */
+bool ability_can_pause(void);
 /* The value of `fencer` in `.lockfs/status`: "ready", or "lacks:" and a list. It is never freed. */
 const char *ability_describe(bool has_supervisor);
 

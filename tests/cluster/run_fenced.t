@@ -4,8 +4,11 @@
 an outage, a cut, a frozen daemon and a stop. OUTAGE_S=40 prolongs the outage.
 """
 
+import ctypes
+import errno
 import os
 import signal
+import struct
 import time
 
 import cluster_test as c
@@ -176,14 +179,35 @@ def stop(node, other):
     deaf.expect(70, "TERM")
 
 
+def forbid_ptrace():
+    """Installs a seccomp filter for this process and its later children."""
+    load, jump_if_equal, answer, fail, allow, pr_set_seccomp = 0x20, 0x15, 0x06, 0x50000, 0x7fff0000, 22
+    ptrace = {"x86_64": 101, "aarch64": 117, "riscv64": 117}.get(os.uname().machine, 26)
+    code = ctypes.create_string_buffer(struct.pack("HBBI" * 4, load, 0, 0, 0, jump_if_equal, 0, 1, ptrace,
+                                                   answer, 0, 0, fail | errno.EPERM, answer, 0, 0, allow))
+    t.check(ctypes.CDLL(None, use_errno=True).prctl(pr_set_seccomp, 2, struct.pack("HP", 4, ctypes.addressof(code))))
+
+
+def without_ptrace(cluster, node):
+    node.wait()
+    node.init.forbid_ptrace()
+    cluster.start(node)
+    run = Run(node, "a cut of a daemon without ptrace", "$RUN $L $WORK 0")
+    cluster.isolate(node)
+    run.expect(70, "TERM", "done")
+
+
 def test():
+    t.ACTS["forbid_ptrace"] = forbid_ptrace
     t.put(t.base() + "/work", WORK, t.PLAIN)
     cluster = f.cluster("--ttl", str(TTL_S))
     broken(*cluster.followers())
     outage(cluster, cluster.followers()[0])
     cut(cluster, *cluster.followers())
     frozen(cluster, *cluster.followers())
-    stop(*cluster.followers())
+    node, other = cluster.followers()
+    stop(node, other)
+    without_ptrace(cluster, node)
 
 
 t.main(test)
