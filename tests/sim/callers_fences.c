@@ -509,6 +509,22 @@ static void begin_outage(struct sim *sim, uint64_t until_us)
             adversary_cut_off(&sim->servers[slot], until_us);
 }
 
+/* Prefers a machine with a lockfile. Its workers keep their locks for longer than the cut lasts. */
+static void isolate_holders(struct server *server, uint64_t until_us)
+{
+    struct sim *sim = server->sim;
+
+    for (unsigned at = 0; at < sim->plan.servers * WORKERS; at++) {
+        const struct worker *worker =
+            &fencer_of(&sim->servers[at / WORKERS])->workers[at % WORKERS];
+        if (worker->manner == WORKS_BY_LOCKFILE && worker_lives(worker) && worker_relies(worker))
+            server = &sim->servers[at / WORKERS];
+    }
+    for (unsigned i = 0; i < WORKERS; i++)
+        fencer_of(server)->workers[i].until_us = until_us;
+    adversary_isolate(server, until_us);
+}
+
 void workers_strike(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -522,6 +538,8 @@ void workers_strike(struct server *server)
         for_us = grace_us + callers_draw(server, 2 * ttl_us);
     else if (what == 4)
         for_us = 1000 * LIMIT_LOCKFILE_GRACE_MS + ttl_us + callers_draw(server, 2 * ttl_us);
+    if (sim->now_us < sim->absent_until_us && callers_draw(server, 4) != 0)
+        return;
     if (what == 7) {
         fencer_dies(server);
     } else if (what >= 5) {
@@ -531,6 +549,6 @@ void workers_strike(struct server *server)
         if (what < 2)
             begin_outage(sim, sim->now_us + for_us);
         else
-            adversary_isolate(server, sim->now_us + for_us);
+            isolate_holders(server, sim->now_us + for_us);
     }
 }
