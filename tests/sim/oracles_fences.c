@@ -198,9 +198,11 @@ static void check_grace(struct server *server, struct fencer_row *row, const str
 static void check_new_fence(struct server *server, struct fencer_row *row,
                             const struct worker *worker)
 {
+    struct claim_view claim; /* its TTL may be longer than that of an inherited handle */
+
     if (!row->is_checked && worker->step < WORKER_HOLDS && !server->sim->options.takeovers &&
-        node_kind_of(server)->now_ms + row->fence.margin_ms >
-            node_lease(node_of(server)).from_ms + row->fence.lease_ms)
+        lock_table_find_token(node_table(node_of(server)), row->fence.token, &claim) &&
+        node_inspect_lease_left_ms(node_of(server), claim.ttl_ms) < row->fence.margin_ms)
         fail(server, worker, "gets its lock when it is too late to pause it");
     row->is_checked = true;
 }
