@@ -13,7 +13,7 @@
 #include "processes.h"
 
 struct listed {
-    struct process process;
+    struct local_process process;
     bool ours;
 };
 
@@ -38,7 +38,7 @@ static size_t list(struct listed **ret_processes)
 {
     DIR *proc = opendir("/proc");
     struct listed *processes = NULL;
-    struct process process;
+    struct local_process process;
     size_t count = 0;
 
     while (proc != NULL && process_read_next(proc, &process)) {
@@ -75,7 +75,7 @@ static void mark(struct listed *processes, size_t count, pid_t keeper)
     while (more) {
         more = false;
         for (size_t i = 0; i < count; i++) {
-            const struct process *process = &processes[i].process;
+            const struct local_process *process = &processes[i].process;
             if (processes[i].ours || process->pid == keeper || process->pid == self ||
                 (process->parent != self && !is_ours(processes, count, process->parent)))
                 continue;
@@ -101,7 +101,7 @@ static size_t visit(pid_t command, pid_t keeper, int number, pid_t spared, char 
     const size_t count = list(&processes);
     mark(processes, count, keeper);
     for (size_t i = 0; i < count; i++) {
-        const struct process *process = &processes[i].process;
+        const struct local_process *process = &processes[i].process;
         if (!processes[i].ours || process->pid == command)
             continue;
         if (process->ended) {

@@ -5,20 +5,11 @@
 #include <errno.h>
 #include <signal.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "processes.h"
+#include "fs/fence/proc.h"
 #include "tool.h"
-
-static FILE *open_of_thread(pid_t pid, pid_t thread, const char *name)
-{
-    char path[64];
-
-    snprintf(path, sizeof path, "/proc/%d/task/%d/%s", (int)pid, (int)thread, name);
-    return fopen(path, "re");
-}
 
 bool offspring_is_visible(void)
 {
@@ -32,10 +23,12 @@ bool offspring_is_visible(void)
  * false if there is no such child. */
 static bool add_children(struct offspring *offspring, pid_t pid, pid_t thread, pid_t after)
 {
-    FILE *file = open_of_thread(pid, thread, "children");
+    char path[64];
     char word[16];
     uint64_t child;
 
+    snprintf(path, sizeof path, "/proc/%d/task/%d/children", (int)pid, (int)thread);
+    FILE *file = fopen(path, "re");
     if (file == NULL)
         return false;
     while (fscanf(file, "%15s", word) == 1 && parse_number(word, &child) && child > 1) {
@@ -50,41 +43,17 @@ static bool add_children(struct offspring *offspring, pid_t pid, pid_t thread, p
     return after == 0;
 }
 
-struct thread_status {
-    char state;
-    pid_t tracer; /* 0: there is none in this pid namespace */
-};
-
-static struct thread_status read_status(pid_t pid, pid_t thread)
-{
-    static const char state[] = "State:\t";
-    static const char tracer[] = "TracerPid:\t";
-    struct thread_status status = {.state = 'X'};
-    FILE *file = open_of_thread(pid, thread, "status");
-    char line[256];
-
-    if (file == NULL)
-        return status;
-    while (fgets(line, sizeof line, file) != NULL) {
-        if (strncmp(line, state, strlen(state)) == 0)
-            status.state = line[strlen(state)];
-        if (strncmp(line, tracer, strlen(tracer)) == 0)
-            status.tracer = (pid_t)strtol(line + strlen(tracer), NULL, 10);
-    }
-    fclose(file);
-    return status;
-}
-
 /* A tracer that a container or hidepid hides is taken for the fencer while its thread is stopped. A
  * thread that the fencer has interrupted in the kernel stops before it returns from there. */
-static void count_thread(struct offspring *offspring, struct thread_status status)
+static void count_thread(struct offspring *offspring, uint32_t thread)
 {
-    struct process tracer;
+    struct proc_status status;
+    struct proc_stat tracer;
 
-    if (status.state == 'Z' || status.state == 'X')
+    if (proc_read_status(thread, &status) != 0 || status.state == 'Z' || status.state == 'X')
         return;
-    const bool is_known = status.tracer != 0 && process_read(status.tracer, &tracer);
-    const bool is_fencer = is_known && strcmp(tracer.name, "lockfsd") == 0;
+    const bool is_known = status.tracer != 0 && proc_read_stat(status.tracer, &tracer) == 0;
+    const bool is_fencer = is_known && strcmp(tracer.process.comm, "lockfsd") == 0;
     if (is_known && !is_fencer)
         offspring->is_pausable = false;
     if (is_known ? is_fencer && status.state != 'S' : status.state == 't')
@@ -97,12 +66,9 @@ static void count_thread(struct offspring *offspring, struct thread_status statu
 
 static void visit(struct offspring *offspring, pid_t pid)
 {
-    const struct dirent *entry;
-    char path[64];
-    uint64_t thread;
+    uint32_t thread;
 
-    snprintf(path, sizeof path, "/proc/%d/task", (int)pid);
-    DIR *threads = opendir(path);
+    DIR *threads = proc_list((uint32_t)pid, "task");
     const int error = kill(pid, 0) == 0 ? 0 : errno;
     if (error == EPERM)
         offspring->is_pausable = false;
@@ -110,13 +76,10 @@ static void visit(struct offspring *offspring, pid_t pid)
         offspring->is_complete = offspring->is_complete && error == ESRCH;
         return;
     }
-    while ((entry = readdir(threads)) != NULL) {
-        if (!parse_number(entry->d_name, &thread))
-            continue;
-        count_thread(offspring, read_status(pid, (pid_t)thread));
+    while (proc_next(threads, &thread)) {
+        count_thread(offspring, thread);
         add_children(offspring, pid, (pid_t)thread, 0);
     }
-    closedir(threads);
 }
 
 const struct offspring *offspring_find(pid_t run)

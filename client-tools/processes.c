@@ -3,40 +3,23 @@
 
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/fence/proc.h"
 #include "tool.h"
 
-/* The fields of /proc/PID/stat, counted from 1 as proc(5) does. */
-enum { FIELD_PARENT = 4, FIELD_GROUP = 5, FIELD_THREADS = 20 };
-
-bool process_read(pid_t pid, struct process *ret_process)
+bool process_read(pid_t pid, struct local_process *ret_process)
 {
-    char path[64];
-    char text[2048];
-    long long fields[FIELD_THREADS + 1];
+    struct proc_stat stat;
 
-    snprintf(path, sizeof path, "/proc/%d/stat", (int)pid);
-    if (read_file(path, text, sizeof text) < 0)
+    if (proc_read_stat((uint32_t)pid, &stat) != 0)
         return false;
-    /* The text is "PID (NAME) STATE PARENT ...", and the name may have any character. */
-    const char *name = strchr(text, '(');
-    char *end = strrchr(text, ')');
-    if (name == NULL || end == NULL || strlen(end) < sizeof ") S 1" - 1)
-        return false;
-    char *rest = end + 3;
-    for (int field = FIELD_PARENT; field <= FIELD_THREADS; field++)
-        fields[field] = strtoll(rest, &rest, 10);
-
-    /* A process whose first thread has ended looks like a zombie while its other threads work. */
-    const bool is_zombie = end[2] == 'Z' || end[2] == 'X';
-    *ret_process = (struct process){.pid = pid,
-                                    .parent = (pid_t)fields[FIELD_PARENT],
-                                    .group = (pid_t)fields[FIELD_GROUP],
-                                    .ended = is_zombie && fields[FIELD_THREADS] <= 1};
-    snprintf(ret_process->name, sizeof ret_process->name, "%.*s", (int)(end - name - 1), name + 1);
+    *ret_process = (struct local_process){.pid = pid,
+                                          .parent = (pid_t)stat.parent,
+                                          .group = (pid_t)stat.group,
+                                          .ended = proc_has_ended(&stat)};
+    snprintf(ret_process->name, sizeof ret_process->name, "%s", stat.process.comm);
     /* A process chooses its own name, which must not control the terminal of root. */
     for (char *c = ret_process->name; *c != '\0'; c++) {
         if (*c < ' ' || *c > '~')
@@ -45,7 +28,7 @@ bool process_read(pid_t pid, struct process *ret_process)
     return true;
 }
 
-bool process_read_next(DIR *proc, struct process *ret_process)
+bool process_read_next(DIR *proc, struct local_process *ret_process)
 {
     const struct dirent *entry;
     uint64_t pid;
@@ -81,7 +64,7 @@ static bool has_open(pid_t pid, const char *path)
 size_t openers_find(const char *path, char ret_names[OPENERS_MAX][40])
 {
     DIR *proc = opendir("/proc");
-    struct process process;
+    struct local_process process;
     size_t count = 0;
 
     while (proc != NULL && count < OPENERS_MAX && process_read_next(proc, &process)) {

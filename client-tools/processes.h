@@ -7,7 +7,7 @@
 #include <stddef.h>
 #include <sys/types.h>
 
-struct process {
+struct local_process {
     pid_t pid;
     pid_t parent;
     pid_t group;
@@ -16,9 +16,9 @@ struct process {
 };
 
 /* Returns false if there is no such process, or if /proc hides it. */
-bool process_read(pid_t pid, struct process *ret_process);
+bool process_read(pid_t pid, struct local_process *ret_process);
 /* Reads the next process from `proc`, which is opendir("/proc"). Returns false at the end. */
-bool process_read_next(DIR *proc, struct process *ret_process);
+bool process_read_next(DIR *proc, struct local_process *ret_process);
 
 enum { OPENERS_MAX = 32 };
 

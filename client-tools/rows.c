@@ -206,7 +206,7 @@ void own_node_init(struct own_node *own, const char *status)
 
 static bool process_ended(pid_t pid)
 {
-    struct process process;
+    struct local_process process;
 
     if (!process_read(pid, &process))
         return kill(pid, 0) != 0 && errno == ESRCH; /* /proc may hide other users */
