@@ -54,7 +54,7 @@ static bool is_closed_here(const struct server *server, const struct claim_view 
     for (int i = 0; i < FILES_PROGRAMS; i++)
         if (callers->ordinary.programs[i].handle == claim->handle)
             return false;
-return !workers_have_open(server, claim->handle);
+    return !workers_have_open(server, claim->handle);
 }
 
 /* Counts the claims itself, since the node decides by lock_table_is_taken(). A quarantine, any
