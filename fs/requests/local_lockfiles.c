@@ -138,7 +138,9 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
                                            &lockfile) &&
                 !is_on_path(requests, id);
     }
-    return waits && !requests__is_removed(requests, lockfile.name_id) ? lockfile.lifetime_ms : 0;
+    return waits && !requests__is_removed(requests, lockfile.name_id)
+               ? lockfile.lifetime_ms + requests__lockfile_grace_ms(requests, &lockfile)
+               : 0;
 }
 
 /* Many programs compare, touch or rename their lockfile before they remove it. If that failed in a

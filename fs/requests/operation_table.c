@@ -194,15 +194,25 @@ static bool if_stalled(const struct requests *requests, const struct node_reques
     return session_is_stalled(requests->session);
 }
 
+/* A fenced holder that has signed is paused in time, so it need not be told by an error. */
+uint32_t requests__lockfile_grace_ms(const struct requests *requests,
+                                     const struct own_lockfile *lockfile)
+{
+    const uint64_t key = lock_table_fence_of_name(requests->table, lockfile->name_id);
+    return lockfile->is_protected && requests__lockfile_fence(requests, key) ? LIMIT_FENCE_GRACE_MS
+                                                                             : 0;
+}
+
 /* A touch of this node's lockfile may wait for a majority as a read does, since a command would
- * fail with its session. */
-static bool if_renewal_is_stalled(const struct requests *requests,
-                                  const struct node_request *request)
+ * fail with its session. That of a fenced one does so even before a stall is noticed. */
+static bool if_renewal_may_wait(const struct requests *requests, const struct node_request *request)
 {
     struct own_lockfile lockfile;
-    return session_is_stalled(requests->session) && !(request->setattr.valid & NODE_SET_SIZE) &&
+    return !(request->setattr.valid & NODE_SET_SIZE) &&
            requests__get_own_lockfile(requests, requests__ordinary_inode(requests, request->inode),
-                                      &lockfile);
+                                      &lockfile) &&
+           (session_is_stalled(requests->session) ||
+            requests__lockfile_grace_ms(requests, &lockfile));
 }
 
 static bool unless_for_records(const struct requests *requests, const struct node_request *request)
@@ -218,7 +228,7 @@ static const struct operation operations[] = {
                          .ordinary = {is_ordinary_inode, requests__getattr_ordinary, always}},
     [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
                          .ordinary = {is_ordinary_setattr, requests__change_ordinary,
-                                      if_renewal_is_stalled},
+                                      if_renewal_may_wait},
                          .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
     [NODE_OP_MKDIR] = {.in_lock = {requests__mkdir, never},
                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
