@@ -281,8 +281,10 @@ bool finder__reach_holders(struct finder *finder, const struct job *job, struct 
 
     switch (fence->kind) {
     case FENCE_LOCKFILE:
-        for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
-            finder__reach(walk, finder__find(finder, fence->processes[i]));
+        /* A tool or subshell that lives on does the work itself, and its script only calls it. */
+        for (size_t i = 1; i < LIMIT_HOLDER_PROCESSES && !opener; i++)
+            opener = finder__find(finder, fence->processes[i]);
+        finder__reach(walk, opener);
         return true;
     case FENCE_COMMAND:
         /* The guards count as reached, so that no process group brings them in. */

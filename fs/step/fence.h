@@ -32,7 +32,7 @@ enum fence_kind {
     /* By LOCKFS_ON_LOSS_PAUSE: the children of the opener that are younger than the locker. The
      * opener and the locker watch over them, and are not in the job. */
     FENCE_COMMAND,
-    FENCE_LOCKFILE, /* all of `processes` */
+    FENCE_LOCKFILE, /* the first of `processes` that lives */
 };
 
 /* Why a job is killed. */

@@ -286,10 +286,17 @@ static void guarded_command(void)
 static void reused_number(void)
 {
     shared->fence.kind = FENCE_LOCKFILE;
-    CHILD('A', opens(HOLDER); closes(HOLDER); CHILD('B', stay()));
-    CHILD('r', locks(HOLDER));
-    shared->files[HOLDER].locker.start--;
-    shared->fence.processes[2] = shared->ids['1'];
+    CHILD('r', takes(HOLDER));
+    shared->files[HOLDER].opener.start--;
+    shared->files[HOLDER].locker = shared->ids['1'];
+}
+
+static void working_subshell(void)
+{
+    shared->fence.kind = FENCE_LOCKFILE;
+    CHILD('A', BRIEFLY(opens(HOLDER)); locks(HOLDER); CHILD('B', stay()));
+    CHILD('x', stay());
+    shared->fence.processes[2] = own_id();
 }
 
 static void protected_children(void)
@@ -507,6 +514,7 @@ static void test_scenes(void)
            "an fcntl lock whose locker has ended is held by the open file");
     tap_ok(is_fenced(guarded_command),
            "the guards of a command and their older children are spared");
+    tap_ok(is_fenced(working_subshell), "the script of a subshell that holds a lockfile is spared");
     tap_ok(is_fenced(reused_number),
            "process 1 and a process that reuses a holder's number are spared");
     tap_ok(is_fenced(protected_children),
