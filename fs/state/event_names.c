@@ -35,6 +35,7 @@ const char *event_cause_name(enum effect_cause cause)
         [CAUSE_INCARNATION] = "restart", [CAUSE_FORCED] = "forced",
         [CAUSE_LOST] = "lease",          [CAUSE_EXPIRED] = "lease",
         [CAUSE_TIME_OVER] = "time_over", [CAUSE_KILLED] = "killed",
+        [CAUSE_STOPPED] = "stop",
     };
     return cause < sizeof names / sizeof *names ? names[cause] : NULL;
 }
@@ -45,6 +46,7 @@ bool event_is_loss(const struct command *command, const struct effect *ended)
     case CAUSE_INCARNATION:
     case CAUSE_FORCED:
     case CAUSE_LOST:
+    case CAUSE_STOPPED:
     case CAUSE_EXPIRED:
         return true;
     case CAUSE_UNLINKED:

@@ -713,7 +713,8 @@ static enum run_end end_by(const struct command *command, enum effect_cause caus
 {
     if (command->type == COMMAND_DECLARE_DEAD || cause == CAUSE_EXPIRED)
         return RUN_MACHINE_LOST;
-    return cause == CAUSE_FORCED || cause == CAUSE_LOST || cause == CAUSE_INCARNATION
+    return cause == CAUSE_FORCED || cause == CAUSE_LOST || cause == CAUSE_STOPPED ||
+                   cause == CAUSE_INCARNATION
                ? RUN_LOCK_LOST
                : RUN_KILLED;
 }

@@ -209,6 +209,7 @@ enum effect_cause {
     CAUSE_EXPIRED,     /* its lease ran out by the leader's clock */
     CAUSE_TIME_OVER,   /* it was manual, and its time is over */
     CAUSE_KILLED,      /* it was a lockfile, and lockfs has killed its holder (rule C30) */
+    CAUSE_STOPPED,     /* its daemon was stopped: LOSE */
 };
 
 /* Something that a command did beyond its result, such as granting another node's waiter. */

@@ -147,7 +147,7 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_SET_CLAIM] = {.traits = TRAIT_NEEDS_NAME, .fields = FIELDS(CHANGE_FIELDS(set))},
     [COMMAND_FORCE] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER, .fields = no_fields},
     [COMMAND_END_DELAY] = {.traits = TRAIT_FROM_LEADER, .fields = FIELDS(NUMBER(delay.id, target))},
-    [COMMAND_LOSE] = {.fields = FIELDS(NUMBER(lose.clean, clean))},
+    [COMMAND_LOSE] = {.fields = FIELDS(NUMBER(lose.clean, clean), NUMBER(lose.by_stop, by_stop))},
     [COMMAND_REFUSED] = {.fields = FIELDS(FIELD(FIELD_NEGATED, refused.error, error, .min = 1,
                                                 .max = ERRNO_MAX))},
     [COMMAND_SET_TTL] = {.traits = TRAIT_NAMES_CALLER,

@@ -239,7 +239,8 @@ void naive__lose(struct naive_model *model, const struct command *command)
     if (claim->revoked)
         naive__sweep(model, CAUSE_FORCED, false, false, command->stamp_ms);
     else
-        naive__sweep(model, CAUSE_LOST, !command->lose.clean, false, command->stamp_ms);
+        naive__sweep(model, command->lose.by_stop ? CAUSE_STOPPED : CAUSE_LOST,
+                     !command->lose.clean, false, command->stamp_ms);
 }
 
 static bool is_forced(const struct naive_claim *claim, const struct command *command)

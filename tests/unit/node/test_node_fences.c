@@ -231,6 +231,10 @@ static void test_promise(enum fence_cause cause, bool closes)
         nodes_release(nodes, &file);
     tap_ok(!is_held_after(nodes, 100), "%s: the claim ends with the %s", fence_cause_name(cause),
            closes ? "close" : "promise");
+    char history[1 << 14];
+    nodes_read(nodes, A, ".lockfs", "history", OPERATOR, 0, history, sizeof history);
+    tap_ok(strstr(history, cause == FENCE_DAEMON_STOPS ? "cause=stop" : "cause=forced") != NULL,
+           "%s: the history names the cause of the loss", fence_cause_name(cause));
     nodes_close(nodes);
 }
 
