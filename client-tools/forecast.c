@@ -26,6 +26,7 @@ static const struct {
     {"invisible", "would stop nobody: the holder is outside the pid namespace of lockfsd"},
     {"unsigned", "would stop nobody: the lockfile does not contain its holder's process number, "
                  "and the setting is not 'all'"},
+    {"data", "would stop nobody: the lockfile looks like data, and has no process number"},
     {"manual", "would stop nobody: a lock that is held by hand has no process"},
     {"ended", "would stop nobody: no process of the holder was found"},
     {"shell", "an interactive shell, tmux and screen are never stopped"},

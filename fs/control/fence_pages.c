@@ -99,6 +99,7 @@ static bool add_next_lockfile(struct page *page)
               : is_here && !requests->step->config.has_fencer ? "no_fencer"
               : !lockfile.process.pid                         ? "invisible"
               : mode != FENCE_ALL && !lockfile.is_signed      ? "unsigned"
+              : key && !lockfile.is_signed                    ? "data"
                                                               : "earlier");
     return true;
 }

@@ -80,6 +80,16 @@ static void tell_operator(struct fencer *self, const struct fence_report *report
                                                      : "the lock is no longer in doubt");
 }
 
+static void tell_spared(struct fencer *self, const struct finder_job *job)
+{
+    report_limited(&self->limit, REPORT_WARNING, "%s/%s: spared process %u (%s): %s",
+                   self->table->mount_point, job->fence.path + (job->fence.path[0] == '/'),
+                   job->spared.pid, job->spared.comm,
+                   job->why_spared == SPARED_RIGHTS
+                       ? "the holder's user, the owner of the lock or lockfsd may not signal it"
+                       : "fencing never stops such a process");
+}
+
 static bool is_known_as_paused(const struct fencer *self, size_t at, struct fence_report *ret_last)
 {
     return fence_table_get_outcome(self->table, self->progress[at].row, ret_last) &&
@@ -105,6 +115,8 @@ static void publish(struct fencer *self, size_t at, enum fence_outcome outcome)
     fence_table_put_outcome(self->table, &report);
     if (outcome != progress->paused.outcome)
         tell_operator(self, &report);
+    if (!progress->paused.outcome && job->why_spared)
+        tell_spared(self, job);
     memset(&progress->paused, 0, sizeof report);
     if (outcome == FENCE_PAUSED)
         progress->paused = report;

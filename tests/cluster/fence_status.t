@@ -61,6 +61,10 @@ def not_stopped(node, other):
     f.Job(node, "files/unsigned.lock", "mkdir $F && $WORK")
     t.same([forecast(asked, "files/unsigned.lock")["why"] for asked in (node, other)], ["unsigned"] * 2,
            "each machine says that an unsigned lockfile stops nobody")
+    f.Job(node, "ctdb", "%s/examples/ctdb-mutex-helper $F | { head -c 1; $WORK; }" % t.REPOSITORY)
+    t.same(forecast(node, "ctdb").get("why"), "on_loss", "the helper of CTDB is not paused before it can tell CTDB")
+    f.Job(node, "files/data.lock", "echo fence all >${F%/*}/../.lockfs/settings; mkdir $F; seq 0 1 >$F/list; $WORK")
+    t.same(forecast(node, "files/data.lock")["why"], "data", "status says that a lockfile with data stops nobody")
     for why, script in (("manual", "$LOCKFS lock $F --reason test && $WORK"),
                         ("rights", "mkdir $F; chown %d $F; flock $F/x $WORK" % NOBODY),
                         ("off", "mkdir $F; echo fence off >$F/../.lockfs/settings; flock $F/x $WORK"),
@@ -70,6 +74,9 @@ def not_stopped(node, other):
         t.same((shown["count"], shown["why"]), (0, why), "status gives the reason '%s' for stopping nobody" % why)
     t.ok("would stop nobody; it spares flock" in tool(node, "status", node.path("rights")),
          "status names the holder that is spared")
+    tool(node, "break", node.path("rights"))
+    t.ok(t.comes_true(lambda: re.search(r"rights/x: spared process \d+ \(flock\).*may not signal", node.log())),
+         "the log names a holder that runs on without its lock")
 
 
 def test():
