@@ -30,7 +30,7 @@ static const char help[] =
     "      --time-zone ZONE   the zone of the periods, such as Europe/Berlin\n"
     "      --record           record this run for 'lockfs jobs', without a period\n"
     "      --max-time TIME    end COMMAND and all that it has started after so long\n"
-    "      --grace TIME       the time from SIGTERM to SIGKILL\n"
+    "      --grace TIME       the time from SIGTERM to SIGKILL; never pause COMMAND\n"
     "      --ttl TIME         if this machine dies, the lock is free after so long\n"
     "      --reason TEXT      tell others why the lock is held\n"
     "      --slots N          let N run at a time; LOCK is made a directory\n"

@@ -4,8 +4,9 @@
 #
 #   cron-job.sh flock|run|once [MOUNT [COMMAND [ARGUMENT...]]]
 #
-# `flock` needs nothing but flock(1). `run` needs lockfs(1); it also ends the job when its lock is
-# lost, and refuses a MOUNT that is a plain directory, from which only lockfsd's guard keeps flock.
+# `flock` needs nothing but flock(1). `run` needs lockfs(1); it ends the job at a loss even where
+# fencing is off, and refuses a MOUNT that is a plain directory, from which only lockfsd's guard
+# keeps flock.
 #
 # "At a time" is not "once": where the clocks of two machines are further apart than the job takes,
 # `flock` and `run` let it run twice, and if its machine dies nobody takes over. With `once` the

@@ -6,8 +6,8 @@
 #
 # To hand over, `kill` the process that `lockfs ls LOCK` names, on its machine. COMMAND gets SIGTERM
 # and leads until it has ended. Then the next machine starts its own, and the old leader waits behind
-# the others. `lockfs break LOCK` works from any machine, but the next one starts at once, while the old
-# COMMAND has a second to end: for that long there may be two.
+# the others. `lockfs break LOCK` works from any machine, but leaves the old COMMAND only a second
+# to end.
 #
 # COMMAND finds a token in LOCKFS_TOKEN, which is larger with each leader. Whatever it writes to
 # should refuse smaller ones: see fenced-write/.

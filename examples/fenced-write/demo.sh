@@ -59,7 +59,7 @@ a=$!
 await_stop_of_a || fail "A did not come to its write"
 echo "A: paused right before its write"
 
-# As an operator would who takes A for dead; `lockfs release --force $lock` does the same.
+# As an operator would who takes A for dead. `lockfs break $lock` would also kill A.
 rm "$lock/A" || exit 1
 echo "A's lock is broken: rm $lock/A"
 
