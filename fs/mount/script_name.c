@@ -16,7 +16,7 @@ static bool read_link(const char *link, char ret_target[PATH_MAX])
     return ret_target[0] == '/';
 }
 
-static bool is_shell(const struct process *process)
+bool script_is_shell(const struct process *process)
 {
     static const char *const shells[] = {"sh",  "ash",  "bash", "busybox", "dash",
                                          "ksh", "lksh", "mksh", "zsh"};
@@ -41,7 +41,7 @@ bool script_name(const struct process *process, char *ret_name, size_t size)
     struct stat status;
 
     snprintf(ret_name, size, "%s", process->comm);
-    if (!is_shell(process))
+    if (!script_is_shell(process))
         return false;
     for (size_t i = 0; i < sizeof descriptors / sizeof *descriptors; i++) {
         snprintf(link, sizeof link, "/proc/%u/fd/%d", process->pid, descriptors[i]);

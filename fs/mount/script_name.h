@@ -4,6 +4,8 @@
 
 #include "fs/wire/command.h"
 
+bool script_is_shell(const struct process *process);
+
 /* Writes the path of the script, or else the name of the process. Returns whether the process is a
  * shell. */
 bool script_name(const struct process *process, char *ret_name, size_t size);

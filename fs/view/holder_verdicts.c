@@ -68,12 +68,18 @@ static bool is_named(const struct process *process, const char *const *names, si
     return count;
 }
 
-/* Any other maker may lock for itself, and then its caller is a bystander (rule C30). */
-static bool locks_for_script(const struct relative *maker)
+/* Any other maker may lock for itself, and then its caller is a bystander (rule C30). So is
+ * the parent of a worker that a program other than a shell has forked. */
+static bool locks_for_script(const struct lineage *lineage)
 {
     static const char *const names[] = {
         "busybox",  "coreutils",       "dotlock", "dotlock.mailuti", "dotlockfile", "link",  "ln",
         "lockfile", "lockfile-create", "mkdir",   "mutt_dotlock",    "shlock",      "toybox"};
+    const struct relative *maker = &lineage->ancestors[0];
+    for (size_t i = !maker->is_subshell; i < lineage->count && lineage->ancestors[i].is_subshell;
+         i++)
+        if (!lineage->ancestors[i].is_shell)
+            return false;
     return maker->is_subshell || is_named(&maker->process, names, sizeof names / sizeof *names);
 }
 
@@ -136,7 +142,7 @@ struct holder_verdict requests__judge_holder(const struct requests *requests,
     else
         lock_table_get_holder_of(requests->table, destination_of(requests, request, &name),
                                  &present);
-    verdict.is_for_script = verdict.processes[1].pid && locks_for_script(&lineage->ancestors[0]);
+    verdict.is_for_script = verdict.processes[1].pid && locks_for_script(lineage);
     if (!is_signature(lineage, makes_lockfile(request) ? verdict.processes : present.processes))
         return verdict;
     const struct process *signer = &lineage->named.process;

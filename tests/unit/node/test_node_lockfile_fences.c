@@ -25,6 +25,8 @@ static int call_as(const char *comm, struct node_request request)
     const struct relative script = {.process = {.pid = SCRIPT, .start = 10 * (uint64_t)SCRIPT}};
     const struct node_needs needs = node_needs_of(nodes_at(nodes, N)->node, &request);
     memcpy(holder.process.comm, comm, strlen(comm));
+    holder.is_shell = !strcmp(comm, "a subshell");
+    holder.is_subshell = holder.is_shell || !strcmp(comm, "a forked worker");
     const struct lineage lineage = {.ancestors = {holder, script},
                                     .count = 2,
                                     .named = holder,
@@ -442,6 +444,8 @@ static void test_killed_job(const char *text, bool stays)
 int main(void)
 {
     test_who_is_fenced();
+    test_directory("a subshell", true);
+    test_directory("a forked worker", false);
     test_directory("mkdir", true);
     test_directory("python3", false);
     test_cut(lower_ttl, "a lower TTL");
