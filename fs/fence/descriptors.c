@@ -15,11 +15,10 @@ static bool is_about_file(const struct fence *fence)
     return fence->kind == FENCE_OPEN_FILE || fence->kind == FENCE_LOCKER;
 }
 
-bool finder__needs_descriptors(struct finder *finder, const struct fence *fence)
+bool finder__needs_descriptors(const struct fence *fence)
 {
     return fence->kind == FENCE_OPEN_FILE ||
-           (fence->kind == FENCE_LOCKER &&
-            !finder__find(finder, fence->processes[FENCE_LOCKER_AT]));
+           (fence->kind == FENCE_LOCKER && fence->processes[FENCE_CLOSER_AT].pid);
 }
 
 size_t finder__first_row(const struct finder *finder, uint64_t inode)
@@ -218,7 +217,7 @@ void finder__search_descriptors(struct finder *finder, const struct finder_mount
             continue;
         needed_round = MAX(needed_round, job->first_round);
         wanted_round = MAX(wanted_round, job->verdict_round);
-        if (finder__needs_descriptors(finder, &job->shown.fence))
+        if (finder__needs_descriptors(&job->shown.fence))
             oldest_start = MIN(oldest_start, job->shown.fence.processes[FENCE_OPENER_AT].start);
     }
     finder__renew_shares(finder);

@@ -121,7 +121,7 @@ enum lack {
 static enum lack lack_of_search(struct finder *finder, const struct job *job)
 {
     const struct fence *fence = &job->shown.fence;
-    const bool needs_descriptors = finder__needs_descriptors(finder, fence);
+    const bool needs_descriptors = finder__needs_descriptors(fence);
     enum lack lack = finder->is_listed ? LACKS_NOTHING : LACKS_OWN;
 
     for (const struct entry *entry = finder->entries; entry && lack != LACKS_OWN;

@@ -138,7 +138,7 @@ bool finder__is_lockfsd(const char *name);
 /* descriptors.c */
 
 /* Whether any process may be a holder, so that the descriptors of all are needed. */
-bool finder__needs_descriptors(struct finder *finder, const struct fence *fence);
+bool finder__needs_descriptors(const struct fence *fence);
 /* Fills `rows`, and adds to `descriptors` as far as time allows. */
 void finder__search_descriptors(struct finder *finder, const struct finder_mount *mount);
 bool finder__is_still_open(const struct finder *finder, const struct descriptor *descriptor);

@@ -303,7 +303,7 @@ bool finder__reach_holders(struct finder *finder, const struct job *job, struct 
             match(finder, fence->inode, matching);
         if (locker && locker->is_opaque)
             finder__reach(walk, locker);
-        if (finder__needs_descriptors(finder, fence))
+        if (finder__needs_descriptors(fence))
             reach_sharers(job, matching, walk);
         else if (next_of(matching, locker_id, NULL))
             finder__reach(walk, locker);

@@ -24,6 +24,8 @@ bool process_proc_is_ours(void);
  * unknown, if `tid` is 0, which means that the caller is outside the daemon's pid namespace
  * (success), and if the thread has ended (-ESRCH, or the error of /proc). */
 int process_identify(uint32_t tid, struct process *ret_process);
+/* Finds only the number of the process, and never waits for one that is in execve(2). */
+int process_of_thread(uint32_t tid, uint32_t *ret_pid);
 
 /* Threads of earlier requests, one for each number modulo the limit. All zeros at first. */
 struct process_cache {

@@ -27,7 +27,7 @@
 /* Which processes hold a lock. A job is these and what they have started: see fence/. */
 enum fence_kind {
     FENCE_OPEN_FILE = 1, /* by flock or O_EXCL: those that have the open file */
-    /* By fcntl: the locker, while it has the file open; once it has ended, as FENCE_OPEN_FILE. */
+    /* By fcntl: the locker, while it has the file open; with a closer, as FENCE_OPEN_FILE. */
     FENCE_LOCKER,
     /* By LOCKFS_ON_LOSS_PAUSE: the children of the opener that are younger than the locker. The
      * opener and the locker watch over them, and are not in the job. */
@@ -50,8 +50,9 @@ enum fence_cause {
 
 enum { FENCE_CAUSES = FENCE_FENCER_DIED + 1 };
 
-/* The places in `processes` of a fence for a claim. */
-enum { FENCE_OPENER_AT, FENCE_LOCKER_AT };
+/* The places in `processes` of a fence for a claim. The closer is the locker of an fcntl lock that
+ * has outlasted its close(2). Only that shows an OFD lock, which belongs to the open file. */
+enum { FENCE_OPENER_AT, FENCE_LOCKER_AT, FENCE_CLOSER_AT };
 /* The places in `users`. The owner of a lockfile may break it. */
 enum { FENCE_HOLDER_AT, FENCE_LOCK_OWNER_AT, FENCE_FILE_OWNER_AT, FENCE_USERS };
 

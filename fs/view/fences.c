@@ -99,6 +99,22 @@ uint32_t requests__use_fence(struct requests *requests, const struct fence *want
     return row;
 }
 
+void requests__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
+{
+    const struct fence like = {
+        .kind = FENCE_LOCKER, .handle = handle, .processes[FENCE_LOCKER_AT].pid = pid};
+    uint32_t row = index_first(&requests->fences.by_key, key_of(&like));
+    for (; row; row = index_next(&requests->fences.by_key, row)) {
+        struct fence_record *record = requests__fence_at(requests, row);
+        struct fence *fence = &record->fence;
+        if (fence->handle != handle || fence->kind != FENCE_LOCKER || locker_of(fence).pid != pid ||
+            !record->uses || fence->cause)
+            continue;
+        fence->processes[FENCE_CLOSER_AT] = locker_of(fence);
+        publish(requests, row);
+    }
+}
+
 uint32_t requests__lockfile_fence(const struct requests *requests, uint64_t key)
 {
     const uint32_t row =

@@ -271,7 +271,14 @@ static void living_locker(void)
 static void ended_locker(void)
 {
     shared->fence.kind = FENCE_LOCKER;
-    CHILD('A', opens(HOLDER); BRIEFLY(locks(HOLDER)));
+    CHILD('p', opens(HOLDER); BRIEFLY(locks(HOLDER)); CHILD('w', stay()));
+}
+
+static void lock_of_open_file(void)
+{
+    shared->fence.kind = FENCE_LOCKER;
+    CHILD('l', takes(HOLDER); CHILD('A', stay()); closes(HOLDER));
+    shared->fence.processes[FENCE_CLOSER_AT] = shared->files[HOLDER].locker;
 }
 
 static void guarded_command(void)
@@ -511,7 +518,9 @@ static void test_scenes(void)
     tap_ok(is_fenced(groups), "a job has the process groups that it leads, and no others");
     tap_ok(is_fenced(living_locker), "an fcntl lock is held only by its locker");
     tap_ok(is_fenced(ended_locker),
-           "an fcntl lock whose locker has ended is held by the open file");
+           "the parent and the siblings of an fcntl locker that has ended are spared");
+    tap_ok(is_fenced(lock_of_open_file),
+           "an fcntl lock that outlasts its locker's close is held by the open file");
     tap_ok(is_fenced(guarded_command),
            "the guards of a command and their older children are spared");
     tap_ok(is_fenced(working_subshell), "the script of a subshell that holds a lockfile is spared");

@@ -164,6 +164,27 @@ static void test_given_back(enum claim_kind kind)
     nodes_close(nodes);
 }
 
+static uint32_t closer_after(struct nodes *nodes, const struct nodes_file *file, uint32_t pid)
+{
+    const struct node_request flush = {.op = NODE_OP_FLUSH,
+                                       .inode = file->inode,
+                                       .handle = file->handle,
+                                       .fcntl.owner = 1000 + pid};
+    nodes_answer(nodes, N, nodes_ask(nodes, N, flush, pid));
+    return nodes_fence(nodes, N, HOLDER)->processes[FENCE_CLOSER_AT].pid;
+}
+
+static void test_closer(void)
+{
+    struct nodes_file file;
+    struct nodes *nodes = begin(CLAIM_FCNTL, &file);
+    tap_equal(closer_after(nodes, &file, WAITER), 0,
+              "a close by another process leaves an fcntl lock to its locker");
+    tap_equal(closer_after(nodes, &file, HOLDER), HOLDER,
+              "a fence shows that an fcntl lock has outlasted its locker's close");
+    nodes_close(nodes);
+}
+
 static void test_exemptions(void)
 {
     struct nodes_file file;
@@ -270,6 +291,7 @@ int main(void)
         test_kill_first(kind, FENCE_DAEMON_STOPS);
     }
     test_no_grace();
+    test_closer();
     test_exemptions();
     for (int closes = 0; closes < 2; closes++) {
         test_promise(FENCE_LOCK_BROKEN, closes);
