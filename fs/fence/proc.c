@@ -155,7 +155,8 @@ bool proc_has_ended(const struct proc_stat *status)
 
 bool proc_is_interactive(const struct proc_stat *status)
 {
-    return status->terminal != 0 && (status->ignored_signals & SIGNAL_BIT(SIGTSTP)) != 0;
+    return status->terminal != 0 && status->group == status->process.pid &&
+           (status->ignored_signals & SIGNAL_BIT(SIGTSTP)) != 0;
 }
 
 /* Returns "" if there is no such line. A newline in the name of the process is escaped, so the name

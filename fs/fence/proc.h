@@ -30,7 +30,8 @@ struct proc_stat {
 int proc_read_stat(uint32_t pid, struct proc_stat *ret_status);
 /* Whether all threads have ended, so that the process only waits to be reaped. */
 bool proc_has_ended(const struct proc_stat *status);
-/* Whether it has a terminal and ignores SIGTSTP, as a shell with job control does. */
+/* Whether it has a terminal, ignores SIGTSTP and leads a process group, as a shell with job control
+ * does. The commands in its $(...) inherit the first two. */
 bool proc_is_interactive(const struct proc_stat *status);
 
 /* The fields of /proc/PID/status that are used. Reading that file never waits for the process. */

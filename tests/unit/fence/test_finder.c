@@ -318,6 +318,11 @@ static void protected_children(void)
     rest();
 }
 
+static void command_substitution(void)
+{
+    CHILD('i', turns_interactive(); CHILD('A', takes(HOLDER); CHILD('B', stay())));
+}
+
 static void other_users(void)
 {
     shared->fence.users[FENCE_HOLDER_AT] = USER;
@@ -528,6 +533,8 @@ static void test_scenes(void)
            "process 1 and a process that reuses a holder's number are spared");
     tap_ok(is_fenced(protected_children),
            "the search ends at an interactive shell, tmux and lockfsd");
+    tap_ok(is_fenced(command_substitution),
+           "a command that inherits an ignored SIGTSTP is no interactive shell");
     tap_ok(is_fenced(other_users), "a job has only what its user may signal");
     tap_ok(is_fenced(root_in_users_lock) && jobs[0].why_spared == SPARED_RIGHTS,
            "root's holder in a user's lock is spared, and the result says so");
