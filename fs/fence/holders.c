@@ -138,6 +138,10 @@ static bool match_row(struct matching *matching, struct row *row, enum evidence 
                 only = only ? UINT32_MAX : i;
     if (!only || only == UINT32_MAX)
         return false;
+    /* What an older process has was more likely inherited from that one than passed to it. */
+    if (evidence != BY_AGE &&
+        finder__is_older(matching->descriptions[only].oldest, row->file.opener))
+        return false;
     row->description = only;
     matching->descriptions[only].is_matched = true;
     return true;

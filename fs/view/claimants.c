@@ -256,8 +256,7 @@ void requests__handle_set_locker(struct requests *requests, struct handle *handl
         process_loses_handle(requests, handle, &handle->locker, 0);
     unlist_locker(requests, handle);
     handle->locker = *process;
-    if (has_other_locker(handle))
-        requests__publish_open_file(requests, handle);
+    requests__publish_open_file(requests, handle);
     if (is_claimant(handle) && handle->token)
         list_locker(requests, handle);
     if (holds && has_other_locker(handle))

@@ -12,6 +12,21 @@ USER = 65534
 OPTIONS = ("--ttl", str(4 * t.SLOW), *c.QUICK[2:])
 # After PTRACE_TRACEME, no other process can trace this one.
 TRACED = """flock $F python3 -c 'import ctypes, sys; ctypes.CDLL(None).ptrace(0, 0, 0, 0); exec(open(sys.argv[-1]).read())' $WORK"""
+# The process leaves its lock to a child. Then one of the two works.
+HANDS_ON = """python3 -c 'import fcntl, os, sys, time, _thread
+def lock():
+    file = open(os.environ["F"], "a+")
+    fcntl.%s
+    return file
+held = lock()
+if os.fork():
+    held.close()
+    %s
+else:
+    %s
+exec(open(sys.argv[-1]).read())' $WORK"""
+WAITS_AGAIN = HANDS_ON % ("flock(file, fcntl.LOCK_EX)", "_thread.start_new_thread(lock, ())", "time.sleep(600)")
+INHERITS_OFD = HANDS_ON % ("fcntl(file, fcntl.F_OFD_SETLK, bytes(32))", "time.sleep(600)", "pass")
 
 
 def is_stopped_before(job, node):
@@ -37,6 +52,7 @@ def make_bystanders(node):
     return {
         "the calling script": f.Job(node, "called", "flock $F sleep 600 & exec $WORK"),
         "a waiter's script": f.Job(node, "flock", "exec 9>>$F; flock 9 & exec $WORK"),
+        "a former holder that waits again": f.Job(node, "again", WAITS_AGAIN),
         "a script that has unlocked": f.Job(node, "unlocked", "exec 9>>$F; flock 9; flock -u 9; $WORK"),
         "root's child of a user's holder": f.Job(node, "files/rights", "$WORK & exec " + as_user + "flock $F sleep 600"),
         "root's job in a user's lock": f.Job(node, "users/job"),
@@ -48,6 +64,7 @@ def check_cut(cluster):
     other = cluster.others(node)[0]
     jobs = [f.Job(node, "flock"), f.Job(node, "files/of-user", uid=USER), f.Job(learner, "on-learner"),
             f.Job(node, "orphan", "exec 9>>$F; flock 9; setsid $WORK &")]
+    heir = f.Job(node, "files/ofd", INHERITS_OFD)
     traced = f.Job(node, "traced", TRACED)
     bystanders = make_bystanders(node)
     terminal = "SHELL=/bin/sh script -qc 'bash --norc -i' /dev/null"
@@ -59,6 +76,7 @@ def check_cut(cluster):
         t.ok(is_stopped_before(job, other), "%s: the job is paused before another node gets the lock" % job.name)
     t.ok(jobs[0].is_reported("paused"), "the journal names the paused process and its lock")
     t.ok(f.become("ended", traced) and traced.is_reported("killed", "ptrace"), "a job that cannot be paused is killed")
+    t.ok(f.become("paused", heir), "a child that has inherited an OFD lock is paused")
     during = {name: job.state() for name, job in bystanders.items()}
     worked = [job.worked_at() for job in jobs]
     cluster.heal()

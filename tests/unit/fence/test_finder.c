@@ -238,6 +238,13 @@ static void script_waits_again(void)
     takes(OTHER);
 }
 
+static void locker_keeps_inherited_file(void)
+{
+    opens(OTHER);
+    CHILD('l', takes(HOLDER); CHILD('A', stay()); closes(HOLDER));
+    CHILD('x', stay());
+}
+
 static void passed_to_older(void)
 {
     CHILD('o', receives_descriptor('A'));
@@ -516,6 +523,8 @@ static void test_scenes(void)
            "a calling script that has the file open by itself is spared");
     tap_ok(is_fenced(script_waits_again),
            "a script that has left its lock to a child and waits again is spared");
+    tap_ok(is_fenced(locker_keeps_inherited_file),
+           "an open file that the locker has only inherited makes no holders");
     tap_ok(is_fenced(passed_to_older),
            "an older process that has received the descriptor is spared");
     tap_ok(is_fenced(paths),
