@@ -131,7 +131,8 @@ static int compare_descriptors(const void *left, const void *right)
 /* The first `sorted` descriptors are those of earlier rounds. */
 static void note(struct finder *finder, size_t sorted, struct entry *entry, uint32_t fd)
 {
-    const struct descriptor found = {wanted_inode(finder, entry->task, fd), entry, fd, 0};
+    const struct descriptor found = {wanted_inode(finder, entry->task, fd), entry, fd, 0,
+                                     finder->round};
     struct descriptor *all = finder->descriptors;
 
     if (!found.inode || (sorted && bsearch(&found, all, sorted, sizeof found, compare_descriptors)))

@@ -248,6 +248,8 @@ static void advance(struct finder *finder, struct job *job, struct matching *mat
     const enum hold hold = reach_members(finder, job, &walk);
     if (!finder__reach_holders(finder, job, matching, &walk) || hold >= HOLD_STOPPING)
         lack = MAX(lack, LACKS_OTHERS);
+    if (walk.has_postponed)
+        lack = LACKS_OWN;
     const enum hold of_new = extend(finder, job, &walk);
     const bool is_done = !of_new && is_enough(job, lack);
 

@@ -57,6 +57,7 @@ struct descriptor {
     struct entry *entry;
     uint32_t fd;
     uint32_t description; /* see holders.c; 0: unknown */
+    uint64_t found_round;
 };
 
 struct job {
@@ -164,6 +165,7 @@ struct matching {
 struct walk {
     uint64_t number;
     struct entry *first, *last;
+    bool has_postponed; /* the next round decides whether a process is a holder */
 };
 
 void finder__reach(struct walk *walk, struct entry *entry);

@@ -19,6 +19,7 @@
 struct description {
     const struct entry *oldest; /* of the processes that have it */
     bool is_matched;
+    bool is_known;               /* an earlier round has found it, or an opener or locker has it */
     bool is_possible;            /* it may be that of the present job */
     const struct entry *counted; /* the last process for which it was counted */
 };
@@ -190,6 +191,9 @@ static void match(struct finder *finder, uint64_t inode, struct matching *matchi
             finder__is_still_open(finder, descriptor)) {
             if (finder->has_kcmp)
                 describe(matching, descriptor, samples);
+            if (descriptor->description &&
+                (descriptor->found_round != finder->round || entry->witness_round == finder->round))
+                matching->descriptions[descriptor->description].is_known = true;
             continue;
         }
         /* The file may have moved to another number, or to a new child. */
@@ -233,7 +237,8 @@ static uint32_t mark_possible(struct matching *matching, const struct row *own)
     return alike >= possible ? 1 : possible;
 }
 
-static void reach_sharers(const struct job *job, struct matching *matching, struct walk *walk)
+/* Returns false if the next round may know more. */
+static bool reach_sharers(const struct job *job, struct matching *matching, struct walk *walk)
 {
     const struct process_id opener = job->shown.fence.processes[FENCE_OPENER_AT];
     const struct process_id locker = job->shown.fence.processes[FENCE_LOCKER_AT];
@@ -250,7 +255,7 @@ static void reach_sharers(const struct job *job, struct matching *matching, stru
             unmatched += !matching->rows[i].description;
     }
     if (!own)
-        return;
+        return true;
     /* Elimination is sound only when all descriptors are known, or those of all other rows. */
     const bool is_sound =
         (job->was_searched || !unmatched) &&
@@ -269,10 +274,16 @@ static void reach_sharers(const struct job *job, struct matching *matching, stru
             continue;
         count += description->is_possible && description->counted != entry;
         description->counted = entry;
-        if (descriptor->description ? count && count >= needed && (is_sound || is_evident)
-                                    : is_evident)
+        if (descriptor->description ? !count || count < needed || !(is_sound || is_evident)
+                                    : !is_evident)
+            continue;
+        /* The rows were read before this round, so a file that it has found may lack its row. */
+        if (is_locker || description->is_known || descriptor->found_round != job->asked_round)
             finder__reach(walk, entry);
+        else if (finder__users_may_signal(&job->shown.fence, entry))
+            walk->has_postponed = true;
     }
+    return own->description || matching->description_count <= matching->row_count;
 }
 
 bool finder__reach_holders(struct finder *finder, const struct job *job, struct matching *matching,
@@ -307,10 +318,10 @@ bool finder__reach_holders(struct finder *finder, const struct job *job, struct 
             match(finder, fence->inode, matching);
         if (locker && locker->is_opaque)
             finder__reach(walk, locker);
-        if (finder__needs_descriptors(fence))
-            reach_sharers(job, matching, walk);
-        else if (next_of(matching, locker_id, NULL))
-            finder__reach(walk, locker);
+        if (!finder__needs_descriptors(fence))
+            finder__reach(walk, next_of(matching, locker_id, NULL) ? locker : NULL);
+        else if (!reach_sharers(job, matching, walk))
+            return false;
         return !matching->is_unsteady && !matching->is_split;
     default:
         return true; /* a later version may know more kinds */

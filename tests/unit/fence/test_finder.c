@@ -554,6 +554,25 @@ static void test_scenes(void)
     tap_ok(is_fenced(greedy_user), "a waiter with more descriptors than the limit hides no holder");
 }
 
+/* The other file is opened after the rows for the first round were read. */
+static bool is_killed_beside_newcomer(void (*scene)(void))
+{
+    set_scene(scene);
+    place.file_count = 1;
+    jobs[0].verdict = FENCE_KILL;
+    run_round();
+    place.file_count = ROWS;
+    return ask(0, FENCE_KILL) == FINDER_KILLED && job_is('-');
+}
+
+static void test_newcomers(void)
+{
+    tap_ok(is_killed_beside_newcomer(ended_holder),
+           "a process that opens the file during the search is not taken for the holder");
+    tap_ok(is_killed_beside_newcomer(daemon_and_poller),
+           "a process that opens the file during the search hides no holder");
+}
+
 static void nested_locks(void)
 {
     CHILD('A', takes(HOLDER); CHILD('B', takes(OTHER)));
@@ -835,6 +854,7 @@ int main(void)
     shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     finder = finder_new();
     test_scenes();
+    test_newcomers();
     test_two_jobs();
     test_changes();
     test_signals();
