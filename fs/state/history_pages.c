@@ -207,7 +207,10 @@ static bool decode(struct span bytes, struct history_event *ret_event)
         return false;
     memcpy(head, bytes.data, sizeof *head);
     if (head->bytes > bytes.len || !head->type || head->type >= EVENT_TYPES ||
-        head->mode >= HISTORY_MODES || (head->cause && !event_cause_name(head->cause)))
+        head->mode >= HISTORY_MODES)
+        return false;
+    /* The cause of a kill is whatever its node has reported. */
+    if (head->type != EVENT_KILLED && head->cause && !event_cause_name(head->cause))
         return false;
     size_t at = sizeof *head;
     while (at + HISTORY_TEXT_HEAD_BYTES <= head->bytes) {

@@ -180,6 +180,7 @@ void scene_open(struct scene *scene, const char *only)
                                            .member.invitation = 1,
                                            .member.identity = SCENE_LEARNER});
     assert(lock_table_is_learner(table_of(scene), SCENE_LEARNER));
+    nodes_set(nodes, SCENE_LEADER, ".lockfs", "settings", "fence all");
     make_claims(scene);
     nodes_end_loans(nodes);
     scene->forger.table = table_of(scene);
