@@ -357,6 +357,19 @@ static void test_break(void (*event)(void), const char *what)
            "with %s, the lockfile goes after the report", what);
 }
 
+static void test_break_before_fence(void)
+{
+    begin_with("fence all", 60 * NODES_TTL_MS);
+    nodes_run(nodes, LIFETIME_MS);
+    nodes_hold(nodes, N, A, NODES_RENEW);
+    make("");
+    const bool is_postponed = !fence()->id;
+    ask_break(A, NODE_OP_IOC_FORCE);
+    settle();
+    tap_ok(is_postponed && exists() && verdict() == FENCE_KILL,
+           "a break waits for the kill also if the fence was postponed");
+}
+
 static void test_break_of_silent(bool is_dead)
 {
     begin_signed();
@@ -463,6 +476,7 @@ int main(void)
     test_many_changes();
     test_break(restart, "a restart");
     test_break(take_over, "a takeover");
+    test_break_before_fence();
     test_break_of_silent(false);
     test_break_of_silent(true);
     test_drain(false);

@@ -157,6 +157,29 @@ static void test_outage(uint32_t voters, bool leader_freezes, uint32_t ttl_ms, u
     nodes_close(nodes);
 }
 
+static void test_frozen_only_voter(uint32_t learners)
+{
+    struct nodes *nodes = nodes_open(1, learners, NODES_TTL_MS);
+    struct nodes_file lockfile;
+    uint64_t token;
+    nodes_lead(nodes, A);
+    nodes_set(nodes, A, ".lockfs", "settings", "fence on");
+    nodes_mkdir(nodes, A, "l");
+    nodes_mkdir(nodes, A, "d");
+    nodes_set(nodes, A, "d", ".release", "never");
+    nodes_claim(nodes, A, "d", "j.lock", HOLDER, &lockfile);
+    nodes_claim(nodes, A, "l", "f", HOLDER, &held);
+    nodes_stop(nodes, A);
+    nodes_run(nodes, 40000);
+    nodes_continue(nodes, A);
+    nodes_run(nodes, NODES_TTL_MS);
+    tap_ok(!nodes_token(nodes, &held, &token) &&
+               lock_table_held_by(node_table(nodes_at(nodes, A)->node), A).lockfiles,
+           "the only voter keeps its claim and its lockfile after a stall, with %u learners",
+           learners);
+    nodes_close(nodes);
+}
+
 /* Overdue claims */
 
 /* N has a shared claim on an ordinary file, and is cut off. */
@@ -288,6 +311,8 @@ int main(void)
     test_outage(3, true, NODES_TTL_MS, 40000);
     test_outage(1, true, NODES_TTL_MS, 12000);
     test_outage(1, true, SHORT_TTL_MS, 1500);
+    test_frozen_only_voter(0);
+    test_frozen_only_voter(1);
     test_ends();
     test_first_try(A, CLAIM_FLOCK, false);
     test_first_try(B, CLAIM_FLOCK, false);
