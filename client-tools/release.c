@@ -130,6 +130,8 @@ static int tell_error(const struct breaking *breaking, int error)
              options->path);
     else if (error == -ENODATA && breaking->advice != NULL)
         tell("%s: nothing is held, and %s", options->path, breaking->advice);
+    else if (error == -EBUSY)
+        tell("%s: a lockfile in it is held; break that first", options->path);
     else if (error == -EPERM && options->dead)
         tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
     else

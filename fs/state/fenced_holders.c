@@ -94,9 +94,10 @@ enum holder_fate lock_table_get_fenced(const struct lock_table *table, uint64_t 
         memcpy(ret_holder->processes, holder->processes, sizeof holder->processes);
     if (holder->state == HOLDER_LOST)
         return FATE_LOST;
-    if (!lock_table__may_holder_live(table, slot) || !lock_table__is_fenced(table, holder->dentry))
+    if (!lock_table__is_fenced(table, holder->dentry))
         return FATE_FREE;
-    /* A machine that has joined again cannot renew the lockfiles of the member that it was. */
+    /* A machine cannot renew its lockfiles after its removal, or after a clone has begun a session.
+     */
     return name->lockfile.session == lock_table__session(table, node) ? FATE_HOLDS : FATE_LOST;
 }
 

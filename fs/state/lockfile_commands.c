@@ -22,8 +22,11 @@ static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_c
 {
     const struct inode *inode = inode_of_dentry(applying->table, slot);
     announce_loss(applying, slot, cause, (struct span){NULL, 0});
-    while (inode->dentries.head)
-        lock_table__withdraw_name(applying, inode->dentries.head);
+    for (uint32_t in; (in = inode->dentries.head);) {
+        if (is_revoked_lockfile(applying->table, in))
+            announce_loss(applying, in, cause, (struct span){NULL, 0});
+        lock_table__withdraw_name(applying, in);
+    }
     lock_table__withdraw_name(applying, slot);
 }
 
@@ -114,11 +117,18 @@ static bool is_in_use(const struct lock_table *table, const struct inode *inode)
     return slot || is_locked(table, inode);
 }
 
+/* A directory outlasts the lease of each fenced lockfile in it. */
 static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
 {
-    return is_in_use(table, inode_of_dentry(table, slot)) && !is_revoked_lockfile(table, slot)
-               ? UINT32_MAX
-               : lock_table__lockfile_lifetime_ms(table, slot);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (is_in_use(table, inode) && !is_revoked_lockfile(table, slot))
+        return UINT32_MAX;
+    uint32_t ms = lock_table__lockfile_lifetime_ms(table, slot);
+    for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next) {
+        const uint32_t inner_ms = holder_at(table, dentry_at(table, in)->holder)->fence.lifetime_ms;
+        ms = inner_ms > ms ? inner_ms : ms;
+    }
+    return ms;
 }
 
 bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey)
@@ -161,6 +171,51 @@ int lock_table__expire_lockfiles(struct applying *applying)
     return 0;
 }
 
+/* A machine that has been removed from the cluster may still run. One that has rebooted does not.
+ */
+static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
+{
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    return lock_table__is_fenced(table, slot) &&
+           (lock_table__may_holder_live(table, holder) ||
+            !lock_table__session(table, holder_at(table, holder)->node));
+}
+
+static bool has_living_holder(const struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *name = dentry_at(table, slot);
+    return name->lockfile.session && holder_at(table, name->holder)->state == HOLDER_LIVES;
+}
+
+/* Whether a lockfile is a directory with a name that passes the test. */
+static bool contains(const struct lock_table *table, uint32_t slot,
+                     bool (*test)(const struct lock_table *, uint32_t))
+{
+    uint32_t in =
+        dentry_at(table, slot)->lockfile.session ? inode_of_dentry(table, slot)->dentries.head : 0;
+    while (in && !test(table, in))
+        in = dentry_at(table, in)->siblings.next;
+    return in;
+}
+
+/* The lockfiles in a revoked directory go with it, so their jobs must end too. */
+static void revoke_contents(struct lock_table *table, uint32_t slot)
+{
+    const uint32_t breaker = holder_at(table, dentry_at(table, slot)->holder)->fence.breaker;
+    for (uint32_t in = inode_of_dentry(table, slot)->dentries.head; in;
+         in = dentry_at(table, in)->siblings.next)
+        if (has_job_to_stop(table, in) && !is_revoked_lockfile(table, in))
+            lock_table__set_revoked(table, dentry_at(table, in)->holder, true, breaker);
+}
+
+bool lock_table_is_end_early(const struct lock_table *table, const struct holder_end *end)
+{
+    const uint32_t name = holder_at(table, lock_table__holder(table, end->id))->dentry;
+    if (is_revoked_lockfile(table, name))
+        return contains(table, name, is_revoked_lockfile);
+    return end->how == ENDING_KILLED && contains(table, name, has_living_holder);
+}
+
 void lock_table__holder_ended(struct applying *applying)
 {
     struct lock_table *table = applying->table;
@@ -169,6 +224,10 @@ void lock_table__holder_ended(struct applying *applying)
     struct holder *holder = holder_at(table, slot);
     const uint32_t name = holder->dentry;
     if (!slot || holder->node != applying->command->node)
+        return;
+    if (is_revoked_lockfile(table, name))
+        revoke_contents(table, name);
+    if (lock_table_is_end_early(table, &applying->command->holder_end))
         return;
     if (is_revoked_lockfile(table, name)) {
         end_lockfile(applying, name, CAUSE_FORCED);
@@ -183,16 +242,6 @@ void lock_table__holder_ended(struct applying *applying)
     }
 }
 
-/* A machine that has been removed from the cluster may still run. One that has rebooted does not.
- */
-static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
-{
-    const uint32_t holder = dentry_at(table, slot)->holder;
-    return lock_table__is_fenced(table, slot) &&
-           (lock_table__may_holder_live(table, holder) ||
-            !lock_table__session(table, holder_at(table, holder)->node));
-}
-
 static void revoke(struct applying *applying, uint32_t slot)
 {
     char path[LIMIT_PATH_BYTES];
@@ -201,6 +250,7 @@ static void revoke(struct applying *applying, uint32_t slot)
     effect.type = EFFECT_REVOKED;
     applying->sink(applying->context, &effect);
     lock_table__set_revoked(table, dentry_at(table, slot)->holder, true, applying->command->uid);
+    revoke_contents(table, slot);
 }
 
 int lock_table__break_lockfile(struct applying *applying)
@@ -214,6 +264,8 @@ int lock_table__break_lockfile(struct applying *applying)
     if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
         !lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account))
         return -EPERM;
+    if (!has_job_to_stop(table, slot) && contains(table, slot, has_job_to_stop))
+        return -EBUSY;
     if (!has_job_to_stop(table, slot) ||
         (command->file.is_dead && is_revoked_lockfile(table, slot)))
         end_lockfile(applying, slot, CAUSE_FORCED);

@@ -414,6 +414,85 @@ static void test_revocation(void)
     tap_equal(root_find("job.lock"), inode, "a revoked lockfile stays if it has been locked since");
 }
 
+static struct holder_view holder_of(const char *path)
+{
+    struct holder_view holder = {.id = 0};
+    lock_table_get_holder_of(root.bench->table, (uint64_t)root_find(path), &holder);
+    return holder;
+}
+
+static void report_as(const char *path, enum holder_ending how)
+{
+    root_submit(
+        (struct command){.type = COMMAND_HOLDER_ENDED, .holder_end = {holder_of(path).id, how}});
+}
+
+static enum holder_fate fate_of(uint64_t key)
+{
+    struct fenced_holder fenced;
+    return lock_table_get_fenced(root.bench->table, 1, key, &fenced);
+}
+
+static const char outer[] = "files/d.lock", inner[] = "files/d.lock/b.pid";
+
+/* Returns the key of the inner lockfile, which has another holder and was made under `ttl_ms`. */
+static uint64_t begin_nested(uint32_t ttl_ms)
+{
+    begin_fenced();
+    root_mkdir(outer);
+    make("files/d.lock/pid", "7");
+    be(1, 8);
+    root_submit((struct command){.type = COMMAND_SET_TTL, .cluster.ttl_ms = ttl_ms});
+    make(inner, "8");
+    root_submit((struct command){.type = COMMAND_SET_TTL, .cluster.ttl_ms = ROOT_TTL_MS});
+    return holder_of(inner).fence_key;
+}
+
+static void test_nested(void)
+{
+    uint64_t key = begin_nested(ROOT_TTL_MS);
+    report_as(outer, ENDING_KILLED);
+    tap_equal(fate_of(key), FATE_HOLDS, "a killed job's directory stays for a living holder in it");
+    report_as(inner, ENDING_EXITED);
+    report_as(outer, ENDING_KILLED);
+    tap_ok(!root_find(outer), "that directory goes after the end of both holders");
+
+    begin_nested(ROOT_TTL_MS);
+    root_break(outer);
+    report_as(outer, ENDING_STOPPED);
+    tap_ok(holder_of(inner).is_revoked, "the break of a directory waits for each job in it");
+    report_as(inner, ENDING_STOPPED);
+    report_as(outer, ENDING_STOPPED);
+    tap_ok(!root_find(outer), "that break ends when both jobs are killed");
+
+    key = begin_nested(ROOT_TTL_MS);
+    root_break(outer);
+    root_submit((struct command){.type = COMMAND_FILE_BREAK,
+                                 .lock = (uint64_t)root_find("files"),
+                                 .inode = (uint64_t)root_find(outer),
+                                 .file.is_dead = true});
+    tap_equal(fate_of(key), FATE_LOST, "--dead makes losers of the holders in a directory");
+
+    begin_nested(ROOT_TTL_MS);
+    report_as(outer, ENDING_EXITED);
+    tap_equal(root_break(outer), -EBUSY,
+              "a stale directory is not broken around a fenced lockfile");
+
+    key = begin_nested(2 * ROOT_TTL_MS);
+    root_expire(1, LIFETIME_MS);
+    tap_equal(fate_of(key), FATE_HOLDS, "a directory does not expire before a lockfile in it");
+}
+
+static void test_removed_member(void)
+{
+    begin_fenced();
+    root_submit((struct command){.type = COMMAND_MEMBER, .member = {.id = 1, .identity = 1}});
+    make("job.lock", "7");
+    root_submit((struct command){.type = COMMAND_LEFT, .member.id = 1});
+    tap_equal(fate_of(holder_of("job.lock").fence_key), FATE_LOST,
+              "a holder is lost if its node can no longer renew the lockfile");
+}
+
 static void test_room_aside(void)
 {
     begin();
@@ -456,6 +535,8 @@ int main(void)
     test_limit();
     test_fenced_losers_stay();
     test_revocation();
+    test_nested();
+    test_removed_member();
     test_room_aside();
     tap_equal(root_wrong_snapshots, 0, "a snapshot after any of the commands gives the same table");
     root_end();
