@@ -90,6 +90,8 @@ void node_add_lock_loser(struct node *node, const struct lock_loser *loser);
 /* The same for a FENCE_LOCKFILE of the last daemon of this boot. START publishes it with its old
  * id, in any row. It is compared with the lock table before the first NODE_ACTION_FENCE_LEASE. */
 void node_add_fence(struct node *node, const struct fence *fence);
+/* The same for a process that the fencer has killed, whose lockfiles may be yet to go. */
+void node_add_killed(struct node *node, struct process_id process);
 
 /* Bytes of the log that must stay free for releasing what is held and requested. */
 uint64_t node_log_reserve(const struct node *node);

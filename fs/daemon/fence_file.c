@@ -13,13 +13,14 @@
 
 #define FILE_NAME "fences"
 
-/* The fences follow, and then the open files. */
+/* The killed processes follow, then the fences, and then the open files. */
 struct header {
     uint64_t place; /* see place_of() */
     uint64_t table;
     uint64_t device;
     int64_t heard_ms;
     uint64_t is_alone;
+    uint64_t killed;
     uint32_t fences;
     uint32_t files;
 };
@@ -47,9 +48,33 @@ static FILE *open_file(int directory, int flags, const char *mode)
     return file;
 }
 
+static void add_killed(struct killed_list *list, struct process_id process)
+{
+    if (list->count < LIMIT_FENCE_MEMORIES)
+        list->processes[list->count++] = process;
+}
+
+void fence_file_list_killed(const struct fence_table *table, const struct killed_list *earlier,
+                            struct killed_list *ret_list)
+{
+    struct fence_report last;
+
+    ret_list->count = 0;
+    for (uint32_t row = 1; row < table->rows_end; row++) {
+        if (!fence_table_get_outcome(table, row, &last) || last.outcome != FENCE_KILLED)
+            continue;
+        for (uint32_t i = 0; i < last.named && i < LIMIT_FENCE_NAMED; i++)
+            add_killed(ret_list,
+                       (struct process_id){last.processes[i].pid, last.processes[i].start});
+    }
+    for (uint32_t i = 0; i < earlier->count; i++)
+        add_killed(ret_list, earlier->processes[i]);
+}
+
 /* The header is erased first and written last. So a daemon that is killed while its disk hangs
  * leaves no fences that have ended long before. */
-static bool write_table(FILE *file, uint64_t place, const struct fence_table *table)
+static bool write_table(FILE *file, uint64_t place, const struct fence_table *table,
+                        const struct killed_list *killed)
 {
     struct header header = {0};
     struct fence fence;
@@ -62,6 +87,7 @@ static bool write_table(FILE *file, uint64_t place, const struct fence_table *ta
                              .device = table->device,
                              .heard_ms = table->heard_ms,
                              .is_alone = table->alone_ms != 0};
+    header.killed = fwrite(killed->processes, sizeof *killed->processes, killed->count, file);
     for (uint32_t row = 1; row < table->rows_end; row++)
         if (fence_table_get_live(table, row, &fence))
             header.fences += (uint32_t)fwrite(&fence, sizeof fence, 1, file);
@@ -72,10 +98,11 @@ static bool write_table(FILE *file, uint64_t place, const struct fence_table *ta
            pwrite(fileno(file), &header, sizeof header, 0) == sizeof header;
 }
 
-int fence_file_save(int directory, const struct fence_table *table)
+int fence_file_save(int directory, const struct fence_table *table,
+                    const struct killed_list *killed)
 {
     FILE *file = open_file(directory, O_WRONLY | O_CREAT, "w");
-    const int error = file && write_table(file, place_of(directory), table) ? 0 : -errno;
+    const int error = file && write_table(file, place_of(directory), table, killed) ? 0 : -errno;
 
     if (file)
         fclose(file);
@@ -89,9 +116,10 @@ static FILE *read_header(int directory, struct header *ret_header)
 {
     FILE *file = open_file(directory, O_RDONLY, "r");
 
-    if (!file || (fread(ret_header, sizeof *ret_header, 1, file) == 1 &&
-                  ret_header->place == place_of(directory) &&
-                  ret_header->fences < FENCE_TABLE_ROWS && ret_header->files < FENCE_TABLE_ROWS))
+    if (!file ||
+        (fread(ret_header, sizeof *ret_header, 1, file) == 1 &&
+         ret_header->place == place_of(directory) && ret_header->killed <= LIMIT_FENCE_MEMORIES &&
+         ret_header->fences < FENCE_TABLE_ROWS && ret_header->files < FENCE_TABLE_ROWS))
         return file;
     fclose(file);
     return NULL;
@@ -130,6 +158,7 @@ void fence_file_load(int directory, struct fence_table *table)
     table->device = header.device;
     table->heard_ms = header.heard_ms;
     table->alone_ms = header.is_alone ? header.heard_ms : 0;
+    fseek(file, (long)(header.killed * sizeof(struct process_id)), SEEK_CUR);
     for (uint32_t row = 1; row <= header.fences && fread(&fence, sizeof fence, 1, file); row++)
         fence_table_put(table, row, &fence);
     for (uint32_t row = 1; row <= header.files && fread(&open, sizeof open, 1, file); row++)
@@ -137,6 +166,19 @@ void fence_file_load(int directory, struct fence_table *table)
     fclose(file);
     if (fence_table_has_live_claims(table))
         process_list_open_files(drop_claims_if_reused, table);
+}
+
+void fence_file_load_killed(int directory, struct killed_list *ret_list)
+{
+    struct header header;
+    FILE *file = read_header(directory, &header);
+
+    ret_list->count = 0;
+    if (!file)
+        return;
+    ret_list->count =
+        (uint32_t)fread(ret_list->processes, sizeof *ret_list->processes, header.killed, file);
+    fclose(file);
 }
 
 bool fence_file_is_superseded(const struct fence_table *table)

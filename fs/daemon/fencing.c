@@ -40,6 +40,7 @@ struct fencing {
     bool is_saving;
     int save_error;
     bool has_warned;
+    struct killed_list killed_earlier; /* as the file had them when this server started */
 };
 
 /* The file */
@@ -47,7 +48,10 @@ struct fencing {
 static void save(void *context)
 {
     struct fencing *self = context;
-    self->save_error = fence_file_save(self->directory, self->watch.table);
+    struct killed_list killed;
+
+    fence_file_list_killed(self->watch.table, &self->killed_earlier, &killed);
+    self->save_error = fence_file_save(self->directory, self->watch.table, &killed);
 }
 
 static void on_saved(void *context)
@@ -109,6 +113,8 @@ static void deliver(struct fencing *self)
             continue;
         if (!fence_table_get(table, row, &fence) || fence.id != report.fence.id)
             report.row = 0;
+        if (report.outcome == FENCE_KILLED)
+            want_save(self);
         if (self->handler(self->context, &report))
             table->rows[row].delivered_version = version;
         else
@@ -249,6 +255,7 @@ struct fencing *fencing_open(uv_loop_t *loop, const struct config *config, int d
                                        : strerror(-error));
         return NULL;
     }
+    fence_file_load_killed(directory, &self.killed_earlier);
     uv_timer_init(loop, &self.timer);
     self.timer.data = &self;
     return &self;
@@ -276,6 +283,7 @@ void fencing_end_last_mount(struct fencing *self)
 
 void fencing_pass_lockfiles(struct fencing *self, struct node *node)
 {
+    struct killed_list killed;
     struct fence fence;
 
     if (!self)
@@ -284,6 +292,9 @@ void fencing_pass_lockfiles(struct fencing *self, struct node *node)
     for (uint32_t row = 1; row < table->rows_end; row++)
         if (fence_table_get_live(table, row, &fence) && fence.kind == FENCE_LOCKFILE)
             node_add_fence(node, &fence);
+    fence_file_list_killed(table, &self->killed_earlier, &killed);
+    while (killed.count)
+        node_add_killed(node, killed.processes[--killed.count]);
     fence_table_begin_rebuild(table);
 }
 

@@ -14,6 +14,8 @@ void requests_note_ttls(struct requests *requests);
 void requests_end_lockfile_jobs(struct requests *requests);
 /* Counts up to `most` of the fenced lockfiles for which a drain waits. */
 uint32_t requests_count_lockfile_jobs(const struct requests *requests, uint32_t most);
+/* See node_add_killed(). */
+void requests_add_killed(struct requests *requests, struct process_id process);
 /* Handles NODE_EVENT_FENCED. */
 void requests_fenced(struct requests *requests, const struct fence_report *report);
 /* Keeps a report for the history, also if its fence has left the table. */

@@ -126,12 +126,17 @@ static bool is_kept_open(const struct requests *requests, const struct holder_vi
                                              inode_lock_name(holder->lock_number, name));
 }
 
+void requests_add_killed(struct requests *requests, struct process_id process)
+{
+    recent_put(&requests->pending->killed_processes, process_hash(process.pid, process.start));
+}
+
 void requests__note_killed(struct requests *requests, const struct fence_report *report)
 {
     struct pending_part *pending = requests->pending;
     for (uint32_t i = 0; i < report->named && i < LIMIT_FENCE_NAMED; i++)
-        recent_put(&pending->killed_processes,
-                   process_hash(report->processes[i].pid, report->processes[i].start));
+        requests_add_killed(
+            requests, (struct process_id){report->processes[i].pid, report->processes[i].start});
     if (report->count)
         pending->exits_due_ms = requests->step->now_ms + LIMIT_FENCE_EXIT_MS;
     pending->holder_watches.report_ms = 0;
@@ -190,6 +195,7 @@ static void report_ends(struct requests *requests)
         struct command report = {.type = COMMAND_HOLDER_ENDED,
                                  .holder_end = {holder.id, ending_of(requests, &holder)}};
         if (may_report(requests, &holder, report.holder_end.how) &&
+            !lock_table_is_end_early(requests->table, &report.holder_end) &&
             !requests__propose(requests, &report, false))
             watches->report_seq = report.seq;
     }

@@ -65,6 +65,18 @@ def check_stop(node, other):
     t.ok(f.become("ended", job) and not exists(other, job.name), "a stop kills the job, and frees its lockfile")
 
 
+def check_stop_without_majority(cluster, stopped, node):
+    jobs = [f.Job(node, "files/last.lock", f.LOCKFILE),
+            f.Job(node, "files/last", "exec 9>$F; flock 9; mkdir $F.lck; $WORK; true")]
+    for each in (stopped, node):
+        each.process.send_signal(signal.SIGTERM)
+        each.wait()
+    t.ok(f.become("ended", *jobs), "a stop without a majority kills the jobs")
+    cluster.start(stopped, node)
+    t.ok(t.comes_true(lambda: not exists(node, "files/last.lock") and not exists(node, "files/last.lck")),
+         "the next daemon frees the lockfiles of those jobs")
+
+
 def test():
     cluster = f.cluster("--drain-timeout", "0.5", *c.QUICK[2:])
     other = cluster.leader()
@@ -73,6 +85,7 @@ def test():
     check_presumed(node, other)
     check_silent(cluster, node, other)
     check_stop(node, other)
+    check_stop_without_majority(cluster, cluster.others(other)[1], other)
 
 
 t.main(test)
