@@ -455,7 +455,7 @@ static void test_nested(void)
     tap_equal(fate_of(key), FATE_HOLDS, "a killed job's directory stays for a living holder in it");
     report_as(inner, ENDING_EXITED);
     report_as(outer, ENDING_KILLED);
-    tap_ok(!root_find(outer), "that directory goes after the end of both holders");
+    tap_ok(!root_find(outer), "a killed job's directory goes after the end of both holders");
 
     begin_nested(ROOT_TTL_MS);
     root_break(outer);
@@ -463,7 +463,7 @@ static void test_nested(void)
     tap_ok(holder_of(inner).is_revoked, "the break of a directory waits for each job in it");
     report_as(inner, ENDING_STOPPED);
     report_as(outer, ENDING_STOPPED);
-    tap_ok(!root_find(outer), "that break ends when both jobs are killed");
+    tap_ok(!root_find(outer), "the break of a directory ends when both jobs are killed");
 
     key = begin_nested(ROOT_TTL_MS);
     root_break(outer);

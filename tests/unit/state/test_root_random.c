@@ -166,7 +166,8 @@ static void report_end(void)
     for (uint64_t skip = 1 + random_below(3); skip > 0; skip--)
         id = lock_table_next_holder(root.bench->table, id);
     lock_table_get_holder(root.bench->table, id, &holder);
-    root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
+    const enum holder_ending how = (enum holder_ending)random_below(ENDING_STOPPED + 1);
+    root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end = {id, how}});
     seen.ends_reported += holder.node == root.node;
     seen.without_lockfile += holder.node == root.node && !holder.has_lockfile;
 }
@@ -183,9 +184,11 @@ static void draw_verdict(void)
 static bool holders_are_freed(void)
 {
     root.user = 0;
-    for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
-        for (root.node = 1; root.node <= ROOT_NODES; root.node++)
-            root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
+    /* A revoked directory waits for the lockfiles in it. */
+    for (int round = 0; round < 2; round++)
+        for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
+            for (root.node = 1; root.node <= ROOT_NODES; root.node++)
+                root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
     root.node = 1;
     struct lockfile_view lockfile = {.id = 0};
     uint64_t ended = 0;
@@ -256,6 +259,8 @@ static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest
     limits.files = 8 + (uint32_t)random_below(16);
     limits.idle_files = 1 + (uint32_t)random_below(3);
     root_begin(&limits);
+    root_submit((struct command){.type = COMMAND_SET_FENCE,
+                                 .cluster.fence = (enum fence_mode)random_below(FENCE_ALL + 1)});
     root.skips_snapshots = skips_snapshots;
     memset(descriptors, 0, sizeof descriptors);
     memset(earlier, 0, sizeof earlier);
