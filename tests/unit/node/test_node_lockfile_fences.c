@@ -241,24 +241,26 @@ static void test_outage(void)
 }
 
 /* A script that fails at its touch would end, and leave its children working. */
-static void test_touch_in_outage(bool is_stalled, bool ends)
+static void test_touch_in_outage(bool has_loan, bool ends)
 {
     begin_signed();
     const struct node_request touch = {.op = NODE_OP_SETATTR,
                                        .inode = file.inode,
                                        .setattr.valid = NODE_SET_TIMES | NODE_SET_MTIME};
+    settle();
+    call_as("job", (struct node_request){.op = NODE_OP_GETATTR, .inode = file.inode});
     for (uint32_t at = A; at <= N; at++)
         nodes_cut(nodes, at);
-    nodes_run(nodes, NODES_ELECTION_MS);
-    if (is_stalled)
-        create_in(directory, "other");
+    if (!has_loan)
+        nodes_run(nodes, NODES_TTL_MS * 2 / 3);
     const uint32_t slot = nodes_ask(nodes, N, touch, HOLDER);
     tap_equal(nodes_wait(nodes, N, slot, 40000), -EINPROGRESS,
               "a touch of a fenced lockfile waits beyond the pause");
     for (uint32_t at = A; ends && at <= N; at++)
         nodes_heal(nodes, at);
-    tap_equal(nodes_wait(nodes, N, slot, LIMIT_LOCKFILE_WAIT_MS - 40000), ends ? 0 : -ETIMEDOUT,
-              "the touch %s", ends ? "succeeds after the outage" : "fails at the limit");
+    tap_equal(nodes_wait(nodes, N, slot, LIMIT_LOCKFILE_WAIT_MS + NODES_OP_TIMEOUT_MS - 40000),
+              ends ? 0 : -ETIMEDOUT, "the touch %s",
+              ends ? "succeeds after the outage" : "fails at the limit");
 }
 
 static void test_removals(void)
@@ -466,9 +468,9 @@ int main(void)
     test_cut(restart, "a restart");
     test_cut(take_over, "a takeover");
     test_outage();
-    for (int is_stalled = 0; is_stalled < 2; is_stalled++) {
-        test_touch_in_outage(is_stalled, true);
-        test_touch_in_outage(is_stalled, false);
+    for (int has_loan = 0; has_loan < 2; has_loan++) {
+        test_touch_in_outage(has_loan, true);
+        test_touch_in_outage(has_loan, false);
     }
     test_removals();
     test_untold_signature();
