@@ -50,7 +50,7 @@ def healthy(node):
         code, said = doctor(node)
         # The disk of the test may really be slow, or be that of a container.
         others = re.findall(r"^(?!disk)\w+ +(\w+)", said, re.M)
-        return others == ["ok"] * 6 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
+        return others == ["ok"] * 7 and (code == 0 or re.search(r"^disk +(warning|FAULT)", said, re.M))
     t.ok(t.comes_true(is_quiet), "on %s of a healthy cluster all is ok, with status 0" % node.name)
     node.init.run("umount", "/sys/class")
 
