@@ -114,6 +114,7 @@ struct search {
     struct rows *holders;
     size_t last_holder; /* the daemon's lines come in the order of the holders */
     bool sees_processes;
+    bool daemon_is_root, daemon_lacks_kill;
     struct finder_job *jobs;
     size_t job_count;
     struct fence_open_file *files;
@@ -133,6 +134,7 @@ static void take_line(struct search *search, const struct fields *line)
         if (!describes(line, &search->holders->rows[i]))
             continue;
         set_reason(search->holders->rows[i].forecast, fields_text(line, "why", "container"));
+        search->daemon_is_root |= fields_has(line, "daemon", "0");
         fence.id = search->last_holder = i + 1;
         if (fence.kind != 0 && search->sees_processes)
             search->jobs[search->job_count++] =
@@ -166,7 +168,7 @@ static void find_jobs(const struct place *place, const struct search *search)
         statx(AT_FDCWD, place->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
         const struct finder_mount mount = {
             makedev(directory.stx_dev_major, directory.stx_dev_minor), search->files,
-            search->file_count};
+            search->file_count, search->daemon_is_root && search->daemon_lacks_kill};
         for (size_t i = 0; i < search->job_count; i++) {
             const struct finder_job *job = &search->jobs[i];
             for (int wait_ms = 0; job->state == FINDER_WORKING && wait_ms >= 0;) {
@@ -185,12 +187,14 @@ void forecast_make(const struct place *place, char *fences, const char *status,
     struct own_node own;
     struct fields line;
     char node[sizeof own.name];
+    char fencer[128];
     size_t lines = 1;
 
     if (fences == NULL || holders->count == 0)
         return;
     own_node_init(&own, status);
     status_value(status, "node", node, sizeof node);
+    status_value(status, "fencer", fencer, sizeof fencer);
     const bool is_off = strstr(fences, " setting=off") != NULL;
     for (size_t i = 0; i < holders->count; i++) {
         struct row *row = &holders->rows[i];
@@ -206,6 +210,7 @@ void forecast_make(const struct place *place, char *fences, const char *status,
         lines += *c == '\n';
     struct search search = {.holders = holders,
                             .sees_processes = own.name[0] != '\0' && process_correct_start_times(),
+                            .daemon_lacks_kill = strstr(fencer, "CAP_KILL") != NULL,
                             .jobs = calloc(holders->count, sizeof *search.jobs),
                             .files = calloc(lines, sizeof *search.files)};
     while (fences != NULL && search.jobs != NULL && search.files != NULL)

@@ -202,7 +202,9 @@ static enum hold extend(struct finder *finder, struct job *job, struct walk *wal
                   : !entry->read_round || proc_has_ended(&entry->stat))
             continue;
         enum finder_spared why = why_spared(&shown->fence, entry);
-        if (!why && stops && kill((pid_t)entry->pid, 0) != 0 && errno == EPERM)
+        if (!why &&
+            (stops ? kill((pid_t)entry->pid, 0) != 0 && errno == EPERM
+                   : finder->signals_only_root && entry->status.real && entry->status.saved))
             why = SPARED_RIGHTS;
         if (why <= SPARED_RIGHTS)
             reach_relatives(entry, !why, walk);
@@ -412,6 +414,7 @@ int finder_round(struct finder *finder, const struct finder_mount *mount, struct
 {
     finder->round++;
     finder->device = mount->device;
+    finder->signals_only_root = mount->signals_only_root;
     finder->is_behind = false;
     const bool searches = take_verdicts(finder, jobs, count);
     complete_stops(finder);

@@ -16,6 +16,7 @@ struct finder_mount {
     uint64_t device;                     /* its st_dev */
     const struct fence_open_file *files; /* free rows are allowed */
     size_t file_count;
+    bool signals_only_root; /* for a forecast: its daemon is root, but lacks CAP_KILL */
 };
 
 enum finder_state {

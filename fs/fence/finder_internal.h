@@ -90,6 +90,7 @@ enum { FINDER_BUCKETS = 8192 };
 struct finder {
     uint64_t round, walks;
     uint64_t device;
+    bool signals_only_root;
     bool has_ptrace, has_kcmp;
     struct entry *entries;
     struct entry *buckets[FINDER_BUCKETS];

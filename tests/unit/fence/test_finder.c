@@ -482,7 +482,7 @@ static void set_scene(void (*scene)(void))
         continue;
     memset(shared, 0, sizeof *shared);
     must(stat(path, &file) == 0 && proc_read_stat(1, &first) == 0);
-    place = (struct finder_mount){file.st_dev, shared->files, ROWS};
+    place = (struct finder_mount){file.st_dev, shared->files, ROWS, false};
     shared->ids['1'] = (struct process_id){1, first.process.start};
     shared->fence = (struct fence){.kind = FENCE_OPEN_FILE, .inode = file.st_ino};
     BRIEFLY(CHILD('s', setsid(); scene()));
