@@ -13,6 +13,10 @@ DAEMON = ("podman run -d --name lockfsd --privileged --pid=host --network=host -
 VOLUME = "-v /run/lockfs:/run/lockfs:ro,rslave"
 LOCKS = "/run/lockfs/locks"
 TOKEN = "podman exec -u 1000 app lockfs run -n --any-owner %s/x -- sh -c 'echo $LOCKFS_TOKEN'" % LOCKS
+BREAK = "podman exec lockfsd lockfs break "
+IS_KILLED = "timeout 30 podman wait fenced | grep -x 137"
+# The static lockfs of the image, in the host's pid namespace.
+DOCTOR = "(podman run --rm --pid=host %s app lockfs doctor %s || true) | tee /dev/stderr | grep -E %%s" % (VOLUME, LOCKS)
 
 
 def start_application(machine):
@@ -34,6 +38,15 @@ def hold(machine):
     machine.must("podman exec -d app sh -c 'rm -f /status; lockfs run --any-owner %s/x -- sh -c \"touch /held; sleep inf\"; "
                  "echo $? >/status'" % LOCKS)
     machine.soon("podman exec app rm /held", "a container of %s holds the lock" % machine.name)
+
+
+def start_job(machine, name, forecast="flock.*sleep"):
+    """The job is an ordinary user's, in a container of its own."""
+    lock = "%s/%s" % (LOCKS, name)
+    machine.must("podman run -d --replace --name %s -u 1001 %s %s flock %s sleep inf" % (name, VOLUME, i.BASE, lock))
+    machine.soon("podman exec lockfsd lockfs status %s | grep 'would stop %s'" % (lock, forecast),
+                 "status in the image says that fencing would stop " + forecast)
+    return lock
 
 
 def check_empty_image(machine):
@@ -72,7 +85,13 @@ def test():
     second.must(DAEMON % ("-e LOCKFS_INVITATION", "--drain-timeout 1"))
     tokens.append(second.soon(TOKEN, "a second machine joins by an invitation in the environment"))
 
+    second.check(DOCTOR % "'fence +ok +fencing is on'", "the doctor says that fencing works with --pid=host")
+    second.must(BREAK + start_job(second, "fenced"))
+    second.check(IS_KILLED, "a break kills a job in another container")
+    second.soon("podman logs lockfsd 2>&1 | grep 'fenced: killed process.*(flock)'", "the daemon's log names the job")
+
     for verb in ("stop", "kill", "kill", "stop"):
+        start_job(second, "fenced")
         hold(second)
         t.same(first.run(TOKEN), (75, ""), "a holder on the second machine excludes a container of node1")
         second.must("podman %s lockfsd; podman wait lockfsd" % verb)
@@ -82,6 +101,7 @@ def test():
                        "a container that starts meanwhile gets no lock, even without ro")
         second.must("podman start lockfsd")
         tokens.append(second.soon(TOKEN, "after podman %s and start, the same container gets locks again" % verb))
+        second.check(IS_KILLED, "after podman %s and start, the job of flock has been killed" % verb)
     t.ok(all(int(a) < int(b) for a, b in zip(tokens, tokens[1:])), "the tokens have grown: " + " ".join(tokens))
     t.same([machine.must("grep -c ' %s ' /proc/self/mountinfo" % LOCKS) for machine in (first, second)], ["2", "2"],
            "no mounts have piled up: there are the guard and the lockfs")
@@ -94,6 +114,9 @@ def test():
     second.must("podman rm -f lockfsd")
     second.must(DAEMON.replace("--pid=host", "") % ("", ""))
     second.soon(TOKEN + " || [ $? = 75 ]", "a daemon serves without --pid=host, too")
+    second.check(DOCTOR % "'fence +[^o ].*pid namespace'", "the doctor doubts that fencing works without --pid=host")
+    second.must(BREAK + start_job(second, "unseen", "nobody: the holder is outside"))
+    second.check("podman exec unseen true", "a daemon without --pid=host stops no job of another container")
     first.must("podman exec app killall sleep")
     hold(second)
     second.must("podman kill lockfsd")

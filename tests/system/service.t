@@ -1,11 +1,15 @@
 #!/usr/bin/python3 -B
-"""Under systemd a holder and a waiter survive restarts, reloads, crashes and an upgrade of the package."""
+"""
+Under systemd a holder and a waiter survive restarts, reloads, crashes and an upgrade of the package, and fencing
+reaches the jobs of other users and units.
+"""
 
 import system_test as s
 from system_test import t
 
 SERVER = "$(cat /var/lib/lockfs/lock | xargs)"
 SUPERVISOR = "$(systemctl show --value -p MainPID lockfsd)"
+SIGNAL = "kill -%%s %s %s" % (SUPERVISOR, SERVER)
 CONF = "/etc/lockfs/lockfsd.conf"
 # A package whose daemon is the program $1, with the version $2.
 REPACK = """repack() {
@@ -13,6 +17,11 @@ REPACK = """repack() {
     sed -i "s/^Version:.*/Version: $2/" new/DEBIAN/control; dpkg-deb -Znone -b new new.deb
 }
 """
+# The states of the two processes of start_job(): S runs, and t is paused.
+JOB_IS = '[ "$(ps -o state= -u nobody | grep -v Z | xargs)" = "%s" ]'
+RUNS, IS_PAUSED, HAS_ENDED = (JOB_IS % states for states in ("S S", "t t", ""))
+JOURNAL = "journalctl -u lockfsd | grep '/locks/%s: %s processes .*(flock).*(sleep)'"
+IN_UNIT = "systemd-run --collect --uid nobody -p PrivateTmp=yes -p NoNewPrivileges=yes -p KillMode=process"
 
 
 def hold(box):
@@ -94,9 +103,56 @@ def private_mounts(box):
     box.soon("journalctl -u lockfsd | grep PrivateTmp=", "the journal says that the mount would be invisible")
 
 
+def start_job(box, name, starter=IN_UNIT):
+    box.run("%s flock /locks/%s sleep infinity &>/dev/null" % (starter, name))
+    box.soon(RUNS, "an ordinary user's job holds /locks/" + name)
+
+
+def fencing(voter, box):
+    """The only voter is never in doubt, so the jobs run on a learner."""
+    box.check("apt install ./build/*.deb; echo drain-timeout 1s >>%s; lockfs join %s"
+              % (CONF, voter.output("lockfs member add --learner --print-only")), "a learner joins")
+    box.check("lockfs doctor | grep -E 'fence +ok +fencing is on'", "the doctor says that fencing works under the unit")
+    for name, starter in (("plain", "setsid -f setpriv --reuid nobody"), ("unit", IN_UNIT)):
+        start_job(box, name, starter)
+        voter.check("lockfs break /locks/" + name)
+        box.soon(HAS_ENDED + "; " + JOURNAL % (name, "killed"), "a break kills the job, and the journal names it")
+
+    start_job(box, "kept")
+    box.check("systemctl restart lockfsd; systemctl reload lockfsd; " + RUNS, "a restart and a reload end no job")
+    voter.run(SIGNAL % "STOP")
+    box.soon(IS_PAUSED, "an outage pauses the job")
+    for verb in ("restart", "reload"):
+        box.check("systemctl %s lockfsd; %s" % (verb, IS_PAUSED), "the pause outlasts a " + verb)
+    voter.run(SIGNAL % "CONT")
+    box.soon(RUNS + "; " + JOURNAL % ("kept", "resumed"), "the job goes on after the outage")
+    box.check("systemctl stop lockfsd; " + HAS_ENDED, "a stop kills the job before it returns")
+    box.soon(JOURNAL % ("kept", "killed") + "; ! pgrep lockfsd", "a stop names the job, and leaves no fencer")
+
+    box.check("systemctl start lockfsd")
+    start_job(box, "paused")
+    voter.run(SIGNAL % "STOP")
+    box.soon(IS_PAUSED, "a second outage pauses the next job")
+    box.check("systemctl stop lockfsd; " + HAS_ENDED, "a stop kills a paused job")
+    box.soon("! pgrep lockfsd", "a stop during a pause leaves no fencer")
+    voter.run(SIGNAL % "CONT")
+
+    box.check("""mkdir /etc/systemd/system/lockfsd.service.d
+        printf '[Service]\\nCapabilityBoundingSet=~CAP_KILL\\n' >/etc/systemd/system/lockfsd.service.d/no.conf
+        systemctl daemon-reload; systemctl start lockfsd; lockfs doctor | grep lacks:CAP_KILL""",
+              "the doctor warns of a unit without CAP_KILL")
+    start_job(box, "spared")
+    box.check("lockfs status /locks/spared | grep 'would stop nobody; it spares flock'",
+              "status says that a daemon without CAP_KILL spares another user's job")
+    box.check("flock /locks/own lockfs status /locks/own | grep 'would stop flock'",
+              "status says that a daemon without CAP_KILL stops root's job")
+    box.shut_down()
+
+
 def test():
-    box, = s.containers(1)
+    box, learner = s.containers(2)
     box.check("apt install ./build/*.deb; lockfs init")
+    fencing(box, learner)
     restarts(box)
     stops(box)
     without_store(box)
