@@ -363,7 +363,9 @@ class Client:
         r["lost"] = result
         # A holder that did not ask again would know nothing of a daemon that has died.
         if result != "ESTALE" and self.is_resident and "token" in r:
-            if not signal.sigtimedwait([LOSS_SIGNAL], max(0, r["promised"] - self.now()) / SECOND):
+            # A frozen client can get a signal that nobody has sent: findings/python-sigtimedwait-pause.sh.
+            got = signal.sigtimedwait([LOSS_SIGNAL], max(0, r["promised"] - self.now()) / SECOND)
+            if not got or got.si_signo != LOSS_SIGNAL:
                 r["relied"] = r["promised"]
 
     def release(self, r, fd, name):
