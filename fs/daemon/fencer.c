@@ -174,11 +174,13 @@ static bool add_job(struct fencer *self, uint32_t row, const struct fence *fence
     if (self->count == self->capacity) {
         const size_t capacity = 2 * self->capacity + 16;
         struct finder_job *jobs = reallocarray(self->jobs, capacity, sizeof *jobs);
-        struct progress *progress = reallocarray(self->progress, capacity, sizeof *progress);
-        self->jobs = jobs ? jobs : self->jobs;
-        self->progress = progress ? progress : self->progress;
-        if (!jobs || !progress)
+        if (!jobs)
             return false;
+        self->jobs = jobs;
+        struct progress *progress = reallocarray(self->progress, capacity, sizeof *progress);
+        if (!progress)
+            return false;
+        self->progress = progress;
         self->capacity = capacity;
     }
     self->jobs[self->count] = (struct finder_job){.fence = *fence};
