@@ -109,6 +109,8 @@ def test_fences():
         tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)
         ok(result.returncode == 0 and (tried or takeovers),
            " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
+    result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
+    ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
     result = run(SIM, "--kind", "node", "--fence", "--profile", "leases", "--seed", "1", "--total-events", "100000")
     ok(result.returncode == 0, "claims exclude each other although the fencer stops nobody", result.stdout)
 
