@@ -111,6 +111,9 @@ def test_fences():
            " ".join(["two jobs never run under one lock", *takeovers]), result.stdout)
     result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", "3533")
     ok(result.returncode == 0, "a cancelled conversion gives no fence to a process that has unlocked", result.stdout)
+    for seed in "7462", "8058":
+        result = run(SIM, "--kind", "node", "--profile", "fences", "--seed", seed)
+        ok(result.returncode == 0, "no job goes on after a snapshot has hidden the expiry of some of its bytes", result.stdout)
     result = run(SIM, "--kind", "node", "--fence", "--profile", "leases", "--seed", "1", "--total-events", "100000")
     ok(result.returncode == 0, "claims exclude each other although the fencer stops nobody", result.stdout)
 
