@@ -2,8 +2,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "client-tools/base/tool.h"
 #include "fs/base/version.h"
-#include "tool.h"
 
 static const struct command {
     const char *name;

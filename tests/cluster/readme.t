@@ -16,7 +16,7 @@ import cluster_test as c
 from cluster_test import t
 
 README = t.REPOSITORY + "/README.md"
-MANUAL = t.REPOSITORY + "/client-tools/lockfs.7"
+MANUAL = t.REPOSITORY + "/client-tools/man/lockfs.7"
 # Makes a root directory at $1 out of this one, with what was installed below $2.
 NEW_ROOT = r"""
     mkdir -p "$1" && mount -t tmpfs tmpfs "$1" && cd / && for name in *; do

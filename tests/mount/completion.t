@@ -6,7 +6,7 @@ import shutil
 
 import lockfs_test as t
 
-SOURCE = t.REPOSITORY + "/client-tools/completion"
+SOURCE = t.REPOSITORY + "/client-tools/completion/lockfs"
 # Each shell with the command that loads the completion.
 SHELLS = {
     "bash --norc": ". %s.bash" % SOURCE,

@@ -1,7 +1,7 @@
 /* The name that `lockfs run` gives its claim: the program that does the work, and no argument. */
 #include <string.h>
 
-#include "client-tools/command_name.h"
+#include "client-tools/run/command_name.h"
 #include "fs/base/text.h"
 #include "tests/lib/tap.h"
 

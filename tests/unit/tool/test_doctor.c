@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-tools/doctor.h"
+#include "client-tools/cluster/doctor.h"
 #include "tests/lib/tap.h"
 
 #define SELF       "a voter leader self a:7101 0 0 1.0 0 0 - - -\n"

@@ -2,7 +2,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-tools/fields.h"
+#include "client-tools/base/fields.h"
 #include "tests/lib/tap.h"
 
 static bool parses_words(size_t count)

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client-tools/period.h"
+#include "client-tools/base/period.h"
 #include "tests/lib/tap.h"
 
 enum { HOUR = 3600, DAY = 24 * HOUR };

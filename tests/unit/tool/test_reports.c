@@ -2,8 +2,8 @@
  * time and with damaged lines. */
 #include <string.h>
 
-#include "client-tools/job_report.h"
-#include "client-tools/log_report.h"
+#include "client-tools/reports/job_report.h"
+#include "client-tools/reports/log_report.h"
 #include "tests/lib/tap.h"
 
 #define HOUR INT64_C(3600)

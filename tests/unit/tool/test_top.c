@@ -4,7 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client-tools/top.h"
+#include "client-tools/reports/top.h"
 #include "tests/lib/tap.h"
 
 enum { LINES = 60 };

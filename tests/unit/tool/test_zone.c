@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client-tools/tool.h"
-#include "client-tools/zone.h"
+#include "client-tools/base/tool.h"
+#include "client-tools/base/zone.h"
 #include "tests/lib/tap.h"
 
 #define BERLIN      "/usr/share/zoneinfo/Europe/Berlin"

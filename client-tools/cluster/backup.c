@@ -1,0 +1,215 @@
+/* lockfs backup: saves what a new cluster needs of this one. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <libgen.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/mount_path.h"
+
+static const char help[] =
+    "Usage: lockfs backup [--mount DIR] FILE\n"
+    "Writes all locks with their settings, and the highest token that was granted,\n"
+    "to FILE, or to standard output if it is '-'. 'lockfsd --restore FILE' begins a\n"
+    "new cluster from it. It has the records of jobs and what 'lockfs lock' holds,\n"
+    "but not what programs hold, nor the history.\n"
+    "\n"
+    "      --mount DIR  where lockfs is mounted; else the only mount there is\n"
+    "  -h, --help       print this, and exit\n"
+    "\n"
+    "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 71 FILE cannot\n"
+    "be written, 77 permission denied (root may).\n";
+
+static int save(const char *mount, const char *file);
+
+int backup_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"mount", required_argument, NULL, 'm'},
+                                                 {"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    struct failure failure = {.code = 0};
+    char mount[PATH_MAX] = "";
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'm':
+            if (snprintf(mount, sizeof mount, "%s", optarg) >= (int)sizeof mount) {
+                tell("--mount: the name is too long");
+                return usage_error(argv[0]);
+            }
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind + 1 != argc) {
+        tell("the name of one file is needed");
+        return usage_error(argv[0]);
+    }
+    if (mount_path_choose(mount, &failure) != 0)
+        return failure_tell(&failure);
+    return save(mount, argv[optind]);
+}
+
+/* `.lockfs/backup` shows only what its node knows. The first read of `.lockfs/jobs` waits until the
+ * node has applied all earlier commits. A lookup would wait only for those that concern its name
+ * (rule C12). Returns 0 or a negative errno. */
+static int catch_up(const char *mount)
+{
+    static const char stale[] = "kind=stale ";
+    char path[PATH_MAX + sizeof "/.lockfs/jobs"];
+    char start[sizeof stale] = "";
+
+    snprintf(path, sizeof path, "%s/.lockfs/jobs", mount);
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    if (fd < 0)
+        return -errno;
+    const int error = read(fd, start, sizeof start - 1) < 0 ? -errno : 0;
+    close(fd);
+    return strcmp(start, stale) == 0 ? -ETIMEDOUT : error;
+}
+
+/* Like read_whole_file(), but it may take any time while the daemon keeps answering. */
+static ssize_t read_backup(const char *path, char **ret_text)
+{
+    static char part[64 << 10];
+    size_t length = 0;
+    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+
+    if (fd < 0)
+        return -errno;
+    FILE *text = open_memstream(ret_text, &length);
+    int error = text != NULL ? 0 : -ENOMEM;
+    for (ssize_t got; error == 0 && (got = read(fd, part, sizeof part)) != 0;) {
+        if (got < 0)
+            error = -errno;
+        else if (fwrite(part, (size_t)got, 1, text) != 1)
+            error = -ENOMEM;
+        expect_more_answers();
+    }
+    close(fd);
+    if (text != NULL && fclose(text) != 0)
+        error = -ENOMEM;
+    if (text != NULL && error < 0)
+        free(*ret_text);
+    return error < 0 ? error : (ssize_t)length;
+}
+
+/* A complete backup ends with a line that begins with "end ". */
+static bool is_whole(const char *text, size_t length)
+{
+    if (text == NULL || length == 0 || text[length - 1] != '\n')
+        return false;
+    const char *last = text + length - 1;
+    while (last > text && last[-1] != '\n')
+        last--;
+    return strncmp(last, "end ", 4) == 0;
+}
+
+/* Returns 0 or a negative errno. */
+static int write_all(int fd, const char *text, size_t length)
+{
+    while (length > 0) {
+        ssize_t written = write(fd, text, length);
+        if (written < 0 && errno != EINTR)
+            return -errno;
+        text += written > 0 ? written : 0;
+        length -= written > 0 ? (size_t)written : 0;
+    }
+    return 0;
+}
+
+/* The name must survive a loss of power, too. */
+static int sync_directory_of(const char *file)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof path, "%s", file);
+    int fd = open(dirname(path), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    int error = fd < 0 || fsync(fd) < 0 ? -errno : 0;
+    if (fd >= 0)
+        close(fd);
+    return error;
+}
+
+/* Writes a temporary file and renames it, so that an older backup stays until this one is
+ * complete. */
+static int replace_file(const char *file, const char *text, size_t length)
+{
+    char path[PATH_MAX];
+
+    if (snprintf(path, sizeof path, "%s.XXXXXX", file) >= (int)sizeof path)
+        return -ENAMETOOLONG;
+    int fd = mkostemp(path, O_CLOEXEC); /* with mode 0600 */
+    if (fd < 0)
+        return -errno;
+    int error = write_all(fd, text, length);
+    if (error == 0 && fsync(fd) < 0)
+        error = -errno;
+    if (close(fd) < 0 && error == 0)
+        error = -errno;
+    if (error == 0 && rename(path, file) < 0)
+        error = -errno;
+    if (error != 0)
+        unlink(path);
+    return error != 0 ? error : sync_directory_of(file);
+}
+
+/* The cluster keeps the time of its last backup, for monitoring. */
+static void note_saved(const char *mount)
+{
+    char path[PATH_MAX + sizeof "/.lockfs/settings"];
+
+    snprintf(path, sizeof path, "%s/.lockfs/settings", mount);
+    const int error = write_file(path, "backup saved\n");
+    if (error != 0)
+        tell("the backup is saved, but the cluster has not noted that: %s", explain(-error));
+}
+
+static int save(const char *mount, const char *file)
+{
+    char path[PATH_MAX + sizeof "/.lockfs/backup"];
+    char *text = NULL;
+    struct stat status;
+
+    /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
+    if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode)) {
+        tell("%s: this is not a regular file, and is not replaced; '-' is standard output", file);
+        return EXIT_SYSTEM;
+    }
+    snprintf(path, sizeof path, "%s/.lockfs/backup", mount);
+    const int behind = catch_up(mount);
+    const ssize_t length = behind < 0 ? behind : read_backup(path, &text);
+    have_answers();
+    if (length < 0) {
+        if (length == -ESTALE) {
+            tell("lockfsd was restarted meanwhile, or has dropped this backup: try again");
+            return EXIT_UNAVAILABLE;
+        }
+        tell("%s: %s", path, explain((int)-length));
+        return exit_code_of((int)-length);
+    }
+    int error = 0;
+    if (!is_whole(text, (size_t)length)) {
+        tell("%s: it ends too early, and nothing was saved", path);
+        free(text);
+        return EXIT_UNAVAILABLE;
+    }
+    if (strcmp(file, "-") == 0)
+        error = write_all(STDOUT_FILENO, text, (size_t)length);
+    else
+        error = replace_file(file, text, (size_t)length);
+    free(text);
+    if (error == 0) {
+        note_saved(mount);
+        return 0;
+    }
+    tell("%s: cannot write the backup: %s", file, strerror(-error));
+    return EXIT_SYSTEM;
+}

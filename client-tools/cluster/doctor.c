@@ -1,0 +1,101 @@
+/* lockfs doctor: checks this machine and its cluster, and says what to do. See doctor.h. */
+#include "doctor.h"
+
+#include <getopt.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "client-tools/base/fields.h"
+#include "client-tools/base/tool.h"
+
+/* A node that starts has its connections, a leader and a session after this time. */
+enum { SETTLE_S = 3 };
+
+static const char help[] =
+    "Usage: lockfs doctor [PATH]\n"
+    "Checks this machine and its cluster, and says what to do about each fault:\n"
+    "kernel, mount, clocks, disk, ports, votes, fencing, and layers above the mount.\n"
+    "It changes nothing. PATH is where a program locks; the default is the mount.\n"
+    "It also names lockfiles whose holders have ended, on any machine.\n"
+    "Any user may run it, but only root can find the data directory.\n"
+    "\n"
+    "  -h, --help  print this, and exit\n"
+    "\n"
+    "Exit status: 0 nothing found, 1 only warnings, 64 wrong usage, 69 a fault.\n";
+
+static void print_verdict(const struct verdict *verdict)
+{
+    static const char *const areas[] = {
+        [AREA_KERNEL] = "kernel", [AREA_MOUNT] = "mount",  [AREA_CLOCKS] = "clocks",
+        [AREA_DISK] = "disk",     [AREA_PORTS] = "ports",  [AREA_VOTES] = "votes",
+        [AREA_FENCE] = "fence",   [AREA_LAYERS] = "layers"};
+    static const char *const severities[] = {[SEVERITY_OK] = "ok",
+                                             [SEVERITY_UNCHECKED] = "unchecked",
+                                             [SEVERITY_WARNING] = "warning",
+                                             [SEVERITY_FAULT] = "FAULT"};
+    const int indent = printf("%-6s  %-9s  ", areas[verdict->area], severities[verdict->severity]);
+
+    /* Other users choose the names of their mounts, which must not command the terminal. */
+    for (const char *rest = verdict->text; *rest != '\0';) {
+        const size_t length = printable_length(rest);
+        if (*rest == '\n')
+            printf("\n%*s-> ", indent, "");
+        else if (length == 0)
+            printf("\\%03o", (unsigned char)*rest);
+        else
+            fwrite(rest, 1, length, stdout);
+        rest += length > 0 ? length : 1;
+    }
+    putchar('\n');
+}
+
+/* Returns false if the facts cannot be gathered. There is only one more check, because checking
+ * until all is well would hide a fault that comes and goes. */
+static bool examine(const char *path, struct verdicts *ret_verdicts)
+{
+    struct facts *facts = doctor_gather(path);
+
+    if (facts == NULL)
+        return false;
+    doctor_judge(facts, ret_verdicts);
+    if (!ret_verdicts->may_be_transient)
+        return true;
+    tell("a node may be starting, or an election under way; checking again in %d s", SETTLE_S);
+    sleep(SETTLE_S);
+    facts = doctor_gather(path);
+    if (facts == NULL)
+        return false;
+    doctor_judge(facts, ret_verdicts);
+    return true;
+}
+
+int doctor_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    static struct verdicts verdicts;
+    struct failure failure;
+    char mount[PATH_MAX];
+    const int option = getopt_long(argc, argv, "h", long_options, NULL);
+
+    if (option != -1)
+        return help_or_usage_error(option, help, argv[0]);
+    const char *path = argv[optind];
+    if (path != NULL && (path[0] == '\0' || optind + 1 < argc)) {
+        tell("give one path, or none");
+        return usage_error(argv[0]);
+    }
+    if (path == NULL && place_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
+        return failure_tell(&failure);
+    if (!examine(path, &verdicts)) {
+        tell("this machine is short of memory or processes");
+        return EXIT_SYSTEM;
+    }
+    for (size_t i = 0; i < verdicts.count; i++)
+        print_verdict(&verdicts.items[i]);
+    if (finish_output() != 0)
+        return EXIT_SYSTEM;
+    return verdicts.worst == SEVERITY_FAULT     ? EXIT_UNAVAILABLE
+           : verdicts.worst == SEVERITY_WARNING ? EXIT_WARNINGS
+                                                : EXIT_DONE;
+}

@@ -1,0 +1,673 @@
+/*
+ * Gathers the facts of `lockfs doctor`. See doctor.h.
+ *
+ * A call on a filesystem that hangs cannot be interrupted, and it keeps its process from exiting.
+ * So each step that may block runs in a child process, with a deadline. The facts are in shared
+ * memory. Before a call that may block, a step records what is true if the call never returns.
+ */
+#include <arpa/inet.h>
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <mntent.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/utsname.h>
+#include <sys/vfs.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/fields.h"
+#include "client-tools/base/mount_table.h"
+#include "client-tools/base/tool.h"
+#include "client-tools/control/mount_path.h"
+#include "client-tools/control/rows.h"
+#include "doctor.h"
+#include "fs/base/defaults.h"
+#include "local_daemon.h"
+
+enum {
+    STEP_MS = 4000,
+    /* Without a leader, a lookup of `.lockfs` waits for --op-timeout, whose default is 5 s. */
+    CONTROL_FILES_MS = 12000,
+    /* The voters, and this node. */
+    PORT_PROBES_MAX = 8,
+};
+
+/* ---- Steps in child processes */
+
+/* Only probe_port() uses `row`, which is that of a member. */
+typedef void step_function(struct facts *facts, size_t row);
+
+static bool fork_has_failed;
+
+/* Returns the child's pid, or 0. */
+static pid_t start_step(step_function *step, struct facts *facts, size_t row)
+{
+    const pid_t pid = fork();
+
+    fork_has_failed |= pid < 0;
+    if (pid != 0)
+        return pid > 0 ? pid : 0;
+    setpgid(0, 0);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    /* The reader of the output must not wait for a child that hangs. */
+    const int null = open("/dev/null", O_RDWR);
+    for (int fd = STDIN_FILENO; fd <= STDERR_FILENO; fd++)
+        dup2(null, fd);
+    close_range(STDERR_FILENO + 1, ~0U, 0);
+    step(facts, row);
+    _exit(0);
+}
+
+static void finish_step(pid_t pid, int64_t deadline_ms)
+{
+    static const struct timespec pause = {.tv_nsec = 2 * 1000000L};
+
+    while (pid != 0 && waitpid(pid, NULL, WNOHANG) == 0) {
+        if (now_ms() >= deadline_ms) {
+            kill(pid, SIGKILL);
+            kill(-pid, SIGKILL);
+            return;
+        }
+        nanosleep(&pause, NULL);
+    }
+}
+
+static void run_step(step_function *step, struct facts *facts, int64_t timeout_ms)
+{
+    finish_step(start_step(step, facts, 0), now_ms() + timeout_ms);
+}
+
+/* ---- Files */
+
+/* Appends as much of a file as fits. Returns 0 or a positive errno. */
+static int append_file(const char *path, char *buffer, size_t size)
+{
+    const size_t used = strlen(buffer);
+    char *text;
+    const ssize_t length = read_whole_file(path, &text);
+
+    if (length < 0)
+        return (int)-length;
+    snprintf(buffer + used, size - used, "%s\n", text);
+    free(text);
+    return 0;
+}
+
+static bool file_contains(const char *path, const char *part)
+{
+    char *text;
+
+    if (read_whole_file(path, &text) < 0)
+        return false;
+    const bool found = strstr(text, part) != NULL;
+    free(text);
+    return found;
+}
+
+static bool exists(const char *path)
+{
+    return access(path, F_OK) == 0;
+}
+
+/* The number after `key` in a text of lines "KEY VALUE", or 0. */
+static int64_t number_in(const char *text, const char *key)
+{
+    char value[64];
+
+    status_value(text, key, value, sizeof value);
+    return strtoll(value, NULL, 10);
+}
+
+/* ---- The table of mounts */
+
+/* Without /proc the table is empty. */
+static struct mount_table mounts;
+
+static bool is_guard(const struct mount_line *mount)
+{
+    return strcmp(mount->source, GUARD_SOURCE) == 0;
+}
+
+static bool is_lockfs_or_guard(const struct mount_line *mount)
+{
+    return strcmp(mount->type, LOCKFS_TYPE) == 0 || is_guard(mount);
+}
+
+/* Whether a list such as "lowerdir=/a:/b,ro" has `directory`, or a path below it. */
+static bool names_directory(const char *list, const char *directory)
+{
+    for (const char *at = list; (at = strstr(at, directory)) != NULL; at++)
+        if ((at == list || strchr("=:#", at[-1]) != NULL) &&
+            strchr("/:,=", at[strlen(directory)]) != NULL)
+            return true;
+    return false;
+}
+
+/* ---- Paths and layers */
+
+/* Removes the last component of an absolute path. Returns false for the root. */
+static bool go_up(char *path)
+{
+    char *slash = strrchr(path, '/');
+
+    if (slash == NULL || path[1] == '\0')
+        return false;
+    slash[slash == path ? 1 : 0] = '\0';
+    return true;
+}
+
+/* Resolves as much of `name` as exists, but looks up nothing within a lockfs. */
+static void resolve(const char *name, char ret_path[PATH_MAX])
+{
+    struct location on_lockfs;
+    char whole[2 * PATH_MAX] = "";
+
+    if (mount_path_follow(name, &on_lockfs)) {
+        strcpy(ret_path, on_lockfs.point);
+        return;
+    }
+    if (name[0] != '/' && getcwd(whole, PATH_MAX) == NULL)
+        whole[0] = '\0';
+    sprintf(whole + strlen(whole), "/%.*s", PATH_MAX - 1, name);
+    while (realpath(whole, ret_path) == NULL && go_up(whole))
+        continue;
+}
+
+/* Whether `directory`, or one above it in the same mount, has the control files of a lockfs. */
+static bool shows_lockfs(const char *directory, const struct mount_line *mount)
+{
+    char above[PATH_MAX];
+    char path[PATH_MAX + 32];
+
+    /* A filesystem on a block device is no layer, even if it has a copy of such files. */
+    if (strncmp(mount->source, "/dev/", 5) == 0 && strncmp(mount->type, "fuse", 4) != 0)
+        return false;
+    strcpy(above, directory);
+    do {
+        snprintf(path, sizeof path, "%s/.lockfs/status", above);
+        if (exists(path))
+            return true;
+        snprintf(path, sizeof path, "%s/.limit", above);
+        const bool has_limit = exists(path);
+        snprintf(path, sizeof path, "%s/.ttl", above);
+        if (has_limit && exists(path))
+            return true;
+    } while (strcmp(above, mount->point) != 0 && go_up(above));
+    return false;
+}
+
+/* Returns the mount of the path. */
+static const struct mount_line *examine(struct path_facts *path)
+{
+    char real[PATH_MAX] = "/";
+
+    path->kind = PATH_NO_ANSWER;
+    resolve(path->name, real);
+    const struct mount_line *mount = mount_table_find(&mounts, real);
+    snprintf(path->type, sizeof path->type, "%s", mount->type);
+    if (is_lockfs_or_guard(mount))
+        path->kind = PATH_ON_LOCKFS;
+    else if (shows_lockfs(real, mount))
+        path->kind = PATH_ON_LAYER;
+    else if (access(path->name, W_OK) != 0 && errno != EACCES)
+        path->kind = PATH_UNUSABLE;
+    else
+        path->kind = PATH_ELSEWHERE;
+    return mount;
+}
+
+static void examine_path(struct facts *facts, size_t row)
+{
+    const struct mount_line *mount = examine(&facts->path);
+
+    (void)row;
+    if (facts->path.kind != PATH_ON_LOCKFS)
+        return;
+    /* Only the whole tree has the control files. A read-only mount is a fault of its own. */
+    const bool is_usable_part =
+        strcmp(mount->root, "/") != 0 && strncmp(mount->flags, "ro", 2) != 0;
+    const struct mount_line *best = is_usable_part ? mount_table_best(&mounts, mount) : NULL;
+    snprintf(facts->mount.point, PATH_MAX, "%s",
+             best != NULL && strcmp(best->root, "/") == 0 ? best->point : mount->point);
+}
+
+static void examine_working_directory(struct facts *facts, size_t row)
+{
+    (void)row;
+    if (getcwd(facts->working_directory.name, PATH_MAX) != NULL)
+        examine(&facts->working_directory);
+}
+
+static bool lies_above(const struct mount_line *mount, const char *point)
+{
+    /* A FUSE server that shows a directory also shows the mounts below it. */
+    const bool shows_parent = strncmp(mount->type, "fuse", 4) == 0 && mount->source[0] == '/' &&
+                              path_is_within(point, mount->source) &&
+                              !path_is_within(point, mount->point);
+
+    return shows_parent || names_directory(mount->source, point) ||
+           names_directory(mount->options, point);
+}
+
+static void find_layer(struct facts *facts)
+{
+    for (size_t i = 0; i < mounts.count; i++) {
+        const struct mount_line *mount = &mounts.lines[i];
+        if (is_lockfs_or_guard(mount) || !lies_above(mount, facts->mount.point))
+            continue;
+        facts->layer.kind = PATH_ON_LAYER;
+        snprintf(facts->layer.name, PATH_MAX, "%s", mount->point);
+        snprintf(facts->layer.type, sizeof facts->layer.type, "%s", mount->type);
+    }
+}
+
+static void read_export_file(struct facts *facts, const char *path, char *buffer)
+{
+    const int error = append_file(path, buffer, FACT_TEXT_BYTES);
+
+    facts->exports_are_hidden |= error != 0 && error != ENOENT;
+}
+
+static void read_exports(struct facts *facts, size_t row)
+{
+    DIR *directory = opendir("/etc/exports.d");
+    const struct dirent *entry;
+    char path[PATH_MAX];
+
+    (void)row;
+    read_export_file(facts, "/etc/exports", facts->nfs_exports);
+    read_export_file(facts, "/var/lib/nfs/etab", facts->nfs_exports);
+    read_export_file(facts, "/etc/samba/smb.conf", facts->samba_config);
+    while (directory != NULL && (entry = readdir(directory)) != NULL) {
+        const char *suffix = strrchr(entry->d_name, '.');
+        snprintf(path, sizeof path, "/etc/exports.d/%s", entry->d_name);
+        if (suffix != NULL && strcmp(suffix, ".exports") == 0)
+            read_export_file(facts, path, facts->nfs_exports);
+    }
+    if (directory != NULL)
+        closedir(directory);
+}
+
+/* ---- The kernel */
+
+static void examine_kernel(struct kernel_facts *kernel)
+{
+    char memory[16384] = "";
+    char scope[16] = "";
+    struct utsname system;
+    struct stat own;
+
+    append_file("/proc/sys/kernel/yama/ptrace_scope", scope, sizeof scope);
+    kernel->ptrace_scope = (int)strtol(scope, NULL, 10);
+    kernel->is_in_first_namespace =
+        stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == FIRST_PID_NAMESPACE;
+    if (uname(&system) == 0) {
+        snprintf(kernel->release, sizeof kernel->release, "%s", system.release);
+        /* gVisor reports a fixed date of its build. */
+        kernel->is_gvisor = strstr(system.release, "gvisor") != NULL ||
+                            strstr(system.version, "Sun Jan 10 15:06:54 PST 2016") != NULL;
+    }
+    const int device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    kernel->fuse_device_error = device < 0 ? errno : 0;
+    if (device >= 0)
+        close(device);
+    kernel->has_strict_overcommit = file_contains("/proc/sys/vm/overcommit_memory", "2");
+    append_file("/proc/meminfo", memory, sizeof memory);
+    kernel->commit_room_kib =
+        number_in(memory, "CommitLimit:") - number_in(memory, "Committed_AS:");
+    kernel->is_virtual = file_contains("/proc/cpuinfo", " hypervisor") ||
+                         exists("/sys/hypervisor/type") || exists("/proc/device-tree/hypervisor");
+    kernel->has_hardware_clock = append_file(RTC_PATH, memory, sizeof memory) == 0;
+    kernel->is_container = exists("/.dockerenv") || exists("/run/.containerenv") ||
+                           exists("/run/systemd/container") ||
+                           getenv("KUBERNETES_SERVICE_HOST") != NULL;
+}
+
+/* ---- The mount and its daemon */
+
+/* Chooses the mount point unless the path has done so, and compares it with the service's. */
+static void choose_mount(struct facts *facts, size_t row)
+{
+    static struct local_daemon service;
+    static struct configured configured;
+    struct mount_facts *mount = &facts->mount;
+    struct failure failure;
+
+    (void)row;
+    if (mount->point[0] == '\0' &&
+        place_find_mount(mount->point, PATH_MAX, &failure) == EXIT_USAGE) {
+        mount->point[0] = '\0';
+        return;
+    }
+    for (size_t i = 0; i < mounts.count && mount->point[0] == '\0'; i++)
+        if (is_guard(&mounts.lines[i]))
+            snprintf(mount->point, PATH_MAX, "%s", mounts.lines[i].point);
+    local_daemon_configured(SERVICE_CONFIG, &configured);
+    if (realpath(configured.mount, service.mount) == NULL)
+        strcpy(service.mount, configured.mount);
+    if (mount->point[0] == '\0')
+        strcpy(mount->point, service.mount);
+    mount->is_of_service = exists(SERVICE_CONFIG) && strcmp(mount->point, service.mount) == 0;
+    /* The default of the data directory depends on the user, and the service runs as root. */
+    if (mount->is_of_service && geteuid() == 0)
+        strcpy(facts->disk.directory, configured.data);
+    if (mount->point[0] != '\0')
+        return;
+    strcpy(service.data, geteuid() == 0 ? configured.data : "");
+    mount->state = MOUNT_NOT_WANTED;
+    mount->service_runs = local_daemon_has_data(&service);
+}
+
+static void probe_mount(struct facts *facts, size_t row)
+{
+    struct mount_facts *mount = &facts->mount;
+    const struct mount_line *top = mount_table_find(&mounts, mount->point);
+    struct statfs filesystem;
+
+    (void)row;
+    for (size_t i = 0; i < mounts.count; i++)
+        mount->has_guard |=
+            is_guard(&mounts.lines[i]) && strcmp(mounts.lines[i].point, mount->point) == 0;
+    if (is_guard(top) || !is_lockfs_or_guard(top)) {
+        mount->state = is_guard(top) ? MOUNT_GUARD_ONLY : MOUNT_ABSENT;
+        return;
+    }
+    mount->is_read_only = strncmp(top->flags, "ro", 2) == 0;
+    mount->is_subdirectory = strcmp(top->root, "/") != 0;
+    mount->state = MOUNT_HANGS;
+    mount->error = statfs(mount->point, &filesystem) == 0 ? 0 : errno;
+    mount->state =
+        mount->error == ENOTCONN || mount->error == ECONNABORTED ? MOUNT_DEAD : MOUNT_STALLS;
+}
+
+static int read_control_file(const struct facts *facts, const char *name, char *buffer, size_t size)
+{
+    char path[PATH_MAX + 32];
+
+    snprintf(path, sizeof path, "%s/.lockfs/%s", facts->mount.point, name);
+    return append_file(path, buffer, size);
+}
+
+static void read_control_files(struct facts *facts, size_t row)
+{
+    (void)row;
+    facts->mount.error = read_control_file(facts, "status", facts->status, FACT_TEXT_BYTES);
+    facts->mount.state = facts->mount.error == 0 ? MOUNT_ANSWERS : MOUNT_REFUSES;
+    read_control_file(facts, "members", facts->members_text, sizeof facts->members_text);
+    read_control_file(facts, "settings", facts->settings, FACT_TEXT_BYTES);
+    read_control_file(facts, "metrics", facts->metrics, FACT_TEXT_BYTES);
+}
+
+/* `line` has the columns of `holders`, and `lock` is its directory, from the mount point on. */
+static void note_if_ended(struct facts *facts, const char *lock, char *line)
+{
+    struct row row;
+
+    if (line == NULL || !row_parse(line, &row) || !row.ended ||
+        ++facts->ended.count > ENDED_LOCKFILES_MAX)
+        return;
+    struct ended_lockfile *lockfile = &facts->ended.first[facts->ended.count - 1];
+    struct text path = {lockfile->path, sizeof lockfile->path - 1, 0};
+    text_string(&path, facts->mount.point);
+    text_string(&path, strcmp(lock, "/") == 0 ? "" : lock);
+    text_string(&path, "/");
+    text_string(&path, row.columns[COLUMN_FILE]);
+    field_make_readable(lockfile->path);
+    row_describe(&row, &(struct text){lockfile->holder, sizeof lockfile->holder - 1, 0});
+}
+
+/* Reads the holders of `lock`, or of all locks if that is NULL. Returns false if it cannot. */
+static bool read_holders(struct facts *facts, const char *lock)
+{
+    char path[PATH_MAX + 32];
+    char *text;
+
+    snprintf(path, sizeof path, "%s%s/%s", facts->mount.point, lock != NULL ? lock : "/.lockfs",
+             lock != NULL ? "holders" : "locks");
+    if (read_whole_file(path, &text) < 0)
+        return false;
+    for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
+        if (lock == NULL)
+            strsep(&line, " ");
+        const char *directory = lock != NULL ? lock : strsep(&line, " ");
+        note_if_ended(facts, directory, line);
+    }
+    free(text);
+    return true;
+}
+
+static void find_ended_lockfiles(struct facts *facts, size_t row)
+{
+    (void)row;
+    if (read_holders(facts, NULL))
+        return;
+    /* Only the daemon's user may read the list of all locks. */
+    read_holders(facts, "");
+    read_holders(facts, "/files");
+}
+
+static bool daemon_is_remote(const struct facts *facts)
+{
+    const int64_t inode = number_in(facts->status, "pid_namespace");
+    struct stat own;
+
+    return inode != 0 && stat("/proc/self/ns/pid", &own) == 0 && (int64_t)own.st_ino != inode;
+}
+
+static bool is_in_fstab(const char *point)
+{
+    FILE *table = setmntent("/etc/fstab", "re");
+    const struct mntent *entry;
+    bool found = false;
+
+    while (table != NULL && !found && (entry = getmntent(table)) != NULL)
+        found = strcmp(entry->mnt_dir, point) == 0 && strcmp(entry->mnt_type, LOCKFS_TYPE) == 0;
+    if (table != NULL)
+        endmntent(table);
+    return found;
+}
+
+/* Runs a shell command, and returns its exit status. `ret_word` gets the first word it prints. */
+static int ask_program(const char *command, char ret_word[64])
+{
+    FILE *output = popen(command, "re"); // NOLINT(cert-env33-c): the commands are constants
+
+    ret_word[0] = '\0';
+    if (output == NULL)
+        return EXIT_NO_COMMAND;
+    if (fscanf(output, "%63s", ret_word) != 1)
+        ret_word[0] = '\0';
+    const int status = pclose(output);
+    return WIFEXITED(status) ? WEXITSTATUS(status) : EXIT_NO_COMMAND;
+}
+
+static void ask_systemd(struct facts *facts, size_t row)
+{
+    char answer[64];
+
+    (void)row;
+    if (!facts->mount.is_of_service || facts->mount.daemon_is_remote ||
+        !exists("/run/systemd/system") || is_in_fstab(facts->mount.point))
+        return;
+    ask_program("systemctl is-enabled lockfsd.service", answer);
+    facts->mount.is_off_at_boot = strcmp(answer, "disabled") == 0 || strcmp(answer, "masked") == 0;
+}
+
+/* ---- The disk */
+
+/* Finds the descriptor by which the server holds `lock` in its data directory. That works whatever
+ * its options and its mount namespace are, but only for root and for its own user. */
+static bool find_data_lock(struct facts *facts, char ret_link[PATH_MAX])
+{
+    const long long pid = number_in(facts->status, "pid");
+    char target[PATH_MAX];
+    const struct dirent *entry;
+    bool found = false;
+
+    snprintf(ret_link, PATH_MAX, "/proc/%lld/fd", pid);
+    DIR *descriptors = facts->mount.daemon_is_remote ? NULL : opendir(ret_link);
+    while (descriptors != NULL && !found && (entry = readdir(descriptors)) != NULL) {
+        snprintf(ret_link, PATH_MAX, "/proc/%lld/fd/%s", pid, entry->d_name);
+        const ssize_t length = readlink(ret_link, target, sizeof target - 1);
+        target[length > 0 ? length : 0] = '\0';
+        found = strcmp(basename(target), "lock") == 0 && go_up(target);
+    }
+    if (descriptors != NULL)
+        closedir(descriptors);
+    if (found)
+        strcpy(facts->disk.directory, target);
+    return found;
+}
+
+static void examine_disk(struct facts *facts, size_t row)
+{
+    struct disk_facts *disk = &facts->disk;
+    struct statfs filesystem;
+    char path[PATH_MAX];
+
+    (void)row;
+    if (!find_data_lock(facts, path))
+        strcpy(path, facts->mount.daemon_is_remote ? "" : disk->directory);
+    disk->state = DISK_NO_ANSWER;
+    if (statfs(path, &filesystem) != 0) {
+        disk->state = DISK_UNKNOWN;
+        return;
+    }
+    disk->type = (uint32_t)filesystem.f_type;
+    disk->free_bytes = (uint64_t)filesystem.f_bavail * (uint64_t)filesystem.f_bsize;
+    disk->state = DISK_MEASURED;
+}
+
+/* ---- Ports */
+
+static enum port_state connect_to(const char *host, uint16_t port)
+{
+    struct sockaddr_in v4 = {.sin_family = AF_INET, .sin_port = htons(port)};
+    struct sockaddr_in6 v6 = {.sin6_family = AF_INET6, .sin6_port = htons(port)};
+    const bool is_v4 = inet_pton(AF_INET, host, &v4.sin_addr) == 1;
+
+    if (!is_v4 && inet_pton(AF_INET6, host, &v6.sin6_addr) != 1)
+        return PORT_NOT_PROBED;
+    const int fd = socket(is_v4 ? AF_INET : AF_INET6, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    if (fd < 0)
+        return PORT_NOT_PROBED;
+    const int result = is_v4 ? connect(fd, (struct sockaddr *)&v4, sizeof v4)
+                             : connect(fd, (struct sockaddr *)&v6, sizeof v6);
+    const int error = result == 0 ? 0 : errno;
+    close(fd);
+    return error == 0              ? PORT_ACCEPTS
+           : error == ECONNREFUSED ? PORT_REFUSES
+           : error == ETIMEDOUT    ? PORT_SILENT
+                                   : PORT_NO_ROUTE;
+}
+
+/* getent(1) resolves a name, because the static tool cannot load the modules of getaddrinfo(3). */
+static void probe_port(struct facts *facts, size_t row)
+{
+    enum { GETENT_NOT_FOUND = 2 };
+    char address[LIMIT_ADDRESS_BYTES + 1];
+    char resolved[64];
+    struct in_addr unused;
+
+    snprintf(address, sizeof address, "%s", facts->members.rows[row][MEMBER_ADDRESS]);
+    char *colon = strrchr(address, ':');
+    if (colon == NULL)
+        return;
+    const uint16_t port = (uint16_t)strtoul(colon + 1, NULL, 10);
+    *colon = '\0';
+    address[strcspn(address, "]")] = '\0';
+    const char *host = address + (address[0] == '[');
+    if (host == address && inet_pton(AF_INET, host, &unused) != 1) {
+        facts->ports[row] = PORT_NAME_UNKNOWN;
+        setenv("host", host, 1);
+        if (ask_program("getent ahosts -- \"$host\"", resolved) == GETENT_NOT_FOUND)
+            return;
+        host = resolved;
+    }
+    facts->ports[row] = PORT_SILENT;
+    facts->ports[row] = connect_to(host, port);
+}
+
+/* Only the voters that are away are probed, and with them this node's own address. */
+static void probe_ports(struct facts *facts)
+{
+    const struct member_list *members = &facts->members;
+    const int64_t deadline_ms = now_ms() + STEP_MS;
+    pid_t probes[PORT_PROBES_MAX];
+    size_t count = 0;
+
+    for (size_t i = 0; i < members->count && count < PORT_PROBES_MAX; i++)
+        if (member_has(members->rows[i], MEMBER_ROLE, "voter") && member_is_away(members->rows[i]))
+            probes[count++] = start_step(probe_port, facts, i);
+    for (size_t i = 0; i < members->count && count > 0 && count < PORT_PROBES_MAX; i++)
+        if (member_has(members->rows[i], MEMBER_STATE, "self"))
+            probes[count++] = start_step(probe_port, facts, i);
+    for (size_t i = 0; i < count; i++)
+        finish_step(probes[i], deadline_ms);
+}
+
+/* A socket that listens has the state 0A, and no remote address. */
+static bool default_port_is_taken(void)
+{
+    char v4[64];
+    char v6[64];
+
+    snprintf(v4, sizeof v4, ":%04X %08d:0000 0A", DEFAULT_PORT, 0);
+    snprintf(v6, sizeof v6, ":%04X %032d:0000 0A", DEFAULT_PORT, 0);
+    return file_contains("/proc/net/tcp", v4) || file_contains("/proc/net/tcp6", v6);
+}
+
+static void ask_daemon(struct facts *facts)
+{
+    if (facts->mount.state == MOUNT_STALLS)
+        run_step(read_control_files, facts, CONTROL_FILES_MS);
+    if (number_in(facts->metrics, "lockfs_serving") != 0)
+        run_step(find_ended_lockfiles, facts, STEP_MS);
+    member_list_parse(facts->members_text, &facts->members);
+    probe_ports(facts);
+}
+
+struct facts *doctor_gather(const char *path)
+{
+    struct facts *facts =
+        mmap(NULL, sizeof *facts, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+
+    mount_table_free(&mounts);
+    if (facts == MAP_FAILED || mount_table_read(&mounts) == -ENOMEM)
+        return NULL;
+    struct mount_facts *mount = &facts->mount;
+    signal(SIGCHLD, SIG_DFL); /* if it is ignored, the exit status of a program is lost */
+    examine_kernel(&facts->kernel);
+    run_step(read_exports, facts, STEP_MS);
+    facts->path_was_given = path != NULL;
+    if (path != NULL) {
+        snprintf(facts->path.name, PATH_MAX, "%s", path);
+        run_step(examine_path, facts, STEP_MS);
+    } else {
+        run_step(examine_working_directory, facts, STEP_MS);
+    }
+    run_step(choose_mount, facts, STEP_MS);
+    if (mount->point[0] != '\0') {
+        find_layer(facts);
+        run_step(probe_mount, facts, STEP_MS);
+    }
+    if (path == NULL && mount->state == MOUNT_ABSENT) {
+        strcpy(facts->path.name, mount->point);
+        run_step(examine_path, facts, STEP_MS);
+    }
+    ask_daemon(facts);
+    mount->daemon_is_remote = daemon_is_remote(facts);
+    mount->default_port_is_taken = mount->state != MOUNT_ANSWERS && default_port_is_taken();
+    run_step(ask_systemd, facts, STEP_MS);
+    run_step(examine_disk, facts, STEP_MS);
+    return fork_has_failed ? NULL : facts;
+}

@@ -1,0 +1,1054 @@
+/* Judges the facts of `lockfs doctor`, without I/O. See doctor.h. */
+#include <errno.h>
+#include <linux/magic.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "client-tools/base/fields.h"
+#include "client-tools/base/tool.h"
+#include "doctor.h"
+#include "fs/base/defaults.h"
+#include "fs/base/no_cluster.h"
+#include "fs/base/text.h"
+#include "local_daemon.h"
+
+enum {
+    MIB = 1024 * 1024,
+    /* The guard needs the mount ids of statx(2), which came with Linux 5.8. */
+    KERNEL_MAJOR_MIN = 5,
+    KERNEL_MINOR_MIN = 8,
+    /* A snapshot is written by a child, which the kernel charges as much as the server. */
+    COMMIT_ROOM_MIB_MIN = 200,
+    /* `lockfs run --once-per` allows for a scheduler whose date is this much ahead. */
+    DATE_OFFSET_S_MAX = 5,
+    /* By default the log grows by this much between two snapshots. */
+    DISK_ROOM_MIB_MIN = 64,
+    /* Syncs are slow if more than a tenth of at least this many took over SLOW_SYNC_S. */
+    SYNCS_MIN = 20,
+    /* An area gets no more verdicts than this, so that there is room for the others. */
+    AREA_VERDICTS_MAX = VERDICTS_MAX / (AREA_LAYERS + 1),
+};
+
+/* This must be the bound of a bucket of the histogram. */
+#define SLOW_SYNC_S "0.2"
+
+#define READ_LOG "journalctl -u lockfsd -n 20"
+
+/* The judgement of one area. */
+struct judge {
+    const struct facts *facts;
+    struct verdicts *verdicts;
+    enum area area;
+    size_t count; /* of the verdicts in this area */
+};
+
+/* Adds a verdict. One that is OK is dropped if the area has another, so it must come last. */
+__attribute__((format(printf, 3, 4))) static void add(struct judge *judge, enum severity severity,
+                                                      const char *format, ...)
+{
+    struct verdicts *verdicts = judge->verdicts;
+    va_list args;
+
+    verdicts->worst = MAX(verdicts->worst, severity);
+    if (judge->count == AREA_VERDICTS_MAX || (severity == SEVERITY_OK && judge->count > 0))
+        return;
+    struct verdict *verdict = &verdicts->items[verdicts->count++];
+    judge->count++;
+    verdict->area = judge->area;
+    verdict->severity = severity;
+    va_start(args, format);
+    vsnprintf(verdict->text, sizeof verdict->text, format, args);
+    va_end(args);
+}
+
+/* ---- The files of .lockfs */
+
+struct word {
+    char text[128];
+};
+
+static struct word word_of(const char *text, const char *key)
+{
+    struct word word = {""};
+
+    status_value(text, key, word.text, sizeof word.text);
+    return word;
+}
+
+static bool has_word(const char *text, const char *key, const char *value)
+{
+    const struct word word = word_of(text, key);
+
+    return strcmp(word.text, value) == 0;
+}
+
+static bool has_key(const char *text, const char *key)
+{
+    return !has_word(text, key, "-");
+}
+
+/* Returns 0 if the key is absent. */
+static double number_of(const char *text, const char *key)
+{
+    const struct word word = word_of(text, key);
+
+    return strtod(word.text, NULL);
+}
+
+/* The key of the sample that a metric has for another voter. */
+static struct word peer_key(const char *metric, const char *const *row)
+{
+    struct word key;
+
+    snprintf(key.text, sizeof key.text, "%s{peer=\"%s\"}", metric, row[MEMBER_NAME]);
+    return key;
+}
+
+static bool has_state(const struct facts *facts, const char *state)
+{
+    return has_word(facts->status, "state", state);
+}
+
+static bool is_voter(const char *const *row)
+{
+    return member_has(row, MEMBER_ROLE, "voter");
+}
+
+static bool is_self(const char *const *row)
+{
+    return member_has(row, MEMBER_STATE, "self");
+}
+
+static bool daemon_is_gone(const struct facts *facts)
+{
+    const enum mount_state state = facts->mount.state;
+
+    return state == MOUNT_ABSENT || state == MOUNT_GUARD_ONLY || state == MOUNT_DEAD;
+}
+
+/* Returns whether the daemon has described its cluster. If not, the area is marked as unchecked. */
+static bool require_cluster(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+
+    if (facts->members.count > 0 && facts->metrics[0] != '\0')
+        return true;
+    add(judge, SEVERITY_UNCHECKED, "%s",
+        has_state(facts, NO_CLUSTER_STATE)       ? "there is no cluster yet"
+        : facts->mount.state == MOUNT_NOT_WANTED ? "needs a mount: run this on another machine"
+                                                 : "needs an answer from lockfsd");
+    return false;
+}
+
+/* Names of members, with a space before each. Those that do not fit are only counted. */
+struct names {
+    char text[200];
+    size_t count;
+};
+
+static void add_name(struct names *names, const char *const *row)
+{
+    const size_t used = strlen(names->text);
+
+    if (used + 1 + strlen(row[MEMBER_NAME]) < sizeof names->text)
+        sprintf(names->text + used, " %s", row[MEMBER_NAME]);
+    names->count++;
+}
+
+/* ---- Kernel */
+
+static bool kernel_is_too_old(const char *release)
+{
+    char *rest;
+    const long major = strtol(release, &rest, 10);
+    const long minor = *rest == '.' ? strtol(rest + 1, NULL, 10) : 0;
+
+    return major < KERNEL_MAJOR_MIN || (major == KERNEL_MAJOR_MIN && minor < KERNEL_MINOR_MIN);
+}
+
+static void judge_kernel(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct kernel_facts *kernel = &facts->kernel;
+    const int error = kernel->fuse_device_error;
+
+    if (kernel->is_gvisor) {
+        add(judge, SEVERITY_UNCHECKED, "gVisor hides the kernel");
+        return;
+    }
+    /* A daemon that has mounted has checked the features itself, and they may be backported. */
+    if (daemon_is_gone(facts) && kernel_is_too_old(kernel->release))
+        add(judge, SEVERITY_FAULT, "Linux %s is too old for lockfsd\ninstall Linux %d.%d or later",
+            kernel->release, KERNEL_MAJOR_MIN, KERNEL_MINOR_MIN);
+    if (daemon_is_gone(facts) && error == EACCES)
+        add(judge, SEVERITY_UNCHECKED, "FUSE: this user may not open /dev/fuse");
+    else if (daemon_is_gone(facts) && error != 0)
+        add(judge, SEVERITY_FAULT, "/dev/fuse: %s, so lockfsd cannot mount here\n%s",
+            strerror(error),
+            kernel->is_container
+                ? "run lockfsd on the host, or start its container with --device /dev/fuse"
+                : "modprobe fuse");
+    if (has_key(facts->status, "wait_max_ms")) {
+        const struct word setting = word_of(facts->status, "wait_max_ms_follows_from");
+        const double wait_s = number_of(facts->status, "wait_max_ms") / 1000;
+        add(judge, SEVERITY_WARNING,
+            "a wait for a lock fails with ENOLCK after %.0f s, because of %s\n"
+            "sysctl fs.fuse.max_request_timeout=0 fs.fuse.default_request_timeout=0, then stop "
+            "and start lockfsd",
+            wait_s, setting.text);
+    }
+    if (kernel->has_strict_overcommit && kernel->commit_room_kib < COMMIT_ROOM_MIB_MIN * 1024)
+        add(judge, SEVERITY_WARNING,
+            "strict overcommit leaves %lld MiB, so a snapshot or a restart may fail\n"
+            "add swap, raise vm.overcommit_ratio, or: sysctl vm.overcommit_memory=0",
+            (long long)MAX(kernel->commit_room_kib, 0) / 1024);
+    add(judge, SEVERITY_OK, "Linux %s", kernel->release);
+}
+
+/* ---- Mount */
+
+/* Returns the end of the verdict's first line, and its second line. */
+static const char *explain_no_cluster(const struct facts *facts)
+{
+    if (has_word(facts->status, "join", JOIN_TRYING))
+        return ": the cluster of its invitation has not admitted it yet\n"
+               "check that a majority of the voters runs, and that their port is open: " READ_LOG;
+    if (has_word(facts->status, "join", JOIN_REFUSED))
+        return ": its join was refused\n"
+               "it may need a new invitation from 'lockfs member add'; the reason: " READ_LOG;
+    if (has_word(facts->status, "join", JOIN_UNFINISHED))
+        return ": 'lockfs join' has not succeeded\n"
+               "unless it still runs, repeat it, and it says why: lockfs join INVITATION";
+    return "\non the first machine: lockfs init; on the others: lockfs join INVITATION";
+}
+
+static void judge_answering_mount(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const char *point = facts->mount.point;
+
+    if (has_state(facts, NO_CLUSTER_STATE))
+        add(judge, SEVERITY_FAULT,
+            "%s refuses every lock, because this machine belongs to no cluster%s", point,
+            explain_no_cluster(facts));
+    else if (has_state(facts, "draining"))
+        add(judge, SEVERITY_FAULT,
+            "%s grants no locks, because this node is being stopped or removed\n"
+            "it waits for the holders on this machine: lockfs ls %s",
+            point, point);
+    else if (has_state(facts, "failed"))
+        add(judge, SEVERITY_FAULT, "lockfsd has failed, and stops\n" READ_LOG);
+    else if (has_state(facts, "quarantined"))
+        add(judge, SEVERITY_FAULT,
+            "the cluster was restored, and grants no locks for another %.0f s\n"
+            "wait, or if all old nodes and their programs are stopped: "
+            "echo quarantine 0 >%s/.lockfs/settings",
+            number_of(facts->status, "quarantine_ms") / 1000, point);
+    if (facts->mount.is_read_only)
+        add(judge, SEVERITY_FAULT,
+            "%s is read-only here, so locking fails with EROFS\n"
+            "bind it read-write, or give a service of systemd ReadWritePaths=%s",
+            point, point);
+    if (!facts->mount.has_guard && !facts->mount.daemon_is_remote)
+        add(judge, SEVERITY_WARNING,
+            "%s has no guard: once it is unmounted, locks there are local ones\n"
+            "run lockfsd as root, without --unguarded, and lock in its own mount point",
+            point);
+}
+
+static void judge_missing_daemon(struct judge *judge)
+{
+    const struct mount_facts *mount = &judge->facts->mount;
+    const char *what = mount->state == MOUNT_ABSENT ? "no lockfs is mounted there"
+                       : mount->state == MOUNT_DEAD
+                           ? "the mount is dead, because its lockfsd has ended"
+                           : "lockfsd is not running, and its guard refuses every lock";
+
+    if (mount->state == MOUNT_DEAD && !mount->has_guard)
+        add(judge, SEVERITY_FAULT,
+            "%s: %s\nstart lockfsd where it ran before, unless it runs again", mount->point, what);
+    else if (mount->is_of_service)
+        add(judge, SEVERITY_FAULT, "%s: %s\nsystemctl start lockfsd; if that fails: " READ_LOG,
+            mount->point, what);
+    else
+        add(judge, SEVERITY_FAULT,
+            "%s: %s\nstart it with its usual options: lockfsd --wait-for-cluster %s", mount->point,
+            what, mount->point);
+}
+
+static void judge_early_closes(struct judge *judge)
+{
+    const char *point = judge->facts->mount.point;
+    char line[8 * LIMIT_EARLY_CLOSE_PATH_BYTES + 64]; /* two paths, with all bytes escaped */
+    char key[32];
+    struct fields fields;
+
+    for (int i = 0; i < LIMIT_EARLY_CLOSES; i++) {
+        snprintf(key, sizeof key, "early_close_%d", i);
+        status_value(judge->facts->status, key, line, sizeof line);
+        /* A newline in a name would let its user write the advice. */
+        for (char *newline; (newline = strstr(line, "\\012")) != NULL;)
+            newline[0] = '?';
+        if (fields_parse(line, &fields))
+            add(judge, SEVERITY_WARNING,
+                "%s of user %s closed %s/%s at once and ran on, but that directory is a lock, "
+                "where a file vanishes when it is closed\n"
+                "unless that is meant, keep the descriptor open, or put the lockfile directly into "
+                "%s or below %s/files",
+                fields_text(&fields, "program", "?"), fields_text(&fields, "uid", "?"), point,
+                fields_text(&fields, "file", "?"), point, point);
+    }
+}
+
+static void judge_lockfiles(struct judge *judge)
+{
+    const struct ended_lockfiles *ended = &judge->facts->ended;
+    const char *point = judge->facts->mount.point;
+
+    /* Any user chooses such a path, so it is kept out of the command that root may paste. */
+    for (size_t i = 0; i < MIN(ended->count, ENDED_LOCKFILES_MAX); i++)
+        add(judge, SEVERITY_WARNING,
+            "%s is a lockfile of %s\n"
+            "unless a child of that process still does its work, remove it by lockfs break",
+            ended->first[i].path, ended->first[i].holder);
+    if (ended->count > ENDED_LOCKFILES_MAX)
+        add(judge, SEVERITY_WARNING,
+            "in all, the holders of %zu lockfiles have ended\nlockfs ls %s | grep 'has ended'",
+            ended->count, point);
+    if (has_key(judge->facts->status, "set_aside"))
+        add(judge, SEVERITY_WARNING,
+            "lockfiles of lost machines are set aside, since they may be data: %.0f in all\n"
+            "lockfs log has their former names; rename or remove them: find %s -name '.lost-*'",
+            number_of(judge->facts->status, "set_aside"), point);
+}
+
+static void judge_mount(struct judge *judge)
+{
+    const struct mount_facts *mount = &judge->facts->mount;
+    const struct word node = word_of(judge->facts->status, "node");
+
+    switch (mount->state) {
+    case MOUNT_UNKNOWN:
+        add(judge, SEVERITY_UNCHECKED, "it is not clear which lockfs is meant: name its mount");
+        break;
+    case MOUNT_NOT_WANTED:
+        if (judge->facts->disk.directory[0] == '\0')
+            add(judge, SEVERITY_UNCHECKED, "with no-mount, only root can see whether lockfsd runs");
+        else if (!mount->service_runs)
+            add(judge, SEVERITY_FAULT,
+                "lockfsd, which only votes here, is not running or has not joined\n"
+                "systemctl start lockfsd, or: lockfs join INVITATION");
+        break;
+    case MOUNT_ABSENT:
+    case MOUNT_GUARD_ONLY:
+    case MOUNT_DEAD:
+        judge_missing_daemon(judge);
+        break;
+    case MOUNT_HANGS:
+        add(judge, SEVERITY_FAULT,
+            "%s: lockfsd does not answer\n"
+            "ps -o pid,stat,cmd -C lockfsd; in state T: kill -CONT PID; in state D: check the "
+            "disk; else: systemctl restart lockfsd",
+            mount->point);
+        break;
+    case MOUNT_STALLS:
+        add(judge, SEVERITY_FAULT,
+            "%s: lockfsd runs, but waits for a leader or for its disk\n"
+            "run this again after --op-timeout, or: " READ_LOG,
+            mount->point);
+        break;
+    case MOUNT_REFUSES:
+        if (mount->is_subdirectory && mount->error == ENOENT)
+            add(judge, SEVERITY_UNCHECKED, "%s is only a part of a lockfs: run this on the host",
+                mount->point);
+        else
+            add(judge, SEVERITY_FAULT,
+                "%s/.lockfs/status: %s\nrun this as the user of lockfsd, or: " READ_LOG,
+                mount->point, explain(mount->error));
+        break;
+    case MOUNT_ANSWERS:
+        judge_answering_mount(judge);
+        break;
+    }
+    if (has_key(judge->facts->status, "files_is_lock"))
+        add(judge, SEVERITY_WARNING,
+            "%s/files is a lock, so lockfiles in it vanish when they are closed, and keep nobody "
+            "out\n"
+            "stop the programs that use it, remove it by rm -r, then: lockfs create --files "
+            "%s/files",
+            mount->point, mount->point);
+    if (mount->is_off_at_boot)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd will not start after a reboot\nsystemctl enable lockfsd");
+    judge_lockfiles(judge);
+    judge_early_closes(judge);
+    if (mount->state == MOUNT_NOT_WANTED)
+        add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");
+    else
+        add(judge, SEVERITY_OK, "%s is served by node %s", mount->point, node.text);
+}
+
+/* ---- Clocks */
+
+/* Returns the number of voters with which the date was compared. */
+static size_t judge_dates(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    struct names differing = {.count = 0};
+    size_t compared = 0;
+    double largest_s = 0;
+
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const char *const *row = facts->members.rows[i];
+        const struct word key = peer_key("lockfs_peer_date_ahead_seconds", row);
+        if (!is_voter(row) || !has_key(facts->metrics, key.text))
+            continue;
+        const double ahead_s = number_of(facts->metrics, key.text);
+        compared++;
+        if (MAX(ahead_s, -ahead_s) <= DATE_OFFSET_S_MAX)
+            continue;
+        add_name(&differing, row);
+        largest_s = MAX(ahead_s, -ahead_s) > MAX(largest_s, -largest_s) ? ahead_s : largest_s;
+    }
+    if (differing.count > 0)
+        add(judge, SEVERITY_WARNING,
+            "the date here is %.0f s %s that of%s, so --once-per may count a run for the wrong "
+            "period\non the machine whose date is wrong: timedatectl set-ntp true",
+            MAX(largest_s, -largest_s), largest_s > 0 ? "behind" : "ahead of", differing.text);
+    return compared;
+}
+
+/* Returns whether a date is so wrong that jobs are refused (rule C29). */
+static bool judge_wrong_dates(struct judge *judge)
+{
+    const char *status = judge->facts->status;
+    const struct word wrong = word_of(status, "wrong_dates");
+
+    if (!has_key(status, "wrong_dates"))
+        return false;
+    if (has_word(status, "date", "disputed"))
+        add(judge, SEVERITY_FAULT,
+            "the date here differs from that of %s, and no majority of the voters tells which is "
+            "right, so --once-per is refused\non the machine whose date is wrong: timedatectl "
+            "set-ntp true",
+            wrong.text);
+    else
+        add(judge, SEVERITY_FAULT,
+            "the date of %s is more than %d minutes off the voters' median, so --once-per is "
+            "refused there\non the machine whose date is wrong: timedatectl set-ntp true",
+            wrong.text, LIMIT_DATE_ERROR_MS / 60000);
+    return true;
+}
+
+static void judge_clocks(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+
+    if (facts->kernel.is_virtual && !facts->kernel.has_hardware_clock)
+        add(judge, SEVERITY_WARNING,
+            "this virtual machine has no hardware clock: after a pause, holders learn late that "
+            "their lease has ended\n"
+            "give it an RTC (/sys/class/rtc/rtc0), never pause it, or have resources compare "
+            "tokens");
+    if (!require_cluster(judge))
+        return;
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const char *const *row = facts->members.rows[i];
+        if (strstr(row[MEMBER_STATE], "-clock") != NULL)
+            add(judge, SEVERITY_FAULT,
+                "the rate of the clock of %s differs from the leader's by %+.1f %%, so a lock may "
+                "get two holders\non both machines, check "
+                "/sys/devices/system/clocksource/clocksource0/current_clocksource",
+                row[MEMBER_NAME], strtod(row[MEMBER_CLOCK], NULL) / 10);
+    }
+    if (judge_wrong_dates(judge))
+        return;
+    const size_t compared = judge_dates(judge);
+    if (facts->members.count == 1)
+        add(judge, SEVERITY_OK, "there is no other node to compare with");
+    else if (compared == 0)
+        add(judge, SEVERITY_UNCHECKED, "the date: no other voter has sent its own");
+    else if (has_word(facts->status, "role", "leader"))
+        add(judge, SEVERITY_OK, "the date agrees with %zu voter%s, and no rate is known to differ",
+            compared, text_plural(compared));
+    else
+        add(judge, SEVERITY_OK, "the date agrees with %zu voter%s; only the leader checks rates",
+            compared, text_plural(compared));
+}
+
+/* ---- Disk */
+
+#define MOVE_DATA "stop lockfsd, move the directory to a local disk, and name it with --data"
+
+static void judge_filesystem(struct judge *judge)
+{
+    const struct disk_facts *disk = &judge->facts->disk;
+    const double needed_bytes =
+        (double)DISK_ROOM_MIB_MIN * MIB + number_of(judge->facts->status, "snapshot_bytes_max");
+
+    switch (disk->type) {
+    case TMPFS_MAGIC:
+    case RAMFS_MAGIC:
+        /* A learner that has lost its data joins anew, and has no vote to forget. */
+        for (size_t i = 0; i < judge->facts->members.count; i++)
+            if (is_self(judge->facts->members.rows[i]) &&
+                member_has(judge->facts->members.rows[i], MEMBER_ROLE, "ephemeral"))
+                return;
+        add(judge, SEVERITY_FAULT, "%s is in memory, so a reboot loses this node\n" MOVE_DATA,
+            disk->directory);
+        break;
+    case OVERLAYFS_SUPER_MAGIC:
+        add(judge, SEVERITY_WARNING,
+            "%s is on overlayfs, and is lost with its container\nput it on a volume",
+            disk->directory);
+        break;
+    case NFS_SUPER_MAGIC:
+    case CIFS_SUPER_MAGIC:
+    case SMB2_SUPER_MAGIC:
+    case V9FS_MAGIC:
+    case FUSE_SUPER_MAGIC:
+        add(judge, SEVERITY_WARNING,
+            "%s is on a network or FUSE filesystem, which may hang or lose writes\n" MOVE_DATA,
+            disk->directory);
+        break;
+    default:
+        break;
+    }
+    if (disk->type != RAMFS_MAGIC && (double)disk->free_bytes < needed_bytes)
+        add(judge, SEVERITY_WARNING,
+            "%s has %llu MiB free, and may need %.0f MiB\nmake room: df -h %s", disk->directory,
+            (unsigned long long)disk->free_bytes / MIB, needed_bytes / MIB, disk->directory);
+}
+
+static void judge_log(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const double syncs = number_of(facts->metrics, "lockfs_log_sync_seconds_count");
+    const double slow_syncs =
+        syncs - number_of(facts->metrics, "lockfs_log_sync_seconds_bucket{le=\"" SLOW_SYNC_S "\"}");
+    const struct word leader = word_of(facts->status, "leader");
+
+    if (has_state(facts, "full"))
+        add(judge, SEVERITY_FAULT,
+            "the disk of the leader is full, so no locks are granted\n"
+            "make room for the data directory of %s",
+            leader.text);
+    else if (has_state(facts, "disk_full"))
+        add(judge, SEVERITY_FAULT,
+            "the disk of this node is full, so it grants no locks\n"
+            "make room for its data directory");
+    else if (number_of(facts->status, "log_room_bytes") <
+             number_of(facts->status, "log_reserve_bytes"))
+        add(judge, SEVERITY_WARNING,
+            "the log has only the room that is reserved for releases\n"
+            "make room for the data directory");
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const char *const *row = facts->members.rows[i];
+        const bool is_full = member_has(row, MEMBER_STATE, "disk-full");
+        if (is_full || member_has(row, MEMBER_STATE, "disk-hangs"))
+            add(judge, is_voter(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
+                "the disk of %s %s\non %s: %s", row[MEMBER_NAME], is_full ? "is full" : "hangs",
+                row[MEMBER_NAME], is_full ? "make room for the data directory" : "dmesg | tail");
+    }
+    if (syncs >= SYNCS_MIN && slow_syncs * 10 > syncs)
+        add(judge, SEVERITY_WARNING,
+            "%.0f of %.0f syncs of the log took over " SLOW_SYNC_S " s, and grants wait for them\n"
+            "give the data directory a faster disk, or one that is less busy",
+            slow_syncs, syncs);
+}
+
+static void judge_disk(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct disk_facts *disk = &facts->disk;
+
+    judge_log(judge);
+    if (disk->state == DISK_MEASURED)
+        judge_filesystem(judge);
+    else if (disk->state == DISK_NO_ANSWER)
+        add(judge, SEVERITY_FAULT, "the filesystem of %s does not answer\ndmesg | tail",
+            disk->directory);
+    else if (require_cluster(judge))
+        add(judge, SEVERITY_UNCHECKED, "free space and filesystem: needs root%s",
+            facts->mount.daemon_is_remote ? ", outside this container" : "");
+    add(judge, SEVERITY_OK, "%s has %llu MiB free", disk->directory,
+        (unsigned long long)disk->free_bytes / MIB);
+}
+
+/* ---- Ports */
+
+static const char *own_address(const struct facts *facts)
+{
+    for (size_t i = 0; i < facts->members.count; i++)
+        if (is_self(facts->members.rows[i]))
+            return facts->members.rows[i][MEMBER_ADDRESS];
+    return "this machine";
+}
+
+static void judge_absent_voter(struct judge *judge, const char *const *row, enum port_state port)
+{
+    const char *name = row[MEMBER_NAME];
+    const char *address = row[MEMBER_ADDRESS];
+    char refusal[300];
+
+    snprintf(refusal, sizeof refusal, "%s", row[MEMBER_REFUSAL]);
+    field_make_readable(refusal);
+    if (port == PORT_NAME_UNKNOWN)
+        add(judge, SEVERITY_FAULT,
+            "%s (%s): the name does not resolve\n"
+            "correct DNS or /etc/hosts, or: lockfs member move %s HOST:PORT",
+            name, address, name);
+    else if (port == PORT_REFUSES)
+        add(judge, SEVERITY_FAULT,
+            "%s (%s) refuses connections: its lockfsd is not running, or a firewall rejects them\n"
+            "on %s: lockfs doctor",
+            name, address, name);
+    else if (port == PORT_NO_ROUTE || port == PORT_SILENT)
+        add(judge, SEVERITY_FAULT,
+            "%s (%s) %s: it is off, or the network or a firewall is in the way\n"
+            "start it, or let TCP through to %s; if it has moved: lockfs member move %s HOST:PORT",
+            name, address, port == PORT_SILENT ? "does not answer" : "has no route", address, name);
+    else if (!member_has(row, MEMBER_REFUSAL, "-"))
+        add(judge, SEVERITY_FAULT,
+            "%s (%s) and this node refuse each other: %s\non both: " READ_LOG, name, address,
+            refusal);
+    else if (port == PORT_ACCEPTS)
+        add(judge, SEVERITY_FAULT,
+            "%s (%s) accepts connections, but is silent: its lockfsd hangs, or cannot reach this "
+            "machine\nlet TCP through to %s; if it is open, check the MTU, and on %s: lockfs "
+            "doctor",
+            name, address, own_address(judge->facts), name);
+    else
+        add(judge, SEVERITY_FAULT, "%s (%s) is not reached, for an unknown reason\n" READ_LOG, name,
+            address);
+}
+
+static bool is_stuck(const struct facts *facts, const char *const *row)
+{
+    return is_self(row) ? has_key(facts->status, "stuck") && !has_state(facts, "disk_full")
+                        : member_has(row, MEMBER_STATE, "stuck");
+}
+
+static void judge_stuck(struct judge *judge, const char *const *row)
+{
+    add(judge, is_voter(row) || is_self(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
+        "%s runs, but stores nothing from the leader: a wrong MTU may drop large packets\n"
+        "between the two, both ways: ping -M do -s 1472 HOST; then check the firewall and disk of "
+        "%s",
+        row[MEMBER_NAME], row[MEMBER_NAME]);
+}
+
+static void judge_ports(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    size_t reached = 0;
+
+    if (daemon_is_gone(facts) && facts->mount.default_port_is_taken)
+        add(judge, SEVERITY_WARNING,
+            "another program listens on port %d, the default of lockfsd\nss -ltnp sport = %d",
+            DEFAULT_PORT, DEFAULT_PORT);
+    if (!require_cluster(judge))
+        return;
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const char *const *row = facts->members.rows[i];
+        const enum port_state port = facts->ports[i];
+        if (is_stuck(facts, row))
+            judge_stuck(judge, row);
+        else if (is_voter(row) && member_is_away(row))
+            judge_absent_voter(judge, row, port);
+        else if (is_voter(row) && !is_self(row))
+            reached += !member_has(row, MEMBER_STATE, "-");
+        else if (is_self(row) && port != PORT_NOT_PROBED && port != PORT_ACCEPTS)
+            add(judge, SEVERITY_WARNING,
+                "this node's own address, %s, cannot be reached from here\n"
+                "check the firewall, and the options --listen and --address of lockfsd",
+                row[MEMBER_ADDRESS]);
+    }
+    if (reached == 0)
+        add(judge, SEVERITY_OK, "there is no other voter to reach");
+    else
+        add(judge, SEVERITY_OK, "connected to %zu voter%s", reached, text_plural(reached));
+}
+
+/* ---- Votes */
+
+struct census {
+    size_t voters;
+    size_t spares;
+    size_t listening_voters; /* absent, although their ports accept connections */
+    bool has_stuck;
+    bool self_votes;
+    bool spare_is_up;
+    struct names absent_voters;
+    struct names absent_spares;
+    struct names absent_learners;
+    struct names other_versions;
+};
+
+static struct census take_census(const struct facts *facts)
+{
+    const struct word version = word_of(facts->status, "version");
+    struct census census = {.voters = 0};
+
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const char *const *row = facts->members.rows[i];
+        const bool is_spare = member_has(row, MEMBER_ROLE, "spare");
+        census.voters += is_voter(row);
+        census.spares += is_spare;
+        census.has_stuck |= is_stuck(facts, row);
+        census.listening_voters +=
+            is_voter(row) && member_is_away(row) && facts->ports[i] == PORT_ACCEPTS;
+        census.self_votes |= is_voter(row) && is_self(row);
+        census.spare_is_up |= is_spare && (is_self(row) || member_has(row, MEMBER_STATE, "up"));
+        /* Ephemeral members that are away are removed without anybody's help. */
+        if (member_is_away(row) && is_voter(row))
+            add_name(&census.absent_voters, row);
+        else if (member_is_away(row) && is_spare)
+            add_name(&census.absent_spares, row);
+        else if (member_is_away(row) && member_has(row, MEMBER_ROLE, "learner"))
+            add_name(&census.absent_learners, row);
+        else if (!member_has(row, MEMBER_VERSION, "-") &&
+                 !member_has(row, MEMBER_VERSION, version.text))
+            add_name(&census.other_versions, row);
+    }
+    return census;
+}
+
+static bool lacks_confirmation(const struct facts *facts)
+{
+    return has_state(facts, "stalled") || has_state(facts, "voters_full") ||
+           (has_state(facts, "serving") && has_word(facts->metrics, "lockfs_serving", "0"));
+}
+
+static bool may_be_transient(const struct facts *facts, const struct census *census)
+{
+    const bool has_majority = census->voters - census->absent_voters.count > census->voters / 2;
+    const bool votes_are_due = census->voters < 3 && census->voters + census->spares >= 3;
+
+    if (census->listening_voters > 0 || votes_are_due || census->has_stuck)
+        return true;
+    return has_majority && (!has_key(facts->status, "leader") || lacks_confirmation(facts));
+}
+
+static void judge_majority(struct judge *judge, const struct census *census)
+{
+    const struct facts *facts = judge->facts;
+    const size_t up = census->voters - census->absent_voters.count;
+    const bool has_no_reserve = number_of(facts->metrics, "lockfs_failures_tolerated") == 0;
+
+    /* A recovery beside a majority that still runs would make two clusters. */
+    if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
+        add(judge, SEVERITY_FAULT,
+            "only %zu of %zu voters are reached from here, although a majority is running\n"
+            "repair the connections: see 'ports' above",
+            up, census->voters);
+    else if (up <= census->voters / 2)
+        add(judge, SEVERITY_FAULT,
+            "only %zu of %zu voters are reached from here, which is no majority\n"
+            "bring back%s; if they are lost for good, see lockfsd --recover in lockfs(7)",
+            up, census->voters, census->absent_voters.text);
+    else if (!has_key(facts->status, "leader"))
+        add(judge, SEVERITY_FAULT,
+            "there is no leader, although a majority of the voters is up\n"
+            "an election takes seconds; if this lasts, start all voters, and: " READ_LOG);
+    else if (lacks_confirmation(facts))
+        add(judge, SEVERITY_FAULT,
+            "a majority of the voters is up, but does not confirm the requests of this node\n"
+            "try again in a few seconds; if this lasts, on each voter: lockfs doctor");
+    else if (census->absent_voters.count > 0)
+        add(judge, SEVERITY_WARNING, "%zu of %zu voters are up%s\nbring back%s, or %s", up,
+            census->voters, has_no_reserve ? ": one more failure stops all locks" : "",
+            census->absent_voters.text,
+            census->spare_is_up ? "wait until a spare gets the vote"
+                                : "for another machine: lockfs member replace NAME");
+    else if (census->voters < 3)
+        add(judge, SEVERITY_WARNING,
+            "%s stops all locks\nit takes three machines to survive a failure: lockfs member add",
+            census->voters == 1 ? "there is one voter, and its failure"
+                                : "there are two voters, and the failure of either");
+    else if (has_no_reserve)
+        add(judge, SEVERITY_WARNING,
+            "one more failure stops all locks\nrepair the voters that are not up in: lockfs "
+            "member");
+    else if (has_word(facts->status, "zone_loss", "fatal")) {
+        const struct word zone = word_of(facts->status, "critical_zone");
+        add(judge, SEVERITY_WARNING,
+            "the loss of %s%s stops all locks\n"
+            "add machines until voters are in three zones: lockfs member add",
+            has_key(facts->status, "critical_zone") ? "zone " : "the machines without a zone",
+            has_key(facts->status, "critical_zone") ? zone.text : "");
+    }
+}
+
+/* The thresholds and the advice are those of the daemon's own warning, and of lockfs(7). */
+static void judge_distance(struct judge *judge, const struct census *census)
+{
+    const struct facts *facts = judge->facts;
+    const double election_ms = number_of(facts->settings, "election_ms");
+    const char *farthest = NULL;
+    double longest_ms = 0;
+
+    for (size_t i = 0; i < facts->members.count; i++) {
+        const struct word key = peer_key("lockfs_peer_round_trip_seconds", facts->members.rows[i]);
+        const double round_trip_ms = number_of(facts->metrics, key.text) * 1000;
+        if (round_trip_ms > longest_ms) {
+            longest_ms = round_trip_ms;
+            farthest = facts->members.rows[i][MEMBER_NAME];
+        }
+    }
+    if (farthest == NULL)
+        return;
+    const long advised_ms = roundup((long)(7 * longest_ms), 100);
+    if (census->self_votes && election_ms > 0 && 2 * longest_ms > election_ms)
+        add(judge, SEVERITY_WARNING,
+            "a round trip to %s takes %.0f ms, so an election may outlast the leases\n"
+            "lockfs backup, then: lockfsd --restore FILE --election-ms %ld --ttl %lds",
+            farthest, longest_ms, advised_ms, advised_ms * 20 / 1000);
+    if (20 * longest_ms > number_of(facts->status, "op_timeout_ms"))
+        add(judge, SEVERITY_WARNING,
+            "a round trip to %s takes %.0f ms, so requests may time out\n"
+            "put 'op-timeout %lds' into " SERVICE_CONFIG ", then: systemctl reload lockfsd",
+            farthest, longest_ms, advised_ms * 10 / 1000);
+}
+
+static void judge_votes(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+
+    if (!require_cluster(judge))
+        return;
+    const struct census census = take_census(facts);
+    const struct word leader = word_of(facts->status, "leader");
+    const struct word version = word_of(facts->status, "version");
+    judge->verdicts->may_be_transient = may_be_transient(facts, &census);
+    judge_majority(judge, &census);
+    if (census.absent_spares.count > 0)
+        add(judge, SEVERITY_WARNING,
+            "spares that are not up cannot take over a vote:%s\n"
+            "start them, or if they are gone for good: lockfs member remove%s",
+            census.absent_spares.text, census.absent_spares.text);
+    if (census.absent_learners.count > 0)
+        add(judge, SEVERITY_WARNING,
+            "learners that are silent:%s\n"
+            "start them, or if they are gone for good: lockfs member remove%s",
+            census.absent_learners.text, census.absent_learners.text);
+    if (census.other_versions.count > 0)
+        add(judge, SEVERITY_WARNING,
+            "this node runs version %s, and these run another:%s\n"
+            "upgrade the older ones, one after the other: lockfs member shows the versions",
+            version.text, census.other_versions.text);
+    judge_distance(judge, &census);
+    add(judge, SEVERITY_OK, "%zu voters are up, %s leads, and %.0f may fail", census.voters,
+        leader.text, number_of(facts->metrics, "lockfs_failures_tolerated"));
+}
+
+/* ---- Layers above the mount */
+
+/* Copies the path at the beginning of `text`, which is in quotes or ends before one of `ends`. */
+static void copy_path(const char *text, const char *ends, char ret_path[PATH_MAX])
+{
+    text += strspn(text, " \t");
+    const bool is_quoted = *text == '"';
+    size_t length = strcspn(text + is_quoted, is_quoted ? "\"\n" : ends);
+
+    while (length > 0 && strchr(" \t\r", text[is_quoted + length - 1]) != NULL)
+        length--;
+    snprintf(ret_path, PATH_MAX, "%.*s", (int)length, text + is_quoted);
+}
+
+static const char *next_line(const char *line)
+{
+    line += strcspn(line, "\n");
+    return line + (*line == '\n');
+}
+
+static void judge_exports(struct judge *judge)
+{
+    const char *point = judge->facts->mount.point;
+    char path[PATH_MAX];
+
+    for (const char *line = judge->facts->nfs_exports; *line != '\0'; line = next_line(line)) {
+        copy_path(line, " \t\n", path);
+        field_decode(path);
+        if (path[0] != '/' || !path_is_within(path, point))
+            continue;
+        add(judge, SEVERITY_FAULT,
+            "%s is exported by NFS, whose clients cannot lock in a lockfs\n"
+            "take it out of /etc/exports, run exportfs -r, and run lockfsd on the clients",
+            path);
+        break;
+    }
+    for (const char *line = judge->facts->samba_config; *line != '\0'; line = next_line(line)) {
+        const char *key = line + strspn(line, " \t");
+        const char *equals = key + strcspn(key, " \t=\n");
+        if (equals != key + strlen("path") || strncasecmp(key, "path", strlen("path")) != 0)
+            continue;
+        copy_path(equals + strspn(equals, " \t="), "\n", path);
+        /* Unlike NFS, Samba also shows the mounts below a share. */
+        if (path[0] == '/' && (path_is_within(path, point) || path_is_within(point, path)))
+            add(judge, path_is_within(path, point) ? SEVERITY_FAULT : SEVERITY_WARNING,
+                "Samba shares %s: its clients' locks in %s exclude no other machine\n"
+                "take it out of /etc/samba/smb.conf, and run lockfsd on the clients",
+                path, point);
+    }
+}
+
+static void add_layer(struct judge *judge, enum severity severity, const struct path_facts *path)
+{
+    add(judge, severity,
+        "%s reaches lockfs through %s, so locks there may exclude no other machine\n"
+        "lock in the mount of a lockfsd on this machine, or in a bind mount of it",
+        path->name, path->type);
+}
+
+static void judge_paths(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct path_facts *path = &facts->path;
+
+    if (path->kind == PATH_ON_LAYER)
+        add_layer(judge, SEVERITY_FAULT, path);
+    else if (facts->working_directory.kind == PATH_ON_LAYER)
+        add_layer(judge, SEVERITY_FAULT, &facts->working_directory);
+    else if (facts->layer.kind == PATH_ON_LAYER)
+        add_layer(judge, SEVERITY_WARNING, &facts->layer);
+    if (path->kind == PATH_NO_ANSWER)
+        add(judge, SEVERITY_FAULT,
+            "%s: a filesystem on the way does not answer\nfindmnt lists the mounts", path->name);
+    else if (path->kind == PATH_ELSEWHERE || (path->kind == PATH_UNUSABLE && facts->path_was_given))
+        add(judge, SEVERITY_FAULT,
+            "%s is on %s, not on a lockfs, so locks there are not those of the cluster\n"
+            "lock in the mount of lockfsd; a container needs it as a volume",
+            path->name, path->type);
+    if (facts->working_directory.kind == PATH_NO_ANSWER)
+        add(judge, SEVERITY_UNCHECKED, "the working directory: its filesystem does not answer");
+}
+
+#define BIND_ABOVE "bind the directory above the mount instead: -v DIRECTORY:DIRECTORY:ro,rslave"
+
+static void judge_layers(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct mount_facts *mount = &facts->mount;
+
+    if (facts->kernel.is_gvisor)
+        add(judge, SEVERITY_FAULT,
+            "gVisor grants locks by itself, and they exclude no other machine\n"
+            "run this container with another runtime, such as runc");
+    judge_paths(judge);
+    /* A bind mount of the mount point takes the lockfs along, but not the guard below it. */
+    if (mount->state == MOUNT_DEAD && !mount->has_guard)
+        add(judge, SEVERITY_FAULT,
+            "%s %s a stale bind mount, which stays dead when lockfsd starts again\n"
+            "restart the container, and " BIND_ABOVE,
+            mount->point, facts->kernel.is_container ? "is" : "may be");
+    else if (mount->daemon_is_remote && !mount->has_guard)
+        add(judge, SEVERITY_WARNING,
+            "%s is a bind mount of the mount itself, and is dead after lockfsd has stopped "
+            "once\n" BIND_ABOVE,
+            mount->point);
+    if (mount->point[0] == '\0') {
+        add(judge, SEVERITY_OK, "there is no mount to lie above");
+        return;
+    }
+    judge_exports(judge);
+    if (facts->exports_are_hidden)
+        add(judge, SEVERITY_UNCHECKED, "the exports of NFS and Samba: needs root");
+    add(judge, SEVERITY_OK, "nothing was found above %s", mount->point);
+}
+
+/* ---- Fencing */
+
+#define KILLS_INSTEAD ", so a short outage kills programs instead of pausing them\n"
+#define SHARE_PIDS    "a container of lockfsd needs --pid=host, or hostPID in Kubernetes"
+
+/* `fencer` lists what the daemon has found that it lacks. */
+static void judge_fencer(struct judge *judge, const char *fencer)
+{
+    const int scope = judge->facts->kernel.ptrace_scope;
+
+    if (strstr(fencer, "ptrace") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "seccomp forbids lockfsd to call ptrace" KILLS_INSTEAD
+            "allow ptrace and kcmp in SystemCallFilter= of its unit, or in its container's "
+            "profile");
+    else if (scope >= 3)
+        add(judge, SEVERITY_WARNING,
+            "Yama forbids ptrace" KILLS_INSTEAD
+            "set kernel.yama.ptrace_scope to 2 or less in /etc/sysctl.d, and reboot");
+    else if (scope > 0 && strstr(fencer, "CAP_SYS_PTRACE") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "Yama forbids ptrace without CAP_SYS_PTRACE" KILLS_INSTEAD
+            "give lockfsd that capability, or: sysctl kernel.yama.ptrace_scope=0");
+    if (strstr(fencer, "CAP_") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has not all rights of root (%s), so it can pause only programs of its own "
+            "user\n"
+            "if others lock here, run it as root with these capabilities; in a container by "
+            "--cap-add",
+            fencer);
+    if (strstr(fencer, "kcmp") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd cannot call kcmp, so it misses a detached holder while a program of this "
+            "machine waits\n"
+            "allow kcmp in its seccomp filter, or use a kernel with CONFIG_KCMP");
+    if (strstr(fencer, "supervisor") != NULL)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has no supervisor, so nothing stops programs while it hangs or after a crash\n"
+            "start it without --alone");
+}
+
+static void judge_fence(struct judge *judge)
+{
+    const struct facts *facts = judge->facts;
+    const struct word fencer = word_of(facts->status, "fencer");
+    const bool sees_all =
+        (uint64_t)number_of(facts->status, "pid_namespace") == FIRST_PID_NAMESPACE;
+
+    if (!require_cluster(judge))
+        return;
+    if (!has_key(facts->status, "fencer")) {
+        add(judge, SEVERITY_OK, "fencing is off: this lockfsd is too old for it");
+        return;
+    }
+    if (has_word(facts->settings, "fence", "off")) {
+        add(judge, SEVERITY_OK,
+            "fencing is off, so a program that loses its lock runs on; once all machines are "
+            "upgraded, this turns it on: echo fence on >%s/.lockfs/settings",
+            facts->mount.point);
+        return;
+    }
+    if (strcmp(fencer.text, "none") == 0)
+        add(judge, SEVERITY_WARNING,
+            "fencing is on, but lockfsd could not set it up on this machine\n" READ_LOG);
+    judge_fencer(judge, fencer.text);
+    if (!sees_all && facts->kernel.is_in_first_namespace)
+        add(judge, SEVERITY_WARNING,
+            "lockfsd has a pid namespace of its own, and stops no program outside it\n" SHARE_PIDS);
+    else if (!sees_all && facts->mount.daemon_is_remote)
+        add(judge, SEVERITY_UNCHECKED,
+            "fencing is on, but the pid namespace of lockfsd may not contain this "
+            "one; " SHARE_PIDS);
+    add(judge, SEVERITY_OK, "fencing is on%s, and lockfsd can pause and kill programs%s",
+        has_word(facts->settings, "fence", "all") ? ", also for unsigned lockfiles" : "",
+        sees_all ? "" : ", but only in this pid namespace; for others " SHARE_PIDS);
+}
+
+void doctor_judge(const struct facts *facts, struct verdicts *ret_verdicts)
+{
+    static void (*const areas[])(struct judge *) = {
+        [AREA_KERNEL] = judge_kernel, [AREA_MOUNT] = judge_mount,  [AREA_CLOCKS] = judge_clocks,
+        [AREA_DISK] = judge_disk,     [AREA_PORTS] = judge_ports,  [AREA_VOTES] = judge_votes,
+        [AREA_FENCE] = judge_fence,   [AREA_LAYERS] = judge_layers};
+
+    ret_verdicts->count = 0;
+    ret_verdicts->worst = SEVERITY_OK;
+    ret_verdicts->may_be_transient = false;
+    for (enum area area = AREA_KERNEL; area <= AREA_LAYERS; area++) {
+        struct judge judge = {.facts = facts, .verdicts = ret_verdicts, .area = area};
+        areas[area](&judge);
+    }
+}

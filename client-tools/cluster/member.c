@@ -1,0 +1,929 @@
+/* lockfs member: shows the members of the cluster, and changes them. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/member_list.h"
+#include "client-tools/control/mount_path.h"
+#include "client-tools/control/rows.h"
+#include "fs/base/limits.h"
+
+static const char help[] =
+    "Usage: lockfs member [options] [list]              list the machines\n"
+    "       lockfs member [options] add                 invite a new machine\n"
+    "       lockfs member [options] replace NAME        invite one in place of NAME\n"
+    "       lockfs member [options] invitations         list those that are open\n"
+    "       lockfs member [options] revoke ID...        make invitations void\n"
+    "       lockfs member [options] remove NAME...      when they hold no more locks\n"
+    "       lockfs member [options] leave               the same for this machine\n"
+    "       lockfs member [options] lead NAME           make NAME the leader\n"
+    "       lockfs member [options] rekey               give the cluster a new key\n"
+    "       lockfs member [options] move NAME ADDRESS   look for NAME at HOST:PORT\n"
+    "Shows the machines of the cluster, or changes them: as root, on a voter or a\n"
+    "spare; any machine can leave. A new machine joins by 'lockfs join INVITATION'.\n"
+    "A machine that has moved is found by itself, unless all have moved at once.\n"
+    "\n"
+    "      --json               list machines or invitations as an array of objects\n"
+    "      --learner            add: the machine uses locks, and never votes\n"
+    "      --ephemeral          add: a learner that leaves when it stops or is silent\n"
+    "      --only PATH          add: a learner that changes nothing outside PATH\n"
+    "                           (such as /ci); it can still read everything\n"
+    "      --uses N             add: so many may join, or 'unlimited' (default 1)\n"
+    "      --valid TIME         add, replace: how long, or 'unlimited' (default 1h)\n"
+    "      --address HOST:PORT  add, replace: where they reach this machine\n"
+    "                           (or a DNS name of any voters, which outlives them)\n"
+    "      --print-only         add, replace: print nothing but the invitation\n"
+    "      --all                revoke: all invitations\n"
+    "      --force              remove, leave: at once; locks end with their leases\n"
+    "      --mount DIR          where lockfs is mounted; else the only mount there is\n"
+    "  -h, --help               print this, and exit\n"
+    "\n"
+    "Exit status: 0 done, 64 wrong usage, 66 no such machine or invitation, 69 no\n"
+    "lockfs or daemon gone, refused, or not done yet, 77 not root or on a learner.\n";
+
+/* How long a change is waited for, and how many claims are named that a removal waits for. */
+enum { CHANGE_MS = 20000, CLAIMS_NAMED = 20 };
+
+static const struct timespec poll_pause = {.tv_nsec = 50 * 1000000L};
+
+struct options {
+    char mount[PATH_MAX];
+    const struct action *action; /* NULL: list the members */
+    char **names;                /* the arguments of the action, which end with NULL */
+    const char *name;            /* the first of them */
+    const char *valid;
+    const char *only;
+    uint64_t uses; /* 0: unlimited */
+    bool print_only;
+    bool force;
+    bool as_json;
+    bool all;
+    /* For a removal. */
+    char self[LIMIT_MEMBER_NAME_BYTES + 1];
+    char *own_names[2];
+    bool removes_self;
+    bool removes_key; /* a member that has the key of the cluster */
+    char line[LIMIT_MEMBERS *
+              (LIMIT_MEMBER_NAME_BYTES + 1)]; /* what is written to `.lockfs/members` */
+};
+
+static int print_invitation(const struct options *options, const char *answer);
+static int print_invitations(const struct options *options, const char *answer);
+static int print_revoked(const struct options *options, const char *answer);
+static int await_removal(const struct options *options, const char *answer);
+static int await_leader(const struct options *options, const char *answer);
+static int print_rekeyed(const struct options *options, const char *answer);
+
+enum { SEVERAL = 3, ANY }; /* in the place of a number of arguments */
+
+static const struct action {
+    const char *verb;
+    int arguments;
+    const char *options; /* the letters that parse() has for them */
+    int (*finish)(const struct options *options, const char *answer);
+} actions[] = {
+    {"add", 0, "leouvap", print_invitation},
+    {"replace", 1, "vap", print_invitation},
+    {"invitations", 0, "j", print_invitations},
+    {"revoke", ANY, "A", print_revoked},
+    {"remove", SEVERAL, "f", await_removal},
+    {"leave", 0, "f", await_removal},
+    {"lead", 1, "", await_leader},
+    {"rekey", 0, "", print_rekeyed},
+    {"move", 2, "", NULL},
+};
+
+/* The keys of the columns in JSON. */
+static const char *const keys[] = {"name",   "role",   "leads",   "state",    "address",
+                                   "behind", "claims", "version", "silent_s", "clock_permille",
+                                   "zone",   "only",   "refusal"};
+static_assert(sizeof keys / sizeof *keys == MEMBER_COLUMNS, "each column has a key");
+
+static int parse(int argc, char *argv[], struct options *options);
+static bool add_only(struct options *options);
+static int show(const struct options *options);
+static void prepare_removal(struct options *options);
+static int change(const struct options *options);
+static int revoke_each(struct options *options);
+
+int member_main(int argc, char *argv[])
+{
+    struct options options = {.valid = "1h", .uses = 1};
+    struct failure failure = {.code = 0};
+    int code = parse(argc, argv, &options);
+
+    if (code >= 0)
+        return code;
+    if (mount_path_choose(options.mount, &failure) != 0)
+        return failure_tell(&failure);
+    if (options.action != NULL && options.action->finish == await_removal)
+        prepare_removal(&options);
+    if (options.only != NULL && !add_only(&options))
+        return usage_error(argv[0]);
+    if (options.action != NULL && options.action->finish == print_revoked)
+        return revoke_each(&options);
+    return options.action == NULL ? show(&options) : change(&options);
+}
+
+/* The command line */
+
+static const struct option long_options[] = {{"learner", no_argument, NULL, 'l'},
+                                             {"ephemeral", no_argument, NULL, 'e'},
+                                             {"uses", required_argument, NULL, 'u'},
+                                             {"valid", required_argument, NULL, 'v'},
+                                             {"address", required_argument, NULL, 'a'},
+                                             {"print-only", no_argument, NULL, 'p'},
+                                             {"only", required_argument, NULL, 'o'},
+                                             {"json", no_argument, NULL, 'j'},
+                                             {"all", no_argument, NULL, 'A'},
+                                             {"force", no_argument, NULL, 'f'},
+                                             {"mount", required_argument, NULL, 'm'},
+                                             {"help", no_argument, NULL, 'h'},
+                                             {NULL, 0, NULL, 0}};
+
+static bool add_word(struct options *options, const char *word)
+{
+    const size_t used = strlen(options->line);
+
+    if (*word == '\0' || strpbrk(word, " \t\n") != NULL ||
+        used + strlen(word) + 1 >= sizeof options->line) {
+        tell("'%s' is not one word, or is too long", word);
+        return false;
+    }
+    stpcpy(stpcpy(options->line + used, word), " ");
+    return true;
+}
+
+static bool set_action(struct options *options, char *words[], int count)
+{
+    for (size_t i = 0; i < sizeof actions / sizeof *actions; i++)
+        if (strcmp(words[0], actions[i].verb) == 0)
+            options->action = &actions[i];
+    if (options->action == NULL) {
+        tell("unknown action '%s'", words[0]);
+        return false;
+    }
+    if (options->action->arguments == SEVERAL
+            ? count == 1
+            : options->action->arguments != ANY && count != 1 + options->action->arguments) {
+        static const char *const needs[] = {"no argument", "the name of one member",
+                                            "the name of one member, and its address",
+                                            "the names of one or more members"};
+        tell("%s needs %s", words[0], needs[options->action->arguments]);
+        return false;
+    }
+    options->names = words + 1;
+    options->name = count > 1 ? words[1] : NULL;
+    for (int i = 0; i < count; i++)
+        if (!add_word(options, words[i]))
+            return false;
+    return true;
+}
+
+static bool set_only(struct options *options, const char *path)
+{
+    options->only = path;
+    if (path[0] == '/' && strlen(path) <= LIMIT_ONLY_BYTES && strpbrk(path, " \t\n") == NULL)
+        return true;
+    tell("--only: '%s' is not a path such as /ci, without blanks and of at most %d bytes", path,
+         LIMIT_ONLY_BYTES);
+    return false;
+}
+
+/* The daemon takes the path from the mount point on. People also type it with the mount point. */
+static bool add_only(struct options *options)
+{
+    const char *path = options->only;
+    struct mount_path found;
+    struct failure failure;
+
+    /* The daemon refuses "..", which could confine a machine to more than it seems to. */
+    const bool goes_up = fnmatch("*/..", path, FNM_LEADING_DIR) == 0;
+    if (path[0] == '/' && !goes_up && mount_path_find(options->mount, path, &found, &failure) == 0)
+        path = found.path;
+    if (path[strspn(path, "/")] == '\0') {
+        tell("--only: '%s' is the whole tree, and would confine nothing", options->only);
+        return false;
+    }
+    return add_word(options, "only") && add_word(options, path);
+}
+
+static bool set_option(struct options *options, const struct option *option, const char *value)
+{
+    int64_t valid_ms;
+
+    if (option->val == 'm') {
+        if (snprintf(options->mount, sizeof options->mount, "%s", value) <
+            (int)sizeof options->mount)
+            return true;
+        tell("--mount: the name is too long");
+        return false;
+    }
+    if (strchr(options->action != NULL ? options->action->options : "j", option->val) == NULL) {
+        tell("--%s is for another action", option->name);
+        return false;
+    }
+    const bool is_unlimited = strcmp(value, "unlimited") == 0;
+    if (option->val == 'u' && is_unlimited) {
+        options->uses = 0;
+    } else if (option->val == 'u' && (!parse_number(value, &options->uses) || options->uses == 0)) {
+        tell("--uses: '%s' is not a number of machines", value);
+        return false;
+    }
+    if (option->val == 'o')
+        return set_only(options, value);
+    if (option->val == 'v') {
+        if (!is_unlimited && !parse_duration("--valid", value, &valid_ms))
+            return false;
+        options->valid = value;
+    }
+    options->all = options->all || option->val == 'A';
+    options->force = options->force || option->val == 'f';
+    options->print_only = options->print_only || option->val == 'p';
+    options->as_json = options->as_json || option->val == 'j';
+    return option->val == 'p' || option->val == 'j' ||
+           (add_word(options, option->name) && (!option->has_arg || add_word(options, value)));
+}
+
+/* Returns the exit code, or -1 to continue. */
+static int parse(int argc, char *argv[], struct options *options)
+{
+    const char *values[sizeof long_options / sizeof *long_options] = {NULL};
+    int option;
+    int at = 0;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, &at)) != -1) {
+        if (option == 'h') {
+            fputs(help, stdout);
+            return finish_output();
+        }
+        if (option == '?')
+            return usage_error(argv[0]);
+        values[at] = optarg != NULL ? optarg : "";
+    }
+    /* Listing needs no action, but people type one. */
+    if (optind + 1 == argc && strcmp(argv[optind], "list") == 0)
+        optind++;
+    if (optind < argc && !set_action(options, argv + optind, argc - optind))
+        return usage_error(argv[0]);
+    for (at = 0; long_options[at].name != NULL; at++)
+        if (values[at] != NULL && !set_option(options, &long_options[at], values[at]))
+            return usage_error(argv[0]);
+    if (options->action != NULL && options->action->arguments == ANY &&
+        options->all == (options->name != NULL)) {
+        tell("revoke needs either --all, or IDs that 'lockfs member invitations' lists");
+        return usage_error(argv[0]);
+    }
+    return -1;
+}
+
+/* The list */
+
+/* The result is valid until the next call. */
+static const char *path_of(const struct options *options, const char *file)
+{
+    static char path[PATH_MAX + NAME_MAX];
+
+    snprintf(path, sizeof path, "%s/.lockfs/%s", options->mount, file);
+    return path;
+}
+
+static int tell_error(const struct options *options, int error)
+{
+    tell("%s: %s", path_of(options, "members"), explain(-error));
+    return exit_code_of(-error);
+}
+
+/* Replaces what `members` has. Returns 0 or a negative errno. */
+static int read_members(const struct options *options, struct member_list *members)
+{
+    char *text;
+    const ssize_t length = read_whole_file(path_of(options, "members"), &text);
+
+    if (length < 0)
+        return (int)length;
+    free(members->text);
+    member_list_parse(text, members);
+    return 0;
+}
+
+static const char *const *find_member(const struct member_list *members, const char *name)
+{
+    for (size_t i = 0; i < members->count; i++)
+        if (strcmp(members->rows[i][MEMBER_NAME], name) == 0)
+            return members->rows[i];
+    return NULL;
+}
+
+/* In the largest unit of which there are two. */
+static void describe_seconds(uint64_t seconds, char *text, size_t size)
+{
+    static const struct {
+        uint64_t seconds;
+        const char *name;
+    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "min"}, {1, "s"}};
+    size_t i = 0;
+
+    while (units[i].seconds > 1 && seconds < 2 * units[i].seconds)
+        i++;
+    snprintf(text, size, "%" PRIu64 " %s", seconds / units[i].seconds, units[i].name);
+}
+
+static void describe_state(const char *const *row, char *text, size_t size)
+{
+    const uint64_t silent_s = strtoull(row[MEMBER_SILENT], NULL, 10);
+    char time[32];
+
+    if (silent_s >= 2) {
+        describe_seconds(silent_s, time, sizeof time);
+        snprintf(text, size, "silent %s", time);
+        return;
+    }
+    snprintf(text, size, "%s",
+             member_has(row, MEMBER_LEADS, "leader") && !member_is_away(row) ? "leads"
+             : member_has(row, MEMBER_STATE, "self")                         ? "up"
+                                                                             : row[MEMBER_STATE]);
+}
+
+static void print_refusal(const char *const *row)
+{
+    static const char space[] = "\\040";
+    const char *rest = row[MEMBER_REFUSAL];
+
+    printf("No connection with %s: ", row[MEMBER_NAME]);
+    for (const char *end; (end = strstr(rest, space)) != NULL; rest = end + strlen(space))
+        printf("%.*s ", (int)(end - rest), rest);
+    puts(rest);
+}
+
+/* The daemon decides whether the loss of a zone is survived. */
+static void print_zone_loss(const struct options *options)
+{
+    static const char critical[] = "\ncritical_zone ";
+    char *status;
+
+    if (read_whole_file(path_of(options, "status"), &status) < 0)
+        return;
+    char *zone = strstr(status, critical);
+    if (zone != NULL) {
+        zone += strlen(critical);
+        zone[strcspn(zone, "\n")] = '\0';
+        printf(
+            "The loss of %s%s stops all grants. To survive it, voters must be up in three zones.\n",
+            *zone == '-' ? "the machines without a zone" : "zone ", *zone == '-' ? "" : zone);
+    } else if (strstr(status, "\nzone_loss survived") != NULL) {
+        puts("The loss of any one zone is survived.");
+    }
+    free(status);
+}
+
+/* Voters that were stopped for good stay members, as spares. */
+static void print_absent_spares(const struct member_list *members)
+{
+    size_t named = 0;
+
+    for (size_t i = 0; i < members->count; i++)
+        if (member_has(members->rows[i], MEMBER_ROLE, "spare") && member_is_away(members->rows[i]))
+            printf("%s %s",
+                   named++
+                       ? ""
+                       : "If the spares that are not up are gone for good: lockfs member remove",
+                   members->rows[i][MEMBER_NAME]);
+    if (named)
+        putchar('\n');
+}
+
+static void print_absent_voter(const struct options *options, const char *name, bool spare_is_up)
+{
+    char settings[512];
+    char away[32];
+
+    if (!spare_is_up || read_file(path_of(options, "settings"), settings, sizeof settings) < 0) {
+        printf("To replace %s: lockfs member replace %s\n", name, name);
+        return;
+    }
+    status_value(settings, "away", away, sizeof away);
+    describe_seconds(strtoull(away, NULL, 10), away, sizeof away);
+    printf("A spare gets the vote of %s after %s of silence.\n", name, away);
+}
+
+static void print_advice(const struct options *options, const struct member_list *members)
+{
+    const char *away = NULL;
+    const char *voter = NULL;
+    size_t spares = 0;
+    size_t voters = 0;
+    size_t up = 0;
+    bool has_leaving = false;
+    bool spare_is_up = false;
+
+    for (size_t i = 0; i < members->count; i++) {
+        const char *const *row = members->rows[i];
+        if (!member_has(row, MEMBER_REFUSAL, "-") && member_is_away(row))
+            print_refusal(row);
+        if (strstr(row[MEMBER_STATE], "-clock") != NULL)
+            printf("The clock of %s differs from the leader's by %+.1f %%.\n", row[MEMBER_NAME],
+                   strtod(row[MEMBER_CLOCK], NULL) / 10);
+        if (member_stores_nothing(row))
+            printf("%s stores nothing, and counts as failed: see lockfs doctor.\n",
+                   row[MEMBER_NAME]);
+        has_leaving = has_leaving || member_has(row, MEMBER_ROLE, "leaving");
+        spares += member_has(row, MEMBER_ROLE, "spare");
+        spare_is_up |=
+            member_has(row, MEMBER_ROLE, "spare") &&
+            (member_has(row, MEMBER_STATE, "up") || member_has(row, MEMBER_STATE, "self"));
+        if (!member_has(row, MEMBER_ROLE, "voter"))
+            continue;
+        voters++;
+        voter = row[MEMBER_NAME];
+        up += !member_is_away(row) && !member_stores_nothing(row);
+        away = member_is_away(row) ? row[MEMBER_NAME] : away;
+    }
+    if (away != NULL && up == voters / 2 + 1)
+        fputs("One more loss stops all grants. ", stdout);
+    if (away != NULL && up <= voters / 2)
+        puts("No majority of the voters is up: start the others, or see lockfs(7).");
+    else if (away != NULL)
+        print_absent_voter(options, away, spare_is_up);
+    else if (voters == 1 && spares == 1 && !has_leaving)
+        printf("Only %s votes, and its loss stops all grants. To add a third machine: lockfs "
+               "member add\n",
+               voter);
+    else if (voters == 2 && !(has_leaving && spares)) /* A successor may await its vote. */
+        puts("Two voters can lose none. To add a third: lockfs member add");
+}
+
+static void print_json_field(struct json *json, const char *const *row, int column)
+{
+    char field[LIMIT_CONTROL_LINE_BYTES];
+
+    snprintf(field, sizeof field, "%s", row[column]);
+    field_decode(field);
+    if (column != MEMBER_NAME && member_has(row, column, "-"))
+        json_literal(json, keys[column], "null");
+    else if (column == MEMBER_LEADS)
+        json_literal(json, keys[column],
+                     member_has(row, MEMBER_LEADS, "leader") ? "true" : "false");
+    else if (column == MEMBER_BEHIND || column == MEMBER_CLAIMS || column == MEMBER_SILENT ||
+             column == MEMBER_CLOCK)
+        json_literal(json, keys[column], field);
+    else
+        json_string(json, keys[column], field);
+}
+
+static void print_json(const struct member_list *members)
+{
+    struct json json = json_to_stdout();
+
+    json_open(&json, NULL, '[');
+    for (size_t i = 0; i < members->count; i++) {
+        json_open(&json, NULL, '{');
+        for (int column = 0; column < MEMBER_COLUMNS; column++)
+            print_json_field(&json, members->rows[i], column);
+        json_close(&json, '}');
+    }
+    json_close(&json, ']');
+}
+
+/* With the gap behind the column. Returns 0 if no member has a zone. */
+static int width_of_zones(const struct member_list *members)
+{
+    size_t width = 0;
+
+    for (size_t i = 0; i < members->count; i++)
+        if (!member_has(members->rows[i], MEMBER_ZONE, "-"))
+            width = MAX(width, MAX(strlen(members->rows[i][MEMBER_ZONE]), strlen("ZONE")) + 2);
+    return (int)width;
+}
+
+/* The list has "self" in place of this node's state. */
+static void mark_self_if_stuck(const struct options *options, struct member_list *members)
+{
+    char *status;
+
+    if (read_whole_file(path_of(options, "status"), &status) < 0)
+        return;
+    for (size_t i = 0; i < members->count; i++)
+        if (member_has(members->rows[i], MEMBER_STATE, "self") &&
+            strstr(status, "\nstuck 1\n") != NULL)
+            members->rows[i][MEMBER_STATE] = "stuck";
+    free(status);
+}
+
+static int show(const struct options *options)
+{
+    static const char format[] = "%-*s  %-9s  %-15s  %6s  %6s  %-7s  %-*s%s";
+    struct member_list members = {.text = NULL};
+    const int error = read_members(options, &members);
+    int width = (int)strlen("NAME");
+
+    if (error != 0)
+        return tell_error(options, error);
+    have_answers();
+    if (options->as_json) {
+        print_json(&members);
+        free(members.text);
+        return finish_output();
+    }
+    for (size_t i = 0; i < members.count; i++)
+        if ((int)strlen(members.rows[i][MEMBER_NAME]) > width)
+            width = (int)strlen(members.rows[i][MEMBER_NAME]);
+    mark_self_if_stuck(options, &members);
+    const int zone_width = width_of_zones(&members);
+    printf(format, width, "NAME", "ROLE", "STATE", "BEHIND", "CLAIMS", "VERSION", zone_width,
+           zone_width ? "ZONE" : "", "ADDRESS\n");
+    for (size_t i = 0; i < members.count; i++) {
+        const char *const *row = members.rows[i];
+        char state[64];
+        describe_state(row, state, sizeof state);
+        printf(format, width, row[MEMBER_NAME], row[MEMBER_ROLE], state, row[MEMBER_BEHIND],
+               row[MEMBER_CLAIMS], row[MEMBER_VERSION], zone_width,
+               zone_width ? row[MEMBER_ZONE] : "", row[MEMBER_ADDRESS]);
+        if (!member_has(row, MEMBER_ONLY, "-"))
+            printf("  only %s", row[MEMBER_ONLY]);
+        putchar('\n');
+    }
+    print_advice(options, &members);
+    print_absent_spares(&members);
+    print_zone_loss(options);
+    free(members.text);
+    return finish_output();
+}
+
+/* Changes */
+
+/* Writes the line, and reads the answer, which may explain an error. Returns 0 or an errno. */
+static int ask(const struct options *options, char *answer, size_t size)
+{
+    const int file = open(path_of(options, "members"), O_RDWR | O_CLOEXEC);
+    ssize_t length;
+
+    answer[0] = '\0';
+    if (file < 0)
+        return errno;
+    int error = write(file, options->line, strlen(options->line)) < 0 ? errno : 0;
+    while ((length = read(file, answer, size - 1)) < 0 && errno == EAGAIN && error == 0)
+        nanosleep(&poll_pause, NULL);
+    if (length > 0)
+        answer[length - 1] = '\0';
+    else if (error == 0)
+        error = length < 0 ? errno : EIO;
+    close(file);
+    return error;
+}
+
+static int change(const struct options *options)
+{
+    static char answer[LIMIT_CONTROL_LINE_BYTES];
+    const int error = ask(options, answer, sizeof answer);
+
+    have_answers();
+    if (strncmp(answer, "error ", strlen("error ")) == 0) {
+        tell("%s", answer + strlen("error "));
+        return error == EINVAL                ? EXIT_USAGE
+               : error == 0 || error == EBUSY ? EXIT_UNAVAILABLE
+                                              : exit_code_of(error);
+    }
+    if (error == ENOSPC && options->action->finish == print_invitation) {
+        tell("the disk is full, or %d invitations are open: --uses makes one for many machines, "
+             "and 'lockfs member revoke' makes room",
+             LIMIT_INVITATIONS);
+        return EXIT_UNAVAILABLE;
+    }
+    if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
+        tell("there is no invitation %s: 'lockfs member invitations' lists them", options->name);
+        return exit_code_of(error);
+    }
+    if (error == EACCES || error == EPERM) {
+        tell("only root may change the members");
+        return EXIT_NO_PERMISSION;
+    }
+    if (error != 0) {
+        tell("%s: %s", path_of(options, "members"), explain_change(error));
+        return exit_code_of(error);
+    }
+    return options->action->finish != NULL
+               ? options->action->finish(options, answer + strlen("ok "))
+               : 0;
+}
+
+/* The ID of an invitation is the second number of its code: see fs/net/invitation.c. Returns 0 if
+ * the text is no invitation. */
+static uint64_t id_of(const char *invitation)
+{
+    static const char digits[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
+    const char *slash = strchr(invitation, '/');
+    uint64_t id = 0;
+
+    if (slash == NULL || strspn(slash + 1, digits) <= 128 / 6)
+        return 0;
+    for (unsigned bit = 64; bit < 128; bit++) {
+        const uint64_t digit = (uint64_t)(strchr(digits, slash[1 + bit / 6]) - digits);
+        id |= (digit >> (5 - bit % 6) & 1) << ((bit - 64) ^ 7); /* the lowest byte comes first */
+    }
+    return id;
+}
+
+static int print_invitation(const struct options *options, const char *answer)
+{
+    const bool expires = strcmp(options->valid, "unlimited") != 0;
+
+    if (options->print_only) {
+        puts(answer);
+        return finish_output();
+    }
+    printf("Run this on %s new machine%s%s. It works ", options->uses == 1 ? "the" : "each",
+           expires ? " within " : "", expires ? options->valid : "");
+    if (options->uses > 1)
+        printf("%" PRIu64 " times:\n", options->uses);
+    else
+        puts(options->uses == 1 ? "once:" : "any number of times:");
+    /* To a shell, the brackets of an IPv6 address are a pattern. */
+    const char *quote = strchr(answer, '[') != NULL ? "'" : "";
+    printf("    lockfs join %s%s%s\n", quote, answer, quote);
+    printf("or, to start lockfsd by hand:\n    lockfsd --join %s%s%s %s\n", quote, answer, quote,
+           options->mount);
+    if (options->name != NULL)
+        printf(
+            "Nothing changes until it has caught up. Then it gets the name and the role of %s.\n",
+            options->name);
+    printf("To take it back: lockfs member revoke %" PRIu64 "\n", id_of(answer));
+    return finish_output();
+}
+
+/* The columns of the answer to `invitations`. */
+enum { ID, FOR, USES, SECONDS, REPLACES, ONLY_PATH, INVITATION_COLUMNS };
+
+/* The ID is a string, since many readers of JSON round numbers of 64 bits. */
+static int print_invitations_json(char *text)
+{
+    static const char *const names[INVITATION_COLUMNS] = {"id",      "role",     "uses",
+                                                          "valid_s", "replaces", "only"};
+    struct json json = json_to_stdout();
+    const char *row[MEMBER_COLUMNS];
+
+    json_open(&json, NULL, '[');
+    while (member_take_row(&text, row)) {
+        json_open(&json, NULL, '{');
+        for (int column = 0; column < INVITATION_COLUMNS; column++) {
+            const bool is_amount = column == USES || column == SECONDS;
+            char field[PATH_MAX];
+            snprintf(field, sizeof field, "%s", row[column]);
+            field_decode(field);
+            if (member_has(row, column, is_amount ? "unlimited" : "-"))
+                json_literal(&json, names[column], "null");
+            else if (is_amount)
+                json_literal(&json, names[column], field);
+            else
+                json_string(&json, names[column], field);
+        }
+        json_close(&json, '}');
+    }
+    json_close(&json, ']');
+    return finish_output();
+}
+
+static int print_invitations(const struct options *options, const char *answer)
+{
+    static const char format[] = "%-20s  %-9s  %-9s  %-10s  %-8s  %s\n";
+    static char text[LIMIT_CONTROL_LINE_BYTES];
+    const char *row[MEMBER_COLUMNS];
+    char *rest = text;
+
+    snprintf(text, sizeof text, "%s", answer + strspn(answer, "\n"));
+    if (options->as_json)
+        return print_invitations_json(text);
+    printf(format, "ID", "ROLE", "USES", "VALID", "REPLACES", "ONLY");
+    while (member_take_row(&rest, row)) {
+        char valid[32];
+        uint64_t seconds;
+        if (parse_number(row[SECONDS], &seconds))
+            describe_seconds(seconds, valid, sizeof valid);
+        else
+            snprintf(valid, sizeof valid, "%s", row[SECONDS]);
+        printf(format, row[ID], row[FOR], row[USES], valid, row[REPLACES], row[ONLY_PATH]);
+    }
+    return finish_output();
+}
+
+static int print_revoked(const struct options *options, const char *answer)
+{
+    (void)answer;
+    if (options->all)
+        puts("All invitations are revoked. Machines that have joined stay members.");
+    else
+        printf("Invitation %s is revoked. Machines that have joined with it stay members.\n",
+               options->name);
+    return finish_output();
+}
+
+/* An argument is an ID or a whole invitation. One that is wrong does not spare the others. */
+static int revoke_each(struct options *options)
+{
+    static char name[24];
+    int code = 0;
+
+    if (options->all) {
+        strcpy(options->line, "revoke all");
+        return change(options);
+    }
+    options->name = name;
+    for (char **word = options->names; *word != NULL; word++) {
+        uint64_t id = id_of(*word);
+        if (id == 0 && (!parse_number(*word, &id) || id == 0)) {
+            tell("'%s' is no ID of an invitation: 'lockfs member invitations' lists them", *word);
+            code = EXIT_USAGE;
+            continue;
+        }
+        snprintf(name, sizeof name, "%" PRIu64, id);
+        snprintf(options->line, sizeof options->line, "revoke %s", name);
+        const int result = change(options);
+        code = result != 0 ? result : code;
+    }
+    return code;
+}
+
+static int print_rekeyed(const struct options *options, const char *answer)
+{
+    (void)options;
+    puts("The cluster has a new key. Earlier invitations are void.");
+    if (*answer != '\0')
+        printf("These members were away, and can no longer connect: %s\n"
+               "A learner joins anew by a new invitation: lockfs member add --learner\n"
+               "Of any other, empty the data directory, and run: lockfs member replace NAME\n"
+               "For those that are gone for good: lockfs member remove NAME...\n",
+               answer);
+    return finish_output();
+}
+
+static void name_claims(const struct options *options, const char *name, const char *count)
+{
+    char *text;
+    int named = 0;
+
+    tell("%s takes no new claims, and leaves when it has none left; --force does not wait. It has "
+         "%s:",
+         name, count);
+    if (read_whole_file(path_of(options, "locks"), &text) < 0)
+        return;
+    for (char *rest = text; named < CLAIMS_NAMED && rest != NULL;) {
+        char *line = strsep(&rest, "\n");
+        const char *kind = strsep(&line, " ");
+        const char *lock = strsep(&line, " ");
+        char words[ROWS_WORDS_BYTES];
+        struct text holder = {words, sizeof words, 0};
+        struct row row;
+        if (line == NULL || strcmp(kind, "holder") != 0 || !row_parse(line, &row) ||
+            strcmp(row.columns[COLUMN_NODE], name) != 0)
+            continue;
+        row_describe(&row, &holder);
+        row_describe_reason(&row, &holder);
+        fprintf(stderr, "    %s%s/%s, held by %.*s\n", options->mount,
+                strcmp(lock, "/") == 0 ? "" : lock, row.columns[COLUMN_FILE], (int)holder.len,
+                words);
+        named++;
+    }
+    free(text);
+}
+
+/* Returns NULL if the member has left. An ephemeral machine may be back under the same name. */
+static const char *const *find_leaving(const struct member_list *members, const char *name)
+{
+    const char *const *row = find_member(members, name);
+
+    return row != NULL && member_has(row, MEMBER_ROLE, "leaving") ? row : NULL;
+}
+
+/* What a removal still waits for. */
+struct progress {
+    const char *leaving; /* one of the members; NULL: all have left */
+    bool has_claims;
+};
+
+static struct progress check_removal(const struct options *options,
+                                     const struct member_list *members, bool names_claims,
+                                     int64_t waited_ms)
+{
+    struct progress progress = {.leaving = NULL};
+
+    for (char *const *name = options->names; *name != NULL; name++) {
+        const char *const *row = find_leaving(members, *name);
+        if (row == NULL)
+            continue;
+        progress.leaving = *name;
+        if (options->force || member_has(row, MEMBER_CLAIMS, "0"))
+            continue;
+        /* A leader removes a silent member at once, unless its lockfiles must expire first. */
+        if (member_is_away(row) &&
+            (waited_ms < CHANGE_MS / 2 || member_has(row, MEMBER_LEADS, "-")))
+            continue;
+        progress.has_claims = true;
+        if (names_claims)
+            name_claims(options, *name, row[MEMBER_CLAIMS]);
+    }
+    return progress;
+}
+
+static int await_removal(const struct options *options, const char *answer)
+{
+    struct member_list members = {.text = NULL};
+    struct progress progress = {.leaving = NULL};
+    const int64_t began_ms = now_ms();
+    int64_t end_ms = began_ms + CHANGE_MS;
+    bool has_named = false;
+    int error;
+
+    (void)answer;
+    while ((error = read_members(options, &members)) == 0 &&
+           (progress = check_removal(options, &members, !has_named, now_ms() - began_ms)).leaving !=
+               NULL &&
+           now_ms() < end_ms) {
+        has_named = has_named || progress.has_claims;
+        if (progress.has_claims)
+            end_ms = now_ms() + CHANGE_MS;
+        nanosleep(&poll_pause, NULL);
+    }
+    /* The daemon ends when its own member is removed, and cannot be asked about the others then. */
+    const bool has_ended = error != 0 && options->removes_self;
+    for (char *const *name = options->names; *name != NULL && (error == 0 || has_ended); name++) {
+        const bool is_self = strcmp(*name, options->self) == 0;
+        const bool has_left = (has_ended && is_self) ||
+                              (members.text != NULL && find_leaving(&members, *name) == NULL);
+        printf("%s %s.\n", *name, has_left ? "is removed" : "is leaving");
+    }
+    free(members.text);
+    if (error != 0 && !has_ended)
+        return tell_error(options, error);
+    if (error == 0 && progress.leaving != NULL) {
+        tell("%s is still there: it leaves as soon as more than half of the voters that stay are "
+             "connected",
+             progress.leaving);
+        return EXIT_UNAVAILABLE;
+    }
+    if (options->removes_key)
+        puts("The disk of a voter or spare still has the key; if you do not trust it: lockfs "
+             "member rekey");
+    return finish_output();
+}
+
+/* Records the roles now, since the list no longer shows them once members are leaving. Errors show
+ * in the change itself. */
+static void prepare_removal(struct options *options)
+{
+    struct member_list members = {.text = NULL};
+
+    read_members(options, &members);
+    for (size_t i = 0; i < members.count; i++)
+        if (member_has(members.rows[i], MEMBER_STATE, "self"))
+            snprintf(options->self, sizeof options->self, "%s", members.rows[i][MEMBER_NAME]);
+    if (options->name == NULL) {
+        options->own_names[0] = options->self;
+        options->names = options->own_names;
+    }
+    for (char *const *name = options->names; *name != NULL; name++) {
+        const char *const *row = find_member(&members, *name);
+        options->removes_self |= strcmp(*name, options->self) == 0;
+        options->removes_key |= row != NULL && !member_has(row, MEMBER_ROLE, "learner") &&
+                                !member_has(row, MEMBER_ROLE, "ephemeral");
+    }
+    free(members.text);
+}
+
+static int await_leader(const struct options *options, const char *answer)
+{
+    struct member_list members = {.text = NULL};
+    const int64_t end_ms = now_ms() + CHANGE_MS;
+    const int64_t repeat_ms = CHANGE_MS / 10;
+    int64_t asked_ms = now_ms();
+    bool leads = false;
+
+    (void)answer;
+    while (!leads && now_ms() < end_ms) {
+        nanosleep(&poll_pause, NULL);
+        if (read_members(options, &members) != 0)
+            break;
+        const char *const *row = find_member(&members, options->name);
+        leads = row != NULL && member_has(row, MEMBER_LEADS, "leader");
+        /* Raft abandons a transfer to a member that does not catch up within an election timeout.
+         */
+        if (!leads && row != NULL && !member_is_away(row) && now_ms() >= asked_ms + repeat_ms) {
+            char ignored[256];
+            ask(options, ignored, sizeof ignored);
+            asked_ms = now_ms();
+        }
+    }
+    free(members.text);
+    if (!leads)
+        tell("%s does not lead: it must be up, and have caught up", options->name);
+    return leads ? 0 : EXIT_UNAVAILABLE;
+}

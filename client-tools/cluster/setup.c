@@ -1,0 +1,400 @@
+/*
+ * lockfs init and lockfs join: give this machine its cluster (rule B8).
+ *
+ * `lockfsd --prepare` changes the data directory, with the options of the daemon that serves the
+ * mount point. A daemon that waits for a cluster notices that by itself. So nothing has to be
+ * undone if this command is killed: the mount refuses until the data directory has a cluster.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <linux/magic.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/vfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/member_list.h"
+#include "fs/base/defaults.h"
+#include "fs/base/no_cluster.h"
+#include "local_daemon.h"
+
+static const char init_help[] =
+    "Usage: lockfs init [--mount DIR]\n"
+    "Begins a new cluster of this machine alone. Run it on the first machine only:\n"
+    "the others use 'lockfs join'. After a failed join, it returns to the cluster\n"
+    "that this machine had before, if there was one.\n"
+    "\n"
+    "      --mount DIR  where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")\n"
+    "  -h, --help       print this, and exit\n"
+    "\n"
+    "Exit status: 0 done, 64 wrong usage, 69 refused or failed, 77 not root.\n";
+
+static const char join_help[] =
+    "Usage: lockfs join [options] [INVITATION]\n"
+    "Lets this machine join the cluster in which 'lockfs member add' has printed\n"
+    "INVITATION; '-' reads it from standard input. The default is $" INVITATION_VARIABLE ",\n"
+    "or the one in the configuration. If the join fails, the machine grants no locks\n"
+    "until a join or 'lockfs init' succeeds. A cluster of this machine alone is given\n"
+    "up, unless a lock is held. On a member of that cluster nothing changes.\n"
+    "\n"
+    "      --file FILE     read the invitation from FILE\n"
+    "  -w, --timeout TIME  give up if not admitted in this time (default 60s)\n"
+    "      --mount DIR     where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")\n"
+    "  -h, --help          print this, and exit\n"
+    "\n"
+    "Exit status: 0 a member, 64 wrong usage, 69 refused or failed, 77 not root.\n";
+
+enum {
+    ADMISSION_MS_DEFAULT = 60 * 1000,
+    /* How long the daemon may take to find a leader, once the data directory has a cluster. */
+    LEADER_MS = 30 * 1000,
+    /* How long a member may take to find one, or to learn that it was removed. */
+    MEMBER_MS = 5000,
+    /* A daemon that still waits after this time has read other options, and is reloaded. */
+    NOTICE_MS = 2000,
+    /* How long another init or join is waited for. */
+    TURN_MS = 8000,
+};
+
+static const struct timespec poll_pause = {.tv_nsec = 50 * 1000000L};
+
+struct options {
+    const char *mount; /* NULL: that of the service */
+    const char *file;
+    int64_t timeout_ms;
+};
+
+/* Returns an exit code, or -1 if the command continues. */
+static int parse(int argc, char *argv[], bool joins, struct options *options)
+{
+    static const struct option known[] = {{"timeout", required_argument, NULL, 'w'},
+                                          {"file", required_argument, NULL, 'f'},
+                                          {"mount", required_argument, NULL, 'm'},
+                                          {"help", no_argument, NULL, 'h'},
+                                          {NULL, 0, NULL, 0}};
+    int option;
+
+    *options = (struct options){.timeout_ms = ADMISSION_MS_DEFAULT};
+    while ((option = getopt_long(argc, argv, joins ? "w:h" : "h", joins ? known : known + 2,
+                                 NULL)) != -1) {
+        if (option == 'm')
+            options->mount = optarg;
+        else if (option == 'f')
+            options->file = optarg;
+        else if (option != 'w')
+            return help_or_usage_error(option, joins ? join_help : init_help, argv[0]);
+        else if (!parse_duration("--timeout", optarg, &options->timeout_ms))
+            return usage_error(argv[0]);
+    }
+    if (argc - optind <= (joins && !options->file ? 1 : 0))
+        return -1;
+    if (joins)
+        tell("only one invitation may be given");
+    else
+        tell("unexpected argument '%s'", argv[optind]);
+    return usage_error(argv[0]);
+}
+
+/* Two commands at once would both start the service's daemon, and one would report a failure. The
+ * lock lasts until this process ends. Any user can hold it, so the wait is limited. */
+static void await_turn(void)
+{
+    const int64_t began_ms = now_ms();
+    const int file = open(SERVICE_CONFIG, O_RDONLY | O_CLOEXEC);
+
+    while (file >= 0 && flock(file, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK &&
+           now_ms() - began_ms < TURN_MS)
+        nanosleep(&poll_pause, NULL);
+}
+
+static bool reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms)
+{
+    const int64_t began_ms = now_ms();
+    bool has_reloaded = false;
+    char value[64];
+
+    while (now_ms() - began_ms < timeout_ms) {
+        local_daemon_status(daemon, "leader", value, sizeof value);
+        if (strcmp(value, "-") != 0)
+            return true;
+        local_daemon_status(daemon, "state", value, sizeof value);
+        if (!has_reloaded && now_ms() - began_ms > NOTICE_MS &&
+            strcmp(value, NO_CLUSTER_STATE) == 0)
+            has_reloaded = local_daemon_reload(daemon);
+        nanosleep(&poll_pause, NULL);
+    }
+    return false;
+}
+
+/* A daemon mounts no guard over a directory that has files in it. */
+static void warn_if_unguarded(const struct local_daemon *daemon)
+{
+    struct statfs filesystem;
+
+    if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
+        access(daemon->mount, W_OK) == 0)
+        tell("%s is a plain directory: locks in it exclude no other machine", daemon->mount);
+}
+
+int init_main(int argc, char *argv[])
+{
+    static struct local_daemon daemon;
+    struct options options;
+    struct failure failure;
+
+    const int code = parse(argc, argv, false, &options);
+    if (code >= 0)
+        return code;
+    if (!options.mount)
+        await_turn();
+    if (local_daemon_find(options.mount, &daemon, &failure) != 0)
+        return failure_tell(&failure);
+    have_answers();
+    if (daemon.state == DAEMON_SERVES) {
+        tell("this machine belongs to a cluster already: 'lockfs member' shows it");
+        return EXIT_UNAVAILABLE;
+    }
+    if (local_daemon_prepare(&daemon, "init", "", 0) != 0)
+        return EXIT_UNAVAILABLE;
+    if ((daemon.state == DAEMON_ABSENT && !local_daemon_start(&daemon)) ||
+        !reaches_leader(&daemon, LEADER_MS)) {
+        tell("this machine has its cluster, but lockfsd does not serve %s: its log says why",
+             daemon.mount);
+        warn_if_unguarded(&daemon);
+        return EXIT_UNAVAILABLE;
+    }
+    printf("This machine is a cluster of its own, and grants locks in %s.\n"
+           "'lockfs member add' invites other machines.\n",
+           daemon.mount);
+    return finish_output();
+}
+
+/* Returns why a serving daemon must not give up its cluster, or NULL if it may. */
+static const char *why_cluster_stays(const struct local_daemon *daemon)
+{
+    char path[PATH_MAX + 32];
+    char claims[32];
+    char *members = NULL;
+
+    if (!daemon->mount[0])
+        return "lockfsd runs here, and the invitation is not one of its cluster: stop it first";
+    snprintf(path, sizeof path, "%s/.lockfs/members", daemon->mount);
+    if (read_whole_file(path, &members) < 0)
+        return "lockfsd does not say who its members are";
+    const bool is_alone = strchr(members, '\n') == strrchr(members, '\n');
+    const char *row[MEMBER_COLUMNS];
+    char *rest = members;
+    /* The member's row counts lockfiles, and the status counts manual claims. */
+    const bool holds = member_take_row(&rest, row) && !member_has(row, MEMBER_CLAIMS, "0");
+    free(members);
+    if (!is_alone)
+        return "this machine is a member of a cluster already, and the invitation is not one of "
+               "that cluster. To join another one, first run 'lockfs member leave'";
+    local_daemon_status(daemon, "claims", claims, sizeof claims);
+    if (holds || strcmp(claims, "0") != 0)
+        return "this machine is a cluster of its own, and locks are held: see 'lockfs ls'";
+    return NULL;
+}
+
+/* Returns why a serving daemon must not be stopped for a join, or NULL if it may be. */
+static const char *why_it_stays(const struct local_daemon *daemon, bool lacks_key)
+{
+    const char *why = lacks_key ? NULL : why_cluster_stays(daemon);
+
+    if (!why && daemon->has_relative_paths)
+        return "lockfsd was started with a relative path: stop it, and use 'lockfsd --join'";
+    return why;
+}
+
+static int read_invitation(const char *path, char ret_text[PATH_MAX])
+{
+    FILE *file = fopen(path, "re");
+
+    ret_text[0] = '\0';
+    const int error = !file || (!fgets(ret_text, PATH_MAX, file) && ferror(file)) ? errno : 0;
+    if (file)
+        fclose(file);
+    if (error)
+        tell("%s: %s", path, strerror(error));
+    return error ? EXIT_UNAVAILABLE : 0;
+}
+
+/* ps(1) shows the command line and the environment, so the invitation is wiped from both, and no
+ * child inherits it. `argument` may be NULL. Returns 0 or an exit code. */
+static int take_invitation(char *argument, const char *file, char ret_text[PATH_MAX])
+{
+    char *variable = getenv(INVITATION_VARIABLE);
+    const char *text = argument ? argument : variable;
+    const bool is_given = argument || (variable && *variable);
+    struct configured configured;
+
+    snprintf(ret_text, PATH_MAX, "%s", text ? text : "");
+    unsetenv(INVITATION_VARIABLE);
+    if (variable)
+        memset(variable, 'x', strlen(variable));
+    if (argument)
+        memset(argument, 'x', strlen(argument));
+    if (file)
+        return read_invitation(file, ret_text);
+    if (strcmp(ret_text, "-") == 0) {
+        have_answers(); /* somebody may be typing the invitation */
+        if (!fgets(ret_text, PATH_MAX, stdin))
+            ret_text[0] = '\0';
+    }
+    if (is_given)
+        return 0;
+    local_daemon_configured(SERVICE_CONFIG, &configured);
+    strcpy(ret_text, configured.invitation);
+    if (ret_text[0])
+        return 0;
+    tell("one invitation is needed: 'lockfs member add' prints it on a machine of the cluster");
+    return EXIT_USAGE;
+}
+
+static bool is_member(const struct local_daemon *daemon, const char *invitation)
+{
+    return local_daemon_prepare(daemon, "check", invitation, 0) == 0;
+}
+
+/* Returns an exit code, or -1 if the machine turns out to have been removed in its absence. */
+static int stay(struct local_daemon *daemon, const char *invitation)
+{
+    char state[64];
+
+    have_answers();
+    const bool runs = daemon->state != DAEMON_ABSENT || local_daemon_start(daemon);
+    const bool has_leader = runs && reaches_leader(daemon, MEMBER_MS);
+    local_daemon_status(daemon, "state", state, sizeof state);
+    if (strcmp(state, "-") == 0 && !is_member(daemon, invitation)) {
+        daemon->state = DAEMON_ABSENT;
+        return -1;
+    }
+    if (strcmp(state, "-") == 0) {
+        tell("this machine has the data of a member, but lockfsd does not serve %s: its log says "
+             "why",
+             daemon->mount);
+        warn_if_unguarded(daemon);
+        return EXIT_UNAVAILABLE;
+    }
+    if (!has_leader)
+        tell("no leader can be reached at present: see 'lockfs member'");
+    printf("This machine is a member of that cluster already.\n");
+    return finish_output();
+}
+
+/* From now on the data directory belongs to no cluster. */
+static bool leave_cluster(const struct local_daemon *daemon, const char *invitation, bool lacks_key)
+{
+    const char *why = daemon->state == DAEMON_SERVES ? why_it_stays(daemon, lacks_key) : NULL;
+
+    if (why)
+        tell("%s", why);
+    if (!why && local_daemon_prepare(daemon, "leave", invitation, 0) == 0)
+        return true;
+    tell("the invitation was not used, and this machine stays as it was");
+    return false;
+}
+
+static bool is_admitted(const struct local_daemon *daemon, const char *invitation,
+                        int64_t timeout_ms)
+{
+    /* Here a timeout of 0 is the shortest one, but local_daemon_prepare() takes 0 for no
+     * timeout. */
+    const int status = local_daemon_prepare(daemon, "join", invitation, timeout_ms + 1);
+
+    if (status == EXIT_SIGNAL_BASE + SIGALRM)
+        tell("the cluster has not admitted this machine in time. Run 'lockfs doctor' on the "
+             "machine that made the invitation, and let TCP through to the address at the "
+             "invitation's beginning");
+    if (status != 0)
+        tell("this machine has not joined. It grants no locks until 'lockfs join' or 'lockfs init' "
+             "succeeds");
+    return status == 0;
+}
+
+static int join(const struct local_daemon *daemon, const char *invitation, bool lacks_key,
+                int64_t timeout_ms)
+{
+    have_answers();
+    if (!leave_cluster(daemon, invitation, lacks_key))
+        return EXIT_UNAVAILABLE;
+    if (daemon->state != DAEMON_WAITS &&
+        !(local_daemon_stop(daemon) && local_daemon_start(daemon))) {
+        tell("this machine has not joined, since lockfsd cannot be started anew: its log says why");
+        warn_if_unguarded(daemon);
+        return EXIT_UNAVAILABLE;
+    }
+    if (!is_admitted(daemon, invitation, timeout_ms))
+        return EXIT_UNAVAILABLE;
+    if (!reaches_leader(daemon, LEADER_MS)) {
+        tell("this machine was admitted, but has not heard from a leader yet. The members must be "
+             "able to connect to it: the log of lockfsd tells more");
+        return EXIT_UNAVAILABLE;
+    }
+    printf("This machine has joined, and grants locks in %s. 'lockfs member' shows the cluster.\n",
+           daemon->mount);
+    return finish_output();
+}
+
+static bool takes_data(const struct local_daemon *daemon, int64_t timeout_ms)
+{
+    const int64_t began_ms = now_ms();
+
+    while (!local_daemon_has_data(daemon) && now_ms() - began_ms < timeout_ms)
+        nanosleep(&poll_pause, NULL);
+    return local_daemon_has_data(daemon);
+}
+
+/* A daemon without a mount shows no status. The only sign of a waiting daemon is that it locks the
+ * data directory. So a new daemon is started only if none has done that in time. */
+static int join_without_mount(const struct local_daemon *daemon, const char *invitation,
+                              int64_t timeout_ms)
+{
+    const bool was_member = is_member(daemon, invitation);
+
+    have_answers();
+    if (!was_member &&
+        !(leave_cluster(daemon, invitation, false) && is_admitted(daemon, invitation, timeout_ms)))
+        return EXIT_UNAVAILABLE;
+    if (daemon->is_service || !takes_data(daemon, NOTICE_MS))
+        local_daemon_start(daemon);
+    if (!takes_data(daemon, MEMBER_MS)) {
+        tell("this machine has the data of a member, but lockfsd does not run: its log says why");
+        return EXIT_UNAVAILABLE;
+    }
+    printf("This machine %s, and mounts nothing.\n"
+           "'lockfs member' on another machine shows whether it votes.\n",
+           was_member ? "is a member of that cluster already" : "has joined");
+    return finish_output();
+}
+
+int join_main(int argc, char *argv[])
+{
+    static struct local_daemon daemon;
+    struct options options;
+    struct failure failure;
+    char invitation[PATH_MAX];
+
+    int code = parse(argc, argv, true, &options);
+    if (code >= 0)
+        return code;
+    code = take_invitation(argv[optind], options.file, invitation);
+    if (code != 0)
+        return code == EXIT_USAGE ? usage_error(argv[0]) : code;
+    if (!options.mount)
+        await_turn();
+    if (local_daemon_find(options.mount, &daemon, &failure) != 0)
+        return failure_tell(&failure);
+    if (!daemon.mount[0])
+        return join_without_mount(&daemon, invitation, options.timeout_ms);
+    const int standing = local_daemon_prepare(&daemon, "check", invitation, 0);
+    code = standing == 0 ? stay(&daemon, invitation) : -1;
+    return code >= 0 ? code
+                     : join(&daemon, invitation, standing == EXIT_REMOVED, options.timeout_ms);
+}

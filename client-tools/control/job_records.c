@@ -1,0 +1,198 @@
+/* Jobs and their periods. See job_records.h. */
+#include "job_records.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client-tools/base/display.h"
+
+static const char unknown_path[] = "/?";
+
+/* Makes room for one more element in an array whose size is a power of two. NULL: no memory. */
+static void *grown(void *array, size_t count, size_t size)
+{
+    return (count & (count - 1)) != 0 ? array
+                                      : reallocarray(array, count > 0 ? 2 * count : 1, size);
+}
+
+static bool add_job(struct jobs *jobs, const struct fields *line)
+{
+    struct job *more = grown(jobs->jobs, jobs->count, sizeof *more);
+
+    if (more == NULL)
+        return false;
+    jobs->jobs = more;
+    more[jobs->count++] =
+        (struct job){.line = *line, .path = fields_text(line, "path", unknown_path)};
+    return true;
+}
+
+static bool add_run(struct job *job, const struct fields *run, bool keeps_all)
+{
+    if (!keeps_all)
+        job->runs_count = 0;
+    struct fields *more = grown(job->runs, job->runs_count, sizeof *more);
+    if (more == NULL)
+        return false;
+    job->runs = more;
+    more[job->runs_count++] = *run;
+    job->running += fields_has(run, "end", "running");
+    return true;
+}
+
+static int compare_jobs(const void *a, const void *b)
+{
+    return strcmp(((const struct job *)a)->path, ((const struct job *)b)->path);
+}
+
+bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs)
+{
+    static const struct record_kind kinds[] = {
+        {"job", {"path"}}, {"run", {"start", "end"}}, {.name = NULL}};
+    static const struct fields no_line = {.count = 0};
+    struct record_lines *lines = &ret_jobs->lines;
+    struct fields fields;
+
+    *ret_jobs = (struct jobs){.lines = {.rest = text, .kinds = kinds}};
+    for (;;) {
+        const size_t damaged = lines->damaged;
+        const size_t damaged_others = lines->damaged_others;
+        const bool has_line = record_lines_next(lines, &fields);
+        if (lines->damaged > damaged && ret_jobs->count > 0)
+            ret_jobs->jobs[ret_jobs->count - 1].is_damaged = true;
+        if (!has_line)
+            break;
+        const bool is_job = fields_has(&fields, "kind", "job");
+        /* A damaged line that is no run may have begun another job. */
+        const bool is_orphan = ret_jobs->count == 0 || lines->damaged_others > damaged_others;
+        if ((is_job || is_orphan) && !add_job(ret_jobs, is_job ? &fields : &no_line))
+            return false;
+        struct job *job = &ret_jobs->jobs[ret_jobs->count - 1];
+        if (!is_job && !add_run(job, &fields,
+                                strcmp(job->path, path) == 0 || strcmp(job->path, other_path) == 0))
+            return false;
+    }
+    if (ret_jobs->count > 0)
+        qsort(ret_jobs->jobs, ret_jobs->count, sizeof *ret_jobs->jobs, compare_jobs);
+    return true;
+}
+
+void jobs_free(struct jobs *jobs)
+{
+    for (size_t i = 0; i < jobs->count; i++)
+        free(jobs->jobs[i].runs);
+    free(jobs->jobs);
+}
+
+const struct job *jobs_find(const struct jobs *jobs, const char *path)
+{
+    for (size_t i = 0; i < jobs->count; i++) {
+        if (strcmp(jobs->jobs[i].path, path) == 0)
+            return &jobs->jobs[i];
+    }
+    return NULL;
+}
+
+bool job_is_overdue(const struct job *job, int64_t now_ms)
+{
+    const int64_t hour_ms = 3600 * 1000;
+    const int64_t leeway_ms = 5 * 60 * 1000;
+    int64_t deadline_ms = record_number(&job->line, "last_success", 0);
+    struct period period;
+
+    if (!period_parse(fields_text(&job->line, "period", ""), &period))
+        return false;
+    const int64_t length_ms = (period.months * INT64_C(31) * 86400 + period.seconds) * 1000;
+    /* A success that a wrong clock has dated far ahead must not hide that none follows. */
+    if (deadline_ms > now_ms + length_ms + leeway_ms)
+        return true;
+    if (deadline_ms > 0) {
+        deadline_ms += length_ms + (job->running > 0 ? length_ms / 2 : 0);
+        deadline_ms += length_ms > hour_ms ? hour_ms : 0;
+    } else if (job->runs_count > 0) {
+        deadline_ms = record_number(&job->runs[job->runs_count - 1], "start", 0);
+        deadline_ms += job->running > 0 && fields_has(&job->line, "runs", "1") ? length_ms : 0;
+    }
+    return now_ms > deadline_ms + (length_ms / 10 < leeway_ms ? length_ms / 10 : leeway_ms);
+}
+
+static enum mark mark_of(const struct fields *run)
+{
+    if (fields_has(run, "end", "running"))
+        return MARK_RUNNING;
+    return run_has_succeeded(run) ? MARK_SUCCESS : MARK_FAILURE;
+}
+
+static enum mark mark_of_period(const struct job *job, int64_t begin)
+{
+    enum mark mark = MARK_GAP;
+
+    for (size_t i = 0; i < job->runs_count; i++) {
+        if (record_number(&job->runs[i], "period_begin", -1) != begin)
+            continue;
+        const enum mark own = mark_of(&job->runs[i]);
+        if (own == MARK_SUCCESS)
+            return mark == MARK_GAP ? MARK_SUCCESS : MARK_LATER_SUCCESS;
+        mark = own;
+    }
+    return mark;
+}
+
+/* Finds where the oldest and the newest period with an attempt begin. Attempts from before a change
+ * of the period or the zone do not count. Returns false if there are none. */
+static bool find_range(const struct job *job, const struct period *period, int64_t *ret_oldest,
+                       int64_t *ret_newest)
+{
+    *ret_oldest = INT64_MAX;
+    *ret_newest = -1;
+    for (size_t i = job->runs_count; i-- > 0;) {
+        const int64_t begin = record_number(&job->runs[i], "period_begin", 0);
+        const int64_t end = record_number(&job->runs[i], "period_end", 0);
+        if (end == 0)
+            continue;
+        const struct interval counted = period_around(period, (time_t)begin);
+        if (counted.begin != begin || counted.end != end)
+            break;
+        *ret_oldest = begin < *ret_oldest ? begin : *ret_oldest;
+        *ret_newest = begin > *ret_newest ? begin : *ret_newest;
+    }
+    return *ret_newest >= 0;
+}
+
+void job_strip(const struct job *job, const struct period *period, int64_t now_ms,
+               struct strip *ret_strip)
+{
+    struct strip_cell *const end = ret_strip->cells + STRIP_MAX;
+    struct strip_cell *cell = end;
+    int64_t oldest;
+    int64_t newest;
+
+    ret_strip->has_periods = period != NULL && find_range(job, period, &oldest, &newest);
+    if (ret_strip->has_periods) {
+        /* The latest run may be a little early. One that is far ahead would hide all real periods.
+         */
+        int64_t at = now_ms / 1000;
+        const struct interval present = period_around(period, (time_t)at);
+        if (newest > at &&
+            (oldest > at || (newest - at) / (present.end - present.begin) < STRIP_MAX / 2))
+            at = newest;
+        /* If runs were dropped, the oldest period may have lost its first attempts. */
+        if (record_number(&job->line, "runs", 0) > (int64_t)job->runs_count && !job->is_damaged &&
+            oldest < newest)
+            oldest = period_around(period, (time_t)oldest).end;
+        for (; at >= oldest && cell > ret_strip->cells; at = cell->begin - 1) {
+            const struct interval around = period_around(period, (time_t)at);
+            enum mark mark = mark_of_period(job, around.begin);
+            if (mark == MARK_GAP && (job->is_damaged || cell == end))
+                mark = job->is_damaged ? MARK_UNKNOWN : MARK_NOT_YET;
+            *--cell = (struct strip_cell){around.begin, around.end, mark};
+        }
+    } else {
+        for (size_t i = job->runs_count; i-- > 0 && cell > ret_strip->cells;) {
+            const int64_t start = record_number(&job->runs[i], "start", 0) / 1000;
+            *--cell = (struct strip_cell){start, start, mark_of(&job->runs[i])};
+        }
+    }
+    ret_strip->count = (size_t)(end - cell);
+    memmove(ret_strip->cells, cell, ret_strip->count * sizeof *cell);
+}

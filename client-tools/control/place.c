@@ -1,0 +1,421 @@
+/* Where a lock is: what a path of the command line means. See client-tools/base/tool.h. */
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/vfs.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "client-tools/base/mount_table.h"
+#include "client-tools/base/tool.h"
+#include "fs/base/reserved_names.h"
+#include "fs/lockfs.h"
+
+/* Returned within this file instead of EXIT_UNAVAILABLE if a directory has no `.limit`. */
+enum { NO_SETTINGS = -1 };
+
+static int split_file(const char *path, struct place *place, struct failure *ret_failure);
+static int split(const char *path, struct place *place, struct failure *ret_failure);
+static bool step_up(struct place *place);
+static int read_limit(const char *path, struct place *place, struct failure *ret_failure);
+
+static bool is_lockfs_root(const char *directory)
+{
+    struct location location;
+
+    return location_find(directory, &location) && location.path[0] == '\0';
+}
+
+static bool may_have_lock_above(int code)
+{
+    return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
+}
+
+static int find_directly(const char *path, struct place *ret_place, struct failure *ret_failure)
+{
+    struct place place = {.unlimited = false};
+    int code = split(path, &place, ret_failure);
+
+    if (code == 0)
+        code = read_limit(path, &place, ret_failure);
+    /* A directory without settings may be an ordinary one. Its lock is above it, and knows what is
+     * in it by paths. */
+    struct failure failure;
+    int above = code;
+    while (may_have_lock_above(above) && step_up(&place))
+        above = read_limit(path, &place, &failure);
+    /* Such a directory may have gone meanwhile. Its name is then the lock. */
+    if (above == EXIT_NO_LOCK && split_file(path, &place, &failure) == 0)
+        above = read_limit(path, &place, &failure);
+    if (above == 0 && place.unlimited && !place_is_reserved(&place))
+        code = 0;
+    if (code == 0)
+        *ret_place = place;
+    return code;
+}
+
+/* Whether a path without symbolic links is in a bind mount of an ordinary directory or file. */
+static bool is_in_ordinary_part(const char *path)
+{
+    struct location location;
+    struct stat status;
+    char limit[PATH_MAX + sizeof "/.limit"];
+
+    if (!location_find(path, &location) || strcmp(location.point, location.whole) == 0)
+        return false;
+    snprintf(limit, sizeof limit, "%s/.limit", location.point);
+    return lstat(limit, &status) != 0 && (errno == ENOENT || errno == ENOTDIR) &&
+           lstat(location.point, &status) == 0;
+}
+
+int place_find(const char *path, struct place *ret_place, struct failure *ret_failure)
+{
+    struct place place = {.unlimited = true, .route = ROUTE_IN_PART};
+    struct failure failure;
+    char real[PATH_MAX];
+    char whole[PATH_MAX];
+    const int code = find_directly(path, ret_place, ret_failure);
+
+    /* Other failures are not tried again, since each may have waited for a majority. */
+    if (code != NO_SETTINGS)
+        return code;
+    if (split(path, &place, &failure) != 0 || !place_join(&place, place.file, real, sizeof real) ||
+        !is_in_ordinary_part(real))
+        return ret_failure->code;
+    if (path_in_whole(real, whole)) {
+        if (find_directly(whole, &place, ret_failure) != 0)
+            return ret_failure->code;
+        place.route = ROUTE_BY_WHOLE;
+    } else if (!is_in_ordinary_part(place.directory)) {
+        /* Only its directory could show that the file still has the name which others lock. */
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "%s: only this file of a lockfs is mounted here: mount its directory", path);
+    }
+    *ret_place = place;
+    return 0;
+}
+
+/* Whether the name of a place is on a lockfs, at any depth. */
+static bool is_on_lockfs(const char *path, struct place place)
+{
+    struct failure failure;
+    struct location location;
+
+    if (location_find(place.directory, &location))
+        return true;
+    /* A chroot may have no /proc. */
+    int code = read_limit(path, &place, &failure);
+    while (may_have_lock_above(code) && step_up(&place))
+        code = read_limit(path, &place, &failure);
+    return code == 0;
+}
+
+/* Turns the place of a directory into that of its name in the parent directory. */
+static bool step_up(struct place *place)
+{
+    char *slash = strrchr(place->directory, '/');
+    char file[sizeof place->file];
+    struct statfs filesystem;
+
+    if (slash == NULL || slash == place->directory ||
+        (statfs(place->directory, &filesystem) == 0 ? filesystem.f_type != FUSE_SUPER_MAGIC
+                                                    : errno != ENOENT) ||
+        snprintf(file, sizeof file, "%s%s%s", slash + 1, place->file[0] != '\0' ? "/" : "",
+                 place->file) >= (int)sizeof file)
+        return false;
+    strcpy(place->file, file);
+    *slash = '\0';
+    return true;
+}
+
+static int path_failure(const char *path, int error, struct failure *ret_failure)
+{
+    return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+}
+
+/* Splits a path into directory and file. Only the directory is resolved, because the file need
+ * not exist. */
+static int split_file(const char *path, struct place *place, struct failure *ret_failure)
+{
+    char directory[PATH_MAX];
+    const char *slash = strrchr(path, '/');
+    const char *name = slash == NULL ? path : slash + 1;
+    size_t length = slash == NULL ? 0 : (size_t)(slash - path);
+
+    if (name[0] == '\0')
+        return path_failure(path, ENOENT, ret_failure);
+    if (length >= sizeof directory || strlen(name) >= sizeof place->file)
+        return path_failure(path, ENAMETOOLONG, ret_failure);
+    memcpy(directory, path, length);
+    directory[length] = '\0';
+    if (slash == path)
+        strcpy(directory, "/");
+    else if (slash == NULL)
+        strcpy(directory, ".");
+    if (realpath(directory, place->directory) == NULL)
+        return path_failure(directory, errno, ret_failure);
+    strcpy(place->file, name);
+    return 0;
+}
+
+static int split(const char *path, struct place *place, struct failure *ret_failure)
+{
+    struct stat status;
+    struct failure failure;
+
+    if (path[0] == '\0')
+        return fail(ret_failure, EXIT_USAGE, "the path of a lock is empty");
+    int error = stat_by_lookup(AT_FDCWD, path, &status) == 0 ? 0 : errno;
+    const bool is_link = error == 0 && S_ISLNK(status.st_mode);
+    /* On a lockfs a symbolic link may be a lockfile, and is not followed. */
+    if (is_link && split_file(path, place, &failure) == 0 && is_on_lockfs(path, *place))
+        return 0;
+    place->file[0] = '\0';
+    if (is_link || (error == 0 && S_ISDIR(status.st_mode)))
+        error = stat(path, &status) == 0 ? 0 : errno;
+    place->was_looked_up = error == 0 || error == ENOENT;
+    if (error == ENOTCONN || error == ECONNABORTED)
+        return path_failure(path, error, ret_failure);
+    if (error == 0 && S_ISDIR(status.st_mode))
+        return realpath(path, place->directory) != NULL ? 0
+                                                        : path_failure(path, errno, ret_failure);
+    /* Other links to files are refused, because their target would exist only while it is held. */
+    if (is_link)
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: is a symbolic link; name the lockfile itself",
+                    path);
+    return split_file(path, place, ret_failure);
+}
+
+/* Whether its directory is `.lockfs` of a lockfs. */
+static bool is_of_node(const struct place *place)
+{
+    char limit_path[PATH_MAX];
+    const char *slash = strrchr(place->directory, '/');
+
+    return slash != NULL && strcmp(slash, "/.lockfs") == 0 &&
+           place_join(place, "../.limit", limit_path, sizeof limit_path) &&
+           access(limit_path, F_OK) == 0;
+}
+
+/* `lockfs jobs` and `lockfs log` show names without the mount point, which invites this mistake. */
+static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
+{
+    char mount[PATH_MAX] = "";
+
+    if (strchr(path, '/') == NULL && path[0] != '.')
+        place_find_mount(mount, sizeof mount, ret_failure);
+    if (mount[0] != '\0')
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "%s: this is not on a lockfs: give the whole path, such as %s/%s", path, mount,
+                    path);
+    return fail(ret_failure, EXIT_UNAVAILABLE, "%s: this is not on a lockfs (is lockfsd running?)",
+                path);
+}
+
+static int read_limit(const char *path, struct place *place, struct failure *ret_failure)
+{
+    char limit_path[PATH_MAX];
+    char limit[32] = "";
+    struct statfs filesystem;
+    uint64_t number;
+
+    if (statfs(place->directory, &filesystem) != 0)
+        return path_failure(path, errno, ret_failure);
+    if (filesystem.f_type != FUSE_SUPER_MAGIC) {
+        fail_as_elsewhere(path, ret_failure);
+        return NO_SETTINGS;
+    }
+    /* The settings of the root are fixed, and each read may cost a round trip. If the lookup has
+     * failed, the read below tells why. */
+    place->is_in_root =
+        place->was_looked_up && place->file[0] != '\0' && is_lockfs_root(place->directory);
+    if (place->is_in_root) {
+        place->unlimited = true;
+        return 0;
+    }
+    if (!place_join(place, ".limit", limit_path, sizeof limit_path))
+        return path_failure(path, ENAMETOOLONG, ret_failure);
+    int fd = open(limit_path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
+    if (fd < 0 && errno == EACCES)
+        return 0; /* claiming needs no read permission, and checks for a lockfs itself */
+    if (fd < 0 && errno == ENOENT && is_of_node(place))
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: no lock: .lockfs tells of the node and the cluster, see lockfs(5)", path);
+    if (fd < 0 && errno == ENOENT) {
+        path_failure(path, ENOTTY, ret_failure);
+        return NO_SETTINGS;
+    }
+    if (fd < 0)
+        return path_failure(path, errno, ret_failure);
+    int error = ioctl(fd, LOCKFS_IOC_TOKEN, &number) == 0 ? 0 : errno;
+    ssize_t length = read(fd, limit, sizeof limit - 1);
+    if (length < 0)
+        error = errno;
+    close(fd);
+    if (error == ENOTTY || error == ENOSYS)
+        return path_failure(path, ENOTTY, ret_failure);
+    if (length < 0)
+        return path_failure(path, error, ret_failure);
+    place->unlimited = strncmp(limit, "unlimited", strlen("unlimited")) == 0;
+    return 0;
+}
+
+bool place_is_reserved(const struct place *place)
+{
+    static const char *const names[] = {"token",    "last",   "holders", "waiters", ".limit",
+                                        ".release", ".delay", ".ttl",    ".lockfs"};
+
+    if (place->file[0] == '.' && !place->unlimited)
+        return true;
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (strcmp(place->file, names[i]) == 0)
+            return true;
+    }
+    return false;
+}
+
+int place_refuse_reserved(const char *path, const struct place *place, struct failure *ret_failure)
+{
+    if (place->file[0] == '\0' || !place_is_reserved(place))
+        return 0;
+    return fail(ret_failure, EXIT_NO_LOCK, "%s: the name '%s' is reserved, see lockfs(5)", path,
+                place->file);
+}
+
+int place_refuse_many(const char *path, const struct place *place, struct failure *ret_failure)
+{
+    if (place->file[0] != '\0' || !place->unlimited)
+        return 0;
+    return fail(ret_failure, EXIT_NO_LOCK,
+                "%s: each file in it is a lock of its own; name one, which need not exist", path);
+}
+
+/* Counts the daemons that have a mount here, and writes the best mount point of the last one. */
+static size_t count_daemons(const struct mount_table *table, bool skips_stale, char *ret_path,
+                            size_t size)
+{
+    size_t count = 0;
+
+    for (size_t i = 0; i < table->count; i++) {
+        const struct mount_line *mount = &table->lines[i];
+        if (strcmp(mount->type, LOCKFS_TYPE) != 0 || mount_table_best(table, mount) != mount ||
+            (skips_stale && mount_is_stale(table, mount)))
+            continue;
+        snprintf(ret_path, size, "%s", mount->point);
+        count++;
+    }
+    return count;
+}
+
+int place_find_mount(char *ret_path, size_t size, struct failure *ret_failure)
+{
+    struct mount_table table;
+    struct location location;
+    char here[PATH_MAX];
+
+    if (getcwd(here, sizeof here) != NULL && location_find(here, &location)) {
+        snprintf(ret_path, size, "%s", location_top(&location));
+        return 0;
+    }
+    const int error = mount_table_read(&table);
+    if (error != 0)
+        return fail(ret_failure, EXIT_SYSTEM, "/proc/self/mountinfo: %s", strerror(-error));
+    size_t count = count_daemons(&table, false, ret_path, size);
+    if (count > 1)
+        count = count_daemons(&table, true, ret_path, size);
+    mount_table_free(&table);
+    if (count == 0)
+        return fail(ret_failure, EXIT_UNAVAILABLE,
+                    "no lockfs is mounted here: is lockfsd running?");
+    if (count > 1)
+        return fail(ret_failure, EXIT_USAGE, "%zu lockfs are mounted here: name one, such as %s",
+                    count, ret_path);
+    return 0;
+}
+
+bool place_join(const struct place *place, const char *name, char *ret_path, size_t size)
+{
+    bool is_root = strcmp(place->directory, "/") == 0;
+    int length = snprintf(ret_path, size, "%s/%s", is_root ? "" : place->directory, name);
+
+    return length >= 0 && (size_t)length < size;
+}
+
+ssize_t place_read_status(const struct place *place, char *buffer, size_t size)
+{
+    struct place above = *place;
+    struct location location;
+    char path[PATH_MAX];
+
+    if (location_find(place->directory, &location))
+        strcpy(above.directory, location.whole);
+    if (above.directory[0] == '\0')
+        return -PART_ONLY_ERROR;
+    /* Without /proc the root of the mount must be searched for. */
+    for (;;) {
+        ssize_t length = place_join(&above, ".lockfs/status", path, sizeof path)
+                             ? read_file(path, buffer, size)
+                             : -ENAMETOOLONG;
+        char *slash = strrchr(above.directory, '/');
+        if (length >= 0 || slash == NULL || slash == above.directory)
+            return length;
+        *slash = '\0';
+    }
+}
+
+struct presence place_presence(const struct place *place)
+{
+    struct presence presence = {.type = NULL};
+    char path[PATH_MAX];
+    char attribute[sizeof "user.lockfs.maker." + NAME_MAX];
+    struct stat status;
+
+    if (place->file[0] == '\0')
+        return (struct presence){.type = "directory", .is_directory = true};
+    if (!place_join(place, place->file, path, sizeof path) || lstat(path, &status) != 0)
+        return presence;
+    presence.is_directory = S_ISDIR(status.st_mode);
+    presence.type = presence.is_directory     ? "directory"
+                    : S_ISLNK(status.st_mode) ? "symbolic link"
+                                              : "file";
+    /* The directory is asked, since the kernel gives a symbolic link no attributes. */
+    char *slash = strrchr(path, '/');
+    snprintf(attribute, sizeof attribute, "user.lockfs.maker.%s", slash + 1);
+    slash[1] = '\0';
+    if (getxattr(path, attribute, presence.maker, sizeof presence.maker - 1) < 0)
+        presence.maker[0] = '\0';
+    return presence;
+}
+
+const char *place_advice(const struct place *place, bool may_break)
+{
+    char path[PATH_MAX];
+    struct stat status;
+
+    if (!place_join(place, place->file, path, sizeof path) || lstat(path, &status) != 0)
+        return NULL;
+    if (strncmp(strrchr(path, '/') + 1, SET_ASIDE_PREFIX, strlen(SET_ASIDE_PREFIX)) == 0)
+        return "it is a lost machine's lockfile, set aside since it may be data; lockfs log has "
+               "its former name";
+    if (S_ISDIR(status.st_mode))
+        return "it is an ordinary directory; if it shuts a script out, look at it and remove it";
+    /* rm would also remove a file that somebody has locked meanwhile. */
+    if (may_break && status.st_size == 0)
+        return "it is an empty file; if it shuts a script out, remove it by lockfs break";
+    return "it is an ordinary file; if it shuts a script out, look at it and remove it by rm";
+}
+
+bool file_has_role(const char *path, int fd, const char *role)
+{
+    static const char attribute[] = "user.lockfs.role";
+    char value[16] = "";
+    const ssize_t length = path != NULL ? lgetxattr(path, attribute, value, sizeof value - 1)
+                                        : fgetxattr(fd, attribute, value, sizeof value - 1);
+
+    return length > 0 && strcmp(value, role) == 0;
+}

@@ -1,0 +1,470 @@
+/* The lines of `holders` and `waiters`. See rows.h. */
+#include "rows.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "client-tools/base/display.h"
+#include "client-tools/base/processes.h"
+#include "fs/base/text.h"
+
+const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
+                                                "uid",   "seconds", "file", "command"};
+
+static bool stat_name(const struct place *place, const char *name, struct stat *ret_status)
+{
+    char path[PATH_MAX];
+
+    return place_join(place, name, path, sizeof path) && lstat(path, ret_status) == 0;
+}
+
+/* A row has only one of the names of an ordinary file. `own` is the status of the place's file,
+ * which is looked up when it is first needed: until then it has no links. */
+static bool is_of_link(const struct row *row, const struct place *place, struct stat *own)
+{
+    char name[4 * NAME_MAX + 1];
+    struct stat other;
+
+    if (!own->st_nlink && !(place->unlimited && stat_name(place, place->file, own)))
+        own->st_nlink = 1;
+    if (own->st_nlink < 2)
+        return false;
+    snprintf(name, sizeof name, "%s", row->columns[COLUMN_FILE]);
+    field_decode(name);
+    return stat_name(place, name, &other) && other.st_ino == own->st_ino;
+}
+
+int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
+{
+    struct rows rows = {.text = NULL};
+    char path[PATH_MAX];
+    struct stat own = {.st_nlink = 0};
+    size_t lines = 1;
+
+    if (place->route == ROUTE_IN_PART)
+        return -PART_ONLY_ERROR;
+    if (!place_join(place, name, path, sizeof path))
+        return -ENAMETOOLONG;
+    ssize_t length = read_whole_file(path, &rows.text);
+    if (length < 0)
+        return (int)length;
+    for (const char *c = rows.text; *c != '\0'; c++)
+        lines += *c == '\n';
+    rows.rows = calloc(lines, sizeof *rows.rows);
+    if (rows.rows == NULL) {
+        free(rows.text);
+        return -ENOMEM;
+    }
+    char *rest = rows.text;
+    char *line;
+    while ((line = strsep(&rest, "\n")) != NULL) {
+        struct row *row = &rows.rows[rows.count];
+        if (line[0] == '\0')
+            continue;
+        if (!row_parse(line, row))
+            *row = (struct row){.note = line};
+        else if (!row_is_of(row, place) && !is_of_link(row, place, &own))
+            continue;
+        rows.count++;
+    }
+    *ret_rows = rows;
+    return 0;
+}
+
+int rows_read_holders(const struct place *place, struct rows *ret_rows)
+{
+    struct place lock = *place;
+
+    if (!lock.unlimited)
+        lock.file[0] = '\0';
+    return rows_read(&lock, "holders", ret_rows);
+}
+
+/* Takes a word behind the columns. One that only later versions know is ignored. */
+static void take_word(struct row *row, char *word)
+{
+    const char *key = strsep(&word, "=");
+
+    if (word == NULL) {
+        row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
+        row->ended = row->ended || strcmp(key, "ended") == 0;
+        return;
+    }
+    field_make_readable(word);
+    if (strcmp(key, "reason") == 0)
+        row->reason = word;
+    else if (strcmp(key, "holder") == 0)
+        row->holder = word;
+    else if (strcmp(key, "left") == 0)
+        parse_number(word, &row->left_s);
+}
+
+bool row_parse(char *line, struct row *ret_row)
+{
+    struct row row = {.note = NULL};
+    size_t blanks = 0;
+
+    for (const char *c = line; *c != '\0'; c++)
+        blanks += *c == ' ';
+    if (blanks < COLUMN_COUNT - 1)
+        return false;
+    for (size_t i = 0; i < COLUMN_COUNT; i++)
+        row.columns[i] = strsep(&line, " ");
+    field_make_readable(row.columns[COLUMN_COMMAND]);
+    while (line != NULL)
+        take_word(&row, strsep(&line, " "));
+    *ret_row = row;
+    return true;
+}
+
+const char *row_user(const struct row *row)
+{
+    uint64_t uid;
+
+    return parse_number(row->columns[COLUMN_UID], &uid) ? user_name((uid_t)uid) : "-";
+}
+
+bool row_is_lockfile(const struct row *row)
+{
+    const char *mode = row->columns[COLUMN_MODE];
+
+    return mode != NULL && strcmp(mode, "lockfile") == 0;
+}
+
+bool row_is_manual(const struct row *row)
+{
+    return row->holder != NULL;
+}
+
+const struct row *rows_find_manual(const struct rows *holders)
+{
+    for (size_t i = 0; i < holders->count; i++) {
+        if (row_is_manual(&holders->rows[i]))
+            return &holders->rows[i];
+    }
+    return NULL;
+}
+
+const struct row *rows_find_lasting(const struct rows *holders)
+{
+    const struct row *found = rows_find_manual(holders);
+
+    for (size_t i = 0; i < holders->count && found == NULL; i++) {
+        if (row_is_lockfile(&holders->rows[i]) && holders->rows[i].ended)
+            found = &holders->rows[i];
+    }
+    return found;
+}
+
+bool row_has_holder(const struct row *row, const char *holder)
+{
+    char decoded[ROWS_WORDS_BYTES];
+
+    if (!row_is_manual(row))
+        return false;
+    snprintf(decoded, sizeof decoded, "%s", row->holder);
+    field_decode(decoded);
+    return strcmp(decoded, holder) == 0;
+}
+
+bool row_is_of_user(const struct row *row, uid_t uid)
+{
+    uint64_t number;
+
+    return row->note == NULL && parse_number(row->columns[COLUMN_UID], &number) && number == uid;
+}
+
+bool row_is_of(const struct row *row, const struct place *place)
+{
+    if (place->file[0] == '\0')
+        return true;
+    char *name = strdup(row->columns[COLUMN_FILE]);
+    if (name == NULL)
+        return false;
+    field_decode(name);
+    /* A delay that names no file covers the whole lock. */
+    bool same = strcmp(name, place->file) == 0 ||
+                (strcmp(name, "-") == 0 && strcmp(row->columns[COLUMN_MODE], "delay") == 0);
+    free(name);
+    return same;
+}
+
+void own_node_init(struct own_node *own, const char *status)
+{
+    struct stat ours;
+    char daemons[24];
+
+    *own = (struct own_node){.name = ""};
+    status_value(status, "pid_namespace", daemons, sizeof daemons);
+    if (stat("/proc/self/ns/pid", &ours) == 0 && ours.st_ino == strtoull(daemons, NULL, 10))
+        status_value(status, "node", own->name, sizeof own->name);
+}
+
+static bool process_ended(pid_t pid)
+{
+    struct local_process process;
+
+    if (!process_read(pid, &process))
+        return kill(pid, 0) != 0 && errno == ESRCH; /* /proc may hide other users */
+    return process.ended;
+}
+
+bool row_has_ended(const struct row *row, struct own_node *own)
+{
+    const pid_t pid = (pid_t)strtol(row->columns[COLUMN_PID], NULL, 10);
+
+    if (row_is_lockfile(row))
+        return row->ended;
+    if (pid <= 0 || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
+        strcmp(row->columns[COLUMN_NODE], own->name) != 0)
+        return false;
+    if (pid != own->last_pid)
+        own->last_ended = process_ended(pid);
+    own->last_pid = pid;
+    return own->last_ended;
+}
+
+void rows_find_ended(const struct place *place, struct rows *holders)
+{
+    struct own_node own;
+    char status[4096];
+
+    if (holders->count == 0 || place_read_status(place, status, sizeof status) < 0)
+        return;
+    own_node_init(&own, status);
+    for (size_t i = 0; i < holders->count; i++) {
+        struct row *row = &holders->rows[i];
+        row->ended = row->note == NULL && row_has_ended(row, &own);
+    }
+}
+
+void row_find_openers(const struct place *place, struct row *row)
+{
+    char path[PATH_MAX];
+    char file[4 * NAME_MAX + 1];
+
+    if (!row->ended || row_is_lockfile(row))
+        return;
+    row->openers = calloc(OPENERS_MAX, sizeof *row->openers);
+    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
+    field_decode(file);
+    if (row->openers != NULL && place_join(place, file, path, sizeof path))
+        row->openers_count = openers_find(path, row->openers);
+}
+
+void rows_free(struct rows *rows)
+{
+    for (size_t i = 0; i < rows->count; i++) {
+        free(rows->rows[i].openers);
+        free(rows->rows[i].forecast);
+    }
+    free(rows->rows);
+    free(rows->text);
+    *rows = (struct rows){.text = NULL};
+}
+
+void row_describe(const struct row *row, struct text *text)
+{
+    text_string(text, row_is_manual(row) ? row->holder : row->columns[COLUMN_COMMAND]);
+    text_string(text, " (user ");
+    text_string(text, row_user(row));
+    if (!row_is_manual(row)) {
+        text_string(text, ", process ");
+        text_string(text, row->columns[COLUMN_PID]);
+    }
+    text_string(text, " on node ");
+    text_string(text, row->columns[COLUMN_NODE]);
+    text_string(text, row->ended ? ", which has ended)" : ")");
+}
+
+static void add_duration(struct text *text, uint64_t seconds)
+{
+    const struct words words =
+        display_duration(seconds < INT64_MAX / 1000 ? (int64_t)seconds * 1000 : INT64_MAX);
+
+    /* These times are whole seconds, so tenths would be made up. */
+    if (seconds < 10)
+        text_number(text, seconds);
+    text_string(text, seconds < 10 ? "s" : words.text);
+}
+
+void row_describe_times(const struct row *row, struct text *text)
+{
+    text_string(text, " for ");
+    add_duration(text, strtoull(row->columns[COLUMN_SECONDS], NULL, 10));
+    text_string(text, row->left_s != 0 ? ", " : ", until it is unlocked");
+    if (row->left_s != 0) {
+        add_duration(text, row->left_s);
+        text_string(text, " left");
+    }
+}
+
+void row_describe_reason(const struct row *row, struct text *text)
+{
+    if (row->reason == NULL)
+        return;
+    text_string(text, "; reason: ");
+    text_string(text, row->reason);
+}
+
+void rows_describe(const struct rows *holders, const struct rows *waiters,
+                   const struct presence *presence, char *ret_text, size_t size)
+{
+    struct text text = {.data = ret_text, .size = size - 1};
+    const struct row *lasting = rows_find_lasting(holders);
+    const struct row *row = lasting != NULL ? lasting : holders->rows;
+    bool deadlock = false;
+
+    if (holders->count == 0) {
+        text_string(&text, presence->type != NULL ? "free, but exists as a " : "free");
+        text_string(&text, presence->type != NULL ? presence->type : "");
+        text_string(&text, presence->maker[0] != '\0' ? " made on node " : "");
+        text_string(&text, presence->maker);
+    } else if (row->note != NULL) {
+        text_string(&text, row->note);
+    } else if (strcmp(row->columns[COLUMN_MODE], "delay") == 0) {
+        text_string(&text, "delayed after a loss, for ");
+        text_string(&text, row->columns[COLUMN_SECONDS]);
+        text_string(&text, " s so far");
+    } else if (row_is_manual(row)) {
+        text_string(&text, "held by hand by ");
+        row_describe(row, &text);
+        row_describe_times(row, &text);
+        if (holders->count > 1) {
+            text_string(&text, ", and by ");
+            text_number(&text, holders->count - 1);
+            text_string(&text, " more");
+        }
+    } else {
+        text_string(&text, row_is_lockfile(row) ? "held by a lockfile of " : "held by ");
+        row_describe(row, &text);
+        text_string(&text, " for ");
+        text_string(&text, row->columns[COLUMN_SECONDS]);
+        text_string(&text, " s");
+        if (holders->count > 1) {
+            text_string(&text, " and ");
+            text_number(&text, holders->count - 1);
+            text_string(&text, " more");
+        }
+    }
+    for (size_t i = 0; i < waiters->count; i++)
+        deadlock = deadlock || waiters->rows[i].deadlock;
+    if (waiters->count > 0) {
+        text_string(&text, ", ");
+        text_number(&text, waiters->count);
+        text_string(&text, deadlock ? " waiting, deadlock" : " waiting");
+    }
+    if (holders->count > 0)
+        row_describe_reason(row, &text);
+    if (lasting != NULL && row_is_lockfile(lasting))
+        text_string(&text, "; " ENDED_ADVICE);
+    ret_text[text.len] = '\0';
+}
+
+static void print_text(struct text *text)
+{
+    fwrite(text->data, 1, text->len, stdout);
+    text->len = 0;
+}
+
+struct json json_to_stdout(void)
+{
+    static char buffer[256];
+    return (struct json){.text = {buffer, sizeof buffer, 0}, .flush = print_text, .indents = true};
+}
+
+void json_number_or_string(struct json *json, const char *key, const char *value)
+{
+    uint64_t number;
+    if (parse_number(value, &number) && (value[0] != '0' || value[1] == '\0'))
+        json_number(json, key, number);
+    else
+        json_string(json, key, value);
+}
+
+/* A reason or a holder is plain text, so JSON has it as it was given. */
+static void print_text_json(struct json *json, const char *key, const char *readable)
+{
+    char text[ROWS_WORDS_BYTES];
+
+    if (readable == NULL)
+        return;
+    snprintf(text, sizeof text, "%s", readable);
+    field_decode(text);
+    json_string(json, key, text);
+}
+
+static void print_names_json(struct json *json, const struct row *row)
+{
+    if (strcmp(row->columns[COLUMN_UID], "-") == 0)
+        json_literal(json, "user", "null");
+    else
+        json_string(json, "user", row_user(row));
+    print_text_json(json, "reason", row->reason);
+    print_text_json(json, "holder", row->holder);
+    if (row->left_s != 0)
+        json_number(json, "left", row->left_s);
+}
+
+static void print_forecast_json(struct json *json, const struct forecast *forecast)
+{
+    json_open(json, "fencing", '{');
+    json_number(json, "count", forecast->count);
+    json_open(json, "stops", '[');
+    for (size_t i = 0; i < forecast->named; i++)
+        json_string(json, NULL, forecast->stops[i]);
+    json_close(json, ']');
+    if (forecast->spares[0] != '\0')
+        json_string(json, "spares", forecast->spares);
+    if (forecast->why != NULL)
+        json_string(json, "why", forecast->why);
+    json_close(json, '}');
+}
+
+void rows_print_json(struct json *json, const char *key, const struct rows *rows)
+{
+    json_open(json, key, '[');
+    for (size_t i = 0; i < rows->count; i++) {
+        const struct row *row = &rows->rows[i];
+        json_open(json, NULL, '{');
+        if (row->note != NULL)
+            json_string(json, "note", row->note);
+        for (size_t column = 0; column < COLUMN_COUNT && row->note == NULL; column++) {
+            const char *field = row->columns[column];
+            if (column == COLUMN_FILE || column == COLUMN_COMMAND)
+                json_string(json, column_names[column], field);
+            else if (strcmp(field, "-") == 0)
+                json_literal(json, column_names[column], "null");
+            else
+                json_number_or_string(json, column_names[column], field);
+        }
+        if (row->note == NULL)
+            print_names_json(json, row);
+        if (row->deadlock)
+            json_literal(json, "deadlock", "true");
+        if (row->ended)
+            json_literal(json, "ended", "true");
+        if (row->forecast != NULL)
+            print_forecast_json(json, row->forecast);
+        if (row->openers != NULL) {
+            json_open(json, "open_in", '[');
+            for (size_t j = 0; j < row->openers_count; j++)
+                json_string(json, NULL, row->openers[j]);
+            json_close(json, ']');
+        }
+        json_close(json, '}');
+    }
+    json_close(json, ']');
+}
+
+void presence_print_json(struct json *json, const struct presence *presence)
+{
+    if (presence->type != NULL)
+        json_string(json, "exists", presence->type);
+    if (presence->maker[0] != '\0')
+        json_number_or_string(json, "maker", presence->maker);
+}

@@ -1,0 +1,25 @@
+/* The settings of a lock, as control files. */
+#ifndef SETTINGS_H
+#define SETTINGS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+#include "client-tools/base/tool.h"
+
+/* Their names, without the dot, in the order in which they are set and shown. Every lock has the
+ * first SETTINGS_COUNT, also under release 0.9.0. */
+#define SETTINGS_COUNT 4
+#define SETTINGS_KNOWN 5
+extern const char *const settings_names[SETTINGS_KNOWN];
+
+/* Writes a setting. `is_new` says that the lock was just created, which only affects the error
+ * message. Returns 0 or an exit code. */
+int setting_write(const struct place *place, const char *name, const char *value, bool is_new,
+                  struct failure *ret_failure);
+/* Reads one into `buffer`, without its newline. Returns 0 or a negative errno. */
+int setting_read(const struct place *place, const char *name, char *buffer, size_t size);
+/* Whether the directory of the place is known to have ordinary files, as the root has. */
+bool setting_keeps_files(const struct place *place);
+
+#endif

@@ -1,0 +1,31 @@
+/* Prints the holders of a lock that `lockfs run` or `lockfs wait` waits for, or did not get. */
+#ifndef WHO_H
+#define WHO_H
+
+#include "client-tools/base/tool.h"
+
+/* On a terminal, a waiter prints who holds the lock after TELL_FIRST_MS, and then every
+ * TELL_AGAIN_MS. */
+#define TELL_FIRST_MS 1000
+#define TELL_AGAIN_MS 60000
+
+/* Without a terminal, only obstacles that may last for days are printed: a manual claim, a lockfile
+ * whose holder has ended, or a node that grants no locks. */
+enum who_detail {
+    WHO_ALL,
+    WHO_LASTING,
+    WHO_LASTING_LATER, /* also checks every TELL_AGAIN_MS, until there is such a holder */
+};
+
+/*
+ * Forks a process that prints "lockfs: ", `words` and the lock's holders on stderr. A separate
+ * process can be killed if the mount hangs. It normally exits with EXIT_NOT_ACQUIRED. If the node
+ * can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE. Returns its pid, or -1.
+ */
+pid_t who_tell(const char *words, const struct place *place, enum who_detail detail);
+/* The same in this process. Returns the exit status. */
+int who_print(const char *words, const struct place *place, enum who_detail detail);
+/* Prints the holders only if rows_find_lasting() finds one. Returns whether it has. */
+bool who_print_lasting(const char *words, const struct place *place);
+
+#endif

@@ -1,0 +1,459 @@
+/* lockfs release: takes claims away from their holders. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/rows.h"
+#include "client-tools/control/settings.h"
+#include "fs/base/text.h"
+#include "fs/lockfs.h"
+
+static const char help[] =
+    "Usage: %s [options] PATH\n"
+    "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
+    "not notice at once: only a resource that compares tokens is safe from\n"
+    "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
+    "Where fencing is on, they are killed first. A lockfile that is not fenced, or a\n"
+    "lock of 'lockfs lock', ends at once, and nobody is told.\n"
+    "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
+    "If a holder's machine does not answer, the lock is free only after its TTL and\n"
+    "delay. This command waits if that is a minute at most, and says how long it is.\n"
+    "'lockfs break' and 'lockfs release --force' are the same.\n"
+    "\n"
+    "      --token TOKEN   only the holder with this token\n"
+    "  -w, --timeout TIME  wait so long for the lock to be free, such as 2h\n"
+    "      --dead          the holder's machine is dead: free the lock at once. If it\n"
+    "                      lives, two hold the lock. For root on a machine that votes\n"
+    "  -h, --help          print this, and exit\n"
+    "\n"
+    "Exit status: 0 done, 64 wrong usage, 66 no such lock, or nothing is held, 69 no\n"
+    "lockfs or daemon gone, 75 not free yet, 77 permission denied (a lock's owner and\n"
+    "root may).\n";
+
+enum {
+    /* How long a holder's machine has to confirm a revocation before --dead applies to it. */
+    CONFIRM_MS = 1000,
+    /* After this time the user is told what the command waits for. */
+    TELL_MS = 2000,
+    /* Without --timeout the command waits for a TTL and a delay of up to WAIT_MS_MAX. It always
+     * adds SLACK_MS, for a machine that is merely slow. */
+    WAIT_MS_MAX = 60 * 1000,
+    SLACK_MS = 5000,
+    PAUSE_MS_MAX = 250,
+};
+
+struct options {
+    const char *path;
+    uint64_t token;  /* 0: all */
+    int64_t wait_ms; /* negative: it depends on the TTL */
+    bool force;
+    bool dead;
+};
+
+/* The claims that are taken away. They are named by their tokens through `holders`, because a lock
+ * on an ordinary file may have no name. */
+struct breaking {
+    const struct options *options;
+    struct place place;
+    int holders;
+    uint64_t *tokens; /* in ascending order, as `holders` lists them */
+    size_t count;
+    uint64_t lockfile; /* the inode number of a revoked lockfile; 0: none */
+    uint64_t ttl_ms;   /* the longest of their TTLs */
+    bool is_delayed;
+    const char *advice; /* about the ordinary file at PATH that was not removed; NULL: none */
+    char node[80];      /* where one of them is still held; empty: all have ended */
+    char holder[400];   /* its command and its user */
+};
+
+static int take_away(int argc, char *argv[], bool force);
+static int parse(int argc, char *argv[], struct options *options);
+static int revoke_claims(struct breaking *breaking);
+static int end_as_dead(struct breaking *breaking);
+static int wait_for_end(struct breaking *breaking);
+static int tell_error(const struct breaking *breaking, int error);
+
+int release_main(int argc, char *argv[])
+{
+    return take_away(argc, argv, false);
+}
+
+int break_main(int argc, char *argv[])
+{
+    return take_away(argc, argv, true);
+}
+
+static int take_away(int argc, char *argv[], bool force)
+{
+    struct options options = {.path = "", .wait_ms = -1, .force = force};
+    struct breaking breaking = {.options = &options, .holders = -1};
+    struct failure failure = {.code = 0};
+    int code = parse(argc, argv, &options);
+
+    if (code >= 0)
+        return code;
+    if (place_find(options.path, &breaking.place, &failure) != 0 ||
+        place_refuse_reserved(options.path, &breaking.place, &failure) != 0 ||
+        place_refuse_many(options.path, &breaking.place, &failure) != 0)
+        return failure_tell(&failure);
+    int error = revoke_claims(&breaking);
+    if (error == 0 && options.dead)
+        error = end_as_dead(&breaking);
+    code = error == 0 ? wait_for_end(&breaking) : tell_error(&breaking, error);
+    if (breaking.holders >= 0)
+        close(breaking.holders);
+    free(breaking.tokens);
+    return code;
+}
+
+/* Prints the message for a negative errno, and returns the exit code. */
+static int tell_error(const struct breaking *breaking, int error)
+{
+    const struct options *options = breaking->options;
+
+    /* The place is known to be on a lockfs, so ENOTTY means that the daemon lacks an ioctl. */
+    if (error == -ENOTTY)
+        error = -EOPNOTSUPP;
+    if (error == -ENODATA && options->token != 0)
+        tell("%s: no holder with the token %" PRIu64, options->path, options->token);
+    else if (error == -ENODATA && breaking->is_delayed)
+        tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
+             options->path);
+    else if (error == -ENODATA && breaking->advice != NULL)
+        tell("%s: nothing is held, and %s", options->path, breaking->advice);
+    else if (error == -EBUSY)
+        tell("%s: a lockfile in it is held; break that first", options->path);
+    else if (error == -EPERM && options->dead)
+        tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
+    else
+        tell("%s: %s", options->path, explain_change(-error));
+    return exit_code_of(-error);
+}
+
+/* Returns the exit code, or -1 to continue. */
+static int parse(int argc, char *argv[], struct options *options)
+{
+    enum { OPTION_FORCE = 256, OPTION_TOKEN, OPTION_DEAD };
+    static const struct option long_options[] = {
+        {"force", no_argument, NULL, OPTION_FORCE},
+        {"token", required_argument, NULL, OPTION_TOKEN},
+        {"timeout", required_argument, NULL, 'w'},
+        {"dead", no_argument, NULL, OPTION_DEAD},
+        {"help", no_argument, NULL, 'h'},
+        {NULL, 0, NULL, 0},
+    };
+    const bool is_break = options->force;
+    int option;
+
+    while ((option = getopt_long(argc, argv, "hw:", long_options, NULL)) != -1) {
+        switch (option) {
+        case OPTION_FORCE:
+            options->force = true;
+            break;
+        case OPTION_TOKEN:
+            if (!parse_number(optarg, &options->token) || options->token == 0) {
+                tell("--token: '%s' is not a token", optarg);
+                return usage_error(argv[0]);
+            }
+            break;
+        case 'w':
+            if (!parse_duration("--timeout", optarg, &options->wait_ms))
+                return usage_error(argv[0]);
+            break;
+        case OPTION_DEAD:
+            options->dead = true;
+            break;
+        case 'h':
+            printf(help, is_break ? "lockfs break" : "lockfs release --force");
+            return finish_output();
+        default:
+            return usage_error(argv[0]);
+        }
+    }
+    if (optind + 1 != argc) {
+        tell(optind == argc ? "the path is missing" : "one path at a time");
+        return usage_error(argv[0]);
+    }
+    if (!options->force) {
+        tell("a lock is released by its holder: to take it away, use 'lockfs break'");
+        return usage_error(argv[0]);
+    }
+    options->path = argv[optind];
+    return -1;
+}
+
+static bool is_delay(const struct row *row)
+{
+    return row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") == 0;
+}
+
+/* Returns 0 for a row that is no claim. */
+static uint64_t token_of(const struct row *row)
+{
+    uint64_t token;
+
+    return row->note == NULL && parse_number(row->columns[COLUMN_TOKEN], &token) ? token : 0;
+}
+
+/* Returns 0 or a negative errno; -ENODATA if the claim has been released meanwhile. */
+static int revoke_claim(struct breaking *breaking, uint64_t token)
+{
+    __u64 argument = token;
+
+    /* A caller who may not use --dead is refused here, before anything is revoked. */
+    if (breaking->options->dead && ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) == 0)
+        return 0;
+    if ((breaking->options->dead && errno != EBUSY) ||
+        ioctl(breaking->holders, LOCKFS_IOC_REVOKE, &argument) != 0)
+        return -errno;
+    if (argument > breaking->ttl_ms)
+        breaking->ttl_ms = argument;
+    return 0;
+}
+
+/* Finds the inode number of PATH. Returns 0 or a negative errno; -ENODATA if there is no file. */
+static int find_inode(const struct breaking *breaking, uint64_t *ret_inode)
+{
+    char path[PATH_MAX];
+    struct stat status;
+
+    if (!place_join(&breaking->place, breaking->place.file, path, sizeof path))
+        return -ENAMETOOLONG;
+    if (lstat(path, &status) != 0)
+        return errno == ENOENT ? -ENODATA : -errno;
+    *ret_inode = status.st_ino;
+    return 0;
+}
+
+/* Removes or revokes a file of the `kind` LOCKFS_LOCKFILE or LOCKFS_IDLE_FILE. Returns 0 or a
+ * negative errno; -ENODATA if there is no such file by then. */
+static int remove_file(struct breaking *breaking, __u64 kind)
+{
+    uint64_t inode = 0;
+    int error = find_inode(breaking, &inode);
+
+    if (error != 0)
+        return error;
+    __u64 argument = inode | kind;
+    if (kind == LOCKFS_LOCKFILE) {
+        error = revoke_claim(breaking, argument);
+        breaking->lockfile = error == 0 && breaking->ttl_ms != 0 ? inode : 0;
+        /* A daemon of release 0.9.0 takes the argument for a token. */
+        if (error != -ENODATA && (error != -EPERM || breaking->options->dead))
+            return error;
+    }
+    error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
+    if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->place))
+        breaking->advice = place_advice(&breaking->place, false);
+    if (error == 0 && kind == LOCKFS_IDLE_FILE)
+        tell("%s: nothing was held; removed the empty file", breaking->options->path);
+    return error;
+}
+
+/* On a terminal, prints whose claim was revoked. A manual claim is always printed, since its holder
+ * has no process that would notice. */
+static void tell_revoked(const struct breaking *breaking, const struct row *row)
+{
+    char words[ROWS_WORDS_BYTES];
+    struct text text = {words, sizeof words, 0};
+
+    if (!isatty(STDERR_FILENO) && !row_is_manual(row))
+        return;
+    row_describe(row, &text);
+    row_describe_reason(row, &text);
+    tell("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
+}
+
+/* Returns 0 or a negative errno; -ENODATA if nothing was held. */
+static int revoke_claims(struct breaking *breaking)
+{
+    const uint64_t only = breaking->options->token;
+    char path[PATH_MAX];
+    struct rows rows;
+    bool has_lockfile = false;
+
+    if (!place_join(&breaking->place, "holders", path, sizeof path))
+        return -ENAMETOOLONG;
+    int error = rows_read(&breaking->place, "holders", &rows);
+    if (error != 0)
+        return error;
+    breaking->tokens = calloc(rows.count + 1, sizeof *breaking->tokens);
+    if (breaking->tokens == NULL)
+        error = -ENOMEM;
+    else if ((breaking->holders = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)) < 0)
+        error = -errno;
+    for (size_t i = 0; i < rows.count && error == 0; i++) {
+        const uint64_t token = token_of(&rows.rows[i]);
+        breaking->is_delayed = breaking->is_delayed || is_delay(&rows.rows[i]);
+        has_lockfile = has_lockfile || row_is_lockfile(&rows.rows[i]);
+        if (token == 0 || (only != 0 && token != only))
+            continue;
+        error = revoke_claim(breaking, token);
+        if (error == 0) {
+            breaking->tokens[breaking->count++] = token;
+            tell_revoked(breaking, &rows.rows[i]);
+        } else if (error == -ENODATA) {
+            error = 0;
+        }
+    }
+    rows_free(&rows);
+    if (error == 0 && has_lockfile && only == 0)
+        return remove_file(breaking, LOCKFS_LOCKFILE);
+    if (error == 0 && breaking->count == 0 && only == 0 && breaking->place.file[0] != '\0')
+        return remove_file(breaking, LOCKFS_IDLE_FILE);
+    return error == 0 && breaking->count == 0 ? -ENODATA : error;
+}
+
+static int compare_tokens(const void *a, const void *b)
+{
+    const uint64_t *first = a;
+    const uint64_t *second = b;
+
+    return (*first > *second) - (*first < *second);
+}
+
+/* The next holder's lockfile has another inode number. */
+static bool is_revoked_lockfile(const struct breaking *breaking, const struct row *row)
+{
+    uint64_t inode = breaking->lockfile;
+
+    return inode != 0 && row_is_lockfile(row) && row_is_of(row, &breaking->place) &&
+           find_inode(breaking, &inode) != -ENODATA && inode == breaking->lockfile;
+}
+
+/* Finds out whether a revoked claim or a delay is left. Returns 0 or a negative errno. */
+static int look(struct breaking *breaking)
+{
+    struct place lock = breaking->place;
+    struct rows rows;
+
+    lock.file[0] = '\0'; /* a locked file may have been renamed */
+    int error = rows_read(&lock, "holders", &rows);
+    if (error != 0)
+        return error;
+    breaking->node[0] = '\0';
+    breaking->is_delayed = false;
+    for (size_t i = 0; i < rows.count; i++) {
+        const struct row *row = &rows.rows[i];
+        const uint64_t token = token_of(row);
+        if (is_delay(row) && row_is_of(row, &breaking->place))
+            breaking->is_delayed = true;
+        if (is_revoked_lockfile(breaking, row) || bsearch(&token, breaking->tokens, breaking->count,
+                                                          sizeof token, compare_tokens) != NULL) {
+            snprintf(breaking->node, sizeof breaking->node, "%s", row->columns[COLUMN_NODE]);
+            snprintf(breaking->holder, sizeof breaking->holder, "%s, user %s",
+                     row->columns[COLUMN_COMMAND], row_user(row));
+        }
+    }
+    rows_free(&rows);
+    return 0;
+}
+
+/* Returns 0 when no revoked claim and no delay is left, -EBUSY at `end_ms`, or another negative
+ * errno. It checks at least once. */
+static int wait_until(struct breaking *breaking, int64_t end_ms)
+{
+    for (int64_t pause_ms = 1;;
+         pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX) {
+        const int error = look(breaking);
+        if (error == -ENOENT || error == -ESTALE)
+            return 0; /* only a free lock can be removed */
+        if (error == 0 && breaking->node[0] == '\0' && !breaking->is_delayed)
+            return 0;
+        /* The holder's machine may have been the leader, so an election is no reason to give up. */
+        if (error != 0 && error != -ETIMEDOUT)
+            return error;
+        if (now_ms() >= end_ms)
+            return error != 0 ? error : -EBUSY;
+        nanosleep(&(struct timespec){.tv_nsec = pause_ms * 1000000}, NULL);
+    }
+}
+
+/* A machine that still answers gets time to notify its holders, so that a mistaken --dead does no
+ * harm. */
+static int end_as_dead(struct breaking *breaking)
+{
+    const int error = wait_until(breaking, now_ms() + CONFIRM_MS);
+
+    if (error != -EBUSY)
+        return error;
+    for (size_t i = 0; i < breaking->count + (breaking->lockfile != 0); i++) {
+        __u64 argument =
+            i < breaking->count ? breaking->tokens[i] : breaking->lockfile | LOCKFS_LOCKFILE;
+        if (ioctl(breaking->holders, LOCKFS_IOC_DEAD, &argument) != 0 && errno != ENODATA)
+            return -errno;
+    }
+    return 0;
+}
+
+/* The longest time for which the lock stays closed, unless the leader changes or .delay has. */
+static uint64_t longest_wait_ms(const struct breaking *breaking)
+{
+    char text[32];
+    uint64_t delay_ms;
+
+    /* The lifetime of a lockfile includes the delay. */
+    if (breaking->lockfile != 0 ||
+        setting_read(&breaking->place, "delay", text, sizeof text) != 0 ||
+        !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))
+        delay_ms = 0;
+    return (breaking->is_delayed && breaking->node[0] == '\0' ? 0 : breaking->ttl_ms) + delay_ms;
+}
+
+static void tell_how_long(const struct breaking *breaking)
+{
+    const uint64_t s = (longest_wait_ms(breaking) + 999) / 1000;
+    const uint64_t minutes = (s + 59) / 60;
+    char duration[40];
+
+    if (s < 120)
+        snprintf(duration, sizeof duration, "%" PRIu64 " s", s);
+    else if (minutes % 60 != 0)
+        snprintf(duration, sizeof duration, "%" PRIu64 " min", minutes);
+    else
+        snprintf(duration, sizeof duration, "%" PRIu64 " h", minutes / 60);
+    if (breaking->node[0] != '\0')
+        tell(
+            "%s: not free for up to %s: the holder on %s (%s) has not confirmed its loss; if it is "
+            "surely dead, root can use --dead",
+            breaking->options->path, duration, breaking->node, breaking->holder);
+    else
+        tell("%s: not free for up to %s: nobody gets it before its delay is over",
+             breaking->options->path, duration);
+}
+
+/* Returns the exit code. */
+static int wait_for_end(struct breaking *breaking)
+{
+    const int64_t start_ms = now_ms();
+    int64_t wait_ms = breaking->options->wait_ms;
+    int error =
+        wait_until(breaking, start_ms + (wait_ms >= 0 && wait_ms < TELL_MS ? wait_ms : TELL_MS));
+
+    have_answers();
+    const bool has_told = error == -EBUSY;
+    if (has_told)
+        tell_how_long(breaking);
+    if (error == -EBUSY || error == -ETIMEDOUT) {
+        const uint64_t longest_ms = longest_wait_ms(breaking);
+        if (wait_ms < 0)
+            wait_ms = SLACK_MS + (longest_ms <= WAIT_MS_MAX ? (int64_t)longest_ms : 0);
+        error = wait_until(breaking, start_ms + wait_ms);
+    }
+    if (error == -EBUSY && !has_told)
+        tell_how_long(breaking);
+    if (error == -EBUSY)
+        return EXIT_NOT_ACQUIRED;
+    if (error == 0 && has_told)
+        tell("%s: the wait is over, and the lock is broken", breaking->options->path);
+    return error == 0 ? 0 : tell_error(breaking, error);
+}

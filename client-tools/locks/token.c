@@ -1,0 +1,64 @@
+/* lockfs token: the token of a descriptor that this process has inherited. */
+#include <errno.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <sys/ioctl.h>
+
+#include "client-tools/base/tool.h"
+#include "fs/lockfs.h"
+
+static const char help[] =
+    "Usage: lockfs token FD\n"
+    "Prints the token of the lock that the open descriptor FD holds:\n"
+    "\n"
+    "    command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n"
+    "\n"
+    "  -h, --help  print this, and exit\n"
+    "\n"
+    "Exit status: 0 printed, 64 wrong usage, 66 FD holds nothing, 69 FD is on no\n"
+    "lockfs, 70 the lock was lost, also because lockfsd was stopped.\n";
+
+int token_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    int option = getopt_long(argc, argv, "h", long_options, NULL);
+    uint64_t fd;
+    uint64_t token;
+
+    if (option != -1)
+        return help_or_usage_error(option, help, argv[0]);
+    if (optind + 1 != argc) {
+        tell(optind == argc ? "the descriptor is missing" : "one descriptor at a time");
+        return usage_error(argv[0]);
+    }
+    if (!parse_number(argv[optind], &fd) || fd > INT_MAX) {
+        tell("'%s' is not the number of a descriptor", argv[optind]);
+        return usage_error(argv[0]);
+    }
+    if (ioctl((int)fd, LOCKFS_IOC_TOKEN, &token) != 0) {
+        int error = errno;
+        if (error == EBADF) {
+            tell("descriptor %s is not open", argv[optind]);
+            return EXIT_USAGE;
+        }
+        if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
+            tell("descriptor %s is of a lockfile, which has no token: use flock, or a "
+                 "lock that mkdir has made",
+                 argv[optind]);
+            return EXIT_NO_LOCK;
+        }
+        if (error == EINVAL || error == ENOSYS)
+            error = ENOTTY; /* the error of other filesystems and devices */
+        if (error == ENOTCONN || error == ECONNABORTED) {
+            tell("descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
+                 "is lost",
+                 argv[optind]);
+            return EXIT_LOST;
+        }
+        tell("descriptor %s: %s", argv[optind], explain(error));
+        return exit_code_of(error);
+    }
+    printf("%llu\n", (unsigned long long)token);
+    return finish_output();
+}

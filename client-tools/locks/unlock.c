@@ -1,0 +1,170 @@
+/* lockfs unlock: gives back what `lockfs lock` has taken. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <unistd.h>
+
+#include "client-tools/control/manual.h"
+#include "client-tools/control/rows.h"
+
+static const char help[] =
+    "Usage: lockfs unlock LOCK [--holder TEXT]\n"
+    "Gives back what 'lockfs lock' has taken for this user and holder. It never ends\n"
+    "the lock of another holder or of a program, so a script may repeat it;\n"
+    "'lockfs break' ends those.\n"
+    "\n"
+    "      --holder TEXT  as 'lockfs ls' shows it (default: USER@MACHINE); root may\n"
+    "                     name the holder of another user\n"
+    "  -h, --help         print this, and exit\n"
+    "\n"
+    "Exit status: 0 unlocked, 1 it was free already, 75 only others hold it. After\n"
+    "these three this holder holds nothing. Else: 64 wrong usage, 66 no such lock,\n"
+    "69 no lockfs, daemon gone or no majority, 77 permission denied.\n";
+
+/* Returns 0 or a positive errno. The place names a file, which is opened with `flags`. */
+static int give_back(const struct place *place, struct lockfs_manual claim, int flags)
+{
+    char path[PATH_MAX];
+
+    if (!place_join(place, place->file, path, sizeof path))
+        return ENAMETOOLONG;
+    const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
+    if (fd < 0)
+        return errno == ENOENT || errno == ELOOP ? ENODATA : errno;
+    const int error = ioctl(fd, LOCKFS_IOC_GIVE_BACK, &claim) == 0 ? 0 : errno;
+    close(fd);
+    return error;
+}
+
+/* The same for a claim that `holders` shows, whatever its user and its file. */
+static int give_back_row(struct place place, const struct row *row, struct lockfs_manual claim)
+{
+    char file[4 * NAME_MAX + 1];
+    uint64_t token;
+
+    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
+    field_decode(file);
+    if (!parse_number(row->columns[COLUMN_TOKEN], &token) ||
+        snprintf(place.file, sizeof place.file, "%s", file) >= (int)sizeof place.file)
+        return EINVAL;
+    claim.token = row_is_of_user(row, geteuid()) ? 0 : token;
+    return give_back(&place, claim, 0);
+}
+
+static int tell_error(const char *path, int error)
+{
+    tell("%s: %s", path, manual_explain(error));
+    return exit_code_of(error);
+}
+
+/* Prints who holds the lock instead of the caller, and what would end that claim. */
+static int tell_of_others(const char *path, const char *holder, const struct rows *holders)
+{
+    const struct rows none = {.text = NULL};
+    const struct presence presence = {.type = NULL};
+    const struct row *row = rows_find_manual(holders);
+    char text[ROWS_WORDS_BYTES];
+
+    if (holders->count == 0) {
+        /* After a mistyped name the lock that was meant is still held. */
+        tell("%s: nothing to unlock: it is free%s", path,
+             faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0
+                 ? ""
+                 : ", and there is no such file ('lockfs ls' tells what is held)");
+        return EXIT_NOT_HELD;
+    }
+    rows_describe(holders, &none, &presence, text, sizeof text);
+    tell("%s: nothing to unlock for the holder '%s' of the user %s: it is %s", path, holder,
+         user_name(geteuid()), text);
+    if (row != NULL && (geteuid() == 0 || row_is_of_user(row, geteuid())))
+        tell("to unlock that claim, add --holder '%s', or use 'lockfs break'",
+             strpbrk(row->holder, "'\\") == NULL ? row->holder : "ITS HOLDER");
+    else
+        tell("the owner of the lock, and root, can take it away by 'lockfs break'");
+    return EXIT_NOT_ACQUIRED;
+}
+
+/* The caller's own claim of this holder. Failing that, with `of_any_user`, the only one there is.
+ */
+static const struct row *find_claim(const struct rows *holders, const char *holder,
+                                    bool of_any_user)
+{
+    const struct row *found = NULL;
+    size_t count = 0;
+
+    for (size_t i = 0; i < holders->count; i++) {
+        const struct row *row = &holders->rows[i];
+        if (!row_has_holder(row, holder))
+            continue;
+        if (row_is_of_user(row, geteuid()))
+            return row;
+        found = row;
+        count++;
+    }
+    return of_any_user && count == 1 ? found : NULL;
+}
+
+static int unlock(const char *path, const struct place *place, const struct lockfs_manual *claim,
+                  bool of_any_user)
+{
+    struct place named = *place;
+    struct rows holders;
+
+    /* The request is made even if no claim is visible, so that it follows a `lockfs lock` that has
+     * timed out. A name in a lock with a limit ends with its descriptor. */
+    manual_name_file(claim, &named);
+    int error = give_back(&named, *claim, place->unlimited ? 0 : O_CREAT);
+    /* `holders` is read only now, since claiming needs no read permission. A full disk takes
+     * only the end of a claim that this node knows of. */
+    if (error != ENODATA && error != ENOSPC && error != EACCES)
+        return error == 0 ? 0 : tell_error(path, error);
+    error = -rows_read_holders(place, &holders);
+    if (error != 0)
+        return tell_error(path, error);
+    const struct row *row = find_claim(&holders, claim->holder, of_any_user);
+    int code = 0;
+    if (row == NULL) {
+        code = tell_of_others(path, claim->holder, &holders);
+    } else if ((error = give_back_row(*place, row, *claim)) == ENODATA) {
+        tell("%s: nothing to unlock: the claim has just ended", path);
+        code = EXIT_NOT_HELD;
+    } else if (error != 0) {
+        code = tell_error(path, error);
+    }
+    rows_free(&holders);
+    return code;
+}
+
+int unlock_main(int argc, char *argv[])
+{
+    enum { OPTION_HOLDER = 256 };
+    static const struct option long_options[] = {{"holder", required_argument, NULL, OPTION_HOLDER},
+                                                 {"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    struct lockfs_manual claim = {.token = 0};
+    struct failure failure = {.code = 0};
+    struct place place;
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        if (option != OPTION_HOLDER)
+            return help_or_usage_error(option, help, argv[0]);
+        if (!manual_parse_text("--holder", optarg, claim.holder, sizeof claim.holder))
+            return usage_error(argv[0]);
+    }
+    if (optind + 1 != argc) {
+        tell(optind == argc ? "the lock is missing" : "one lock at a time");
+        return usage_error(argv[0]);
+    }
+    const char *path = argv[optind];
+    const bool of_any_user = geteuid() == 0 && claim.holder[0] != '\0';
+    if (place_find(path, &place, &failure) != 0 ||
+        place_refuse_reserved(path, &place, &failure) != 0 ||
+        place_refuse_many(path, &place, &failure) != 0 ||
+        manual_name_holder(&claim, &place, &failure) != 0)
+        return failure_tell(&failure);
+    return unlock(path, &place, &claim, of_any_user);
+}

@@ -1,0 +1,126 @@
+/* lockfs wait: returns when nobody holds the lock, and does not acquire it. */
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/rows.h"
+#include "client-tools/control/who.h"
+
+static const char help[] =
+    "Usage: lockfs wait [--timeout TIME] LOCK\n"
+    "Waits until nobody holds LOCK, without acquiring it. Somebody else may get it\n"
+    "at any time after that: a command that needs the lock belongs in 'lockfs run'.\n"
+    "\n"
+    "  -w, --timeout TIME  wait so long at most, such as 10s; 0: only look\n"
+    "  -h, --help          print this, and exit\n"
+    "\n"
+    "Exit status: 0 free, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
+    "gone, 75 still held after the timeout, 77 permission denied.\n";
+
+/* Each check costs a round trip to the leader, so the pause between checks doubles up to a
+ * limit. */
+enum { PAUSE_MS_MIN = 20, PAUSE_MS_MAX = 500 };
+
+/* The claim of a silent machine on an ordinary file stays beyond its TTL until somebody asks for
+ * it, as F_GETLK does. */
+static void ask_for(const char *path)
+{
+    struct flock whole = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+    const int file = open(path, O_RDONLY | O_NONBLOCK | O_CLOEXEC);
+
+    if (file < 0)
+        return;
+    fcntl(file, F_GETLK, &whole);
+    close(file);
+}
+
+/* Returns how many claims and delays there are, or a negative errno. */
+static int count_holders(const struct place *place)
+{
+    struct rows rows;
+    int error = rows_read(place, "holders", &rows);
+
+    if (error != 0)
+        return error;
+    int count = rows.count < INT_MAX ? (int)rows.count : INT_MAX;
+    rows_free(&rows);
+    return count;
+}
+
+static int wait_until_free(const char *path, const struct place *place, int64_t end_ms)
+{
+    int64_t pause_ms = PAUSE_MS_MIN;
+    int64_t tell_ms = now_ms() + TELL_FIRST_MS;
+
+    for (;;) {
+        int count = count_holders(place);
+        if (count > 0 && place->file[0]) {
+            ask_for(path);
+            count = count_holders(place);
+        }
+        have_answers();
+        int64_t left_ms = end_ms - now_ms();
+        /* Like flock(2), it keeps waiting while no majority answers. */
+        if (count < 0 && (count != -ETIMEDOUT || left_ms <= 0)) {
+            tell("%s: %s", path, explain(-count));
+            return exit_code_of(-count);
+        }
+        if (count == 0)
+            return 0;
+        if (left_ms <= 0) {
+            who_print_lasting(path, place);
+            return EXIT_NOT_ACQUIRED;
+        }
+        if (now_ms() >= tell_ms) {
+            char words[PATH_MAX + 32];
+            snprintf(words, sizeof words, "waiting for %s", path);
+            tell_ms = now_ms() + TELL_AGAIN_MS;
+            if (isatty(STDERR_FILENO))
+                who_print(words, place, WHO_ALL);
+            else if (count > 0 && who_print_lasting(words, place))
+                tell_ms = INT64_MAX;
+        }
+        pause_ms = pause_ms < left_ms ? pause_ms : left_ms;
+        const struct timespec pause = {.tv_sec = pause_ms / 1000,
+                                       .tv_nsec = pause_ms % 1000 * 1000000};
+        nanosleep(&pause, NULL);
+        pause_ms = 2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX;
+    }
+}
+
+int wait_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"timeout", required_argument, NULL, 'w'},
+                                                 {"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    struct failure failure = {.code = 0};
+    struct place place;
+    int64_t end_ms = INT64_MAX;
+    int64_t timeout_ms;
+    int option;
+
+    while ((option = getopt_long(argc, argv, "hw:", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'w':
+            if (!parse_duration("--timeout", optarg, &timeout_ms))
+                return usage_error(argv[0]);
+            end_ms = now_ms() + timeout_ms;
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind + 1 != argc) {
+        tell(optind == argc ? "the lock is missing" : "one lock at a time");
+        return usage_error(argv[0]);
+    }
+    if (place_find(argv[optind], &place, &failure) != 0 ||
+        place_refuse_reserved(argv[optind], &place, &failure) != 0 ||
+        place_refuse_many(argv[optind], &place, &failure) != 0)
+        return failure_tell(&failure);
+    return wait_until_free(argv[optind], &place, end_ms);
+}

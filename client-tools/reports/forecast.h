@@ -1,0 +1,17 @@
+/* Says beforehand which processes lockfsd would pause and kill for each holder of a lock, or why it
+ * would stop none (rule C30). It runs the daemon's own search on the daemon's fences. */
+#ifndef FORECAST_H
+#define FORECAST_H
+
+#include "client-tools/control/rows.h"
+
+/* Returns the fences of the place's lock as text, which the caller frees. NULL: the daemon does not
+ * tell, as that of release 0.9.0. */
+char *forecast_read(const struct place *place);
+/* Sets `forecast` in the holders. `fences` may be NULL, and is taken apart. `status` is the text of
+ * `.lockfs/status`. This reads /proc, and does not wait for the mount. */
+void forecast_make(const struct place *place, char *fences, const char *status,
+                   struct rows *holders);
+void forecast_print(const struct forecast *forecast);
+
+#endif

@@ -1,0 +1,17 @@
+/* What `lockfs jobs` prints. Times are in the time zone of this process. */
+#ifndef JOB_REPORT_H
+#define JOB_REPORT_H
+
+#include <stdio.h>
+
+#include "client-tools/control/job_records.h"
+
+/* Prints a line for each job. */
+void jobs_print(FILE *out, const struct jobs *jobs, int64_t now_ms);
+/* Prints the runs of a job, its strip, and a summary. */
+void job_print(FILE *out, const struct job *job, const struct strip *strip, int64_t now_ms);
+/* Prints a job as an object. If `strip` is NULL, only the last run is included. */
+void job_print_json(struct json *json, const struct job *job, const struct strip *strip,
+                    int64_t now_ms);
+
+#endif

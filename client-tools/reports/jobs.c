@@ -1,0 +1,175 @@
+/* lockfs jobs: whether the jobs ran, where, and how they ended. */
+#include <errno.h>
+#include <getopt.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client-tools/base/zone.h"
+#include "client-tools/control/cluster_date.h"
+#include "client-tools/control/mount_path.h"
+#include "client-tools/control/rows.h"
+#include "job_report.h"
+
+static const char help[] =
+    "Usage: lockfs jobs [--json] [--mount DIR] [NAME]\n"
+    "       lockfs jobs --forget NAME\n"
+    "Shows the last run of each job of 'lockfs run --once-per' or '--record', from\n"
+    "all machines. With NAME, a path or a name as listed: its last runs, and a mark\n"
+    "for each period, in the job's time zone.\n"
+    "\n"
+    "      --json         print an array of jobs, or an object for NAME\n"
+    "      --forget NAME  remove its record, so that it may run again in this period\n"
+    "      --mount DIR    where lockfs is mounted; else the only mount there is\n"
+    "  -h, --help         print this, and exit\n"
+    "\n"
+    "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
+    "machine lost, or killed (lockfs run itself was). A job is OVERDUE when it has\n"
+    "had no success for longer than its period, or never.\n"
+    "\n"
+    "Exit status: 0 shown, also if jobs failed, 64 wrong usage, 65 a record is\n"
+    "damaged, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
+    "is shown), 75 the job to forget is running, 77 permission denied.\n";
+
+static int no_such_job(const struct mount_path *where)
+{
+    tell("%s%s: no such job is recorded; 'lockfs jobs' lists those that you may see", where->mount,
+         where->path);
+    return EXIT_NO_LOCK;
+}
+
+static int forget(const struct mount_path *where)
+{
+    char file[PATH_MAX + sizeof "/.lockfs/jobs"];
+    char request[4 * PATH_MAX + sizeof "forget \n"] = "";
+    struct text text = {.data = request, .size = sizeof request - 1};
+
+    text_string(&text, "forget ");
+    text_field(&text, (struct span){where->path, strlen(where->path)});
+    text_string(&text, "\n");
+    snprintf(file, sizeof file, "%s/.lockfs/jobs", where->mount);
+    if (access(file, F_OK) != 0)
+        return record_file_fail(where->mount, "jobs", -errno);
+    const int error = -write_file(file, request);
+    if (error == 0)
+        return 0;
+    if (error == ENOENT || error == ENODATA)
+        return no_such_job(where);
+    const char *why = explain_change(error);
+    if (error == EBUSY)
+        why = "the job is running, and is not forgotten; 'lockfs break' ends a run";
+    else if (error == EACCES || (error == EPERM && geteuid() != 0))
+        why = "only the owner of the job, and root, may forget it";
+    tell("%s%s: %s", where->mount, where->path, why);
+    return exit_code_of(error);
+}
+
+static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
+{
+    struct json json = json_to_stdout();
+
+    if (as_json) {
+        json_open(&json, NULL, '[');
+        for (size_t i = 0; i < jobs->count; i++)
+            job_print_json(&json, &jobs->jobs[i], NULL, now);
+        json_close(&json, ']');
+    } else if (jobs->count > 0) {
+        jobs_print(stdout, jobs, now);
+    } else if (jobs->lines.damaged == 0) {
+        printf("No job%s is recorded yet. Each of these records one:\n"
+               "  lockfs run --once-per day LOCK -- COMMAND\n"
+               "  lockfs run --record LOCK -- COMMAND\n",
+               geteuid() == 0 ? "" : " that you may see");
+    }
+}
+
+static void show_one(const struct job *job, int64_t now, bool as_json)
+{
+    const char *zone = fields_text(&job->line, "zone", NULL);
+    struct json json = json_to_stdout();
+    struct period period;
+    struct strip strip = {.count = 0};
+    bool has_period = period_parse(fields_text(&job->line, "period", ""), &period);
+
+    if (zone != NULL && !zone_use(zone)) {
+        tell("this machine does not know the time zone of the job (is tzdata installed?)");
+        has_period = false;
+    }
+    job_strip(job, has_period ? &period : NULL, now, &strip);
+    if (as_json)
+        job_print_json(&json, job, &strip, now);
+    else
+        job_print(stdout, job, &strip, now);
+}
+
+static int show(const struct mount_path *where, bool is_named, bool as_json)
+{
+    struct jobs jobs;
+    char *text;
+    const int error = record_file_read(where->mount, "jobs", NULL, &text);
+    const int64_t now = wall_ms() - cluster_date_ahead_ms(where->mount);
+    int code = 0;
+
+    have_answers();
+    if (error != 0)
+        return record_file_fail(where->mount, "jobs", error);
+    if (!jobs_parse(text, where->path, where->listed, &jobs)) {
+        code = record_file_fail(where->mount, "jobs", -ENOMEM);
+    } else if (!is_named) {
+        show_all(&jobs, now, as_json);
+    } else {
+        const struct job *job = jobs_find(&jobs, where->path);
+        if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL)
+            show_one(job, now, as_json);
+        else
+            code = no_such_job(where);
+    }
+    code = code != 0 ? code : finish_output();
+    /* A job that seems to be missing may be in the lines that are. */
+    const int flaw = record_lines_tell(&jobs.lines, "jobs");
+    jobs_free(&jobs);
+    free(text);
+    return flaw != 0 ? flaw : code;
+}
+
+int jobs_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"json", no_argument, NULL, 'j'},
+                                                 {"forget", no_argument, NULL, 'f'},
+                                                 {"mount", required_argument, NULL, 'm'},
+                                                 {"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    struct failure failure = {.code = 0};
+    struct mount_path where;
+    const char *mount = NULL;
+    bool forgets = false;
+    bool as_json = false;
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'j':
+            as_json = true;
+            break;
+        case 'f':
+            forgets = true;
+            break;
+        case 'm':
+            mount = optarg;
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    const char *problem = optind + 1 < argc           ? "one job at a time"
+                          : forgets && optind == argc ? "--forget needs the name of a job"
+                          : forgets && as_json        ? "--forget prints no JSON"
+                                                      : NULL;
+    if (problem != NULL) {
+        tell("%s", problem);
+        return usage_error(argv[0]);
+    }
+    if (mount_path_find(mount, argv[optind], &where, &failure) != 0)
+        return failure_tell(&failure);
+    return forgets ? forget(&where) : show(&where, strcmp(where.path, "/") != 0, as_json);
+}

@@ -1,0 +1,257 @@
+/* lockfs log: who held what and when, who lost it, and what was changed. */
+#include <errno.h>
+#include <getopt.h>
+#include <inttypes.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-tools/base/display.h"
+#include "client-tools/control/cluster_date.h"
+#include "client-tools/control/mount_path.h"
+#include "client-tools/control/rows.h"
+#include "log_report.h"
+
+static const char help[] =
+    "Usage: lockfs log [--since TIME] [--follow] [--json] [--mount DIR] [LOCK]\n"
+    "Shows the history of the whole cluster, oldest first: who held what and for how\n"
+    "long, who lost it and why, who broke it, how jobs ended, and changes of machines\n"
+    "and settings. With LOCK, a path or a name as shown: only that and what is below\n"
+    "it, also if it was removed. Grants and releases are dropped before the rest.\n"
+    "\n"
+    "      --since TIME  begin then: 30m, 1d, yesterday, 03:00, '2026-10-25 02:30'\n"
+    "  -f, --follow      go on showing new events, also across restarts of lockfsd\n"
+    "      --json        print an object on each line, with Unix milliseconds\n"
+    "      --mount DIR   where lockfs is mounted; else the only mount there is\n"
+    "  -h, --help        print this, and exit\n"
+    "\n"
+    "Times are local. Users other than root see only what they may read. A job has\n"
+    "run only where it says 'ran' or 'FAILED': others take its lock to find it done.\n"
+    "\n"
+    "Exit status: 0 shown, 64 wrong usage, 65 a line is damaged, 66 LOCK neither\n"
+    "exists nor has a history, 69 no lockfs, or no majority (what this machine knows\n"
+    "is shown), 77 permission denied.\n";
+
+enum { FOLLOW_EVERY_MS = 250 };
+
+/* Reads the history behind event `after`, and shows nothing yet. The caller frees the text. Returns
+ * 0 or a negative errno. */
+static int fetch(const char *mount, uint64_t after, char **ret_text,
+                 struct log_reading *ret_reading)
+{
+    char request[32];
+    char *text;
+
+    snprintf(request, sizeof request, "after %" PRIu64 "\n", after);
+    const int error = record_file_read(mount, "history", after > 0 ? request : NULL, &text);
+    if (error != 0)
+        return error;
+    *ret_text = strdup(text);
+    *ret_reading = log_read(NULL, text);
+    free(text);
+    return *ret_text != NULL ? 0 : -ENOMEM;
+}
+
+static void tell_reach(const struct log_reading *reading, int64_t since_ms)
+{
+    if (reading->plain_ms > 0 && reading->plain_ms > since_ms)
+        tell("the history has all grants and releases only since %s",
+             display_time(DISPLAY_SECOND, reading->plain_ms).text);
+    if (reading->notable_ms > 0 && reading->notable_ms > since_ms)
+        tell("the history has all losses, breaks and changes only since %s",
+             display_time(DISPLAY_SECOND, reading->notable_ms).text);
+}
+
+/* Waits for the next reading. Returns false if nobody reads the output any more. */
+static bool pause_while_read(void)
+{
+    struct pollfd output = {.fd = STDOUT_FILENO};
+
+    return poll(&output, 1, FOLLOW_EVERY_MS) <= 0;
+}
+
+/* The time of event 1, which every user may see, in a whole history; 0 if it was dropped. */
+static int64_t origin_of(const struct log_reading *whole)
+{
+    return whole->first_seq == 1 ? whole->first_ms : 0;
+}
+
+/* Whether a whole history that lacks the last known event is not the one that was followed. In the
+ * same history that event was dropped, or an ordinary user may see it no more. */
+static bool is_another(const struct log_reading *whole, const struct log_reading *last,
+                       int64_t origin_ms)
+{
+    const bool may_be_dropped =
+        whole->plain_ms >= last->last_ms || whole->notable_ms >= last->last_ms;
+
+    return (origin_of(whole) != 0 && origin_of(whole) != origin_ms) ||
+           (geteuid() == 0 && !may_be_dropped);
+}
+
+/*
+ * Reads the last known event again, and shows those behind it. If it is gone, its number may be of
+ * another cluster, and everything is read. The file is opened anew each time, so that it keeps no
+ * mount busy, and is that of the present daemon.
+ */
+static int read_news(const char *mount, struct log_reader *reader, struct log_reading *last,
+                     int64_t *origin_ms, struct log_reading *ret_reading)
+{
+    char *text;
+    int error = fetch(mount, last->last_seq > 0 ? last->last_seq - 1 : 0, &text, ret_reading);
+
+    if (error != 0)
+        return error;
+    const bool continues = last->last_seq == 0 || (ret_reading->first_seq == last->last_seq &&
+                                                   ret_reading->first_ms == last->last_ms);
+    if (!continues && !ret_reading->lines.is_stale) {
+        free(text);
+        if ((error = fetch(mount, 0, &text, ret_reading)) != 0)
+            return error;
+    }
+    /* A node without a majority may merely be behind. */
+    const bool is_usable = continues || !ret_reading->lines.is_stale;
+    if (!continues && is_usable && is_another(ret_reading, last, *origin_ms)) {
+        tell("%s has another history now, as after a restore; it follows from its beginning",
+             mount);
+        reader->seq = 0;
+        reader->time_ms = 0;
+        *origin_ms = origin_of(ret_reading);
+        *last = *ret_reading;
+    }
+    if (is_usable)
+        log_read(reader, text);
+    free(text);
+    return 0;
+}
+
+/* The first two arguments are the times of the latest dropped event, before and now. */
+static void tell_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
+{
+    if (dropped_ms > before_ms && dropped_ms > known_ms)
+        tell("the history has dropped events up to %s before they were read",
+             display_time(DISPLAY_SECOND, dropped_ms).text);
+}
+
+static int follow(const char *mount, struct log_reader *reader, struct log_reading last)
+{
+    enum { CURRENT, STALE, GONE } state = last.lines.is_stale ? STALE : CURRENT;
+    int64_t asked_ms = wall_ms();
+    int64_t origin_ms = origin_of(&last);
+    int code = 0;
+
+    while (code == 0 && pause_while_read()) {
+        struct log_reading next;
+        const int64_t now = wall_ms();
+        /* For other users than root, the latest event that they may see can be much older. */
+        const int64_t known_ms = geteuid() == 0 ? reader->time_ms : asked_ms;
+        const int error = read_news(mount, reader, &last, &origin_ms, &next);
+        code = finish_output();
+        if (error != 0) {
+            if (state != GONE)
+                tell("%s: %s; waiting", mount, explain(error == -ENOENT ? ENOTCONN : -error));
+            state = GONE;
+        } else if (next.lines.is_stale) {
+            if (state != STALE)
+                record_lines_tell(&next.lines, "history");
+            state = STALE;
+        } else {
+            if (state != CURRENT)
+                tell("the history is up to date again");
+            if (next.last_seq != last.last_seq)
+                record_lines_tell(&next.lines, "history");
+            tell_missed(last.plain_ms, next.plain_ms, known_ms);
+            tell_missed(last.notable_ms, next.notable_ms, known_ms);
+            state = CURRENT;
+            asked_ms = now;
+            last = next;
+        }
+    }
+    return code;
+}
+
+/* Says why nothing was shown, and returns the exit code. */
+static int tell_nothing(const struct mount_path *where, const struct log_reader *reader)
+{
+    char path[2 * PATH_MAX];
+    struct stat status;
+
+    snprintf(path, sizeof path, "%s%s", where->mount, where->path[1] != '\0' ? where->path : "");
+    if (reader->matches == 0 && lstat(path, &status) != 0 && errno == ENOENT) {
+        tell("%s: there is no such lock, and the history has nothing of it", path);
+        return EXIT_NO_LOCK;
+    }
+    tell("%s: the history has nothing%s%s", path, reader->matches > 0 ? " of that time" : "",
+         geteuid() == 0 ? "" : " that you may see");
+    return 0;
+}
+
+static int show(const struct mount_path *where, struct log_reader *reader, bool follows)
+{
+    char *text;
+    const int error = record_file_read(where->mount, "history", NULL, &text);
+
+    have_answers();
+    if (error != 0)
+        return record_file_fail(where->mount, "history", error);
+    const struct log_reading reading = log_read(reader, text);
+    free(text);
+    int code = finish_output();
+    if (code != 0)
+        return code;
+    tell_reach(&reading, reader->since_ms);
+    code = record_lines_tell(&reading.lines, "history");
+    if (code == 0 && reader->shown == 0 && !follows)
+        code = tell_nothing(where, reader);
+    return follows ? follow(where->mount, reader, reading) : code;
+}
+
+int log_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {
+        {"since", required_argument, NULL, 's'}, {"follow", no_argument, NULL, 'f'},
+        {"json", no_argument, NULL, 'j'},        {"mount", required_argument, NULL, 'm'},
+        {"help", no_argument, NULL, 'h'},        {NULL, 0, NULL, 0}};
+    struct failure failure = {.code = 0};
+    struct mount_path where;
+    struct log_reader reader = {.out = stdout, .path = where.path};
+    struct json json = json_to_stdout();
+    const char *mount = NULL;
+    const char *since = NULL;
+    bool follows = false;
+    int option;
+
+    json.indents = false;
+    while ((option = getopt_long(argc, argv, "fh", long_options, NULL)) != -1) {
+        switch (option) {
+        case 's':
+            since = optarg;
+            if (log_parse_since(optarg, wall_ms(), &reader.since_ms))
+                break;
+            tell("--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
+                 "2026-10-25 or '2026-10-25 02:30'");
+            return usage_error(argv[0]);
+        case 'f':
+            follows = true;
+            break;
+        case 'j':
+            reader.json = &json;
+            break;
+        case 'm':
+            mount = optarg;
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind + 1 < argc) {
+        tell("one lock at a time");
+        return usage_error(argv[0]);
+    }
+    if (mount_path_find(mount, argv[optind], &where, &failure) != 0)
+        return failure_tell(&failure);
+    if (since != NULL) /* events have the cluster's date */
+        log_parse_since(since, wall_ms() - cluster_date_ahead_ms(where.mount), &reader.since_ms);
+    return show(&where, &reader, follows);
+}

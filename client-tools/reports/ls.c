@@ -1,0 +1,266 @@
+/* lockfs ls: all locks below a path, one on each line. */
+#include <dirent.h>
+#include <errno.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/rows.h"
+#include "fs/base/json.h"
+
+static const char help[] =
+    "Usage: lockfs ls [--json] [PATH]\n"
+    "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
+    "files that somebody has locked or waits for. Without PATH: those of the only\n"
+    "lockfs that is mounted. Of another file it says which machine has made it.\n"
+    "It says so if the process that a lockfile names has ended, on any machine.\n"
+    "\n"
+    "      --json  print an array with an object for each lock\n"
+    "  -h, --help  print this, and exit\n"
+    "\n"
+    "Odd characters are shown as \\ooo; in JSON, those of the lock's path are not.\n"
+    "\n"
+    "Exit status: 0 all were listed, 64 wrong usage, 66 no such lock, 69 no lockfs or\n"
+    "daemon gone, 77 permission denied, perhaps of some only.\n";
+
+struct listing {
+    bool as_json;
+    struct json json;
+    int code; /* of the last lock that could not be read */
+};
+
+static void list(struct listing *listing, const struct place *place);
+static void list_below(struct listing *listing, const char *directory);
+
+int ls_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {
+        {"json", no_argument, NULL, 'j'}, {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}};
+    struct listing listing = {.json = json_to_stdout()};
+    struct failure failure = {.code = 0};
+    struct place place;
+    char mount[PATH_MAX];
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'j':
+            listing.as_json = true;
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind + 1 < argc) {
+        tell("one path at a time");
+        return usage_error(argv[0]);
+    }
+    if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
+        return failure_tell(&failure);
+    const char *path = optind < argc ? argv[optind] : mount;
+    /* A file need not exist, but a mistyped mount point must be reported. */
+    const bool is_found = place_find(path, &place, &failure) == 0;
+    if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
+        tell("%s: there is no such file or directory", path);
+        return failure.code;
+    }
+    if (!is_found || place_refuse_reserved(path, &place, &failure) != 0)
+        return failure_tell(&failure);
+    if (listing.as_json)
+        json_open(&listing.json, NULL, '[');
+    list(&listing, &place);
+    if (listing.as_json)
+        json_close(&listing.json, ']');
+    int code = finish_output();
+    return code != 0 ? code : listing.code;
+}
+
+static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
+                       const struct rows *waiters, const struct presence *presence);
+static size_t print_files(struct listing *listing, const struct place *place,
+                          const struct rows *holders, const struct rows *waiters);
+
+/* Lists a lock, or each held file of an unlimited directory, and then the subdirectories. */
+static void list(struct listing *listing, const struct place *place)
+{
+    struct rows holders = {.text = NULL};
+    struct rows waiters = {.text = NULL};
+    struct place lock = *place;
+    char path[PATH_MAX];
+    const struct presence presence = place_presence(place);
+    bool is_file = place->file[0] != '\0';
+
+    if (!is_file)
+        strcpy(path, place->directory);
+    if (presence.is_directory)
+        lock.file[0] = '\0'; /* the rows of what is in an ordinary directory are wanted, too */
+    int error = is_file && !place_join(place, place->file, path, sizeof path) ? -ENAMETOOLONG : 0;
+    if (error == 0)
+        error = rows_read(&lock, "holders", &holders);
+    if (error == 0)
+        error = rows_read(&lock, "waiters", &waiters);
+    if (error == 0)
+        rows_find_ended(place, &holders);
+    have_answers();
+    if (error != 0) {
+        tell("%s: %s", path, explain(-error));
+        listing->code = exit_code_of(-error);
+    } else if (place->unlimited && presence.is_directory) {
+        const struct rows none = {.text = NULL};
+        if (print_files(listing, place, &holders, &waiters) == 0 && is_file)
+            print_lock(listing, path, &none, &none, &presence);
+    } else {
+        print_lock(listing, path, &holders, &waiters, &presence);
+    }
+    rows_free(&holders);
+    rows_free(&waiters);
+    if (!is_file)
+        list_below(listing, path);
+}
+
+static int compare_entries(const struct dirent **a, const struct dirent **b)
+{
+    return strcmp((*a)->d_name, (*b)->d_name);
+}
+
+static int is_directory(const struct dirent *entry)
+{
+    return entry->d_type == DT_DIR && strcmp(entry->d_name, ".") != 0 &&
+           strcmp(entry->d_name, "..") != 0 && strcmp(entry->d_name, ".lockfs") != 0;
+}
+
+static void list_below(struct listing *listing, const char *directory)
+{
+    struct dirent **entries;
+    int count = scandir(directory, &entries, is_directory, compare_entries);
+
+    if (count < 0 && errno != ENOENT) {
+        tell("%s: %s", directory, explain(errno));
+        listing->code = exit_code_of(errno);
+    }
+    for (int i = 0; i < count; i++) {
+        struct failure failure = {.code = 0};
+        struct place place;
+        char path[PATH_MAX];
+        int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
+        free(entries[i]);
+        if (length >= (int)sizeof path)
+            continue; /* no lock is so deep */
+        int code = place_find(path, &place, &failure);
+        /* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
+        if (code == 0 && place.file[0] == '\0') {
+            list(listing, &place);
+        } else if (code != 0 && code != EXIT_NO_LOCK) {
+            listing->code = failure_tell(&failure);
+        }
+    }
+    if (count >= 0)
+        free(entries);
+}
+
+static const char *file_of(const struct row *row)
+{
+    return row->note != NULL ? row->note : row->columns[COLUMN_FILE];
+}
+
+/* Orders rows by file name. Rows of one file keep their original order. */
+static int compare_rows(const void *a, const void *b)
+{
+    const char *const files[] = {file_of(a), file_of(b)};
+    int order = strcmp(files[0], files[1]);
+
+    return order != 0 ? order : (files[0] > files[1]) - (files[0] < files[1]);
+}
+
+/* The first file in the order of the alphabet; NULL: none is left. */
+static const char *first_file(const struct rows *a, const struct rows *b)
+{
+    if (a->count == 0)
+        return b->count == 0 ? NULL : file_of(b->rows);
+    if (b->count == 0 || strcmp(file_of(a->rows), file_of(b->rows)) <= 0)
+        return file_of(a->rows);
+    return file_of(b->rows);
+}
+
+/* Takes the rows on `file` away from the beginning of `rows`. */
+static struct rows split_off(struct rows *rows, const char *file)
+{
+    struct rows found = {.rows = rows->rows};
+
+    while (found.count < rows->count && strcmp(file_of(&found.rows[found.count]), file) == 0)
+        found.count++;
+    rows->rows += found.count;
+    rows->count -= found.count;
+    return found;
+}
+
+/* Prints the files at and below the place that have rows, and returns how many. */
+static size_t print_files(struct listing *listing, const struct place *place,
+                          const struct rows *holders, const struct rows *waiters)
+{
+    const size_t length = strlen(place->file);
+    size_t count = 0;
+    struct rows holders_left = *holders;
+    struct rows waiters_left = *waiters;
+    const char *file;
+
+    if (holders->count > 0)
+        qsort(holders->rows, holders->count, sizeof *holders->rows, compare_rows);
+    if (waiters->count > 0)
+        qsort(waiters->rows, waiters->count, sizeof *waiters->rows, compare_rows);
+    while ((file = first_file(&holders_left, &waiters_left)) != NULL) {
+        const struct rows file_holders = split_off(&holders_left, file);
+        const struct rows file_waiters = split_off(&waiters_left, file);
+        char name[4 * NAME_MAX + 1];
+        char path[PATH_MAX];
+        snprintf(name, sizeof name, "%s", file);
+        field_decode(name);
+        if ((length > 0 && (strncmp(name, place->file, length) != 0 ||
+                            (name[length] != '\0' && name[length] != '/'))) ||
+            !place_join(place, name, path, sizeof path))
+            continue;
+        struct presence presence = {.type = NULL};
+        struct place named = *place;
+        if (file_holders.count == 0 &&
+            snprintf(named.file, sizeof named.file, "%s", name) < (int)sizeof named.file)
+            presence = place_presence(&named);
+        print_lock(listing, path, &file_holders, &file_waiters, &presence);
+        count++;
+    }
+    return count;
+}
+
+/* Prints a path with unprintable characters and backslashes escaped as \ooo. */
+static void print_path(const char *path)
+{
+    for (; *path != '\0'; path++) {
+        unsigned char c = (unsigned char)*path;
+        if (c < ' ' || c > '~' || c == '\\')
+            printf("\\%03o", c);
+        else
+            putchar(c);
+    }
+}
+
+static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
+                       const struct rows *waiters, const struct presence *presence)
+{
+    struct json *json = &listing->json;
+    char text[ROWS_WORDS_BYTES];
+
+    if (listing->as_json) {
+        json_open(json, NULL, '{');
+        json_string(json, "lock", path);
+        presence_print_json(json, presence);
+        rows_print_json(json, "holders", holders);
+        rows_print_json(json, "waiters", waiters);
+        json_close(json, '}');
+        return;
+    }
+    rows_describe(holders, waiters, presence, text, sizeof text);
+    print_path(path);
+    printf(": %s\n", text);
+}

@@ -1,0 +1,302 @@
+/* lockfs status: shows a node, or a lock with its holders and waiters. */
+#include <errno.h>
+#include <getopt.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/rows.h"
+#include "client-tools/control/settings.h"
+#include "forecast.h"
+#include "fs/base/json.h"
+#include "fs/base/no_cluster.h"
+
+static const char help[] =
+    "Usage: lockfs status [--json] [PATH]\n"
+    "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
+    "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
+    "For each holder it says which processes fencing would stop, or why none.\n"
+    "\n"
+    "      --json  print a JSON object\n"
+    "  -h, --help  print this, and exit\n"
+    "\n"
+    "Odd characters in names are shown as \\ooo, in JSON, too.\n"
+    "\n"
+    "Exit status: 0 shown, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
+    "gone, 77 permission denied.\n";
+
+static int show_node(const char *path, char *text, bool as_json);
+static int show_lock(const char *path, bool as_json, struct failure *ret_failure);
+
+int status_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {
+        {"json", no_argument, NULL, 'j'}, {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}};
+    char mount[PATH_MAX];
+    char path[PATH_MAX + sizeof "/.lockfs/status"];
+    struct failure failure = {.code = 0};
+    bool as_json = false;
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'j':
+            as_json = true;
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind + 1 < argc) {
+        tell("one path at a time");
+        return usage_error(argv[0]);
+    }
+    if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
+        return failure_tell(&failure);
+    const char *given = optind < argc ? argv[optind] : mount;
+    int length = snprintf(path, sizeof path, "%s/.lockfs/status", given);
+    char *text = NULL;
+    ssize_t got = length < (int)sizeof path ? read_whole_file(path, &text) : -ENAMETOOLONG;
+    if (got == -ENOLCK) {
+        tell("%s: too many control files are open: this user has his share of them, or lockfsd has "
+             "reached a limit",
+             given);
+        return EXIT_UNAVAILABLE;
+    }
+    if (got >= 0) {
+        char state[32];
+        status_value(text, "state", state, sizeof state);
+        const int code = show_node(given, text, as_json);
+        free(text);
+        if (strcmp(state, NO_CLUSTER_STATE) != 0)
+            return code;
+        tell(NO_CLUSTER_REASON);
+        return EXIT_UNAVAILABLE;
+    }
+    return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_tell(&failure);
+}
+
+/* The file has a line "KEY VALUE" for each thing. */
+static int show_node(const char *path, char *text, bool as_json)
+{
+    struct json json = json_to_stdout();
+    char *line;
+
+    have_answers();
+    if (as_json) {
+        json_open(&json, NULL, '{');
+        json_string(&json, "mount", path);
+    } else {
+        printf("%-20s %s\n", "mount", path);
+    }
+    while ((line = strsep(&text, "\n")) != NULL) {
+        const char *key = strsep(&line, " ");
+        if (line == NULL)
+            continue;
+        if (as_json)
+            json_number_or_string(&json, key, line);
+        else
+            printf("%-20s %s\n", key, line);
+    }
+    if (as_json)
+        json_close(&json, '}');
+    return finish_output();
+}
+
+struct lock {
+    char path[PATH_MAX];
+    /* Empty strings are not shown. That goes for the limit and `last` of a file, because they
+     * describe its whole directory. */
+    char settings[SETTINGS_COUNT][64];
+    char last[32];
+    char token[32]; /* of the only claim there can be */
+    struct presence presence;
+    const char *advice; /* NULL unless it exists, and is neither a lock nor held */
+    struct rows holders;
+    struct rows waiters;
+};
+
+static int read_lock(const struct place *place, struct lock *lock, struct failure *ret_failure);
+static void print_lock(const struct lock *lock);
+static void print_lock_json(const struct lock *lock);
+
+static int show_lock(const char *path, bool as_json, struct failure *ret_failure)
+{
+    struct lock lock = {.last = ""};
+    struct place place;
+    int code = place_find(path, &place, ret_failure);
+
+    if (code == 0)
+        code = place_refuse_reserved(path, &place, ret_failure);
+    if (code == 0)
+        code = read_lock(&place, &lock, ret_failure);
+    char status[4096] = "";
+    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&place) : NULL;
+    if (fences != NULL && place_read_status(&place, status, sizeof status) < 0)
+        status[0] = '\0';
+    have_answers();
+    forecast_make(&place, fences, status, &lock.holders);
+    free(fences);
+    for (size_t i = 0; i < lock.holders.count; i++)
+        row_find_openers(&place, &lock.holders.rows[i]);
+    if (code == 0 && as_json)
+        print_lock_json(&lock);
+    else if (code == 0)
+        print_lock(&lock);
+    rows_free(&lock.holders);
+    rows_free(&lock.waiters);
+    return code;
+}
+
+static int read_lock(const struct place *place, struct lock *lock, struct failure *ret_failure)
+{
+    char path[PATH_MAX];
+    int error = 0;
+    bool is_own_lock = place->file[0] != '\0' && place->unlimited;
+
+    if (place->file[0] == '\0')
+        strcpy(lock->path, place->directory);
+    else if (!place_join(place, place->file, lock->path, sizeof lock->path))
+        error = -ENAMETOOLONG;
+    for (size_t i = 0; i < SETTINGS_COUNT && error == 0; i++)
+        error = setting_read(place, settings_names[i], lock->settings[i], sizeof lock->settings[i]);
+    if (is_own_lock)
+        lock->settings[0][0] = '\0';
+    if (error == 0 && !is_own_lock && place_join(place, "last", path, sizeof path)) {
+        ssize_t length = read_file(path, lock->last, sizeof lock->last);
+        lock->last[strcspn(lock->last, "\n")] = '\0';
+        error = length < 0 ? (int)length : 0;
+    }
+    if (error == 0)
+        error = rows_read(place, "holders", &lock->holders);
+    if (error == 0)
+        error = rows_read(place, "waiters", &lock->waiters);
+    if (error == 0)
+        rows_find_ended(place, &lock->holders);
+    if (error != 0)
+        return fail(ret_failure, exit_code_of(-error), "%s: %s", lock->path, explain(-error));
+    lock->presence = place_presence(place);
+    if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(place))
+        lock->advice = place_advice(place, true);
+    /* The token comes from `holders`, because `token` answers differently for each caller. Of
+     * shared claims the last one is shown. */
+    for (size_t i = 0; i < lock->holders.count; i++) {
+        const struct row *row = &lock->holders.rows[i];
+        bool single = place->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
+        if (single && row->note == NULL && strcmp(row->columns[COLUMN_TOKEN], "-") != 0)
+            snprintf(lock->token, sizeof lock->token, "%s", row->columns[COLUMN_TOKEN]);
+    }
+    return 0;
+}
+
+static void print_ended(const struct row *row)
+{
+    printf("    process %s has ended; ", row->columns[COLUMN_PID]);
+    if (row_is_lockfile(row))
+        fputs(ENDED_ADVICE, stdout);
+    else if (row->openers_count == 0)
+        fputs(geteuid() == 0 ? "no process was found that has the file open"
+                             : "root can see who has the file open",
+              stdout);
+    for (size_t i = 0; i < row->openers_count; i++)
+        printf("%s%s", i == 0 ? "the file is open in " : ", ", row->openers[i]);
+    putchar('\n');
+}
+
+static void print_manual(const struct row *row)
+{
+    char words[ROWS_WORDS_BYTES];
+    struct text text = {words, sizeof words, 0};
+
+    row_describe_times(row, &text);
+    printf("    holder: %s, by hand%.*s\n", row->holder, (int)text.len, words);
+}
+
+/* What the table shows of a row, or its heading if `row` is NULL. */
+static const char *cell_of(const struct row *row, size_t column)
+{
+    if (row == NULL)
+        return column == COLUMN_UID ? "user" : column_names[column];
+    if (row->note != NULL)
+        return "";
+    return column == COLUMN_UID ? row_user(row) : row->columns[column];
+}
+
+static void print_rows(const char *title, const struct rows *rows)
+{
+    int widths[COLUMN_COUNT - 1];
+
+    if (rows->count == 0) {
+        printf("\n%s: none\n", title);
+        return;
+    }
+    printf("\n%s:\n", title);
+    for (size_t column = 0; column < COLUMN_COUNT - 1; column++) {
+        widths[column] = (int)strlen(cell_of(NULL, column));
+        for (size_t i = 0; i < rows->count; i++) {
+            const char *field = cell_of(&rows->rows[i], column);
+            if ((int)strlen(field) > widths[column])
+                widths[column] = (int)strlen(field);
+        }
+    }
+    for (size_t column = 0; column < COLUMN_COUNT - 1; column++)
+        printf("  %-*s", widths[column], cell_of(NULL, column));
+    printf("  %s\n", column_names[COLUMN_COUNT - 1]);
+    for (size_t i = 0; i < rows->count; i++) {
+        const struct row *row = &rows->rows[i];
+        for (size_t column = 0; column < COLUMN_COUNT - 1 && row->note == NULL; column++)
+            printf("  %-*s", widths[column], cell_of(row, column));
+        printf("  %s%s\n", row->note != NULL ? row->note : row->columns[COLUMN_COMMAND],
+               row->deadlock ? "  deadlock" : "");
+        if (row_is_manual(row))
+            print_manual(row);
+        if (row->reason != NULL)
+            printf("    reason: %s\n", row->reason);
+        if (row->ended)
+            print_ended(row);
+        if (row->forecast != NULL)
+            forecast_print(row->forecast);
+    }
+}
+
+static void print_lock(const struct lock *lock)
+{
+    printf("%-8s %s\n", "lock", lock->path);
+    if (lock->presence.type != NULL)
+        printf("%-8s as a %s\n", "exists", lock->presence.type);
+    if (lock->presence.maker[0] != '\0')
+        printf("%-8s %s\n", "maker", lock->presence.maker);
+    if (lock->advice != NULL)
+        printf("%-8s %s\n", "note", lock->advice);
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        if (lock->settings[i][0] != '\0')
+            printf("%-8s %s\n", settings_names[i], lock->settings[i]);
+    if (lock->last[0] != '\0')
+        printf("%-8s %s\n", "last", lock->last);
+    printf("%-8s %s\n", "token", lock->token[0] != '\0' ? lock->token : "-");
+    print_rows("holders", &lock->holders);
+    print_rows("waiters", &lock->waiters);
+}
+
+static void print_lock_json(const struct lock *lock)
+{
+    struct json json = json_to_stdout();
+
+    json_open(&json, NULL, '{');
+    json_string(&json, "lock", lock->path);
+    presence_print_json(&json, &lock->presence);
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        if (lock->settings[i][0] != '\0')
+            json_number_or_string(&json, settings_names[i], lock->settings[i]);
+    if (lock->last[0] != '\0')
+        json_number_or_string(&json, "last", lock->last);
+    if (lock->token[0] != '\0')
+        json_number_or_string(&json, "token", lock->token);
+    else
+        json_literal(&json, "token", "null");
+    rows_print_json(&json, "holders", &lock->holders);
+    rows_print_json(&json, "waiters", &lock->waiters);
+    json_close(&json, '}');
+}

@@ -1,0 +1,106 @@
+/*
+ * The frames of `lockfs top`: what they show is computed here, without a screen, a clock or a
+ * mount. Names are printable ASCII, since the control files write everything else as \ooo.
+ * Commands, users and reasons may be UTF-8.
+ */
+#ifndef TOP_H
+#define TOP_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "client-tools/control/rows.h"
+
+#define TOP_WIDTH_MAX 512
+
+/* The contents of the files of `.lockfs`. */
+struct top_texts {
+    char *status;
+    char *members;
+    char *metrics;
+    char *locks; /* top_read() modifies this text */
+};
+
+/* A lock. Its holders and then its waiters are in `claims`, from the index `begin` on. */
+struct top_lock {
+    size_t begin;
+    size_t holders;
+    size_t waiters;
+    uint64_t held_s; /* the longest */
+    uint64_t waited_s;
+    uint64_t token; /* the largest of its holders */
+    bool deadlock;
+};
+
+struct top_claim {
+    const char *lock; /* "/" or the path of the directory in the mount */
+    bool waits;
+    struct row row;
+};
+
+enum top_counter { TOP_GRANTS, TOP_RELEASES, TOP_LOSSES, TOP_WAITS, TOP_COUNTERS };
+
+struct top {
+    struct top_claim *claims;
+    size_t claims_count;
+    struct top_lock *locks;
+    size_t locks_count;
+    uint64_t counters[TOP_COUNTERS];
+    double rates[TOP_COUNTERS]; /* per second; negative if not known yet */
+    char node[80];
+    char leader[80];
+    char state[16];
+    char members[200]; /* in words */
+    uint64_t age_ms;   /* since the last entry of the log arrived; large in an idle cluster */
+};
+
+enum top_sort { TOP_BY_WAIT, TOP_BY_AGE, TOP_BY_QUEUE, TOP_BY_NAME, TOP_SORTS };
+
+struct top_view {
+    enum top_sort sort;
+    char filter[64];
+    char selected[600]; /* the name of a lock */
+    size_t first;       /* the first lock on the screen */
+    bool queue;         /* the queue of the selected lock is shown */
+    bool filtering;     /* keys belong to the filter */
+    bool asking;        /* whether to break the selected lock */
+    uint64_t asked;     /* its token when the user was asked */
+    char message[200];
+};
+
+/* Whether each file of this directory is a lock of its own. */
+typedef bool top_unlimited(void *context, const char *lock);
+
+/* Parses the texts, whose `locks` must stay valid until top_free(). Rates are computed against
+ * `before`, the reading of `elapsed_ms` ago, which may be NULL. Returns false if memory is
+ * exhausted. */
+bool top_read(struct top *ret_top, const struct top_texts *texts, top_unlimited *unlimited,
+              void *context, const struct top *before, int64_t elapsed_ms);
+void top_free(struct top *top);
+
+/* "/db/shard-1", or "/a.lock". */
+void top_name(const struct top *top, const struct top_lock *lock, char *ret_name, size_t size);
+
+enum top_look { TOP_PLAIN, TOP_BOLD, TOP_REVERSE };
+
+struct top_line {
+    char text[TOP_WIDTH_MAX];
+    enum top_look look;
+};
+
+/* Draws `height` lines of at most `width` columns, and scrolls to keep the selected lock visible. A
+ * `height` of 0 lists all locks that fit in `lines`. `problem` says why the data is stale, or is
+ * NULL. Returns the number of lines. */
+size_t top_draw(struct top *top, struct top_view *view, const char *problem, int width, int height,
+                struct top_line *lines, size_t lines_max);
+
+enum top_key { TOP_KEY_UP = 256, TOP_KEY_DOWN, TOP_KEY_ENTER, TOP_KEY_BACKSPACE, TOP_KEY_ESCAPE };
+enum top_action { TOP_STAY, TOP_QUIT, TOP_BREAK };
+
+/* Handles a key. Returns TOP_BREAK if the caller is to break the selected lock. */
+enum top_action top_press(const struct top *top, struct top_view *view, int key);
+/* The selected lock; NULL: there is none. */
+const struct top_lock *top_selected(const struct top *top, const struct top_view *view);
+
+#endif

@@ -1,0 +1,442 @@
+/* lockfs top: a live screen of all locks. top.c computes its contents. */
+#include <curses.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <getopt.h>
+#include <locale.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+#include "client-tools/control/mount_path.h"
+#include "client-tools/control/settings.h"
+#include "top.h"
+
+static const char help[] =
+    "Usage: lockfs top [--mount DIR]\n"
+    "Shows all locks, those with the longest wait first, with their holders, and the\n"
+    "state of the cluster, again every second. In a pipe it prints them once.\n"
+    "\n"
+    "  up, down, k, j  select a lock       /  show only what has this text\n"
+    "  Enter           show its queue      s  sort by wait, age, queue, name\n"
+    "  b               break it            q  quit\n"
+    "\n"
+    "      --mount DIR  where lockfs is mounted; else the only mount there is\n"
+    "  -h, --help       print this, and exit\n"
+    "\n"
+    "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 77 permission\n"
+    "denied (root, and who runs lockfsd, may).\n";
+
+enum { INTERVAL_MS = 1000, KEY_WAIT_MS = 100, LINES_MAX = 1000, UNLIMITED_MAX = 1024 };
+
+/*
+ * A process of its own reads the files: any of them may hang with the daemon, and a process cannot
+ * exit while the daemon has a request of it. A thread receives the texts. The main thread shows
+ * what is there, and for how long there has been nothing new.
+ */
+struct reader {
+    pthread_mutex_t mutex;
+    const char *mount;
+    FILE *pipe;
+    struct top_texts texts; /* NULL: taken */
+    int64_t read_ms;        /* the last time that all was read */
+    int error;              /* of the last reading */
+};
+
+static void free_texts(struct top_texts *texts)
+{
+    free(texts->status);
+    free(texts->members);
+    free(texts->metrics);
+    free(texts->locks);
+    *texts = (struct top_texts){.locks = NULL};
+}
+
+static int read_texts(const char *mount, struct top_texts *ret_texts)
+{
+    struct top_texts texts = {.locks = NULL};
+    const struct {
+        const char *name;
+        char **text;
+    } files[] = {{"locks", &texts.locks},
+                 {"status", &texts.status},
+                 {"members", &texts.members},
+                 {"metrics", &texts.metrics}};
+
+    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
+        char path[PATH_MAX + 32];
+        snprintf(path, sizeof path, "%s/.lockfs/%s", mount, files[i].name);
+        ssize_t length = read_whole_file(path, files[i].text);
+        if (length < 0) {
+            free_texts(&texts);
+            return (int)length;
+        }
+    }
+    *ret_texts = texts;
+    return 0;
+}
+
+/* Sends the error of each reading, and if there is none the texts, each with its zero byte. */
+static _Noreturn void keep_reading(const char *mount)
+{
+    const struct timespec pause = {.tv_sec = INTERVAL_MS / 1000,
+                                   .tv_nsec = INTERVAL_MS % 1000 * 1000000};
+
+    for (;;) {
+        struct top_texts texts = {.locks = NULL};
+        int error = read_texts(mount, &texts);
+        fwrite(&error, sizeof error, 1, stdout);
+        if (error == 0)
+            printf("%s%c%s%c%s%c%s%c", texts.locks, 0, texts.status, 0, texts.members, 0,
+                   texts.metrics, 0);
+        free_texts(&texts);
+        if (fflush(stdout) != 0)
+            _exit(0);
+        nanosleep(&pause, NULL);
+    }
+}
+
+static bool receive_text(FILE *from, char **ret_text)
+{
+    size_t size = 0;
+
+    return getdelim(ret_text, &size, '\0', from) > 0 && !feof(from);
+}
+
+static void *keep_receiving(void *context)
+{
+    struct reader *reader = context;
+    FILE *from = reader->pipe;
+    int error;
+
+    while (fread(&error, sizeof error, 1, from) == 1) {
+        struct top_texts texts = {.locks = NULL};
+        if (error == 0 &&
+            !(receive_text(from, &texts.locks) && receive_text(from, &texts.status) &&
+              receive_text(from, &texts.members) && receive_text(from, &texts.metrics))) {
+            free_texts(&texts);
+            break;
+        }
+        pthread_mutex_lock(&reader->mutex);
+        reader->error = error;
+        if (error == 0) {
+            free_texts(&reader->texts);
+            reader->texts = texts;
+            reader->read_ms = now_ms();
+        }
+        pthread_mutex_unlock(&reader->mutex);
+    }
+    return NULL;
+}
+
+/* Returns 0 or a positive errno. */
+static int start_reader(struct reader *reader)
+{
+    sigset_t all;
+    sigset_t before;
+    pthread_t thread;
+    int ends[2];
+
+    if (pipe2(ends, O_CLOEXEC) != 0)
+        return errno;
+    pid_t pid = fork();
+    if (pid == 0) {
+        prctl(PR_SET_PDEATHSIG, SIGKILL);
+        dup2(ends[1], STDOUT_FILENO);
+        close(ends[0]);
+        close(STDIN_FILENO);
+        close(STDERR_FILENO);
+        keep_reading(reader->mount);
+    }
+    close(ends[1]);
+    if (pid < 0 || (reader->pipe = fdopen(ends[0], "r")) == NULL)
+        return errno;
+    /* The handlers of curses must not interrupt the thread. */
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &before);
+    int error = pthread_create(&thread, NULL, keep_receiving, reader);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    return error;
+}
+
+/* Caches which directories are unlimited, since that rarely changes. */
+struct unlimited {
+    const char *mount;
+    size_t count;
+    struct {
+        char *lock;
+        bool is_unlimited;
+    } known[UNLIMITED_MAX];
+};
+
+static bool is_unlimited(void *context, const char *lock)
+{
+    struct unlimited *cache = context;
+    struct place place = {.file = ""};
+    char name[PATH_MAX];
+    char limit[32];
+
+    if (strcmp(lock, "/") == 0)
+        return true;
+    for (size_t i = 0; i < cache->count; i++) {
+        if (strcmp(cache->known[i].lock, lock) == 0)
+            return cache->known[i].is_unlimited;
+    }
+    snprintf(name, sizeof name, "%s", lock);
+    field_decode(name);
+    if (snprintf(place.directory, sizeof place.directory, "%s%s", cache->mount, name) >=
+            (int)sizeof place.directory ||
+        setting_read(&place, "limit", limit, sizeof limit) != 0)
+        return false;
+    bool result = strcmp(limit, "unlimited") == 0;
+    char *copy = cache->count < UNLIMITED_MAX ? strdup(lock) : NULL;
+    if (copy != NULL) {
+        cache->known[cache->count].lock = copy;
+        cache->known[cache->count++].is_unlimited = result;
+    }
+    return result;
+}
+
+static void find_ended(struct top *top, const char *status)
+{
+    struct own_node own;
+
+    own_node_init(&own, status);
+    for (size_t i = 0; i < top->claims_count; i++) {
+        struct top_claim *claim = &top->claims[i];
+        claim->row.ended = !claim->waits && row_has_ended(&claim->row, &own);
+    }
+}
+
+/* Runs `lockfs break` for one claim. Returns its exit status, and its message in the view. */
+static int break_claim(const char *path, const char *token, struct top_view *view)
+{
+    int ends[2];
+    int status;
+
+    if (pipe(ends) != 0)
+        return EXIT_SYSTEM;
+    pid_t pid = fork();
+    if (pid == 0) {
+        dup2(ends[1], STDERR_FILENO);
+        close(ends[0]);
+        execl("/proc/self/exe", "lockfs", "break", "--timeout", "2s", "--token", token, "--", path,
+              (char *)NULL);
+        _exit(EXIT_CANNOT_EXECUTE);
+    }
+    close(ends[1]);
+    ssize_t length = read(ends[0], view->message, sizeof view->message - 1);
+    close(ends[0]);
+    view->message[length > 0 ? length : 0] = '\0';
+    view->message[strcspn(view->message, "\n")] = '\0';
+    return pid > 0 && waitpid(pid, &status, 0) == pid && WIFEXITED(status) ? WEXITSTATUS(status)
+                                                                           : EXIT_SYSTEM;
+}
+
+/* Breaks only the claims that the screen shows: the lock may have changed hands since. */
+static void break_lock(const char *mount, const struct top *top, struct top_view *view)
+{
+    const struct top_lock *lock = top_selected(top, view);
+    const char *result = "its holders have left, and nothing was taken away";
+    char path[PATH_MAX];
+    char name[sizeof view->selected];
+
+    snprintf(name, sizeof name, "%s", view->selected);
+    field_decode(name);
+    snprintf(path, sizeof path, "%s%s", mount, name);
+    for (size_t i = lock->begin; i < lock->begin + lock->holders; i++) {
+        const char *token = top->claims[i].row.columns[COLUMN_TOKEN];
+        /* A delay has no token. */
+        int code = strcmp(token, "-") == 0 ? EXIT_NO_LOCK : break_claim(path, token, view);
+        if (code == 0)
+            result = "taken away from its holders";
+        else if (code != EXIT_NO_LOCK)
+            return;
+    }
+    snprintf(view->message, sizeof view->message, "%.140s: %s", view->selected, result);
+}
+
+static int key_of(int code)
+{
+    switch (code) {
+    case KEY_UP:
+        return TOP_KEY_UP;
+    case KEY_DOWN:
+        return TOP_KEY_DOWN;
+    case KEY_ENTER:
+    case '\n':
+    case '\r':
+        return TOP_KEY_ENTER;
+    case KEY_BACKSPACE:
+    case '\b':
+    case 0x7f:
+        return TOP_KEY_BACKSPACE;
+    case 0x1b:
+        return TOP_KEY_ESCAPE;
+    default:
+        return code < 0x100 ? code : 0;
+    }
+}
+
+static void show(struct top *top, struct top_view *view, const char *problem)
+{
+    static struct top_line lines[LINES_MAX];
+    static const attr_t looks[] = {
+        [TOP_PLAIN] = A_NORMAL, [TOP_BOLD] = A_BOLD, [TOP_REVERSE] = A_REVERSE};
+    int height = LINES < LINES_MAX ? LINES : LINES_MAX;
+    size_t count = top_draw(top, view, problem, COLS, height, lines, LINES_MAX);
+
+    erase();
+    for (size_t i = 0; i < count; i++) {
+        attrset(looks[lines[i].look]);
+        mvaddstr((int)i, 0, lines[i].text);
+    }
+    refresh();
+}
+
+/* Returns why the data on the screen is stale, or NULL if it is fresh. */
+static const char *find_problem(const struct reader *reader, char *buffer, size_t size)
+{
+    int64_t age_ms = now_ms() - reader->read_ms;
+
+    if (reader->error != 0)
+        snprintf(buffer, size, "%s. This is of %lld s ago.", explain(-reader->error),
+                 (long long)age_ms / 1000);
+    else if (age_ms > 3 * INTERVAL_MS)
+        snprintf(buffer, size, "No answer for %lld s: " NO_ANSWER_CAUSES ". See its log.",
+                 (long long)age_ms / 1000);
+    else
+        return NULL;
+    return buffer;
+}
+
+static int run_screen(struct reader *reader, struct top *top, struct top_texts *texts,
+                      struct unlimited *unlimited)
+{
+    struct top_view view = {.sort = TOP_BY_WAIT};
+    enum top_action action = TOP_STAY;
+    int64_t shown_ms = reader->read_ms;
+    int error = start_reader(reader);
+
+    if (error != 0) {
+        tell("cannot make a process: %s", strerror(error));
+        return EXIT_SYSTEM;
+    }
+    /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
+    if (setlocale(LC_CTYPE, "") == NULL)
+        setlocale(LC_CTYPE, "C.UTF-8");
+    initscr();
+    cbreak();
+    noecho();
+    keypad(stdscr, TRUE);
+    curs_set(0);
+    set_escdelay(25);
+    timeout(KEY_WAIT_MS);
+    while (action != TOP_QUIT) {
+        char problem[300];
+        struct top_texts fresh = {.locks = NULL};
+        pthread_mutex_lock(&reader->mutex);
+        int64_t read_ms = reader->read_ms;
+        if (reader->texts.locks != NULL) {
+            fresh = reader->texts;
+            reader->texts = (struct top_texts){.locks = NULL};
+        }
+        const char *why = find_problem(reader, problem, sizeof problem);
+        pthread_mutex_unlock(&reader->mutex);
+        struct top next;
+        if (fresh.locks != NULL &&
+            top_read(&next, &fresh, is_unlimited, unlimited, top, read_ms - shown_ms)) {
+            top_free(top);
+            free_texts(texts);
+            *top = next;
+            find_ended(top, fresh.status);
+            *texts = fresh;
+            shown_ms = read_ms;
+        }
+        show(top, &view, why);
+        int code = getch();
+        action = code == ERR || code == KEY_RESIZE ? TOP_STAY : top_press(top, &view, key_of(code));
+        if (action == TOP_BREAK)
+            break_lock(reader->mount, top, &view);
+    }
+    endwin();
+    return 0;
+}
+
+static int print_once(struct top *top)
+{
+    struct top_view view = {.sort = TOP_BY_WAIT};
+    size_t max = top->locks_count + 8;
+    struct top_line *lines = calloc(max, sizeof *lines);
+
+    if (lines == NULL) {
+        tell("%s", strerror(ENOMEM));
+        return EXIT_SYSTEM;
+    }
+    size_t count = top_draw(top, &view, NULL, TOP_WIDTH_MAX, 0, lines, max);
+    for (size_t i = 0; i < count; i++)
+        puts(lines[i].text);
+    free(lines);
+    return finish_output();
+}
+
+int top_main(int argc, char *argv[])
+{
+    static const struct option long_options[] = {{"mount", required_argument, NULL, 'm'},
+                                                 {"help", no_argument, NULL, 'h'},
+                                                 {NULL, 0, NULL, 0}};
+    static struct unlimited unlimited;
+    struct reader reader = {.mutex = PTHREAD_MUTEX_INITIALIZER};
+    struct failure failure = {.code = 0};
+    struct top_texts texts;
+    struct top top;
+    char mount[PATH_MAX] = "";
+    int option;
+
+    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
+        switch (option) {
+        case 'm':
+            snprintf(mount, sizeof mount, "%s", optarg);
+            break;
+        default:
+            return help_or_usage_error(option, help, argv[0]);
+        }
+    }
+    if (optind != argc) {
+        tell("it takes no path; --mount names a lockfs");
+        return usage_error(argv[0]);
+    }
+    if (mount_path_choose(mount, &failure) != 0)
+        return failure_tell(&failure);
+    int error = read_texts(mount, &texts);
+    if (error != 0) {
+        tell("%s: %s", mount,
+             error == -ENOENT   ? "this is not on a lockfs"
+             : error == -EACCES ? "only root may see all locks; lockfs ls shows what others may"
+                                : explain(-error));
+        return error == -ENOENT ? EXIT_UNAVAILABLE : exit_code_of(-error);
+    }
+    have_answers();
+    unlimited.mount = mount;
+    reader.mount = mount;
+    reader.read_ms = now_ms();
+    if (!top_read(&top, &texts, is_unlimited, &unlimited, NULL, 0)) {
+        tell("%s", strerror(ENOMEM));
+        return EXIT_SYSTEM;
+    }
+    find_ended(&top, texts.status);
+    if (!isatty(STDOUT_FILENO)) {
+        int code = print_once(&top);
+        top_free(&top);
+        free_texts(&texts);
+        return code;
+    }
+    /* The thread still uses `reader`. */
+    _exit(run_screen(&reader, &top, &texts, &unlimited));
+}

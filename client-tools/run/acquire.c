@@ -1,0 +1,553 @@
+/* How a subcommand gets a lock. See acquire.h. */
+#include "acquire.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "client-tools/control/rows.h"
+#include "client-tools/control/who.h"
+#include "patience.h"
+
+static const char no_answer[] = "no answer: " NO_ANSWER_CAUSES " (lockfs doctor tells)";
+static const char busy[] = "not reached in time: lockfsd answers, but other calls were ahead";
+
+/* A shorter --timeout shortens ANSWER_MS, though not so far that a busy machine looks like a daemon
+ * that hangs. */
+#define ANSWER_MS_MIN 2000
+/* How long a caller that does not wait for the lock may be queued behind other callers of a
+ * responsive node. */
+#define IN_LINE_MS (5 * 60 * 1000)
+/* How long the node may be silent when a caller asks who holds the lock, after its --timeout. */
+#define TELL_MS 2000
+/* How often a waiter checks whether its period is over, since the wall clock may leap. */
+#define PERIOD_POLL_MS 1000
+/* How often a job that was started early checks whether its period has begun. */
+#define EARLY_POLL_MS 50
+/* How often the run is requested again while the job runs under another claim, as on a file that
+ * was removed. */
+#define BUSY_RETRY_MS 2000
+
+static void stop_keeper(struct acquisition *acquisition);
+static void stop_teller(struct acquisition *acquisition);
+
+static int tell_of_doubt(const struct acquisition *acquisition)
+{
+    tell("%s: the lock may have been taken all the same: repeat this command, or use 'lockfs "
+         "unlock'",
+         acquisition->options.lock);
+    return EXIT_UNAVAILABLE;
+}
+
+/* Removes the directory that was made for --slots, unless somebody has used or changed it since. A
+ * child does that, because the mount may hang. */
+static void remove_new_lock(struct acquisition *acquisition)
+{
+    if (acquisition->new_lock.text[0] == '\0')
+        return;
+    const struct keeper child = {.pid = fork(), .socket = -1};
+    if (child.pid == 0) {
+        close_range(0, ~0U, 0);
+        const char *path = acquisition->options.lock;
+        _exit(strcmp(lock_summarize(path).text, acquisition->new_lock.text) != 0 ||
+              rmdir(path) != 0);
+    }
+    if (child.pid > 0 && !keeper_ended(&child, now_ms() + ANSWER_MS_MIN))
+        kill(child.pid, SIGKILL);
+    acquisition->new_lock.text[0] = '\0';
+}
+
+static void obey_signals(struct acquisition *acquisition)
+{
+    int number;
+
+    while ((number = signals_take(acquisition->signals)) != 0) {
+        if (number == SIGTSTP)
+            stop_ourselves();
+        if (signal_ends(number)) {
+            stop_keeper(acquisition);
+            if (acquisition->may_hold)
+                tell_of_doubt(acquisition);
+            remove_new_lock(acquisition);
+            end_by_signal(number);
+        }
+    }
+}
+
+/* Prints who holds the lock that this process waits for. Unless `verbose`, it is called once. */
+static void tell_of_waiting(struct acquisition *acquisition, bool verbose)
+{
+    char words[PATH_MAX + 32];
+
+    stop_teller(acquisition);
+    snprintf(words, sizeof words, "waiting for %s", acquisition->options.lock);
+    acquisition->teller =
+        who_tell(words, &acquisition->place, verbose ? WHO_ALL : WHO_LASTING_LATER);
+    acquisition->tell_ms = verbose ? now_ms() + TELL_AGAIN_MS : INT64_MAX;
+}
+
+/* Sleeps until a message or a signal comes, or until `end_ms` or until it is time to print the
+ * holders. */
+static void await_news(struct acquisition *acquisition, int64_t end_ms)
+{
+    struct pollfd waits[] = {
+        {.fd = acquisition->keeper.socket, .events = POLLIN},
+        {.fd = acquisition->signals->fd, .events = POLLIN},
+    };
+
+    if (now_ms() >= acquisition->tell_ms)
+        tell_of_waiting(acquisition, acquisition->options.verbose);
+    poll(waits, 2, timeout_until(end_ms < acquisition->tell_ms ? end_ms : acquisition->tell_ms));
+}
+
+static bool is_period_over(const struct acquisition *acquisition)
+{
+    return acquisition->period_end != 0 && period_now() >= acquisition->period_end;
+}
+
+/* The keeper's next message. False when it does not come in time or within the period, or the
+ * keeper has ended. */
+static bool next_message(struct acquisition *acquisition, int64_t end_ms,
+                         struct keeper_message *ret_message)
+{
+    for (;;) {
+        obey_signals(acquisition);
+        int got = keeper_receive(&acquisition->keeper, ret_message);
+        if (got != 0)
+            return got > 0;
+        if (is_period_over(acquisition))
+            acquisition->miss = MISS_OUTDATED;
+        if (now_ms() >= end_ms || acquisition->miss == MISS_OUTDATED)
+            return false;
+        const int64_t look_ms = now_ms() + PERIOD_POLL_MS;
+        await_news(acquisition,
+                   acquisition->period_end != 0 && look_ms < end_ms ? look_ms : end_ms);
+    }
+}
+
+static int fail_for_lateness(const struct acquisition *acquisition, enum patience_verdict verdict,
+                             struct failure *ret_failure)
+{
+    return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", acquisition->options.lock,
+                verdict == PATIENCE_BUSY ? busy : no_answer);
+}
+
+/* Like next_message(), for a message that waits for the daemon but not for a lock. Returns 0 or an
+ * exit code. */
+static int next_answer(struct acquisition *acquisition, struct patience *patience,
+                       struct keeper_message *ret_message, struct failure *ret_failure)
+{
+    enum patience_verdict verdict = PATIENCE_LASTS;
+    int64_t next_ms = 0;
+    int got;
+
+    patience_renew(patience);
+    for (;;) {
+        obey_signals(acquisition);
+        got = keeper_receive(&acquisition->keeper, ret_message);
+        if (got != 0 || (verdict = patience_check(patience, &next_ms)) != PATIENCE_LASTS)
+            break;
+        await_news(acquisition, next_ms);
+    }
+    patience_end(patience);
+    return got > 0 ? 0 : fail_for_lateness(acquisition, verdict, ret_failure);
+}
+
+static int acquire(struct acquisition *acquisition, struct failure *ret_failure);
+static int give_up(struct acquisition *acquisition, const struct failure *failure);
+
+/* After how long a failure is tried again; 0: never. --retry-every applies to a missing daemon, a
+ * missing majority, or a name that a lockfile has taken. */
+static int64_t retry_ms(const struct acquisition *acquisition, int code)
+{
+    const struct options *options = &acquisition->options;
+
+    if (acquisition->miss == MISS_BUSY && options->retry_ms == 0)
+        return options->wait_ms != WAIT_NOT ? BUSY_RETRY_MS : 0;
+    const bool may_pass = (code == EXIT_UNAVAILABLE && !is_period_over(acquisition)) ||
+                          (code == EXIT_NOT_ACQUIRED && acquisition->miss != MISS_NOT_NEEDED);
+    return may_pass ? options->retry_ms : 0;
+}
+
+int acquire_or_retry(struct acquisition *acquisition)
+{
+    struct options *options = &acquisition->options;
+    char told[sizeof((struct failure *)NULL)->text] = "";
+
+    acquisition->end_ms = options->wait_ms < 0 ? INT64_MAX : now_ms() + options->wait_ms;
+    if (options->schedule.has_period)
+        acquisition->period_end =
+            period_latest_end(&options->schedule.period, options->schedule.started);
+    for (;;) {
+        struct failure failure = {.code = 0};
+        int code = acquire(acquisition, &failure);
+        const int64_t pause_ms = retry_ms(acquisition, code);
+        const int64_t next_ms = now_ms() + pause_ms;
+        if (code < 0) {
+            stop_teller(acquisition);
+            return code;
+        }
+        stop_keeper(acquisition);
+        if (acquisition->miss == MISS_OUTDATED)
+            continue;
+        /* The same holder may have got the lock since the keeper's last check. */
+        if (options->manual != NULL && options->wait_ms > 0 && code == EXIT_NOT_ACQUIRED &&
+            now_ms() >= acquisition->end_ms) {
+            options->wait_ms = WAIT_NOT;
+            continue;
+        }
+        if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
+            stop_teller(acquisition);
+            code = give_up(acquisition, &failure);
+            remove_new_lock(acquisition);
+            return code;
+        }
+        if (options->verbose && strcmp(told, failure.text) != 0)
+            tell("%s; it is tried again", failure.text);
+        strcpy(told, failure.text);
+        /* A lockfile has the name, and stays for ever if its holder has ended. */
+        if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
+            acquisition->teller == 0)
+            tell_of_waiting(acquisition, false);
+        while (now_ms() < next_ms) {
+            signals_await(acquisition->signals, next_ms);
+            obey_signals(acquisition);
+        }
+    }
+}
+
+static struct patience patience_to_acquire(const struct acquisition *acquisition)
+{
+    const struct options *options = &acquisition->options;
+
+    if (options->wait_ms == WAIT_NOT)
+        return patience_begin(options->lock, ANSWER_MS, now_ms() + IN_LINE_MS);
+    if (options->wait_ms == WAIT_FOREVER)
+        return patience_begin(options->lock, ANSWER_MS, INT64_MAX);
+    const int64_t limit_ms = options->wait_ms > ANSWER_MS_MIN ? options->wait_ms : ANSWER_MS_MIN;
+    const int64_t silence_ms = limit_ms < ANSWER_MS ? limit_ms : ANSWER_MS;
+    const int64_t least_ms = now_ms() + silence_ms;
+    return patience_begin(options->lock, silence_ms,
+                          acquisition->end_ms > least_ms ? acquisition->end_ms : least_ms);
+}
+
+/* Takes the last message of a keeper, and returns its exit code. */
+static int take_miss(struct acquisition *acquisition, const struct keeper_message *message,
+                     struct failure *ret_failure)
+{
+    *ret_failure = message->failure;
+    acquisition->miss = message->news == KEEPER_DONE       ? MISS_NOT_NEEDED
+                        : message->news == KEEPER_BUSY     ? MISS_BUSY
+                        : message->news == KEEPER_REPLACED ? MISS_OUTDATED
+                                                           : MISS_FAILED;
+    return ret_failure->code;
+}
+
+/* The lock is held, so --timeout no longer applies. Returns 0 or an exit code. */
+static int begin(struct acquisition *acquisition, struct keeper_message *ret_message,
+                 struct failure *ret_failure)
+{
+    struct patience patience = patience_begin(acquisition->options.lock, ANSWER_MS, INT64_MAX);
+
+    if (is_period_over(acquisition))
+        acquisition->miss = MISS_OUTDATED;
+    if (acquisition->miss == MISS_OUTDATED || !keeper_begin(&acquisition->keeper))
+        return fail_for_lateness(acquisition, PATIENCE_NO_ANSWER, ret_failure);
+    const bool may_have_held = acquisition->may_hold;
+    acquisition->may_hold = acquisition->options.manual != NULL;
+    const int code = next_answer(acquisition, &patience, ret_message, ret_failure);
+    if (code == 0 && ret_message->news != KEEPER_UNSURE)
+        acquisition->may_hold = may_have_held;
+    return code;
+}
+
+/* A start just before a period counts for it (period_due()), so the command must not run earlier,
+ * or it would do the work of the old date again. Returns whether it has waited. */
+static bool await_period(struct acquisition *acquisition, time_t begin)
+{
+    const int64_t from_ms = now_ms();
+    const int64_t most_ms = (int64_t)(begin - acquisition->options.schedule.started) * 1000;
+
+    if (most_ms <= 0)
+        return false;
+    while (period_now() < begin && now_ms() - from_ms < most_ms) {
+        signals_await(acquisition->signals, now_ms() + EARLY_POLL_MS);
+        obey_signals(acquisition);
+    }
+    if (acquisition->end_ms != INT64_MAX)
+        acquisition->end_ms += now_ms() - from_ms;
+    return true;
+}
+
+static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure);
+/* Returns -1 if the lock was acquired. Otherwise fills in the failure and returns its exit code. */
+static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
+{
+    const struct options *options = &acquisition->options;
+    int how = options->shared ? LOCK_SH : LOCK_EX;
+    const struct keeper_request request = {
+        .path = options->lock,
+        .flock_operation = options->wait_ms == 0 ? how | LOCK_NB : how,
+        .slots = options->slots,
+        .schedule = &options->schedule,
+        .command = options->label.command,
+        .any_owner = options->any_owner,
+        .manual = options->manual,
+        .grace_ms = options->grace_ms,
+        .ttl_ms = (uint32_t)options->ttl_ms,
+    };
+    struct patience patience = patience_to_acquire(acquisition);
+    struct keeper_message message;
+    int fd = -1;
+
+    acquisition->tell_ms = INT64_MAX;
+    acquisition->miss = MISS_FAILED;
+    int error = keeper_start(&acquisition->keeper, &request);
+    if (error != 0)
+        return fail(ret_failure, EXIT_SYSTEM, "cannot make a process: %s", strerror(-error));
+    fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", options->lock, no_answer);
+
+    if (next_answer(acquisition, &patience, &message, ret_failure) != 0)
+        return ret_failure->code;
+    acquisition->place = message.place;
+    if (message.new_lock.text[0] != '\0')
+        acquisition->new_lock = message.new_lock;
+    if (message.news != KEEPER_FOUND)
+        return take_miss(acquisition, &message, ret_failure);
+    acquisition->period_end = message.period.end;
+    if (await_period(acquisition, message.period.begin))
+        patience = patience_to_acquire(acquisition);
+    /* This process opens the file, and not the keeper, so that COMMAND descends from the opener and
+     * reads its own token from `token` (rule A4). The mount has just answered, so a hang is
+     * unlikely. */
+    if (open_claim(acquisition, &fd, ret_failure) != 0)
+        return ret_failure->code;
+    ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* if this fails, locking fails too */
+    bool sent = keeper_lock(&acquisition->keeper, fd);
+    close(fd);
+    if (!sent || next_answer(acquisition, &patience, &message, ret_failure) != 0)
+        return ret_failure->code;
+    if (message.news == KEEPER_WAITS) {
+        if (options->wait_ms > 0)
+            fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time", options->lock);
+        if (options->verbose || options->wait_ms != WAIT_NOT)
+            acquisition->tell_ms = now_ms() + TELL_FIRST_MS;
+        bool came = options->wait_ms == WAIT_NOT
+                        ? next_answer(acquisition, &patience, &message, ret_failure) == 0
+                        : next_message(acquisition, acquisition->end_ms, &message);
+        stop_teller(acquisition);
+        acquisition->tell_ms = INT64_MAX; /* a later teller would count as a process of COMMAND */
+        if (!came)
+            return ret_failure->code;
+    }
+    if (message.news == KEEPER_HOLDS && begin(acquisition, &message, ret_failure) != 0)
+        return ret_failure->code;
+    acquisition->renewed = message.news == KEEPER_RENEWED;
+    if (message.news != KEEPER_GRANTED && !acquisition->renewed)
+        return take_miss(acquisition, &message, ret_failure);
+    acquisition->token = message.token;
+    acquisition->lease_ms = message.lease_ms;
+    return -1;
+}
+
+/* Another user's file may be read only, which is enough for flock(2). */
+static int open_as_allowed(const char *path, int flags, mode_t mode)
+{
+    flags |= O_CLOEXEC | O_NOCTTY | O_NOFOLLOW;
+    const int fd = open(path, flags | O_RDWR, mode);
+
+    return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
+}
+
+static bool may_read_new_files(void)
+{
+    const mode_t mask = umask(0777);
+
+    umask(mask);
+    return (mask & S_IRUSR) == 0;
+}
+
+/* With fs.protected_regular the kernel refuses O_CREAT on another user's file, even to root. */
+static int open_or_create(const char *path, bool may_exist, mode_t mode)
+{
+    int fd = may_exist ? open_as_allowed(path, 0, 0) : -1;
+
+    if (fd >= 0 || (may_exist && errno != ENOENT))
+        return fd;
+    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. But the
+     * keeper can recognize an unnamed file only if it may read its attributes. */
+    fd = may_exist && may_read_new_files()
+             ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
+             : open_as_allowed(path, O_CREAT, mode);
+    if (fd >= 0 || errno != EACCES)
+        return fd;
+    fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */
+    if (fd < 0 && errno == ENOENT)
+        errno = EACCES;
+    return fd;
+}
+
+/* Whether a name that could not be opened is a lockfile, or was one that has gone since. */
+static bool was_lockfile(const struct place *place, const char *path, int error)
+{
+    struct rows holders = {.text = NULL};
+    struct stat before;
+    struct stat after;
+
+    if (lstat(path, &before) != 0 || (error != EACCES && S_ISREG(before.st_mode)))
+        return error != EACCES;
+    const bool is_listed = rows_read(place, "holders", &holders) == 0 && holders.count > 0 &&
+                           row_is_lockfile(holders.rows);
+    rows_free(&holders);
+    return is_listed || lstat(path, &after) != 0 || after.st_ino != before.st_ino;
+}
+
+static int fail_to_open(const struct acquisition *acquisition, const char *path, int error,
+                        struct failure *ret_failure)
+{
+    if (error != EACCES && error != EISDIR && error != ELOOP)
+        return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+    if (was_lockfile(&acquisition->place, path, error))
+        return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
+    if (error != EACCES)
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: this %s cannot be locked: name a file", path,
+                    error == EISDIR ? "directory" : "symbolic link");
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s: permission denied: you need %s, which its owner can give by chmod",
+                acquisition->options.lock,
+                access(path, F_OK) == 0 ? "read permission on the file"
+                                        : "write permission on the lock's directory");
+}
+
+static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure)
+{
+    struct place *place = &acquisition->place;
+    char path[PATH_MAX];
+    char host[HOST_NAME_MAX + 1] = "host";
+
+    if (place->file[0] != '\0' && acquisition->options.name != NULL)
+        return fail(ret_failure, EXIT_USAGE, "--name is for a lock that is a directory, not for %s",
+                    acquisition->options.lock);
+    if (place->file[0] != '\0') {
+        strcpy(host, "");
+    } else if (acquisition->options.name != NULL) {
+        strcpy(place->file, acquisition->options.name);
+    } else {
+        gethostname(host, sizeof host - 1);
+        for (char *c = host; *c != '\0'; c++)
+            *c = *c == '/' ? '_' : *c;
+        snprintf(place->file, sizeof place->file, "%s.%d", host[0] == '.' ? "host" : host,
+                 (int)getpid());
+    }
+    if (place_is_reserved(place))
+        return fail(ret_failure, acquisition->options.name != NULL ? EXIT_USAGE : EXIT_NO_LOCK,
+                    "%s: the name '%s' is reserved, see lockfs(5)", acquisition->options.lock,
+                    place->file);
+    if (!place_join(place, place->file, path, sizeof path))
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,
+                    explain(ENAMETOOLONG));
+    /* The sticky bit lets a new file go with its manual claim (rule C27). */
+    const bool is_sticky = place->unlimited && acquisition->options.manual != NULL;
+    *ret_fd = open_or_create(path, place->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
+    if (*ret_fd < 0 && (errno == ENOENT || errno == ESTALE) && acquisition->options.slots != 0 &&
+        lock_is_gone(place))
+        acquisition->miss = MISS_OUTDATED;
+    return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
+}
+
+/* Waits for the process of who_tell(), and returns its exit status. If it does not exit in time,
+ * prints that and returns an exit code for that. */
+static int teller_ended(struct acquisition *acquisition)
+{
+    const int64_t silence_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : TELL_MS;
+    const int64_t limit_ms = acquisition->options.wait_ms == WAIT_NOT ? IN_LINE_MS : ANSWER_MS;
+    struct patience patience =
+        patience_begin(acquisition->options.lock, silence_ms, now_ms() + limit_ms);
+    enum patience_verdict verdict = PATIENCE_LASTS;
+    struct failure failure;
+    int64_t next_ms = 0;
+    int status = 0;
+
+    for (;;) {
+        obey_signals(acquisition);
+        if (waitpid(acquisition->teller, &status, WNOHANG) != 0 ||
+            (verdict = patience_check(&patience, &next_ms)) != PATIENCE_LASTS)
+            break;
+        signals_await(acquisition->signals, next_ms);
+    }
+    patience_end(&patience);
+    if (verdict == PATIENCE_LASTS)
+        acquisition->teller = 0;
+    if (verdict == PATIENCE_LASTS && WIFEXITED(status))
+        return WEXITSTATUS(status);
+    fail_for_lateness(acquisition, verdict, &failure);
+    return failure_tell(&failure);
+}
+
+/* Returns the exit status of who_tell(). */
+static int tell_who(struct acquisition *acquisition, enum who_detail detail)
+{
+    acquisition->teller = who_tell(acquisition->options.lock, &acquisition->place, detail);
+    const int code = acquisition->teller > 0 ? teller_ended(acquisition) : EXIT_NOT_ACQUIRED;
+    stop_teller(acquisition);
+    return code;
+}
+
+/*
+ * Reports why the lock was not acquired, and returns the exit code. With --try or --timeout a held
+ * lock is normal, and cron would mail each message, so the holder is named only on a terminal or
+ * with --verbose. Obstacles that may last for days are always reported: see
+ * client-tools/control/who.h.
+ */
+static int give_up(struct acquisition *acquisition, const struct failure *failure)
+{
+    const struct options *options = &acquisition->options;
+
+    if (acquisition->may_hold) {
+        failure_tell(failure);
+        return tell_of_doubt(acquisition);
+    }
+    if (acquisition->miss == MISS_NOT_NEEDED) {
+        if (options->verbose || failure->code == EXIT_NOT_DONE)
+            failure_tell(failure);
+        return options->held_code;
+    }
+    /* Another user's file may exist only because of that user's manual claim. A wait without a
+     * timeout is refused by a lockfile, whose holder may have ended. */
+    if (acquisition->place.unlimited &&
+        (failure->code == EXIT_NO_PERMISSION ||
+         (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
+        tell_who(acquisition, WHO_LASTING);
+    if (failure->code != EXIT_NOT_ACQUIRED || options->wait_ms == WAIT_FOREVER)
+        return failure_tell(failure);
+    const int code = tell_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
+    return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
+}
+
+/* Kills the keeper, which cancels its request or releases its lock. */
+static void stop_keeper(struct acquisition *acquisition)
+{
+    if (acquisition->keeper.pid == 0)
+        return;
+    kill(acquisition->keeper.pid, SIGKILL);
+    keeper_ended(&acquisition->keeper, now_ms() + 1000); /* it may hang in the mount */
+    close(acquisition->keeper.socket);
+    acquisition->keeper.pid = 0;
+}
+
+static void stop_teller(struct acquisition *acquisition)
+{
+    if (acquisition->teller <= 0)
+        return;
+    kill(acquisition->teller, SIGKILL);
+    waitpid(acquisition->teller, NULL, WNOHANG); /* it may hang in the mount */
+    acquisition->teller = 0;
+}

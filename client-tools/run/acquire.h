@@ -1,0 +1,45 @@
+/*
+ * How a subcommand gets a lock. It starts a keeper, opens the file for it, and waits for the grant.
+ * Meanwhile it obeys signals and timeouts, also if the mount hangs, and prints who holds the lock.
+ */
+#ifndef ACQUIRE_H
+#define ACQUIRE_H
+
+#include "client-tools/base/tool.h"
+#include "keeper.h"
+#include "run_options.h"
+#include "signals.h"
+
+/* Why the last attempt did not get the lock, which decides whether there is another one. */
+enum miss {
+    MISS_FAILED,
+    MISS_NOT_NEEDED, /* the period needs no run here */
+    MISS_BUSY,       /* the job runs under another claim */
+    MISS_OUTDATED,   /* the file was removed or the period is over, so a new keeper tries again */
+};
+
+/* The caller fills in the first two members. */
+struct acquisition {
+    struct options options;
+    const struct signals *signals;
+
+    struct keeper keeper;
+    struct place place;
+    uint64_t token;
+    int64_t lease_ms;
+
+    pid_t teller;                 /* the process that prints who holds the lock; 0: none */
+    int64_t tell_ms;              /* when the holders are printed next */
+    int64_t end_ms;               /* deadline for acquiring the lock */
+    time_t period_end;            /* on the wall clock; 0: there is no period */
+    struct lock_summary new_lock; /* see struct keeper_message */
+    enum miss miss;
+    bool renewed;  /* the holder had the manual claim already */
+    bool may_hold; /* a manual claim was asked for, and the outcome is not known */
+};
+
+/* Returns -1 if the keeper has got the lock. Otherwise prints why not, and returns the exit code. A
+ * signal may end the process. */
+int acquire_or_retry(struct acquisition *acquisition);
+
+#endif

@@ -1,0 +1,92 @@
+/*
+ * The keeper of `lockfs run` is a separate process that holds the lock and watches its lease.
+ *
+ * Any call on a mount can hang for as long as the daemon hangs, even close(2) and exit(2). So
+ * `lockfs run` itself has no descriptor there while the command (CMD) runs, and the keeper queries
+ * the lease in a separate thread. If `run` dies, the keeper kills CMD's process group, and holds
+ * the lock until the group is gone. If the keeper dies, the lock is gone, and `run` kills the
+ * group.
+ *
+ * Where fencing is on, lockfsd pauses CMD when the lease runs low (rule C30). The keeper does not
+ * rely on that, and spares CMD only while /proc shows it paused.
+ *
+ * For `lockfs lock` the keeper turns the claim into a manual one, and ends.
+ */
+#ifndef KEEPER_H
+#define KEEPER_H
+
+#include "client-tools/base/tool.h"
+#include "fs/lockfs.h"
+#include "schedule.h"
+
+struct keeper {
+    pid_t pid;
+    int socket; /* carries its messages; end of file means that it has exited */
+};
+
+/* --grace moves SIGTERM earlier. It is limited to 1/KEEPER_GRACE_PARTS of the TTL, so that a
+ * failure that lasts a quarter of the TTL still ends no command. */
+#define KEEPER_GRACE_PARTS 3
+
+#define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"
+
+/* The messages of the keeper. Each comment begins with the members of keeper_message that are set.
+ * KEEPER_DONE, BUSY, FAILED, REPLACED, RENEWED and UNSURE are the last before the keeper exits. */
+enum keeper_news {
+    KEEPER_FOUND = 1,  /* `place`, `period`: now open the file, and call keeper_lock() */
+    KEEPER_WAITS,      /* the keeper now requests the lock */
+    KEEPER_HOLDS,      /* for a recorded run or a manual claim: now call keeper_begin() */
+    KEEPER_GRANTED,    /* `token`, `lease_ms`: now start CMD, and call keeper_watch() */
+    KEEPER_DONE,       /* `failure`: the period needs no run here */
+    KEEPER_BUSY,       /* `failure`: the job runs under another claim */
+    KEEPER_FAILED,     /* `failure`: the lock is not acquired */
+    KEEPER_REPLACED,   /* the file was removed or replaced, so its name is not locked */
+    KEEPER_LOST,       /* `failure`: the lock is lost, and CMD gets SIGTERM */
+    KEEPER_KILLED,     /* CMD has been killed */
+    KEEPER_UNRECORDED, /* CMD's success may not be recorded */
+    KEEPER_RENEWED,    /* `token`: the holder had a manual claim already */
+    KEEPER_UNSURE,     /* `failure`: it is not known whether there is a manual claim */
+};
+
+struct keeper_message {
+    enum keeper_news news;
+    uint64_t token;
+    int64_t lease_ms;
+    struct interval period;
+    struct failure failure;
+    struct place place;
+    struct lock_summary new_lock; /* in the first message, if the keeper has made the directory */
+};
+
+struct keeper_request {
+    const char *path;
+    int flock_operation; /* for flock(2) */
+    uint64_t slots;      /* 0: any; else the lock is a directory with this limit, made if missing */
+    const struct schedule_request *schedule;
+    const char *command; /* as in the label */
+    bool any_owner;      /* the lock may belong to another user: see trust.h */
+    int64_t grace_ms;    /* from SIGTERM to SIGKILL at a loss; negative: the default */
+    uint32_t ttl_ms;     /* 0: that of the lock */
+    const struct lockfs_manual *manual; /* NULL: the claim is for CMD */
+};
+
+/* Forks the keeper, which first resolves the path. Returns 0 or a negative errno. */
+int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request);
+/* Receives without blocking. Returns 1 for a message, 0 for none, or -EPIPE if the keeper has
+ * exited. */
+int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_message);
+/* Passes the open file to the keeper, which locks it. The caller may then close its descriptor.
+ * Returns false if the keeper is gone. */
+bool keeper_lock(const struct keeper *keeper, int fd);
+/* Lets the keeper record the beginning of the run, which uses up an attempt, or make the claim a
+ * manual one. */
+bool keeper_begin(const struct keeper *keeper);
+/* Tells the keeper CMD's process group, which it ends if the lock is lost. */
+bool keeper_watch(const struct keeper *keeper, pid_t group);
+/* Tells the keeper that CMD has ended, so the id of its group may be reused. The keeper records
+ * `end`, which is as for LOCKFS_IOC_END_RUN, releases the lock, and exits. */
+void keeper_release(const struct keeper *keeper, uint32_t end);
+/* Waits until the keeper has ended, and so has released the lock. SIGCHLD must be blocked. */
+bool keeper_ended(const struct keeper *keeper, int64_t end_ms);
+
+#endif

@@ -1,0 +1,106 @@
+/* How long `lockfs run` waits for a call on the mount. See patience.h. */
+#include "patience.h"
+
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "client-tools/base/mount_table.h"
+#include "client-tools/base/tool.h"
+
+/* A probe begins after 1/PROBE_PARTS of the allowed silence, and has the rest for its answer. */
+enum { PROBE_PARTS = 3 };
+
+/* The path is followed only until it enters a lockfs, since a lookup there may be queued behind
+ * others. */
+static bool node_answers(const char *path)
+{
+    char begun[PATH_MAX];
+    char real[PATH_MAX];
+    struct location location;
+    size_t length = 0;
+
+    for (;;) {
+        snprintf(begun, sizeof begun, "%s%.*s", path[0] == '/' ? "/" : "./", (int)length, path);
+        if (realpath(begun, real) == NULL)
+            return false;
+        if (location_find(real, &location))
+            return listxattr(location_top(&location), NULL, 0) >= 0;
+        if (path[length] == '\0')
+            return false;
+        length += strspn(path + length, "/");
+        length += strcspn(path + length, "/");
+    }
+}
+
+/* The probe is a process, because a call on a daemon that hangs cannot be interrupted. Returns 0 if
+ * none can be made. */
+static pid_t start_probe(const char *path)
+{
+    const pid_t parent = getpid();
+    const pid_t pid = fork();
+
+    if (pid != 0)
+        return pid > 0 ? pid : 0;
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    close_range(0, ~0U, 0); /* a reader of the job's output must not wait for the probe */
+    _exit(getppid() == parent && node_answers(path) ? 0 : EXIT_UNAVAILABLE);
+}
+
+struct patience patience_begin(const char *path, int64_t silence_ms, int64_t end_ms)
+{
+    return (struct patience){
+        .path = path, .silence_ms = silence_ms, .end_ms = end_ms, .answered_ms = now_ms()};
+}
+
+void patience_renew(struct patience *patience)
+{
+    patience->answered_ms = now_ms();
+}
+
+static int64_t next_probe_ms(const struct patience *patience)
+{
+    const int64_t last_ms =
+        patience->answered_ms > patience->probed_ms ? patience->answered_ms : patience->probed_ms;
+
+    return patience->probe != 0 ? INT64_MAX : last_ms + patience->silence_ms / PROBE_PARTS;
+}
+
+enum patience_verdict patience_check(struct patience *patience, int64_t *ret_next_ms)
+{
+    const int64_t time_ms = now_ms();
+    int status;
+
+    if (patience->probe != 0 && waitpid(patience->probe, &status, WNOHANG) > 0) {
+        patience->probe = 0;
+        if (status == 0)
+            patience->answered_ms = time_ms;
+    }
+    const int64_t silent_ms = patience->answered_ms + patience->silence_ms;
+    if (time_ms >= silent_ms)
+        return PATIENCE_NO_ANSWER;
+    if (time_ms >= patience->end_ms)
+        return silent_ms - time_ms > patience->silence_ms / PROBE_PARTS ? PATIENCE_BUSY
+                                                                        : PATIENCE_NO_ANSWER;
+    if (time_ms >= next_probe_ms(patience)) {
+        patience->probed_ms = time_ms;
+        patience->probe = start_probe(patience->path);
+    }
+    *ret_next_ms = MIN(next_probe_ms(patience), MIN(silent_ms, patience->end_ms));
+    return PATIENCE_LASTS;
+}
+
+void patience_end(struct patience *patience)
+{
+    if (patience->probe == 0)
+        return;
+    kill(patience->probe, SIGKILL);
+    waitpid(patience->probe, NULL, WNOHANG); /* it may hang in the mount */
+    patience->probe = 0;
+}

@@ -1,0 +1,403 @@
+/*
+ * lockfs run: runs a command while it holds a lock.
+ *
+ * This process starts the command, in a process group of its own, passes signals and the terminal
+ * on to it, and returns its exit status. The keeper holds the lock, and ends the command when the
+ * claim is lost: see keeper.h.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "acquire.h"
+#include "client-tools/base/tool.h"
+#include "keeper.h"
+#include "left.h"
+#include "run_options.h"
+#include "signals.h"
+#include "terminal.h"
+
+/* How long a process gets to be gone after SIGKILL. */
+#define KILLED_MS 5000
+/* Processes that end this soon after COMMAND were not left behind. */
+#define LEFT_MS 100
+/* How often --wait-all checks for remaining processes. */
+#define POLL_MS 200
+
+/* From SIGTERM to SIGKILL after --max-time, without --grace. */
+#define OVERTIME_GRACE_MS 10000
+
+enum overtime {
+    OVERTIME_NOT,
+    OVERTIME_TERMINATED, /* --max-time has passed, and SIGTERM is sent */
+    OVERTIME_KILLED,
+};
+
+struct run {
+    struct options options;
+    struct signals signals;
+    struct keeper keeper;
+    struct terminal terminal;
+    struct place place;
+    uint64_t token;
+    int64_t lease_ms;
+    pid_t child; /* and its group */
+    int status;  /* of the child, as wait(2) has it */
+    enum overtime overtime;
+    int64_t overtime_ms; /* when `overtime` takes its next step, or INT64_MAX */
+    bool lost;
+    bool killed;           /* after the loss, the group of the child has got SIGKILL */
+    bool passed_interrupt; /* SIGINT was sent to this process, and forwarded */
+};
+
+/* Returns the exit code, or -1 to continue. */
+static int acquire(struct run *run);
+static int start_child(struct run *run);
+static void wait_for_child(struct run *run);
+static void wait_for_left(struct run *run);
+static void wait_for_release(struct run *run);
+static void tell_of_left(const struct run *run);
+static int exit_status(struct run *run);
+
+int run_main(int argc, char *argv[])
+{
+    struct run run = {.child = -1};
+    int code = run_options_parse(argc, argv, &run.options);
+
+    if (code >= 0)
+        return code;
+    signals_catch(&run.signals);
+    code = acquire(&run);
+    if (code >= 0)
+        return code;
+    terminal_open(&run.terminal);
+    left_adopt();
+    code = start_child(&run);
+    if (code != 0)
+        return code; /* the keeper sees our end, and releases */
+    wait_for_child(&run);
+    if (run.options.wait_all || run.lost || run.overtime != OVERTIME_NOT)
+        wait_for_left(&run);
+    wait_for_release(&run);
+    if (run.lost) /* the loss may have become known only now */
+        left_signal(run.child, run.keeper.pid, SIGKILL);
+    tell_of_left(&run);
+    return exit_status(&run);
+}
+
+static int acquire(struct run *run)
+{
+    struct acquisition acquisition = {.options = run->options, .signals = &run->signals};
+    const int code = acquire_or_retry(&acquisition);
+
+    run->keeper = acquisition.keeper;
+    run->place = acquisition.place;
+    run->token = acquisition.token;
+    run->lease_ms = acquisition.lease_ms;
+    return code;
+}
+
+static _Noreturn void execute(const struct run *run, pid_t parent, int go);
+
+static int start_child(struct run *run)
+{
+    char token[24];
+    char lock[PATH_MAX];
+    const char *file = run->place.unlimited ? run->place.file : "";
+    pid_t parent = getpid();
+    int go[2];
+
+    snprintf(token, sizeof token, "%llu", (unsigned long long)run->token);
+    if (file[0] == '\0')
+        strcpy(lock, run->place.directory);
+    else if (!place_join(&run->place, file, lock, sizeof lock))
+        return EXIT_SYSTEM; /* impossible: the file was opened under that path */
+    if (setenv("LOCKFS_TOKEN", token, 1) != 0 || setenv("LOCKFS_LOCK", lock, 1) != 0 ||
+        pipe2(go, O_CLOEXEC) != 0 || (run->child = fork()) < 0) {
+        tell("cannot make a process: %s", strerror(errno));
+        return EXIT_SYSTEM;
+    }
+    if (run->child == 0) {
+        close(go[1]);
+        execute(run, parent, go[0]);
+    }
+    setpgid(run->child, run->child); /* the child does it too, since either may run first */
+    close(go[0]);
+    terminal_lend(&run->terminal, run->child);
+    if (keeper_watch(&run->keeper, run->child)) {
+        while (write(go[1], "", 1) < 0 && errno == EINTR)
+            continue;
+    }
+    close(go[1]); /* without a keeper this ends the child */
+    run->overtime_ms = run->options.max_ms > 0 ? now_ms() + run->options.max_ms : INT64_MAX;
+    return 0;
+}
+
+/* Runs in the child. Executes the command once the keeper has been sent its process group. */
+static _Noreturn void execute(const struct run *run, pid_t parent, int go)
+{
+    char **command = run->options.command;
+    char word;
+
+    setpgid(0, 0);
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != parent || read(go, &word, 1) != 1)
+        _exit(EXIT_LOST);
+    sigaction(SIGCHLD, &run->signals.sigchld_before, NULL);
+    sigprocmask(SIG_SETMASK, &run->signals.mask_before, NULL);
+    execvp(command[0], command);
+    int error = errno;
+    tell("%s: %s", command[0], strerror(error));
+    _exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_EXECUTE);
+}
+
+static void pass_signals_on(struct run *run);
+static void take_news(struct run *run, int64_t *end_ms);
+static bool child_has_ended(struct run *run);
+static void follow_stop(struct run *run);
+
+/* Implements --max-time. Returns true when the wait after SIGKILL is over, too. */
+static bool enforce_max_time(struct run *run)
+{
+    const int64_t grace_ms = run->options.grace_ms;
+
+    if (now_ms() < run->overtime_ms)
+        return false;
+    switch (run->overtime) {
+    case OVERTIME_NOT:
+        left_signal_with_group(run->child, run->keeper.pid, SIGTERM);
+        left_signal_with_group(run->child, run->keeper.pid, SIGCONT);
+        run->overtime = OVERTIME_TERMINATED;
+        run->overtime_ms = now_ms() + (grace_ms != GRACE_NOT_GIVEN ? grace_ms : OVERTIME_GRACE_MS);
+        return false;
+    case OVERTIME_TERMINATED:
+        left_signal_with_group(run->child, run->keeper.pid, SIGKILL);
+        run->overtime = OVERTIME_KILLED;
+        run->overtime_ms = now_ms() + KILLED_MS;
+        return false;
+    case OVERTIME_KILLED:
+        break;
+    }
+    return true;
+}
+
+/* Waits for the child without reaping it, so that its pid and group id cannot be reused yet. */
+static void wait_for_child(struct run *run)
+{
+    int64_t end_ms = INT64_MAX;
+
+    while (!child_has_ended(run)) {
+        struct pollfd waits[] = {
+            {.fd = run->signals.fd, .events = POLLIN},
+            {.fd = run->keeper.socket, .events = POLLIN},
+        };
+        if (enforce_max_time(run) || now_ms() >= end_ms) {
+            tell("process %d was killed, and has not ended yet", (int)run->child);
+            run->status = SIGKILL;
+            break;
+        }
+        poll(waits, end_ms == INT64_MAX ? 2 : 1,
+             timeout_until(end_ms < run->overtime_ms ? end_ms : run->overtime_ms));
+        pass_signals_on(run);
+        follow_stop(run);
+        if (end_ms == INT64_MAX)
+            take_news(run, &end_ms);
+    }
+    if (end_ms == INT64_MAX)
+        take_news(run, &end_ms);
+    terminal_take_back(&run->terminal);
+}
+
+static void pass_signals_on(struct run *run)
+{
+    int number;
+
+    while ((number = signals_take(&run->signals)) != 0) {
+        if (number == SIGCHLD) {
+            left_reap(run->child, run->keeper.pid);
+            continue;
+        }
+        if (number == SIGCONT)
+            terminal_lend(&run->terminal, run->child); /* a shell's `fg` */
+        run->passed_interrupt = run->passed_interrupt || number == SIGINT;
+        kill(-run->child, number);
+    }
+}
+
+static void take_news(struct run *run, int64_t *end_ms)
+{
+    struct keeper_message message;
+    int got;
+
+    while ((got = keeper_receive(&run->keeper, &message)) > 0) {
+        if (message.news == KEEPER_LOST) {
+            tell("%s: %s", run->options.lock, message.failure.text);
+            run->lost = true;
+        } else if (message.news == KEEPER_KILLED) {
+            run->killed = true;
+            *end_ms = now_ms() + KILLED_MS;
+        }
+    }
+    if (got < 0 && !run->killed) {
+        /* The claim has ended with the keeper, so another process may hold the lock now. */
+        kill(-run->child, SIGKILL);
+        tell("the process that kept the lock has been ended; the command is killed");
+        run->lost = true;
+        run->killed = true;
+        *end_ms = now_ms() + KILLED_MS;
+    }
+}
+
+static bool child_has_ended(struct run *run)
+{
+    siginfo_t info = {.si_pid = 0};
+
+    if (waitid(P_PID, (id_t)run->child, &info, WEXITED | WNOHANG | WNOWAIT) != 0 ||
+        info.si_pid == 0)
+        return false;
+    run->status = info.si_code == CLD_EXITED ? info.si_status << 8 : info.si_status;
+    return true;
+}
+
+/* If Ctrl-Z stops the command, this process stops too, so that the shell notices. The keeper
+ * continues to watch the lease. */
+static void follow_stop(struct run *run)
+{
+    siginfo_t info = {.si_pid = 0};
+
+    sigset_t pending;
+
+    if (waitid(P_PID, (id_t)run->child, &info, WSTOPPED | WNOHANG) != 0 || info.si_pid == 0 ||
+        run->terminal.fd < 0)
+        return;
+    terminal_take_back(&run->terminal);
+    stop_ourselves();
+    /* Usually a shell has continued us, and the SIGCONT will be passed on. Without a shell Ctrl-Z
+     * stops nothing. */
+    sigpending(&pending);
+    if (sigismember(&pending, SIGCONT) == 0) {
+        terminal_lend(&run->terminal, run->child);
+        if (info.si_status == SIGTSTP)
+            kill(-run->child, SIGCONT);
+    }
+}
+
+/* Implements --wait-all. A loss and the end of --max-time imply it, since a script may end at
+ * SIGTERM while the program that it has started continues. The remaining processes get the signals
+ * meant for COMMAND, even if they have left its group. */
+static void wait_for_left(struct run *run)
+{
+    int64_t end_ms = run->killed ? now_ms() + KILLED_MS : INT64_MAX;
+    bool terminated = false;
+
+    while (now_ms() < end_ms && left_count(run->child, run->keeper.pid, NULL, 0) > 0 &&
+           !enforce_max_time(run)) {
+        struct pollfd waits[] = {
+            {.fd = run->signals.fd, .events = POLLIN},
+            {.fd = run->keeper.socket, .events = POLLIN},
+        };
+        int number;
+        if (run->lost && !terminated)
+            left_signal_outside_group(run->child, run->keeper.pid, SIGTERM);
+        terminated = run->lost;
+        if (run->killed || run->overtime == OVERTIME_KILLED)
+            left_signal(run->child, run->keeper.pid, SIGKILL);
+        /* This process adopts orphans, so the last one to end causes a SIGCHLD. Polling is needed
+         * only to signal processes that were forked meanwhile. */
+        const bool is_ending = run->lost || run->killed || run->overtime != OVERTIME_NOT;
+        poll(waits, end_ms == INT64_MAX ? 2 : 1,
+             is_ending ? POLL_MS : timeout_until(run->overtime_ms));
+        while ((number = signals_take(&run->signals)) != 0) {
+            if (number != SIGCHLD)
+                left_signal(run->child, run->keeper.pid, number);
+            run->passed_interrupt = run->passed_interrupt || number == SIGINT;
+            /* Work that was cut short is no success, although COMMAND has exited with 0. */
+            if (run->status == 0 &&
+                (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT))
+                run->status = number;
+        }
+        if (end_ms == INT64_MAX)
+            take_news(run, &end_ms);
+    }
+}
+
+static void tell_of_left(const struct run *run)
+{
+    const struct timespec pause = {.tv_nsec = 10 * 1000000};
+    int64_t end_ms = now_ms() + LEFT_MS;
+    char name[64];
+    size_t count;
+
+    while ((count = left_count(run->child, run->keeper.pid, name, sizeof name)) > 0) {
+        if (now_ms() >= end_ms) {
+            tell("left %zu process%s running without the lock, such as %s%s", count,
+                 count == 1 ? "" : "es", name, run->lost ? "" : "; --wait-all keeps it for them");
+            return;
+        }
+        nanosleep(&pause, NULL);
+    }
+}
+
+/* How the command has ended, as for LOCKFS_IOC_END_RUN. */
+static uint32_t end_of(const struct run *run)
+{
+    const int end = WIFSIGNALED(run->status) ? LOCKFS_END_SIGNAL | WTERMSIG(run->status)
+                                             : WEXITSTATUS(run->status);
+
+    return (uint32_t)end | (run->overtime != OVERTIME_NOT ? LOCKFS_END_OVERTIME : 0);
+}
+
+/* Waits for the release, so that the next command finds the lock free. If the daemon hangs, it
+ * waits for the length of one lease at most. */
+static void wait_for_release(struct run *run)
+{
+    struct keeper_message message;
+    int64_t end_ms = now_ms() + (run->lost ? 200 : run->lease_ms);
+
+    keeper_release(&run->keeper, end_of(run));
+    bool ended = keeper_ended(&run->keeper, end_ms);
+    if (!run->lost && !ended)
+        tell("lockfsd does not answer: the lock may be held for a while");
+    bool is_in_doubt = !ended && run->options.schedule.has_period && end_of(run) == 0;
+    while (keeper_receive(&run->keeper, &message) > 0) {
+        is_in_doubt = is_in_doubt || message.news == KEEPER_UNRECORDED;
+        if (message.news == KEEPER_LOST && !run->lost)
+            tell("%s: %s", run->options.lock, message.failure.text);
+        run->lost = run->lost || message.news == KEEPER_LOST;
+    }
+    if (is_in_doubt && !run->lost)
+        tell("%s: the success may not be recorded, so another machine may run the command again",
+             run->options.lock);
+    waitpid(run->child, NULL, WNOHANG);
+}
+
+static int exit_status(struct run *run)
+{
+    bool interrupted = run->terminal.fd >= 0 && run->status == SIGINT && !run->passed_interrupt;
+
+    if (run->lost)
+        return EXIT_LOST;
+    /* The message comes last, since a full pipe for stderr must not keep the command alive. */
+    if (run->overtime != OVERTIME_NOT) {
+        tell("%s: the command was %s, because --max-time had passed", run->options.lock,
+             run->overtime == OVERTIME_KILLED ? "killed" : "ended");
+        terminal_close(&run->terminal);
+        return EXIT_OVERTIME;
+    }
+    /* Ctrl-C went to the command's group alone; a script or a loop around us must end, too. */
+    if (interrupted && tcgetpgrp(run->terminal.fd) == run->terminal.home) {
+        kill(0, SIGINT);
+        end_by_signal(SIGINT);
+    }
+    terminal_close(&run->terminal);
+    return WIFSIGNALED(run->status) ? EXIT_SIGNAL_BASE + WTERMSIG(run->status)
+                                    : WEXITSTATUS(run->status);
+}

@@ -1,0 +1,46 @@
+/* The command line of `lockfs run`. */
+#ifndef RUN_OPTIONS_H
+#define RUN_OPTIONS_H
+
+#include "client-tools/base/tool.h"
+#include "fs/lockfs.h"
+#include "schedule.h"
+
+enum wait_limit {
+    WAIT_FOREVER = -1,
+    WAIT_NOT = 0,
+};
+
+#define GRACE_NOT_GIVEN (-1)
+
+struct options {
+    const char *lock;
+    const char *name; /* NULL: HOST.PID */
+    char **command;
+    struct lockfs_label label;
+    int64_t wait_ms; /* or enum wait_limit */
+    int held_code;   /* the exit status if somebody else holds the lock */
+    bool shared;
+    bool verbose;
+    bool wait_all;
+    bool any_owner;
+    int64_t retry_ms; /* 0: do not retry */
+    int64_t max_ms;   /* 0: the command may run for ever */
+    int64_t grace_ms; /* or GRACE_NOT_GIVEN */
+    int64_t ttl_ms;   /* 0: that of the lock */
+    uint64_t slots;   /* 0: as many as the lock has */
+    struct schedule_request schedule;
+    const struct lockfs_manual *manual; /* only for `lockfs lock` */
+};
+
+/* `lockfs lock` shares some of the options. */
+struct options run_options_default(void);
+/* Applies the long option `name`. Prints a message and returns false if the value is wrong. */
+bool run_options_take(const char *name, const char *value, struct options *options);
+/* Returns why the options conflict, or NULL. */
+const char *run_options_clash(const struct options *options);
+
+/* Returns the exit code, or -1 if the command is to run. */
+int run_options_parse(int argc, char *argv[], struct options *ret_options);
+
+#endif

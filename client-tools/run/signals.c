@@ -1,0 +1,113 @@
+/* The signals of a subcommand that acquires a lock. See signals.h. */
+#include "signals.h"
+
+#include <errno.h>
+#include <poll.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/resource.h>
+#include <sys/signalfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/tool.h"
+
+/* The signals that are forwarded to the command. Before it runs, the first ENDING_COUNT of them end
+ * this process. */
+static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,   SIGQUIT, SIGUSR1,
+                                SIGUSR2, SIGCONT, SIGWINCH, SIGTSTP};
+enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 6 };
+
+void signals_catch(struct signals *ret_signals)
+{
+    sigset_t caught;
+    struct sigaction action;
+    sigset_t blocked;
+
+    sigemptyset(&caught);
+    for (size_t i = 0; i < PASSED_ON_COUNT; i++) {
+        /* What our caller wants us to ignore (nohup) the command ignores, too. */
+        sigaction(passed_on[i], NULL, &action);
+        if (action.sa_handler != SIG_IGN)
+            sigaddset(&caught, passed_on[i]);
+    }
+    sigaddset(&caught, SIGCHLD);
+    action = (struct sigaction){.sa_handler = SIG_DFL};
+    sigaction(SIGCHLD, &action, &ret_signals->sigchld_before);
+    blocked = caught;
+    sigaddset(&blocked, SIGTTOU); /* so that we can hand the terminal over from the background */
+    sigprocmask(SIG_BLOCK, &blocked, &ret_signals->mask_before);
+    ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
+    if (ret_signals->fd < 0) {
+        tell("signalfd: %s", strerror(errno));
+        exit(EXIT_SYSTEM);
+    }
+}
+
+bool signal_ends(int number)
+{
+    for (size_t i = 0; i < ENDING_COUNT; i++) {
+        if (number == passed_on[i])
+            return true;
+    }
+    return false;
+}
+
+int timeout_until(int64_t end_ms)
+{
+    int64_t left_ms = end_ms - now_ms();
+
+    if (end_ms == INT64_MAX)
+        return -1;
+    return left_ms < 0 ? 0 : left_ms < INT_MAX ? (int)left_ms : INT_MAX;
+}
+
+int signals_take(const struct signals *signals)
+{
+    struct signalfd_siginfo info;
+
+    return read(signals->fd, &info, sizeof info) == (ssize_t)sizeof info ? (int)info.ssi_signo : 0;
+}
+
+void signals_await(const struct signals *signals, int64_t end_ms)
+{
+    struct pollfd wait = {.fd = signals->fd, .events = POLLIN};
+
+    poll(&wait, 1, timeout_until(end_ms));
+}
+
+void await_child(int64_t end_ms)
+{
+    const int left_ms = timeout_until(end_ms);
+    const struct timespec left = {.tv_sec = left_ms / 1000, .tv_nsec = left_ms % 1000 * 1000000L};
+    sigset_t child;
+
+    sigemptyset(&child);
+    sigaddset(&child, SIGCHLD);
+    sigtimedwait(&child, NULL, &left);
+}
+
+_Noreturn void end_by_signal(int number)
+{
+    const struct rlimit none = {0, 0};
+    sigset_t set;
+
+    setrlimit(RLIMIT_CORE, &none);
+    signal(number, SIG_DFL);
+    sigemptyset(&set);
+    sigaddset(&set, number);
+    raise(number);
+    sigprocmask(SIG_UNBLOCK, &set, NULL);
+    exit(EXIT_SIGNAL_BASE + number); /* pid 1 of a container survives the signal */
+}
+
+void stop_ourselves(void)
+{
+    sigset_t stop;
+
+    sigemptyset(&stop);
+    sigaddset(&stop, SIGTSTP);
+    kill(0, SIGTSTP);
+    sigprocmask(SIG_UNBLOCK, &stop, NULL);
+    sigprocmask(SIG_BLOCK, &stop, NULL);
+}

@@ -1,0 +1,187 @@
+/* Which users `lockfs run` trusts with its lock. See trust.h. */
+#include "trust.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-tools/base/mount_table.h"
+#include "client-tools/control/settings.h"
+
+/* The kernel's limit for symbolic links in one path. */
+enum { LINKS_MAX = 40 };
+
+/* A path is resolved name by name, since realpath(3) does not reveal the links that it has
+ * followed. */
+struct walk {
+    char done[PATH_MAX]; /* without symbolic links; empty for the root */
+    char rest[PATH_MAX];
+    int links;
+    /* The root of the lockfs, if the lookup of the lock has just refreshed its owner; else NULL. */
+    const char *root;
+    dev_t device;     /* of the lockfs */
+    bool has_entered; /* the lockfs */
+    /* The owner of the lockfs once it is entered. Before that it is the owner of "/", which is how
+     * root appears in a user namespace. */
+    uid_t administrator;
+};
+
+static int fail_at(const char *path, int error, struct failure *ret_failure)
+{
+    return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+}
+
+static bool is_trusted(const struct walk *walk, uid_t owner)
+{
+    return owner == 0 || owner == geteuid() || owner == walk->administrator;
+}
+
+static int check_owner(const struct walk *walk, const char *path, uid_t owner,
+                       struct failure *ret_failure)
+{
+    if (is_trusted(walk, owner))
+        return 0;
+    return fail(
+        ret_failure, EXIT_NO_PERMISSION,
+        "%s belongs to the user %s, who could let the command run twice or never: remove it, or "
+        "share the lock by --any-owner",
+        path, user_name(owner));
+}
+
+/* Puts the target of the link at the end of `done` before the rest. Returns 0 or an errno. */
+static int follow_link(struct walk *walk)
+{
+    char target[PATH_MAX];
+    const ssize_t length = readlink(walk->done, target, sizeof target);
+    const size_t rest = strlen(walk->rest);
+
+    if (length <= 0)
+        return length < 0 ? errno : ENOENT;
+    if (++walk->links > LINKS_MAX)
+        return ELOOP;
+    if ((size_t)length + rest >= sizeof walk->rest)
+        return ENAMETOOLONG;
+    memmove(walk->rest + length, walk->rest, rest + 1);
+    memcpy(walk->rest, target, (size_t)length);
+    *(target[0] == '/' ? walk->done : strrchr(walk->done, '/')) = '\0';
+    return 0;
+}
+
+/* Moves the first name of `rest` to `done`, and checks its owner. Returns 0 or an exit code. */
+static int step(struct walk *walk, struct failure *ret_failure)
+{
+    const char *name = walk->rest + strspn(walk->rest, "/");
+    const size_t length = strcspn(name, "/");
+    const size_t used = strlen(walk->done);
+    const bool is_dots = length <= 2 && strspn(name, ".") == length;
+    struct stat status;
+
+    if (used + 1 + length >= sizeof walk->done)
+        return fail_at(walk->done, ENAMETOOLONG, ret_failure);
+    if (!is_dots)
+        snprintf(walk->done + used, sizeof walk->done - used, "/%.*s", (int)length, name);
+    else if (length == 2 && used > 0)
+        *strrchr(walk->done, '/') = '\0';
+    memmove(walk->rest, name + length, strlen(name + length) + 1);
+    if (is_dots)
+        return 0;
+    const bool is_root = walk->root != NULL && strcmp(walk->done, walk->root) == 0;
+    if ((is_root ? stat_by_lookup(AT_FDCWD, walk->done, &status) : lstat(walk->done, &status)) != 0)
+        return fail_at(walk->done, errno, ret_failure);
+    const bool is_inside = status.st_dev == walk->device;
+    if (is_inside && !walk->has_entered)
+        walk->administrator = status.st_uid;
+    walk->has_entered = walk->has_entered || is_inside;
+    if ((is_inside || S_ISLNK(status.st_mode)) &&
+        check_owner(walk, walk->done, status.st_uid, ret_failure) != 0)
+        return ret_failure->code;
+    const int error = S_ISLNK(status.st_mode) ? follow_link(walk) : 0;
+    return error != 0 ? fail_at(walk->done, error, ret_failure) : 0;
+}
+
+/* Checks the way to the lock's directory, or to the directory of its file. */
+static int check_way(struct walk *walk, const char *path, const struct place *place,
+                     struct failure *ret_failure)
+{
+    struct stat root;
+    struct stat lock;
+
+    if (stat("/", &root) != 0 || stat_by_lookup(AT_FDCWD, place->directory, &lock) != 0)
+        return fail_at(path, errno, ret_failure);
+    *walk = (struct walk){.device = lock.st_dev, .administrator = root.st_uid};
+    walk->root = place->is_in_root ? place->directory : NULL;
+    if (snprintf(walk->rest, sizeof walk->rest, "%s", path) >= (int)sizeof walk->rest)
+        return fail_at(path, ENAMETOOLONG, ret_failure);
+    if (place->file[0] != '\0')
+        *strrchr(walk->rest, '/') = '\0';
+    while (walk->rest[0] != '\0')
+        if (step(walk, ret_failure) != 0)
+            return ret_failure->code;
+    return 0;
+}
+
+static int fail_as_replaced(const char *path, struct failure *ret_failure)
+{
+    return fail(ret_failure, EXIT_UNAVAILABLE,
+                "%s: was removed or replaced while it was being locked", path);
+}
+
+/* Only an ordinary file is checked. Any other file is a claim, whose owner merely holds the lock.
+ */
+static int check_file(const struct walk *walk, const char *file, const struct place *place,
+                      int held, struct failure *ret_failure)
+{
+    struct stat status;
+    char release[16];
+
+    if (!place->is_in_root && place->route != ROUTE_IN_PART && strchr(place->file, '/') == NULL) {
+        const bool is_known = setting_read(place, "release", release, sizeof release) == 0;
+        /* Without the right to read the setting, the owner decides once no other claim is left. */
+        if (is_known ? strcmp(release, "never") != 0 : held < 0)
+            return 0;
+    }
+    if ((held >= 0 ? fstat(held, &status) : stat_by_lookup(AT_FDCWD, file, &status)) != 0)
+        return held < 0 && errno == ENOENT ? 0 : fail_at(file, errno, ret_failure);
+    if (is_trusted(walk, status.st_uid))
+        return 0;
+    /* Another user's lockfile merely holds the name, and is never locked by `run`. */
+    if (held < 0 && (!S_ISREG(status.st_mode) || file_has_role(file, -1, "lockfile")))
+        return 0;
+    return check_owner(walk, file, status.st_uid, ret_failure);
+}
+
+/* The way of `path` has ended in a bind mount. This checks the other way, by which the file is
+ * locked. */
+static int check_way_in_whole(struct walk *walk, const char *path, const struct place *place,
+                              struct failure *ret_failure)
+{
+    char bound[2 * PATH_MAX];
+    char whole[PATH_MAX];
+
+    snprintf(bound, sizeof bound, "%s%s", walk->done, strrchr(path, '/'));
+    return path_in_whole(bound, whole) ? check_way(walk, whole, place, ret_failure)
+                                       : fail_as_replaced(path, ret_failure);
+}
+
+int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure)
+{
+    struct walk walk = {.links = 0};
+    char locked[PATH_MAX];
+
+    if (check_way(&walk, path, place, ret_failure) != 0 ||
+        (place->route == ROUTE_BY_WHOLE &&
+         check_way_in_whole(&walk, path, place, ret_failure) != 0))
+        return ret_failure->code;
+    if (!place_join(place, place->file, locked, sizeof locked))
+        return fail_at(path, ENAMETOOLONG, ret_failure);
+    /* The way that was checked must be the one that led to the lock. */
+    const size_t length = (size_t)(strrchr(locked, '/') - locked);
+    if (held >= 0 && (strlen(walk.done) != length || memcmp(walk.done, locked, length) != 0))
+        return fail_as_replaced(path, ret_failure);
+    return place->file[0] != '\0' && place->unlimited
+               ? check_file(&walk, locked, place, held, ret_failure)
+               : 0;
+}

@@ -1,0 +1,22 @@
+/*
+ * Which users `lockfs run` trusts with its lock. The owner of a lock can raise its limit and break
+ * it. The owner of a directory or symbolic link on its path can put another lock in its place, and
+ * so can the owner of an ordinary file.
+ *
+ * So all of these must belong to the caller, to root, or to the owner of the mount.
+ */
+#ifndef TRUST_H
+#define TRUST_H
+
+#include "client-tools/base/tool.h"
+
+/*
+ * Checks the lock that place_find() has found at the absolute `path`. Returns 0 or an exit code.
+ *
+ * `held` is the descriptor by which the caller holds the lock, or -1. The caller has checked that
+ * its file still has the name. Only a check with `held` is conclusive, since another user can
+ * create a lock under a free name between an earlier check and the grant.
+ */
+int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure);
+
+#endif
