@@ -4,6 +4,7 @@
 
 #include "client-tools/base/tool.h"
 #include "fs/base/version.h"
+#include "subcommands.h"
 
 static const struct command {
     const char *name;

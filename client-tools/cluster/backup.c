@@ -9,8 +9,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
 #include "client-tools/control/mount_path.h"
+#include "client-tools/control/place.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs backup [--mount DIR] FILE\n"

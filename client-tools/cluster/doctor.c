@@ -6,7 +6,8 @@
 #include <unistd.h>
 
 #include "client-tools/base/fields.h"
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
+#include "client-tools/subcommands.h"
 
 /* A node that starts has its connections, a leader and a session after this time. */
 enum { SETTLE_S = 3 };

@@ -26,8 +26,8 @@
 
 #include "client-tools/base/fields.h"
 #include "client-tools/base/mount_table.h"
-#include "client-tools/base/tool.h"
 #include "client-tools/control/mount_path.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"

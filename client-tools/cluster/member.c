@@ -16,6 +16,7 @@
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
+#include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 
 static const char help[] =

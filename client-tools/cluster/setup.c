@@ -20,6 +20,7 @@
 
 #include "client-tools/base/tool.h"
 #include "client-tools/control/member_list.h"
+#include "client-tools/subcommands.h"
 #include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
 #include "local_daemon.h"

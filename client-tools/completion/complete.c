@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "client-tools/base/tool.h"
+#include "client-tools/subcommands.h"
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz-"
 

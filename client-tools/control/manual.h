@@ -6,8 +6,8 @@
 #ifndef MANUAL_H
 #define MANUAL_H
 
-#include "client-tools/base/tool.h"
 #include "fs/lockfs.h"
+#include "place.h"
 
 /* What others see as the command, until the claim is a manual one. */
 #define MANUAL_COMMAND "lockfs lock"

@@ -1,4 +1,6 @@
-/* Where a lock is: what a path of the command line means. See client-tools/base/tool.h. */
+/* Where a lock is: what a path of the command line means. See place.h. */
+#include "place.h"
+
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
@@ -12,7 +14,6 @@
 #include <unistd.h>
 
 #include "client-tools/base/mount_table.h"
-#include "client-tools/base/tool.h"
 #include "fs/base/reserved_names.h"
 #include "fs/lockfs.h"
 

@@ -6,9 +6,9 @@
 #include <stddef.h>
 
 #include "client-tools/base/fields.h"
-#include "client-tools/base/tool.h"
 #include "fs/base/json.h"
 #include "fs/base/limits.h"
+#include "place.h"
 
 enum column {
     COLUMN_TOKEN, /* "-" for a waiter */

@@ -3,8 +3,9 @@
 #include <getopt.h>
 #include <stdio.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs check LOCK TOKEN\n"

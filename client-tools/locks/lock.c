@@ -7,6 +7,7 @@
 
 #include "client-tools/control/manual.h"
 #include "client-tools/run/acquire.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs lock LOCK --reason TEXT [options]\n"

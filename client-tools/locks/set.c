@@ -3,8 +3,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/settings.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs set LOCK NAME=VALUE...\n"

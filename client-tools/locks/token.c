@@ -4,7 +4,8 @@
 #include <stdio.h>
 #include <sys/ioctl.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
+#include "client-tools/subcommands.h"
 #include "fs/lockfs.h"
 
 static const char help[] =

@@ -9,6 +9,7 @@
 
 #include "client-tools/control/manual.h"
 #include "client-tools/control/rows.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs unlock LOCK [--holder TEXT]\n"

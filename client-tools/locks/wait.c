@@ -6,9 +6,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
+#include "client-tools/subcommands.h"
 
 static const char help[] =
     "Usage: lockfs wait [--timeout TIME] LOCK\n"

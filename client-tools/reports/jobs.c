@@ -9,6 +9,7 @@
 #include "client-tools/control/cluster_date.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
+#include "client-tools/subcommands.h"
 #include "job_report.h"
 
 static const char help[] =

@@ -7,8 +7,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
+#include "client-tools/subcommands.h"
 #include "fs/base/json.h"
 
 static const char help[] =

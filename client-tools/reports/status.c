@@ -6,9 +6,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
+#include "client-tools/subcommands.h"
 #include "forecast.h"
 #include "fs/base/json.h"
 #include "fs/base/no_cluster.h"

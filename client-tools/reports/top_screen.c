@@ -13,9 +13,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
 #include "client-tools/control/mount_path.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/settings.h"
+#include "client-tools/subcommands.h"
 #include "top.h"
 
 static const char help[] =

@@ -5,7 +5,7 @@
 #ifndef ACQUIRE_H
 #define ACQUIRE_H
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "keeper.h"
 #include "run_options.h"
 #include "signals.h"

@@ -373,7 +373,9 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
     if (place->file[0] != '\0') {
         snprintf(limit, sizeof limit, "%llu", (unsigned long long)request->slots);
         /* A new lock has one slot. Setting that again would cost a commit. */
-        code = lock_create(request->path, request->slots > 1 ? limit : NULL, ret_failure);
+        const struct new_lock lock = {.lock = request->path,
+                                      .settings = {request->slots > 1 ? limit : NULL}};
+        code = lock_create(&lock, ret_failure);
         if (code != 0 && code != EXIT_NOT_ACQUIRED)
             return code;
         if (code == 0)

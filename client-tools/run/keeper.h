@@ -15,7 +15,7 @@
 #ifndef KEEPER_H
 #define KEEPER_H
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/new_lock.h"
 #include "fs/lockfs.h"
 #include "schedule.h"
 

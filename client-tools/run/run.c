@@ -18,7 +18,8 @@
 #include <unistd.h>
 
 #include "acquire.h"
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
+#include "client-tools/subcommands.h"
 #include "keeper.h"
 #include "left.h"
 #include "run_options.h"

@@ -8,7 +8,7 @@
 #define SCHEDULE_H
 
 #include "client-tools/base/period.h"
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "fs/lockfs.h"
 
 struct schedule_request {

@@ -8,7 +8,7 @@
 #ifndef TRUST_H
 #define TRUST_H
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 
 /*
  * Checks the lock that place_find() has found at the absolute `path`. Returns 0 or an exit code.

@@ -11,9 +11,10 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
+#include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
+#include "client-tools/subcommands.h"
 #include "fs/base/text.h"
 #include "fs/lockfs.h"
 

@@ -1,0 +1,103 @@
+/* Makes the directory of a lock. See new_lock.h. */
+#include "new_lock.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+static int set_all(const struct new_lock *options, struct failure *ret_failure);
+
+/* A directory for files must become a lock before it can be removed. */
+static void remove_again(const char *path)
+{
+    struct failure ignored;
+    struct place place;
+    int error = rmdir(path) == 0 ? 0 : errno;
+
+    if (error == EBUSY && place_find(path, &place, &ignored) == 0 &&
+        setting_write(&place, "release", "close", true, &ignored) == 0)
+        error = rmdir(path) == 0 ? 0 : errno;
+    if (error != 0)
+        tell("%s: cannot be removed again: %s", path, explain(error));
+}
+
+int lock_create(const struct new_lock *options, struct failure *ret_failure)
+{
+    struct place place;
+    char path[PATH_MAX];
+    size_t length = strlen(options->lock);
+
+    /* The path is first resolved like that of a file, to check that it is on a lockfs. */
+    while (length > 1 && options->lock[length - 1] == '/')
+        length--;
+    if (length >= sizeof path)
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", options->lock, explain(ENAMETOOLONG));
+    memcpy(path, options->lock, length);
+    path[length] = '\0';
+    if (place_find(path, &place, ret_failure) != 0)
+        return ret_failure->code;
+    /* flock(1) and `lockfs run` leave their file behind. If another process locks it before the
+     * unlink, the name stays, and mkdir fails (rule C22). */
+    if (place.file[0] != '\0' && file_has_role(path, -1, "idle"))
+        unlink(path);
+    /* With --mode, only the owner has access until all settings are written. */
+    if (mkdir(path, options->has_mode ? options->mode & 0700 : 0777) != 0) {
+        int error = errno;
+        return fail(ret_failure, exit_code_of(error), "%s: %s", path,
+                    error == EEXIST ? "it exists, or the name is taken" : explain(error));
+    }
+    int code = set_all(options, ret_failure);
+    if (code != 0)
+        remove_again(path);
+    return code;
+}
+
+static int set_all(const struct new_lock *options, struct failure *ret_failure)
+{
+    struct place place;
+    int code = place_find(options->lock, &place, ret_failure);
+
+    if (code == 0 && place.file[0] != '\0')
+        code = fail(ret_failure, EXIT_NO_LOCK, "%s: a directory for files has no locks in it",
+                    options->lock);
+    for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
+        if (options->settings[i] != NULL)
+            code =
+                setting_write(&place, settings_names[i], options->settings[i], true, ret_failure);
+    }
+    if (code == 0 && options->has_mode && chmod(place.directory, options->mode) != 0)
+        code = fail(ret_failure, exit_code_of(errno), "--mode: %s", explain(errno));
+    return code;
+}
+
+struct lock_summary lock_summarize(const char *path)
+{
+    struct lock_summary summary = {""};
+    struct failure failure;
+    struct place place;
+    struct stat status;
+    char values[SETTINGS_COUNT][32];
+
+    if (place_find(path, &place, &failure) != 0)
+        return summary;
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        if (setting_read(&place, settings_names[i], values[i], sizeof values[i]) != 0)
+            return summary;
+    if (lstat(path, &status) == 0)
+        snprintf(summary.text, sizeof summary.text, "%llu %o %u %u %lld.%ld %s %s %s %s",
+                 (unsigned long long)status.st_ino, status.st_mode, status.st_uid, status.st_gid,
+                 (long long)status.st_mtim.tv_sec, (long)status.st_mtim.tv_nsec, values[0],
+                 values[1], values[2], values[3]);
+    return summary;
+}
+
+bool lock_is_gone(const struct place *place)
+{
+    const int error = errno;
+    const bool is_gone = access(place->directory, F_OK) != 0 && errno == ENOENT;
+
+    errno = error;
+    return is_gone;
+}
