@@ -1,0 +1,519 @@
+/* How the keeper finds its lock and acquires it. See keeper_internal.h. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/control/manual.h"
+#include "client-tools/control/settings.h"
+#include "fs/base/text.h"
+#include "keeper_internal.h"
+#include "trust.h"
+
+/* An ENOLCK after a wait this long is retried, because lockfsd ends waits before the kernel's
+ * request timeout. If it had another cause, the retry fails at once. */
+#define ASK_AGAIN_MS 5000
+/* A waiting `lockfs lock` checks whether its holder has got the lock by another request. Each check
+ * costs a round trip, so the pause doubles. */
+#define POLL_MS_MIN 20
+#define POLL_MS_MAX 1000
+
+/* Exits unless the job is due. */
+static void obey(const struct watch *watch, enum schedule_verdict verdict,
+                 struct keeper_message *message)
+{
+    if (verdict == SCHEDULE_DUE)
+        return;
+    message->news = verdict == SCHEDULE_NOT_NEEDED ? KEEPER_DONE
+                    : verdict == SCHEDULE_BUSY     ? KEEPER_BUSY
+                                                   : KEEPER_FAILED;
+    send_news(watch->socket, message);
+    _exit(0);
+}
+
+/* Outside the root a new ordinary file has its name at once, and removing it again could give two
+ * holders. So a request that is bound to fail is refused before it makes one. */
+static int refuse_early(const struct keeper_request *request, const struct place *place,
+                        struct failure *ret_failure)
+{
+    char text[PATH_MAX];
+    char state[16] = "";
+
+    if (!place->unlimited || place->is_in_root)
+        return 0;
+    if (request->manual != NULL) {
+        const bool has_files = setting_keeps_files(place);
+        const bool is_root =
+            place_join(place, ".lockfs/status", text, sizeof text) && access(text, F_OK) == 0;
+        return has_files && !is_root ? fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
+                                            manual_explain(EOPNOTSUPP))
+                                     : 0;
+    }
+    if (place_read_status(place, text, sizeof text) >= 0)
+        status_value(text, "state", state, sizeof state);
+    if (strcmp(state, "draining") == 0 ||
+        (strcmp(state, "quarantined") == 0 && (request->flock_operation & LOCK_NB) != 0))
+        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path, explain_state(state));
+    return 0;
+}
+
+/* How long to wait for another process that has just created the lock to set its limit. */
+#define SET_LIMIT_MS 2000
+
+static int check_slots(const struct keeper_request *request, const struct place *place,
+                       struct failure *ret_failure)
+{
+    const struct timespec pause = {.tv_nsec = 20 * 1000000};
+    int64_t end_ms = now_ms() + SET_LIMIT_MS;
+    uint64_t number;
+    char limit[32];
+
+    for (;;) {
+        int error = setting_read(place, "limit", limit, sizeof limit);
+        if (error != 0)
+            return fail(ret_failure, exit_code_of(-error), "%s: %s", request->path,
+                        explain(-error));
+        if (parse_number(limit, &number) && number == request->slots)
+            return 0;
+        if (now_ms() >= end_ms || strcmp(limit, "1") != 0)
+            return fail(ret_failure, EXIT_USAGE,
+                        "%s: it has %s slots, and not %llu ('lockfs set' changes the limit)",
+                        request->path, limit, (unsigned long long)request->slots);
+        nanosleep(&pause, NULL);
+    }
+}
+
+/* The keeper leaves its working directory, and checks the path again after that. */
+static int make_absolute(const char *path, char *ret_path, size_t size, struct failure *ret_failure)
+{
+    char directory[PATH_MAX] = "";
+
+    if (path[0] != '/' && getcwd(directory, sizeof directory) == NULL)
+        return fail(ret_failure, exit_code_of(errno), "%s: %s", path, explain(errno));
+    if (snprintf(ret_path, size, "%s%s%s", directory, path[0] != '/' ? "/" : "", path) >= (int)size)
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", path, explain(ENAMETOOLONG));
+    return 0;
+}
+
+/* This early check keeps `run` from waiting for another user's lock, and from making one in it. */
+static int find_trusted(struct watch *watch, const struct keeper_request *request,
+                        struct failure *ret_failure)
+{
+    int code = place_find(request->path, &watch->place, ret_failure);
+
+    if (code == 0)
+        code = make_absolute(request->path, watch->path, sizeof watch->path, ret_failure);
+    if (code != 0 || request->any_owner)
+        return code;
+    /* With --slots a file is not what will be locked, so only the way to it matters. */
+    struct place checked = watch->place;
+    checked.unlimited = checked.unlimited && request->slots == 0;
+    return trust_check(watch->path, &checked, -1, ret_failure);
+}
+
+static int find_lock(struct watch *watch, const struct keeper_request *request,
+                     struct failure *ret_failure)
+{
+    const struct place *place = &watch->place;
+    char limit[24];
+    int code = find_trusted(watch, request, ret_failure);
+
+    if (code != 0 || request->slots == 0)
+        return code;
+    if (place->file[0] != '\0') {
+        snprintf(limit, sizeof limit, "%llu", (unsigned long long)request->slots);
+        /* A new lock has one slot. Setting that again would cost a commit. */
+        const struct new_lock lock = {.lock = request->path,
+                                      .settings = {request->slots > 1 ? limit : NULL}};
+        code = lock_create(&lock, ret_failure);
+        if (code != 0 && code != EXIT_NOT_ACQUIRED)
+            return code;
+        if (code == 0)
+            watch->new_lock = lock_summarize(request->path);
+        code = find_trusted(watch, request, ret_failure);
+    }
+    if (code == 0 && (place->file[0] != '\0' || place->unlimited))
+        code = fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: --slots needs a lock that is a directory of its own%s", request->path,
+                    place->file[0] != '\0' ? ", but a file has this name" : "");
+    return code != 0 ? code : check_slots(request, place, ret_failure);
+}
+
+/* Returns 0 if the setting cannot be read. */
+static uint64_t ttl_of_lock(const struct place *place)
+{
+    uint64_t ttl_ms;
+    char text[32];
+
+    return setting_read(place, "ttl", text, sizeof text) == 0 &&
+                   text_parse_duration((struct span){text, strlen(text)}, &ttl_ms)
+               ? ttl_ms
+               : 0;
+}
+
+/* Refuses a --grace that does not fit into the lease. If the TTL cannot be read, or is shortened
+ * later, term_time_ms() shortens the grace. */
+static int check_grace(const struct keeper_request *request, const struct place *place,
+                       struct failure *ret_failure)
+{
+    const int64_t needed_ms = request->grace_ms * KEEPER_GRACE_PARTS;
+
+    if (needed_ms <= 0)
+        return 0;
+    const uint64_t ttl_ms = request->ttl_ms != 0 ? request->ttl_ms : ttl_of_lock(place);
+    if (ttl_ms == 0 || needed_ms <= (int64_t)ttl_ms)
+        return 0;
+    return fail(ret_failure, EXIT_USAGE,
+                "%s: --grace may be a third of the TTL, which is %gs, so that the command ends "
+                "before a lost lock is granted again: use --ttl %llds",
+                request->path, (double)ttl_ms / 1000, (long long)(needed_ms + 999) / 1000);
+}
+
+static _Noreturn void fail_to_acquire(const struct watch *watch, const char *path, int error)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+
+    if (error == EWOULDBLOCK)
+        fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: held by somebody else", path);
+    else
+        fail(&message.failure, exit_code_of(error), "%s: %s", path, explain(error));
+    send_news(watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
+static _Noreturn void begin_again(const struct watch *watch)
+{
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_REPLACED});
+    _exit(0);
+}
+
+/* Whether the file was made by LOCKFS_O_UNNAMED, and still stands for its name without having it.
+ */
+static bool is_unnamed(const struct watch *watch)
+{
+    return (fcntl(watch->lock, F_GETFL) & O_DSYNC) != 0 &&
+           file_has_role(NULL, watch->lock, "unnamed");
+}
+
+/* A run leaves its file behind, as flock(1) does. The name is locked even if this fails. */
+static void give_name(const struct watch *watch)
+{
+    char path[PATH_MAX];
+
+    if (!is_unnamed(watch) || !place_join(&watch->place, watch->place.file, path, sizeof path))
+        return;
+    const int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
+    if (fd >= 0)
+        close(fd);
+}
+
+/* Whether the file at `path` has inherited the lock of the open one (rule C22), and is no lockfile.
+ * A run that began again would lose its turn. */
+static bool has_same_lock(const struct watch *watch, const char *path)
+{
+    static const char attribute[] = "user.lockfs.token";
+    char named[32] = "";
+    char opened[32] = "";
+
+    return lgetxattr(path, attribute, named, sizeof named - 1) > 0 &&
+           fgetxattr(watch->lock, attribute, opened, sizeof opened - 1) > 0 &&
+           strcmp(named, opened) == 0 && !file_has_role(path, -1, "lockfile");
+}
+
+/* Exits if the file was removed or replaced since it was opened, as by a script that ends with rm.
+ * The name is then not locked, and `run` begins again. */
+static void check_name(const struct watch *watch)
+{
+    char path[PATH_MAX];
+    struct stat named;
+    struct stat opened;
+
+    if (!watch->place.unlimited || is_unnamed(watch) ||
+        !place_join(&watch->place, watch->place.file, path, sizeof path))
+        return;
+    /* Elsewhere the kernel may have cached the name, so that a lookup would prove nothing. */
+    const bool are_found = watch->place.is_in_root
+                               ? stat_by_lookup(AT_FDCWD, path, &named) == 0 &&
+                                     stat_by_lookup(watch->lock, "", &opened) == 0
+                               : lstat(path, &named) == 0 && fstat(watch->lock, &opened) == 0;
+    const int error = are_found ? 0 : errno;
+    if (error == 0 && (named.st_ino == opened.st_ino || has_same_lock(watch, path)))
+        return;
+    if (error != 0 && error != ENOENT && error != ESTALE)
+        fail_to_acquire(watch, path, error);
+    begin_again(watch);
+}
+
+/* An ordinary file also answers ESTALE if its name was given to another one. */
+static _Noreturn void fail_to_lock(const struct watch *watch, const char *path, int error)
+{
+    /* Another caller has made the directory, has failed, and has removed it again. */
+    if ((error == ESTALE || error == ENOENT) && watch->makes_lock && lock_is_gone(&watch->place))
+        begin_again(watch);
+    if (error == ESTALE &&
+        (watch->place.route == ROUTE_IN_PART || setting_keeps_files(&watch->place)))
+        check_name(watch);
+    fail_to_acquire(watch, path, error);
+}
+
+/* Exits if the file is a lockfile. Its maker holds the name without flock, so flock would succeed.
+ */
+static void check_role(const struct watch *watch, const char *path)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+
+    if (!watch->place.unlimited || !file_has_role(NULL, watch->lock, "lockfile"))
+        return;
+    fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
+    send_news(watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
+/* Exits if the claim cannot have the TTL of the request. */
+static void choose_ttl(const struct watch *watch, const struct keeper_request *request)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+
+    if (request->ttl_ms == 0 || ioctl(watch->lock, LOCKFS_IOC_TTL, &request->ttl_ms) == 0)
+        return;
+    if (errno == EINVAL)
+        fail(&message.failure, EXIT_USAGE,
+             "--ttl: that is shorter than ten election timeouts of this cluster, which are 5s by "
+             "default");
+    else if (errno == EACCES)
+        fail(&message.failure, EXIT_NO_PERMISSION, "%s: --ttl needs write permission on the file",
+             request->path);
+    else if (errno == EPERM)
+        fail(&message.failure, EXIT_NO_PERMISSION,
+             "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
+             request->path, watch->place.directory);
+    else
+        fail_to_lock(watch, request->path, errno == ENOTTY ? EOPNOTSUPP : errno);
+    send_news(watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
+/* Exits if the lock that was granted is not one that `run` trusts. */
+static void check_trust(const struct watch *watch, const struct keeper_request *request)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+
+    if (request->any_owner ||
+        trust_check(watch->path, &watch->place, watch->lock, &message.failure) == 0)
+        return;
+    send_news(watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
+/* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
+ * wastes no attempt, and leaves no manual claim. */
+static void await_begin(const struct watch *watch)
+{
+    struct order data;
+
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_HOLDS});
+    if (recv(watch->socket, &data, sizeof data, 0) != (ssize_t)sizeof data)
+        _exit(0);
+    assert(data.type == ORDER_BEGIN);
+}
+
+/* Exits unless the run may begin. */
+static void begin_run(struct watch *watch)
+{
+    struct keeper_message message = {.news = KEEPER_HOLDS};
+
+    if (!watch->schedule.request->records)
+        return;
+    await_begin(watch);
+    obey(watch, schedule_begin(&watch->schedule, watch->lock, &message.failure), &message);
+}
+
+/* Exits unless flock(2) on the file would lock its name in the whole cluster. */
+static void check_file(const struct watch *watch, const char *path)
+{
+    uint64_t token;
+
+    /* Only an unlocked file on a lockfs answers ENODATA. On another filesystem flock would be
+     * local. */
+    if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) == 0 || errno != ENODATA)
+        fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
+    check_role(watch, path);
+}
+
+/* Returns false if the lock is held and the request does not wait. Exits after other failures. */
+static bool lock_file(const struct watch *watch, const struct keeper_request *request)
+{
+    int64_t asked_ms = now_ms();
+
+    while (flock(watch->lock, request->flock_operation) != 0) {
+        if (errno == EWOULDBLOCK)
+            return false;
+        if (errno == ENOLCK && now_ms() >= asked_ms + ASK_AGAIN_MS)
+            asked_ms = now_ms();
+        else if (errno != EINTR)
+            fail_to_lock(watch, request->path, errno);
+    }
+    return true;
+}
+
+static int name_manual(struct watch *watch, const struct keeper_request *request,
+                       struct failure *ret_failure)
+{
+    watch->manual = *request->manual;
+    watch->manual_place = watch->place;
+    if (manual_name_holder(&watch->manual, &watch->place, ret_failure) != 0)
+        return ret_failure->code;
+    manual_name_file(&watch->manual, &watch->manual_place);
+    return 0;
+}
+
+/* Reports the outcome of LOCKFS_IOC_KEEP, which is `news` if there is no error. */
+static _Noreturn void end_after_keep(const struct watch *watch, enum keeper_news news, int error,
+                                     uint64_t token)
+{
+    const bool is_refused = error == EOPNOTSUPP || error == EACCES || error == EPERM ||
+                            error == ENOSPC || error == EDQUOT || error == EINVAL;
+    struct keeper_message message = {.news = news, .token = token};
+
+    if (error == ESTALE || error == ENODATA)
+        message.news = KEEPER_REPLACED;
+    else if (error != 0)
+        message.news = is_refused ? KEEPER_FAILED : KEEPER_UNSURE;
+    if (error != 0)
+        fail(&message.failure, exit_code_of(error), "%s: %s", watch->path, manual_explain(error));
+    send_news(watch->socket, &message);
+    _exit(0);
+}
+
+/* Held by the one thread that may end the keeper, so that it does not exit with an order unread. */
+static pthread_mutex_t deciding = PTHREAD_MUTEX_INITIALIZER;
+
+/* The queue does not know holders. So this thread ends the wait if another `lockfs lock` of the
+ * same holder is granted first. */
+static void *await_same_holder(void *context)
+{
+    const struct watch *watch = context;
+    struct lockfs_manual claim = watch->manual;
+
+    for (int64_t ms = POLL_MS_MIN;; ms = 2 * ms < POLL_MS_MAX ? 2 * ms : POLL_MS_MAX) {
+        pause_for(ms);
+        pthread_mutex_lock(&deciding);
+        const int error = manual_renew(&watch->manual_place, &claim);
+        if (error == 0 || error == EPERM)
+            end_after_keep(watch, KEEPER_RENEWED, error, claim.token);
+        pthread_mutex_unlock(&deciding);
+    }
+    return NULL;
+}
+
+/* Exits if the holder has a manual claim already. */
+static void renew_manual(const struct watch *watch)
+{
+    struct lockfs_manual claim = watch->manual;
+    const int error = manual_keep(watch->lock, &claim);
+
+    if (error == ESTALE)
+        fail_to_lock(watch, watch->path, error);
+    if (error != ENODATA)
+        end_after_keep(watch, KEEPER_RENEWED, error, claim.token);
+}
+
+_Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request)
+{
+    const int64_t end_ms = now_ms() + ANSWER_MS;
+    struct lockfs_manual claim = watch->manual;
+    pthread_t thread;
+
+    check_file(watch, request->path);
+    renew_manual(watch);
+    if ((request->flock_operation & LOCK_NB) == 0 &&
+        pthread_create(&thread, NULL, await_same_holder, watch) != 0)
+        fail_to_acquire(watch, request->path, ENOMEM);
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
+    while (!lock_file(watch, request)) {
+        /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
+         * Checking for the flock first, and then for the manual claim, cannot miss both. */
+        const bool is_under_way = manual_is_under_way(&watch->place);
+        renew_manual(watch);
+        if (!is_under_way || now_ms() >= end_ms)
+            fail_to_acquire(watch, request->path, EWOULDBLOCK);
+        pause_for(POLL_MS_MIN);
+    }
+    pthread_mutex_lock(&deciding);
+    check_name(watch);
+    check_trust(watch, request);
+    await_begin(watch);
+    const int error = manual_keep(watch->lock, &claim);
+    end_after_keep(watch, KEEPER_GRANTED, error, claim.token);
+}
+
+void keeper__acquire(struct watch *watch, const struct keeper_request *request)
+{
+    const char *path = request->path;
+    struct keeper_message message = {.news = KEEPER_WAITS};
+
+    check_file(watch, path);
+    choose_ttl(watch, request);
+    keeper__ask_for_signal(watch->lock,
+                           0); /* before the grant, so that the keeper is never fenced */
+    send_news(watch->socket, &message);
+    if (!lock_file(watch, request))
+        fail_to_acquire(watch, path, EWOULDBLOCK);
+    if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &message.token) != 0)
+        fail_to_acquire(watch, path, errno);
+    check_name(watch);
+    check_trust(watch, request);
+    begin_run(watch);
+    give_name(watch);
+    const int error = keeper__watch_lease(watch);
+    if (error != 0)
+        fail_to_acquire(watch, path, error);
+
+    /* From here on the parent's end is seen on the socket, and CMD's group is ended first. */
+    prctl(PR_SET_PDEATHSIG, 0);
+    if (getppid() != watch->run)
+        _exit(0);
+    prctl(PR_SET_NAME, "lockfs-keeper"); /* so that killall lockfs spares it */
+    message.news = KEEPER_GRANTED;
+    message.lease_ms = watch->ttl_ms;
+    send_news(watch->socket, &message);
+}
+
+void keeper__find(struct watch *watch, const struct keeper_request *request)
+{
+    struct keeper_message message = {.news = KEEPER_FOUND};
+
+    watch->makes_lock = request->slots != 0;
+    watch->schedule = (struct schedule){.request = request->schedule,
+                                        .path = request->path,
+                                        .command = request->command,
+                                        .place = &watch->place,
+                                        .any_owner = request->any_owner};
+    if (find_lock(watch, request, &message.failure) != 0 ||
+        place_refuse_many(request->path, &watch->place, &message.failure) != 0 ||
+        check_grace(request, &watch->place, &message.failure) != 0 ||
+        refuse_early(request, &watch->place, &message.failure) != 0 ||
+        (request->manual != NULL && name_manual(watch, request, &message.failure) != 0))
+        message.news = KEEPER_FAILED;
+    message.new_lock = watch->new_lock;
+    if (message.news != KEEPER_FAILED)
+        obey(watch, schedule_plan(&watch->schedule, &message.failure), &message);
+    const bool is_named = request->manual != NULL && message.news != KEEPER_FAILED;
+    message.place = is_named ? watch->manual_place : watch->place;
+    message.period = (struct interval){(time_t)watch->schedule.run.period_begin,
+                                       (time_t)watch->schedule.run.period_end};
+    send_news(watch->socket, &message);
+    if (message.news == KEEPER_FAILED || chdir("/") != 0)
+        _exit(EXIT_SYSTEM);
+}

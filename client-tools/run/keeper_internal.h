@@ -1,0 +1,85 @@
+/* What the parts of the keeper's process share. A function that fails tells `run`, and exits. */
+#ifndef KEEPER_INTERNAL_H
+#define KEEPER_INTERNAL_H
+
+#include <sys/socket.h>
+#include <time.h>
+
+#include "keeper.h"
+
+enum order_type {
+    ORDER_LOCK = 1, /* with the descriptor */
+    ORDER_BEGIN,
+    ORDER_WATCH,
+    ORDER_RELEASE,
+};
+
+struct order {
+    enum order_type type;
+    pid_t group;  /* ORDER_WATCH */
+    uint32_t end; /* ORDER_RELEASE */
+};
+
+enum phase {
+    PHASE_HELD,
+    PHASE_TERMINATED, /* SIGTERM is sent */
+    PHASE_KILLED,
+};
+
+/* What the keeper knows about a pause of CMD (rule C30). Each new lease resets it. */
+struct pause {
+    int64_t began_ms;    /* when a thread was first seen paused; 0: never */
+    int64_t safe_ms;     /* until then CMD is paused, or has been resumed under a new lease */
+    int64_t reprieve_ms; /* until then the keeper waits for a lease after a stall of its own */
+};
+
+struct watch {
+    int socket;
+    pid_t run; /* the parent */
+    int lock;
+    int answers[2]; /* a pipe from the asking thread */
+    int timer;
+    pid_t group; /* 0: CMD does not run yet */
+    enum phase phase;
+    int64_t ttl_ms; /* the longest lease seen so far */
+    int64_t lease_end_ms;
+    bool may_pause; /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
+    struct pause pause;
+    int64_t acted_ms;    /* when the keeper last compared the time with its deadlines */
+    int64_t grace_ms;    /* that of the request */
+    int64_t kill_ms;     /* deadline for SIGKILL apart from the lease, or INT64_MAX */
+    char path[PATH_MAX]; /* that of the request, made absolute */
+    struct place place;
+    struct schedule schedule;
+    struct order release; /* has no type if `run` has died */
+    struct lockfs_manual manual;
+    struct place manual_place; /* `place` with the file of the manual claim */
+    struct lock_summary new_lock;
+    bool makes_lock; /* a missing directory is made */
+};
+
+static inline void send_news(int socket, const struct keeper_message *message)
+{
+    /* A parent that is gone is noticed when its orders are read. */
+    send(socket, message, sizeof *message, MSG_NOSIGNAL);
+}
+
+static inline void pause_for(int64_t ms)
+{
+    nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000}, NULL);
+}
+
+/* Resolves the path, plans the run, and sends KEEPER_FOUND. */
+void keeper__find(struct watch *watch, const struct keeper_request *request);
+/* Locks the file that `run` has passed, and sends KEEPER_GRANTED. */
+void keeper__acquire(struct watch *watch, const struct keeper_request *request);
+_Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request);
+
+/* Returns 0 or an errno. Without the signal, poll(2) still reports a loss. */
+int keeper__ask_for_signal(int lock, int32_t flags);
+/* Starts the thread that queries the lease. Returns 0 or an errno. */
+int keeper__watch_lease(struct watch *watch);
+/* Holds the lock while CMD runs, and releases it. */
+void keeper__hold(struct watch *watch);
+
+#endif

@@ -1,0 +1,499 @@
+/* How the keeper watches the lease, ends CMD at a loss, and releases. See keeper_internal.h. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/timerfd.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client-tools/base/processes.h"
+#include "keeper_internal.h"
+#include "offspring.h"
+#include "signals.h"
+
+/*
+ * Fractions of the lease. The keeper queries it every 1/ASK_PARTS, within the limits below. CMD
+ * gets SIGTERM when 1/TERM_PARTS is left, and SIGKILL at 1/KILL_PARTS, so it is dead when the lease
+ * ends.
+ *
+ * A network failure, or a stall of daemon or keeper, ends no command if it lasts less than half the
+ * TTL. The lease is 95 % of the TTL, and at most 89 % are needed: 10 since the last renewal, 50 for
+ * the failure, 10 to reconnect (fs/net/peer_dial.c), 5 until the keeper asks, and 14 to end CMD.
+ */
+#define ASK_PARTS  20
+#define ASK_MS_MIN 50
+#define ASK_MS_MAX 1000
+#define TERM_PARTS 7
+#define KILL_PARTS 20
+/*
+ * A CMD that the fencer is to pause at 1/TERM_PARTS gets no SIGTERM then. From 1/LOOK_PARTS on, the
+ * keeper looks at its processes every 1/TICK_PARTS. CMD gets SIGTERM at once if it cannot be
+ * paused, and at 1/UNPAUSED_PARTS if the fencer has not begun. A CMD that ends after
+ * 1/FENCED_PARTS, which allows for the keeper's low estimate of the lease, may have been killed by
+ * the fencer.
+ */
+#define LOOK_PARTS     5
+#define FENCED_PARTS   6
+#define UNPAUSED_PARTS 12
+#define TICK_PARTS     50
+/* How long the keeper waits for a new lease when it finds that its own is out of date. */
+#define CATCH_UP_MS 500
+/* How long CMD gets to exit cleanly after a loss. --grace can prolong that only while lockfsd
+ * withholds the lock from others. */
+#define GRACE_MS 1000
+/* An unlock that lasts this long may have timed out. */
+#define SLOW_UNLOCK_MS   1000
+#define SURVIVOR_POLL_MS 20
+
+/* The result of a query of the lease, and when the query began. */
+struct answer {
+    int64_t asked_ms;
+    int64_t lease_ms;
+    int error;
+    bool is_withheld; /* the claim is lost, but the lease that was promised still holds */
+};
+
+int keeper__ask_for_signal(int lock, int32_t flags)
+{
+    const int32_t number = SIGUSR1 | flags;
+
+    return ioctl(lock, LOCKFS_IOC_ON_LOSS, &number) == 0 ? 0 : errno;
+}
+
+static void on_loss(int number)
+{
+    (void)number;
+}
+
+static struct answer ask(int lock)
+{
+    struct answer answer = {.asked_ms = now_ms()};
+
+    if (ioctl(lock, LOCKFS_IOC_LEASE, &answer.lease_ms) != 0)
+        answer.error = errno;
+    answer.is_withheld =
+        answer.error == ESTALE && keeper__ask_for_signal(lock, LOCKFS_ON_LOSS_PAUSE) == EBUSY;
+    return answer;
+}
+
+/* Whether this error means that the claim is lost for good. That includes a dead daemon, because
+ * its successor does not renew the claim. */
+static bool is_loss(int error)
+{
+    return error == ESTALE || error == ENODATA || error == ENOTCONN || error == ECONNABORTED ||
+           error == EBADF || error == ENODEV;
+}
+
+static int64_t part_ms(int64_t ttl_ms, int parts)
+{
+    return MAX(ASK_MS_MIN, MIN(ttl_ms / parts, ASK_MS_MAX));
+}
+
+/* The asking thread: any of its calls may hang, for ever. */
+static void *keep_asking(void *context)
+{
+    const struct watch *watch = context;
+    int lock = watch->lock;
+    int answers = watch->answers[1];
+    const int64_t ttl_ms = watch->ttl_ms;
+    int64_t next_ms = 0;
+
+    for (;;) {
+        struct pollfd poll_lock = {.fd = lock, .events = 0};
+        int64_t left_ms = next_ms - now_ms();
+        int ready = poll(&poll_lock, 1, left_ms > 0 ? (int)left_ms : 0);
+        struct answer answer = ask(lock);
+        const int64_t interval_ms =
+            part_ms(ttl_ms, answer.lease_ms > ttl_ms / LOOK_PARTS ? ASK_PARTS : TICK_PARTS);
+        /* The interval counts from the question, like the lease, so a slow answer is followed up at
+         * once. */
+        next_ms = answer.asked_ms + interval_ms;
+        if (answer.error == EINTR)
+            continue;
+        if (write(answers, &answer, sizeof answer) != (ssize_t)sizeof answer && errno != EAGAIN)
+            return NULL;
+        if (is_loss(answer.error) && !answer.is_withheld)
+            return NULL;
+        /* The pause avoids a busy loop while poll reports an error. */
+        if (ready > 0)
+            pause_for(interval_ms);
+    }
+}
+
+int keeper__watch_lease(struct watch *watch)
+{
+    pthread_attr_t attributes;
+    pthread_t thread;
+    struct answer answer = ask(watch->lock);
+    if (answer.error != 0)
+        return answer.error;
+    watch->acted_ms = answer.asked_ms;
+    watch->ttl_ms = answer.lease_ms;
+    watch->lease_end_ms = answer.asked_ms + answer.lease_ms;
+    watch->timer = timerfd_create(CLOCK_BOOTTIME, TFD_CLOEXEC | TFD_NONBLOCK);
+    if (watch->timer < 0 || pipe2(watch->answers, O_CLOEXEC | O_NONBLOCK) != 0)
+        return errno;
+
+    /* The signal interrupts the asking thread's sleep, and it asks at once. The main thread keeps
+     * it blocked. */
+    struct sigaction action = {.sa_handler = on_loss};
+    sigset_t loss;
+    sigaction(SIGUSR1, &action, NULL);
+    watch->may_pause = watch->grace_ms < 0 && offspring_is_visible() &&
+                       keeper__ask_for_signal(watch->lock, LOCKFS_ON_LOSS_PAUSE) == 0;
+    pthread_attr_init(&attributes);
+    pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
+    int error = pthread_create(&thread, &attributes, keep_asking, watch);
+    pthread_attr_destroy(&attributes);
+    if (error != 0)
+        return ENOMEM;
+    sigemptyset(&loss);
+    sigaddset(&loss, SIGUSR1);
+    pthread_sigmask(SIG_BLOCK, &loss, NULL);
+    return 0;
+}
+
+static void set_timer(const struct watch *watch);
+static bool take_order(struct watch *watch);
+static void take_answers(struct watch *watch);
+static void act_on_time(struct watch *watch);
+static void end_without_parent(const struct watch *watch);
+
+/* Returns when `run` orders the release, when `run` has died and CMD's group is gone, or when all
+ * of CMD has been killed, since `run` may be stopped. */
+static void watch_until_release(struct watch *watch)
+{
+    for (;;) {
+        struct pollfd waits[] = {
+            {.fd = watch->socket, .events = POLLIN},
+            {.fd = watch->answers[0], .events = POLLIN},
+            {.fd = watch->timer, .events = POLLIN},
+        };
+        set_timer(watch);
+        if (poll(waits, 3, -1) < 0 && errno != EINTR)
+            abort(); /* `run` kills CMD */
+        if (waits[0].revents != 0 && !take_order(watch))
+            return;
+        take_answers(watch);
+        act_on_time(watch);
+        if (watch->phase == PHASE_KILLED && offspring_has_ended(watch->run))
+            return;
+    }
+}
+
+/* Handles an order from `run`. Returns false if the lock is to be released now. */
+static bool take_order(struct watch *watch)
+{
+    struct order data;
+    ssize_t got = recv(watch->socket, &data, sizeof data, MSG_DONTWAIT);
+
+    if (got < 0 && (errno == EAGAIN || errno == EINTR))
+        return true;
+    if (got != (ssize_t)sizeof data) {
+        end_without_parent(watch);
+        return false;
+    }
+    if (data.type == ORDER_RELEASE) {
+        watch->release = data;
+        return false;
+    }
+    assert(data.type == ORDER_WATCH && data.group > 1);
+    watch->group = data.group;
+    if (watch->phase != PHASE_HELD)
+        watch->kill_ms = 0; /* lost before CMD began */
+    return true;
+}
+
+static void end_group(struct watch *watch, const char *why);
+
+/* Moves the deadline for SIGKILL earlier, but never later. */
+static void kill_within(struct watch *watch, int64_t delay_ms)
+{
+    const int64_t deadline_ms = now_ms() + delay_ms;
+
+    watch->kill_ms = MIN(watch->kill_ms, deadline_ms);
+}
+
+static void take_answers(struct watch *watch)
+{
+    struct answer answer;
+
+    while (read(watch->answers[0], &answer, sizeof answer) == (ssize_t)sizeof answer) {
+        if (answer.error == 0) {
+            /* A slow answer can give an earlier end than the one already known. */
+            if (answer.asked_ms + answer.lease_ms > watch->lease_end_ms)
+                watch->lease_end_ms = answer.asked_ms + answer.lease_ms;
+            if (watch->lease_end_ms - now_ms() > watch->ttl_ms / LOOK_PARTS)
+                watch->pause = (struct pause){.began_ms = 0};
+            if (answer.lease_ms > watch->ttl_ms)
+                watch->ttl_ms = answer.lease_ms;
+        } else if (is_loss(answer.error)) {
+            if (!answer.is_withheld || watch->grace_ms < 0)
+                kill_within(watch, GRACE_MS);
+            end_group(watch, answer.error == ENOTCONN || answer.error == ECONNABORTED
+                                 ? "lockfsd has ended, and the claim with it"
+                                 : "the claim was lost");
+        }
+    }
+}
+
+static int64_t kill_time_ms(const struct watch *watch)
+{
+    return MIN(watch->lease_end_ms - watch->ttl_ms / KILL_PARTS, watch->kill_ms);
+}
+
+static int64_t safe_until_ms(const struct watch *watch)
+{
+    return MAX(watch->lease_end_ms, watch->pause.safe_ms);
+}
+
+static int64_t look_time_ms(const struct watch *watch)
+{
+    return watch->may_pause ? watch->lease_end_ms - watch->ttl_ms / LOOK_PARTS : INT64_MAX;
+}
+
+static int64_t term_time_ms(const struct watch *watch)
+{
+    if (watch->may_pause) {
+        const int parts = watch->pause.began_ms != 0 ? KILL_PARTS : UNPAUSED_PARTS;
+        return MAX(safe_until_ms(watch) - watch->ttl_ms / parts, watch->pause.reprieve_ms);
+    }
+    /* The longest lease is a little less than the TTL, so this allows what check_grace() does. */
+    const int64_t grace_ms = MIN(watch->grace_ms, watch->ttl_ms * 2 / 5);
+
+    return MIN(watch->lease_end_ms - watch->ttl_ms / TERM_PARTS, kill_time_ms(watch) - grace_ms);
+}
+
+/* When act_on_time() has something to do. */
+static int64_t due_ms(const struct watch *watch)
+{
+    const int64_t tick_ms = watch->acted_ms + part_ms(watch->ttl_ms, TICK_PARTS);
+    const int64_t look_ms = look_time_ms(watch);
+
+    if (watch->phase != PHASE_HELD)
+        return watch->phase == PHASE_TERMINATED ? kill_time_ms(watch) : tick_ms;
+    return MIN(term_time_ms(watch), watch->acted_ms < look_ms ? look_ms : tick_ms);
+}
+
+/* While the system clock is slewed, CLOCK_BOOTTIME, which the timer follows, is up to a tenth
+ * slower than now_ms(). So the timer expires when nine tenths of the time are over, and is set
+ * anew. */
+static void set_timer(const struct watch *watch)
+{
+    struct itimerspec when = {.it_value = {0}};
+    int64_t left_ms = due_ms(watch) - now_ms();
+
+    /* If the lock was lost before CMD started, there is nothing to kill until `run` has sent CMD's
+     * process group.
+     */
+    if (watch->phase == PHASE_HELD || watch->group != 0) {
+        int64_t wait_us = left_ms > 0 ? left_ms * 900 : 1;
+        when.it_value.tv_sec = wait_us / 1000000;
+        when.it_value.tv_nsec = wait_us % 1000000 * 1000;
+    }
+    timerfd_settime(watch->timer, 0, &when, NULL);
+}
+
+static const char not_renewed[] =
+    "the lease was not renewed in time: " NO_ANSWER_CAUSES " (lockfs doctor tells)";
+
+/* The fencer resumes CMD only while its margin of the lease is left, so seeing CMD paused is as
+ * good as a lease of that length. The keeper ends the grace too, in case the fencer is frozen. */
+static void look_at_command(struct watch *watch)
+{
+    const int64_t from_ms = now_ms();
+    const int64_t margin_ms = watch->ttl_ms / LIMIT_FENCE_MARGIN_PARTS;
+    const struct offspring *offspring = offspring_find(watch->run);
+    struct pause *seen = &watch->pause;
+
+    if (seen->began_ms == 0 && offspring->paused > 0)
+        seen->began_ms = from_ms;
+    if (offspring_is_paused(offspring) &&
+        from_ms < seen->began_ms + margin_ms + LIMIT_FENCE_GRACE_MS)
+        seen->safe_ms = from_ms + margin_ms;
+    /* After a stall of the keeper, the lease may only seem to be short. */
+    if (!offspring->is_pausable && seen->safe_ms == 0 && from_ms >= seen->reprieve_ms)
+        end_group(watch, not_renewed);
+}
+
+/* A keeper that wakes late may have been paused with CMD, in the job of another lock. It gets time
+ * to ask for the lease: never beyond an end that it can still meet, and only once after that. */
+static void note_time(struct watch *watch)
+{
+    const int64_t tick_ms = part_ms(watch->ttl_ms, TICK_PARTS);
+    const int64_t late_ms = MAX(due_ms(watch), watch->acted_ms) + tick_ms / 2;
+    const int64_t end_ms = safe_until_ms(watch);
+
+    watch->acted_ms = now_ms();
+    if (watch->acted_ms < late_ms || watch->pause.reprieve_ms >= end_ms)
+        return;
+    watch->pause.reprieve_ms = MIN(watch->acted_ms + CATCH_UP_MS,
+                                   watch->acted_ms < end_ms ? end_ms - tick_ms / 2 : INT64_MAX);
+}
+
+/* `run` kills those outside the group too, but it may be stopped. */
+static const struct offspring *kill_offspring(const struct watch *watch)
+{
+    const struct offspring *offspring = offspring_find(watch->run);
+
+    for (size_t i = 0; i < offspring->count; i++)
+        kill(offspring->pids[i], SIGKILL);
+    return offspring;
+}
+
+static void act_on_time(struct watch *watch)
+{
+    note_time(watch);
+    if (watch->phase == PHASE_HELD && watch->acted_ms >= look_time_ms(watch))
+        look_at_command(watch);
+    if (watch->phase == PHASE_HELD && watch->acted_ms >= term_time_ms(watch))
+        end_group(watch, not_renewed);
+    if (watch->phase == PHASE_TERMINATED && watch->group != 0 && now_ms() >= kill_time_ms(watch)) {
+        watch->phase = PHASE_KILLED;
+        kill(-watch->group, SIGKILL);
+        send_news(watch->socket, &(struct keeper_message){.news = KEEPER_KILLED});
+    }
+    if (watch->phase == PHASE_KILLED)
+        kill_offspring(watch);
+}
+
+static void end_group(struct watch *watch, const char *why)
+{
+    struct keeper_message message = {.news = KEEPER_LOST};
+
+    if (watch->phase != PHASE_HELD)
+        return;
+    watch->phase = PHASE_TERMINATED;
+    if (watch->grace_ms >= 0)
+        kill_within(watch, watch->grace_ms);
+    /* The message is sent before the signal, so that `run` knows of the loss when CMD ends, and
+     * then ends CMD's remaining processes. */
+    fail(&message.failure, EXIT_LOST, "%s; the command is ended", why);
+    send_news(watch->socket, &message);
+    if (watch->group != 0) {
+        kill(-watch->group, SIGTERM);
+        kill(-watch->group, SIGCONT); /* a stopped process must run to handle SIGTERM */
+    }
+}
+
+static bool group_lives(pid_t group);
+
+/* Kills CMD's group and waits until it is gone, so that none of it runs without the lock. */
+static void end_without_parent(const struct watch *watch)
+{
+    struct timespec pause = {.tv_nsec = 5 * 1000000};
+
+    if (watch->group == 0)
+        return; /* CMD has not started, and never will without its parent */
+    kill(-watch->group, SIGKILL);
+    while (group_lives(watch->group))
+        nanosleep(&pause, NULL);
+}
+
+/* Whether the group has a running process. Zombies do not count, since they may never be reaped. */
+static bool group_lives(pid_t group)
+{
+    struct local_process process;
+    DIR *proc;
+    bool lives = false;
+
+    if (kill(-group, 0) != 0 && errno == ESRCH)
+        return false;
+    proc = opendir("/proc");
+    if (proc == NULL)
+        return true;
+    while (!lives && process_read_next(proc, &process))
+        lives = process.group == group && !process.ended;
+    closedir(proc);
+    return lives;
+}
+
+/* Returns whether the end is a success on which other machines rely. */
+static bool end_run(const struct watch *watch)
+{
+    const uint32_t end = watch->release.end | (watch->phase != PHASE_HELD ? LOCKFS_END_LOST : 0);
+
+    if (!watch->schedule.request->records ||
+        (watch->release.type != ORDER_RELEASE && watch->phase != PHASE_KILLED))
+        return false;
+    /* The ioctl fails only if the claim is lost, which the caller finds out. */
+    ioctl(watch->lock, LOCKFS_IOC_END_RUN, &end);
+    return end == 0 && watch->schedule.request->has_period;
+}
+
+/* If CMD has ended while the lease was short, the fencer may have killed some of it, and lockfsd
+ * may not know that yet. But CMD may also have ended just after it was resumed. */
+static void judge_end(struct watch *watch)
+{
+    const int64_t ended_ms = now_ms();
+    const bool is_killed = watch->release.end == (LOCKFS_END_SIGNAL | SIGKILL);
+    const int64_t until_ms =
+        ended_ms + (is_killed ? 0 : part_ms(watch->ttl_ms, TICK_PARTS) + CATCH_UP_MS);
+    struct pollfd answers = {.fd = watch->answers[0], .events = POLLIN};
+
+    watch->group = 0;
+    if (!watch->may_pause || watch->release.type != ORDER_RELEASE ||
+        (watch->release.end & LOCKFS_END_OVERTIME) != 0)
+        return;
+    while (watch->phase == PHASE_HELD &&
+           watch->lease_end_ms - ended_ms < watch->ttl_ms / FENCED_PARTS) {
+        if (poll(&answers, 1, timeout_until(until_ms)) == 0)
+            end_group(watch, not_renewed);
+        take_answers(watch);
+    }
+}
+
+/* After a loss `run` gives up on processes that it cannot kill, as under sudo. An unlock would take
+ * the rest of the lease from them. */
+static void await_survivors(const struct watch *watch)
+{
+    struct local_process process;
+
+    const struct offspring *offspring = kill_offspring(watch);
+    for (size_t i = 0; i < offspring->count; i++) {
+        while (now_ms() < watch->lease_end_ms && process_read(offspring->pids[i], &process) &&
+               !process.ended)
+            pause_for(SURVIVOR_POLL_MS);
+    }
+}
+
+static void release_lock(struct watch *watch)
+{
+    struct keeper_message message = {.news = KEEPER_LOST};
+    const bool is_success = end_run(watch);
+
+    /* An unlock succeeds even after a loss, so the token is checked first. */
+    const bool lost = watch->phase == PHASE_HELD &&
+                      ioctl(watch->lock, LOCKFS_IOC_TOKEN, &message.token) != 0 && is_loss(errno);
+
+    if (lost) {
+        fail(&message.failure, EXIT_LOST, "the claim was lost before the command ended");
+        send_news(watch->socket, &message);
+    }
+    if (lost || watch->phase != PHASE_HELD)
+        await_survivors(watch);
+    /* close(2) would not release while the asking thread is in a call on the file. An unlock does,
+     * and returns only when the release is committed, when it has timed out, or when the lease
+     * ends. */
+    const int64_t slow_ms = now_ms() + SLOW_UNLOCK_MS;
+    const int64_t sure_until_ms = MIN(slow_ms, kill_time_ms(watch));
+    const bool is_sure = flock(watch->lock, LOCK_UN) == 0 && now_ms() < sure_until_ms;
+    if (!lost && is_success && !is_sure && !schedule_is_done(&watch->schedule)) {
+        send_news(watch->socket, &(struct keeper_message){.news = KEEPER_UNRECORDED});
+    }
+}
+
+void keeper__hold(struct watch *watch)
+{
+    watch_until_release(watch);
+    judge_end(watch);
+    release_lock(watch);
+}
