@@ -78,11 +78,14 @@ static bool take_option(int option, int index, struct options *options, struct l
     case OPTION_FOR:
         return parse_time(optarg, claim);
     case 'n':
-        return run_options_take("try", optarg, options);
+        return run_options_take("--try", optarg, options);
     case 'w':
-        return run_options_take("timeout", optarg, options);
-    default:
-        return run_options_take(long_options[index].name, optarg, options);
+        return run_options_take("--timeout", optarg, options);
+    default: {
+        char name[32];
+        snprintf(name, sizeof name, "--%s", long_options[index].name);
+        return run_options_take(name, optarg, options);
+    }
     }
 }
 

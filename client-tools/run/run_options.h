@@ -18,6 +18,7 @@ struct options {
     const char *name; /* NULL: HOST.PID */
     char **command;
     struct lockfs_label label;
+    bool has_label;  /* label.command is from --label, and not the name of the program */
     int64_t wait_ms; /* or enum wait_limit */
     int held_code;   /* the exit status if somebody else holds the lock */
     bool shared;
@@ -35,8 +36,8 @@ struct options {
 
 /* `lockfs lock` shares some of the options. */
 struct options run_options_default(void);
-/* Applies the long option `name`. Prints a message and returns false if the value is wrong. */
-bool run_options_take(const char *name, const char *value, struct options *options);
+/* Applies an option such as "--try". Prints a message and returns false if the value is wrong. */
+bool run_options_take(const char *option, const char *value, struct options *options);
 /* Returns why the options conflict, or NULL. */
 const char *run_options_clash(const struct options *options);
 

@@ -91,7 +91,7 @@ def labelled_run(node):
     path = node.path("job")
     os.mkdir(path)
     os.chmod(path, 0o777)
-    running = subprocess.Popen([LOCKFS, "run", "--reason", REASON, path, "-c", "cd / && KEY=SECRET cat"],
+    running = subprocess.Popen([LOCKFS, "run", "--reason", REASON, "--label", "cat", path, "-c", "KEY=SECRET cat"],
                                stdin=subprocess.PIPE, stderr=subprocess.DEVNULL)
     t.wait_until(lambda: t.rows(path + "/holders"))
     waiter, stranger = t.Agent(uid=NOBODY), t.Agent()
@@ -112,6 +112,26 @@ def labelled_run(node):
     t.same(t.rows(path + "/holders")[0].marks, ["reason=next"], "a wait that is granted keeps its label")
 
 
+def default_label(node):
+    path = node.path("named")
+    os.mkdir(path)
+
+    def label(*words):
+        result = t.run([LOCKFS, "run", *words], env=dict(os.environ, SHELL="/bin/sh"))
+        return result.returncode or json.loads(result.stdout)["holders"][0]["command"]
+
+    status = [LOCKFS, "status", "--json", path]
+    t.same(label(path, *status), "lockfs", "the label is the base name of the program")
+    t.same(label(path, "-c", " ".join(status)), "sh", "the label of a shell command is the name of the shell")
+    t.same(label("--label", "my job", path, *status), "my job", "--label replaces the name")
+    t.same([label("--label", text, path, *status) for text in ("", "a\nb", "x" * 64, "x" * 63)],
+           [64, 64, 64, "x" * 63], "--label takes one line of 1 to 63 bytes")
+    for name, expected, what in (("a\033b", "a?b", "a control character in the program's name is replaced"),
+                                 ("\u00e4" * 40, "\u00e4" * 31, "a long name is cut between two characters")):
+        os.symlink(LOCKFS, os.path.join(t.base(), name))
+        t.same(label(path, os.path.join(t.base(), name), *status[1:]), expected, what)
+
+
 def takeover(node):
     os.mkdir(node.path("kept"))
     fd = t.plain(node.path("kept", "a"))
@@ -128,6 +148,7 @@ def test():
     bad_labels(node)
     bad_reasons(node)
     labelled_run(node)
+    default_label(node)
     takeover(node)
 
 

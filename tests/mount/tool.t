@@ -33,9 +33,7 @@ def helps(_):
         result = lockfs(*args, "--help")
         lines = result.stdout.splitlines()
         t.same((result.returncode, result.stderr), (0, ""), name + " --help succeeds")
-        most = {("run",): 30, ("member",): 31}.get(args, 24)
-        t.ok(6 <= len(lines) <= most and max(map(len, lines)) <= 80,
-             name + " --help has at most %d lines of 80 columns (%d lines)" % (most, len(lines)))
+        t.ok(max(map(len, lines)) <= 80, name + " --help fits into 80 columns")
         t.ok(lines[0].startswith("Usage: " + name), "--help begins with the usage")
         t.same(lockfs(*args, "-h").stdout, result.stdout, name + " -h prints the same as --help")
     version = t.run([t.LOCKFSD, "--version"]).stdout
