@@ -95,6 +95,17 @@ struct lockfs_run {
  * ENODATA as above. A request that fails costs no attempt. */
 #define LOCKFS_IOC_BEGIN_RUN _IOW('L', 8, struct lockfs_run)
 
+/* The same for a period that lasts from one due time of a crontab to the next. Once all members
+ * have version 0.10, the job remembers `expression` instead of `run.period`, and is expected to
+ * start when a period begins. A daemon of version 0.9.0 answers ENOTTY. */
+struct lockfs_cron_run {
+    struct lockfs_run run;
+    __u32 longest_gap; /* the most seconds between two due times; not 0 */
+    char expression[124];
+};
+
+#define LOCKFS_IOC_BEGIN_CRON_RUN _IOW('L', 13, struct lockfs_cron_run)
+
 /* Records how that run has ended: by an exit status from 0 to 255, or by LOCKFS_END_SIGNAL with the
  * number of a signal. It does not wait: an unlock of the handle returns after both are committed. A
  * run whose claim ends without this request is recorded with the cause of that end. */

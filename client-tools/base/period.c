@@ -16,29 +16,89 @@ enum {
     EARLY_PARTS = 20,
 };
 
+/* No date of a crontab is further from the next than a 29th of February on a Sunday can be. */
+#define SEARCH_S ((int64_t)41 * 366 * DAY_S)
+
 static const struct {
     const char *name;
-    struct period period;
-} words[] = {{"minute", {0, 60}},
-             {"hour", {0, HOUR_S}},
-             {"day", {0, DAY_S}},
-             {"week", {0, 7 * DAY_S}},
-             {"month", {1, 0}}};
+    int months;
+    time_t seconds;
+} words[] = {{"minute", 0, 60},
+             {"hour", 0, HOUR_S},
+             {"day", 0, DAY_S},
+             {"week", 0, 7 * DAY_S},
+             {"month", 1, 0}};
+
+/* What a cluster with members of version 0.9.0 remembers of a long expression. */
+static const char any_expression[] = "crontab";
+
+/* Copies the words of a text with one space between them. Returns false if they do not fit. */
+static bool copy_words(const char *text, char *ret_words, size_t size)
+{
+    size_t used = 0;
+
+    for (size_t length; *(text += strspn(text, " \t")) != '\0' && used < size; text += length) {
+        length = strcspn(text, " \t");
+        used += (size_t)snprintf(ret_words + used, size - used, "%s%.*s", used > 0 ? " " : "",
+                                 (int)length, text);
+    }
+    return used < size;
+}
+
+/* Returns NULL, or the problem. */
+static const char *parse(const char *text, struct period *ret_period)
+{
+    static char problem[256];
+    char reason[200];
+    uint64_t ms;
+
+    *ret_period = (struct period){.months = 0};
+    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
+        if (strcmp(text, words[i].name) == 0) {
+            *ret_period = (struct period){.months = words[i].months, .seconds = words[i].seconds};
+            return NULL;
+        }
+    }
+    if (text_parse_duration((struct span){text, strlen(text)}, &ms) && ms != 0 && ms % 1000 == 0) {
+        ret_period->seconds = (time_t)(ms / 1000);
+        return NULL;
+    }
+    if (text[0] != '@' && strpbrk(text, " \t") == NULL)
+        return "is not minute, hour, day, week, month, a time such as 15m, or the five fields of a "
+               "crontab in quotes, such as '0 3 * * 1-5'";
+    if (!copy_words(text, ret_period->expression, sizeof ret_period->expression))
+        snprintf(reason, sizeof reason, "it is longer than %d bytes", LIMIT_EXPRESSION_BYTES);
+    else if (crontab_parse(ret_period->expression, &ret_period->crontab, reason, sizeof reason))
+        return NULL;
+    snprintf(problem, sizeof problem, "is no schedule: %s", reason);
+    return problem;
+}
 
 bool period_parse(const char *text, struct period *ret_period)
 {
-    uint64_t ms;
+    return parse(text, ret_period) == NULL;
+}
 
-    for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (strcmp(text, words[i].name) == 0) {
-            *ret_period = words[i].period;
-            return true;
-        }
-    }
-    if (!text_parse_duration((struct span){text, strlen(text)}, &ms) || ms == 0 || ms % 1000 != 0)
-        return false;
-    *ret_period = (struct period){.seconds = (time_t)(ms / 1000)};
-    return true;
+const char *period_problem(const char *text)
+{
+    struct period period;
+
+    return parse(text, &period);
+}
+
+bool period_is(const struct period *period, const char *text)
+{
+    struct period other;
+
+    if (strcmp(text, any_expression) == 0)
+        return period_has_expression(period);
+    return period_parse(text, &other) && other.months == period->months &&
+           other.seconds == period->seconds && crontab_equals(&other.crontab, &period->crontab);
+}
+
+bool period_has_expression(const struct period *period)
+{
+    return period->expression[0] != '\0';
 }
 
 void period_write(const struct period *period, char *ret_text, size_t size)
@@ -49,12 +109,17 @@ void period_write(const struct period *period, char *ret_text, size_t size)
     } units[] = {{'d', DAY_S}, {'h', HOUR_S}, {'m', 60}, {'s', 1}};
     size_t unit = 0;
 
+    if (period_has_expression(period)) {
+        snprintf(ret_text, size, "%s",
+                 strlen(period->expression) < size ? period->expression : any_expression);
+        return;
+    }
     while (period->seconds % units[unit].seconds != 0)
         unit++;
     snprintf(ret_text, size, "%lld%c", (long long)(period->seconds / units[unit].seconds),
              units[unit].name);
     for (size_t i = 0; i < sizeof words / sizeof *words; i++) {
-        if (words[i].period.months == period->months && words[i].period.seconds == period->seconds)
+        if (words[i].months == period->months && words[i].seconds == period->seconds)
             snprintf(ret_text, size, "%s", words[i].name);
     }
 }
@@ -76,16 +141,27 @@ static time_t local_of(time_t at)
     return at + fields.tm_gmtoff;
 }
 
+static time_t offset_at(time_t at)
+{
+    return local_of(at) - at;
+}
+
 /* The first time at which the local clock shows `local` or more. mktime(3) would be free to choose
  * where that is shown twice or never. */
 static time_t first_time_at(time_t local)
 {
-    const time_t offset_before = local_of(local - DAY_S) - (local - DAY_S);
-    const time_t offset_after = local_of(local + DAY_S) - (local + DAY_S);
+    const time_t offset_before = offset_at(local - DAY_S);
+    const time_t offset_after = offset_at(local + DAY_S);
     time_t at = local - (offset_before > offset_after ? offset_before : offset_after);
+    time_t latest = local - (offset_before > offset_after ? offset_after : offset_before);
 
-    while (local_of(at) < local)
-        at++;
+    while (local_of(at) < local && at < latest) {
+        const time_t middle = at + (latest - at) / 2;
+        if (local_of(middle) < local)
+            at = middle + 1;
+        else
+            latest = middle;
+    }
     return at;
 }
 
@@ -112,8 +188,54 @@ static bool begins_at(const struct period *period, time_t at)
     return on_local_clock(period, local).begin == local;
 }
 
+/* A job with a fixed time is due when the clock first shows that time or a later one. */
+static struct interval around_fixed_time(const struct crontab *crontab, time_t at)
+{
+    /* The clock may have shown more than now, before it was set back. */
+    const time_t unchanged = at + offset_at(at - DAY_S);
+    time_t last =
+        crontab_seek(crontab, unchanged > local_of(at) ? unchanged : local_of(at), BACKWARD);
+
+    while (first_time_at(last) > at)
+        last = crontab_seek(crontab, last - 1, BACKWARD);
+    return (struct interval){first_time_at(last),
+                             first_time_at(crontab_seek(crontab, last + 1, FORWARD))};
+}
+
+/* The nearest time from `from` on at which the clock shows a minute of the crontab, or
+ * PERIOD_NEVER. The search begins anew wherever the clock is changed on the way. */
+static time_t seek_shown(const struct crontab *crontab, time_t from, enum direction direction)
+{
+    for (time_t at = from; ((int64_t)at - from) * direction < SEARCH_S;) {
+        const time_t offset = offset_at(at);
+        const time_t due = crontab_seek(crontab, at + offset, direction) - offset;
+        time_t stride_s = DAY_S;
+        while (at != due && stride_s > 0) {
+            const time_t next = (due - at) * direction < stride_s ? due : at + stride_s * direction;
+            if (offset_at(next) == offset)
+                at = next;
+            else
+                stride_s /= 2;
+        }
+        if (at == due)
+            return due;
+        at += direction;
+    }
+    return PERIOD_NEVER;
+}
+
+static struct interval around_wildcard(const struct crontab *crontab, time_t at)
+{
+    const time_t begin = seek_shown(crontab, at, BACKWARD);
+
+    return (struct interval){begin > 0 ? begin : 0, seek_shown(crontab, at + 1, FORWARD)};
+}
+
 struct interval period_around(const struct period *period, time_t at)
 {
+    if (period_has_expression(period))
+        return period->crontab.has_fixed_time ? around_fixed_time(&period->crontab, at)
+                                              : around_wildcard(&period->crontab, at);
     if (period->months == 0 && period->seconds <= HOUR_S) {
         struct interval found = {at, at + 1};
         while (!begins_at(period, found.begin))
@@ -134,21 +256,27 @@ time_t period_due(const struct period *period, time_t now)
     const struct interval around = period_around(period, now);
     const time_t left = around.end - now;
 
-    return left <= EARLY_S && left * EARLY_PARTS <= around.end - around.begin ? around.end : now;
+    return left > 0 && left <= EARLY_S && left * EARLY_PARTS <= around.end - around.begin
+               ? around.end
+               : now;
 }
 
 bool period_ignores_zone(const struct period *period)
 {
     /* All zones differ by multiples of a quarter of an hour. */
-    return period->months == 0 && HOUR_S / 4 % period->seconds == 0;
+    return period->seconds != 0 && HOUR_S / 4 % period->seconds == 0;
+}
+
+time_t period_longest_s(const struct period *period)
+{
+    if (period_has_expression(period))
+        return period->crontab.longest_gap_s;
+    return period->months > 0 ? (time_t)period->months * 31 * DAY_S : period->seconds;
 }
 
 time_t period_latest_end(const struct period *period, time_t now)
 {
-    const time_t length =
-        period->months > 0 ? (time_t)period->months * 31 * DAY_S : period->seconds;
-
-    return now + EARLY_S + length + (period_ignores_zone(period) ? 0 : HOUR_S);
+    return now + EARLY_S + period_longest_s(period) + (period_ignores_zone(period) ? 0 : HOUR_S);
 }
 
 time_t period_now(void)

@@ -60,8 +60,7 @@ static bool take_period(const char *option, const char *value, void *target)
 
     schedule->records = schedule->has_period = true;
     return period_parse(value, &schedule->period) ||
-           option_refuse(option, value,
-                         "is not minute, hour, day, week, month, or a time such as 15m");
+           option_refuse(option, value, period_problem(value));
 }
 
 static bool take_attempts(const char *option, const char *value, void *target)
@@ -158,7 +157,7 @@ static const struct option_row option_rows[] = {
     {NULL, 'E', "STATUS", "exit with STATUS instead of 75", .take = take_held_code},
     {"shared", 's', NULL, "share the lock with others that do the same",
      SETS_FLAG(struct options, shared)},
-    {"once-per", 0, "PERIOD", "succeed once per minute, hour, day, week, month, TIME",
+    {"once-per", 0, "PERIOD", "succeed once per hour, day, TIME, or '0 3 * * 1-5'",
      .take = take_period, .choices = "minute|hour|day|week|month"},
     {"attempts", 0, "N", "start at most N times in a period (default 2)", .take = take_attempts},
     {"time-zone", 0, "ZONE", "the zone of the periods, such as Europe/Berlin",

@@ -17,7 +17,7 @@
 /* What the cluster remembers of a job. All is zero if it has none that the caller may see. */
 struct record {
     char zone[sizeof((struct lockfs_run *)NULL)->zone];
-    char period[sizeof((struct lockfs_run *)NULL)->period];
+    char period[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
     uint64_t period_begin;                                      /* of the latest attempt */
     uint64_t period_end;
@@ -116,7 +116,7 @@ static enum schedule_verdict explain_done(const struct schedule *schedule,
             schedule->path, period_words(schedule));
         return SCHEDULE_REFUSED;
     }
-    if (record->period[0] != '\0' && strcmp(record->period, schedule->run.period) != 0)
+    if (record->period[0] != '\0' && !period_is(&schedule->request->period, record->period))
         fail(ret_failure, EXIT_NOT_DONE, "%s: not run: what runs once per %s has succeeded; %s",
              schedule->path, record->period, advice);
     else if (record->done_by[0] != '\0' && strcmp(record->done_by, schedule->command) != 0)
@@ -166,6 +166,12 @@ enum schedule_verdict schedule_plan(struct schedule *schedule, struct failure *r
         return SCHEDULE_REFUSED;
     run->due = period_due(&request->period, request->started);
     const struct interval period = period_around(&request->period, (time_t)run->due);
+    if (period.end == PERIOD_NEVER) {
+        fail(ret_failure, EXIT_USAGE,
+             "%s: '%s' is never due, since summer time in %s always skips its hour", schedule->path,
+             request->period.expression, run->zone);
+        return SCHEDULE_REFUSED;
+    }
     run->period_begin = period.begin;
     run->period_end = period.end;
     run->attempts = request->attempts;
@@ -229,6 +235,16 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
 
 static int ask_to_begin(const struct schedule *schedule, int fd)
 {
+    const struct period *period = &schedule->request->period;
+
+    if (period_has_expression(period)) {
+        struct lockfs_cron_run asked = {schedule->run, (uint32_t)period_longest_s(period), ""};
+        snprintf(asked.expression, sizeof asked.expression, "%s", period->expression);
+        if (ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0)
+            return 0;
+        if (errno != ENOTTY) /* which is the answer of a daemon of version 0.9.0 */
+            return errno;
+    }
     return ioctl(fd, LOCKFS_IOC_BEGIN_RUN, &schedule->run) == 0 ? 0 : errno;
 }
 

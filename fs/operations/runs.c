@@ -18,18 +18,28 @@ static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_beg
            text_from_array(asked->zone, sizeof asked->zone, &ret_begin->zone);
 }
 
+static bool read_crontab(const struct lockfs_cron_run *asked, struct run_begin *begin)
+{
+    begin->longest_gap_s = asked->longest_gap;
+    return text_from_array(asked->expression, sizeof asked->expression, &begin->expression) &&
+           begin->expression.len && begin->longest_gap_s;
+}
+
 int requests__begin_run(struct requests *requests, const struct node_request *request)
 {
-    struct lockfs_run asked;
+    struct lockfs_cron_run asked;
     struct handle *handle;
-    int error = requests__take_structure(requests, request, &asked, sizeof asked, &handle);
+    const bool has_crontab = request->structure.len == sizeof asked;
+    int error = requests__take_structure(requests, request, &asked,
+                                         has_crontab ? sizeof asked : sizeof asked.run, &handle);
     if (error)
         return error;
     struct command command = {.type = COMMAND_BEGIN_RUN,
                               .token = handle->token,
                               .uid = request->uid,
                               .process = request->process};
-    if (!read_begin(&asked, &command.begin))
+    if (!read_begin(&asked.run, &command.begin) ||
+        (has_crontab && !read_crontab(&asked, &command.begin)))
         return -EINVAL;
     if (!requests__handle_holds(handle))
         return -ENODATA;

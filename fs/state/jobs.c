@@ -598,7 +598,11 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
     note_tallies(table, job);
     job->period_begin_s = begin->period_begin_s;
     job->period_end_s = begin->period_end_s;
-    lock_table__set_text(job->period, sizeof job->period, begin->period);
+    const bool has_crontab = begin->longest_gap_s && text_is_plain(begin->expression) &&
+                             lock_table_has_format(table, FORMAT_0_10);
+    job->longest_gap_s = has_crontab ? begin->longest_gap_s : 0;
+    lock_table__set_text(job->period, sizeof job->period,
+                         has_crontab ? begin->expression : begin->period);
     lock_table__set_text(job->zone, sizeof job->zone, begin->zone);
 }
 

@@ -46,7 +46,8 @@ struct job {
     /* Of the latest attempt; 0 and empty if there was none. */
     int64_t period_begin_s;
     int64_t period_end_s;
-    char period[LIMIT_PERIOD_BYTES + 1];
+    char period[LIMIT_EXPRESSION_BYTES + 1]; /* its name, or the expression of a crontab */
+    uint32_t longest_gap_s; /* between two due times of a crontab; 0: none is known */
     char zone[LIMIT_TIME_ZONE_BYTES + 1];
     uint32_t tallies_count;
     struct job_tally tallies[LIMIT_JOB_PERIODS]; /* the one with the latest attempt last */

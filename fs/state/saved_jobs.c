@@ -21,6 +21,9 @@
 /* The members that have a meaning only within one cluster, and so are in no backup. */
 #define JOB_IDS(X) X(id) X(lock) X(learner)
 #define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq)
+/* The members that only tell whether a job is overdue. They are in no backup, since the next run
+ * renews them. Release 0.9.0 lacks them, so a digest has only those that are not 0. */
+#define JOB_HEALTH(X) X(longest_gap_s)
 /* clang-format on */
 
 /* Sets a member, and yields whether the number fits into it. */
@@ -85,6 +88,7 @@ bool lock_table__save_job(const struct lock_table *table, struct lock_table_curs
     JOB_IDS(SAVE_NUMBER)
     to->account = payer_number(from->payer);
     JOB_NUMBERS(SAVE_NUMBER)
+    JOB_HEALTH(SAVE_NUMBER)
     JOB_TEXTS(COPY_TEXT)
     for (uint32_t i = 0; i < from->tallies_count; i++)
         save_tally(&from->tallies[i], &to->tallies[i]);
@@ -130,6 +134,7 @@ bool lock_table__restore_job(struct lock_table *table, const lockfs_SnapshotJob 
     JOB_IDS(RESTORE_NUMBER)
     to->payer = payer_from_number(from->account);
     JOB_NUMBERS(RESTORE_NUMBER)
+    JOB_HEALTH(RESTORE_NUMBER)
     JOB_TEXTS(COPY_TEXT)
     for (uint32_t i = 0; i < job.tallies_count; i++)
         fits &= restore_tally(&from->tallies[i], &job.tallies[i]);
@@ -160,7 +165,9 @@ bool lock_table__restore_run(struct lock_table *table, const lockfs_SnapshotRun 
 /* Digests */
 
 #define MIX_NUMBER(name) digest = hash_number(digest ^ (uint64_t)from->name) + 1;
-#define MIX_TEXT(name)   digest = hash_bytes(digest, from->name, strlen(from->name)) + 1;
+#define MIX_IF_SET(name)                                                                           \
+    digest = from->name ? hash_number(digest ^ (uint64_t)from->name) + 1 : digest;
+#define MIX_TEXT(name) digest = hash_bytes(digest, from->name, strlen(from->name)) + 1;
 
 static uint64_t mix_tally(uint64_t digest, const struct job_tally *from)
 {
@@ -185,6 +192,7 @@ uint64_t lock_table__mix_jobs(const struct lock_table *table, uint64_t digest)
         JOB_IDS(MIX_NUMBER)
         digest = hash_number(digest ^ payer_number(from->payer)) + 1;
         JOB_NUMBERS(MIX_NUMBER)
+        JOB_HEALTH(MIX_IF_SET)
         JOB_TEXTS(MIX_TEXT)
         digest = hash_bytes(digest, from->path, from->path_len);
         for (uint32_t i = 0; i < from->tallies_count; i++)

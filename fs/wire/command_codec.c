@@ -17,7 +17,8 @@ FLAT_MESSAGE(command_message, lockfs_Command);
 static_assert(FITS_STORAGE(name) && FITS_STORAGE(from) && FITS_STORAGE(data) &&
                   FITS_STORAGE(manual_holder) && FITS_STORAGE(manual_reason) &&
                   FITS_STORAGE(label_command) && FITS_STORAGE(label_reason) &&
-                  FITS_STORAGE(holder_comm) && FITS_STORAGE(period) && FITS_STORAGE(time_zone),
+                  FITS_STORAGE(holder_comm) && FITS_STORAGE(period) && FITS_STORAGE(expression) &&
+                  FITS_STORAGE(time_zone),
               "lockfs.options");
 static_assert(sizeof(((lockfs_Command *)0)->comm.bytes) == LIMIT_COMM_BYTES, "lockfs.options");
 static_assert(sizeof(((lockfs_Command *)0)->boot_id.bytes) == BOOT_ID_BYTES, "lockfs.options");

@@ -19,6 +19,7 @@ struct codec_storage {
     char label_reason[LIMIT_REASON_BYTES];
     char holder_comm[LIMIT_COMM_BYTES];
     char period[LIMIT_PERIOD_BYTES];
+    char expression[LIMIT_EXPRESSION_BYTES];
     char time_zone[LIMIT_TIME_ZONE_BYTES];
 };
 

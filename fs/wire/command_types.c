@@ -262,6 +262,8 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                                NUMBER(begin.period_begin_s, period_begin_s),
                                NUMBER(begin.period_end_s, period_end_s),
                                NUMBER(begin.attempts, attempts), NUMBER(begin.flags, run_flags),
+                               SPAN(begin.expression, expression),
+                               NUMBER(begin.longest_gap_s, longest_gap_s),
                                SPAN(begin.period, period), SPAN(begin.zone, time_zone))},
     [COMMAND_END_RUN] = {.fields = FIELDS(
                              NUMBER(outcome.begin_seq, begin_seq), NUMBER(outcome.stop_ms, stop_ms),

@@ -67,6 +67,25 @@ def await_waiters(node, count, *lock):
     t.wait_until(lambda: len(t.rows(node.path(*lock, "waiters"))) == count)
 
 
+def expression(node):
+    weekdays = "0 3 * jan-dec mon-fri"
+    machine = Machine()
+
+    def run(now, period=weekdays):
+        machine.set(now)
+        return machine.run("--once-per", period, node.path("weekdays.lock"), "true")
+
+    t.same([run("2020-06-%s:00:01" % when) for when in ("11 03", "12 03", "13 03", "15 02", "15 03")],
+           [(0, ""), (0, ""), (75, ""), (75, ""), (0, "")], "the period of a weekday job lasts from Friday to Monday")
+    t.ok(" period=%s " % weekdays.replace(" ", r"\040") in t.cat(node.path(".lockfs", "jobs")),
+         "the job remembers a long expression")
+    t.same(run("2020-06-15 04:00:00", "0 3 * * 1-5"), (75, ""), "another spelling is the same schedule")
+    t.ok(weekdays in run("2020-06-15 04:00:00", "0 3 * * *")[1], "another schedule on the same lock is reported")
+    says(run(NOON, "0 24 * * *"), 64, "in the hour, '24'", "a wrong expression is refused with its field")
+    says(Machine(zone="Europe/Berlin").run("--once-per", "* 2 25-31 3 */7", node.path("never.lock"), "true"), 64,
+         "never due", "an hour that summer time always skips is refused")
+
+
 def once(node):
     machine = Machine()
     os.mkdir(node.path("lock"))
@@ -237,7 +256,7 @@ def usage(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, names, early, attempts, record, zones, periods_end, wrong_dates, usage):
+    for part in (once, expression, names, early, attempts, record, zones, periods_end, wrong_dates, usage):
         t.note(part.__name__)
         part(node)
 

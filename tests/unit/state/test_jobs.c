@@ -32,8 +32,8 @@ static struct run_begin on_day(int64_t day)
 {
     if (!day)
         return (struct run_begin){.due_s = root.now_ms / 1000, .flags = RUN_MAY_WRITE};
-    return (struct run_begin){day * DAY_S + 60, day * DAY_S,    (day + 1) * DAY_S, 2,
-                              RUN_MAY_WRITE,    span_of("day"), span_of("UTC")};
+    return (struct run_begin){day * DAY_S + 60, day * DAY_S,    (day + 1) * DAY_S,     2,
+                              RUN_MAY_WRITE,    span_of("day"), .zone = span_of("UTC")};
 }
 
 static int64_t begin_run(int64_t token, struct run_begin begin)
@@ -368,15 +368,17 @@ static bool takes_line_with(const char *from, const char *to)
 
 static void test_backups(void)
 {
-    static const char *const damages[][2] = {{"job /", "job "},
-                                             {":day", "day"},
-                                             {":day", ":a-period-that-is-too-long"},
-                                             {":UTC", ":\\000"},
-                                             {":UTC 1", ":UTC"},
-                                             {" 1 :day", " 99 :day"},
-                                             {":program", ":program : :"},
-                                             {"run ", "run -"},
-                                             {" 1 0 0 :", " 9 0 0 :"}};
+    char too_long[1 + LIMIT_EXPRESSION_BYTES + 2];
+    snprintf(too_long, sizeof too_long, ":%0*d", LIMIT_EXPRESSION_BYTES + 1, 0);
+    const char *const damages[][2] = {{"job /", "job "},
+                                      {":day", "day"},
+                                      {":day", too_long},
+                                      {":UTC", ":\\000"},
+                                      {":UTC 1", ":UTC"},
+                                      {" 1 :day", " 99 :day"},
+                                      {":program", ":program : :"},
+                                      {"run ", "run -"},
+                                      {" 1 0 0 :", " 9 0 0 :"}};
     struct run last;
     begin_test();
     run("a b", TODAY, 0);
@@ -384,7 +386,8 @@ static void test_backups(void)
     const int64_t success_ms = job_of("a b")->last_success_ms;
     for (size_t i = 0; i < sizeof damages / sizeof *damages; i++)
         tap_ok(!takes_line_with(damages[i][0], damages[i][1]),
-               "a backup with '%s' for '%s' is refused at that line", damages[i][1], damages[i][0]);
+               "a backup with '%.20s' for '%s' is refused at that line", damages[i][1],
+               damages[i][0]);
     tap_ok(takes_line_with(":UTC", ":CET"), "a line with another valid zone is accepted");
     tap_ok(root_restore_backup(), "a backup with jobs is restored");
     tap_equal(run("a b", TODAY, 0), -EALREADY, "a period stays done");
@@ -439,13 +442,9 @@ static void begin_at_random(void)
     const int64_t len_s = 10 + 30 * (job % 2);
     const int64_t due_s = root.now_ms / 1000 - (int64_t)random_below(random_below(8) ? 20 : 3000) +
                           (job || random_below(16) ? 0 : 100000);
-    struct run_begin begin = {due_s,
-                              due_s - due_s % len_s,
-                              due_s - due_s % len_s + len_s,
-                              1 + (uint32_t)job % 3,
-                              RUN_MAY_WRITE,
-                              span_of("p"),
-                              span_of("UTC")};
+    struct run_begin begin = {
+        due_s,         due_s - due_s % len_s, due_s - due_s % len_s + len_s, 1 + (uint32_t)job % 3,
+        RUN_MAY_WRITE, span_of("p"),          .zone = span_of("UTC")};
     unsigned attempts = 0;
     bool is_done = false;
     bool is_running = false;

@@ -69,10 +69,70 @@ static void is_due(const char *text, const char *now, const char *due)
            due);
 }
 
+static void is_refused(const char *text, const char *words)
+{
+    struct period period;
+
+    tap_ok(!period_parse(text, &period) && strstr(period_problem(text), words) != NULL,
+           "'%.30s' is refused with the words \"%s\"", text, words);
+}
+
+static void check_wrong_expressions(void)
+{
+    char too_long[2 * LIMIT_EXPRESSION_BYTES];
+
+    is_refused("60 3 * * *", "in the minute, '60' is not a number from 0 to 59");
+    is_refused("0 24 * * *", "in the hour, '24'");
+    is_refused("0 3 0 * *", "in the day of the month, '0'");
+    is_refused("0 3 ? * mon", "in the day of the month, '?'");
+    is_refused("0 3 * 13 *", "in the month, '13'");
+    is_refused("0 3 * * monday", "in the day of the week, 'monday' is not a number from 0 to 7 or");
+    is_refused("0 3 * * 1%", "in the day of the week, '1%'");
+    is_refused("0 3 * * sat-sun", "runs backwards (Sunday is also 7)");
+    is_refused("5/10 * * * *", "in the minute, a step needs a star or a range");
+    is_refused("*/0 * * * *", "in the minute, the step");
+    is_refused("*5 * * * *", "in the minute, '5' is not expected");
+    is_refused("4294967296 * * * *", "in the minute, '4294967296'");
+    is_refused("1, * * * *", "in the minute, a number is missing");
+    is_refused("0 0 30 2 *", "never due");
+    is_refused("0 0 3 * * *", "not 6: no seconds");
+    is_refused("0 3 * *", "not 4");
+    is_refused("@reboot", "only @hourly");
+    is_refused("0", "in quotes");
+    snprintf(too_long, sizeof too_long, "%0*d 3 * * *", LIMIT_EXPRESSION_BYTES - 7, 0);
+    is_refused(too_long, "longer than");
+    tap_ok(period_problem(too_long + 1) == NULL, "the longest expression is accepted");
+}
+
+static void check_expressions(void)
+{
+    is_in("0 3 * * 1-5", "UTC0", "2026-12-28 02:59:59", "2026-12-25 03:00:00", 3 * DAY);
+    is_in("0 3 * * 1-5", "UTC0", "2026-12-28 03:00:00", "2026-12-28 03:00:00", DAY);
+    is_in("0 0 29 2 *", london, "2026-12-28 03:00:00", "2024-02-29 00:00:00", 1461 * DAY);
+    is_in("* 0 29 2 *", london, "2026-12-28 03:00:00", "2024-02-29 00:59:00", 1461 * DAY - 59 * 60);
+    is_in("0 0 13 * 5", "UTC0", "2026-12-12 00:00:00", "2026-12-11 00:00:00", 2 * DAY);
+    is_in("0 0 */2 * 5", "UTC0", "2026-12-12 00:00:00", "2026-12-11 00:00:00", 14 * DAY);
+    is_in("30 1 * * *", london, "2026-03-29 01:00:00", "2026-03-29 01:00:00", 23 * HOUR + 1800);
+    is_in("*/30 1 * * *", london, "2026-03-29 01:00:00", "2026-03-28 01:30:00", 46 * HOUR + 1800);
+    is_in("30 1 * * *", london, "2026-10-25 01:10:00", "2026-10-25 00:30:00", 25 * HOUR);
+    is_in("30 * * * *", london, "2026-10-25 01:10:00", "2026-10-25 00:30:00", HOUR);
+    is_due("0 3 * * *", "2026-12-23 02:59:57", "2026-12-23 03:00:00");
+
+    const struct period skipped = period_in("* 1 25-31 3 */7", london);
+    tap_ok(period_around(&skipped, utc("2026-12-23 00:00:00")).end == PERIOD_NEVER,
+           "an hour that summer time always skips is never due");
+    const struct period weekend = period_in("0  3 * *\t6,0", "UTC0");
+    tap_ok(period_is(&weekend, "00 3 * jan-DEC Sat-7") && !period_is(&weekend, "0 3 * * 6") &&
+               !period_is(&weekend, "0 3 1-31 * 6,0") && !period_is(&weekend, "day"),
+           "expressions are compared by their meaning");
+    tap_ok(period_longest_s(&weekend) == 6 * DAY, "the longest period of a weekend job has 6 days");
+}
+
 int main(void)
 {
     static const char *const wrong[] = {"", "0", "days", "500ms", "1.5", "-1h", "month "};
-    static const char *const periods[] = {"7m", "hour", "90m", "2h", "day"};
+    static const char *const periods[] = {
+        "7m", "hour", "90m", "2h", "day", "15,45 0-2 * * *", "*/20 0-2 * * *"};
     static const char *const changes[][2] = {
         {london, "2026-03-29 01:00:00"},    {london, "2026-10-25 01:00:00"},
         {havana, "2026-03-08 05:00:00"},    {havana, "2026-11-01 05:00:00"},
@@ -103,5 +163,7 @@ int main(void)
     is_due("2s", "2026-12-23 23:59:59", "2026-12-23 23:59:59");
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
         tap_ok(!period_parse(wrong[i], &period), "'%s' is no period", wrong[i]);
+    check_expressions();
+    check_wrong_expressions();
     return tap_done();
 }
