@@ -6,39 +6,40 @@
 #include "fs/base/version.h"
 #include "subcommands.h"
 
-static const struct command {
-    const char *name;
-    int (*main)(int argc, char *argv[]);
-    const char *summary;
-} commands[] = {
-    {"run", run_main, "run a command while holding a lock"},
-    {"lock", lock_main, "take a lock by hand, with a reason; it outlives reboots"},
-    {"unlock", unlock_main, "give such a lock back"},
-    {"wait", wait_main, "wait until a lock is free, without acquiring it"},
-    {"ls", ls_main, "list all locks below a path, and who holds them"},
-    {"status", status_main, "show this machine, or a lock with its holders and waiters"},
-    {"top", top_main, "show all locks and the cluster, live"},
-    {"jobs", jobs_main, "show whether jobs ran, where, and how they ended"},
-    {"log", log_main, "show who held, lost or broke which lock, and when"},
-    {"token", token_main, "print the token of an open descriptor"},
-    {"check", check_main, "ask whether the holder with a token still holds its lock"},
-    {"break", break_main, "take a lock away from its holder"},
-    {"release", release_main, "the same, with --force"},
-    {"create", create_main, "make a lock, with settings"},
-    {"set", set_main, "change the settings of a lock"},
-    {"init", init_main, "begin a cluster with this machine"},
-    {"join", join_main, "let this machine join a cluster"},
-    {"member", member_main, "show, add, replace or remove machines of the cluster"},
-    {"doctor", doctor_main, "check this machine and its cluster, and say what to do"},
-    {"backup", backup_main, "save all locks, with their settings, in a file"},
+static const struct subcommand commands[] = {
+    {"run", run_main, &run_syntax, "run a command while holding a lock"},
+    {"lock", lock_main, &lock_syntax, "take a lock by hand, with a reason; it outlives reboots"},
+    {"unlock", unlock_main, &unlock_syntax, "give such a lock back"},
+    {"wait", wait_main, &wait_syntax, "wait until a lock is free, without acquiring it"},
+    {"ls", ls_main, &ls_syntax, "list all locks below a path, and who holds them"},
+    {"status", status_main, &status_syntax,
+     "show this machine, or a lock with its holders and waiters"},
+    {"top", top_main, &top_syntax, "show all locks and the cluster, live"},
+    {"jobs", jobs_main, &jobs_syntax, "show whether jobs ran, where, and how they ended"},
+    {"log", log_main, &log_syntax, "show who held, lost or broke which lock, and when"},
+    {"token", token_main, &token_syntax, "print the token of an open descriptor"},
+    {"check", check_main, &check_syntax,
+     "ask whether the holder with a token still holds its lock"},
+    {"break", break_main, &break_syntax, "take a lock away from its holder"},
+    {"release", release_main, &break_syntax, NULL},
+    {"create", create_main, &create_syntax, "make a lock, with settings"},
+    {"set", set_main, &set_syntax, "change the settings of a lock"},
+    {"init", init_main, &init_syntax, "begin a cluster with this machine"},
+    {"join", join_main, &join_syntax, "let this machine join a cluster"},
+    {"member", member_main, &member_syntax, "show, add, replace or remove machines of the cluster"},
+    {"doctor", doctor_main, &doctor_syntax,
+     "check this machine and its cluster, and say what to do"},
+    {"backup", backup_main, &backup_syntax, "save all locks, with their settings, in a file"},
+    {0},
 };
 
 static int print_help(void)
 {
     printf("Usage: lockfs COMMAND [ARGUMENT...]\n"
            "Example: lockfs run --try /locks/nightly.lock -- ./nightly.sh\n");
-    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++)
-        printf("  %-10s %s\n", commands[i].name, commands[i].summary);
+    for (size_t i = 0; commands[i].name != NULL; i++)
+        if (commands[i].summary != NULL)
+            printf("  %-10s %s\n", commands[i].name, commands[i].summary);
     printf("  -h, --help     print this, and exit; 'lockfs COMMAND --help' tells more\n"
            "      --version  print the version, and exit\n");
     return finish_output();
@@ -59,8 +60,8 @@ int main(int argc, char *argv[])
         return finish_output();
     }
     if (strcmp(argv[1], "--complete") == 0)
-        return complete_main(argc - 2, argv + 2);
-    for (size_t i = 0; i < sizeof commands / sizeof *commands; i++) {
+        return complete_main(commands, argc - 2, argv + 2);
+    for (size_t i = 0; commands[i].name != NULL; i++) {
         if (strcmp(argv[1], commands[i].name) == 0) {
             snprintf(name, sizeof name, "lockfs %s", commands[i].name);
             argv[1] = name; /* getopt_long() prefixes its messages with this */

@@ -1,28 +1,28 @@
-/* The entry points of the subcommands. */
+/* The subcommands, which lockfs.c lists. */
 #ifndef SUBCOMMANDS_H
 #define SUBCOMMANDS_H
 
-/* One for each subcommand: `argv[0]` is "lockfs NAME"; returns the exit code. */
-int run_main(int argc, char *argv[]);
-int lock_main(int argc, char *argv[]);
-int unlock_main(int argc, char *argv[]);
-int wait_main(int argc, char *argv[]);
-int status_main(int argc, char *argv[]);
-int ls_main(int argc, char *argv[]);
-int jobs_main(int argc, char *argv[]);
-int log_main(int argc, char *argv[]);
-int top_main(int argc, char *argv[]);
-int token_main(int argc, char *argv[]);
-int check_main(int argc, char *argv[]);
-int release_main(int argc, char *argv[]);
-int break_main(int argc, char *argv[]);
-int complete_main(int count, char *words[]);
-int create_main(int argc, char *argv[]);
-int set_main(int argc, char *argv[]);
-int init_main(int argc, char *argv[]);
-int join_main(int argc, char *argv[]);
-int member_main(int argc, char *argv[]);
-int doctor_main(int argc, char *argv[]);
-int backup_main(int argc, char *argv[]);
+#include "client-tools/base/syntax.h"
+
+/* `argv[0]` is "lockfs NAME". Returns the exit code. */
+typedef int subcommand_main(int argc, char *argv[]);
+
+struct subcommand {
+    const char *name;
+    subcommand_main *main;
+    const struct syntax *syntax;
+    const char *summary; /* NULL for an older name, which is not listed */
+};
+
+subcommand_main run_main, lock_main, unlock_main, wait_main, ls_main, status_main, top_main,
+    jobs_main, log_main, token_main, check_main, break_main, create_main, set_main, init_main,
+    join_main, member_main, doctor_main, backup_main, release_main;
+extern const struct syntax run_syntax, lock_syntax, unlock_syntax, wait_syntax, ls_syntax,
+    status_syntax, top_syntax, jobs_syntax, log_syntax, token_syntax, check_syntax, break_syntax,
+    create_syntax, set_syntax, init_syntax, join_syntax, member_syntax, doctor_syntax,
+    backup_syntax;
+
+/* `lockfs --complete`. `subcommands` ends with a row of zeros. */
+int complete_main(const struct subcommand *subcommands, int count, char *words[]);
 
 #endif

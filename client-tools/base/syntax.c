@@ -5,6 +5,7 @@
 #include <getopt.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tool.h"
 
@@ -30,6 +31,12 @@ bool option_take_duration(const char *option, const char *value, void *target)
     return parse_duration(option, value, target);
 }
 
+bool option_take_path(const char *option, const char *value, void *target)
+{
+    return snprintf(target, PATH_MAX, "%s", value) < PATH_MAX ||
+           option_refuse(option, value, "is too long");
+}
+
 bool option_refuse(const char *option, const char *value, const char *why)
 {
     tell("%s: '%.80s' %s", option, value, why);
@@ -45,9 +52,8 @@ bool option_apply(const struct option_row *row, const char *value, void *target)
     return row->take == NULL || row->take(option, value, (char *)target + row->offset);
 }
 
-static int count_options(const struct syntax *syntax)
+int option_count(const struct option_row *rows)
 {
-    const struct option_row *rows = syntax->options;
     int count = 0;
 
     while (rows != NULL && (rows[count].name != NULL || rows[count].letter != 0))
@@ -58,7 +64,8 @@ static int count_options(const struct syntax *syntax)
 
 const struct option_row *syntax_find(const struct syntax *syntax, const char *option)
 {
-    for (int i = 0; i < count_options(syntax) && option[0] == '-' && option[1] != '\0'; i++) {
+    for (int i = 0; i < option_count(syntax->options) && option[0] == '-' && option[1] != '\0';
+         i++) {
         const struct option_row *row = &syntax->options[i];
         if (option[1] == '-' ? row->name != NULL && strcmp(option + 2, row->name) == 0
                              : option[1] == row->letter && option[2] == '\0')
@@ -68,46 +75,56 @@ const struct option_row *syntax_find(const struct syntax *syntax, const char *op
 }
 
 /* Writes the left column of --help, such as "  -w, --timeout TIME", and returns its length. */
-static int spell(const struct option_row *row, char *ret_text, size_t size)
+static int spell(const struct option_row *row, bool is_option, char *ret_text, size_t size)
 {
-    const char letter[] = {'-', row->letter, '\0'};
-    const bool has_letter = row->letter != 0, has_name = row->name != NULL;
+    const char *name = row->name != NULL ? row->name : "";
+    const char *value = row->value != NULL ? row->value : "";
+    const char *blank = value[0] != '\0' && strchr(name, '=') == NULL ? " " : "";
 
-    return snprintf(ret_text, size, "  %s%s%s%s%s", has_letter ? letter : "  ",
-                    has_name ? (has_letter ? ", --" : "  --") : "", has_name ? row->name : "",
-                    row->value != NULL ? " " : "", row->value != NULL ? row->value : "");
+    if (!is_option)
+        return snprintf(ret_text, size, "  %s%s%s", name, blank, value);
+    if (row->letter == 0)
+        return snprintf(ret_text, size, "      --%s%s%s", name, blank, value);
+    return snprintf(ret_text, size, "  -%c%s%s%s%s", row->letter, name[0] != '\0' ? ", --" : "",
+                    name, blank, value);
 }
 
-static void print_option(const struct option_row *row, int indent)
+static void print_wrapped(const char *left, int indent, const char *text)
 {
     const size_t room = (size_t)(HELP_COLUMNS - indent);
-    char left[HELP_COLUMNS];
 
-    spell(row, left, sizeof left);
-    for (const char *text = row->help; *text != '\0'; text += strspn(text, " ")) {
+    for (; *text != '\0'; left = "") {
         const char *blank = strlen(text) > room ? memrchr(text, ' ', room + 1) : NULL;
         const size_t length = blank != NULL ? (size_t)(blank - text) : strlen(text);
         printf("%-*s%.*s\n", indent, left, (int)length, text);
-        left[0] = '\0';
-        text += length;
+        text += length + strspn(text + length, " ");
+    }
+}
+
+static void print_rows(const struct option_row *rows, bool are_options)
+{
+    char left[HELP_COLUMNS];
+    int widest = 0;
+
+    for (int i = 0; i < option_count(rows); i++) {
+        if (rows[i].help != NULL)
+            widest = MAX(widest, spell(&rows[i], are_options, NULL, 0));
+    }
+    if (widest > 0)
+        putchar('\n');
+    for (int i = 0; i < option_count(rows); i++) {
+        spell(&rows[i], are_options, left, sizeof left);
+        if (rows[i].help != NULL)
+            print_wrapped(left, widest + 2, rows[i].help);
     }
 }
 
 static int print_help(const struct syntax *syntax)
 {
-    const int count = count_options(syntax);
-    int widest = 0;
-
-    for (int i = 0; i < count; i++) {
-        const int width = spell(&syntax->options[i], NULL, 0);
-        if (syntax->options[i].help != NULL && width > widest)
-            widest = width;
-    }
-    printf("%s%s", syntax->usage, widest > 0 ? "\n" : "");
-    for (int i = 0; i < count; i++) {
-        if (syntax->options[i].help != NULL)
-            print_option(&syntax->options[i], widest + 2);
-    }
+    fputs(syntax->usage, stdout);
+    print_rows(syntax->actions, false);
+    print_rows(syntax->settings, false);
+    print_rows(syntax->options, true);
     printf("\n%s", syntax->notes);
     return finish_output();
 }
@@ -119,7 +136,7 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
     size_t name_count = 1, letter_count = 2;
     int code;
 
-    for (int i = 0; i < count_options(syntax); i++) {
+    for (int i = 0; i < option_count(syntax->options); i++) {
         const struct option_row *row = &syntax->options[i];
         if (row->name != NULL)
             names[name_count++] = (struct option){
@@ -139,5 +156,11 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
         if (row == NULL || !option_apply(row, row->value != NULL ? optarg : NULL, target))
             return usage_error(argv[0]);
     }
-    return -1;
+    if (syntax->argument != NULL && optind + 1 < argc)
+        tell("one %s at a time", syntax->argument);
+    else if (syntax->argument != NULL && optind == argc && !syntax->argument_is_optional)
+        tell("the %s is missing", syntax->argument);
+    else
+        return -1;
+    return usage_error(argv[0]);
 }

@@ -35,6 +35,10 @@ struct option_row {
 // NOLINTEND(bugprone-macro-parentheses)
 
 option_taker option_take_flag, option_take_string, option_take_duration;
+option_taker option_take_path; /* copies into a char[PATH_MAX] */
+
+/* The row of --mount, to be ended by its taker. */
+#define MOUNT_OPTION "mount", 0, "DIR", "where lockfs is mounted; else the only mount there is"
 
 #define SYNTAX_OPTIONS_MAX 64
 
@@ -43,12 +47,20 @@ struct syntax {
     const struct option_row *options; /* ends with a row of zeros; NULL if there are none */
     const char *notes;                /* what --help prints below them */
     bool options_come_first;          /* the first argument ends the options */
+    /* If the subcommand takes one argument at most: what messages call it, such as "lock". */
+    const char *argument;
+    bool argument_is_optional;
+    /* Arguments that --help lists and completion offers. The subcommand parses them itself. */
+    const struct option_row *actions;  /* as the first argument; no file names follow */
+    const struct option_row *settings; /* as further arguments, such as "ttl=" */
 };
 
 /* Applies the options to `target`, and leaves `optind` at the first argument. It answers -h and
  * --help itself. Returns the exit code, or -1 to continue. */
 int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *target);
 
+/* The number of rows in a table, which may be NULL. */
+int option_count(const struct option_row *rows);
 /* Returns the row of a spelling such as "--ttl" or "-w", or NULL. */
 const struct option_row *syntax_find(const struct syntax *syntax, const char *option);
 /* Applies one option to `target`, like an option_taker. */

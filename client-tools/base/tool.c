@@ -224,14 +224,6 @@ int usage_error(const char *command)
     return EXIT_USAGE;
 }
 
-int help_or_usage_error(int option, const char *help, const char *command)
-{
-    if (option != 'h')
-        return usage_error(command);
-    fputs(help, stdout);
-    return finish_output();
-}
-
 int finish_output(void)
 {
     if (fflush(stdout) == 0 && !ferror(stdout))

@@ -60,9 +60,6 @@ void expect_more_answers(void);
 
 /* Prints a pointer to --help, and returns EXIT_USAGE. The caller has printed what is wrong. */
 int usage_error(const char *command);
-/* For an option that a subcommand does not handle itself: prints `help` for 'h', and else is
- * usage_error(). Returns the exit code. */
-int help_or_usage_error(int option, const char *help, const char *command);
 /* Flushes stdout. Returns 0, or prints a message and returns EXIT_SYSTEM if output was lost. */
 int finish_output(void);
 

@@ -1,7 +1,6 @@
 /* lockfs backup: saves what a new cluster needs of this one. */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <libgen.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -13,46 +12,33 @@
 #include "client-tools/control/place.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs backup [--mount DIR] FILE\n"
-    "Writes all locks with their settings, and the highest token that was granted,\n"
-    "to FILE, or to standard output if it is '-'. 'lockfsd --restore FILE' begins a\n"
-    "new cluster from it. It has the records of jobs and what 'lockfs lock' holds,\n"
-    "but not what programs hold, nor the history.\n"
-    "\n"
-    "      --mount DIR  where lockfs is mounted; else the only mount there is\n"
-    "  -h, --help       print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 71 FILE cannot\n"
-    "be written, 77 permission denied (root may).\n";
+static const struct option_row option_rows[] = {
+    {MOUNT_OPTION, .take = option_take_path},
+    {0},
+};
+
+const struct syntax backup_syntax = {
+    .usage = "Usage: lockfs backup [--mount DIR] FILE\n"
+             "Writes all locks with their settings, and the highest token that was granted,\n"
+             "to FILE, or to standard output if it is '-'. 'lockfsd --restore FILE' begins a\n"
+             "new cluster from it. It has the records of jobs and what 'lockfs lock' holds,\n"
+             "but not what programs hold, nor the history.\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 71 FILE cannot\n"
+             "be written, 77 permission denied (root may).\n",
+    .argument = "file",
+};
 
 static int save(const char *mount, const char *file);
 
 int backup_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"mount", required_argument, NULL, 'm'},
-                                                 {"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     struct failure failure = {.code = 0};
     char mount[PATH_MAX] = "";
-    int option;
+    const int code = syntax_parse(&backup_syntax, argc, argv, mount);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'm':
-            if (snprintf(mount, sizeof mount, "%s", optarg) >= (int)sizeof mount) {
-                tell("--mount: the name is too long");
-                return usage_error(argv[0]);
-            }
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    if (optind + 1 != argc) {
-        tell("the name of one file is needed");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     if (mount_path_choose(mount, &failure) != 0)
         return failure_tell(&failure);
     return save(mount, argv[optind]);

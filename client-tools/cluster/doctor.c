@@ -1,7 +1,6 @@
 /* lockfs doctor: checks this machine and its cluster, and says what to do. See doctor.h. */
 #include "doctor.h"
 
-#include <getopt.h>
 #include <stdio.h>
 #include <unistd.h>
 
@@ -12,17 +11,15 @@
 /* A node that starts has its connections, a leader and a session after this time. */
 enum { SETTLE_S = 3 };
 
-static const char help[] =
-    "Usage: lockfs doctor [PATH]\n"
-    "Checks this machine and its cluster, and says what to do about each fault:\n"
-    "kernel, mount, clocks, disk, ports, votes, fencing, and layers above the mount.\n"
-    "It changes nothing. PATH is where a program locks; the default is the mount.\n"
-    "It also names lockfiles whose holders have ended, on any machine.\n"
-    "Any user may run it, but only root can find the data directory.\n"
-    "\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Exit status: 0 nothing found, 1 only warnings, 64 wrong usage, 69 a fault.\n";
+const struct syntax doctor_syntax = {
+    .usage = "Usage: lockfs doctor [PATH]\n"
+             "Checks this machine and its cluster, and says what to do about each fault:\n"
+             "kernel, mount, clocks, disk, ports, votes, fencing, and layers above the mount.\n"
+             "It changes nothing. PATH is where a program locks; the default is the mount.\n"
+             "It also names lockfiles whose holders have ended, on any machine.\n"
+             "Any user may run it, but only root can find the data directory.\n",
+    .notes = "Exit status: 0 nothing found, 1 only warnings, 64 wrong usage, 69 a fault.\n",
+};
 
 static void print_verdict(const struct verdict *verdict)
 {
@@ -72,15 +69,13 @@ static bool examine(const char *path, struct verdicts *ret_verdicts)
 
 int doctor_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     static struct verdicts verdicts;
     struct failure failure;
     char mount[PATH_MAX];
-    const int option = getopt_long(argc, argv, "h", long_options, NULL);
+    const int code = syntax_parse(&doctor_syntax, argc, argv, NULL);
 
-    if (option != -1)
-        return help_or_usage_error(option, help, argv[0]);
+    if (code >= 0)
+        return code;
     const char *path = argv[optind];
     if (path != NULL && (path[0] == '\0' || optind + 1 < argc)) {
         tell("give one path, or none");

@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -19,39 +18,6 @@
 #include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 
-static const char help[] =
-    "Usage: lockfs member [options] [list]              list the machines\n"
-    "       lockfs member [options] add                 invite a new machine\n"
-    "       lockfs member [options] replace NAME        invite one in place of NAME\n"
-    "       lockfs member [options] invitations         list those that are open\n"
-    "       lockfs member [options] revoke ID...        make invitations void\n"
-    "       lockfs member [options] remove NAME...      when they hold no more locks\n"
-    "       lockfs member [options] leave               the same for this machine\n"
-    "       lockfs member [options] lead NAME           make NAME the leader\n"
-    "       lockfs member [options] rekey               give the cluster a new key\n"
-    "       lockfs member [options] move NAME ADDRESS   look for NAME at HOST:PORT\n"
-    "Shows the machines of the cluster, or changes them: as root, on a voter or a\n"
-    "spare; any machine can leave. A new machine joins by 'lockfs join INVITATION'.\n"
-    "A machine that has moved is found by itself, unless all have moved at once.\n"
-    "\n"
-    "      --json               list machines or invitations as an array of objects\n"
-    "      --learner            add: the machine uses locks, and never votes\n"
-    "      --ephemeral          add: a learner that leaves when it stops or is silent\n"
-    "      --only PATH          add: a learner that changes nothing outside PATH\n"
-    "                           (such as /ci); it can still read everything\n"
-    "      --uses N             add: so many may join, or 'unlimited' (default 1)\n"
-    "      --valid TIME         add, replace: how long, or 'unlimited' (default 1h)\n"
-    "      --address HOST:PORT  add, replace: where they reach this machine\n"
-    "                           (or a DNS name of any voters, which outlives them)\n"
-    "      --print-only         add, replace: print nothing but the invitation\n"
-    "      --all                revoke: all invitations\n"
-    "      --force              remove, leave: at once; locks end with their leases\n"
-    "      --mount DIR          where lockfs is mounted; else the only mount there is\n"
-    "  -h, --help               print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage, 66 no such machine or invitation, 69 no\n"
-    "lockfs or daemon gone, refused, or not done yet, 77 not root or on a learner.\n";
-
 /* How long a change is waited for, and how many claims are named that a removal waits for. */
 enum { CHANGE_MS = 20000, CLAIMS_NAMED = 20 };
 
@@ -59,9 +25,10 @@ static const struct timespec poll_pause = {.tv_nsec = 50 * 1000000L};
 
 struct options {
     char mount[PATH_MAX];
-    const struct action *action; /* NULL: list the members */
-    char **names;                /* the arguments of the action, which end with NULL */
-    const char *name;            /* the first of them */
+    const struct action *action;            /* NULL: list the members */
+    char **names;                           /* the arguments of the action, which end with NULL */
+    const char *name;                       /* the first of them */
+    const char *values[SYNTAX_OPTIONS_MAX]; /* for each row of options; NULL if not given */
     const char *valid;
     const char *only;
     uint64_t uses; /* 0: unlimited */
@@ -90,15 +57,16 @@ enum { SEVERAL = 3, ANY }; /* in the place of a number of arguments */
 static const struct action {
     const char *verb;
     int arguments;
-    const char *options; /* the letters that parse() has for them */
+    const char *options; /* those that it takes */
     int (*finish)(const struct options *options, const char *answer);
 } actions[] = {
-    {"add", 0, "leouvap", print_invitation},
-    {"replace", 1, "vap", print_invitation},
-    {"invitations", 0, "j", print_invitations},
-    {"revoke", ANY, "A", print_revoked},
-    {"remove", SEVERAL, "f", await_removal},
-    {"leave", 0, "f", await_removal},
+    {"add", 0, "--learner --ephemeral --only --uses --valid --address --print-only",
+     print_invitation},
+    {"replace", 1, "--valid --address --print-only", print_invitation},
+    {"invitations", 0, "--json", print_invitations},
+    {"revoke", ANY, "--all", print_revoked},
+    {"remove", SEVERAL, "--force", await_removal},
+    {"leave", 0, "--force", await_removal},
     {"lead", 1, "", await_leader},
     {"rekey", 0, "", print_rekeyed},
     {"move", 2, "", NULL},
@@ -138,19 +106,63 @@ int member_main(int argc, char *argv[])
 
 /* The command line */
 
-static const struct option long_options[] = {{"learner", no_argument, NULL, 'l'},
-                                             {"ephemeral", no_argument, NULL, 'e'},
-                                             {"uses", required_argument, NULL, 'u'},
-                                             {"valid", required_argument, NULL, 'v'},
-                                             {"address", required_argument, NULL, 'a'},
-                                             {"print-only", no_argument, NULL, 'p'},
-                                             {"only", required_argument, NULL, 'o'},
-                                             {"json", no_argument, NULL, 'j'},
-                                             {"all", no_argument, NULL, 'A'},
-                                             {"force", no_argument, NULL, 'f'},
-                                             {"mount", required_argument, NULL, 'm'},
-                                             {"help", no_argument, NULL, 'h'},
-                                             {NULL, 0, NULL, 0}};
+/* What an option means depends on the action, which may come after it. */
+static bool take_later(const char *option, const char *value, void *target)
+{
+    struct options *options = target;
+
+    options->values[syntax_find(&member_syntax, option) - member_syntax.options] =
+        value != NULL ? value : "";
+    return true;
+}
+
+static const struct option_row action_rows[] = {
+    {"list", .help = "list the machines; this is the default"},
+    {"add", .help = "invite a new machine"},
+    {"replace", 0, "NAME", .help = "invite one in place of NAME"},
+    {"invitations", .help = "list those that are open"},
+    {"revoke", 0, "ID...", .help = "make invitations void"},
+    {"remove", 0, "NAME...", .help = "remove machines when they hold no more locks"},
+    {"leave", .help = "the same for this machine"},
+    {"lead", 0, "NAME", .help = "make NAME the leader"},
+    {"rekey", .help = "give the cluster a new key"},
+    {"move", 0, "NAME ADDRESS", .help = "look for NAME at HOST:PORT"},
+    {0},
+};
+
+static const struct option_row option_rows[] = {
+    {"json", 0, NULL, "list machines or invitations as an array of objects", .take = take_later},
+    {"learner", 0, NULL, "add: the machine uses locks, and never votes", .take = take_later},
+    {"ephemeral", 0, NULL, "add: a learner that leaves when it stops or is silent",
+     .take = take_later},
+    {"only", 0, "PATH",
+     "add: a learner that changes nothing outside PATH (such as /ci); it can still read everything",
+     .take = take_later},
+    {"uses", 0, "N", "add: so many may join, or 'unlimited' (default 1)", .take = take_later,
+     .choices = "unlimited"},
+    {"valid", 0, "TIME", "add, replace: how long, or 'unlimited' (default 1h)", .take = take_later,
+     .choices = "unlimited"},
+    {"address", 0, "HOST:PORT",
+     "add, replace: where they reach this machine (or a DNS name of any voters, which outlives "
+     "them)",
+     .take = take_later},
+    {"print-only", 0, NULL, "add, replace: print nothing but the invitation", .take = take_later},
+    {"all", 0, NULL, "revoke: all invitations", .take = take_later},
+    {"force", 0, NULL, "remove, leave: at once; locks end with their leases", .take = take_later},
+    {MOUNT_OPTION, .take = option_take_path, .offset = offsetof(struct options, mount)},
+    {0},
+};
+
+const struct syntax member_syntax = {
+    .usage = "Usage: lockfs member [options] [ACTION]\n"
+             "Shows the machines of the cluster, or changes them: as root, on a voter or a\n"
+             "spare; any machine can leave. A new machine joins by 'lockfs join INVITATION'.\n"
+             "A machine that has moved is found by itself, unless all have moved at once.\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 done, 64 wrong usage, 66 no such machine or invitation, 69 no\n"
+             "lockfs or daemon gone, refused, or not done yet, 77 not root or on a learner.\n",
+    .actions = action_rows,
+};
 
 static bool add_word(struct options *options, const char *word)
 {
@@ -219,66 +231,53 @@ static bool add_only(struct options *options)
     return add_word(options, "only") && add_word(options, path);
 }
 
-static bool set_option(struct options *options, const struct option *option, const char *value)
+static bool set_option(struct options *options, const struct option_row *row, const char *value)
 {
+    const bool is_unlimited = strcmp(value, "unlimited") == 0;
+    char option[32];
     int64_t valid_ms;
 
-    if (option->val == 'm') {
-        if (snprintf(options->mount, sizeof options->mount, "%s", value) <
-            (int)sizeof options->mount)
-            return true;
-        tell("--mount: the name is too long");
+    snprintf(option, sizeof option, "--%s", row->name);
+    if (strstr(options->action != NULL ? options->action->options : "--json", option) == NULL) {
+        tell("%s is for another action", option);
         return false;
     }
-    if (strchr(options->action != NULL ? options->action->options : "j", option->val) == NULL) {
-        tell("--%s is for another action", option->name);
-        return false;
-    }
-    const bool is_unlimited = strcmp(value, "unlimited") == 0;
-    if (option->val == 'u' && is_unlimited) {
-        options->uses = 0;
-    } else if (option->val == 'u' && (!parse_number(value, &options->uses) || options->uses == 0)) {
-        tell("--uses: '%s' is not a number of machines", value);
-        return false;
-    }
-    if (option->val == 'o')
+    if (strcmp(option, "--only") == 0)
         return set_only(options, value);
-    if (option->val == 'v') {
-        if (!is_unlimited && !parse_duration("--valid", value, &valid_ms))
-            return false;
-        options->valid = value;
+    if (strcmp(option, "--json") == 0)
+        return option_take_flag(option, NULL, &options->as_json);
+    if (strcmp(option, "--print-only") == 0)
+        return option_take_flag(option, NULL, &options->print_only);
+    /* The daemon gets the other options as words. */
+    if (strcmp(option, "--uses") == 0) {
+        options->uses = 0;
+        if (!is_unlimited && (!parse_number(value, &options->uses) || options->uses == 0))
+            return option_refuse(option, value, "is not a number of machines");
     }
-    options->all = options->all || option->val == 'A';
-    options->force = options->force || option->val == 'f';
-    options->print_only = options->print_only || option->val == 'p';
-    options->as_json = options->as_json || option->val == 'j';
-    return option->val == 'p' || option->val == 'j' ||
-           (add_word(options, option->name) && (!option->has_arg || add_word(options, value)));
+    if (strcmp(option, "--valid") == 0) {
+        options->valid = value;
+        if (!is_unlimited && !parse_duration(option, value, &valid_ms))
+            return false;
+    }
+    options->all = options->all || strcmp(option, "--all") == 0;
+    options->force = options->force || strcmp(option, "--force") == 0;
+    return add_word(options, row->name) && (row->value == NULL || add_word(options, value));
 }
 
 /* Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options)
 {
-    const char *values[sizeof long_options / sizeof *long_options] = {NULL};
-    int option;
-    int at = 0;
+    const int code = syntax_parse(&member_syntax, argc, argv, options);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, &at)) != -1) {
-        if (option == 'h') {
-            fputs(help, stdout);
-            return finish_output();
-        }
-        if (option == '?')
-            return usage_error(argv[0]);
-        values[at] = optarg != NULL ? optarg : "";
-    }
+    if (code >= 0)
+        return code;
     /* Listing needs no action, but people type one. */
     if (optind + 1 == argc && strcmp(argv[optind], "list") == 0)
         optind++;
     if (optind < argc && !set_action(options, argv + optind, argc - optind))
         return usage_error(argv[0]);
-    for (at = 0; long_options[at].name != NULL; at++)
-        if (values[at] != NULL && !set_option(options, &long_options[at], values[at]))
+    for (int i = 0; i < option_count(option_rows); i++)
+        if (options->values[i] != NULL && !set_option(options, &option_rows[i], options->values[i]))
             return usage_error(argv[0]);
     if (options->action != NULL && options->action->arguments == ANY &&
         options->all == (options->name != NULL)) {

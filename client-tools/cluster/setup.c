@@ -7,7 +7,6 @@
  */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <linux/magic.h>
 #include <signal.h>
 #include <stdio.h>
@@ -25,31 +24,47 @@
 #include "fs/base/no_cluster.h"
 #include "local_daemon.h"
 
-static const char init_help[] =
-    "Usage: lockfs init [--mount DIR]\n"
-    "Begins a new cluster of this machine alone. Run it on the first machine only:\n"
-    "the others use 'lockfs join'. After a failed join, it returns to the cluster\n"
-    "that this machine had before, if there was one.\n"
-    "\n"
-    "      --mount DIR  where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")\n"
-    "  -h, --help       print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage, 69 refused or failed, 77 not root.\n";
+struct options {
+    const char *mount; /* NULL: that of the service */
+    const char *file;
+    int64_t timeout_ms;
+};
 
-static const char join_help[] =
-    "Usage: lockfs join [options] [INVITATION]\n"
-    "Lets this machine join the cluster in which 'lockfs member add' has printed\n"
-    "INVITATION; '-' reads it from standard input. The default is $" INVITATION_VARIABLE ",\n"
-    "or the one in the configuration. If the join fails, the machine grants no locks\n"
-    "until a join or 'lockfs init' succeeds. A cluster of this machine alone is given\n"
-    "up, unless a lock is held. On a member of that cluster nothing changes.\n"
-    "\n"
-    "      --file FILE     read the invitation from FILE\n"
-    "  -w, --timeout TIME  give up if not admitted in this time (default 60s)\n"
-    "      --mount DIR     where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")\n"
-    "  -h, --help          print this, and exit\n"
-    "\n"
-    "Exit status: 0 a member, 64 wrong usage, 69 refused or failed, 77 not root.\n";
+static const struct option_row init_rows[] = {
+    {"mount", 0, "DIR", "where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")",
+     SETS_STRING(struct options, mount)},
+    {0},
+};
+
+const struct syntax init_syntax = {
+    .usage = "Usage: lockfs init [--mount DIR]\n"
+             "Begins a new cluster of this machine alone. Run it on the first machine only:\n"
+             "the others use 'lockfs join'. After a failed join, it returns to the cluster\n"
+             "that this machine had before, if there was one.\n",
+    .options = init_rows,
+    .notes = "Exit status: 0 done, 64 wrong usage, 69 refused or failed, 77 not root.\n",
+};
+
+static const struct option_row join_rows[] = {
+    {"file", 0, "FILE", "read the invitation from FILE", SETS_STRING(struct options, file)},
+    {"timeout", 'w', "TIME", "give up if not admitted in this time (default 60s)",
+     SETS_DURATION(struct options, timeout_ms)},
+    {"mount", 0, "DIR", "where lockfsd waits for a cluster (default " DEFAULT_MOUNT ")",
+     SETS_STRING(struct options, mount)},
+    {0},
+};
+
+const struct syntax join_syntax = {
+    .usage =
+        "Usage: lockfs join [options] [INVITATION]\n"
+        "Lets this machine join the cluster in which 'lockfs member add' has printed\n"
+        "INVITATION; '-' reads it from standard input. The default is $" INVITATION_VARIABLE ",\n"
+        "or the one in the configuration. If the join fails, the machine grants no locks\n"
+        "until a join or 'lockfs init' succeeds. A cluster of this machine alone is given\n"
+        "up, unless a lock is held. On a member of that cluster nothing changes.\n",
+    .options = join_rows,
+    .notes = "Exit status: 0 a member, 64 wrong usage, 69 refused or failed, 77 not root.\n",
+};
 
 enum {
     ADMISSION_MS_DEFAULT = 60 * 1000,
@@ -65,34 +80,14 @@ enum {
 
 static const struct timespec poll_pause = {.tv_nsec = 50 * 1000000L};
 
-struct options {
-    const char *mount; /* NULL: that of the service */
-    const char *file;
-    int64_t timeout_ms;
-};
-
 /* Returns an exit code, or -1 if the command continues. */
 static int parse(int argc, char *argv[], bool joins, struct options *options)
 {
-    static const struct option known[] = {{"timeout", required_argument, NULL, 'w'},
-                                          {"file", required_argument, NULL, 'f'},
-                                          {"mount", required_argument, NULL, 'm'},
-                                          {"help", no_argument, NULL, 'h'},
-                                          {NULL, 0, NULL, 0}};
-    int option;
-
     *options = (struct options){.timeout_ms = ADMISSION_MS_DEFAULT};
-    while ((option = getopt_long(argc, argv, joins ? "w:h" : "h", joins ? known : known + 2,
-                                 NULL)) != -1) {
-        if (option == 'm')
-            options->mount = optarg;
-        else if (option == 'f')
-            options->file = optarg;
-        else if (option != 'w')
-            return help_or_usage_error(option, joins ? join_help : init_help, argv[0]);
-        else if (!parse_duration("--timeout", optarg, &options->timeout_ms))
-            return usage_error(argv[0]);
-    }
+    const int code = syntax_parse(joins ? &join_syntax : &init_syntax, argc, argv, options);
+
+    if (code >= 0)
+        return code;
     if (argc - optind <= (joins && !options->file ? 1 : 0))
         return -1;
     if (joins)

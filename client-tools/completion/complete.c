@@ -3,7 +3,8 @@
  * of lockfs or lockfsd can be completed. Each line has a candidate, a tab and a description; or the
  * only line is ":files" or ":commands".
  *
- * The candidates come from --help, so that there is no second list of commands and options.
+ * The candidates come from the subcommands' tables of options. lockfsd is another program, so its
+ * table is read from its --help.
  */
 #include <stdio.h>
 #include <string.h>
@@ -13,21 +14,10 @@
 
 #define NAME_CHARACTERS "abcdefghijklmnopqrstuvwxyz-"
 
-/* Values that --help names only in its sentences. */
-static const struct {
-    const char *option;
-    const char *values;
-} known_values[] = {
-    {"--release", "close|never"},
-    {"--once-per", "minute|hour|day|week|month"},
-    {"--uses", "unlimited"},
-    {"--valid", "unlimited"},
-};
-
 struct completion {
     const char *current;  /* the word that is being typed */
     const char *previous; /* the one before it */
-    const char *command;  /* of lockfs; empty if there is none */
+    bool is_first;        /* it follows the name of the subcommand */
     bool wants_files;
     bool has_offered;
 };
@@ -42,81 +32,82 @@ static void offer(struct completion *completion, const char *word, size_t len, c
     completion->has_offered = true;
 }
 
-/* `value` is what follows the option in --help: "FILE", "TIME", "N|unlimited". */
-static void offer_values(struct completion *completion, const char *value)
+static void offer_rows(struct completion *completion, const struct option_row *rows,
+                       const char *dashes)
 {
-    completion->wants_files = strncmp(value, "FILE", 4) == 0 || strncmp(value, "DIR", 3) == 0;
-    for (size_t i = 0; i < sizeof known_values / sizeof *known_values; i++)
-        if (strcmp(known_values[i].option, completion->previous) == 0)
-            value = known_values[i].values;
+    char word[64];
+
+    for (int i = 0; rows != NULL && i < option_count(rows); i++) {
+        if (rows[i].name == NULL || rows[i].help == NULL)
+            continue;
+        snprintf(word, sizeof word, "%s%s", dashes, rows[i].name);
+        offer(completion, word, strlen(word), rows[i].help);
+    }
+}
+
+/* Of a value such as "N|unlimited", the words in lower case are meant literally. */
+static void offer_values(struct completion *completion, const struct option_row *row)
+{
+    const char *value = row->choices != NULL ? row->choices : row->value;
+
+    completion->wants_files = strcmp(row->value, "FILE") == 0 || strcmp(row->value, "DIR") == 0 ||
+                              strcmp(row->value, "LOCK") == 0;
     do {
         offer(completion, value, strspn(value, NAME_CHARACTERS), "");
-        value += strcspn(value, "| ");
+        value += strcspn(value, "|");
     } while (*value++ == '|');
 }
 
-/* A line such as "  -w, --timeout TIME     the same", "  run   run a command" or "  ttl=TIME". */
-static void read_entry(struct completion *completion, const char *name)
+static void offer_syntax(struct completion *completion, const struct syntax *syntax)
 {
-    const size_t len = strspn(name, NAME_CHARACTERS "=");
-    const char *rest = name + strcspn(name, " ");
-    const bool has_value = name[0] == '-' && rest[0] && rest[1] != ' ';
-    const char *meaning = has_value ? rest + 1 + strcspn(rest + 1, " ") : rest;
+    const struct option_row *previous = syntax_find(syntax, completion->previous);
 
-    if (has_value && strlen(completion->previous) == len &&
-        strncmp(name, completion->previous, len) == 0)
-        offer_values(completion, rest + 1);
-    else if ((name[0] == '-') == (completion->current[0] == '-'))
-        offer(completion, name, len, meaning + strspn(meaning, " "));
-}
-
-/* A line such as "lockfs member [--mount DIR] remove NAME" names a verb of the command. */
-static void read_usage(struct completion *completion, const char *usage)
-{
-    const char *word = strstr(usage, completion->command);
-
-    if (!word || strcmp(completion->previous, completion->command) != 0)
-        return;
-    word += strlen(completion->command);
-    while (strncmp(word, " [", 2) == 0 && strchr(word, ']'))
-        word = strchr(word, ']') + 1;
-    if (word[0] == ' ' && word[1] != '-')
-        offer(completion, word + 1, strspn(word + 1, NAME_CHARACTERS), "");
-}
-
-static void read_line(struct completion *completion, const char *line)
-{
-    const size_t indent = strspn(line, " ");
-    const bool is_setting = line[indent + strspn(line + indent, NAME_CHARACTERS)] == '=';
-    const bool is_first = strcmp(completion->previous, completion->command) == 0;
-
-    if (strncmp(line, "Usage: ", 7) == 0 || strncmp(line + indent, "lockfs", 6) == 0)
-        read_usage(completion, line);
-    else if ((indent == 2 || indent == 6) && line[indent] == '-' && strstr(line, "--") == line + 6)
-        read_entry(completion, line + 6);
-    else if (indent == 2 && (completion->command[0] ? is_setting && !is_first : line[2] != '-'))
-        read_entry(completion, line + 2);
-}
-
-static void read_help(struct completion *completion, const char *program)
-{
-    char line[256];
-
-    if (completion->command[strspn(completion->command, NAME_CHARACTERS)])
-        return;
-    snprintf(line, sizeof line, "%s %.32s --help 2>/dev/null", program, completion->command);
-    FILE *help = popen(line, "re"); // NOLINT(cert-env33-c): the command has letters only
-    if (!help)
-        return;
-    while (fgets(line, sizeof line, help)) {
-        line[strcspn(line, "\n")] = '\0';
-        read_line(completion, line);
+    completion->wants_files = syntax->actions == NULL;
+    if (previous != NULL && previous->value != NULL) {
+        offer_values(completion, previous);
+    } else if (completion->current[0] == '-') {
+        offer_rows(completion, syntax->options, "--");
+        if (syntax_find(syntax, "--help") == NULL)
+            offer(completion, "--help", strlen("--help"), "print the usage, and exit");
+    } else {
+        offer_rows(completion, completion->is_first ? syntax->actions : syntax->settings, "");
     }
-    pclose(help);
 }
 
-int complete_main(int count, char *words[])
+/* Splits a line such as "  -f, --foreground  stay" or "      --ttl TIME  the length" in place. */
+static bool parse_option_line(char *line, struct option_row *ret_row)
 {
+    char *gap = strstr(line, "--") == line + 6 ? strstr(line + 6, "  ") : NULL;
+
+    if (gap == NULL)
+        return false;
+    gap[0] = gap[strcspn(gap, "\n")] = '\0';
+    char *rest = line + 8;
+    const char *name = strsep(&rest, " ");
+    *ret_row = (struct option_row){name, 0, rest, .help = gap + 1 + strspn(gap + 1, " ")};
+    return true;
+}
+
+static void offer_daemon(struct completion *completion)
+{
+    static char lines[SYNTAX_OPTIONS_MAX][128];
+    static struct option_row rows[SYNTAX_OPTIONS_MAX + 1];
+    FILE *help = popen("lockfsd --help 2>/dev/null", "re"); // NOLINT(cert-env33-c): a fixed text
+    size_t count = 0;
+
+    if (help == NULL)
+        return;
+    while (count < SYNTAX_OPTIONS_MAX && fgets(lines[count], sizeof *lines, help) != NULL)
+        count += parse_option_line(lines[count], &rows[count]);
+    pclose(help);
+    offer_syntax(completion, &(struct syntax){.options = rows});
+}
+
+int complete_main(const struct subcommand *subcommands, int count, char *words[])
+{
+    static const struct option_row own_options[] = {
+        {"version", .help = "print the version, and exit"}, {0}};
+
     if (count < 2)
         return usage_error("lockfs");
     for (int i = 1; i < count - 1; i++) {
@@ -125,14 +116,19 @@ int complete_main(int count, char *words[])
             return finish_output();
         }
     }
-    const bool is_daemon = strcmp(basename(words[0]), "lockfsd") == 0;
-    struct completion completion = {
-        .current = words[count - 1],
-        .previous = words[count - 2],
-        .command = is_daemon || count == 2 ? "" : words[1],
-        .wants_files = is_daemon || (count > 2 && strcmp(words[1], "member") != 0),
-    };
-    read_help(&completion, is_daemon ? "lockfsd" : "lockfs");
+    struct completion completion = {words[count - 1], words[count - 2], .is_first = count == 3};
+    if (strcmp(basename(words[0]), "lockfsd") == 0) {
+        offer_daemon(&completion);
+    } else if (count == 2 && completion.current[0] == '-') {
+        offer_syntax(&completion, &(struct syntax){.options = own_options});
+    } else {
+        for (const struct subcommand *each = subcommands; each->name != NULL; each++) {
+            if (count == 2 && each->summary != NULL)
+                offer(&completion, each->name, strlen(each->name), each->summary);
+            else if (count > 2 && strcmp(words[1], each->name) == 0)
+                offer_syntax(&completion, each->syntax);
+        }
+    }
     if (completion.wants_files && !completion.has_offered)
         puts(":files");
     return finish_output();

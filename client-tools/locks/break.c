@@ -1,7 +1,6 @@
-/* lockfs release: takes claims away from their holders. */
+/* lockfs break: takes claims away from their holders. */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -18,27 +17,50 @@
 #include "fs/base/text.h"
 #include "fs/lockfs.h"
 
-static const char help[] =
-    "Usage: %s [options] PATH\n"
-    "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
-    "not notice at once: only a resource that compares tokens is safe from\n"
-    "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
-    "Where fencing is on, they are killed first. A lockfile that is not fenced, or a\n"
-    "lock of 'lockfs lock', ends at once, and nobody is told.\n"
-    "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
-    "If a holder's machine does not answer, the lock is free only after its TTL and\n"
-    "delay. This command waits if that is a minute at most, and says how long it is.\n"
-    "'lockfs break' and 'lockfs release --force' are the same.\n"
-    "\n"
-    "      --token TOKEN   only the holder with this token\n"
-    "  -w, --timeout TIME  wait so long for the lock to be free, such as 2h\n"
-    "      --dead          the holder's machine is dead: free the lock at once. If it\n"
-    "                      lives, two hold the lock. For root on a machine that votes\n"
-    "  -h, --help          print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage, 66 no such lock, or nothing is held, 69 no\n"
-    "lockfs or daemon gone, 75 not free yet, 77 permission denied (a lock's owner and\n"
-    "root may).\n";
+struct options {
+    const char *path;
+    uint64_t token;  /* 0: all */
+    int64_t wait_ms; /* negative: it depends on the TTL */
+    bool force;
+    bool dead;
+};
+
+static bool take_token(const char *option, const char *value, void *target)
+{
+    struct options *options = target;
+
+    return (parse_number(value, &options->token) && options->token > 0) ||
+           option_refuse(option, value, "is not a token");
+}
+
+static const struct option_row option_rows[] = {
+    {"token", 0, "TOKEN", "only the holder with this token", .take = take_token},
+    {"timeout", 'w', "TIME", "wait so long for the lock to be free, such as 2h",
+     SETS_DURATION(struct options, wait_ms)},
+    {"dead", 0, NULL,
+     "the holder's machine is dead: free the lock at once. If it lives, two hold the lock. For "
+     "root on a machine that votes",
+     SETS_FLAG(struct options, dead)},
+    {"force", SETS_FLAG(struct options, force)}, /* the older `lockfs release` needs it */
+    {0},
+};
+
+const struct syntax break_syntax = {
+    .usage = "Usage: lockfs break [options] PATH\n"
+             "Takes the lock PATH away from its holders. They get ESTALE and POLLERR, but may\n"
+             "not notice at once: only a resource that compares tokens is safe from\n"
+             "them. PATH is a lock's directory or a file. The log of lockfsd says who did it.\n"
+             "Where fencing is on, they are killed first. A lockfile that is not fenced, or a\n"
+             "lock of 'lockfs lock', ends at once, and nobody is told.\n"
+             "A file that nobody holds is removed if it is empty, as after flock; else use rm.\n"
+             "If a holder's machine does not answer, the lock is free only after its TTL and\n"
+             "delay. This command waits if that is a minute at most, and says how long it is.\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 done, 64 wrong usage, 66 no such lock, or nothing is held, 69 no\n"
+             "lockfs or daemon gone, 75 not free yet, 77 permission denied (a lock's owner and\n"
+             "root may).\n",
+    .argument = "path",
+};
 
 enum {
     /* How long a holder's machine has to confirm a revocation before --dead applies to it. */
@@ -50,14 +72,6 @@ enum {
     WAIT_MS_MAX = 60 * 1000,
     SLACK_MS = 5000,
     PAUSE_MS_MAX = 250,
-};
-
-struct options {
-    const char *path;
-    uint64_t token;  /* 0: all */
-    int64_t wait_ms; /* negative: it depends on the TTL */
-    bool force;
-    bool dead;
 };
 
 /* The claims that are taken away. They are named by their tokens through `holders`, because a lock
@@ -143,47 +157,10 @@ static int tell_error(const struct breaking *breaking, int error)
 /* Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options)
 {
-    enum { OPTION_FORCE = 256, OPTION_TOKEN, OPTION_DEAD };
-    static const struct option long_options[] = {
-        {"force", no_argument, NULL, OPTION_FORCE},
-        {"token", required_argument, NULL, OPTION_TOKEN},
-        {"timeout", required_argument, NULL, 'w'},
-        {"dead", no_argument, NULL, OPTION_DEAD},
-        {"help", no_argument, NULL, 'h'},
-        {NULL, 0, NULL, 0},
-    };
-    const bool is_break = options->force;
-    int option;
+    const int code = syntax_parse(&break_syntax, argc, argv, options);
 
-    while ((option = getopt_long(argc, argv, "hw:", long_options, NULL)) != -1) {
-        switch (option) {
-        case OPTION_FORCE:
-            options->force = true;
-            break;
-        case OPTION_TOKEN:
-            if (!parse_number(optarg, &options->token) || options->token == 0) {
-                tell("--token: '%s' is not a token", optarg);
-                return usage_error(argv[0]);
-            }
-            break;
-        case 'w':
-            if (!parse_duration("--timeout", optarg, &options->wait_ms))
-                return usage_error(argv[0]);
-            break;
-        case OPTION_DEAD:
-            options->dead = true;
-            break;
-        case 'h':
-            printf(help, is_break ? "lockfs break" : "lockfs release --force");
-            return finish_output();
-        default:
-            return usage_error(argv[0]);
-        }
-    }
-    if (optind + 1 != argc) {
-        tell(optind == argc ? "the path is missing" : "one path at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     if (!options->force) {
         tell("a lock is released by its holder: to take it away, use 'lockfs break'");
         return usage_error(argv[0]);

@@ -1,21 +1,19 @@
 /* lockfs check: is the claim with this token held? */
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs check LOCK TOKEN\n"
-    "Asks whether the holder with this TOKEN still holds LOCK. The answer may be\n"
-    "out of date as soon as it is given.\n"
-    "\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Exit status: 0 held, 1 not held, 64 wrong usage, 66 no such lock, 69 no lockfs\n"
-    "or daemon gone, 77 permission denied.\n";
+const struct syntax check_syntax = {
+    .usage = "Usage: lockfs check LOCK TOKEN\n"
+             "Asks whether the holder with this TOKEN still holds LOCK. The answer may be\n"
+             "out of date as soon as it is given.\n",
+    .notes = "Exit status: 0 held, 1 not held, 64 wrong usage, 66 no such lock, 69 no lockfs\n"
+             "or daemon gone, 77 permission denied.\n",
+};
 
 /* Checks that the token belongs to a claim on this very file. In an unlimited directory `token`
  * accepts those of all files. A token never moves to another file, so the two checks cannot race.
@@ -39,16 +37,14 @@ static int find_claim(const struct place *place, uint64_t token)
 
 int check_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
-    int option = getopt_long(argc, argv, "h", long_options, NULL);
     struct failure failure = {.code = 0};
     struct place place;
     char path[PATH_MAX];
     uint64_t token;
+    const int code = syntax_parse(&check_syntax, argc, argv, NULL);
 
-    if (option != -1)
-        return help_or_usage_error(option, help, argv[0]);
+    if (code >= 0)
+        return code;
     if (optind + 2 != argc) {
         tell(optind + 2 > argc ? "the lock or the token is missing" : "too many arguments");
         return usage_error(argv[0]);

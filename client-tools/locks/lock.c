@@ -1,5 +1,4 @@
 /* lockfs lock: takes a lock by hand. It waits as `lockfs run` does, and leaves a manual claim. */
-#include <getopt.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,51 +8,32 @@
 #include "client-tools/run/acquire.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs lock LOCK --reason TEXT [options]\n"
-    "Takes LOCK by hand, and prints its token. It stays held when this\n"
-    "command ends or machines reboot, until 'lockfs unlock LOCK'. LOCK is a file in\n"
-    "the root of the mount, which need not exist, or a lock's directory. If the same\n"
-    "user and holder repeat it, the token stays, and reason and time are replaced.\n"
-    "\n"
-    "      --reason TEXT      why; those who are kept out see it\n"
-    "      --for TIME         unlock by itself after so long, such as 30m, 8h or 2d\n"
-    "      --holder TEXT      whose it is (default: USER@MACHINE); with the same TEXT\n"
-    "                         this user can renew or unlock it on any machine\n"
-    "  -n, --try              if the lock is held, say by whom and exit with 75\n"
-    "  -w, --timeout TIME     the same, after waiting for so long (default: for ever)\n"
-    "      --slots N          N hold it at once; LOCK is a directory, made if missing\n"
-    "      --retry-every TIME wait also for a lockfile, or for lockfsd to answer\n"
-    "      --any-owner        use LOCK although it belongs to another ordinary user\n"
-    "\n"
-    "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
-    "If several users share it, root first runs: lockfs create --mode 1777 LOCK\n"
-    "\n"
-    "Exit status: 0 locked, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-    "gone, 75 held by somebody else, 77 permission denied. If it fails or is\n"
-    "interrupted, it has taken nothing unless it says so.\n";
-
-enum { OPTION_REASON = 256, OPTION_FOR, OPTION_HOLDER, OPTION_OF_RUN };
-
-static const struct option long_options[] = {
-    {"reason", required_argument, NULL, OPTION_REASON},
-    {"for", required_argument, NULL, OPTION_FOR},
-    {"holder", required_argument, NULL, OPTION_HOLDER},
-    {"try", no_argument, NULL, 'n'},
-    {"timeout", required_argument, NULL, 'w'},
-    {"slots", required_argument, NULL, OPTION_OF_RUN},
-    {"retry-every", required_argument, NULL, OPTION_OF_RUN},
-    {"any-owner", no_argument, NULL, OPTION_OF_RUN},
-    {"help", no_argument, NULL, 'h'},
-    {NULL, 0, NULL, 0},
+struct request {
+    struct options *options;
+    struct lockfs_manual *claim;
 };
 
-/* A bare number is refused: a user who means 8 hours must not silently get 8 seconds. */
-static bool parse_time(const char *value, struct lockfs_manual *claim)
+static bool take_reason(const char *option, const char *value, void *target)
 {
+    struct lockfs_manual *claim = ((struct request *)target)->claim;
+
+    return manual_parse_text(option, value, claim->reason, sizeof claim->reason);
+}
+
+static bool take_holder(const char *option, const char *value, void *target)
+{
+    struct lockfs_manual *claim = ((struct request *)target)->claim;
+
+    return manual_parse_text(option, value, claim->holder, sizeof claim->holder);
+}
+
+/* A bare number is refused: a user who means 8 hours must not silently get 8 seconds. */
+static bool take_duration(const char *option, const char *value, void *target)
+{
+    struct lockfs_manual *claim = ((struct request *)target)->claim;
     int64_t ms;
 
-    if (!parse_duration("--for", value, &ms))
+    if (!parse_duration(option, value, &ms))
         return false;
     if (ms == 0) {
         tell("--for: '%s' is no time; without --for it is held until 'lockfs unlock'", value);
@@ -67,40 +47,53 @@ static bool parse_time(const char *value, struct lockfs_manual *claim)
     return true;
 }
 
-/* Prints a message and returns false if the value is wrong. */
-static bool take_option(int option, int index, struct options *options, struct lockfs_manual *claim)
+static bool take_like_run(const char *option, const char *value, void *target)
 {
-    switch (option) {
-    case OPTION_REASON:
-        return manual_parse_text("--reason", optarg, claim->reason, sizeof claim->reason);
-    case OPTION_HOLDER:
-        return manual_parse_text("--holder", optarg, claim->holder, sizeof claim->holder);
-    case OPTION_FOR:
-        return parse_time(optarg, claim);
-    case 'n':
-        return run_options_take("--try", optarg, options);
-    case 'w':
-        return run_options_take("--timeout", optarg, options);
-    default: {
-        char name[32];
-        snprintf(name, sizeof name, "--%s", long_options[index].name);
-        return run_options_take(name, optarg, options);
-    }
-    }
+    return run_options_take(option, value, ((struct request *)target)->options);
 }
+
+static const struct option_row option_rows[] = {
+    {"reason", 0, "TEXT", "why; those who are kept out see it", .take = take_reason},
+    {"for", 0, "TIME", "unlock by itself after so long, such as 30m, 8h or 2d",
+     .take = take_duration},
+    {"holder", 0, "TEXT",
+     "whose it is (default: USER@MACHINE); with the same TEXT this user can renew or unlock it on "
+     "any machine",
+     .take = take_holder},
+    {"try", 'n', NULL, "if the lock is held, say by whom and exit with 75", .take = take_like_run},
+    {"timeout", 'w', "TIME", "the same, after waiting for so long (default: for ever)",
+     .take = take_like_run},
+    {"slots", 0, "N", "N hold it at once; LOCK is a directory, made if missing",
+     .take = take_like_run},
+    {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
+     .take = take_like_run},
+    {"any-owner", 0, NULL, "use LOCK although it belongs to another ordinary user",
+     .take = take_like_run},
+    {0},
+};
+
+const struct syntax lock_syntax = {
+    .usage = "Usage: lockfs lock LOCK --reason TEXT [options]\n"
+             "Takes LOCK by hand, and prints its token. It stays held when this\n"
+             "command ends or machines reboot, until 'lockfs unlock LOCK'. LOCK is a file in\n"
+             "the root of the mount, which need not exist, or a lock's directory. If the same\n"
+             "user and holder repeat it, the token stays, and reason and time are replaced.\n",
+    .options = option_rows,
+    .notes = "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
+             "If several users share it, root first runs: lockfs create --mode 1777 LOCK\n"
+             "\n"
+             "Exit status: 0 locked, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
+             "gone, 75 held by somebody else, 77 permission denied. If it fails or is\n"
+             "interrupted, it has taken nothing unless it says so.\n",
+};
 
 /* Returns the exit code, or -1 to continue. */
 static int parse(int argc, char *argv[], struct options *options, struct lockfs_manual *claim)
 {
-    int option;
-    int index = 0;
+    const int code = syntax_parse(&lock_syntax, argc, argv, &(struct request){options, claim});
 
-    while ((option = getopt_long(argc, argv, "hnw:", long_options, &index)) != -1) {
-        if (option == 'h' || option == '?')
-            return help_or_usage_error(option, help, argv[0]);
-        if (!take_option(option, index, options, claim))
-            return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     const char *problem =
         optind == argc             ? "the lock is missing"
         : optind + 1 < argc        ? "one lock at a time; a reason of several words needs quotes"

@@ -1,29 +1,31 @@
 /* lockfs set: changes settings of a lock. */
-#include <getopt.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client-tools/control/place.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs set LOCK NAME=VALUE...\n"
-    "Changes settings of LOCK, one after the other; the first failure ends it.\n"
-    "\n"
-    "  limit=N            so many may hold the lock at once (1: a mutex), or\n"
-    "  limit=unlimited    each file name is a lock of its own\n"
-    "  ttl=TIME           the length of the lease of later holders\n"
-    "  release=close      creating a file takes the lock until it is closed, or\n"
-    "  release=never      creating takes no lock: a directory of ordinary files\n"
-    "  delay=TIME         so long nobody gets the lock after an unclean end\n"
-    "  fence=off          later holders are never paused or killed, or\n"
-    "  fence=on           they are, as far as the cluster's setting says\n"
-    "\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage or value, 66 no such lock, 69 no lockfs or\n"
-    "daemon gone, 77 permission denied (a lock's owner and root may).\n";
+static const struct option_row setting_rows[] = {
+    {"limit=", 0, "N", .help = "so many may hold the lock at once (1: a mutex)"},
+    {"limit=unlimited", .help = "each file name is a lock of its own"},
+    {"ttl=", 0, "TIME", .help = "the length of the lease of later holders"},
+    {"release=close", .help = "creating a file takes the lock until it is closed"},
+    {"release=never", .help = "creating takes no lock: a directory of ordinary files"},
+    {"delay=", 0, "TIME", .help = "so long nobody gets the lock after an unclean end"},
+    {"fence=off", .help = "later holders are never paused or killed"},
+    {"fence=on", .help = "they are, as far as the cluster's setting says"},
+    {0},
+};
+
+const struct syntax set_syntax = {
+    .usage = "Usage: lockfs set LOCK NAME=VALUE...\n"
+             "Changes settings of LOCK, one after the other; the first failure ends it.\n",
+    .notes = "Exit status: 0 done, 64 wrong usage or value, 66 no such lock, 69 no lockfs or\n"
+             "daemon gone, 77 permission denied (a lock's owner and root may).\n",
+    .settings = setting_rows,
+};
 
 static bool is_setting(const char *name)
 {
@@ -36,14 +38,12 @@ static bool is_setting(const char *name)
 
 int set_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
-    int option = getopt_long(argc, argv, "h", long_options, NULL);
     struct failure failure = {.code = 0};
     struct place place;
+    const int code = syntax_parse(&set_syntax, argc, argv, NULL);
 
-    if (option != -1)
-        return help_or_usage_error(option, help, argv[0]);
+    if (code >= 0)
+        return code;
     if (optind + 2 > argc) {
         tell("the lock or a setting is missing");
         return usage_error(argv[0]);

@@ -1,38 +1,31 @@
 /* lockfs token: the token of a descriptor that this process has inherited. */
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <sys/ioctl.h>
+#include <unistd.h>
 
 #include "client-tools/control/place.h"
 #include "client-tools/subcommands.h"
 #include "fs/lockfs.h"
 
-static const char help[] =
-    "Usage: lockfs token FD\n"
-    "Prints the token of the lock that the open descriptor FD holds:\n"
-    "\n"
-    "    command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n"
-    "\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Exit status: 0 printed, 64 wrong usage, 66 FD holds nothing, 69 FD is on no\n"
-    "lockfs, 70 the lock was lost, also because lockfsd was stopped.\n";
+const struct syntax token_syntax = {
+    .usage = "Usage: lockfs token FD\n"
+             "Prints the token of the lock that the open descriptor FD holds:\n"
+             "\n"
+             "    command exec 9> /locks/backup/web1 && token=$(lockfs token 9)\n",
+    .notes = "Exit status: 0 printed, 64 wrong usage, 66 FD holds nothing, 69 FD is on no\n"
+             "lockfs, 70 the lock was lost, also because lockfsd was stopped.\n",
+    .argument = "descriptor",
+};
 
 int token_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
-    int option = getopt_long(argc, argv, "h", long_options, NULL);
     uint64_t fd;
     uint64_t token;
+    const int code = syntax_parse(&token_syntax, argc, argv, NULL);
 
-    if (option != -1)
-        return help_or_usage_error(option, help, argv[0]);
-    if (optind + 1 != argc) {
-        tell(optind == argc ? "the descriptor is missing" : "one descriptor at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     if (!parse_number(argv[optind], &fd) || fd > INT_MAX) {
         tell("'%s' is not the number of a descriptor", argv[optind]);
         return usage_error(argv[0]);

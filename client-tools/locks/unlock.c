@@ -1,7 +1,6 @@
 /* lockfs unlock: gives back what `lockfs lock` has taken. */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
@@ -11,19 +10,31 @@
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs unlock LOCK [--holder TEXT]\n"
-    "Gives back what 'lockfs lock' has taken for this user and holder. It never ends\n"
-    "the lock of another holder or of a program, so a script may repeat it;\n"
-    "'lockfs break' ends those.\n"
-    "\n"
-    "      --holder TEXT  as 'lockfs ls' shows it (default: USER@MACHINE); root may\n"
-    "                     name the holder of another user\n"
-    "  -h, --help         print this, and exit\n"
-    "\n"
-    "Exit status: 0 unlocked, 1 it was free already, 75 only others hold it. After\n"
-    "these three this holder holds nothing. Else: 64 wrong usage, 66 no such lock,\n"
-    "69 no lockfs, daemon gone or no majority, 77 permission denied.\n";
+static bool take_holder(const char *option, const char *value, void *target)
+{
+    struct lockfs_manual *claim = target;
+
+    return manual_parse_text(option, value, claim->holder, sizeof claim->holder);
+}
+
+static const struct option_row option_rows[] = {
+    {"holder", 0, "TEXT",
+     "as 'lockfs ls' shows it (default: USER@MACHINE); root may name the holder of another user",
+     .take = take_holder},
+    {0},
+};
+
+const struct syntax unlock_syntax = {
+    .usage = "Usage: lockfs unlock LOCK [--holder TEXT]\n"
+             "Gives back what 'lockfs lock' has taken for this user and holder. It never ends\n"
+             "the lock of another holder or of a program, so a script may repeat it;\n"
+             "'lockfs break' ends those.\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 unlocked, 1 it was free already, 75 only others hold it. After\n"
+             "these three this holder holds nothing. Else: 64 wrong usage, 66 no such lock,\n"
+             "69 no lockfs, daemon gone or no majority, 77 permission denied.\n",
+    .argument = "lock",
+};
 
 /* Returns 0 or a positive errno. The place names a file, which is opened with `flags`. */
 static int give_back(const struct place *place, struct lockfs_manual claim, int flags)
@@ -141,25 +152,13 @@ static int unlock(const char *path, const struct place *place, const struct lock
 
 int unlock_main(int argc, char *argv[])
 {
-    enum { OPTION_HOLDER = 256 };
-    static const struct option long_options[] = {{"holder", required_argument, NULL, OPTION_HOLDER},
-                                                 {"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     struct lockfs_manual claim = {.token = 0};
     struct failure failure = {.code = 0};
     struct place place;
-    int option;
+    const int code = syntax_parse(&unlock_syntax, argc, argv, &claim);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        if (option != OPTION_HOLDER)
-            return help_or_usage_error(option, help, argv[0]);
-        if (!manual_parse_text("--holder", optarg, claim.holder, sizeof claim.holder))
-            return usage_error(argv[0]);
-    }
-    if (optind + 1 != argc) {
-        tell(optind == argc ? "the lock is missing" : "one lock at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     const char *path = argv[optind];
     const bool of_any_user = geteuid() == 0 && claim.holder[0] != '\0';
     if (place_find(path, &place, &failure) != 0 ||

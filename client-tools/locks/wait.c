@@ -1,7 +1,6 @@
 /* lockfs wait: returns when nobody holds the lock, and does not acquire it. */
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <time.h>
 #include <unistd.h>
@@ -11,16 +10,21 @@
 #include "client-tools/control/who.h"
 #include "client-tools/subcommands.h"
 
-static const char help[] =
-    "Usage: lockfs wait [--timeout TIME] LOCK\n"
-    "Waits until nobody holds LOCK, without acquiring it. Somebody else may get it\n"
-    "at any time after that: a command that needs the lock belongs in 'lockfs run'.\n"
-    "\n"
-    "  -w, --timeout TIME  wait so long at most, such as 10s; 0: only look\n"
-    "  -h, --help          print this, and exit\n"
-    "\n"
-    "Exit status: 0 free, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-    "gone, 75 still held after the timeout, 77 permission denied.\n";
+static const struct option_row option_rows[] = {
+    {"timeout", 'w', "TIME", "wait so long at most, such as 10s; 0: only look",
+     .take = option_take_duration},
+    {0},
+};
+
+const struct syntax wait_syntax = {
+    .usage = "Usage: lockfs wait [--timeout TIME] LOCK\n"
+             "Waits until nobody holds LOCK, without acquiring it. Somebody else may get it\n"
+             "at any time after that: a command that needs the lock belongs in 'lockfs run'.\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 free, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
+             "gone, 75 still held after the timeout, 77 permission denied.\n",
+    .argument = "lock",
+};
 
 /* Each check costs a round trip to the leader, so the pause between checks doubles up to a
  * limit. */
@@ -95,30 +99,14 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
 
 int wait_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"timeout", required_argument, NULL, 'w'},
-                                                 {"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     struct failure failure = {.code = 0};
     struct place place;
-    int64_t end_ms = INT64_MAX;
-    int64_t timeout_ms;
-    int option;
+    int64_t timeout_ms = -1;
+    const int code = syntax_parse(&wait_syntax, argc, argv, &timeout_ms);
 
-    while ((option = getopt_long(argc, argv, "hw:", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'w':
-            if (!parse_duration("--timeout", optarg, &timeout_ms))
-                return usage_error(argv[0]);
-            end_ms = now_ms() + timeout_ms;
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    if (optind + 1 != argc) {
-        tell(optind == argc ? "the lock is missing" : "one lock at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
+    const int64_t end_ms = timeout_ms < 0 ? INT64_MAX : now_ms() + timeout_ms;
     if (place_find(argv[optind], &place, &failure) != 0 ||
         place_refuse_reserved(argv[optind], &place, &failure) != 0 ||
         place_refuse_many(argv[optind], &place, &failure) != 0)

@@ -1,6 +1,5 @@
 /* lockfs jobs: whether the jobs ran, where, and how they ended. */
 #include <errno.h>
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -12,25 +11,38 @@
 #include "client-tools/subcommands.h"
 #include "job_report.h"
 
-static const char help[] =
-    "Usage: lockfs jobs [--json] [--mount DIR] [NAME]\n"
-    "       lockfs jobs --forget NAME\n"
-    "Shows the last run of each job of 'lockfs run --once-per' or '--record', from\n"
-    "all machines. With NAME, a path or a name as listed: its last runs, and a mark\n"
-    "for each period, in the job's time zone.\n"
-    "\n"
-    "      --json         print an array of jobs, or an object for NAME\n"
-    "      --forget NAME  remove its record, so that it may run again in this period\n"
-    "      --mount DIR    where lockfs is mounted; else the only mount there is\n"
-    "  -h, --help         print this, and exit\n"
-    "\n"
-    "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
-    "machine lost, or killed (lockfs run itself was). A job is OVERDUE when it has\n"
-    "had no success for longer than its period, or never.\n"
-    "\n"
-    "Exit status: 0 shown, also if jobs failed, 64 wrong usage, 65 a record is\n"
-    "damaged, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
-    "is shown), 75 the job to forget is running, 77 permission denied.\n";
+struct options {
+    const char *mount;
+    bool forgets;
+    bool as_json;
+};
+
+static const struct option_row option_rows[] = {
+    {"json", 0, NULL, "print an array of jobs, or an object for NAME",
+     SETS_FLAG(struct options, as_json)},
+    {"forget", 0, NULL, "remove the record of NAME, so that it may run again in this period",
+     SETS_FLAG(struct options, forgets)},
+    {MOUNT_OPTION, SETS_STRING(struct options, mount)},
+    {0},
+};
+
+const struct syntax jobs_syntax = {
+    .usage = "Usage: lockfs jobs [--json] [--mount DIR] [NAME]\n"
+             "       lockfs jobs --forget NAME\n"
+             "Shows the last run of each job of 'lockfs run --once-per' or '--record', from\n"
+             "all machines. With NAME, a path or a name as listed: its last runs, and a mark\n"
+             "for each period, in the job's time zone.\n",
+    .options = option_rows,
+    .notes = "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
+             "machine lost, or killed (lockfs run itself was). A job is OVERDUE when it has\n"
+             "had no success for longer than its period, or never.\n"
+             "\n"
+             "Exit status: 0 shown, also if jobs failed, 64 wrong usage, 65 a record is\n"
+             "damaged, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
+             "is shown), 75 the job to forget is running, 77 permission denied.\n",
+    .argument = "job",
+    .argument_is_optional = true,
+};
 
 static int no_such_job(const struct mount_path *where)
 {
@@ -135,42 +147,23 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
 
 int jobs_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"json", no_argument, NULL, 'j'},
-                                                 {"forget", no_argument, NULL, 'f'},
-                                                 {"mount", required_argument, NULL, 'm'},
-                                                 {"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     struct failure failure = {.code = 0};
     struct mount_path where;
-    const char *mount = NULL;
-    bool forgets = false;
-    bool as_json = false;
-    int option;
+    struct options options = {.mount = NULL};
+    const int code = syntax_parse(&jobs_syntax, argc, argv, &options);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'j':
-            as_json = true;
-            break;
-        case 'f':
-            forgets = true;
-            break;
-        case 'm':
-            mount = optarg;
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    const char *problem = optind + 1 < argc           ? "one job at a time"
-                          : forgets && optind == argc ? "--forget needs the name of a job"
-                          : forgets && as_json        ? "--forget prints no JSON"
-                                                      : NULL;
+    if (code >= 0)
+        return code;
+    const char *problem = !options.forgets  ? NULL
+                          : optind == argc  ? "--forget needs the name of a job"
+                          : options.as_json ? "--forget prints no JSON"
+                                            : NULL;
     if (problem != NULL) {
         tell("%s", problem);
         return usage_error(argv[0]);
     }
-    if (mount_path_find(mount, argv[optind], &where, &failure) != 0)
+    if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_tell(&failure);
-    return forgets ? forget(&where) : show(&where, strcmp(where.path, "/") != 0, as_json);
+    return options.forgets ? forget(&where)
+                           : show(&where, strcmp(where.path, "/") != 0, options.as_json);
 }

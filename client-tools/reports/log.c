@@ -1,6 +1,5 @@
 /* lockfs log: who held what and when, who lost it, and what was changed. */
 #include <errno.h>
-#include <getopt.h>
 #include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
@@ -15,25 +14,40 @@
 #include "client-tools/subcommands.h"
 #include "log_report.h"
 
-static const char help[] =
-    "Usage: lockfs log [--since TIME] [--follow] [--json] [--mount DIR] [LOCK]\n"
-    "Shows the history of the whole cluster, oldest first: who held what and for how\n"
-    "long, who lost it and why, who broke it, how jobs ended, and changes of machines\n"
-    "and settings. With LOCK, a path or a name as shown: only that and what is below\n"
-    "it, also if it was removed. Grants and releases are dropped before the rest.\n"
-    "\n"
-    "      --since TIME  begin then: 30m, 1d, yesterday, 03:00, '2026-10-25 02:30'\n"
-    "  -f, --follow      go on showing new events, also across restarts of lockfsd\n"
-    "      --json        print an object on each line, with Unix milliseconds\n"
-    "      --mount DIR   where lockfs is mounted; else the only mount there is\n"
-    "  -h, --help        print this, and exit\n"
-    "\n"
-    "Times are local. Users other than root see only what they may read. A job has\n"
-    "run only where it says 'ran' or 'FAILED': others take its lock to find it done.\n"
-    "\n"
-    "Exit status: 0 shown, 64 wrong usage, 65 a line is damaged, 66 LOCK neither\n"
-    "exists nor has a history, 69 no lockfs, or no majority (what this machine knows\n"
-    "is shown), 77 permission denied.\n";
+struct options {
+    const char *mount;
+    const char *since;
+    bool follows;
+    bool as_json;
+};
+
+static const struct option_row option_rows[] = {
+    {"since", 0, "TIME", "begin then: 30m, 1d, yesterday, 03:00, '2026-10-25 02:30'",
+     SETS_STRING(struct options, since)},
+    {"follow", 'f', NULL, "go on showing new events, also across restarts of lockfsd",
+     SETS_FLAG(struct options, follows)},
+    {"json", 0, NULL, "print an object on each line, with Unix milliseconds",
+     SETS_FLAG(struct options, as_json)},
+    {MOUNT_OPTION, SETS_STRING(struct options, mount)},
+    {0},
+};
+
+const struct syntax log_syntax = {
+    .usage = "Usage: lockfs log [--since TIME] [--follow] [--json] [--mount DIR] [LOCK]\n"
+             "Shows the history of the whole cluster, oldest first: who held what and for how\n"
+             "long, who lost it and why, who broke it, how jobs ended, and changes of machines\n"
+             "and settings. With LOCK, a path or a name as shown: only that and what is below\n"
+             "it, also if it was removed. Grants and releases are dropped before the rest.\n",
+    .options = option_rows,
+    .notes = "Times are local. Users other than root see only what they may read. A job has\n"
+             "run only where it says 'ran' or 'FAILED': others take its lock to find it done.\n"
+             "\n"
+             "Exit status: 0 shown, 64 wrong usage, 65 a line is damaged, 66 LOCK neither\n"
+             "exists nor has a history, 69 no lockfs, or no majority (what this machine knows\n"
+             "is shown), 77 permission denied.\n",
+    .argument = "lock",
+    .argument_is_optional = true,
+};
 
 enum { FOLLOW_EVERY_MS = 250 };
 
@@ -210,49 +224,26 @@ static int show(const struct mount_path *where, struct log_reader *reader, bool 
 
 int log_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {
-        {"since", required_argument, NULL, 's'}, {"follow", no_argument, NULL, 'f'},
-        {"json", no_argument, NULL, 'j'},        {"mount", required_argument, NULL, 'm'},
-        {"help", no_argument, NULL, 'h'},        {NULL, 0, NULL, 0}};
     struct failure failure = {.code = 0};
     struct mount_path where;
     struct log_reader reader = {.out = stdout, .path = where.path};
     struct json json = json_to_stdout();
-    const char *mount = NULL;
-    const char *since = NULL;
-    bool follows = false;
-    int option;
+    struct options options = {.mount = NULL};
+    const int code = syntax_parse(&log_syntax, argc, argv, &options);
 
-    json.indents = false;
-    while ((option = getopt_long(argc, argv, "fh", long_options, NULL)) != -1) {
-        switch (option) {
-        case 's':
-            since = optarg;
-            if (log_parse_since(optarg, wall_ms(), &reader.since_ms))
-                break;
-            tell("--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
-                 "2026-10-25 or '2026-10-25 02:30'");
-            return usage_error(argv[0]);
-        case 'f':
-            follows = true;
-            break;
-        case 'j':
-            reader.json = &json;
-            break;
-        case 'm':
-            mount = optarg;
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    if (optind + 1 < argc) {
-        tell("one lock at a time");
+    if (code >= 0)
+        return code;
+    if (options.since != NULL && !log_parse_since(options.since, wall_ms(), &reader.since_ms)) {
+        tell("--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
+             "2026-10-25 or '2026-10-25 02:30'");
         return usage_error(argv[0]);
     }
-    if (mount_path_find(mount, argv[optind], &where, &failure) != 0)
+    json.indents = false;
+    reader.json = options.as_json ? &json : NULL;
+    if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_tell(&failure);
-    if (since != NULL) /* events have the cluster's date */
-        log_parse_since(since, wall_ms() - cluster_date_ahead_ms(where.mount), &reader.since_ms);
-    return show(&where, &reader, follows);
+    if (options.since != NULL) /* events have the cluster's date */
+        log_parse_since(options.since, wall_ms() - cluster_date_ahead_ms(where.mount),
+                        &reader.since_ms);
+    return show(&where, &reader, options.follows);
 }

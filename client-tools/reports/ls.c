@@ -1,7 +1,6 @@
 /* lockfs ls: all locks below a path, one on each line. */
 #include <dirent.h>
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,20 +11,25 @@
 #include "client-tools/subcommands.h"
 #include "fs/base/json.h"
 
-static const char help[] =
-    "Usage: lockfs ls [--json] [PATH]\n"
-    "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
-    "files that somebody has locked or waits for. Without PATH: those of the only\n"
-    "lockfs that is mounted. Of another file it says which machine has made it.\n"
-    "It says so if the process that a lockfile names has ended, on any machine.\n"
-    "\n"
-    "      --json  print an array with an object for each lock\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Odd characters are shown as \\ooo; in JSON, those of the lock's path are not.\n"
-    "\n"
-    "Exit status: 0 all were listed, 64 wrong usage, 66 no such lock, 69 no lockfs or\n"
-    "daemon gone, 77 permission denied, perhaps of some only.\n";
+static const struct option_row option_rows[] = {
+    {"json", 0, NULL, "print an array with an object for each lock", .take = option_take_flag},
+    {0},
+};
+
+const struct syntax ls_syntax = {
+    .usage = "Usage: lockfs ls [--json] [PATH]\n"
+             "Lists all locks below PATH, one on each line: lock directories, lockfiles, and\n"
+             "files that somebody has locked or waits for. Without PATH: those of the only\n"
+             "lockfs that is mounted. Of another file it says which machine has made it.\n"
+             "It says so if the process that a lockfile names has ended, on any machine.\n",
+    .options = option_rows,
+    .notes = "Odd characters are shown as \\ooo; in JSON, those of the lock's path are not.\n"
+             "\n"
+             "Exit status: 0 all were listed, 64 wrong usage, 66 no such lock, 69 no lockfs or\n"
+             "daemon gone, 77 permission denied, perhaps of some only.\n",
+    .argument = "path",
+    .argument_is_optional = true,
+};
 
 struct listing {
     bool as_json;
@@ -38,27 +42,14 @@ static void list_below(struct listing *listing, const char *directory);
 
 int ls_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {
-        {"json", no_argument, NULL, 'j'}, {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}};
     struct listing listing = {.json = json_to_stdout()};
     struct failure failure = {.code = 0};
     struct place place;
     char mount[PATH_MAX];
-    int option;
+    int code = syntax_parse(&ls_syntax, argc, argv, &listing.as_json);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'j':
-            listing.as_json = true;
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    if (optind + 1 < argc) {
-        tell("one path at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
         return failure_tell(&failure);
     const char *path = optind < argc ? argv[optind] : mount;
@@ -75,7 +66,7 @@ int ls_main(int argc, char *argv[])
     list(&listing, &place);
     if (listing.as_json)
         json_close(&listing.json, ']');
-    int code = finish_output();
+    code = finish_output();
     return code != 0 ? code : listing.code;
 }
 

@@ -1,6 +1,5 @@
 /* lockfs status: shows a node, or a lock with its holders and waiters. */
 #include <errno.h>
-#include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,46 +13,38 @@
 #include "fs/base/json.h"
 #include "fs/base/no_cluster.h"
 
-static const char help[] =
-    "Usage: lockfs status [--json] [PATH]\n"
-    "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
-    "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
-    "For each holder it says which processes fencing would stop, or why none.\n"
-    "\n"
-    "      --json  print a JSON object\n"
-    "  -h, --help  print this, and exit\n"
-    "\n"
-    "Odd characters in names are shown as \\ooo, in JSON, too.\n"
-    "\n"
-    "Exit status: 0 shown, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
-    "gone, 77 permission denied.\n";
+static const struct option_row option_rows[] = {
+    {"json", 0, NULL, "print a JSON object", .take = option_take_flag},
+    {0},
+};
+
+const struct syntax status_syntax = {
+    .usage = "Usage: lockfs status [--json] [PATH]\n"
+             "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
+             "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
+             "For each holder it says which processes fencing would stop, or why none.\n",
+    .options = option_rows,
+    .notes = "Odd characters in names are shown as \\ooo, in JSON, too.\n"
+             "\n"
+             "Exit status: 0 shown, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
+             "gone, 77 permission denied.\n",
+    .argument = "path",
+    .argument_is_optional = true,
+};
 
 static int show_node(const char *path, char *text, bool as_json);
 static int show_lock(const char *path, bool as_json, struct failure *ret_failure);
 
 int status_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {
-        {"json", no_argument, NULL, 'j'}, {"help", no_argument, NULL, 'h'}, {NULL, 0, NULL, 0}};
     char mount[PATH_MAX];
     char path[PATH_MAX + sizeof "/.lockfs/status"];
     struct failure failure = {.code = 0};
     bool as_json = false;
-    int option;
+    int code = syntax_parse(&status_syntax, argc, argv, &as_json);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'j':
-            as_json = true;
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
-    if (optind + 1 < argc) {
-        tell("one path at a time");
-        return usage_error(argv[0]);
-    }
+    if (code >= 0)
+        return code;
     if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
         return failure_tell(&failure);
     const char *given = optind < argc ? argv[optind] : mount;
@@ -69,7 +60,7 @@ int status_main(int argc, char *argv[])
     if (got >= 0) {
         char state[32];
         status_value(text, "state", state, sizeof state);
-        const int code = show_node(given, text, as_json);
+        code = show_node(given, text, as_json);
         free(text);
         if (strcmp(state, NO_CLUSTER_STATE) != 0)
             return code;

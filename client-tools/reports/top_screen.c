@@ -2,7 +2,6 @@
 #include <curses.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <getopt.h>
 #include <locale.h>
 #include <pthread.h>
 #include <signal.h>
@@ -19,20 +18,23 @@
 #include "client-tools/subcommands.h"
 #include "top.h"
 
-static const char help[] =
-    "Usage: lockfs top [--mount DIR]\n"
-    "Shows all locks, those with the longest wait first, with their holders, and the\n"
-    "state of the cluster, again every second. In a pipe it prints them once.\n"
-    "\n"
-    "  up, down, k, j  select a lock       /  show only what has this text\n"
-    "  Enter           show its queue      s  sort by wait, age, queue, name\n"
-    "  b               break it            q  quit\n"
-    "\n"
-    "      --mount DIR  where lockfs is mounted; else the only mount there is\n"
-    "  -h, --help       print this, and exit\n"
-    "\n"
-    "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 77 permission\n"
-    "denied (root, and who runs lockfsd, may).\n";
+static const struct option_row option_rows[] = {
+    {MOUNT_OPTION, .take = option_take_path},
+    {0},
+};
+
+const struct syntax top_syntax = {
+    .usage = "Usage: lockfs top [--mount DIR]\n"
+             "Shows all locks, those with the longest wait first, with their holders, and the\n"
+             "state of the cluster, again every second. In a pipe it prints them once.\n"
+             "\n"
+             "  up, down, k, j  select a lock       /  show only what has this text\n"
+             "  Enter           show its queue      s  sort by wait, age, queue, name\n"
+             "  b               break it            q  quit\n",
+    .options = option_rows,
+    .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 77 permission\n"
+             "denied (root, and who runs lockfsd, may).\n",
+};
 
 enum { INTERVAL_MS = 1000, KEY_WAIT_MS = 100, LINES_MAX = 1000, UNLIMITED_MAX = 1024 };
 
@@ -389,26 +391,16 @@ static int print_once(struct top *top)
 
 int top_main(int argc, char *argv[])
 {
-    static const struct option long_options[] = {{"mount", required_argument, NULL, 'm'},
-                                                 {"help", no_argument, NULL, 'h'},
-                                                 {NULL, 0, NULL, 0}};
     static struct unlimited unlimited;
     struct reader reader = {.mutex = PTHREAD_MUTEX_INITIALIZER};
     struct failure failure = {.code = 0};
     struct top_texts texts;
     struct top top;
     char mount[PATH_MAX] = "";
-    int option;
+    int code = syntax_parse(&top_syntax, argc, argv, mount);
 
-    while ((option = getopt_long(argc, argv, "h", long_options, NULL)) != -1) {
-        switch (option) {
-        case 'm':
-            snprintf(mount, sizeof mount, "%s", optarg);
-            break;
-        default:
-            return help_or_usage_error(option, help, argv[0]);
-        }
-    }
+    if (code >= 0)
+        return code;
     if (optind != argc) {
         tell("it takes no path; --mount names a lockfs");
         return usage_error(argv[0]);
@@ -433,7 +425,7 @@ int top_main(int argc, char *argv[])
     }
     find_ended(&top, texts.status);
     if (!isatty(STDOUT_FILENO)) {
-        int code = print_once(&top);
+        code = print_once(&top);
         top_free(&top);
         free_texts(&texts);
         return code;

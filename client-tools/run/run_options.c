@@ -1,13 +1,12 @@
 /* The command line of `lockfs run`. See run_options.h. */
 #include "run_options.h"
 
-#include <getopt.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/base/syntax.h"
 #include "client-tools/base/zone.h"
+#include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"
 #include "keeper.h"
@@ -192,7 +191,7 @@ static const struct option_row option_rows[] = {
     {0},
 };
 
-static const struct syntax syntax = {
+const struct syntax run_syntax = {
     .usage = "Usage: lockfs run [options] LOCK -- COMMAND [ARGUMENT...]\n"
              "       lockfs run [options] LOCK -c 'SHELL COMMAND'\n"
              "Runs COMMAND under LOCK, such as /locks/job.lock, and ends it if the lock is\n"
@@ -216,7 +215,7 @@ struct options run_options_default(void)
 
 bool run_options_take(const char *option, const char *value, struct options *options)
 {
-    return option_apply(syntax_find(&syntax, option), value, options);
+    return option_apply(syntax_find(&run_syntax, option), value, options);
 }
 
 const char *run_options_clash(const struct options *options)
@@ -254,7 +253,7 @@ static void label_by_program(const char *program, struct lockfs_label *label)
 int run_options_parse(int argc, char *argv[], struct options *ret_options)
 {
     struct options options = run_options_default();
-    const int code = syntax_parse(&syntax, argc, argv, &options);
+    const int code = syntax_parse(&run_syntax, argc, argv, &options);
 
     if (code >= 0)
         return code;

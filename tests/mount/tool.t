@@ -28,6 +28,8 @@ def code(*args, **named):
 
 def helps(_):
     t.ok({"run", "backup"} <= set(COMMANDS), "lockfs --help lists the commands")
+    t.ok("release" not in COMMANDS and "--release" not in lockfs("create", "--help").stdout,
+         "--help does not list the older spellings of break and create --files")
     for args in ((), *((command,) for command in COMMANDS)):
         name = " ".join(("lockfs", *args))
         result = lockfs(*args, "--help")
