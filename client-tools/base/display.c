@@ -35,22 +35,30 @@ struct words display_time(const char *format, int64_t ms)
     return words;
 }
 
-struct words display_duration(int64_t ms)
+struct words display_seconds(uint64_t seconds)
 {
-    const int64_t s = ms / 1000;
+    const uint64_t minutes = seconds / 60, hours = minutes / 60;
     struct words words;
     const size_t size = sizeof words.text;
 
-    if (s < 10)
-        snprintf(words.text, size, "%.1fs", ms < 0 ? 0.0 : (double)(ms - ms % 100) / 1000);
-    else if (s < 60)
-        snprintf(words.text, size, "%" PRId64 "s", s);
-    else if (s < 3600)
-        snprintf(words.text, size, "%" PRId64 "m%02" PRId64 "s", s / 60, s % 60);
-    else if (s < 86400)
-        snprintf(words.text, size, "%" PRId64 "h%02" PRId64 "m", s / 3600, s / 60 % 60);
+    if (minutes == 0)
+        snprintf(words.text, size, "%" PRIu64 "s", seconds);
+    else if (hours == 0)
+        snprintf(words.text, size, "%" PRIu64 "m%02" PRIu64 "s", minutes, seconds % 60);
+    else if (hours < 24)
+        snprintf(words.text, size, "%" PRIu64 "h%02" PRIu64 "m", hours, minutes % 60);
     else
-        snprintf(words.text, size, "%" PRId64 "d%02" PRId64 "h", s / 86400, s / 3600 % 24);
+        snprintf(words.text, size, "%" PRIu64 "d%02" PRIu64 "h", hours / 24, hours % 24);
+    return words;
+}
+
+struct words display_duration(int64_t ms)
+{
+    struct words words;
+
+    if (ms >= 10 * 1000)
+        return display_seconds((uint64_t)ms / 1000);
+    snprintf(words.text, sizeof words.text, "%.1fs", ms < 0 ? 0.0 : (double)(ms - ms % 100) / 1000);
     return words;
 }
 

@@ -1,5 +1,4 @@
-/* How `lockfs jobs` and `lockfs log` write texts, times and the end of a run. Pure, except for the
- * time zone. */
+/* How the tool writes texts, times and the end of a run. Pure, except for the time zone. */
 #ifndef DISPLAY_H
 #define DISPLAY_H
 
@@ -26,6 +25,8 @@ struct words {
 struct words display_time(const char *format, int64_t ms);
 /* A duration in its two largest units, such as "3m05s". A negative one counts as zero. */
 struct words display_duration(int64_t ms);
+/* The same for a time that is known only in whole seconds. */
+struct words display_seconds(uint64_t seconds);
 /* The outcome of a run by its keys `end`, `code` and `overtime`, such as "ok" or "exit 3". */
 struct words display_end(const struct fields *run);
 /* Whether display_end() returns "ok". */

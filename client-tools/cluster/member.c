@@ -7,10 +7,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "client-tools/base/display.h"
+#include "client-tools/base/table.h"
 #include "client-tools/base/tool.h"
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/mount_path.h"
@@ -325,28 +326,12 @@ static const char *const *find_member(const struct member_list *members, const c
     return NULL;
 }
 
-/* In the largest unit of which there are two. */
-static void describe_seconds(uint64_t seconds, char *text, size_t size)
-{
-    static const struct {
-        uint64_t seconds;
-        const char *name;
-    } units[] = {{86400, "days"}, {3600, "hours"}, {60, "min"}, {1, "s"}};
-    size_t i = 0;
-
-    while (units[i].seconds > 1 && seconds < 2 * units[i].seconds)
-        i++;
-    snprintf(text, size, "%" PRIu64 " %s", seconds / units[i].seconds, units[i].name);
-}
-
 static void describe_state(const char *const *row, char *text, size_t size)
 {
     const uint64_t silent_s = strtoull(row[MEMBER_SILENT], NULL, 10);
-    char time[32];
 
     if (silent_s >= 2) {
-        describe_seconds(silent_s, time, sizeof time);
-        snprintf(text, size, "silent %s", time);
+        snprintf(text, size, "silent %s", display_seconds(silent_s).text);
         return;
     }
     snprintf(text, size, "%s",
@@ -413,8 +398,8 @@ static void print_absent_voter(const struct options *options, const char *name, 
         return;
     }
     status_value(settings, "away", away, sizeof away);
-    describe_seconds(strtoull(away, NULL, 10), away, sizeof away);
-    printf("A spare gets the vote of %s after %s of silence.\n", name, away);
+    printf("A spare gets the vote of %s after %s of silence.\n", name,
+           display_seconds(strtoull(away, NULL, 10)).text);
 }
 
 static void print_advice(const struct options *options, const struct member_list *members)
@@ -495,15 +480,33 @@ static void print_json(const struct member_list *members)
     json_close(&json, ']');
 }
 
-/* With the gap behind the column. Returns 0 if no member has a zone. */
-static int width_of_zones(const struct member_list *members)
+static void list_members(struct table *table, const struct member_list *members)
 {
-    size_t width = 0;
+    bool has_zones = false;
 
     for (size_t i = 0; i < members->count; i++)
-        if (!member_has(members->rows[i], MEMBER_ZONE, "-"))
-            width = MAX(width, MAX(strlen(members->rows[i][MEMBER_ZONE]), strlen("ZONE")) + 2);
-    return (int)width;
+        has_zones = has_zones || !member_has(members->rows[i], MEMBER_ZONE, "-");
+    const char *const heads[] = {
+        "NAME", "ROLE", "STATE", "BEHIND", "CLAIMS", "VERSION", has_zones ? "ZONE" : "", "ADDRESS"};
+    table_line(table, heads, sizeof heads / sizeof *heads);
+    for (size_t i = 0; i < members->count; i++) {
+        const char *const *row = members->rows[i];
+        char state[64];
+        char only[sizeof "only " + 4 * LIMIT_ONLY_BYTES] = "";
+        describe_state(row, state, sizeof state);
+        if (!member_has(row, MEMBER_ONLY, "-"))
+            snprintf(only, sizeof only, "only %s", row[MEMBER_ONLY]);
+        const char *const cells[] = {row[MEMBER_NAME],
+                                     row[MEMBER_ROLE],
+                                     state,
+                                     row[MEMBER_BEHIND],
+                                     row[MEMBER_CLAIMS],
+                                     row[MEMBER_VERSION],
+                                     has_zones ? row[MEMBER_ZONE] : "",
+                                     row[MEMBER_ADDRESS],
+                                     only};
+        table_line(table, cells, sizeof cells / sizeof *cells);
+    }
 }
 
 /* The list has "self" in place of this node's state. */
@@ -522,10 +525,9 @@ static void mark_self_if_stuck(const struct options *options, struct member_list
 
 static int show(const struct options *options)
 {
-    static const char format[] = "%-*s  %-9s  %-15s  %6s  %6s  %-7s  %-*s%s";
+    struct table table = {.is_escaped = true};
     struct member_list members = {.text = NULL};
     const int error = read_members(options, &members);
-    int width = (int)strlen("NAME");
 
     if (error != 0)
         return tell_error(options, error);
@@ -535,24 +537,10 @@ static int show(const struct options *options)
         free(members.text);
         return finish_output();
     }
-    for (size_t i = 0; i < members.count; i++)
-        if ((int)strlen(members.rows[i][MEMBER_NAME]) > width)
-            width = (int)strlen(members.rows[i][MEMBER_NAME]);
     mark_self_if_stuck(options, &members);
-    const int zone_width = width_of_zones(&members);
-    printf(format, width, "NAME", "ROLE", "STATE", "BEHIND", "CLAIMS", "VERSION", zone_width,
-           zone_width ? "ZONE" : "", "ADDRESS\n");
-    for (size_t i = 0; i < members.count; i++) {
-        const char *const *row = members.rows[i];
-        char state[64];
-        describe_state(row, state, sizeof state);
-        printf(format, width, row[MEMBER_NAME], row[MEMBER_ROLE], state, row[MEMBER_BEHIND],
-               row[MEMBER_CLAIMS], row[MEMBER_VERSION], zone_width,
-               zone_width ? row[MEMBER_ZONE] : "", row[MEMBER_ADDRESS]);
-        if (!member_has(row, MEMBER_ONLY, "-"))
-            printf("  only %s", row[MEMBER_ONLY]);
-        putchar('\n');
-    }
+    list_members(&table, &members);
+    table.out = stdout;
+    list_members(&table, &members);
     print_advice(options, &members);
     print_absent_spares(&members);
     print_zone_loss(options);
@@ -693,26 +681,32 @@ static int print_invitations_json(char *text)
     return finish_output();
 }
 
+static void list_invitations(struct table *table, char *text)
+{
+    static const char *const heads[] = {"ID", "ROLE", "USES", "VALID", "REPLACES", "ONLY"};
+    const char *row[MEMBER_COLUMNS];
+
+    table_line(table, heads, INVITATION_COLUMNS);
+    while (member_take_row(&text, row)) {
+        uint64_t seconds = 0;
+        const bool expires = parse_number(row[SECONDS], &seconds);
+        const struct words valid = display_seconds(seconds);
+        row[SECONDS] = expires ? valid.text : row[SECONDS];
+        table_line(table, row, INVITATION_COLUMNS);
+    }
+}
+
 static int print_invitations(const struct options *options, const char *answer)
 {
-    static const char format[] = "%-20s  %-9s  %-9s  %-10s  %-8s  %s\n";
+    struct table table = {.is_escaped = true};
     static char text[LIMIT_CONTROL_LINE_BYTES];
-    const char *row[MEMBER_COLUMNS];
-    char *rest = text;
 
-    snprintf(text, sizeof text, "%s", answer + strspn(answer, "\n"));
+    answer += strspn(answer, "\n");
     if (options->as_json)
-        return print_invitations_json(text);
-    printf(format, "ID", "ROLE", "USES", "VALID", "REPLACES", "ONLY");
-    while (member_take_row(&rest, row)) {
-        char valid[32];
-        uint64_t seconds;
-        if (parse_number(row[SECONDS], &seconds))
-            describe_seconds(seconds, valid, sizeof valid);
-        else
-            snprintf(valid, sizeof valid, "%s", row[SECONDS]);
-        printf(format, row[ID], row[FOR], row[USES], valid, row[REPLACES], row[ONLY_PATH]);
-    }
+        return print_invitations_json(strcpy(text, answer));
+    list_invitations(&table, strcpy(text, answer));
+    table.out = stdout;
+    list_invitations(&table, strcpy(text, answer));
     return finish_output();
 }
 

@@ -281,24 +281,13 @@ void row_describe(const struct row *row, struct text *text)
     text_string(text, row->ended ? ", which has ended)" : ")");
 }
 
-static void add_duration(struct text *text, uint64_t seconds)
-{
-    const struct words words =
-        display_duration(seconds < INT64_MAX / 1000 ? (int64_t)seconds * 1000 : INT64_MAX);
-
-    /* These times are whole seconds, so tenths would be made up. */
-    if (seconds < 10)
-        text_number(text, seconds);
-    text_string(text, seconds < 10 ? "s" : words.text);
-}
-
 void row_describe_times(const struct row *row, struct text *text)
 {
     text_string(text, " for ");
-    add_duration(text, strtoull(row->columns[COLUMN_SECONDS], NULL, 10));
+    text_string(text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
     text_string(text, row->left_s != 0 ? ", " : ", until it is unlocked");
     if (row->left_s != 0) {
-        add_duration(text, row->left_s);
+        text_string(text, display_seconds(row->left_s).text);
         text_string(text, " left");
     }
 }
@@ -328,8 +317,8 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, row->note);
     } else if (strcmp(row->columns[COLUMN_MODE], "delay") == 0) {
         text_string(&text, "delayed after a loss, for ");
-        text_string(&text, row->columns[COLUMN_SECONDS]);
-        text_string(&text, " s so far");
+        text_string(&text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
+        text_string(&text, " so far");
     } else if (row_is_manual(row)) {
         text_string(&text, "held by hand by ");
         row_describe(row, &text);
@@ -343,8 +332,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, row_is_lockfile(row) ? "held by a lockfile of " : "held by ");
         row_describe(row, &text);
         text_string(&text, " for ");
-        text_string(&text, row->columns[COLUMN_SECONDS]);
-        text_string(&text, " s");
+        text_string(&text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
         if (holders->count > 1) {
             text_string(&text, " and ");
             text_number(&text, holders->count - 1);

@@ -5,9 +5,10 @@
 #include <string.h>
 
 #include "client-tools/base/display.h"
+#include "client-tools/base/table.h"
 #include "client-tools/base/tool.h"
 
-enum { LINE_COLUMNS = 100, NAME_COLUMNS_MIN = 12, MARKS_IN_A_ROW = 28, CELLS_MAX = 8 };
+enum { LINE_COLUMNS = 100, NAME_COLUMNS_MIN = 12, MARKS_IN_A_ROW = 28 };
 
 static const struct {
     char sign;
@@ -22,41 +23,6 @@ static const struct {
     [MARK_NOT_YET] = {'_', "not_yet", "not yet"},
     [MARK_UNKNOWN] = {'?', "unknown", "record damaged"},
 };
-
-/* A table is gone through twice: without `out` to measure its columns, and then to print it. */
-struct table {
-    FILE *out;
-    size_t widths[CELLS_MAX];
-};
-
-/* Does not end the line. After a cell that is too wide, the row continues on the next line. */
-static void table_row(struct table *table, const char *const cells[], size_t count)
-{
-    size_t blanks = 0;
-
-    for (size_t i = 0; i < count; i++) {
-        if (table->out != NULL && cells[i][0] != '\0') {
-            fprintf(table->out, "%*s", (int)blanks, "");
-            blanks = 0;
-        }
-        const size_t width = display_text(table->out, cells[i]);
-        if (table->out == NULL) {
-            table->widths[i] = width > table->widths[i] ? width : table->widths[i];
-        } else if (width > table->widths[i]) {
-            fputc('\n', table->out);
-            blanks = table->widths[i] + 2;
-        } else {
-            blanks += table->widths[i] - width + 2;
-        }
-    }
-}
-
-static void table_line(struct table *table, const char *const cells[], size_t count)
-{
-    table_row(table, cells, count);
-    if (table->out != NULL)
-        fputc('\n', table->out);
-}
 
 static struct words duration_of(const struct fields *run, int64_t now_ms)
 {
@@ -125,7 +91,7 @@ void jobs_print(FILE *out, const struct jobs *jobs, int64_t now_ms)
     size_t others = 0;
 
     list_jobs(&table, jobs, now_ms);
-    for (size_t i = 1; i < CELLS_MAX; i++)
+    for (size_t i = 1; i < TABLE_COLUMNS_MAX; i++)
         others += table.widths[i] > 0 ? table.widths[i] + 2 : 0;
     const size_t room =
         others + NAME_COLUMNS_MIN < LINE_COLUMNS ? LINE_COLUMNS - others : NAME_COLUMNS_MIN;

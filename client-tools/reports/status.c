@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client-tools/base/table.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
@@ -206,42 +207,38 @@ static void print_manual(const struct row *row)
     printf("    holder: %s, by hand%.*s\n", row->holder, (int)text.len, words);
 }
 
-/* What the table shows of a row, or its heading if `row` is NULL. */
-static const char *cell_of(const struct row *row, size_t column)
+/* Prints the headings if `row` is NULL. */
+static void list_row(struct table *table, const struct row *row)
 {
-    if (row == NULL)
-        return column == COLUMN_UID ? "user" : column_names[column];
-    if (row->note != NULL)
-        return "";
-    return column == COLUMN_UID ? row_user(row) : row->columns[column];
+    const char *cells[COLUMN_COUNT + 1];
+
+    if (row != NULL && row->note != NULL) {
+        if (table->out != NULL)
+            printf("  %s\n", row->note);
+        return;
+    }
+    for (size_t column = 0; column < COLUMN_COUNT; column++)
+        cells[column] = row != NULL ? row->columns[column] : column_names[column];
+    cells[COLUMN_UID] = row != NULL ? row_user(row) : "user";
+    cells[COLUMN_COUNT] = row != NULL && row->deadlock ? "deadlock" : "";
+    table_line(table, cells, sizeof cells / sizeof *cells);
 }
 
 static void print_rows(const char *title, const struct rows *rows)
 {
-    int widths[COLUMN_COUNT - 1];
+    struct table table = {.indent = 2, .is_escaped = true};
 
-    if (rows->count == 0) {
-        printf("\n%s: none\n", title);
+    printf("\n%s:%s\n", title, rows->count == 0 ? " none" : "");
+    if (rows->count == 0)
         return;
-    }
-    printf("\n%s:\n", title);
-    for (size_t column = 0; column < COLUMN_COUNT - 1; column++) {
-        widths[column] = (int)strlen(cell_of(NULL, column));
-        for (size_t i = 0; i < rows->count; i++) {
-            const char *field = cell_of(&rows->rows[i], column);
-            if ((int)strlen(field) > widths[column])
-                widths[column] = (int)strlen(field);
-        }
-    }
-    for (size_t column = 0; column < COLUMN_COUNT - 1; column++)
-        printf("  %-*s", widths[column], cell_of(NULL, column));
-    printf("  %s\n", column_names[COLUMN_COUNT - 1]);
+    list_row(&table, NULL);
+    for (size_t i = 0; i < rows->count; i++)
+        list_row(&table, &rows->rows[i]);
+    table.out = stdout;
+    list_row(&table, NULL);
     for (size_t i = 0; i < rows->count; i++) {
         const struct row *row = &rows->rows[i];
-        for (size_t column = 0; column < COLUMN_COUNT - 1 && row->note == NULL; column++)
-            printf("  %-*s", widths[column], cell_of(row, column));
-        printf("  %s%s\n", row->note != NULL ? row->note : row->columns[COLUMN_COMMAND],
-               row->deadlock ? "  deadlock" : "");
+        list_row(&table, row);
         if (row_is_manual(row))
             print_manual(row);
         if (row->reason != NULL)

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "client-tools/base/display.h"
+
 /* ---- reading */
 
 /* The sum over all labels. */
@@ -269,21 +271,6 @@ const struct top_lock *top_selected(const struct top *top, const struct top_view
     return NULL;
 }
 
-/* At most four characters and a unit: 59s, 12m, 3h, 120d. */
-static void print_time(char *ret_text, size_t size, uint64_t seconds)
-{
-    unsigned long long s = seconds;
-
-    if (s < 100)
-        snprintf(ret_text, size, "%llus", s);
-    else if (s < 100 * 60)
-        snprintf(ret_text, size, "%llum", s / 60);
-    else if (s < 48 * 3600)
-        snprintf(ret_text, size, "%lluh", s / 3600);
-    else
-        snprintf(ret_text, size, "%llud", s / 86400);
-}
-
 struct page {
     struct top_line *lines;
     size_t count;
@@ -351,8 +338,8 @@ static void add_head(struct page *page, const struct top *top, const char *probl
     add(page, TOP_BOLD, "lockfs: node %s, %s; leader %s; %s", top->node, top->state, top->leader,
         top->members);
     if (strcmp(top->state, "stalled") == 0 || strcmp(top->state, "disk_full") == 0) {
-        snprintf(rates, sizeof rates, ", as far as this node knows: that may be %llu s old",
-                 (unsigned long long)top->age_ms / 1000);
+        snprintf(rates, sizeof rates, ", as far as this node knows: that may be %s old",
+                 display_seconds(top->age_ms / 1000).text);
     } else {
         add_rate(rates, sizeof rates, "grants", top->rates[TOP_GRANTS]);
         add_rate(rates, sizeof rates, "waits", top->rates[TOP_WAITS]);
@@ -374,7 +361,7 @@ static void add_head(struct page *page, const struct top *top, const char *probl
 /* The names get the width that the longest one needs, as long as the holder keeps some. */
 static int name_width(const struct top *top, size_t shown, int width)
 {
-    const int most = width - 63 < 17 ? 17 : width - 63 > 80 ? 80 : width - 63;
+    const int most = width - 65 < 17 ? 17 : width - 65 > 80 ? 80 : width - 65;
     int longest = (int)strlen("LOCK");
 
     for (size_t i = 0; i < shown && longest < most; i++) {
@@ -388,11 +375,8 @@ static int name_width(const struct top *top, size_t shown, int width)
 /* What stands before the holder of a manual claim; nothing for another row. */
 static void print_manual(char *ret_text, size_t size, const struct row *row)
 {
-    char left[24];
-
-    print_time(left, sizeof left, row->left_s);
     if (row->left_s != 0)
-        snprintf(ret_text, size, "by hand, %s left: ", left);
+        snprintf(ret_text, size, "by hand, %s left: ", display_seconds(row->left_s).text);
     else
         snprintf(ret_text, size, "%s", row_is_manual(row) ? "by hand: " : "");
 }
@@ -402,31 +386,28 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
 {
     const struct row *row = &top->claims[lock->begin].row;
     char name[600];
-    char waited[24] = "-";
-    char held[24] = "-";
+    const struct words none = {"-"};
+    const struct words waited = lock->waiters > 0 ? display_seconds(lock->waited_s) : none;
+    const struct words held = lock->holders > 0 ? display_seconds(lock->held_s) : none;
     char more[24] = "";
-    char manual[48];
+    char manual[64];
     const int width = page->name_width;
 
     top_name(top, lock, name, sizeof name);
     if ((int)strlen(name) > width)
         strcpy(name + width - 1, "+");
-    if (lock->waiters > 0)
-        print_time(waited, sizeof waited, lock->waited_s);
-    if (lock->holders > 0)
-        print_time(held, sizeof held, lock->held_s);
     if (lock->holders > 1)
         snprintf(more, sizeof more, " +%zu", lock->holders - 1);
     print_manual(manual, sizeof manual, row);
     const bool is_lockfile = lock->holders > 0 && row_is_lockfile(row);
     if (lock->token == 0 && !is_lockfile)
-        add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%5s %5zu %5s  %-*s  (%s)", waited,
-            lock->waiters, held, width, name,
+        add(page, selected ? TOP_REVERSE : TOP_PLAIN, "%6s %5zu %6s  %-*s  (%s)", waited.text,
+            lock->waiters, held.text, width, name,
             lock->holders == 0 ? "only waited for" : "delayed after a loss");
     else
         add(page, selected ? TOP_REVERSE : TOP_PLAIN,
-            "%5s %5zu %5s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited, lock->waiters, held, width,
-            name, row->columns[COLUMN_NODE], row->columns[COLUMN_PID],
+            "%6s %5zu %6s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited.text, lock->waiters,
+            held.text, width, name, row->columns[COLUMN_NODE], row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
             : is_lockfile  ? (row->ended ? "ended lockfile: " : "lockfile: ")
             : row->ended   ? "ended: "
@@ -438,20 +419,19 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
 static void add_queue(struct page *page, const struct top *top, const struct top_lock *lock,
                       size_t end)
 {
-    add(page, TOP_BOLD, "%-7s %5s %-9s  %-12s %7s %-8s %6s  %s", "", "SINCE", "MODE", "MACHINE",
+    add(page, TOP_BOLD, "%-7s %6s %-9s  %-12s %7s %-8s %6s  %s", "", "SINCE", "MODE", "MACHINE",
         "PID", "USER", "TOKEN", "COMMAND");
     for (size_t i = lock->begin;
          i < lock->begin + lock->holders + lock->waiters && page->count < end; i++) {
         const struct top_claim *claim = &top->claims[i];
         char *const *columns = claim->row.columns;
-        char since[24];
-        char manual[48];
+        char manual[64];
         print_manual(manual, sizeof manual, &claim->row);
-        print_time(since, sizeof since, strtoull(columns[COLUMN_SECONDS], NULL, 10));
-        add(page, TOP_PLAIN, "%-7s %5s %-9s  %-12.12s %7s %-8s %6s  %s%s%s",
-            claim->waits ? "waits" : "holds", since, columns[COLUMN_MODE], columns[COLUMN_NODE],
-            columns[COLUMN_PID], row_user(&claim->row), columns[COLUMN_TOKEN], manual,
-            name_of(&claim->row),
+        add(page, TOP_PLAIN, "%-7s %6s %-9s  %-12.12s %7s %-8s %6s  %s%s%s",
+            claim->waits ? "waits" : "holds",
+            display_seconds(strtoull(columns[COLUMN_SECONDS], NULL, 10)).text, columns[COLUMN_MODE],
+            columns[COLUMN_NODE], columns[COLUMN_PID], row_user(&claim->row), columns[COLUMN_TOKEN],
+            manual, name_of(&claim->row),
             claim->row.deadlock ? " deadlock"
             : claim->row.ended  ? " ended"
                                 : "");
@@ -522,7 +502,7 @@ size_t top_draw(struct top *top, struct top_view *view, const char *problem, int
         add(&page, TOP_BOLD, "%s", view->selected);
         add_queue(&page, top, lock, page.max - 1);
     } else {
-        add(&page, TOP_BOLD, "%5s %5s %5s  %-*s  %-12s %7s %s", "WAIT", "QUEUE", "HELD",
+        add(&page, TOP_BOLD, "%6s %5s %6s  %-*s  %-12s %7s %s", "WAIT", "QUEUE", "HELD",
             page.name_width, "LOCK", "MACHINE", "PID", "HOLDER");
         for (size_t i = view->first; i < shown && i < view->first + room; i++)
             add_lock(&page, top, &top->locks[i], height > 0 && i == at);

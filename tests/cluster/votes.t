@@ -85,7 +85,7 @@ def voter_reboots(cluster):
 def voter_is_away(cluster):
     one, two, three, four = cluster
     two.kill()
-    t.ok(t.comes_true(lambda: "A spare gets the vote of node2 after 5 min" in one.member()[1], 30),
+    t.ok(t.comes_true(lambda: "A spare gets the vote of node2 after 5m00s" in one.member()[1], 30),
          "`lockfs member` says that a silent voter need not be replaced")
     before = len(three.log())
     t.eventually(one.put, "away %d\n" % AWAY_S, ".lockfs", "settings")

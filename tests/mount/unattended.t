@@ -181,7 +181,7 @@ def revoked(first, lasting):
     invitation, number = said[said.index("join") + 1], said[-1]
     t.wait_until(lambda: len(listed(first)) == 2)
     t.same([row[1:] for row in listed(first)],
-           [["learner", "unlimited", "unlimited", "-", "-"], ["learner", "3", "2", "days", "-", "/ci"]],
+           [["learner", "unlimited", "unlimited", "-", "-"], ["learner", "3", "2d23h", "-", "/ci"]],
            "open invitations are listed, and those that are used up or expired are not")
     t.same(listed(first)[1][0], number, "an invitation is listed under the ID that lockfs member add has printed")
     code, said = first.member("invitations", "--json")

@@ -73,7 +73,7 @@ static void test_order(void)
     tap_ok(line_of(count, "/a.lock") == 4 && line_of(count, "/db") == 5 &&
                line_of(count, "/old.lock") == 6,
            "the longest wait comes first, then the longest hold");
-    tap_ok(strstr(lines[4].text, "5m     1    5m") != NULL &&
+    tap_ok(strstr(lines[4].text, "5m00s     1  5m01s") != NULL &&
                strstr(lines[4].text, "deadlock") != NULL,
            "a line shows wait, queue and age: %s", lines[4].text);
     tap_ok(line_of(count, "down: web3") == 0, "the header names the node that is down: %s",
@@ -170,8 +170,8 @@ static void test_keys(void)
            "down selects the next lock");
     top_press(&top, &view, TOP_KEY_ENTER);
     size_t count = draw(&view, NULL, 80, 24);
-    tap_ok(line_of(count, "holds") == 5 && line_of(count, "waits     40s") == 6 &&
-               line_of(count, "waits     10s") == 7,
+    tap_ok(line_of(count, "holds") == 5 && line_of(count, "waits      40s") == 6 &&
+               line_of(count, "waits      10s") == 7,
            "Enter shows the lock's queue in order");
     top_press(&top, &view, TOP_KEY_ENTER);
     tap_equal(top_press(&top, &view, 'b'), TOP_STAY, "b asks first");
@@ -248,7 +248,7 @@ static void test_trouble(void)
     strcpy(top.leader, "-");
     tap_equal(line_of(draw(&view, NULL, 80, 24), "elect a leader"), 2, "an election is reported");
     strcpy(top.state, "stalled");
-    tap_equal(line_of(draw(&view, NULL, 80, 24), "may be 9 s old"), 1,
+    tap_equal(line_of(draw(&view, NULL, 80, 24), "may be 9s old"), 1,
               "a node that is cut off warns that its data may be old");
     top_free(&top);
 }
