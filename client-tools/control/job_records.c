@@ -3,6 +3,7 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "client-tools/base/display.h"
 
@@ -40,9 +41,22 @@ static bool add_run(struct job *job, const struct fields *run, bool keeps_all)
     return true;
 }
 
+bool job_is_trial(const struct job *job)
+{
+    return fields_has(&job->line, "trial", "1");
+}
+
+/* Root and a user may each have a job with one path. The one that the caller means comes first. */
+static int rank_of(const struct job *job)
+{
+    return job_is_trial(job) ? 2 : record_number(&job->line, "uid", -1) != geteuid();
+}
+
 static int compare_jobs(const void *a, const void *b)
 {
-    return strcmp(((const struct job *)a)->path, ((const struct job *)b)->path);
+    const int order = strcmp(((const struct job *)a)->path, ((const struct job *)b)->path);
+
+    return order != 0 ? order : rank_of(a) - rank_of(b);
 }
 
 bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs)
@@ -100,7 +114,7 @@ bool job_is_overdue(const struct job *job, int64_t now_ms)
     int64_t deadline_ms = record_number(&job->line, "last_success", 0);
     struct period period;
 
-    if (!period_parse(fields_text(&job->line, "period", ""), &period))
+    if (job_is_trial(job) || !period_parse(fields_text(&job->line, "period", ""), &period))
         return false;
     const int64_t length_ms = (period.months * INT64_C(31) * 86400 + period.seconds) * 1000;
     /* A success that a wrong clock has dated far ahead must not hide that none follows. */

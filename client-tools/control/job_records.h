@@ -26,6 +26,8 @@ struct jobs {
 bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs);
 void jobs_free(struct jobs *jobs);
 const struct job *jobs_find(const struct jobs *jobs, const char *path);
+/* Whether root has only tried a job that a user runs, so that no further run is expected. */
+bool job_is_trial(const struct job *job);
 
 /* Whether the job has had no success for longer than its period, or never. The limit allows an
  * extra hour for summer time, half a period while the job runs, and a few minutes for a late start.

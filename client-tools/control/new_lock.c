@@ -2,12 +2,33 @@
 #include "new_lock.h"
 
 #include <errno.h>
+#include <grp.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
-static int set_all(const struct new_lock *options, struct failure *ret_failure);
+/* The set-group-ID bit says that the members share the job, too (rule C25). */
+enum { MODE_OF_GROUP = 03775 };
+
+static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure);
+
+/* A member cannot be the owner, since the others could not tell that lock from one that was made
+ * to deceive them. */
+static int find_group(const char *name, gid_t *ret_group, struct failure *ret_failure)
+{
+    const struct group *entry = getgrnam(name);
+    uint64_t number = entry != NULL ? entry->gr_gid : 0;
+
+    if (entry == NULL && (!parse_number(name, &number) || number >= (gid_t)-1))
+        return fail(ret_failure, EXIT_USAGE, "--group: there is no group '%s'", name);
+    if (geteuid() != 0)
+        return fail(ret_failure, EXIT_NO_PERMISSION,
+                    "--group: only root can do this, because the owner of a lock could let the "
+                    "other members' commands run twice or never");
+    *ret_group = (gid_t)number;
+    return 0;
+}
 
 /* A directory for files must become a lock before it can be removed. */
 static void remove_again(const char *path)
@@ -28,7 +49,10 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
     struct place place;
     char path[PATH_MAX];
     size_t length = strlen(options->lock);
+    gid_t group = 0;
 
+    if (options->group != NULL && find_group(options->group, &group, ret_failure) != 0)
+        return ret_failure->code;
     /* The path is first resolved like that of a file, to check that it is on a lockfs. */
     while (length > 1 && options->lock[length - 1] == '/')
         length--;
@@ -42,19 +66,21 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
      * unlink, the name stays, and mkdir fails (rule C22). */
     if (place.file[0] != '\0' && file_has_role(path, -1, "idle"))
         unlink(path);
-    /* With --mode, only the owner has access until all settings are written. */
-    if (mkdir(path, options->has_mode ? options->mode & 0700 : 0777) != 0) {
+    /* With --mode or --group, only the owner has access until all settings are written. */
+    if (mkdir(path, options->has_mode        ? options->mode & 0700
+                    : options->group != NULL ? 0700
+                                             : 0777) != 0) {
         int error = errno;
         return fail(ret_failure, exit_code_of(error), "%s: %s", path,
                     error == EEXIST ? "it exists, or the name is taken" : explain(error));
     }
-    int code = set_all(options, ret_failure);
+    int code = set_all(options, group, ret_failure);
     if (code != 0)
         remove_again(path);
     return code;
 }
 
-static int set_all(const struct new_lock *options, struct failure *ret_failure)
+static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
 {
     struct place place;
     int code = place_find(options->lock, &place, ret_failure);
@@ -69,6 +95,9 @@ static int set_all(const struct new_lock *options, struct failure *ret_failure)
     }
     if (code == 0 && options->has_mode && chmod(place.directory, options->mode) != 0)
         code = fail(ret_failure, exit_code_of(errno), "--mode: %s", explain(errno));
+    if (code == 0 && options->group != NULL &&
+        (chown(place.directory, 0, group) != 0 || chmod(place.directory, MODE_OF_GROUP) != 0))
+        code = fail(ret_failure, exit_code_of(errno), "--group: %s", explain(errno));
     return code;
 }
 

@@ -7,6 +7,8 @@
 struct new_lock {
     const char *lock;
     const char *settings[SETTINGS_KNOWN]; /* in the order of settings_names; NULL: as it is */
+    const char
+        *group; /* the name or number of the group that shares it, or NULL; not with a mode */
     mode_t mode;
     bool has_mode;
 };

@@ -36,6 +36,8 @@ static const struct option_row option_rows[] = {
     {"fence", 0, "off|on", "off: its holders are never paused or killed",
      SETS_STRING(struct options, lock.settings[4])},
     {"mode", 0, "MODE", "permissions, in octal, whatever the umask", .take = take_mode},
+    {"group", 0, "GROUP", "for root: the members share the lock and its job",
+     SETS_STRING(struct options, lock.group)},
     /* `--release never` is the older spelling of --files. */
     {"release", 0, "MODE", SETS_STRING(struct options, lock.settings[2])},
     {0},
@@ -68,6 +70,10 @@ int create_main(int argc, char *argv[])
     }
     if (options.files)
         lock->settings[2] = "never";
+    if (lock->group != NULL && (lock->settings[2] != NULL || lock->has_mode)) {
+        tell("--group cannot be combined with --files, --release or --mode");
+        return usage_error(argv[0]);
+    }
     lock->lock = argv[optind];
     return lock_create(lock, &failure) == 0 ? 0 : failure_tell(&failure);
 }

@@ -80,7 +80,7 @@ const struct syntax lock_syntax = {
              "user and holder repeat it, the token stays, and reason and time are replaced.\n",
     .options = option_rows,
     .notes = "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
-             "If several users share it, root first runs: lockfs create --mode 1777 LOCK\n"
+             "If several users share it, root first runs: lockfs create --group GROUP LOCK\n"
              "\n"
              "Exit status: 0 locked, 64 wrong usage, 66 no such lock, 69 no lockfs or daemon\n"
              "gone, 75 held by somebody else, 77 permission denied. If it fails or is\n"

@@ -59,7 +59,9 @@ static void list_job(struct table *table, const struct job *job, int64_t now_ms)
     const size_t shown_running = fields_has(run, "end", "running");
     struct words note = {""};
 
-    if (job->running > shown_running)
+    if (job_is_trial(job))
+        strcpy(note.text, "tried by root");
+    else if (job->running > shown_running)
         snprintf(note.text, sizeof note.text, "%zu running", job->running);
     if (job_is_overdue(job, now_ms))
         snprintf(note.text + strlen(note.text), sizeof ", OVERDUE", "%sOVERDUE",

@@ -177,7 +177,7 @@ static int64_t retry_ms(const struct acquisition *acquisition, int code)
     return may_pass ? options->retry_ms : 0;
 }
 
-int acquire_or_retry(struct acquisition *acquisition)
+static int acquire_with_retries(struct acquisition *acquisition)
 {
     struct options *options = &acquisition->options;
     char told[sizeof((struct failure *)NULL)->text] = "";
@@ -222,6 +222,22 @@ int acquire_or_retry(struct acquisition *acquisition)
             obey_signals(acquisition);
         }
     }
+}
+
+/* Root may be trying the command line of a user, who must be able to lock what that leaves behind.
+ * So only the umask of a script or service that records no job keeps a new lock private. */
+int acquire_or_retry(struct acquisition *acquisition)
+{
+    const struct options *options = &acquisition->options;
+    const bool may_be_trial =
+        geteuid() == 0 && options->slots == 0 &&
+        (options->schedule.records || options->manual != NULL || isatty(STDIN_FILENO));
+    const mode_t mask = umask(0777);
+
+    umask(may_be_trial ? mask & ~(mode_t)(S_IRGRP | S_IROTH) : mask);
+    const int code = acquire_with_retries(acquisition);
+    umask(mask);
+    return code;
 }
 
 static struct patience patience_to_acquire(const struct acquisition *acquisition)

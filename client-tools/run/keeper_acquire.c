@@ -106,6 +106,11 @@ static int make_absolute(const char *path, char *ret_path, size_t size, struct f
     return 0;
 }
 
+static enum trust trust_of(const struct keeper_request *request)
+{
+    return request->manual != NULL && geteuid() == 0 ? TRUST_TO_FREEZE : TRUST_OWN;
+}
+
 /* This early check keeps `run` from waiting for another user's lock, and from making one in it. */
 static int find_trusted(struct watch *watch, const struct keeper_request *request,
                         struct failure *ret_failure)
@@ -119,7 +124,8 @@ static int find_trusted(struct watch *watch, const struct keeper_request *reques
     /* With --slots a file is not what will be locked, so only the way to it matters. */
     struct place checked = watch->place;
     checked.unlimited = checked.unlimited && request->slots == 0;
-    return trust_check(watch->path, &checked, -1, ret_failure);
+    return trust_check(request->slots == 0 ? trust_of(request) : TRUST_OWN, watch->path, &checked,
+                       -1, ret_failure);
 }
 
 static int find_lock(struct watch *watch, const struct keeper_request *request,
@@ -309,8 +315,8 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
-    if (request->any_owner ||
-        trust_check(watch->path, &watch->place, watch->lock, &message.failure) == 0)
+    if (request->any_owner || trust_check(trust_of(request), watch->path, &watch->place,
+                                          watch->lock, &message.failure) == 0)
         return;
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);

@@ -27,8 +27,9 @@ struct record {
 };
 
 /* Returns 0 or a positive errno. */
-static int read_record(const struct place *place, struct record *ret_record)
+static int read_record(const struct schedule *schedule, struct record *ret_record)
 {
+    const struct place *place = schedule->place;
     char path[PATH_MAX];
     char attribute[sizeof NAMES_XATTR_JOB + NAME_MAX];
     char line[8192];
@@ -40,9 +41,16 @@ static int read_record(const struct place *place, struct record *ret_record)
     if (!place_join(place, place->unlimited ? place->file : ".", path, sizeof path))
         return ENAMETOOLONG;
     char *name = strrchr(path, '/') + 1;
-    snprintf(attribute, sizeof attribute, NAMES_XATTR_JOB "%s", name);
+    snprintf(attribute, sizeof attribute, "%s%s",
+             schedule->any_owner ? NAMES_XATTR_JOB : NAMES_XATTR_OWN_JOB, name);
     *name = '\0';
-    const ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
+    ssize_t length = getxattr(path, attribute, line, sizeof line - 1);
+    if (length < 0 && errno == ENODATA && !schedule->any_owner) { /* lockfsd has version 0.9.0 */
+        memcpy(attribute, NAMES_XATTR_JOB, sizeof NAMES_XATTR_JOB - 1);
+        length = getxattr(path, attribute, line, sizeof line - 1);
+    }
+    if (length == 0)
+        return 0;
     /* ERANGE: the name is too long for that of an attribute. */
     if (length < 0)
         return errno == ENODATA || errno == EACCES || errno == ERANGE ? 0 : errno;
@@ -158,7 +166,7 @@ enum schedule_verdict schedule_plan(struct schedule *schedule, struct failure *r
         return SCHEDULE_DUE;
     if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
         return SCHEDULE_REFUSED;
-    const int error = read_record(schedule->place, &record);
+    const int error = read_record(schedule, &record);
     if (error != 0)
         fail(ret_failure, exit_code_of(error), "%s: the job's record cannot be read: %s",
              schedule->path, explain(error));
@@ -205,10 +213,12 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
              path, schedule->run.zone);
         break;
     case EPERM:
-        fail(ret_failure, EXIT_NO_PERMISSION,
-             "%s: the job's record belongs to another user, or to a learner that may not change "
-             "it: share it by --any-owner on both sides, or remove it by 'lockfs jobs --forget'",
-             path);
+        fail(
+            ret_failure, EXIT_NO_PERMISSION,
+            "%s: the job's record belongs to another user, or to a learner that may not change "
+            "it: remove it by 'lockfs jobs --forget', or share it by 'lockfs create --group' or by "
+            "--any-owner on both sides",
+            path);
         break;
     case EMLINK:
         fail(ret_failure, EXIT_NO_LOCK,
@@ -281,7 +291,7 @@ enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct f
         return SCHEDULE_DUE;
     if (error == EALREADY) {
         struct record record;
-        read_record(schedule->place, &record); /* a failure leaves it empty */
+        read_record(schedule, &record); /* a failure leaves it empty */
         return explain_done(schedule, &record, ret_failure);
     }
     if (error == EBUSY) {
@@ -296,6 +306,6 @@ bool schedule_is_done(const struct schedule *schedule)
 {
     struct record record;
 
-    return read_record(schedule->place, &record) == 0 && record.is_done &&
+    return read_record(schedule, &record) == 0 && record.is_done &&
            is_of_period(&record, &schedule->run);
 }

@@ -20,6 +20,7 @@ struct walk {
     char done[PATH_MAX]; /* without symbolic links; empty for the root */
     char rest[PATH_MAX];
     int links;
+    enum trust trust;
     /* The root of the lockfs, if the lookup of the lock has just refreshed its owner; else NULL. */
     const char *root;
     dev_t device;     /* of the lockfs */
@@ -46,8 +47,8 @@ static int check_owner(const struct walk *walk, const char *path, uid_t owner,
         return 0;
     return fail(
         ret_failure, EXIT_NO_PERMISSION,
-        "%s belongs to the user %s, who could let the command run twice or never: remove it, or "
-        "share the lock by --any-owner",
+        "%s belongs to the user %s, who could let the command run twice or never: remove it, "
+        "let root share the name by 'lockfs create --group', or accept that by --any-owner",
         path, user_name(owner));
 }
 
@@ -95,7 +96,7 @@ static int step(struct walk *walk, struct failure *ret_failure)
     if (is_inside && !walk->has_entered)
         walk->administrator = status.st_uid;
     walk->has_entered = walk->has_entered || is_inside;
-    if ((is_inside || S_ISLNK(status.st_mode)) &&
+    if (((is_inside && walk->trust == TRUST_OWN) || S_ISLNK(status.st_mode)) &&
         check_owner(walk, walk->done, status.st_uid, ret_failure) != 0)
         return ret_failure->code;
     const int error = S_ISLNK(status.st_mode) ? follow_link(walk) : 0;
@@ -111,7 +112,8 @@ static int check_way(struct walk *walk, const char *path, const struct place *pl
 
     if (stat("/", &root) != 0 || stat_by_lookup(AT_FDCWD, place->directory, &lock) != 0)
         return fail_at(path, errno, ret_failure);
-    *walk = (struct walk){.device = lock.st_dev, .administrator = root.st_uid};
+    *walk =
+        (struct walk){.trust = walk->trust, .device = lock.st_dev, .administrator = root.st_uid};
     walk->root = place->is_in_root ? place->directory : NULL;
     if (snprintf(walk->rest, sizeof walk->rest, "%s", path) >= (int)sizeof walk->rest)
         return fail_at(path, ENAMETOOLONG, ret_failure);
@@ -166,9 +168,36 @@ static int check_way_in_whole(struct walk *walk, const char *path, const struct 
                                        : fail_as_replaced(path, ret_failure);
 }
 
-int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure)
+/* One of several slots is no freeze, and the lock's owner may have added the others for that
+ * reason.
+ */
+static int check_single_slot(const struct walk *walk, const struct place *place,
+                             struct failure *ret_failure)
 {
-    struct walk walk = {.links = 0};
+    struct stat status;
+    char limit[32];
+
+    if (place->unlimited)
+        return 0;
+    if (stat(place->directory, &status) != 0)
+        return fail_at(place->directory, errno, ret_failure);
+    if (is_trusted(walk, status.st_uid))
+        return 0;
+    const int error = -setting_read(place, "limit", limit, sizeof limit);
+    if (error != 0)
+        return fail_at(place->directory, error, ret_failure);
+    if (strcmp(limit, "1") == 0)
+        return 0;
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s belongs to the user %s, and has %s slots: set its limit to 1 to freeze it, or "
+                "take one slot by --any-owner",
+                place->directory, user_name(status.st_uid), limit);
+}
+
+int trust_check(enum trust trust, const char *path, const struct place *place, int held,
+                struct failure *ret_failure)
+{
+    struct walk walk = {.trust = trust};
     char locked[PATH_MAX];
 
     if (check_way(&walk, path, place, ret_failure) != 0 ||
@@ -181,6 +210,8 @@ int trust_check(const char *path, const struct place *place, int held, struct fa
     const size_t length = (size_t)(strrchr(locked, '/') - locked);
     if (held >= 0 && (strlen(walk.done) != length || memcmp(walk.done, locked, length) != 0))
         return fail_as_replaced(path, ret_failure);
+    if (trust == TRUST_TO_FREEZE)
+        return check_single_slot(&walk, place, ret_failure);
     return place->file[0] != '\0' && place->unlimited
                ? check_file(&walk, locked, place, held, ret_failure)
                : 0;

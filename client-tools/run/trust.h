@@ -10,6 +10,13 @@
 
 #include "client-tools/control/place.h"
 
+enum trust {
+    TRUST_OWN,
+    /* Root locks by hand. The lock may belong to anybody, since its owner can then neither remove
+     * it nor add a slot (rule C27). A symbolic link could still be made to lead elsewhere. */
+    TRUST_TO_FREEZE,
+};
+
 /*
  * Checks the lock that place_find() has found at the absolute `path`. Returns 0 or an exit code.
  *
@@ -17,6 +24,7 @@
  * its file still has the name. Only a check with `held` is conclusive, since another user can
  * create a lock under a free name between an earlier check and the grant.
  */
-int trust_check(const char *path, const struct place *place, int held, struct failure *ret_failure);
+int trust_check(enum trust trust, const char *path, const struct place *place, int held,
+                struct failure *ret_failure);
 
 #endif

@@ -1,9 +1,11 @@
 /*
- * getpwuid(3) for the static program. The one of the C library loads the modules that
+ * getpwuid(3) and getgrnam(3) for the static program. Those of the C library load the modules that
  * /etc/nsswitch.conf names, and those of another image do not fit the library that is linked in.
  */
+#include <grp.h>
 #include <pwd.h>
 #include <stdio.h>
+#include <string.h>
 
 struct passwd *getpwuid(uid_t uid)
 {
@@ -17,4 +19,18 @@ struct passwd *getpwuid(uid_t uid)
     while (user && user->pw_uid != uid);
     fclose(file);
     return user;
+}
+
+struct group *getgrnam(const char *name)
+{
+    FILE *file = fopen("/etc/group", "re");
+    struct group *group;
+
+    if (!file)
+        return NULL;
+    do
+        group = fgetgrent(file);
+    while (group && strcmp(group->gr_name, name) != 0);
+    fclose(file);
+    return group;
 }

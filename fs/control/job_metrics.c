@@ -83,7 +83,8 @@ static bool find_value(const struct lock_table *table, const struct job *job, en
 }
 
 /* Everybody can read the metrics, so they name only the paths that every user may see. The id keeps
- * the other jobs apart, and those whose paths are cut. */
+ * the other jobs apart, those whose paths are cut, and a user's job from root's of the same path.
+ */
 static void add_path(const struct requests *requests, const struct job *job, struct text *labels)
 {
     static const struct node_request stranger = {.uid = UINT32_MAX, .gid = UINT32_MAX};
@@ -92,6 +93,9 @@ static void add_path(const struct requests *requests, const struct job *job, str
     text_string(labels, "path=\"");
     if (!is_public || !control__add_label_value(labels, path, LIMIT_METRICS_PATH_BYTES)) {
         text_string(labels, is_public ? "\\\\...#" : "#");
+        text_number(labels, job->id);
+    } else if (lock_table_job_is_beside_roots(requests->table, job)) {
+        text_string(labels, "#");
         text_number(labels, job->id);
     }
     text_string(labels, "\"");
@@ -111,7 +115,8 @@ bool control__next_job_metric(const struct requests *requests, struct job_metric
         cursor->job = job->id;
         cursor->jobs++;
         uint64_t value;
-        if (!find_value(requests->table, job, (enum family)cursor->family, &value))
+        if (lock_table_job_is_trial(requests->table, job) ||
+            !find_value(requests->table, job, (enum family)cursor->family, &value))
             continue;
         char buffer[NODE_METRICS_LINE_BYTES] = "";
         add_path(requests, job, &(struct text){.data = buffer, .size = sizeof buffer - 1});

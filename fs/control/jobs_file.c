@@ -56,6 +56,8 @@ void control__add_job(const struct requests *requests, const struct job *job, st
         add_count(line, "done_early", 1);
     if (job_is_by_others(job))
         add_count(line, "by_others", 1);
+    if (lock_table_job_is_trial(requests->table, job))
+        add_count(line, "trial", 1);
     add_count(line, "first", (uint64_t)job->first_ms);
     if (job->last_success_ms)
         add_count(line, "last_success", (uint64_t)job->last_success_ms);

@@ -17,20 +17,6 @@ static struct span path_of(const struct job *job)
     return (struct span){job->path, job->path_len};
 }
 
-static uint64_t path_hash(struct span path)
-{
-    return hash_bytes(0, path.data, path.len);
-}
-
-uint32_t lock_table__job(const struct lock_table *table, struct span path)
-{
-    uint32_t slot = index_first(&table->jobs_by_path, path_hash(path));
-    while (slot && (job_at(table, slot)->path_len != path.len ||
-                    memcmp(job_at(table, slot)->path, path.data, path.len) != 0))
-        slot = index_next(&table->jobs_by_path, slot);
-    return slot;
-}
-
 uint32_t lock_table__job_by_id(const struct lock_table *table, uint64_t id)
 {
     return index_find(&table->jobs_by_id, offsetof(struct job, id), id);
@@ -71,7 +57,7 @@ const struct run *lock_table_previous_run(const struct lock_table *table, const 
 }
 
 const struct job *lock_table_find_job(const struct lock_table *table, uint64_t directory,
-                                      struct span name)
+                                      struct span name, uint32_t uid, bool any_owner)
 {
     char buffer[LIMIT_JOB_PATH_BYTES + 1] = "";
     struct text path = {.data = buffer, .size = sizeof buffer};
@@ -81,7 +67,8 @@ const struct job *lock_table_find_job(const struct lock_table *table, uint64_t d
     if (!lock || (ordinary && !inode->links))
         return NULL;
     lock_table__add_whole_path(table, lock, ordinary ? inode->names.head : 0, name, &path);
-    const uint32_t slot = lock_table__job(table, (struct span){buffer, path.len});
+    const uint32_t slot =
+        lock_table__job_for(table, (struct span){buffer, path.len}, uid, any_owner);
     return slot ? job_at(table, slot) : NULL;
 }
 
@@ -276,7 +263,7 @@ uint32_t lock_table__put_job(struct lock_table *table, const struct job *from)
     note_tallies(table, job);
     list_append(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_add(&table->jobs_by_id, hash_number(job->id), slot);
-    index_add(&table->jobs_by_path, path_hash(path_of(job)), slot);
+    index_add(&table->jobs_by_path, job_path_hash(path_of(job)), slot);
     lock_table__charge(table, job->payer, POOL_JOBS, 1);
     return slot;
 }
@@ -337,7 +324,7 @@ static void remove_job(struct lock_table *table, uint32_t slot)
     lock_table__refund(table, job->payer, POOL_JOBS, 1);
     list_remove(&table->jobs, in_order, &table->jobs_in_order, slot);
     index_remove(&table->jobs_by_id, hash_number(job->id), slot);
-    index_remove(&table->jobs_by_path, path_hash(path_of(job)), slot);
+    index_remove(&table->jobs_by_path, job_path_hash(path_of(job)), slot);
     slab_give(&table->jobs, slot);
 }
 
@@ -382,7 +369,9 @@ int lock_table__forget_job(struct applying *applying)
 {
     struct lock_table *table = applying->table;
     const struct command *command = applying->command;
-    const uint32_t slot = lock_table__job(table, command->forget.path);
+    const uint32_t roots = lock_table__job(table, command->forget.path, true);
+    const uint32_t users = lock_table__job(table, command->forget.path, false);
+    const uint32_t slot = !users || (roots && !command->uid) ? roots : users;
     if (text_equals(command->forget.path, "/") && !command->uid) {
         forget_dropped_jobs(table);
         return 0;
@@ -391,9 +380,13 @@ int lock_table__forget_job(struct applying *applying)
         return -ENOENT;
     if (command->uid && command->uid != job_at(table, slot)->uid)
         return -EPERM;
-    if (!is_idle(table, job_at(table, slot)))
+    /* Root means the job that it has tried, unless it has one of its own. */
+    const uint32_t tried = lock_table_job_is_trial(table, job_at(table, slot)) ? users : 0;
+    if (!is_idle(table, job_at(table, slot)) || !is_idle(table, job_at(table, tried)))
         return -EBUSY;
     forget(applying, slot);
+    if (tried)
+        forget(applying, tried);
     return 0;
 }
 
@@ -476,6 +469,8 @@ bool lock_table__subject_of(const struct lock_table *table, const struct claim *
     uint32_t dentry = 0;
     chunks_read(&table->chunks, file->name, 0, buffer, name.len);
     ret_subject->uid = lock->uid;
+    ret_subject->group_lock =
+        !file->locks_inode && lock_table__is_for_group(table, lock) ? lock->id : 0;
     if (file->locks_inode) {
         const uint32_t slot = lock_table__bearer(table, inode_of_lock_name(name));
         const struct inode *inode = inode_at(table, slot);
@@ -505,38 +500,20 @@ static bool is_valid(const struct run_begin *begin)
            text_is_plain(begin->zone);
 }
 
-/* A user other than the job's owner needs the owner's consent: the owner has made the lock or file
- * writable, or has accepted other users in the latest run. So a user who creates a removed name
- * again does not gain its job. */
-static int check_rights(const struct command *command, const struct job_subject *subject,
-                        const struct job *job)
-{
-    const uint32_t flags = command->begin.flags;
-    const bool may_write = flags & RUN_MAY_WRITE || command->uid == subject->uid;
-    if (command->uid == job->uid)
-        return job->id || may_write || !command->uid ? 0 : -EACCES;
-    if (!(flags & RUN_ANY_OWNER))
-        return -EPERM;
-    if (!command->uid)
-        return 0;
-    if (!may_write)
-        return -EACCES;
-    return subject->uid == job->uid || job->is_shared ? 0 : -EPERM;
-}
-
 bool lock_table__changes_zone(const struct job *job, const struct run_begin *begin)
 {
     return begin->period_end_s && job->period_end_s && !text_equals(begin->zone, job->zone);
 }
 
-static int check_period(const struct lock_table *table, const struct job *job,
-                        const struct run_begin *begin)
+static int check_period(const struct lock_table *table, const struct command *command,
+                        const struct job_subject *subject, const struct job *job)
 {
+    const struct run_begin *begin = &command->begin;
     const struct period_summary summary =
         summarize_period(job, begin->period_begin_s, begin->period_end_s);
     if (lock_table__changes_zone(job, begin) && !(begin->flags & RUN_SETS_ZONE))
         return -EXDEV;
-    if (summary.by_others && !(begin->flags & RUN_ANY_OWNER))
+    if (!lock_table__believes_period(command, subject, job, summary.is_done, summary.by_others))
         return -EPERM;
     if (summary.is_done)
         return -EALREADY;
@@ -625,7 +602,7 @@ int lock_table__begin_run(struct applying *applying)
     if (unreported_run(table, command->token))
         return -EBUSY;
 
-    uint32_t slot = lock_table__job(table, (struct span){subject.path, subject.path_len});
+    uint32_t slot = lock_table__job_of_run(table, command, &subject);
     struct job fresh = {.learner = applying->learner ? command->node : 0,
                         .uid = subject.uid ? subject.uid : command->uid,
                         .payer = lock_table__sender(applying),
@@ -633,9 +610,9 @@ int lock_table__begin_run(struct applying *applying)
                         .known_from_s = table->jobs_dropped_s,
                         .path_len = (uint32_t)subject.path_len};
     const struct job *job = slot ? job_at(table, slot) : &fresh;
-    int error = check_rights(command, &subject, job);
+    int error = lock_table__check_job_rights(table, command, &subject, job);
     if (!error && command->begin.period_end_s)
-        error = check_period(table, job, &command->begin);
+        error = check_period(table, command, &subject, job);
     if (error)
         return error;
     if (!lock_table__admit(applying, POOL_RUNS, 1))
@@ -649,6 +626,8 @@ int lock_table__begin_run(struct applying *applying)
         memcpy(fresh.path, subject.path, subject.path_len);
         slot = lock_table__put_job(table, &fresh);
     }
+    if (lock_table__passes_to_group(command, &subject, job))
+        job_at(table, slot)->uid = command->uid;
     add_run(applying, slot, claim);
     return 0;
 }

@@ -92,15 +92,22 @@ struct run {
 /* The first job with an id above `after`. This is fast if `after` still exists. */
 const struct job *lock_table_next_job(const struct lock_table *table, uint64_t after);
 const struct job *lock_table_get_job(const struct lock_table *table, uint64_t id);
-/* The job of a name in a lock, or in an ordinary directory. An empty name is the lock itself. */
+/* The job of a name in a lock, or in an ordinary directory. An empty name is the lock itself. It is
+ * the one for which the runs of `uid` count, with or without RUN_ANY_OWNER. */
 const struct job *lock_table_find_job(const struct lock_table *table, uint64_t directory,
-                                      struct span name);
+                                      struct span name, uint32_t uid, bool any_owner);
 /* The first run of a job with an id above `after`. */
 const struct run *lock_table_next_run(const struct lock_table *table, const struct job *job,
                                       uint64_t after);
 /* The run of a job before `run`; its last one if that is NULL. */
 const struct run *lock_table_previous_run(const struct lock_table *table, const struct job *job,
                                           const struct run *run);
+
+/* Whether root has run the job in one period only, and a user has a job with its path. Root has
+ * then presumably tried the user's command line, and no further run is expected. */
+bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job);
+/* Whether this is a user's job, and root has one with its path that is no trial. */
+bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job);
 
 /* These describe the period of the job's latest attempt. */
 bool job_is_done(const struct job *job);

@@ -185,6 +185,15 @@ void lock_table__count_time(struct applying *applying)
 
 /* Queries */
 
+bool lock_table__is_frozen_by_root(const struct lock_table *table, uint32_t lock)
+{
+    for (uint32_t slot = 0; (slot = next_manual(table, slot));)
+        if (!claim_at(table, slot)->uid &&
+            file_at(table, claim_at(table, slot)->file)->lock == lock)
+            return lock_table_has_format(table, FORMAT_0_10);
+    return false;
+}
+
 const struct manual_view *lock_table_manual(const struct lock_table *table, uint64_t token)
 {
     const uint32_t slot = lock_table__claim(table, token);

@@ -16,6 +16,7 @@
 
 enum { MODE_SETUID = 04000, MODE_SETGID = 02000, MODE_STICKY = 01000, MODE_GROUP_EXECUTES = 010 };
 enum { MODE_OTHERS_READ = 044 }; /* the read bits of the group and of others */
+enum { MODE_GROUP_WRITES = 020, MODE_OTHERS_WRITE = 02 };
 
 /* The state of a resource: its claims and its waiters. The resource of a file is its lock if that
  * has a numeric limit, else the file itself. */
@@ -556,6 +557,11 @@ static inline uint32_t name_above(const struct lock_table *table, uint32_t slot)
 static inline struct job *job_at(const struct lock_table *table, uint32_t slot)
 {
     return SLAB_ITEM(struct job, &table->jobs, slot);
+}
+
+static inline uint64_t job_path_hash(struct span path)
+{
+    return hash_bytes(0, path.data, path.len);
 }
 
 static inline struct run *run_at(const struct lock_table *table, uint32_t slot)

@@ -141,7 +141,7 @@ bool lock_table__restore_job(struct lock_table *table, const lockfs_SnapshotJob 
     if (fits)
         memcpy(job.path, from->path.bytes, job.path_len);
     return fits && is_job(&job) && job.id < table->next_id &&
-           !lock_table__job(table, (struct span){job.path, job.path_len}) &&
+           !lock_table__job(table, (struct span){job.path, job.path_len}, !job.uid) &&
            lock_table__put_job(table, &job);
 }
 
@@ -331,7 +331,8 @@ static bool take_job(struct lock_table *table, struct backup_cursor *cursor, str
         fits &= take_tally(line, &job.tallies[i]);
     job.payer.account = job.uid;
     cursor->job = job.id;
-    return fits && is_job(&job) && !lock_table__job(table, (struct span){job.path, job.path_len}) &&
+    return fits && is_job(&job) &&
+           !lock_table__job(table, (struct span){job.path, job.path_len}, !job.uid) &&
            lock_table__put_job(table, &job);
 }
 

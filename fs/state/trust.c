@@ -472,7 +472,7 @@ static bool may_begin_run(const struct applying *applying)
     if (!claim || !lock_table__subject_of(table, claim_at(table, claim), &subject))
         return true;
     const struct span path = {subject.path, subject.path_len};
-    const struct job *job = job_at(table, lock_table__job(table, path));
+    const struct job *job = job_at(table, lock_table__job_of_run(table, command, &subject));
     return covers_path(applying, path) &&
            command->begin.due_s <= command->stamp_ms / 1000 + LIMIT_LEARNER_AHEAD_S &&
            !(command->begin.flags & RUN_SETS_ZONE &&
@@ -482,9 +482,12 @@ static bool may_begin_run(const struct applying *applying)
 static bool may_forget_job(const struct applying *applying)
 {
     const struct command *command = applying->command;
-    const uint32_t slot = lock_table__job(applying->table, command->forget.path);
-    return slot ? job_at(applying->table, slot)->learner == command->node
-                : !text_equals(command->forget.path, "/");
+    for (int of_root = 0; of_root <= 1; of_root++) {
+        const uint32_t slot = lock_table__job(applying->table, command->forget.path, of_root);
+        if (slot && job_at(applying->table, slot)->learner != command->node)
+            return false;
+    }
+    return !text_equals(command->forget.path, "/");
 }
 
 /* The switch has no default, so that the compiler asks for a decision on each new command. */

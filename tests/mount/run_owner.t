@@ -100,10 +100,10 @@ def records(node, user):
         if not is_first:
             t.run([LOCKFS, "run", "--any-owner", *once, lock, "false"])
         runs("a user does the job " + name, run_as(user, "--any-owner", *once, lock))
-        result = run(*once, lock)
-        t.same((result.returncode, result.stdout, "--any-owner" in result.stderr), (77, "", True),
-               "root does not believe a user's success in " + name)
         t.same(run("--any-owner", *once, lock).returncode, 75, "--any-owner believes a user's success in " + name)
+        result = run(*once, lock)
+        t.same((result.returncode, result.stdout, "--any-owner" in result.stderr),
+               (0, "ran\n", False) if is_first else (77, "", True), "root does not believe a user's success in " + name)
 
 
 def while_waiting(node, path, change):

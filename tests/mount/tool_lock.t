@@ -250,11 +250,12 @@ def users(node):
     says(lockfs("log", path), 0, ("unlocked  shared by root on ",), "the log says who has unlocked another user's claim")
     lock(node.path("theirs"), uid=NOBODY)
     says(lockfs("run", node.path("theirs"), "true"), 77, ("--any-owner", WHY), "run tells of a freeze in a file that it does not trust")
-    says(lock(node.path("theirs")), 77, ("--any-owner", WHY), "lock tells of a freeze in a file that it does not trust")
+    says(lock(node.path("theirs"), uid=DAEMON), 77, ("--any-owner", WHY), "lock tells of a freeze in a file that it does not trust")
     lockfs("unlock", node.path("theirs"), uid=NOBODY)
     t.same(lockfs("run", node.path("theirs"), "true").returncode, 0, "a user's freeze leaves nothing that keeps others out")
     os.chown(node.path("theirs"), NOBODY, NOBODY)
-    t.same([lock(node.path("theirs"), *more).returncode for more in ((), ("--any-owner",))], [77, 0],
+    os.chmod(node.path("theirs"), 0o666)
+    t.same([lock(node.path("theirs"), *more, uid=DAEMON).returncode for more in ((), ("--any-owner",))], [77, 0],
            "lock trusts another user's file only with --any-owner")
 
 

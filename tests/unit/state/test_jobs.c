@@ -91,7 +91,7 @@ static int64_t forget(const char *path)
 
 static const struct job *job_of(const char *name)
 {
-    return lock_table_find_job(table(), LOCK_TABLE_ROOT, span_of(name));
+    return lock_table_find_job(table(), LOCK_TABLE_ROOT, span_of(name), 0, true);
 }
 
 /* Returns how many runs a job has kept, and the last one. */
@@ -277,7 +277,39 @@ static void test_owners(void)
     root_open("roots");
     root.user = BOB;
     shared.flags = RUN_ANY_OWNER;
-    tap_equal(run_with("roots", shared, 0), -EACCES, "a reader of root's file plants no record");
+    tap_equal(run_with("roots", shared, 0), 0, "a reader of root's file has a job there");
+    root.user = 0;
+    tap_equal(run("roots", TODAY + 1, 0), 0, "a reader's success is not root's");
+}
+
+static const struct job *job_for(const char *name, uint32_t uid)
+{
+    return lock_table_find_job(table(), LOCK_TABLE_ROOT, span_of(name), uid, false);
+}
+
+static void test_trials(void)
+{
+    begin_test();
+    root.user = 0;
+    run("a", TODAY - 1, 0);
+    tap_ok(!lock_table_job_is_trial(table(), job_for("a", 0)), "root's only job is no trial");
+    root.user = ALICE;
+    tap_equal(run("a", TODAY - 1, 0) | run("a", TODAY, 0), 0, "root's try does not block a user");
+    tap_equal(run("a", TODAY, 0), -EALREADY, "the user's job runs once in a period");
+    tap_ok(lock_table_job_is_trial(table(), job_for("a", 0)), "root's single period is a trial");
+    tap_ok(table_bench_restore(root.bench), "a snapshot has both jobs of a path");
+    root.user = 0;
+    tap_equal(run("a", TODAY - 1, 0), -EALREADY, "the user's runs have not erased root's success");
+    tap_equal(run("a", TODAY, 0), 0, "the user's success does not count for root");
+    tap_ok(lock_table_job_is_beside_roots(table(), job_for("a", ALICE)),
+           "root's job is no trial in its second period");
+    root.user = ALICE;
+    tap_ok(!forget("/a") && forget("/a") == -EPERM, "a user forgets only the user's job");
+    run("a", TODAY, 0);
+    root.user = 0;
+    tap_ok(!forget("/a") && job_for("a", ALICE), "root forgets its own job first");
+    run("a", TODAY, 0);
+    tap_ok(!forget("/a") && !lock_table_next_job(table(), 0), "root forgets a trial with its job");
 }
 
 static void test_learners(void)
@@ -602,6 +634,7 @@ int main(void)
     test_ends();
     test_many_at_once();
     test_owners();
+    test_trials();
     test_learners();
     test_room();
     test_backups();
