@@ -55,8 +55,8 @@ struct run {
     enum overtime overtime;
     int64_t overtime_ms; /* when `overtime` takes its next step, or INT64_MAX */
     bool lost;
-    bool killed;           /* after the loss, the group of the child has got SIGKILL */
-    bool passed_interrupt; /* SIGINT was sent to this process, and forwarded */
+    bool killed;     /* after the loss, the group of the child has got SIGKILL */
+    sigset_t passed; /* the signals that were sent to this process, and forwarded */
 };
 
 /* Returns the exit code, or -1 to continue. */
@@ -76,6 +76,7 @@ int run_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     signals_catch(&run.signals);
+    sigemptyset(&run.passed);
     code = acquire(&run);
     if (code >= 0)
         return code;
@@ -228,7 +229,7 @@ static void pass_signals_on(struct run *run)
         }
         if (number == SIGCONT)
             terminal_lend(&run->terminal, run->child); /* a shell's `fg` */
-        run->passed_interrupt = run->passed_interrupt || number == SIGINT;
+        sigaddset(&run->passed, number);
         kill(-run->child, number);
     }
 }
@@ -319,7 +320,7 @@ static void wait_for_left(struct run *run)
         while ((number = signals_take(&run->signals)) != 0) {
             if (number != SIGCHLD)
                 left_signal(run->child, run->keeper.pid, number);
-            run->passed_interrupt = run->passed_interrupt || number == SIGINT;
+            sigaddset(&run->passed, number);
             /* Work that was cut short is no success, although COMMAND has exited with 0. */
             if (run->status == 0 &&
                 (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT))
@@ -380,9 +381,22 @@ static void wait_for_release(struct run *run)
     waitpid(run->child, NULL, WNOHANG);
 }
 
+/* Whether the command has died of a signal that this process has got too. If both have got it at
+ * once, it may still be pending here. */
+static bool has_obeyed_signal(const struct run *run)
+{
+    const int number = WTERMSIG(run->status);
+    sigset_t pending;
+
+    sigpending(&pending);
+    return WIFSIGNALED(run->status) &&
+           (sigismember(&run->passed, number) == 1 || sigismember(&pending, number) == 1);
+}
+
 static int exit_status(struct run *run)
 {
-    bool interrupted = run->terminal.fd >= 0 && run->status == SIGINT && !run->passed_interrupt;
+    const bool has_obeyed = has_obeyed_signal(run);
+    const bool interrupted = run->terminal.fd >= 0 && run->status == SIGINT && !has_obeyed;
 
     if (run->lost)
         return EXIT_LOST;
@@ -399,6 +413,9 @@ static int exit_status(struct run *run)
         end_by_signal(SIGINT);
     }
     terminal_close(&run->terminal);
+    /* systemd takes an end by SIGTERM for a clean stop, but the exit status 143 for a failure. */
+    if (has_obeyed)
+        end_by_signal(WTERMSIG(run->status));
     return WIFSIGNALED(run->status) ? EXIT_SIGNAL_BASE + WTERMSIG(run->status)
                                     : WEXITSTATUS(run->status);
 }

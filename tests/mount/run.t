@@ -278,7 +278,7 @@ def waiting(node):
     a.close(fd)
     t.ok(beats.has("start"), "a waiting run starts its command when it gets the lock")
     process.terminate()
-    t.same(process.wait(), 128 + signal.SIGTERM, "SIGTERM goes to the command once it runs")
+    t.same(process.wait(), -signal.SIGTERM, "SIGTERM goes to the command once it runs, and then ends lockfs run")
 
     first = beater(lock, Beats("shared-1"), options=("--shared",))
     other = beater(lock, Beats("shared-2"), options=("--shared",))
@@ -286,7 +286,7 @@ def waiting(node):
            "two runs with --shared hold the lock together")
     for process in (first, other):
         process.terminate()
-        t.same(code_of(process), 128 + signal.SIGTERM, "SIGTERM ends a run with --shared")
+        t.same(code_of(process), -signal.SIGTERM, "SIGTERM ends a run with --shared")
     fd = a.flock_file(lock + "/x", t.SHARED)
     t.same(lockfs("run", "--try", "--shared", lock, "--", "true").returncode, 0,
            "--try --shared succeeds beside a shared holder")
@@ -356,7 +356,7 @@ def by_number(node):
         beats = Beats("number-" + name)
         process = beater(lock, beats)
         os.kill(t.pids(lock + "/holders")[0], number)
-        t.same(code_of(process), 128 + number, "SIG%s for the holder's pid ends the command" % name)
+        t.same(code_of(process), -number, "SIG%s for the holder's pid ends the command" % name)
         t.ok(free(lock), "the lock is free after a signal to the holder's pid")
     beats = Beats("number-caught")
     process = beater(lock, beats, "TERM")
@@ -527,7 +527,7 @@ def killed_runner(node):
     process = beater(lock, Beats("terminated"))
     os.kill(keeper_of(process), signal.SIGTERM)
     process.terminate()
-    t.same(code_of(process), 128 + signal.SIGTERM, "SIGTERM for all: the keeper stays until the end")
+    t.same(code_of(process), -signal.SIGTERM, "SIGTERM for all: the keeper stays until the end")
 
 
 def left_behind(node):
@@ -595,7 +595,7 @@ def cut_short(node):
     t.ok(t.comes_true(is_passed_on), "--wait-all passes signals on")
     process.terminate()
     t.same((process.wait(20 * t.SLOW), lockfs("run", *once, "true").returncode),
-           (128 + signal.SIGTERM, 0), "background work that SIGTERM has ended does not count as done")
+           (-signal.SIGTERM, 0), "background work that SIGTERM has ended does not count as done")
 
 
 def max_time(node):
