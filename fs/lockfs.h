@@ -144,6 +144,11 @@ struct lockfs_manual {
  * the file. */
 #define LOCKFS_IOC_TTL _IOW('L', 12, __u32)
 
+/* With 1, the waits that this handle begins from now on are those of a standby, which is meant to
+ * wait for long: reports of long waits leave them out. 0 cancels, and any other value is EINVAL. It
+ * costs no round trip, and has no effect while a machine runs 0.9.0. */
+#define LOCKFS_IOC_STANDBY _IOW('L', 18, __u32)
+
 /* Flags for open(2), which have no other use together. A file that they create in the root is like
  * a flock file that was removed: locking it locks the name, but it gets that name only by
  * LOCKFS_IOC_KEEP or by a plain O_CREAT. So a caller that fails or dies leaves nothing behind.

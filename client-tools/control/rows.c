@@ -91,6 +91,7 @@ static void take_word(struct row *row, char *word)
 
     if (word == NULL) {
         row->deadlock = row->deadlock || strcmp(key, "deadlock") == 0;
+        row->standby = row->standby || strcmp(key, "standby") == 0;
         row->ended = row->ended || strcmp(key, "ended") == 0;
         return;
     }
@@ -434,6 +435,8 @@ void rows_print_json(struct json *json, const char *key, const struct rows *rows
             print_names_json(json, row);
         if (row->deadlock)
             json_literal(json, "deadlock", "true");
+        if (row->standby)
+            json_literal(json, "standby", "true");
         if (row->ended)
             json_literal(json, "ended", "true");
         if (row->forecast != NULL)

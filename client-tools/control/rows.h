@@ -42,6 +42,7 @@ struct row {
     const char *holder;          /* of a manual claim, readable; else NULL */
     uint64_t left_s;             /* until a manual claim ends by itself; 0: it does not */
     bool deadlock;               /* a waiter that closes a cycle of waits */
+    bool standby;                /* a waiter that is meant to wait for long */
     char *note;                  /* a line of another kind; the columns are NULL */
     bool ended;                  /* a holder whose process is gone, see rows_find_ended() */
     size_t openers_count;

@@ -220,7 +220,10 @@ static void list_row(struct table *table, const struct row *row)
     for (size_t column = 0; column < COLUMN_COUNT; column++)
         cells[column] = row != NULL ? row->columns[column] : column_names[column];
     cells[COLUMN_UID] = row != NULL ? row_user(row) : "user";
-    cells[COLUMN_COUNT] = row != NULL && row->deadlock ? "deadlock" : "";
+    cells[COLUMN_COUNT] = row == NULL     ? ""
+                          : row->deadlock ? "deadlock"
+                          : row->standby  ? "standby"
+                                          : "";
     table_line(table, cells, sizeof cells / sizeof *cells);
 }
 

@@ -136,7 +136,8 @@ static void group(struct top *top, top_unlimited *unlimited, void *context)
         struct top_lock *lock = &top->locks[top->locks_count - 1];
         uint64_t *longest = claim->waits ? &lock->waited_s : &lock->held_s;
         uint64_t token = strtoull(claim->row.columns[COLUMN_TOKEN], NULL, 10);
-        *longest = seconds > *longest ? seconds : *longest;
+        *longest = seconds > *longest && !claim->row.standby ? seconds : *longest;
+        lock->standbys += claim->row.standby;
         lock->token = token > lock->token ? token : lock->token;
         *(claim->waits ? &lock->waiters : &lock->holders) += 1;
         lock->deadlock = lock->deadlock || claim->row.deadlock;
@@ -387,7 +388,8 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
     const struct row *row = &top->claims[lock->begin].row;
     char name[600];
     const struct words none = {"-"};
-    const struct words waited = lock->waiters > 0 ? display_seconds(lock->waited_s) : none;
+    const struct words waited =
+        lock->waiters > lock->standbys ? display_seconds(lock->waited_s) : none;
     const struct words held = lock->holders > 0 ? display_seconds(lock->held_s) : none;
     char more[24] = "";
     char manual[64];
@@ -432,9 +434,10 @@ static void add_queue(struct page *page, const struct top *top, const struct top
             display_seconds(strtoull(columns[COLUMN_SECONDS], NULL, 10)).text, columns[COLUMN_MODE],
             columns[COLUMN_NODE], columns[COLUMN_PID], row_user(&claim->row), columns[COLUMN_TOKEN],
             manual, name_of(&claim->row),
-            claim->row.deadlock ? " deadlock"
-            : claim->row.ended  ? " ended"
-                                : "");
+            claim->row.deadlock  ? " deadlock"
+            : claim->row.standby ? " standby"
+            : claim->row.ended   ? " ended"
+                                 : "");
         if (claim->row.reason != NULL && page->count < end)
             add(page, TOP_PLAIN, "%-7s reason: %s", "", claim->row.reason);
     }

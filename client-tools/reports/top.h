@@ -27,9 +27,10 @@ struct top_lock {
     size_t begin;
     size_t holders;
     size_t waiters;
-    uint64_t held_s; /* the longest */
-    uint64_t waited_s;
-    uint64_t token; /* the largest of its holders */
+    size_t standbys;   /* among the waiters */
+    uint64_t held_s;   /* the longest */
+    uint64_t waited_s; /* the longest, apart from those of standbys */
+    uint64_t token;    /* the largest of its holders */
     bool deadlock;
 };
 

@@ -310,6 +310,15 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     _exit(EXIT_SYSTEM);
 }
 
+/* A job waits only to take over from another machine. A daemon of 0.9.0 knows no standbys. */
+static void mark_standby(const struct watch *watch, const struct keeper_request *request)
+{
+    const uint32_t is_standby = 1;
+
+    if (request->schedule->has_period)
+        ioctl(watch->lock, LOCKFS_IOC_STANDBY, &is_standby);
+}
+
 /* Exits if the lock that was granted is not one that `run` trusts. */
 static void check_trust(const struct watch *watch, const struct keeper_request *request)
 {
@@ -471,6 +480,7 @@ void keeper__acquire(struct watch *watch, const struct keeper_request *request)
 
     check_file(watch, path);
     choose_ttl(watch, request);
+    mark_standby(watch, request);
     keeper__ask_for_signal(watch->lock,
                            0); /* before the grant, so that the keeper is never fenced */
     send_news(watch->socket, &message);

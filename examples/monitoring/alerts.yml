@@ -61,6 +61,7 @@ groups:
           description: The command "lockfs log" and the metric lockfs_fence_kill_time_seconds name them.
 
       - alert: LockfsLongWait
+        # The metric leaves out standbys: "lockfs run" with --standby or --once-per.
         expr: max by (job) (lockfs_longest_wait_seconds) > 3600
         for: 1m
         labels:

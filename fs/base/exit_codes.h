@@ -18,6 +18,7 @@ enum exit_code {
     EXIT_NOT_DONE = 76,      /* `lockfs run --once-per`: no success, and no attempt left */
     EXIT_NO_PERMISSION = 77, /* the permissions forbid it */
     EXIT_REMOVED = 78,       /* lockfsd is no longer a member: starting it again is of no use */
+    EXIT_SICK = 79,          /* `lockfs run --check` has failed, and the command was ended */
     EXIT_OVERTIME = 124,     /* `lockfs run --max-time`, as with timeout(1) */
     EXIT_CANNOT_EXECUTE = 126,
     EXIT_NO_COMMAND = 127,

@@ -277,7 +277,8 @@ static void add_locks(const struct requests *requests, struct text *text)
     control__add_sample(text, "gauge", name, NULL, "state=\"awaited\"", counts.locks_awaited);
     add_seconds(text, "lockfs_longest_hold_seconds", "Age of the oldest present claim.", NULL,
                 control__us_since(requests, claim_ms));
-    add_seconds(text, "lockfs_longest_wait_seconds", "How long the first waiter has waited.", NULL,
+    add_seconds(text, "lockfs_longest_wait_seconds",
+                "The longest present wait, apart from those of standbys.", NULL,
                 control__us_since(requests, waiter_ms));
 }
 

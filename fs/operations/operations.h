@@ -68,6 +68,7 @@ operation_in_lock requests__get_token;
 operation_in_lock requests__get_lease;
 operation_in_lock requests__choose_ttl;
 operation_in_lock requests__label;
+operation_in_lock requests__stand_by;
 /* Copies the structure of an ioctl, which has `size` bytes, and finds its open file. Fails with
  * ESTALE if the file has lost its claim, and with EOPNOTSUPP for a control file. The caller checks
  * the texts in the structure by text_from_array(). */

@@ -299,6 +299,7 @@ static const struct operation operations[] = {
     [NODE_OP_IOC_KEEP] = {.in_lock = {requests__manual, never}, .caller = CALLER_GROUPS},
     [NODE_OP_IOC_GIVE_BACK] = {.in_lock = {requests__manual, never}},
     [NODE_OP_POLL] = {.in_lock = {requests__poll, never}},
+    [NODE_OP_IOC_STANDBY] = {.in_lock = {requests__stand_by, never}},
 };
 
 static const struct operation *operation_of(enum node_op op)

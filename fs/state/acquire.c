@@ -159,6 +159,8 @@ static struct command_result wait_in_line(struct applying *applying, struct clai
         in_cycle && lock_table__closes_cycle(table, queue, lock, request, CYCLE_BY_CLAIMS);
     if (!admit_wait(applying) || !(request->file = make_file_if_new(applying, lock, request->file)))
         return (struct command_result){.error = -ENOLCK};
+    request->is_standby =
+        applying->command->claim.is_standby && lock_table_has_format(table, FORMAT_0_10);
     request->label = lock_table__take_label(applying);
     uint32_t waiter = lock_table__enqueue(applying, request);
     if (in_cycle)

@@ -79,9 +79,9 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
     digest = mix(digest, claim->seq);
     digest = mix(digest, claim->owner);
     digest =
-        mix(digest, (uint64_t)claim->ttl_is_chosen << 18 | (uint64_t)claim->bypasses_queue << 17 |
-                        (uint64_t)claim->deadlock << 16 | (uint64_t)claim->revoked << 1 |
-                        claim->may_bypass_queue);
+        mix(digest, (uint64_t)claim->is_standby << 24 | (uint64_t)claim->ttl_is_chosen << 18 |
+                        (uint64_t)claim->bypasses_queue << 17 | (uint64_t)claim->deadlock << 16 |
+                        (uint64_t)claim->revoked << 1 | claim->may_bypass_queue);
     digest = mix(digest, payer_number(claim->payer));
     digest = mix(digest, lock_table__since_of(table, claim));
     for (uint32_t slot = claim->pieces.head; slot; slot = piece_at(table, slot)->in_claim.next) {

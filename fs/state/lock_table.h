@@ -337,7 +337,8 @@ struct claim_view {
     /* The first token that the owner was granted on the file since it last held nothing there. For
      * a claim by creating or by flock, its own token. */
     uint64_t since;
-    bool deadlock; /* of a waiter: it closed a cycle when it was queued */
+    bool deadlock;   /* of a waiter: it closed a cycle when it was queued */
+    bool is_standby; /* of a waiter: it is meant to wait for long */
     size_t name_len;
     char name[LIMIT_NAME_BYTES + 1];
 };
@@ -730,8 +731,9 @@ struct lock_table_counts {
 
 void lock_table_get_counts(const struct lock_table *table, struct lock_table_counts *ret_counts);
 
-/* When the oldest claim was granted and the oldest waiter was queued, by the leaders' clocks, or
- * INT64_MAX if there is none. The cost is linear in the number of sessions. */
+/* When the oldest claim was granted and the oldest waiter that is no standby was queued, by the
+ * leaders' clocks, or INT64_MAX if there is none. The cost is linear in the number of sessions and
+ * standbys. */
 void lock_table_get_oldest(const struct lock_table *table, int64_t *ret_claim_ms,
                            int64_t *ret_waiter_ms);
 

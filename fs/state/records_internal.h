@@ -370,6 +370,7 @@ struct claim {
     bool may_bypass_queue; /* of a waiter: counted in `bypass_count` of its queue */
     bool bypasses_queue;   /* of a waiter: it ignores FIFO order, see deadlock.c */
     bool ttl_is_chosen;    /* of a waiter: `ttl_ms` overrides the cluster's TTL */
+    bool is_standby;       /* of a waiter: it is meant to wait for long */
     bool deadlock;         /* of a waiter: it closed a cycle when it was queued */
     bool revoked;          /* of a claim */
     char comm[LIMIT_COMM_BYTES + 1];

@@ -309,6 +309,7 @@ static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *m
         .mode = (uint8_t)message->mode,
         .may_bypass_queue = message->may_bypass_queue,
         .ttl_is_chosen = message->ttl_is_chosen,
+        .is_standby = message->is_standby,
         .bypasses_queue = message->bypasses_queue,
         .revoked = message->revoked,
         .deadlock = message->deadlock,
@@ -346,7 +347,8 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
 {
     struct claim claim;
     if (!decode_claim(table, message, &claim) || claim.may_bypass_queue || claim.bypasses_queue ||
-        claim.deadlock || claim.ttl_is_chosen || table->claims.used == table->claims.capacity)
+        claim.deadlock || claim.ttl_is_chosen || claim.is_standby ||
+        table->claims.used == table->claims.capacity)
         return false;
     struct file *file = file_at(table, claim.file);
     uint32_t creator = file->create_claim;

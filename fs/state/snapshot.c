@@ -308,6 +308,7 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     ret_message->ttl_ms = claim->ttl_ms;
     ret_message->may_bypass_queue = claim->may_bypass_queue;
     ret_message->ttl_is_chosen = claim->ttl_is_chosen;
+    ret_message->is_standby = claim->is_standby;
     ret_message->bypasses_queue = claim->bypasses_queue;
     ret_message->revoked = claim->revoked;
     ret_message->uid = claim->uid;

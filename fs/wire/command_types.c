@@ -124,6 +124,7 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                          .fields = FIELDS(CLAIM_FIELDS, NUMBER(claim.wait, wait),
                                           NUMBER(claim.bypasses_queue, bypasses_queue),
                                           NUMBER(claim.by_reader, by_reader),
+                                          NUMBER(claim.is_standby, is_standby),
                                           NUMBER(claim.heir, heir), NUMBER(claim.file_mode, mode),
                                           NUMBER(claim.opener.pid, opener_pid),
                                           NUMBER(claim.opener.start, opener_start),

@@ -344,7 +344,7 @@ static void grant(struct naive_model *model, struct naive_claim *claim, int64_t 
         if (naive__same_file(other, claim->lock, claim->name) && naive__same_owner(other, claim))
             claim->since = other->since;
     }
-    claim->deadlock = false;
+    claim->deadlock = claim->standby = false;
     claim->stamp_ms = stamp_ms;
     claim->ttl_ms = claim->session_ttl_ms;
     if (model->settings.ttl_ms != 0)
@@ -927,6 +927,7 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
     struct naive_claim *wanted = new_claim(command, command->name, command->claim.kind);
     wanted->claim_mode = command->claim.mode;
     wanted->bypasses = command->claim.bypasses_queue;
+    wanted->standby = command->claim.is_standby;
     if (command->claim.ttl_is_chosen && command->claim.ttl_ms <= LIMIT_TTL_MS &&
         command->claim.ttl_ms / LIMIT_TTL_ELECTIONS >= model->settings.election_ms)
         wanted->chosen_ttl_ms = command->claim.ttl_ms;

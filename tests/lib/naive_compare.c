@@ -287,6 +287,7 @@ static bool check_claim_view(struct naive_compare *c, const struct claim_view *v
            same(c, "range_end", view->range_end, hull.end) &&
            same(c, "since", view->since, claim->token ? claim->since : 0) &&
            same(c, "deadlock", view->deadlock, claim->deadlock) &&
+           same(c, "is_standby", view->is_standby, claim->standby) &&
            same_process(c, &view->process, &claim->process) &&
            same_string(c, view->name, view->name_len, claim->name);
 }

@@ -63,6 +63,7 @@ struct naive_claim {
     struct naive_byte bytes[NAIVE_BYTES];
     uint64_t since; /* the first token of its owner since it held nothing of the file */
     bool deadlock;  /* of a waiter */
+    bool standby;   /* of a waiter */
     bool bypasses;  /* the request or waiter bypasses the queue */
     bool stuck;     /* a mark of the current deadlock search */
     bool assumed;   /* likewise: assumed to be stuck, not proved yet */

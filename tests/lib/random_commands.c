@@ -197,6 +197,7 @@ static void choose_acquire(struct random_commands *r, struct command *command)
     command->claim.bypasses_queue = chance(r, 5);
     command->claim.ttl_ms = 10000 + (uint32_t)below(r, 3);
     command->claim.ttl_is_chosen = command->claim.ttl_ms == 10001;
+    command->claim.is_standby = command->claim.ttl_ms == 10002;
     choose_range(r, command);
     /* Often one of a few processes. */
     command->process.pid = (uint32_t)below(r, chance(r, 70) ? 4 : 1000);

@@ -102,6 +102,7 @@ static bool is_on_handle(enum node_op op)
     case NODE_OP_IOC_DEAD:
     case NODE_OP_IOC_LABEL:
     case NODE_OP_IOC_TTL:
+    case NODE_OP_IOC_STANDBY:
     case NODE_OP_IOC_BEGIN_RUN:
     case NODE_OP_IOC_END_RUN:
     case NODE_OP_IOC_KEEP:
@@ -286,7 +287,7 @@ void fuzz_requests(const uint8_t *data, size_t size)
     }
     while (run.input.size && !run.bench->failed) {
         const uint8_t what = next(&run.input);
-        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_POLL)
+        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_STANDBY)
             ask(&run, what % 64);
         else
             happen(&run, what);

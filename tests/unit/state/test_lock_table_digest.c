@@ -98,6 +98,7 @@ enum variation {
     FCNTL_RANGE,
     WAITER_RANGE,
     WAITER_TTL,
+    WAITER_STANDBY,
     WAITER_OWNER,
     DELAY_ENDED,
     DELAY_FILE,
@@ -278,6 +279,7 @@ static void add_fcntl(struct world *world, enum variation v)
     acquire.claim.mode = CLAIM_EXCLUSIVE;
     acquire.claim.owner = v == WAITER_OWNER ? 34 : 33;
     acquire.claim.ttl_ms = v == WAITER_TTL ? 20000 : 10000;
+    acquire.claim.is_standby = v == WAITER_STANDBY;
     acquire.claim.wait = true;
     apply(world, acquire);
 }
