@@ -24,8 +24,9 @@ struct keeper {
     int socket; /* carries its messages; end of file means that it has exited */
 };
 
-/* --grace moves SIGTERM earlier. It is limited to 1/KEEPER_GRACE_PARTS of the TTL, so that a
- * failure that lasts a quarter of the TTL still ends no command. */
+/* A --grace of up to 1/KEEPER_GRACE_PARTS of the TTL moves SIGTERM earlier while the lease is not
+ * renewed. A failure that lasts a quarter of the TTL then still ends no command. A longer one does
+ * not fit into the lease, and changes nothing while the lease is in doubt. */
 #define KEEPER_GRACE_PARTS 3
 
 #define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"

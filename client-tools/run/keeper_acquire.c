@@ -168,22 +168,13 @@ static uint64_t ttl_of_lock(const struct place *place)
                : 0;
 }
 
-/* Refuses a --grace that does not fit into the lease. If the TTL cannot be read, or is shortened
- * later, term_time_ms() shortens the grace. */
-static int check_grace(const struct keeper_request *request, const struct place *place,
-                       struct failure *ret_failure)
+/* If the TTL cannot be read, or is shortened later, term_time_ms() shortens the grace. */
+static bool grace_fits(const struct keeper_request *request, const struct place *place)
 {
-    const int64_t needed_ms = request->grace_ms * KEEPER_GRACE_PARTS;
-
-    if (needed_ms <= 0)
-        return 0;
+    if (request->grace_ms <= 0)
+        return request->grace_ms == 0;
     const uint64_t ttl_ms = request->ttl_ms != 0 ? request->ttl_ms : ttl_of_lock(place);
-    if (ttl_ms == 0 || needed_ms <= (int64_t)ttl_ms)
-        return 0;
-    return fail(ret_failure, EXIT_USAGE,
-                "%s: --grace may be a third of the TTL, which is %gs, so that the command ends "
-                "before a lost lock is granted again: use --ttl %llds",
-                request->path, (double)ttl_ms / 1000, (long long)(needed_ms + 999) / 1000);
+    return ttl_ms == 0 || request->grace_ms <= (int64_t)ttl_ms / KEEPER_GRACE_PARTS;
 }
 
 static _Noreturn void fail_to_acquire(const struct watch *watch, const char *path, int error)
@@ -518,10 +509,11 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
                                         .any_owner = request->any_owner};
     if (find_lock(watch, request, &message.failure) != 0 ||
         place_refuse_many(request->path, &watch->place, &message.failure) != 0 ||
-        check_grace(request, &watch->place, &message.failure) != 0 ||
         refuse_early(request, &watch->place, &message.failure) != 0 ||
         (request->manual != NULL && name_manual(watch, request, &message.failure) != 0))
         message.news = KEEPER_FAILED;
+    else
+        watch->grace_fits = grace_fits(request, &watch->place);
     message.new_lock = watch->new_lock;
     if (message.news != KEEPER_FAILED)
         obey(watch, schedule_plan(&watch->schedule, &message.failure), &message);

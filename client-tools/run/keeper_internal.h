@@ -47,6 +47,7 @@ struct watch {
     struct pause pause;
     int64_t acted_ms;    /* when the keeper last compared the time with its deadlines */
     int64_t grace_ms;    /* that of the request */
+    bool grace_fits;     /* see KEEPER_GRACE_PARTS; false without --grace */
     int64_t kill_ms;     /* deadline for SIGKILL apart from the lease, or INT64_MAX */
     char path[PATH_MAX]; /* that of the request, made absolute */
     struct place place;

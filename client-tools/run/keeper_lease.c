@@ -147,7 +147,7 @@ int keeper__watch_lease(struct watch *watch)
     struct sigaction action = {.sa_handler = on_loss};
     sigset_t loss;
     sigaction(SIGUSR1, &action, NULL);
-    watch->may_pause = watch->grace_ms < 0 && offspring_is_visible() &&
+    watch->may_pause = !watch->grace_fits && offspring_is_visible() &&
                        keeper__ask_for_signal(watch->lock, LOCKFS_ON_LOSS_PAUSE) == 0;
     pthread_attr_init(&attributes);
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
@@ -266,8 +266,8 @@ static int64_t term_time_ms(const struct watch *watch)
         const int parts = watch->pause.began_ms != 0 ? KILL_PARTS : UNPAUSED_PARTS;
         return MAX(safe_until_ms(watch) - watch->ttl_ms / parts, watch->pause.reprieve_ms);
     }
-    /* The longest lease is a little less than the TTL, so this allows what check_grace() does. */
-    const int64_t grace_ms = MIN(watch->grace_ms, watch->ttl_ms * 2 / 5);
+    /* The longest lease is a little less than the TTL, so this allows what grace_fits() does. */
+    const int64_t grace_ms = watch->grace_fits ? MIN(watch->grace_ms, watch->ttl_ms * 2 / 5) : 0;
 
     return MIN(watch->lease_end_ms - watch->ttl_ms / TERM_PARTS, kill_time_ms(watch) - grace_ms);
 }

@@ -9,7 +9,6 @@
 #include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"
-#include "keeper.h"
 
 #define RETRY_MS_MIN     100
 #define ATTEMPTS_DEFAULT 2
@@ -91,15 +90,6 @@ static bool take_max_time(const char *option, const char *value, void *target)
     return parse_at_least(option, value, 1, &options->max_ms);
 }
 
-static bool take_grace(const char *option, const char *value, void *target)
-{
-    struct options *options = target;
-
-    return parse_duration(option, value, &options->grace_ms) &&
-           (options->grace_ms * KEEPER_GRACE_PARTS <= LIMIT_TTL_MS ||
-            option_refuse(option, value, "is longer than a third of the longest TTL, which is 1h"));
-}
-
 static bool take_ttl(const char *option, const char *value, void *target)
 {
     struct options *options = target;
@@ -165,8 +155,8 @@ static const struct option_row option_rows[] = {
      SETS_FLAG(struct options, schedule.records)},
     {"max-time", 0, "TIME", "end COMMAND and all that it has started after so long",
      .take = take_max_time},
-    {"grace", 0, "TIME", "the time from SIGTERM to SIGKILL; never pause COMMAND",
-     .take = take_grace},
+    {"grace", 0, "TIME", "the time from SIGTERM to SIGKILL",
+     SETS_DURATION(struct options, grace_ms)},
     {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},
     {"label", 0, "TEXT", "what others see instead of the program's name", .take = take_label},
     {"reason", 0, "TEXT", "tell others why the lock is held", .take = take_reason},

@@ -72,6 +72,8 @@ def broken(node, other):
         Run(node, "a break of a stopped run", DETACHED),
         Run(node, "a break of a stopped run with --grace", DETACHED.replace("$L", "--ttl 300 --grace 1 $L"))]
     dead = Run(node, "break --dead", "$RUN --ttl 300 --grace 100 $L $WORK")
+    patient = Run(node, "a break with a long --grace", "$RUN --ttl 300 --grace 1h $L $WORK 20")
+    runs.append(patient)
     survivor = Run(node, "a break under sudo", SUDO % ("--ttl 300", "$WORK"))
     for run in stopped:
         run.process.send_signal(signal.SIGSTOP)
@@ -81,7 +83,8 @@ def broken(node, other):
     for run in runs:
         run.expect_next()
         run.process.send_signal(signal.SIGCONT)
-    slow.expect(70, "TERM", "done")
+    for run in (slow, patient):
+        run.expect(70, "TERM", "done")
     for run in (detached, *stopped):
         run.expect(70, "TERM")
     other.init.run(lockfs(), "break", "--dead", other.path(dead.file))
@@ -95,6 +98,7 @@ def outage(cluster, node):
     lasting = [Run(node, "an outage " + name, script) for name, script in {
         "of a job": "$RUN --slots 1 --record $L -c '$WORK; test $(cat $L/token) = $LOCKFS_TOKEN'",
         "of detached processes": DETACHED,
+        "with a long --grace": "$RUN --max-time 1h --grace 10s $L $WORK",
         "of an ordinary user": USER + "$RUN $L $WORK",
         "in a container": "unshare -mpf --mount-proc $RUN $L $WORK",
         "of nested runs": "$RUN $L.outer -- $RUN $L $WORK",
@@ -132,13 +136,18 @@ def outage(cluster, node):
 
 def cut(cluster, node, other):
     runs = [Run(node, "a cut", "$RUN --record $L $WORK"),
-            Run(node, "a cut with --wait-all", "$RUN --record --wait-all $L -c 'setsid $WORK &'")]
+            Run(node, "a cut with --wait-all", "$RUN --record --wait-all $L -c 'setsid $WORK &'"),
+            Run(node, "a cut with a long --grace", "$RUN --record --max-time 1h --grace 10s $L $WORK")]
+    ending = Run(node, "a cut during a long --grace", "$RUN --max-time 2s --grace 1h $L $WORK")
+    t.ok(t.comes_true(lambda: "TERM" in ending.notes()), "--max-time begins a long --grace")
     cluster.isolate(node)
-    for run in runs:
+    for run in (*runs, ending):
         run.follow(other)
-    for run in runs:
+    for run in (*runs, ending):
         run.next.wait()
     cluster.heal()
+    ending.expect(70, "TERM")
+    ending.expect_next()
     for run in runs:
         run.expect(70)
         run.expect_next()

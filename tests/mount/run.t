@@ -644,9 +644,10 @@ def own_ttl(node):
 
 def grace(node):
     lock = node.path("grace")
-    result = lockfs("run", "--grace", "30s", lock, "echo", "ran")
-    t.same((result.returncode, result.stdout, "--ttl 90s" in result.stderr), (64, "", True),
-           "a --grace that the TTL cannot give is refused, with the --ttl that would do")
+    long_beats = Beats("long-grace")
+    overtime = beater(lock + "-long", long_beats, "TERM", ("--max-time", "2s", "--grace", "1h"))
+    t.ok(long_beats.has("TERM") and t.comes_true(lambda: long_beats.last() > long_beats.when("TERM") + TTL_S / 2),
+         "a --grace of more than a third of the TTL applies while the lock is certain")
     beats = Beats("grace")
     process = beater(lock, beats, "TERM", ("--grace", "1600ms"))
     job = subprocess.Popen([LOCKFS, "run", "--once-per", "3650d", node.path("doubt"), "-c", "echo; read line; true"],
@@ -656,6 +657,8 @@ def grace(node):
     stopped = now()
     said = job.communicate("")[1]
     code = code_of(process)
+    t.same((code_of(overtime), long_beats.last() < stopped + TTL_S), (70, True),
+           "a loss during a long --grace ends the command within the TTL")
     node.resume()
     t.ok("may run the command again" in said or job.returncode == 70,
          "a job whose success cannot be recorded says so: " + said)
