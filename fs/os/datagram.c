@@ -12,7 +12,7 @@
 int datagram_send(int socket, const char *text, const int *files, size_t count)
 {
     alignas(struct cmsghdr) char control[CONTROL_BYTES] = {0};
-    char copy[128];
+    char copy[DATAGRAM_TEXT_BYTES];
     struct iovec part = {copy, strlen(text)};
     struct msghdr message = {.msg_iov = &part, .msg_iovlen = 1};
 

@@ -1,16 +1,13 @@
-/* See service.h. The protocol is one datagram, which sd_notify(3) describes and promises to keep.
- */
+/* See service.h. */
 #include "service.h"
 
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
-#include <sys/un.h>
 #include <unistd.h>
 
-#include "datagram.h"
+#include "notify.h"
 #include "report.h"
 
 /* The first descriptor that systemd passes on: sd_listen_fds(3). */
@@ -30,24 +27,9 @@ bool service_is_of_system(void)
 
 static void notify(const char *state, const int *files, size_t count)
 {
-    struct sockaddr_un address = {.sun_family = AF_UNIX};
-    const char *path = getenv("NOTIFY_SOCKET");
-
-    if (!path || (path[0] != '/' && path[0] != '@') || strlen(path) >= sizeof address.sun_path)
-        return;
-    const size_t len = strlen(path);
-    memcpy(address.sun_path, path, len);
-    if (path[0] == '@')
-        address.sun_path[0] = '\0'; /* an abstract one has no file */
-    int file = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC, 0);
-    if (file < 0 ||
-        connect(file, (const struct sockaddr *)&address,
-                (socklen_t)(offsetof(struct sockaddr_un, sun_path) + len)) < 0 ||
-        datagram_send(file, state, files, count) != 0)
+    if (!notify_send(state, files, count))
         report_warning("NOTIFY_SOCKET does not take messages: the service manager will think that "
                        "this start has failed");
-    if (file >= 0)
-        close(file);
 }
 
 void service_notify(const char *state)
