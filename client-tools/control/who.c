@@ -51,6 +51,15 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
     return error;
 }
 
+void who_describe(const struct place *place, char *ret_text, size_t size)
+{
+    const char *problem = find_problem(place);
+    const int error = problem == NULL ? find_holders(place, ret_text, size) : 0;
+
+    if (problem != NULL || error != 0)
+        snprintf(ret_text, size, "%s", problem != NULL ? problem : explain(-error));
+}
+
 bool who_print_lasting(const char *words, const struct place *place)
 {
     const struct rows none = {.text = NULL};

@@ -25,6 +25,8 @@ enum who_detail {
 pid_t who_tell(const char *words, const struct place *place, enum who_detail detail);
 /* The same in this process. Returns the exit status. */
 int who_print(const char *words, const struct place *place, enum who_detail detail);
+/* Writes what who_print() would say of all holders. */
+void who_describe(const struct place *place, char *ret_text, size_t size);
 /* Prints the holders only if rows_find_lasting() finds one. Returns whether it has. */
 bool who_print_lasting(const char *words, const struct place *place);
 

@@ -72,7 +72,7 @@ static void obey_signals(struct acquisition *acquisition)
     while ((number = signals_take(acquisition->signals)) != 0) {
         if (number == SIGTSTP)
             stop_ourselves();
-        if (signal_ends(number)) {
+        if (signal_ends(number) && !(acquisition->options.standby && signal_reloads(number))) {
             stop_keeper(acquisition);
             if (acquisition->may_hold)
                 tell_of_doubt(acquisition);
@@ -316,6 +316,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .schedule = &options->schedule,
         .command = options->label.command,
         .any_owner = options->any_owner,
+        .is_standby = options->standby,
         .manual = options->manual,
         .grace_ms = options->grace_ms,
         .ttl_ms = (uint32_t)options->ttl_ms,

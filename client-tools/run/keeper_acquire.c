@@ -301,12 +301,12 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     _exit(EXIT_SYSTEM);
 }
 
-/* A job waits only to take over from another machine. A daemon of 0.9.0 knows no standbys. */
+/* A job, too, waits only to take over from another machine. A daemon of 0.9.0 knows no standbys. */
 static void mark_standby(const struct watch *watch, const struct keeper_request *request)
 {
     const uint32_t is_standby = 1;
 
-    if (request->schedule->has_period)
+    if (request->is_standby || request->schedule->has_period)
         ioctl(watch->lock, LOCKFS_IOC_STANDBY, &is_standby);
 }
 

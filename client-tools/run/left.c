@@ -22,12 +22,19 @@ void left_adopt(void)
     prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
+static pid_t passed_over;
+
+void left_pass_over(pid_t child)
+{
+    passed_over = child;
+}
+
 void left_reap(pid_t command, pid_t keeper)
 {
     siginfo_t info = {.si_pid = 0};
 
     while (waitid(P_ALL, 0, &info, WEXITED | WNOHANG | WNOWAIT) == 0 && info.si_pid != 0 &&
-           info.si_pid != command && info.si_pid != keeper) {
+           info.si_pid != command && info.si_pid != keeper && info.si_pid != passed_over) {
         waitpid(info.si_pid, NULL, WNOHANG);
         info.si_pid = 0;
     }
@@ -77,6 +84,7 @@ static void mark(struct listed *processes, size_t count, pid_t keeper)
         for (size_t i = 0; i < count; i++) {
             const struct local_process *process = &processes[i].process;
             if (processes[i].ours || process->pid == keeper || process->pid == self ||
+                process->pid == passed_over ||
                 (process->parent != self && !is_ours(processes, count, process->parent)))
                 continue;
             processes[i].ours = true;
@@ -131,6 +139,20 @@ void left_signal(pid_t command, pid_t keeper, int number)
 void left_signal_outside_group(pid_t command, pid_t keeper, int number)
 {
     visit(command, keeper, number, command, NULL, 0);
+}
+
+void left_signal_children(pid_t command, pid_t keeper, int number)
+{
+    struct listed *processes;
+    const size_t count = list(&processes);
+
+    mark(processes, count, keeper);
+    for (size_t i = 0; i < count; i++) {
+        const struct local_process *process = &processes[i].process;
+        if (processes[i].ours && process->parent == getpid() && process->pid != command)
+            kill(process->pid, number);
+    }
+    free(processes);
 }
 
 void left_signal_with_group(pid_t command, pid_t keeper, int number)

@@ -8,6 +8,8 @@
 
 /* Makes this process a subreaper, so that orphaned descendants become its children. */
 void left_adopt(void);
+/* From now on the functions below leave this child and its descendants alone; 0: none. */
+void left_pass_over(pid_t child);
 /* Counts the running descendants other than `command` and `keeper`, and never reaps those two.
  * Names one of the others in `ret_name`, such as "git (1234)". */
 size_t left_count(pid_t command, pid_t keeper, char *ret_name, size_t size);
@@ -17,6 +19,8 @@ void left_signal(pid_t command, pid_t keeper, int number);
 void left_signal_outside_group(pid_t command, pid_t keeper, int number);
 /* Like left_signal(), and also signals the whole process group of `command`. */
 void left_signal_with_group(pid_t command, pid_t keeper, int number);
+/* Like left_signal(), but only for the children of this process, such as a daemon's master. */
+void left_signal_children(pid_t command, pid_t keeper, int number);
 /* Reaps the descendants that have ended while the command runs. */
 void left_reap(pid_t command, pid_t keeper);
 

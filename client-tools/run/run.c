@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
 #include <time.h>
@@ -20,10 +21,12 @@
 #include "acquire.h"
 #include "client-tools/control/place.h"
 #include "client-tools/subcommands.h"
+#include "health_check.h"
 #include "keeper.h"
 #include "left.h"
 #include "run_options.h"
 #include "signals.h"
+#include "standby.h"
 #include "terminal.h"
 
 /* How long a process gets to be gone after SIGKILL. */
@@ -33,13 +36,21 @@
 /* How often --wait-all checks for remaining processes. */
 #define POLL_MS 200
 
-/* From SIGTERM to SIGKILL after --max-time, without --grace. */
-#define OVERTIME_GRACE_MS 10000
+/* From SIGTERM to SIGKILL while the lock is held, without --grace. */
+#define DEFAULT_GRACE_MS 10000
 
-enum overtime {
-    OVERTIME_NOT,
-    OVERTIME_TERMINATED, /* --max-time has passed, and SIGTERM is sent */
-    OVERTIME_KILLED,
+/* How far this process has come in ending the command. After a loss the keeper does that. */
+enum ending {
+    ENDING_NOT,
+    ENDING_TERMINATED, /* SIGTERM is sent */
+    ENDING_KILLED,
+};
+
+/* Why the run has failed, whatever the status of the command is. */
+enum fault {
+    FAULT_NONE,
+    FAULT_OVERTIME, /* --max-time has passed */
+    FAULT_SICK,     /* --check has failed */
 };
 
 struct run {
@@ -52,8 +63,12 @@ struct run {
     int64_t lease_ms;
     pid_t child; /* and its group */
     int status;  /* of the child, as wait(2) has it */
-    enum overtime overtime;
-    int64_t overtime_ms; /* when `overtime` takes its next step, or INT64_MAX */
+    struct standby standby;
+    struct health_check check;
+    int64_t overtime_ms; /* when --max-time passes, or INT64_MAX */
+    enum fault fault;
+    enum ending ending;
+    int64_t ending_ms; /* when `ending` takes its next step, or INT64_MAX */
     bool lost;
     bool killed;     /* after the loss, the group of the child has got SIGKILL */
     sigset_t passed; /* the signals that were sent to this process, and forwarded */
@@ -63,6 +78,7 @@ struct run {
 static int acquire(struct run *run);
 static int start_child(struct run *run);
 static void wait_for_child(struct run *run);
+static void end_rest_of_service(struct run *run);
 static void wait_for_left(struct run *run);
 static void wait_for_release(struct run *run);
 static void tell_of_left(const struct run *run);
@@ -70,24 +86,29 @@ static int exit_status(struct run *run);
 
 int run_main(int argc, char *argv[])
 {
-    struct run run = {.child = -1};
+    struct run run = {.child = -1, .ending_ms = INT64_MAX};
     int code = run_options_parse(argc, argv, &run.options);
 
     if (code >= 0)
         return code;
     signals_catch(&run.signals);
     sigemptyset(&run.passed);
+    run.standby = standby_begin(&run.options);
     code = acquire(&run);
     if (code >= 0)
         return code;
+    standby_end(&run.standby, &run.options, run.token);
     terminal_open(&run.terminal);
     left_adopt();
     code = start_child(&run);
     if (code != 0)
         return code; /* the keeper sees our end, and releases */
+    run.check = health_check_begin(&run.options.check);
     wait_for_child(&run);
-    if (run.options.wait_all || run.lost || run.overtime != OVERTIME_NOT)
+    end_rest_of_service(&run);
+    if (run.options.wait_all || run.lost || run.ending != ENDING_NOT)
         wait_for_left(&run);
+    health_check_end(&run.check);
     wait_for_release(&run);
     if (run.lost) /* the loss may have become known only now */
         left_signal(run.child, run.keeper.pid, SIGKILL);
@@ -155,6 +176,7 @@ static _Noreturn void execute(const struct run *run, pid_t parent, int go)
         _exit(EXIT_LOST);
     sigaction(SIGCHLD, &run->signals.sigchld_before, NULL);
     sigprocmask(SIG_SETMASK, &run->signals.mask_before, NULL);
+    service_adopt_variables(parent);
     execvp(command[0], command);
     int error = errno;
     tell("%s: %s", command[0], strerror(error));
@@ -166,29 +188,75 @@ static void take_news(struct run *run, int64_t *end_ms);
 static bool child_has_ended(struct run *run);
 static void follow_stop(struct run *run);
 
-/* Implements --max-time. Returns true when the wait after SIGKILL is over, too. */
-static bool enforce_max_time(struct run *run)
+/* SIGKILL follows after the grace, unless it is due earlier. */
+static void begin_grace(struct run *run)
 {
     const int64_t grace_ms = run->options.grace_ms;
 
-    if (now_ms() < run->overtime_ms)
+    if (run->ending != ENDING_NOT)
+        return;
+    run->ending = ENDING_TERMINATED;
+    run->ending_ms = now_ms() + (grace_ms != GRACE_NOT_GIVEN ? grace_ms : DEFAULT_GRACE_MS);
+}
+
+/* Ends the command and all that it has started, while the lock is still held. */
+static void terminate(struct run *run, enum fault fault)
+{
+    left_signal_with_group(run->child, run->keeper.pid, SIGTERM);
+    left_signal_with_group(run->child, run->keeper.pid, SIGCONT);
+    run->fault = fault;
+    run->overtime_ms = INT64_MAX;
+    begin_grace(run);
+}
+
+static bool is_told_to_stop(const struct run *run)
+{
+    return sigismember(&run->passed, SIGTERM) == 1 || sigismember(&run->passed, SIGINT) == 1;
+}
+
+/* When supervise() has something to do, unless a signal comes first. */
+static int64_t supervise_ms(const struct run *run)
+{
+    return MIN(MIN(run->overtime_ms, run->ending_ms), run->standby.watchdog_ms);
+}
+
+/* Implements --max-time, --check and --grace. Returns true when the wait after SIGKILL is over. */
+static bool supervise(struct run *run)
+{
+    standby_tend(&run->standby);
+    if (now_ms() >= run->overtime_ms)
+        terminate(run, FAULT_OVERTIME);
+    if (run->lost || run->ending != ENDING_NOT || is_told_to_stop(run))
+        health_check_stop(&run->check);
+    if (health_check_finds_sick(&run->check) && run->fault == FAULT_NONE)
+        terminate(run, FAULT_SICK);
+    /* Without --grace, only the service manager knows how long a stop may take. */
+    if (run->options.standby && run->options.grace_ms != GRACE_NOT_GIVEN && is_told_to_stop(run))
+        begin_grace(run);
+    if (now_ms() < run->ending_ms)
         return false;
-    switch (run->overtime) {
-    case OVERTIME_NOT:
-        left_signal_with_group(run->child, run->keeper.pid, SIGTERM);
-        left_signal_with_group(run->child, run->keeper.pid, SIGCONT);
-        run->overtime = OVERTIME_TERMINATED;
-        run->overtime_ms = now_ms() + (grace_ms != GRACE_NOT_GIVEN ? grace_ms : OVERTIME_GRACE_MS);
-        return false;
-    case OVERTIME_TERMINATED:
-        left_signal_with_group(run->child, run->keeper.pid, SIGKILL);
-        run->overtime = OVERTIME_KILLED;
-        run->overtime_ms = now_ms() + KILLED_MS;
-        return false;
-    case OVERTIME_KILLED:
-        break;
-    }
-    return true;
+    if (run->ending == ENDING_KILLED)
+        return true;
+    left_signal_with_group(run->child, run->keeper.pid, SIGKILL);
+    run->ending = ENDING_KILLED;
+    run->ending_ms = now_ms() + KILLED_MS;
+    return false;
+}
+
+/* A service is over when its main process is, and the rest of it must not outlast the lock. With
+ * --wait-all, a main process that has succeeded has only put the service into the background. */
+static void end_rest_of_service(struct run *run)
+{
+    if (run->options.standby && run->fault == FAULT_NONE && !run->lost &&
+        (!run->options.wait_all || run->status != 0 || is_told_to_stop(run)))
+        terminate(run, FAULT_NONE);
+}
+
+/* A service gets other signals than SIGTERM as it would without us: only in its main process. */
+static bool is_for_main_process(const struct run *run, int number)
+{
+    return run->options.standby &&
+           (signal_reloads(number) || number == SIGQUIT || number == SIGABRT || number == SIGWINCH);
 }
 
 /* Waits for the child without reaping it, so that its pid and group id cannot be reused yet. */
@@ -201,13 +269,12 @@ static void wait_for_child(struct run *run)
             {.fd = run->signals.fd, .events = POLLIN},
             {.fd = run->keeper.socket, .events = POLLIN},
         };
-        if (enforce_max_time(run) || now_ms() >= end_ms) {
+        if (supervise(run) || now_ms() >= end_ms) {
             tell("process %d was killed, and has not ended yet", (int)run->child);
             run->status = SIGKILL;
             break;
         }
-        poll(waits, end_ms == INT64_MAX ? 2 : 1,
-             timeout_until(end_ms < run->overtime_ms ? end_ms : run->overtime_ms));
+        poll(waits, end_ms == INT64_MAX ? 2 : 1, timeout_until(MIN(end_ms, supervise_ms(run))));
         pass_signals_on(run);
         follow_stop(run);
         if (end_ms == INT64_MAX)
@@ -230,7 +297,7 @@ static void pass_signals_on(struct run *run)
         if (number == SIGCONT)
             terminal_lend(&run->terminal, run->child); /* a shell's `fg` */
         sigaddset(&run->passed, number);
-        kill(-run->child, number);
+        kill(is_for_main_process(run, number) ? run->child : -run->child, number);
     }
 }
 
@@ -292,16 +359,16 @@ static void follow_stop(struct run *run)
     }
 }
 
-/* Implements --wait-all. A loss and the end of --max-time imply it, since a script may end at
- * SIGTERM while the program that it has started continues. The remaining processes get the signals
- * meant for COMMAND, even if they have left its group. */
+/* Implements --wait-all. It is implied whenever the command is being ended, since a script may end
+ * at SIGTERM while the program that it has started continues. The remaining processes get the
+ * signals meant for COMMAND, even if they have left its group. */
 static void wait_for_left(struct run *run)
 {
     int64_t end_ms = run->killed ? now_ms() + KILLED_MS : INT64_MAX;
     bool terminated = false;
 
     while (now_ms() < end_ms && left_count(run->child, run->keeper.pid, NULL, 0) > 0 &&
-           !enforce_max_time(run)) {
+           !supervise(run)) {
         struct pollfd waits[] = {
             {.fd = run->signals.fd, .events = POLLIN},
             {.fd = run->keeper.socket, .events = POLLIN},
@@ -310,17 +377,21 @@ static void wait_for_left(struct run *run)
         if (run->lost && !terminated)
             left_signal_outside_group(run->child, run->keeper.pid, SIGTERM);
         terminated = run->lost;
-        if (run->killed || run->overtime == OVERTIME_KILLED)
+        if (run->killed || run->ending == ENDING_KILLED)
             left_signal(run->child, run->keeper.pid, SIGKILL);
         /* This process adopts orphans, so the last one to end causes a SIGCHLD. Polling is needed
          * only to signal processes that were forked meanwhile. */
-        const bool is_ending = run->lost || run->killed || run->overtime != OVERTIME_NOT;
+        const bool is_ending = run->lost || run->killed || run->ending != ENDING_NOT;
         poll(waits, end_ms == INT64_MAX ? 2 : 1,
-             is_ending ? POLL_MS : timeout_until(run->overtime_ms));
+             is_ending ? POLL_MS : timeout_until(supervise_ms(run)));
         while ((number = signals_take(&run->signals)) != 0) {
+            sigaddset(&run->passed, number);
+            if (is_for_main_process(run, number)) {
+                left_signal_children(run->child, run->keeper.pid, number);
+                continue;
+            }
             if (number != SIGCHLD)
                 left_signal(run->child, run->keeper.pid, number);
-            sigaddset(&run->passed, number);
             /* Work that was cut short is no success, although COMMAND has exited with 0. */
             if (run->status == 0 &&
                 (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT))
@@ -354,7 +425,9 @@ static uint32_t end_of(const struct run *run)
     const int end = WIFSIGNALED(run->status) ? LOCKFS_END_SIGNAL | WTERMSIG(run->status)
                                              : WEXITSTATUS(run->status);
 
-    return (uint32_t)end | (run->overtime != OVERTIME_NOT ? LOCKFS_END_OVERTIME : 0);
+    if (run->fault == FAULT_SICK)
+        return EXIT_SICK;
+    return (uint32_t)end | (run->fault == FAULT_OVERTIME ? LOCKFS_END_OVERTIME : 0);
 }
 
 /* Waits for the release, so that the next command finds the lock free. If the daemon hangs, it
@@ -393,6 +466,25 @@ static bool has_obeyed_signal(const struct run *run)
            (sigismember(&run->passed, number) == 1 || sigismember(&pending, number) == 1);
 }
 
+static int tell_of_fault(const struct run *run)
+{
+    const char *how = run->ending == ENDING_KILLED ? "killed" : "ended";
+    char last[64];
+
+    if (run->fault == FAULT_OVERTIME) {
+        tell("%s: the command was %s, because --max-time had passed", run->options.lock, how);
+        return EXIT_OVERTIME;
+    }
+    if (run->check.status == EXIT_OVERTIME)
+        snprintf(last, sizeof last, "took too long");
+    else
+        snprintf(last, sizeof last, "had the status %d", run->check.status);
+    tell("%s: the command was %s and the lock given up, because --check failed %d times in a row; "
+         "the last check %s",
+         run->options.lock, how, HEALTH_FAILURES, last);
+    return EXIT_SICK;
+}
+
 static int exit_status(struct run *run)
 {
     const bool has_obeyed = has_obeyed_signal(run);
@@ -401,11 +493,10 @@ static int exit_status(struct run *run)
     if (run->lost)
         return EXIT_LOST;
     /* The message comes last, since a full pipe for stderr must not keep the command alive. */
-    if (run->overtime != OVERTIME_NOT) {
-        tell("%s: the command was %s, because --max-time had passed", run->options.lock,
-             run->overtime == OVERTIME_KILLED ? "killed" : "ended");
+    if (run->fault != FAULT_NONE) {
+        const int code = tell_of_fault(run);
         terminal_close(&run->terminal);
-        return EXIT_OVERTIME;
+        return code;
     }
     /* Ctrl-C went to the command's group alone; a script or a loop around us must end, too. */
     if (interrupted && tcgetpgrp(run->terminal.fd) == run->terminal.home) {
@@ -413,8 +504,9 @@ static int exit_status(struct run *run)
         end_by_signal(SIGINT);
     }
     terminal_close(&run->terminal);
-    /* systemd takes an end by SIGTERM for a clean stop, but the exit status 143 for a failure. */
-    if (has_obeyed)
+    /* systemd takes an end by SIGTERM for a clean stop, but the exit status 143 for a failure.
+     * Its Restart= also tells signals from statuses, whoever has sent them. */
+    if (has_obeyed || (run->options.standby && WIFSIGNALED(run->status)))
         end_by_signal(WTERMSIG(run->status));
     return WIFSIGNALED(run->status) ? EXIT_SIGNAL_BASE + WTERMSIG(run->status)
                                     : WEXITSTATUS(run->status);

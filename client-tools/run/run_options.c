@@ -9,10 +9,12 @@
 #include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"
+#include "standby.h"
 
 #define RETRY_MS_MIN     100
 #define ATTEMPTS_DEFAULT 2
 #define ATTEMPTS_MAX     1000000
+#define TIME_NOT_GIVEN   (-1)
 
 static bool parse_at_least(const char *option, const char *value, int64_t least_ms, int64_t *ret_ms)
 {
@@ -130,6 +132,21 @@ static bool take_retry_every(const char *option, const char *value, void *target
     return parse_at_least(option, value, RETRY_MS_MIN, &options->retry_ms);
 }
 
+static bool take_check(const char *option, const char *value, void *target)
+{
+    struct options *options = target;
+
+    options->check.command = value;
+    return value[0] != '\0' || option_refuse(option, value, "is empty");
+}
+
+static bool take_check_every(const char *option, const char *value, void *target)
+{
+    struct options *options = target;
+
+    return parse_at_least(option, value, HEALTH_EVERY_MS_MIN, &options->check.every_ms);
+}
+
 static bool take_name(const char *option, const char *value, void *target)
 {
     struct options *options = target;
@@ -153,6 +170,13 @@ static const struct option_row option_rows[] = {
      .take = take_time_zone},
     {"record", 0, NULL, "record this run for 'lockfs jobs', without a period",
      SETS_FLAG(struct options, schedule.records)},
+    {"standby", 0, NULL, "COMMAND is a service, as of systemd: see lockfs(7)",
+     SETS_FLAG(struct options, standby)},
+    {"check", 0, "SCRIPT", "end COMMAND if SCRIPT fails 3 times in a row", .take = take_check},
+    {"check-every", 0, "TIME", "the interval and time limit of checks (default 10s)",
+     .take = take_check_every},
+    {"start-up", 0, "TIME", "checks may fail for so long at first (default 90s)",
+     SETS_DURATION(struct options, check.start_up_ms)},
     {"max-time", 0, "TIME", "end COMMAND and all that it has started after so long",
      .take = take_max_time},
     {"grace", 0, "TIME", "the time from SIGTERM to SIGKILL",
@@ -191,7 +215,7 @@ const struct syntax run_syntax = {
              "  64 wrong usage    70 lock lost          75 lock held, or job done elsewhere\n"
              "  66 no such lock   71 out of resources   76 job not done in its period\n"
              "  69 no service     77 permission denied  124 --max-time has passed\n"
-             "  126 and 127 COMMAND cannot be run\n",
+             "  79 check failed   126 and 127 COMMAND cannot be run\n",
     .options_come_first = true,
 };
 
@@ -199,6 +223,7 @@ struct options run_options_default(void)
 {
     return (struct options){.wait_ms = WAIT_FOREVER,
                             .grace_ms = GRACE_NOT_GIVEN,
+                            .check = {.every_ms = TIME_NOT_GIVEN, .start_up_ms = TIME_NOT_GIVEN},
                             .held_code = EXIT_NOT_ACQUIRED,
                             .verbose = isatty(STDERR_FILENO) != 0};
 }
@@ -217,6 +242,13 @@ const char *run_options_clash(const struct options *options)
         return "--attempts and --time-zone are for the periods of --once-per, which is missing";
     if (options->schedule.has_period && (options->slots > 1 || options->shared))
         return "with --once-per only one runs at a time: no --slots, no --shared";
+    if (options->standby && (options->wait_ms == WAIT_NOT || options->schedule.has_period))
+        return "--standby is for a service that waits for its turn: no --try, no --once-per";
+    if (options->check.command == NULL && options->check.every_ms != TIME_NOT_GIVEN)
+        return "--check-every is for --check, which is missing";
+    if (options->check.command == NULL && !options->standby &&
+        options->check.start_up_ms != TIME_NOT_GIVEN)
+        return "--start-up is for --check or --standby, which are missing";
     return NULL;
 }
 
@@ -240,6 +272,16 @@ static void label_by_program(const char *program, struct lockfs_label *label)
     label->command[used] = '\0';
 }
 
+static void complete_service(struct options *options)
+{
+    if (options->standby && options->retry_ms == 0)
+        options->retry_ms = STANDBY_RETRY_MS;
+    if (options->check.every_ms == TIME_NOT_GIVEN)
+        options->check.every_ms = HEALTH_EVERY_MS;
+    if (options->check.start_up_ms == TIME_NOT_GIVEN)
+        options->check.start_up_ms = HEALTH_START_UP_MS;
+}
+
 int run_options_parse(int argc, char *argv[], struct options *ret_options)
 {
     struct options options = run_options_default();
@@ -254,6 +296,7 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
     }
     if (options.schedule.attempts == 0)
         options.schedule.attempts = ATTEMPTS_DEFAULT;
+    complete_service(&options);
     options.schedule.started = period_now();
     /* getopt takes a "--" that stands where the lock should. */
     if (optind == argc || (optind + 1 == argc && strcmp(argv[optind - 1], "--") == 0)) {

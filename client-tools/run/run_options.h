@@ -4,6 +4,7 @@
 
 #include "client-tools/base/tool.h"
 #include "fs/lockfs.h"
+#include "health_check.h"
 #include "schedule.h"
 
 enum wait_limit {
@@ -25,12 +26,14 @@ struct options {
     bool verbose;
     bool wait_all;
     bool any_owner;
+    bool standby;
     int64_t retry_ms; /* 0: do not retry */
     int64_t max_ms;   /* 0: the command may run for ever */
     int64_t grace_ms; /* or GRACE_NOT_GIVEN */
     int64_t ttl_ms;   /* 0: that of the lock */
     uint64_t slots;   /* 0: as many as the lock has */
     struct schedule_request schedule;
+    struct health_request check;
     const struct lockfs_manual *manual; /* only for `lockfs lock` */
 };
 

@@ -14,9 +14,9 @@
 
 /* The signals that are forwarded to the command. Before it runs, the first ENDING_COUNT of them end
  * this process. */
-static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,   SIGQUIT, SIGUSR1,
-                                SIGUSR2, SIGCONT, SIGWINCH, SIGTSTP};
-enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 6 };
+static const int passed_on[] = {SIGTERM, SIGINT,  SIGHUP,  SIGQUIT,  SIGUSR1,
+                                SIGUSR2, SIGABRT, SIGCONT, SIGWINCH, SIGTSTP};
+enum { PASSED_ON_COUNT = sizeof passed_on / sizeof *passed_on, ENDING_COUNT = 7 };
 
 void signals_catch(struct signals *ret_signals)
 {
@@ -51,6 +51,11 @@ bool signal_ends(int number)
             return true;
     }
     return false;
+}
+
+bool signal_reloads(int number)
+{
+    return number == SIGHUP || number == SIGUSR1 || number == SIGUSR2;
 }
 
 int timeout_until(int64_t end_ms)

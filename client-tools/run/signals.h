@@ -24,6 +24,9 @@ int timeout_until(int64_t end_ms);
 
 /* Whether this signal ends a process that waits for a lock. */
 bool signal_ends(int number);
+/* Whether services take this signal for an order to read their configuration or reopen their logs.
+ * A standby ignores it. */
+bool signal_reloads(int number);
 _Noreturn void end_by_signal(int number);
 /* Stops this process group as Ctrl-Z would. Returns after SIGCONT, or at once if the group is
  * orphaned. */

@@ -99,6 +99,8 @@ def outage(cluster, node):
         "of a job": "$RUN --slots 1 --record $L -c '$WORK; test $(cat $L/token) = $LOCKFS_TOKEN'",
         "of detached processes": DETACHED,
         "with a long --grace": "$RUN --max-time 1h --grace 10s $L $WORK",
+        "with --check": "$RUN --standby --start-up 0 --check-every 1 --check "
+                        "'n=$(wc -l <$NOTES); until [ $(wc -l <$NOTES) -gt $n ]; do sleep 0.1; done' $L $WORK",
         "of an ordinary user": USER + "$RUN $L $WORK",
         "in a container": "unshare -mpf --mount-proc $RUN $L $WORK",
         "of nested runs": "$RUN $L.outer -- $RUN $L $WORK",

@@ -104,7 +104,7 @@ class Container:
         """One test point: the script succeeds. Returns what it printed."""
         result = self.run(script)
         if not t.same(result.returncode, 0, "%s: %s" % (self.node.name, name or script.strip())):
-            t.note(result.stdout + self.output("journalctl -n 30 -u lockfsd"))
+            t.note(result.stdout + self.output("journalctl -n 30"))
         return result.stdout
 
     def soon(self, script, name):

@@ -1,0 +1,135 @@
+/* What `lockfs run --standby` tells a service manager. See standby.h. */
+#include "standby.h"
+
+#include <signal.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <unistd.h>
+
+#include "client-tools/control/who.h"
+#include "fs/os/notify.h"
+#include "keeper.h"
+
+/* A run that has waited this long is a standby. */
+#define STANDBY_AFTER_S 1
+/* How often a standby looks who holds the lock. */
+#define REPORT_EVERY_S 3
+/* How long the reporter gets to be gone after SIGKILL. It may hang in the mount. */
+#define REPORTER_END_MS 200
+
+__attribute__((format(printf, 1, 2))) static void notify(const char *format, ...)
+{
+    char state[DATAGRAM_TEXT_BYTES];
+    va_list arguments;
+
+    va_start(arguments, format);
+    vsnprintf(state, sizeof state, format, arguments);
+    va_end(arguments);
+    state[strcspn(state, "\n")] = '\0'; /* a newline in a path would begin another assignment */
+    notify_send(state, NULL, 0);
+}
+
+static bool is_variable(const char *name, pid_t pid)
+{
+    const char *text = getenv(name);
+    uint64_t number;
+
+    return text != NULL && parse_number(text, &number) && number == (uint64_t)pid;
+}
+
+/* The unit's WatchdogSec= in microseconds, or NULL if it has none for `run`. */
+static const char *watchdog_us(pid_t run)
+{
+    return getenv("WATCHDOG_PID") == NULL || is_variable("WATCHDOG_PID", run)
+               ? getenv("WATCHDOG_USEC")
+               : NULL;
+}
+
+/* Writes who holds the lock, or why that is not known. */
+static void describe(const char *lock, char *ret_text, size_t size)
+{
+    struct failure failure;
+    struct place place;
+
+    if (place_find(lock, &place, &failure) == 0)
+        who_describe(&place, ret_text, size);
+    else
+        snprintf(ret_text, size, "%.*s", (int)size - 1, failure.text);
+}
+
+static _Noreturn void report(const struct options *options, pid_t run)
+{
+    char text[DATAGRAM_TEXT_BYTES];
+
+    prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (getppid() != run)
+        _exit(EXIT_SYSTEM);
+    close_range(3, ~0U, 0);
+    sleep(STANDBY_AFTER_S);
+    /* Readiness starts the watchdog, which no service would feed yet. */
+    if (watchdog_us(run) != NULL)
+        notify("WATCHDOG_USEC=0");
+    notify("STATUS=standby");
+    notify("READY=1");
+    for (bool is_first = true; is_first || getenv("NOTIFY_SOCKET") != NULL; is_first = false) {
+        describe(options->lock, text, sizeof text);
+        if (is_first && !options->verbose)
+            tell("%s: standby, %s", options->lock, text);
+        notify("STATUS=standby, %s", text);
+        sleep(REPORT_EVERY_S);
+    }
+    _exit(0);
+}
+
+struct standby standby_begin(const struct options *options)
+{
+    struct standby standby = {.began_ms = now_ms(), .watchdog_ms = INT64_MAX};
+    const pid_t run = getpid();
+
+    if (!options->standby)
+        return standby;
+    const pid_t pid = fork();
+    if (pid == 0)
+        report(options, run);
+    standby.reporter = pid > 0 ? pid : 0;
+    return standby;
+}
+
+void standby_end(struct standby *standby, const struct options *options, uint64_t token)
+{
+    if (!options->standby)
+        return;
+    if (standby->reporter != 0) {
+        kill(standby->reporter, SIGKILL);
+        keeper_ended(&(struct keeper){.pid = standby->reporter}, now_ms() + REPORTER_END_MS);
+        standby->reporter = 0;
+    }
+    notify("STATUS=active, holds %s with token %llu", options->lock, (unsigned long long)token);
+    /* A service need not feed the watchdog before it is ready. Half of the time is on the safe side
+     * of the reporter's clock. */
+    if (now_ms() - standby->began_ms >= STANDBY_AFTER_S * 1000 / 2 && watchdog_us(getpid()) != NULL)
+        standby->watchdog_ms = now_ms() + options->check.start_up_ms;
+}
+
+void standby_tend(struct standby *standby)
+{
+    if (now_ms() < standby->watchdog_ms)
+        return;
+    standby->watchdog_ms = INT64_MAX;
+    notify("WATCHDOG_USEC=%s", watchdog_us(getpid()));
+}
+
+void service_adopt_variables(pid_t parent)
+{
+    static const char *const names[] = {"LISTEN_PID", "WATCHDOG_PID"};
+    char own[16];
+
+    snprintf(own, sizeof own, "%d", (int)getpid());
+    for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
+        if (is_variable(names[i], parent))
+            setenv(names[i], own, 1);
+    }
+}

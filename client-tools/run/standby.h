@@ -1,0 +1,37 @@
+/*
+ * What `lockfs run --standby` tells systemd, or another service manager: sd_notify(3).
+ *
+ * A service that gets its lock at once reports its readiness itself. For one that has to wait, a
+ * separate process does, so that the start of the unit ends. That process also reports who holds
+ * the lock, since any call on the mount may hang. The unit needs NotifyAccess=all for both.
+ */
+#ifndef STANDBY_H
+#define STANDBY_H
+
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "run_options.h"
+
+/* With --standby, --retry-every has this default. */
+#define STANDBY_RETRY_MS 2000
+
+struct standby {
+    pid_t reporter; /* 0: there is none */
+    int64_t began_ms;
+    int64_t watchdog_ms; /* when the watchdog is turned on again, or INT64_MAX */
+};
+
+/* Call this before the lock is requested. Without --standby, none of these functions has an effect.
+ */
+struct standby standby_begin(const struct options *options);
+/* The lock is held, and the command is about to start. */
+void standby_end(struct standby *standby, const struct options *options, uint64_t token);
+/* Call this at `watchdog_ms`, or more often. */
+void standby_tend(struct standby *standby);
+
+/* For the process that executes the command, with or without --standby: lets it use the sockets and
+ * the watchdog that the service manager has meant for `parent`. */
+void service_adopt_variables(pid_t parent);
+
+#endif

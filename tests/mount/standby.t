@@ -1,0 +1,206 @@
+#!/usr/bin/python3 -B
+"""
+`lockfs run --standby` and `--check`, with a socket in the place of systemd. tests/system/singleton.t
+has the real one.
+"""
+
+import os
+import signal
+import socket
+import subprocess
+import time
+
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+# It notes its start and each SIGHUP. The worker does not catch that signal, and ignores SIGTERM.
+SERVICE = """
+    setsid sh -c 'trap "" TERM; echo $$ >$NOTES.detached; exec sleep 1000' &
+    sleep 1000 & echo $! >$NOTES.worker
+    trap 'echo HUP >>$NOTES' HUP
+    until [ -s $NOTES.detached ]; do sleep 0.01; done
+    echo start >>$NOTES
+    while :; do wait; done
+"""
+
+
+def lives(pid):
+    return t.outcome(t.cat, "/proc/%d/stat" % pid).rpartition(")")[2].split()[0] not in ("ENOENT", "ESRCH", "Z")
+
+
+class Unit:
+    """`lockfs run`, and the messages that its service manager gets. `exports` may use $$, which is its pid."""
+
+    def __init__(self, name, *args, exports="A=1"):
+        self.path = os.path.join(t.base(), name)
+        self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
+        self.manager.bind(self.path + ".socket")
+        self.messages = []
+        t.put(self.path, "", t.PLAIN)
+        with open(self.path + ".log", "w") as log:
+            self.process = subprocess.Popen(
+                ["sh", "-c", 'export %s; exec "$@"' % exports, "sh", LOCKFS, "run", *args],
+                stdin=subprocess.DEVNULL, stdout=log, stderr=log,
+                env=dict(os.environ, NOTIFY_SOCKET=self.path + ".socket", NOTES=self.path, SHELL="/bin/sh"))
+
+    def told(self):
+        while isinstance(message := t.outcome(self.manager.recv, 4096), bytes):
+            self.messages.append(message.decode())
+        return self.messages
+
+    def tells(self, begin):
+        return t.comes_true(lambda: any(message.startswith(begin) for message in self.told()))
+
+    def notes(self):
+        return t.cat(self.path).split()
+
+    def has_noted(self, word, count=1):
+        return t.comes_true(lambda: self.told() is not None and self.notes().count(word) >= count)
+
+    def pid_of(self, name):
+        return int(t.cat("%s.%s" % (self.path, name)))
+
+    def log(self):
+        return t.cat(self.path + ".log")
+
+    def wait(self):
+        return self.process.wait(60 * t.SLOW)
+
+    def stop(self):
+        self.process.terminate()
+        return self.wait()
+
+
+def successor(lock, *pids):
+    """The next holder, which succeeds if none of the processes is left."""
+    count = len(t.rows(lock + "/waiters"))
+    process = subprocess.Popen([LOCKFS, "run", lock, "sh", "-c", "for p; do ! kill -0 $p 2>&- || exit 1; done",
+                                "sh", *map(str, pids)])
+    t.ok(t.comes_true(lambda: len(t.rows(lock + "/waiters")) > count), "another run waits for the lock")
+    return process
+
+
+def failover(node):
+    lock = node.path("failover")
+    os.mkdir(lock)
+    first = Unit("first", "--standby", "--grace", "500ms", lock, "-c", SERVICE)
+    t.ok(first.has_noted("start") and first.tells("STATUS=active, holds " + lock), "a holder reports that it is active")
+    second = Unit("second", "--standby", "--start-up", "1s", lock, "-c",
+                  "[ $WATCHDOG_PID.$LISTEN_PID = $$.$$ ] && echo own >>$NOTES; exec sleep 1000",
+                  exports="WATCHDOG_USEC=5000000 WATCHDOG_PID=$$ LISTEN_PID=$$")
+    t.ok(second.tells("STATUS=standby, held by sh"), "a standby reports who holds the lock")
+    t.same([message for message in second.told() if "STATUS" not in message], ["WATCHDOG_USEC=0", "READY=1"],
+           "a standby turns the watchdog off, and then reports readiness")
+    t.ok(": standby, held by sh" in second.log(), "a standby logs who holds the lock")
+    t.same(t.rows(lock + "/waiters")[0].marks, ["standby"], "--standby marks the wait")
+    third = Unit("third", "--standby", lock, "true")
+    t.same((third.tells("READY=1"), third.stop()), (True, -signal.SIGTERM), "a stop of a standby is clean")
+
+    for unit in (first, second):
+        unit.process.send_signal(signal.SIGHUP)
+    t.ok(first.has_noted("HUP") and lives(first.pid_of("worker")), "SIGHUP reaches only the main process of a service")
+    t.same(first.stop(), -signal.SIGTERM, "a stop of a service is clean")
+    t.ok(not lives(first.pid_of("detached")) and "left" not in first.log(), "a stop ends all processes of a service")
+    t.ok(second.has_noted("own"), "a standby outlasts SIGHUP, takes over, and hands sockets and watchdog to its command")
+    t.ok(second.tells("WATCHDOG_USEC=5000000"), "the watchdog is turned on again after --start-up")
+    t.ok([message for message in second.told() if "STATUS" in message][-1].startswith("STATUS=active"),
+         "a standby that has taken over reports that it is active")
+    second.stop()
+
+
+def ends(node):
+    lock = node.path("ends")
+    os.mkdir(lock)
+    for name in ("HUP", "INT", "PIPE", "SEGV"):
+        t.same(Unit(name, "--standby", lock, "-c", "ulimit -c 0; kill -%s $$" % name).wait(), -getattr(signal, "SIG" + name),
+               "--standby ends by SIG%s if the service has died of it" % name)
+    unit = Unit("crash", "--standby", "--grace", "500ms", lock, "-c", "echo $$ >$NOTES.main;" + SERVICE)
+    unit.has_noted("start")
+    after = successor(lock, unit.pid_of("worker"), unit.pid_of("detached"))
+    os.kill(unit.pid_of("main"), signal.SIGKILL)
+    t.same((unit.wait(), after.wait()), (-signal.SIGKILL, 0), "the rest of a crashed service ends before the lock is free")
+
+    unit = Unit("deaf", "--standby", "--grace", "300ms", lock, "-c", "trap '' TERM; echo start >>$NOTES; sleep 1000")
+    t.same((unit.has_noted("start"), unit.stop()), (True, -signal.SIGKILL), "a stop kills a service after --grace")
+
+    unit = Unit("forking", "--standby", "--wait-all", "--grace", "300ms", lock, "sh", "-c",
+                'echo $$ >$NOTES.main; setsid sh -c "$0" &', SERVICE)
+    t.ok(unit.has_noted("start") and t.comes_true(lambda: not lives(unit.pid_of("main"))), "a service forks")
+    t.wait_until(lambda: unit.process.send_signal(signal.SIGHUP) or "HUP" in unit.notes())
+    t.ok("HUP" in unit.notes() and lives(unit.pid_of("worker")), "SIGHUP reaches only the master of a forking service")
+    after = successor(lock, unit.pid_of("worker"), unit.pid_of("detached"))
+    t.same((unit.stop(), after.wait()), (-signal.SIGTERM, 0), "a forking service stops cleanly before the lock is free")
+
+
+def checks(node):
+    def checked(name, check, *options, service="exec sleep 1000"):
+        os.mkdir(node.path(name))
+        return Unit(name, "--check", "echo check >>$NOTES; " + check, "--check-every", "%dms" % (300 * t.SLOW),
+                    *options, node.path(name), "-c", service)
+
+    sick = checked("sick", "[ ! -e $NOTES.sick ] || { echo failed >>$NOTES; exit 7; }", "--grace", "500ms", "--record",
+                   service=SERVICE)
+    hanging = checked("hanging", "setsid sleep 1000 & echo $! >$NOTES.left; wait", "--start-up", "0",
+                      service="trap 'exit 0' TERM; sleep 1000 & wait")
+    starting = checked("starting", "false")
+    flaky = checked("flaky", "[ $(($(wc -l <$NOTES) % 2)) = 0 ]", "--start-up", "0")
+    ending = checked("ending", "sleep 1000", "--wait-all", service="until [ -s $NOTES ]; do sleep 0.01; done; exit 3")
+    stopping = checked("stopping", "[ ! -e $NOTES.stops ]", "--start-up", "0",
+                       service="trap ': >$NOTES.stops; sleep %d; exit 0' TERM; echo start >>$NOTES; sleep 1000 & wait" % (2 * t.SLOW))
+    stopping.has_noted("start")
+    stopping.process.terminate()
+
+    t.ok(sick.has_noted("start") and sick.has_noted("check", 2), "--check runs again and again")
+    after = successor(node.path("sick"), sick.pid_of("worker"), sick.pid_of("detached"))
+    t.put(sick.path + ".sick", "", t.PLAIN)
+    t.same((sick.wait(), after.wait()), (79, 0), "a sick service is ended before the lock is free, with the status 79")
+    t.ok(sick.notes().count("failed") >= 3 and "failed 3 times in a row; the last check had the status 7" in sick.log(),
+         "three failed checks make a service sick, and the message says so")
+    t.same((hanging.wait(), "took too long" in hanging.log()), (79, True),
+           "checks that hang make a service sick, even if it then exits with 0")
+    t.ok(not lives(hanging.pid_of("left")), "what a check has started is killed")
+    t.same((ending.wait(), ending.log()), (3, ""), "a check that is under way is no process of the command")
+    t.same(stopping.wait(), 0, "a service that is stopping is not checked")
+    t.same((starting.has_noted("check", 6), starting.stop()), (True, -signal.SIGTERM), "failures do not count during start-up")
+    t.same((flaky.has_noted("check", 8), flaky.stop()), (True, -signal.SIGTERM), "only failures in a row count")
+
+
+def paused_checks(node):
+    """Each of three checks stops its parent as a fencer would, and fails. cluster/run_fenced.t has a real pause."""
+    check = "echo check >>$NOTES; [ $(wc -l <$NOTES) -le 3 ] || exit 0; echo $PPID >$NOTES.checker; kill -STOP $PPID; false"
+    unit = Unit("paused", "--check", check, "--check-every", "300ms", "--start-up", "0", node.path("paused"), "sleep", "1000")
+    for count in (1, 2, 3):
+        unit.has_noted("check", count)
+        t.wait_until(lambda: ") T" in t.outcome(lambda: t.cat("/proc/%s/stat" % t.cat(unit.path + ".checker").strip())))
+        time.sleep(1)
+        os.kill(unit.pid_of("checker"), signal.SIGCONT)
+    t.ok(unit.has_noted("check", 5), "a check that fails during a pause does not count")
+    os.kill(unit.pid_of("checker"), signal.SIGKILL)
+    t.ok(unit.has_noted("check", len(unit.notes()) + 2), "the checks go on if their process is killed")
+    unit.stop()
+
+
+def usage(node):
+    for options in (("--standby", "--try"), ("--standby", "--once-per", "day"), ("--check", ""), ("--check-every", "1s"),
+                    ("--start-up", "1s"), ("--check", "true", "--check-every", "1ms")):
+        result = t.run([LOCKFS, "run", *options, node.path("usage"), "true"])
+        t.same((result.returncode, options[-2] in result.stderr), (64, True), "wrong usage exits with 64: " + " ".join(options))
+
+
+def without_daemon(node):
+    node.stop()
+    unit = Unit("early", "--standby", node.path("early"), "-c", "echo start >>$NOTES")
+    t.ok(unit.tells("READY=1") and unit.tells("STATUS=standby, "), "a standby is ready although no daemon runs")
+    t.note(str(unit.told()))
+    node.start()
+    t.same((unit.has_noted("start"), unit.wait()), (True, 0), "a standby starts its service when the daemon is back")
+
+
+def test():
+    node = t.Node().start()
+    for part in (failover, ends, checks, paused_checks, usage, without_daemon):
+        t.note(part.__name__)
+        part(node)
+
+
+t.main(test)

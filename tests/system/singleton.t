@@ -1,0 +1,200 @@
+#!/usr/bin/python3 -B
+"""The recipe of lockfs(7) for a service with standbys, as it is printed there, on three machines with systemd."""
+
+import system_test as s
+from system_test import t
+
+# It notes each start and SIGHUP. Its arguments say what else it does. While /tmp/sick exists, it is sick.
+SERVICE = r"""#!/usr/bin/python3
+import os, signal, socket, sys, time
+def note(word):
+    with open("/tmp/notes", "a") as notes:
+        print(word, file=notes)
+def notify(state):
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(state.encode(), os.environ["NOTIFY_SOCKET"])
+if "forks" in sys.argv:
+    if os.fork():
+        sys.exit()
+    os.setsid()
+    print(os.getpid(), file=open("/run/myservice.pid", "w"), flush=True)
+signal.signal(signal.SIGHUP, lambda *_: note("reload"))
+if "notifies" in sys.argv:
+    time.sleep(4)
+    assert os.environ["WATCHDOG_PID"] == os.environ["LISTEN_PID"] == str(os.getpid())
+    socket.socket(fileno=3).getsockname()
+note("start")
+if "notifies" in sys.argv:
+    notify("READY=1")
+while True:
+    if "notifies" in sys.argv and not os.path.exists("/tmp/sick"):
+        notify("WATCHDOG=1")
+    time.sleep(0.3)
+"""
+RECIPE = s.recipe("A service with standbys")
+
+
+def show(box, name):
+    return box.output("systemctl show --value -p %s myservice" % name)
+
+
+def is_active(box, name):
+    box.soon("systemctl status myservice | grep 'Status: \"active' && grep start /tmp/notes", name)
+
+
+def stands_by(box, holder, name):
+    box.soon("systemctl status myservice | grep 'Status: \"standby, held by myservice .* on node %s' && ! pgrep -x myservice"
+             % holder.node.name, name)
+
+
+def stops_cleanly(box, name):
+    box.check("systemctl stop myservice; systemctl show -p ActiveState myservice | grep =inactive; "
+              "rm -f /tmp/notes /tmp/sick; ! pgrep -x 'myservice|lockfs|lockfs-keeper'", name)
+
+
+def install(boxes, unit, argument="", options="", more=""):
+    """The unit as its maker has written it, and the recipe."""
+    recipe = RECIPE.replace("myservice", "myservice " + argument).replace("--standby", "--standby " + options)
+    for box in boxes:
+        box.check("""cd /etc/systemd/system; mkdir -p myservice.service.d
+cat >myservice.service <<'END'
+[Install]
+WantedBy=multi-user.target
+[Service]
+ExecStart=/usr/local/bin/myservice %s
+ExecReload=kill -HUP $MAINPID
+%s
+END
+cat >myservice.service.d/override.conf <<'END'
+%s%s
+END
+systemctl daemon-reload""" % (argument, unit, recipe, more), "the recipe is installed for: " + " ".join(unit.split()))
+
+
+def start(holder, *standbys):
+    holder.check("systemctl start myservice")
+    is_active(holder, "the first machine runs the service")
+    for box in standbys:
+        box.check("timeout 20 systemctl start myservice", "the start of a standby does not block")
+        stands_by(box, holder, "systemctl status shows who holds the lock")
+
+
+def reloads(holder, standby):
+    before = show(standby, "MainPID")
+    standby.check("systemctl reload myservice")
+    holder.check("systemctl reload myservice")
+    holder.soon("grep reload /tmp/notes", "a reload reaches the service")
+    t.same(show(standby, "MainPID"), before, "a standby keeps its place through a reload")
+
+
+def simple(a, b, c):
+    install((a, b, c), "User=nobody\nProtectSystem=strict\nReadWritePaths=/tmp", more="ReadWritePaths=/locks")
+    start(a, b, c)
+    reloads(a, b)
+    a.check("grep -x 'lockfs_longest_wait_seconds 0[.0]*' /locks/.lockfs/metrics", "standbys count as no long wait")
+    stops_cleanly(a, "the stop of the holder is clean")
+    is_active(b, "the standby that has waited longest takes over")
+    stands_by(c, b, "the other standby shows the new holder")
+    a.check("systemctl enable --now myservice")
+    stands_by(a, b, "the first machine stands by")
+
+    b.check("pkill -KILL -x myservice; rm /tmp/notes", "the service crashes")
+    is_active(c, "a standby takes over after a crash")
+    stands_by(b, c, "the machine of the crash stands by again")
+    c.check("systemctl restart lockfsd")
+    t.same(show(c, "NRestarts"), "0", "the service runs on through a restart of lockfsd")
+    c.check("systemctl stop lockfsd; rm /tmp/notes")
+    is_active(a, "a standby takes over when the holder's lockfsd is stopped")
+    c.soon("systemctl status myservice | grep 'Status: \"standby, ' && ! systemctl is-active lockfsd",
+           "a machine without lockfsd stands by, and leaves it stopped")
+    c.check("systemctl start lockfsd")
+    stands_by(c, a, "a standby waits for the lock again when lockfsd is back")
+
+    a.shut_down()
+    is_active(b, "a standby takes over when the holder is shut down")
+    a.boot()
+    stands_by(a, b, "a machine boots as a standby")
+    a.check("systemctl disable myservice; journalctl -b -1 -u myservice >log; grep Stopped log; ! grep -i 'fail\\|lost' log",
+            "the service has stopped cleanly at the shutdown")
+
+    b.node.cluster.isolate(b.node)
+    t.wait_until(lambda: any(box.run("pgrep -x myservice").returncode == 0 for box in (a, c)), 60)
+    b.check("! ps -o state= -C myservice | grep -v t", "a service that is cut off has stopped when another begins")
+    b.node.cluster.heal()
+    holder = a if a.run("pgrep -x myservice").returncode == 0 else c
+    stands_by(b, holder, "a machine that has lost the lock stands by again")
+    for box in (b, a, c):
+        stops_cleanly(box, "the stop of a standby or holder is clean")
+    a.check("lockfs break /locks/myservice.lock", "the user's file is removed, so that root can make its own")
+
+
+def notify(a, b):
+    for box in (a, b):
+        box.run("printf '[Socket]\\nListenStream=8080\\n' >/etc/systemd/system/myservice.socket")
+    install((a, b), "Type=notify\nWatchdogSec=3\nLimitCORE=0\n[Unit]\nRequires=myservice.socket\nAfter=myservice.socket",
+            "notifies", "--start-up 8s")
+    a.check("systemctl start myservice; grep start /tmp/notes", "the start of the holder waits until the service is ready")
+    start(a, b)
+    b.check("sleep 7; systemctl show -p NRestarts myservice | grep =0", "the watchdog spares a standby")
+    a.check("touch /tmp/sick")
+    is_active(b, "a standby takes over when the watchdog has ended the service")
+    t.same(show(b, "NRestarts"), "0", "the watchdog spares a service that is starting")
+    stands_by(a, b, "the machine whose watchdog has fired stands by")
+    stops_cleanly(a, "the stop of a standby of Type=notify is clean")
+    b.check("touch /tmp/sick")
+    b.soon("journalctl -u myservice | grep 'Watchdog timeout'", "the watchdog works after a takeover")
+    b.check("rm /tmp/sick /tmp/notes")
+    is_active(b, "the only machine starts the service again")
+    stops_cleanly(b, "the stop of a holder of Type=notify is clean")
+    for box in (a, b):
+        box.run("systemctl stop myservice.socket; rm /etc/systemd/system/myservice.socket")
+
+
+def forking(a, b):
+    install((a, b), "Type=forking\nPIDFile=/run/myservice.pid", "forks", "--wait-all", "Type=exec\nPIDFile=")
+    start(a, b)
+    reloads(a, b)
+    stops_cleanly(a, "the stop of a forking service is clean")
+    is_active(b, "a standby takes a forking service over")
+    stops_cleanly(b, "the stop of a forking service is clean after a takeover")
+
+
+def sick(a, b, c):
+    install((a, b, c), "Type=exec", options="--check 'test ! -e /tmp/sick' --check-every 1s --start-up 0")
+    start(a, b, c)
+    a.check("touch /tmp/sick")
+    is_active(b, "a standby takes over from a sick service")
+    stands_by(a, b, "the sick machine stands by")
+    a.check("journalctl -u myservice >log; grep 'check failed 3 times' log; grep status=79 log", "the journal tells of the sickness")
+    stops_cleanly(b, "the stop of a checked service is clean")
+    is_active(c, "the sick machine has gone to the end of the queue")
+    stops_cleanly(a, "the stop of a standby with --check is clean")
+    stops_cleanly(c, "the stop of the last holder is clean")
+
+
+def without_recipe(a):
+    """With the default KillMode=, all processes get SIGTERM at once."""
+    a.check("""for i in $(seq 10); do
+        rm -f /tmp/notes; systemd-run -u plain lockfs run /locks/plain.lock -- /usr/local/bin/myservice
+        until [ -e /tmp/notes ]; do sleep 0.1; done
+        systemctl stop plain; if systemctl is-failed plain; then exit 1; fi; done""", "a stop of a plain lockfs run is clean")
+
+
+def test():
+    example = [line for line in t.cat(t.REPOSITORY + "/examples/singleton.conf").splitlines() if not line.startswith("#")]
+    t.same(" ".join(example).split(), RECIPE.replace("\\\n", "").split(), "examples/singleton.conf is the recipe of the manual")
+    a, b, c = boxes = s.containers(3)
+    for box in boxes:
+        box.check("apt install ./build/*.deb; cat >/usr/local/bin/myservice <<'END'\n%sEND\nchmod +x /usr/local/bin/myservice"
+                  % SERVICE, "the package and the service are installed")
+    a.check("lockfs init")
+    for box in (b, c):
+        box.check("lockfs join " + a.output("lockfs member add --print-only"), "the machine joins")
+    a.soon("[ $(lockfs member | grep -c voter) = 3 ]", "three machines vote")
+    simple(a, b, c)
+    notify(a, b)
+    forking(a, b)
+    sick(a, b, c)
+    without_recipe(a)
+
+
+t.main(test, limit_s=1500)
