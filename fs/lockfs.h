@@ -95,13 +95,15 @@ struct lockfs_run {
  * ENODATA as above. A request that fails costs no attempt. */
 #define LOCKFS_IOC_BEGIN_RUN _IOW('L', 8, struct lockfs_run)
 
-/* The same for a period that lasts from one due time of a crontab to the next. Once all members
- * have version 0.10, the job remembers `expression` instead of `run.period`, and is expected to
- * start when a period begins. A daemon of version 0.9.0 answers ENOTTY. */
+/* The same, with what tells when the job is overdue. The job remembers that once all members have
+ * version 0.10. A daemon of version 0.9.0 answers ENOTTY. */
 struct lockfs_cron_run {
     struct lockfs_run run;
-    __u32 longest_gap; /* the most seconds between two due times; not 0 */
-    char expression[124];
+    __u32 retry_pause; /* the seconds between two attempts */
+    /* The next two are 0 and empty, unless the period lasts from one due time of a crontab to the
+     * next. The job is then expected to start when a period begins. */
+    __u32 longest_gap;    /* the most seconds between two due times */
+    char expression[128]; /* the job remembers it instead of `run.period` */
 };
 
 #define LOCKFS_IOC_BEGIN_CRON_RUN _IOW('L', 13, struct lockfs_cron_run)

@@ -107,34 +107,26 @@ const struct job *jobs_find(const struct jobs *jobs, const char *path)
     return NULL;
 }
 
-bool job_is_overdue(const struct job *job, int64_t now_ms)
-{
-    const int64_t hour_ms = 3600 * 1000;
-    const int64_t leeway_ms = 5 * 60 * 1000;
-    int64_t deadline_ms = record_number(&job->line, "last_success", 0);
-    struct period period;
-
-    if (job_is_trial(job) || !period_parse(fields_text(&job->line, "period", ""), &period))
-        return false;
-    const int64_t length_ms = (period.months * INT64_C(31) * 86400 + period.seconds) * 1000;
-    /* A success that a wrong clock has dated far ahead must not hide that none follows. */
-    if (deadline_ms > now_ms + length_ms + leeway_ms)
-        return true;
-    if (deadline_ms > 0) {
-        deadline_ms += length_ms + (job->running > 0 ? length_ms / 2 : 0);
-        deadline_ms += length_ms > hour_ms ? hour_ms : 0;
-    } else if (job->runs_count > 0) {
-        deadline_ms = record_number(&job->runs[job->runs_count - 1], "start", 0);
-        deadline_ms += job->running > 0 && fields_has(&job->line, "runs", "1") ? length_ms : 0;
-    }
-    return now_ms > deadline_ms + (length_ms / 10 < leeway_ms ? length_ms / 10 : leeway_ms);
-}
-
 static enum mark mark_of(const struct fields *run)
 {
     if (fields_has(run, "end", "running"))
         return MARK_RUNNING;
     return run_has_succeeded(run) ? MARK_SUCCESS : MARK_FAILURE;
+}
+
+enum job_state job_state_at(const struct job *job, int64_t now_ms)
+{
+    uint64_t deadline;
+
+    if (fields_has(&job->line, "paused", "1"))
+        return JOB_PAUSED;
+    if (fields_number(&job->line, "deadline", &deadline))
+        return (uint64_t)now_ms / 1000 >= deadline ? JOB_OVERDUE : JOB_WELL;
+    if (fields_text(&job->line, "period", NULL) != NULL && !job_is_trial(job))
+        return JOB_UNKNOWN;
+    return job->runs_count > 0 && mark_of(&job->runs[job->runs_count - 1]) == MARK_FAILURE
+               ? JOB_FAILED
+               : JOB_WELL;
 }
 
 static enum mark mark_of_period(const struct job *job, int64_t begin)
@@ -182,11 +174,16 @@ void job_strip(const struct job *job, const struct period *period, int64_t now_m
     int64_t newest;
 
     ret_strip->has_periods = period != NULL && find_range(job, period, &oldest, &newest);
+    ret_strip->next_due = 0;
     if (ret_strip->has_periods) {
         /* The latest run may be a little early. One that is far ahead would hide all real periods.
          */
         int64_t at = now_ms / 1000;
         const struct interval present = period_around(period, (time_t)at);
+        /* A crontab's job that is overdue has missed the present due time, too. */
+        const bool is_missed =
+            period_has_expression(period) && job_state_at(job, now_ms) == JOB_OVERDUE;
+        ret_strip->next_due = period_has_expression(period) ? present.end : 0;
         if (newest > at &&
             (oldest > at || (newest - at) / (present.end - present.begin) < STRIP_MAX / 2))
             at = newest;
@@ -197,7 +194,7 @@ void job_strip(const struct job *job, const struct period *period, int64_t now_m
         for (; at >= oldest && cell > ret_strip->cells; at = cell->begin - 1) {
             const struct interval around = period_around(period, (time_t)at);
             enum mark mark = mark_of_period(job, around.begin);
-            if (mark == MARK_GAP && (job->is_damaged || cell == end))
+            if (mark == MARK_GAP && (job->is_damaged || (cell == end && !is_missed)))
                 mark = job->is_damaged ? MARK_UNKNOWN : MARK_NOT_YET;
             *--cell = (struct strip_cell){around.begin, around.end, mark};
         }

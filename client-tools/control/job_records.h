@@ -29,10 +29,15 @@ const struct job *jobs_find(const struct jobs *jobs, const char *path);
 /* Whether root has only tried a job that a user runs, so that no further run is expected. */
 bool job_is_trial(const struct job *job);
 
-/* Whether the job has had no success for longer than its period, or never. The limit allows an
- * extra hour for summer time, half a period while the job runs, and a few minutes for a late start.
- * This is the rule of the alert LockfsJobOverdue in examples/monitoring/alerts.yml. */
-bool job_is_overdue(const struct job *job, int64_t now_ms);
+enum job_state {
+    JOB_WELL,
+    JOB_PAUSED,  /* by `lockfs lock` */
+    JOB_OVERDUE, /* the deadline that the daemon names has come */
+    JOB_FAILED,  /* it has no period, and its last run has ended without success */
+    JOB_UNKNOWN, /* a daemon of version 0.9.0 names no deadline */
+};
+
+enum job_state job_state_at(const struct job *job, int64_t now_ms);
 
 enum mark {
     MARK_SUCCESS,
@@ -51,6 +56,7 @@ enum { STRIP_MAX = 120 };
  * each run. */
 struct strip {
     bool has_periods;
+    int64_t next_due; /* Unix seconds; 0: the periods are not those of a crontab */
     size_t count;
     struct strip_cell {
         int64_t begin, end; /* Unix seconds; without periods, both are the start of the run */

@@ -22,9 +22,9 @@ static uint64_t maximum_of(const char *key)
         uint64_t maximum;
     } numbers[] = {
         {" time since start stop first last_success plain notable age_ms ", UINT64_MAX},
-        {" due period_begin period_end ", UINT64_MAX},
+        {" due deadline period_begin period_end ", UINT64_MAX},
         {" uid by_uid pid by_pid code attempts overtime done done_early by_others ", UINT32_MAX},
-        {" id seq token runs failures trial ", UINT64_MAX},
+        {" id seq token runs failures trial paused ", UINT64_MAX},
     };
     char word[FIELD_KEY_MAX + 3];
 

@@ -24,6 +24,15 @@ static const struct {
     [MARK_UNKNOWN] = {'?', "unknown", "record damaged"},
 };
 
+static const struct {
+    const char *key;
+    const char *note; /* NULL: the report needs none */
+} states[] = {[JOB_WELL] = {"well", NULL},
+              [JOB_PAUSED] = {"paused", "paused"},
+              [JOB_OVERDUE] = {"overdue", "OVERDUE"},
+              [JOB_FAILED] = {"failed", NULL},
+              [JOB_UNKNOWN] = {"unknown", NULL}};
+
 static struct words duration_of(const struct fields *run, int64_t now_ms)
 {
     const int64_t stop =
@@ -63,9 +72,10 @@ static void list_job(struct table *table, const struct job *job, int64_t now_ms)
         strcpy(note.text, "tried by root");
     else if (job->running > shown_running)
         snprintf(note.text, sizeof note.text, "%zu running", job->running);
-    if (job_is_overdue(job, now_ms))
-        snprintf(note.text + strlen(note.text), sizeof ", OVERDUE", "%sOVERDUE",
-                 note.text[0] != '\0' ? ", " : "");
+    const char *state = states[job_state_at(job, now_ms)].note;
+    if (state != NULL)
+        snprintf(note.text + strlen(note.text), sizeof ", OVERDUE", "%s%s",
+                 note.text[0] != '\0' ? ", " : "", state);
     const char *const cells[] = {job->path + 1,
                                  fields_text(&job->line, "period", "-"),
                                  start < 0 ? "-" : started.text,
@@ -207,8 +217,10 @@ static void print_summary(FILE *out, const struct job *job, int64_t now_ms)
     if (fields_text(line, "uid", NULL) != NULL)
         fprintf(out, " of %s", user_name((uid_t)record_number(line, "uid", 0)));
     if (fields_text(line, "period", NULL) != NULL) {
-        fputs(": once per ", out);
+        const bool is_expression = strpbrk(fields_text(line, "period", ""), " @") != NULL;
+        fputs(is_expression ? ": at '" : ": once per ", out);
         display_text(out, fields_text(line, "period", ""));
+        fputs(is_expression ? "'" : "", out);
     }
     if (fields_text(line, "zone", NULL) != NULL) {
         fputs(" in ", out);
@@ -222,7 +234,10 @@ static void print_summary(FILE *out, const struct job *job, int64_t now_ms)
     fprintf(out, "Last success: %s", last_success_of(job, now_ms).text);
     if (success >= 0)
         fprintf(out, ", %s", display_time(DISPLAY_SECOND, success).text);
-    fputs(job_is_overdue(job, now_ms) ? ". OVERDUE\n" : "\n", out);
+    const enum job_state state = job_state_at(job, now_ms);
+    fputs(state == JOB_OVERDUE ? ". OVERDUE\n" : "\n", out);
+    if (state == JOB_PAUSED)
+        fputs("Paused by 'lockfs lock'; 'lockfs status' tells by whom, and why\n", out);
 }
 
 void job_print(FILE *out, const struct job *job, const struct strip *strip, int64_t now_ms)
@@ -230,7 +245,12 @@ void job_print(FILE *out, const struct job *job, const struct strip *strip, int6
     print_runs(out, job, strip, now_ms);
     fputc('\n', out);
     print_summary(out, job, now_ms);
-    fprintf(out, "\nOne mark for each %s:\n", strip->has_periods ? "period" : "run");
+    if (strip->next_due > 0)
+        fprintf(out, "Next due: %s\n", display_time(DISPLAY_MINUTE, strip->next_due * 1000).text);
+    fprintf(out, "\nOne mark for each %s:\n",
+            strip->next_due > 0  ? "due time"
+            : strip->has_periods ? "period"
+                                 : "run");
     print_strip(out, job, strip);
 }
 
@@ -248,7 +268,10 @@ void job_print_json(struct json *json, const struct job *job, const struct strip
     json_open(json, NULL, '{');
     record_print_json(json, &job->line);
     json_literal(json, "running", job->running > 0 ? "true" : "false");
-    json_literal(json, "overdue", job_is_overdue(job, now_ms) ? "true" : "false");
+    json_literal(json, "overdue", job_state_at(job, now_ms) == JOB_OVERDUE ? "true" : "false");
+    json_string(json, "state", states[job_state_at(job, now_ms)].key);
+    if (strip != NULL && strip->next_due > 0)
+        json_number(json, "next_due", (uint64_t)strip->next_due);
     if (job->runs_count > 0)
         print_run_json(json, "last_run", &job->runs[job->runs_count - 1]);
     if (strip != NULL) {

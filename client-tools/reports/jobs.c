@@ -34,11 +34,11 @@ const struct syntax jobs_syntax = {
              "for each period, in the job's time zone.\n",
     .options = option_rows,
     .notes = "END is running, ok, exit N, signal NAME, too long (--max-time), lock lost,\n"
-             "machine lost, or killed (lockfs run itself was). A job is OVERDUE when it has\n"
-             "had no success for longer than its period, or never.\n"
+             "machine lost, or killed (lockfs run itself was). A job is OVERDUE when a due\n"
+             "run has not succeeded, and paused while 'lockfs lock' holds its lock.\n"
              "\n"
-             "Exit status: 0 shown, also if jobs failed, 64 wrong usage, 65 a record is\n"
-             "damaged, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
+             "Exit status: 0 shown, 1 NAME is overdue or has failed, 64 usage, 65 damaged\n"
+             "record, 66 no such job, 69 no lockfs, or no majority (what this machine knows\n"
              "is shown), 75 the job to forget is running, 77 permission denied.\n",
     .argument = "job",
     .argument_is_optional = true,
@@ -115,6 +115,15 @@ static void show_one(const struct job *job, int64_t now, bool as_json)
         job_print(stdout, job, &strip, now);
 }
 
+static int exit_code_of_state(enum job_state state)
+{
+    if (state == JOB_UNKNOWN) {
+        tell("lockfsd on this machine does not tell whether a job is overdue: upgrade it");
+        return EXIT_UNAVAILABLE;
+    }
+    return state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
+}
+
 static int show(const struct mount_path *where, bool is_named, bool as_json)
 {
     struct jobs jobs;
@@ -122,6 +131,7 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
     const int error = record_file_read(where->mount, "jobs", NULL, &text);
     const int64_t now = wall_ms() - cluster_date_ahead_ms(where->mount);
     int code = 0;
+    int verdict = 0;
 
     have_answers();
     if (error != 0)
@@ -132,16 +142,19 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
         show_all(&jobs, now, as_json);
     } else {
         const struct job *job = jobs_find(&jobs, where->path);
-        if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL)
+        if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL) {
             show_one(job, now, as_json);
-        else
+            verdict = exit_code_of_state(job_state_at(job, now));
+        } else {
             code = no_such_job(where);
+        }
     }
     code = code != 0 ? code : finish_output();
     /* A job that seems to be missing may be in the lines that are. */
     const int flaw = record_lines_tell(&jobs.lines, "jobs");
     jobs_free(&jobs);
     free(text);
+    code = code != 0 ? code : verdict;
     return flaw != 0 ? flaw : code;
 }
 

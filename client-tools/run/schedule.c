@@ -247,8 +247,9 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
 {
     const struct period *period = &schedule->request->period;
 
-    if (period_has_expression(period)) {
-        struct lockfs_cron_run asked = {schedule->run, (uint32_t)period_longest_s(period), ""};
+    if (schedule->request->has_period) {
+        struct lockfs_cron_run asked = {.run = schedule->run,
+                                        .longest_gap = (uint32_t)period->crontab.longest_gap_s};
         snprintf(asked.expression, sizeof asked.expression, "%s", period->expression);
         if (ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0)
             return 0;

@@ -141,32 +141,23 @@ groups:
           summary: The nodes of a cluster do not have the same locks
           description: The log of lockfsd on {{ $labels.instance }} says which node is wrong.
 
-      # When the next success of a job is overdue: a period after the last one, and an hour more for
-      # summer time. A run that is under way gets half a period on top. A job that has never
-      # succeeded is overdue at once, unless its first run is under way and younger than a period.
-      # The node that knows most decides. While no node serves, the last deadline stays.
+      # The daemons tell from when on a job is overdue; a paused job has no deadline. The node that
+      # knows most decides. While no node serves, the last deadline stays.
       - record: job_path:lockfs_job_deadline:seconds
         expr: |
           max by (job, path) (
-            (
-                (lockfs_job_last_success_time_seconds != 0)
-                + lockfs_job_period_seconds * (1 + lockfs_job_running / 2)
-                + 3600 * (lockfs_job_period_seconds > bool 3600)
-              or
-                lockfs_job_last_start_time_seconds
-                + lockfs_job_period_seconds * lockfs_job_running * (lockfs_job_runs_total == bool 1)
-            )
+            lockfs_job_deadline_time_seconds
             and on (job, instance) topk by (job) (1, lockfs_applied_index and lockfs_serving == 1)
           )
           or (job_path:lockfs_job_deadline:seconds unless on (job) lockfs_serving == 1)
 
       - alert: LockfsJobOverdue
-        expr: time() - job_path:lockfs_job_deadline:seconds > 0
+        expr: time() - job_path:lockfs_job_deadline:seconds >= 0
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: The job {{ $labels.path }} has had no success for longer than its period, or never
+          summary: The job {{ $labels.path }} was due, and has not succeeded
           description: >-
             "lockfs jobs NAME" shows whether it failed, hangs or was not started.
             "lockfs jobs --forget NAME" is for a job that is no longer wanted.

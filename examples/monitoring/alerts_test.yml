@@ -245,24 +245,16 @@ tests:
               summary: The nodes of a cluster do not have the same locks
               description: The log of lockfsd on a:7102 says which node is wrong.
 
-  # The clock of a test begins at 0, so earlier times are negative. A day has 86400 seconds.
-  - name: a daily job is overdue an hour after the run that it missed, in one alert for all nodes
+  # The clock of a test begins at 0, so earlier times are negative.
+  - name: a job is overdue after its deadline, in one alert for all nodes
     interval: 1m
     input_series:
       - {series: 'lockfs_serving{instance="a"}', values: 1x40}
       - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
       - {series: 'lockfs_serving{instance="b"}', values: 1x40}
       - {series: 'lockfs_applied_index{instance="b"}', values: 9x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/nightly.lock"}', values: -89400x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/nightly.lock"}', values: -90000x40}
-      - {series: 'lockfs_job_running{instance="a", path="/nightly.lock"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/nightly.lock"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/nightly.lock"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="b", path="/nightly.lock"}', values: -89400x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="b", path="/nightly.lock"}', values: -90000x40}
-      - {series: 'lockfs_job_running{instance="b", path="/nightly.lock"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="b", path="/nightly.lock"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="b", path="/nightly.lock"}', values: 86400x40}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="a", path="/nightly.lock"}', values: 600x40}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="b", path="/nightly.lock"}', values: 600x40}
     alert_rule_test:
       - {eval_time: 14m, alertname: LockfsJobOverdue, exp_alerts: []}
       - eval_time: 16m
@@ -270,81 +262,26 @@ tests:
         exp_alerts:
           - exp_labels: {path: /nightly.lock, severity: warning}
             exp_annotations:
-              summary: The job /nightly.lock has had no success for longer than its period, or never
+              summary: The job /nightly.lock was due, and has not succeeded
               description: >-
                 "lockfs jobs NAME" shows whether it failed, hangs or was not started.
                 "lockfs jobs --forget NAME" is for a job that is no longer wanted.
 
-  - name: a day of 25 hours, a month of 31 days, a slow run, a first run, and a job without a period
+  - name: the alert of a job ends when it succeeds or is paused
     interval: 1m
     input_series:
       - {series: 'lockfs_serving{instance="a"}', values: 1x40}
       - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/25-hours"}', values: -88800x20 1260x20}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/25-hours"}', values: -90000x40}
-      - {series: 'lockfs_job_running{instance="a", path="/25-hours"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/25-hours"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/25-hours"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/month"}', values: -2676600x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/month"}', values: -2678400x40}
-      - {series: 'lockfs_job_running{instance="a", path="/month"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/month"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/month"}', values: 2678400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/slow"}', values: -122400x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/slow"}', values: -36000x40}
-      - {series: 'lockfs_job_running{instance="a", path="/slow"}', values: 1x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/slow"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/slow"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/first"}', values: 0x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/first"}', values: -72000x40}
-      - {series: 'lockfs_job_running{instance="a", path="/first"}', values: 1x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/first"}', values: 1x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/first"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/recorded"}', values: 0x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/recorded"}', values: -777600x40}
-      - {series: 'lockfs_job_running{instance="a", path="/recorded"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/recorded"}', values: 9x40}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="a", path="/succeeds"}', values: -60x9 86400x30}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="a", path="/paused"}', values: -60x9 stale}
     promql_expr_test:
-      - eval_time: 20m
-        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
-        exp_samples: []
-      - eval_time: 30m
-        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
-        exp_samples: []
-
-  - name: jobs that hang, have never succeeded, or have missed a short period
-    interval: 1m
-    input_series:
-      - {series: 'lockfs_serving{instance="a"}', values: 1x40}
-      - {series: 'lockfs_applied_index{instance="a"}', values: 9x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/hangs"}', values: -133200x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/hangs"}', values: -46800x40}
-      - {series: 'lockfs_job_running{instance="a", path="/hangs"}', values: 1x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/hangs"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/hangs"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/first-hangs"}', values: 0x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/first-hangs"}', values: -86400x40}
-      - {series: 'lockfs_job_running{instance="a", path="/first-hangs"}', values: 1x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/first-hangs"}', values: 1x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/first-hangs"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/never"}', values: 0x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/never"}', values: -60x40}
-      - {series: 'lockfs_job_running{instance="a", path="/never"}', values: 1x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/never"}', values: 2x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/never"}', values: 86400x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/15m"}', values: -900x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/15m"}', values: -900x40}
-      - {series: 'lockfs_job_running{instance="a", path="/15m"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/15m"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/15m"}', values: 900x40}
-    promql_expr_test:
-      - eval_time: 6m
-        expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
+      - eval_time: 9m
+        expr: count(ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})
         exp_samples:
-          - {labels: '{path="/hangs"}', value: 1}
-          - {labels: '{path="/first-hangs"}', value: 1}
-          - {labels: '{path="/never"}', value: 1}
-          - {labels: '{path="/15m"}', value: 1}
+          - {labels: '{}', value: 2}
+      - eval_time: 11m
+        expr: count(ALERTS{alertname="LockfsJobOverdue"})
+        exp_samples: []
 
   - name: a node that lags raises no alert, and the deadline of a job passes while all nodes are down
     interval: 1m
@@ -353,16 +290,8 @@ tests:
       - {series: 'lockfs_applied_index{instance="a"}', values: 9x9 stale}
       - {series: 'lockfs_serving{instance="b"}', values: 1x9 0x30}
       - {series: 'lockfs_applied_index{instance="b"}', values: 5x40}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="a", path="/15m"}', values: -60x9 stale}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="a", path="/15m"}', values: -60x9 stale}
-      - {series: 'lockfs_job_running{instance="a", path="/15m"}', values: 0x9 stale}
-      - {series: 'lockfs_job_runs_total{instance="a", path="/15m"}', values: 9x9 stale}
-      - {series: 'lockfs_job_period_seconds{instance="a", path="/15m"}', values: 900x9 stale}
-      - {series: 'lockfs_job_last_success_time_seconds{instance="b", path="/forgotten"}', values: -777600x40}
-      - {series: 'lockfs_job_last_start_time_seconds{instance="b", path="/forgotten"}', values: -777600x40}
-      - {series: 'lockfs_job_running{instance="b", path="/forgotten"}', values: 0x40}
-      - {series: 'lockfs_job_runs_total{instance="b", path="/forgotten"}', values: 9x40}
-      - {series: 'lockfs_job_period_seconds{instance="b", path="/forgotten"}', values: 86400x40}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="a", path="/15m"}', values: 840x9 stale}
+      - {series: 'lockfs_job_deadline_time_seconds{instance="b", path="/forgotten"}', values: -777600x40}
     promql_expr_test:
       - eval_time: 18m
         expr: count by (path) (ALERTS{alertname="LockfsJobOverdue", alertstate="firing"})

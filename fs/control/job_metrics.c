@@ -1,10 +1,21 @@
 /* The metrics of each job. They are too many for one piece, and so come line by line. */
 #include <assert.h>
-#include <string.h>
 
 #include "control.h"
+#include "fs/state/job_health.h"
 
-enum family { LAST_START, LAST_SUCCESS, LAST_DURATION, RUNNING, RUNS, FAILURES, PERIOD, FAMILIES };
+enum family {
+    LAST_START,
+    LAST_SUCCESS,
+    LAST_DURATION,
+    RUNNING,
+    RUNS,
+    FAILURES,
+    PERIOD,
+    DEADLINE,
+    PAUSED,
+    FAMILIES
+};
 
 static const struct {
     const char *type;
@@ -22,25 +33,13 @@ static const struct {
     [RUNS] = {"counter", "lockfs_job_runs_total", "Runs that began, in the whole cluster."},
     [FAILURES] = {"counter", "lockfs_job_failures_total", "Runs that ended without success."},
     [PERIOD] = {"gauge", "lockfs_job_period_seconds",
-                "The period of --once-per; a day counts as 24 hours, and a month as 31 days."},
+                "The longest period of --once-per; a day counts as 24 hours."},
+    [DEADLINE] = {"gauge", "lockfs_job_deadline_time_seconds",
+                  "From when on the job is overdue, Unix time. A paused job has none."},
+    [PAUSED] = {"gauge", "lockfs_job_paused", "1: the job's lock is held by lockfs lock."},
 };
 
 static_assert((int)FAMILIES == (int)NODE_METRICS_OF_JOB, "the buffer has room for each family");
-
-/* The length is not taken from the bounds of the latest period, because the next period may be
- * longer. */
-static uint64_t period_ms(const struct job *job)
-{
-    const struct span name = {job->period, strlen(job->period)};
-    const char *duration = text_equals(name, "day")     ? "1d"
-                           : text_equals(name, "week")  ? "7d"
-                           : text_equals(name, "month") ? "31d"
-                                                        : job->period;
-    uint64_t ms;
-    if (text_parse_duration((struct span){duration, strlen(duration)}, &ms))
-        return ms;
-    return (uint64_t)(job->period_end_s - job->period_begin_s) * 1000;
-}
 
 static const struct run *last_run_that(const struct lock_table *table, const struct job *job,
                                        bool is_under_way)
@@ -52,9 +51,11 @@ static const struct run *last_run_that(const struct lock_table *table, const str
 }
 
 /* Finds a value, in thousandths. Returns false if the job has none in this family. */
-static bool find_value(const struct lock_table *table, const struct job *job, enum family family,
+static bool find_value(const struct requests *requests, const struct job *job, enum family family,
                        uint64_t *ret_value)
 {
+    const struct lock_table *table = requests->table;
+    const int64_t now_s = requests->step->wall_ms / 1000;
     const struct run *run;
     switch (family) {
     case LAST_START:
@@ -76,8 +77,14 @@ static bool find_value(const struct lock_table *table, const struct job *job, en
     case FAILURES:
         *ret_value = (family == RUNS ? job->runs : job->failures) * 1000;
         return true;
+    case DEADLINE:
+        *ret_value = (uint64_t)lock_table_job_health(table, job, now_s).deadline_s * 1000;
+        return *ret_value != 0;
+    case PAUSED:
+        *ret_value = lock_table_job_health(table, job, now_s).is_paused ? 1000 : 0;
+        return true;
     default:
-        *ret_value = period_ms(job);
+        *ret_value = (uint64_t)job_longest_period_s(job) * 1000;
         return job->period_end_s != 0;
     }
 }
@@ -116,7 +123,7 @@ bool control__next_job_metric(const struct requests *requests, struct job_metric
         cursor->jobs++;
         uint64_t value;
         if (lock_table_job_is_trial(requests->table, job) ||
-            !find_value(requests->table, job, (enum family)cursor->family, &value))
+            !find_value(requests, job, (enum family)cursor->family, &value))
             continue;
         char buffer[NODE_METRICS_LINE_BYTES] = "";
         add_path(requests, job, &(struct text){.data = buffer, .size = sizeof buffer - 1});

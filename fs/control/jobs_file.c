@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "control.h"
+#include "fs/state/job_health.h"
 
 static void add_count(struct text *line, const char *key, uint64_t number)
 {
@@ -58,6 +59,12 @@ void control__add_job(const struct requests *requests, const struct job *job, st
         add_count(line, "by_others", 1);
     if (lock_table_job_is_trial(requests->table, job))
         add_count(line, "trial", 1);
+    const struct job_health health =
+        lock_table_job_health(requests->table, job, requests->step->wall_ms / 1000);
+    if (health.is_paused)
+        add_count(line, "paused", 1);
+    if (health.deadline_s)
+        add_count(line, "deadline", (uint64_t)health.deadline_s);
     add_count(line, "first", (uint64_t)job->first_ms);
     if (job->last_success_ms)
         add_count(line, "last_success", (uint64_t)job->last_success_ms);

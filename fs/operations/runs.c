@@ -18,20 +18,21 @@ static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_beg
            text_from_array(asked->zone, sizeof asked->zone, &ret_begin->zone);
 }
 
-static bool read_crontab(const struct lockfs_cron_run *asked, struct run_begin *begin)
+static bool read_schedule(const struct lockfs_cron_run *asked, struct run_begin *begin)
 {
+    begin->retry_pause_s = asked->retry_pause;
     begin->longest_gap_s = asked->longest_gap;
     return text_from_array(asked->expression, sizeof asked->expression, &begin->expression) &&
-           begin->expression.len && begin->longest_gap_s;
+           !begin->expression.len == !begin->longest_gap_s;
 }
 
 int requests__begin_run(struct requests *requests, const struct node_request *request)
 {
     struct lockfs_cron_run asked;
     struct handle *handle;
-    const bool has_crontab = request->structure.len == sizeof asked;
+    const bool has_schedule = request->structure.len == sizeof asked;
     int error = requests__take_structure(requests, request, &asked,
-                                         has_crontab ? sizeof asked : sizeof asked.run, &handle);
+                                         has_schedule ? sizeof asked : sizeof asked.run, &handle);
     if (error)
         return error;
     struct command command = {.type = COMMAND_BEGIN_RUN,
@@ -39,7 +40,7 @@ int requests__begin_run(struct requests *requests, const struct node_request *re
                               .uid = request->uid,
                               .process = request->process};
     if (!read_begin(&asked.run, &command.begin) ||
-        (has_crontab && !read_crontab(&asked, &command.begin)))
+        (has_schedule && !read_schedule(&asked, &command.begin)))
         return -EINVAL;
     if (!requests__handle_holds(handle))
         return -ENODATA;

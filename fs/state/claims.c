@@ -123,6 +123,8 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
     uint8_t before = lock_table__counted_mode(table, claim, claim->file);
     char name[LIMIT_NAME_BYTES];
     lock_table__close_run(applying, claim->order, cause);
+    if (claim->manual)
+        lock_table__note_pause(applying, claim);
     struct effect effect;
     lock_table__effect_of(table, EFFECT_ENDED, cause, claim, name, &effect);
     effect.unclean = unclean;

@@ -577,6 +577,10 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
     job->period_end_s = begin->period_end_s;
     const bool has_crontab = begin->longest_gap_s && text_is_plain(begin->expression) &&
                              lock_table_has_format(table, FORMAT_0_10);
+    if (lock_table_has_format(table, FORMAT_0_10)) {
+        job->attempts_max = begin->attempts;
+        job->retry_pause_s = begin->retry_pause_s;
+    }
     job->longest_gap_s = has_crontab ? begin->longest_gap_s : 0;
     lock_table__set_text(job->period, sizeof job->period,
                          has_crontab ? begin->expression : begin->period);

@@ -49,6 +49,11 @@ struct job {
     char period[LIMIT_EXPRESSION_BYTES + 1]; /* its name, or the expression of a crontab */
     uint32_t longest_gap_s; /* between two due times of a crontab; 0: none is known */
     char zone[LIMIT_TIME_ZONE_BYTES + 1];
+    uint32_t attempts_max; /* 0: it is not known */
+    uint32_t retry_pause_s;
+    /* When the latest pause by manual claims began and ended (job_health.h); 0: there was none. */
+    int64_t paused_ms;
+    int64_t resumed_ms;
     uint32_t tallies_count;
     struct job_tally tallies[LIMIT_JOB_PERIODS]; /* the one with the latest attempt last */
     struct list kept_runs;                       /* oldest first */

@@ -23,7 +23,7 @@
 #define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq)
 /* The members that only tell whether a job is overdue. They are in no backup, since the next run
  * renews them. Release 0.9.0 lacks them, so a digest has only those that are not 0. */
-#define JOB_HEALTH(X) X(longest_gap_s)
+#define JOB_HEALTH(X) X(longest_gap_s) X(attempts_max) X(retry_pause_s) X(paused_ms) X(resumed_ms)
 /* clang-format on */
 
 /* Sets a member, and yields whether the number fits into it. */

@@ -258,14 +258,13 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_SET_AWAY] = {.traits = TRAIT_NAMES_CALLER,
                           .fields = FIELDS(NUMBER(cluster.away_ms, delay_ms))},
 
-    [COMMAND_BEGIN_RUN] = {.fields = FIELDS(
-                               NUMBER(begin.due_s, due_s),
-                               NUMBER(begin.period_begin_s, period_begin_s),
-                               NUMBER(begin.period_end_s, period_end_s),
-                               NUMBER(begin.attempts, attempts), NUMBER(begin.flags, run_flags),
-                               SPAN(begin.expression, expression),
-                               NUMBER(begin.longest_gap_s, longest_gap_s),
-                               SPAN(begin.period, period), SPAN(begin.zone, time_zone))},
+    [COMMAND_BEGIN_RUN] =
+        {.fields = FIELDS(
+             NUMBER(begin.due_s, due_s), NUMBER(begin.period_begin_s, period_begin_s),
+             NUMBER(begin.period_end_s, period_end_s), NUMBER(begin.attempts, attempts),
+             NUMBER(begin.flags, run_flags), SPAN(begin.expression, expression),
+             NUMBER(begin.longest_gap_s, longest_gap_s), NUMBER(begin.retry_pause_s, retry_pause_s),
+             SPAN(begin.period, period), SPAN(begin.zone, time_zone))},
     [COMMAND_END_RUN] = {.fields = FIELDS(
                              NUMBER(outcome.begin_seq, begin_seq), NUMBER(outcome.stop_ms, stop_ms),
                              BITS_IN(outcome.code, run_end, 0, 8, 0, UINT8_MAX),

@@ -44,9 +44,9 @@ RUNS = [
 # When alerts fire: name, label, its value, from, until. None does for the 25 hours from Saturday to
 # Sunday, or for Sunday's long run.
 FIRING = [
-    ("LockfsJobOverdue", "path", "/nightly.lock", "Mon 06:40", "Tue 03:20"),
-    ("LockfsJobOverdue", "path", "/nightly.lock", "Wed 16:30", "Wed 17:10"),
-    ("LockfsJobOverdue", "path", "/nightly.lock", "Thu 18:20", "Fri 03:00"),  # a run under way gets more time
+    ("LockfsJobOverdue", "path", "/nightly.lock", "Mon 03:15", "Tue 03:20"),
+    ("LockfsJobOverdue", "path", "/nightly.lock", "Wed 15:10", "Wed 17:00"),
+    ("LockfsJobOverdue", "path", "/nightly.lock", "Thu 04:10", "Fri 03:10"),
     ("LockfsJobOverdue", "path", "/sync.lock", "Thu 01:10", "Fri 04:00"),
     ("LockfsClaimsLost", "cause", "lease", "Tue 03:05", "Tue 03:10"),
     ("LockfsDown", "instance", "web1", "Tue 03:10", "Tue 08:00"),
@@ -66,7 +66,7 @@ def finish(world, machine, status):
 
 def report(machine, words):
     status, text = machine.shell("lockfs " + words)
-    if status != 0:
+    if status != 0 and not (status == 1 and '"overdue":true' in text.replace(" ", "")):
         raise RuntimeError("lockfs %s: %s" % (words, text))
     return text
 

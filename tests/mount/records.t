@@ -173,7 +173,7 @@ def metrics(node):
     t.same(samples()["/seen"],
            {"last_start_time_seconds": start / 1000, "last_success_time_seconds": stop / 1000,
             "last_duration_seconds": (stop - start) / 1000, "running": 0, "runs_total": 2,
-            "failures_total": 1, "period_seconds": 20}, "the metrics of a job say what its record says")
+            "failures_total": 1, "period_seconds": 20, "paused": 0, "deadline_time_seconds": int(job["deadline"])}, "the metrics of a job say what its record says")
     for period, seconds in (("day", 86400), ("week", 7 * 86400), ("month", 31 * 86400)):
         fd = t.flock_file(node.path(period), fcntl.LOCK_EX)
         begin(fd, period=period.encode())
@@ -205,7 +205,7 @@ def too_many_for_metrics():
     for name, text in texts.items():
         samples = job_samples(text)
         t.same((len(samples), {len(one) for one in samples.values()}, "/oldest" in samples,
-                "\nlockfs_jobs_left_out 2\n" in text), (METRICS_JOBS, {7}, True, True),
+                "\nlockfs_jobs_left_out 2\n" in text), (METRICS_JOBS, {9}, True, True),
                name + " has the oldest jobs in full, and counts those that it leaves out")
 
 
@@ -226,7 +226,8 @@ def backup(node):
     t.ok(refused.returncode and "is damaged or ends too early, at line %d " % line in refused.stderr,
          "a backup with a damaged record is refused, by its line")
     restored = t.Node().start("--restore", saved, "--others-stopped")
-    t.same(dict(job_of(restored, "/db"), id=None), dict(before, id=None), "a restored cluster has the records")
+    t.same(dict(job_of(restored, "/db"), id=None, deadline=None), dict(before, id=None, deadline=None),
+           "a restored cluster has the records")
     t.same(ends(restored, "/cut.lock")[-1][0], "machine_lost",
            "a restored cluster records a run that was under way as machine_lost")
     t.put(restored.path(".lockfs", "jobs"), "forget /removed\n")

@@ -3,6 +3,7 @@
 
 import json
 import os
+import re
 import subprocess
 
 import lockfs_test as t
@@ -45,6 +46,35 @@ def listing(node):
     t.same(jobs(node, "--forget", "a b").returncode, 0, "--forget succeeds after the run")
 
 
+def health(node):
+    def state(name):
+        result = jobs(node, "--json", name)
+        return result.returncode, json.loads(result.stdout)["state"]
+
+    os.mkdir(node.path("directory"))
+    for name in ("file", "directory"):
+        lockfs("run", *ONCE, "--attempts", "1", node.path(name), "--", "false")
+        t.same(state(name), (1, "overdue"), "a job whose attempts have failed is overdue at once: " + name)
+        lockfs("lock", "--reason", "freeze", node.path(name))
+        t.same(state(name), (0, "paused"), "a job whose lock is held by hand is paused: " + name)
+        t.ok(line_of(node, name).endswith(" paused"), "the list shows the pause: " + name)
+        lockfs("unlock", node.path(name))
+        t.same(state(name), (1, "overdue"), "a pause does not excuse a failure before it: " + name)
+    for command, wanted in (("false", (1, "failed")), ("true", (0, "well"))):
+        lockfs("run", "--record", node.path("recorded"), "--", command)
+        t.same(state("recorded"), wanted, "a job without a period is judged by its last run: " + command)
+    lockfs("run", "--once-per", "0 0 29 2 *", "--time-zone", "UTC", node.path("leap"), "--", "true")
+    shown = jobs(node, "leap")
+    t.ok(shown.returncode == 0 and "at '0 0 29 2 *' in UTC" in shown.stdout and
+         re.search(r"Next due: \d+-02-29 00:00 UTC", shown.stdout), "a job with an expression shows its next due time")
+
+
+def old_daemon(_):
+    t.put(t.base() + "/.lockfs/jobs", "kind=job path=/a period=day\nkind=run start=1 end=exit code=0\n")
+    result = lockfs("jobs", "--mount", t.base(), "a")
+    t.same((result.returncode, "upgrade" in result.stderr), (69, True), "a job without a deadline is not called well")
+
+
 def names(node):
     os.mkdir(node.path("sub"))
     os.symlink(node.mount, t.base() + "/link")
@@ -83,7 +113,7 @@ def damaged(_):
 
 
 def unknown_zone(_):
-    t.put(t.base() + "/.lockfs/jobs", "kind=job path=/a period=day zone=Mars/Olympus runs=1\n"
+    t.put(t.base() + "/.lockfs/jobs", "kind=job path=/a period=day zone=Mars/Olympus runs=1 deadline=99999999999\n"
           "kind=run start=86400000 period_begin=82800 period_end=169200 end=exit code=0\n")
     result = lockfs("jobs", "--mount", t.base(), "a", env=dict(os.environ, TZ="UTC0"))
     t.same((result.returncode, "tzdata" in result.stderr), (0, True), "a zone that this machine lacks is reported")
@@ -93,7 +123,7 @@ def unknown_zone(_):
 
 def test():
     node = t.Node().start()
-    for part in (listing, names, forgetting, damaged, unknown_zone):
+    for part in (listing, health, names, forgetting, damaged, unknown_zone, old_daemon):
         t.note(part.__name__)
         part(node)
 

@@ -109,21 +109,32 @@ static void a_week(void)
     report(true, midnight(7) + 13 * HOUR);
     shows("n    day  Oct 25 12:00 CET  web1     1m30s  ok   1d01h ago\n",
           "the list has the line of a job");
-    report(true, midnight(7) + 15 * HOUR);
-    shows("1d03h ago  OVERDUE\n", "a job is overdue after its period and an hour");
     add_run(7, "end=running");
     report(false, midnight(7) + 13 * HOUR);
     shows("#+X..X#>", "a running job has its mark");
     report(true, midnight(7) + 13 * HOUR);
     shows("1h00m  running", "the list shows how long a job has run");
-    report(true, midnight(7) + 15 * HOUR);
-    check(false, "OVERDUE", "a job that runs gets more time");
-    report(true, midnight(8) + 2 * HOUR);
-    shows("OVERDUE", "a job that hangs is overdue");
-    strcpy(input, "kind=job path=/n period=day runs=1\n");
-    add_run(0, "end=exit code=1");
-    report(true, midnight(0) + 13 * HOUR);
-    shows("never    OVERDUE", "a job that has only failed is overdue");
+}
+
+static void due_times(void)
+{
+    const long long friday = midnight(4) + 3 * HOUR;
+    const long long monday = midnight(7) + 3 * HOUR;
+
+    input[0] = '\0';
+    add("kind=job path=/n period=0\\0403\\040*\\040*\\0401-5 runs=1 deadline=%lld\n", monday + 300);
+    add("kind=run period_begin=%lld period_end=%lld start=%lld end=exit code=0\n", friday, monday,
+        friday * 1000);
+    report(false, midnight(6));
+    shows("Next due: 2026-10-26 03:00 CET\n", "on Sunday a weekday job is next due on Monday");
+    shows("  2026-10-23 03:00 CEST  #  2026-10-23", "the weekend has no mark");
+    report(false, monday + 299);
+    check(false, "OVERDUE", "a job is not overdue before its deadline");
+    shows("  #_  ", "a due time is no gap before the deadline");
+    report(false, monday + 300);
+    shows("  #.  ", "a missed due time is a gap");
+    report(true, monday + 300);
+    shows("OVERDUE\n", "a job is overdue from its deadline on");
 }
 
 static void a_short_day(void)
@@ -292,6 +303,7 @@ int main(void)
     setenv("LC_ALL", "C.UTF-8", 1);
     tzset();
     a_week();
+    due_times();
     a_short_day();
     other_strips();
     damaged_jobs();
