@@ -108,6 +108,7 @@ int run_main(int argc, char *argv[])
     end_rest_of_service(&run);
     if (run.options.wait_all || run.lost || run.ending != ENDING_NOT)
         wait_for_left(&run);
+    standby_tend(&run.standby); /* the last messages of the service */
     health_check_end(&run.check);
     wait_for_release(&run);
     if (run.lost) /* the loss may have become known only now */
@@ -176,7 +177,7 @@ static _Noreturn void execute(const struct run *run, pid_t parent, int go)
         _exit(EXIT_LOST);
     sigaction(SIGCHLD, &run->signals.sigchld_before, NULL);
     sigprocmask(SIG_SETMASK, &run->signals.mask_before, NULL);
-    service_adopt_variables(parent);
+    standby_export(&run->standby, parent);
     execvp(command[0], command);
     int error = errno;
     tell("%s: %s", command[0], strerror(error));
@@ -267,6 +268,7 @@ static void wait_for_child(struct run *run)
     while (!child_has_ended(run)) {
         struct pollfd waits[] = {
             {.fd = run->signals.fd, .events = POLLIN},
+            {.fd = run->standby.relay, .events = POLLIN},
             {.fd = run->keeper.socket, .events = POLLIN},
         };
         if (supervise(run) || now_ms() >= end_ms) {
@@ -274,7 +276,7 @@ static void wait_for_child(struct run *run)
             run->status = SIGKILL;
             break;
         }
-        poll(waits, end_ms == INT64_MAX ? 2 : 1, timeout_until(MIN(end_ms, supervise_ms(run))));
+        poll(waits, end_ms == INT64_MAX ? 3 : 2, timeout_until(MIN(end_ms, supervise_ms(run))));
         pass_signals_on(run);
         follow_stop(run);
         if (end_ms == INT64_MAX)
@@ -371,6 +373,7 @@ static void wait_for_left(struct run *run)
            !supervise(run)) {
         struct pollfd waits[] = {
             {.fd = run->signals.fd, .events = POLLIN},
+            {.fd = run->standby.relay, .events = POLLIN},
             {.fd = run->keeper.socket, .events = POLLIN},
         };
         int number;
@@ -382,7 +385,7 @@ static void wait_for_left(struct run *run)
         /* This process adopts orphans, so the last one to end causes a SIGCHLD. Polling is needed
          * only to signal processes that were forked meanwhile. */
         const bool is_ending = run->lost || run->killed || run->ending != ENDING_NOT;
-        poll(waits, end_ms == INT64_MAX ? 2 : 1,
+        poll(waits, end_ms == INT64_MAX ? 3 : 2,
              is_ending ? POLL_MS : timeout_until(supervise_ms(run)));
         while ((number = signals_take(&run->signals)) != 0) {
             sigaddset(&run->passed, number);

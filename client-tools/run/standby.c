@@ -9,9 +9,11 @@
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "fs/os/notify.h"
 #include "keeper.h"
+#include "notify_relay.h"
 
 /* A run that has waited this long is a standby. */
 #define STANDBY_AFTER_S 1
@@ -62,7 +64,7 @@ static void describe(const char *lock, char *ret_text, size_t size)
 
 static _Noreturn void report(const struct options *options, pid_t run)
 {
-    char text[DATAGRAM_TEXT_BYTES];
+    char text[ROWS_WORDS_BYTES];
 
     prctl(PR_SET_PDEATHSIG, SIGKILL);
     if (getppid() != run)
@@ -86,7 +88,7 @@ static _Noreturn void report(const struct options *options, pid_t run)
 
 struct standby standby_begin(const struct options *options)
 {
-    struct standby standby = {.began_ms = now_ms(), .watchdog_ms = INT64_MAX};
+    struct standby standby = {.relay = -1, .began_ms = now_ms(), .watchdog_ms = INT64_MAX};
     const pid_t run = getpid();
 
     if (!options->standby)
@@ -107,6 +109,7 @@ void standby_end(struct standby *standby, const struct options *options, uint64_
         keeper_ended(&(struct keeper){.pid = standby->reporter}, now_ms() + REPORTER_END_MS);
         standby->reporter = 0;
     }
+    standby->relay = notify_relay_open();
     notify("STATUS=active, holds %s with token %llu", options->lock, (unsigned long long)token);
     /* A service need not feed the watchdog before it is ready. Half of the time is on the safe side
      * of the reporter's clock. */
@@ -116,17 +119,20 @@ void standby_end(struct standby *standby, const struct options *options, uint64_
 
 void standby_tend(struct standby *standby)
 {
-    if (now_ms() < standby->watchdog_ms)
+    const bool is_ready = notify_relay_pass_on(standby->relay);
+
+    if (standby->watchdog_ms == INT64_MAX || (!is_ready && now_ms() < standby->watchdog_ms))
         return;
     standby->watchdog_ms = INT64_MAX;
     notify("WATCHDOG_USEC=%s", watchdog_us(getpid()));
 }
 
-void service_adopt_variables(pid_t parent)
+void standby_export(const struct standby *standby, pid_t parent)
 {
     static const char *const names[] = {"LISTEN_PID", "WATCHDOG_PID"};
     char own[16];
 
+    notify_relay_export(standby->relay);
     snprintf(own, sizeof own, "%d", (int)getpid());
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
         if (is_variable(names[i], parent))

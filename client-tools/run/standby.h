@@ -3,7 +3,7 @@
  *
  * A service that gets its lock at once reports its readiness itself. For one that has to wait, a
  * separate process does, so that the start of the unit ends. That process also reports who holds
- * the lock, since any call on the mount may hang. The unit needs NotifyAccess=all for both.
+ * the lock, since any call on the mount may hang. The unit needs NotifyAccess=all for that process.
  */
 #ifndef STANDBY_H
 #define STANDBY_H
@@ -18,6 +18,7 @@
 
 struct standby {
     pid_t reporter; /* 0: there is none */
+    int relay;      /* see notify_relay.h; -1: there is none */
     int64_t began_ms;
     int64_t watchdog_ms; /* when the watchdog is turned on again, or INT64_MAX */
 };
@@ -27,11 +28,11 @@ struct standby {
 struct standby standby_begin(const struct options *options);
 /* The lock is held, and the command is about to start. */
 void standby_end(struct standby *standby, const struct options *options, uint64_t token);
-/* Call this at `watchdog_ms`, or more often. */
+/* Call this at `watchdog_ms`, and whenever `relay` is readable. */
 void standby_tend(struct standby *standby);
 
 /* For the process that executes the command, with or without --standby: lets it use the sockets and
  * the watchdog that the service manager has meant for `parent`. */
-void service_adopt_variables(pid_t parent);
+void standby_export(const struct standby *standby, pid_t parent);
 
 #endif

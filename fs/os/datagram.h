@@ -4,7 +4,7 @@
 
 #include <stddef.h>
 
-enum { DATAGRAM_FILES_MAX = 3, DATAGRAM_TEXT_BYTES = 512 /* with the zero byte */ };
+enum { DATAGRAM_FILES_MAX = 3, DATAGRAM_TEXT_BYTES = 4096 /* with the zero byte */ };
 
 /* The receiver gets copies of the descriptors. Returns 0 or a negative errno. */
 int datagram_send(int socket, const char *text, const int *files, size_t count);

@@ -8,6 +8,7 @@ import os
 import signal
 import socket
 import subprocess
+import sys
 import time
 
 import lockfs_test as t
@@ -22,6 +23,18 @@ SERVICE = """
     echo start >>$NOTES
     while :; do wait; done
 """
+# It sends what a service of Type=notify would, as another user.
+NOTIFIER = r"""
+import os, socket, time
+address = os.environ["NOTIFY_SOCKET"]
+manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM)
+manager.connect("\0" + address[1:])
+print(address[1:], flush=True)
+os.setuid(65534)
+manager.send(b"MAINPID=%d\nREADY=1\nMAINPIDFD=1" % os.getpid())
+socket.send_fds(manager, [b"FDSTORE=1"], [0] * 4)
+time.sleep(1000)
+"""
 
 
 def lives(pid):
@@ -35,7 +48,7 @@ class Unit:
         self.path = os.path.join(t.base(), name)
         self.manager = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         self.manager.bind(self.path + ".socket")
-        self.messages = []
+        self.messages, self.files = [], []
         t.put(self.path, "", t.PLAIN)
         with open(self.path + ".log", "w") as log:
             self.process = subprocess.Popen(
@@ -44,8 +57,9 @@ class Unit:
                 env=dict(os.environ, NOTIFY_SOCKET=self.path + ".socket", NOTES=self.path, SHELL="/bin/sh"))
 
     def told(self):
-        while isinstance(message := t.outcome(self.manager.recv, 4096), bytes):
-            self.messages.append(message.decode())
+        while isinstance(got := t.outcome(socket.recv_fds, self.manager, 4096, 8), tuple):
+            self.messages.append(got[0].decode())
+            self.files += got[1]
         return self.messages
 
     def tells(self, begin):
@@ -106,6 +120,23 @@ def failover(node):
     t.ok([message for message in second.told() if "STATUS" in message][-1].startswith("STATUS=active"),
          "a standby that has taken over reports that it is active")
     second.stop()
+
+
+def notifications(node):
+    lock = node.path("notifications")
+    holder = t.flock_file(lock, t.EXCLUSIVE)
+    unit = Unit("notifier", "--standby", lock, sys.executable, "-c", NOTIFIER, exports="WATCHDOG_USEC=5000000")
+    t.ok(unit.tells("READY=1"), "a standby is ready")
+    os.close(holder)
+    t.ok(unit.tells("WATCHDOG_USEC=5000000"), "the watchdog is turned on again when the service is ready")
+    t.ok("READY=1\n" in unit.told(), "the readiness of a service is passed on without its MAINPID=")
+    t.ok(t.comes_true(lambda: unit.told() and len(unit.files) == 4), "the descriptors of a service are passed on")
+    for uid, word in ((65534, "stranger"), (0, "owner")):
+        t.run([sys.executable, "-c", "import os, socket; os.setuid(%d); socket.socket(type=socket.SOCK_DGRAM, family=socket.AF_UNIX)"
+               ".sendto(b'STATUS=%s', '\\x00%s')" % (uid, word, unit.log().split()[-1])])
+    t.same((unit.tells("STATUS=owner"), "STATUS=stranger" in unit.told()), (True, False),
+           "another user's process cannot speak for a service")
+    unit.stop()
 
 
 def ends(node):
@@ -197,8 +228,9 @@ def without_daemon(node):
 
 
 def test():
+    signal.signal(signal.SIGINT, signal.default_int_handler)  # a background job of a shell ignores it
     node = t.Node().start()
-    for part in (failover, ends, checks, paused_checks, usage, without_daemon):
+    for part in (failover, notifications, ends, checks, paused_checks, usage, without_daemon):
         t.note(part.__name__)
         part(node)
 

@@ -11,7 +11,7 @@ def note(word):
     with open("/tmp/notes", "a") as notes:
         print(word, file=notes)
 def notify(state):
-    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(state.encode(), os.environ["NOTIFY_SOCKET"])
+    socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM).sendto(state.encode(), os.environ["NOTIFY_SOCKET"].replace("@", "\0"))
 if "forks" in sys.argv:
     if os.fork():
         sys.exit()
@@ -24,7 +24,8 @@ if "notifies" in sys.argv:
     socket.socket(fileno=3).getsockname()
 note("start")
 if "notifies" in sys.argv:
-    notify("READY=1")
+    signal.signal(signal.SIGTERM, lambda *_: (time.sleep(1), print("has stopped in peace"), sys.exit()))
+    notify("READY=1\nMAINPID=%d" % os.getpid())
 while True:
     if "notifies" in sys.argv and not os.path.exists("/tmp/sick"):
         notify("WATCHDOG=1")
@@ -131,7 +132,7 @@ def notify(a, b):
     for box in (a, b):
         box.run("printf '[Socket]\\nListenStream=8080\\n' >/etc/systemd/system/myservice.socket")
     install((a, b), "Type=notify\nWatchdogSec=3\nLimitCORE=0\n[Unit]\nRequires=myservice.socket\nAfter=myservice.socket",
-            "notifies", "--start-up 8s")
+            "notifies")
     a.check("systemctl start myservice; grep start /tmp/notes", "the start of the holder waits until the service is ready")
     start(a, b)
     b.check("sleep 7; systemctl show -p NRestarts myservice | grep =0", "the watchdog spares a standby")
@@ -145,6 +146,7 @@ def notify(a, b):
     b.check("rm /tmp/sick /tmp/notes")
     is_active(b, "the only machine starts the service again")
     stops_cleanly(b, "the stop of a holder of Type=notify is clean")
+    b.soon("journalctl -u myservice | grep 'in peace'", "a service that names itself the main process has time to stop")
     for box in (a, b):
         box.run("systemctl stop myservice.socket; rm /etc/systemd/system/myservice.socket")
 

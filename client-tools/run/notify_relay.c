@@ -1,0 +1,141 @@
+/* Passes on what a service tells its service manager. See notify_relay.h. */
+#include "notify_relay.h"
+
+#include <stdalign.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/socket.h>
+#include <sys/un.h>
+#include <unistd.h>
+
+#include "client-tools/base/processes.h"
+#include "fs/os/notify.h"
+
+/* The most descriptors that Linux passes in one message. */
+#define FILES_MAX 253
+/* Anybody can send to the socket, and must not keep `run` from its other work. */
+#define MESSAGES_AT_ONCE 16
+
+struct message {
+    char text[DATAGRAM_TEXT_BYTES];
+    struct ucred sender;
+    int files[FILES_MAX];
+    size_t files_count;
+};
+
+int notify_relay_open(void)
+{
+    const struct sockaddr_un address = {.sun_family = AF_UNIX};
+    const int on = 1;
+
+    if (getenv("NOTIFY_SOCKET") == NULL)
+        return -1;
+    const int relay = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    /* For an address without a name, the kernel chooses an abstract one. */
+    if (relay >= 0 &&
+        (setsockopt(relay, SOL_SOCKET, SO_PASSCRED, &on, sizeof on) != 0 ||
+         bind(relay, (const struct sockaddr *)&address, sizeof address.sun_family) != 0)) {
+        close(relay);
+        return -1;
+    }
+    return relay;
+}
+
+void notify_relay_export(int relay)
+{
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    socklen_t size = sizeof address;
+
+    if (relay < 0 || getsockname(relay, (struct sockaddr *)&address, &size) != 0)
+        return;
+    address.sun_path[0] = '@';
+    setenv("NOTIFY_SOCKET", address.sun_path, 1);
+}
+
+static bool receive(int relay, struct message *ret_message)
+{
+    alignas(struct cmsghdr) char
+        control[CMSG_SPACE(sizeof ret_message->sender) + CMSG_SPACE(sizeof ret_message->files)];
+    struct iovec part = {ret_message->text, sizeof ret_message->text - 1};
+    struct msghdr received = {.msg_iov = &part,
+                              .msg_iovlen = 1,
+                              .msg_control = control,
+                              .msg_controllen = sizeof control};
+
+    *ret_message = (struct message){.sender.uid = (uid_t)-1};
+    if (recvmsg(relay, &received, MSG_CMSG_CLOEXEC) < 0)
+        return false;
+    for (struct cmsghdr *header = CMSG_FIRSTHDR(&received); header != NULL;
+         header = CMSG_NXTHDR(&received, header)) {
+        const size_t size = header->cmsg_len - CMSG_LEN(0);
+        if (header->cmsg_type == SCM_CREDENTIALS) {
+            memcpy(&ret_message->sender, CMSG_DATA(header), sizeof ret_message->sender);
+        } else if (header->cmsg_type == SCM_RIGHTS) {
+            memcpy(ret_message->files, CMSG_DATA(header), size);
+            ret_message->files_count = size / sizeof(int);
+        }
+    }
+    return true;
+}
+
+/* A service may have changed its user, and a sender of the same user may have ended already. */
+static bool is_trusted(const struct ucred *sender)
+{
+    struct local_process process = {.parent = sender->pid};
+
+    if (sender->uid == geteuid())
+        return true;
+    while (process.parent > 0 && process_read(process.parent, &process)) {
+        if (process.parent == getpid())
+            return true;
+    }
+    return false;
+}
+
+/* Removes the lines that name a main process. Returns whether there is a line READY=1. */
+static bool filter(char *text)
+{
+    bool is_ready = false;
+
+    while (*text != '\0') {
+        const size_t length = strcspn(text, "\n");
+        char *next = text + length + (text[length] == '\n');
+        is_ready =
+            is_ready || (length == strlen("READY=1") && memcmp(text, "READY=1", length) == 0);
+        if (strncmp(text, "MAINPID", strlen("MAINPID")) == 0)
+            memmove(text, next, strlen(next) + 1);
+        else
+            text = next;
+    }
+    return is_ready;
+}
+
+/* Many descriptors take several messages. */
+static void send_on(const struct message *message)
+{
+    size_t sent = 0;
+
+    do {
+        const size_t count = MIN(message->files_count - sent, DATAGRAM_FILES_MAX);
+        notify_send(message->text, message->files + sent, count);
+        sent += count;
+    } while (sent < message->files_count);
+}
+
+bool notify_relay_pass_on(int relay)
+{
+    struct message message;
+    bool is_ready = false;
+
+    for (int i = 0; i < MESSAGES_AT_ONCE && relay >= 0 && receive(relay, &message); i++) {
+        if (is_trusted(&message.sender)) {
+            is_ready = filter(message.text) || is_ready;
+            if (message.text[0] != '\0')
+                send_on(&message);
+        }
+        for (size_t file = 0; file < message.files_count; file++)
+            close(message.files[file]);
+    }
+    return is_ready;
+}

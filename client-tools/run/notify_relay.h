@@ -1,0 +1,19 @@
+/*
+ * Passes on what a service tells its service manager by sd_notify(3), apart from MAINPID=.
+ *
+ * Many services send that together with READY=1. systemd would then signal the service instead of
+ * `lockfs run`, and at a stop kill both at once, since it waits only for a child of its own.
+ */
+#ifndef NOTIFY_RELAY_H
+#define NOTIFY_RELAY_H
+
+#include <stdbool.h>
+
+/* Returns a socket, or -1 if no service manager listens or none can be made. */
+int notify_relay_open(void);
+/* For the process that executes the command: makes NOTIFY_SOCKET name that socket. */
+void notify_relay_export(int relay);
+/* Passes waiting messages on. Returns whether one of them has READY=1. */
+bool notify_relay_pass_on(int relay);
+
+#endif
