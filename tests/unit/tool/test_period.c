@@ -104,6 +104,7 @@ static void check_wrong_expressions(void)
     tap_ok(period_problem(too_long + 1) == NULL, "the longest expression is accepted");
 }
 
+/* tests/cluster/cron_times.t compares many more with Debian's cron. */
 static void check_expressions(void)
 {
     is_in("0 3 * * 1-5", "UTC0", "2026-12-28 02:59:59", "2026-12-25 03:00:00", 3 * DAY);
