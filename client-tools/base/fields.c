@@ -133,3 +133,25 @@ bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_n
     *ret_number = number;
     return true;
 }
+
+int word_position(const char *word, const char *words)
+{
+    for (int position = 1; *words != '\0'; position++) {
+        const size_t length = strcspn(words, " ");
+        if (strlen(word) == length && strncmp(word, words, length) == 0)
+            return position;
+        words += length + (words[length] == ' ');
+    }
+    return 0;
+}
+
+bool columns_take_line(char **text, const char *ret_columns[], size_t count)
+{
+    char *line = strsep(text, "\n");
+
+    if (line == NULL || *line == '\0')
+        return false;
+    for (size_t i = 0; i < count; i++)
+        ret_columns[i] = line != NULL ? strsep(&line, " ") : "-";
+    return true;
+}

@@ -28,6 +28,13 @@ bool fields_has(const struct fields *fields, const char *key, const char *value)
 /* Returns false, and leaves `ret_number` as it is, if `key` is absent or not a decimal number. */
 bool fields_number(const struct fields *fields, const char *key, uint64_t *ret_number);
 
+/* The position of `word` in a list such as "off on all", counted from 1, or 0 if it is not there.
+ * It turns a word into an enum that has the same order. */
+int word_position(const char *word, const char *words);
+/* Takes the next line off `text`, and splits it in place into `count` columns. One that the line
+ * lacks is "-". Returns false at the end of the text. */
+bool columns_take_line(char **text, const char *ret_columns[], size_t count);
+
 /* Turns \ooo into the character it stands for, in place. */
 void field_decode(char *field);
 /* The same only for characters that are printable, so that the field is both readable and safe. */

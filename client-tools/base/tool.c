@@ -147,41 +147,6 @@ const char *explain_change(int error)
     }
 }
 
-const char *explain_state(const char *state)
-{
-    static const char *const texts[][2] = {
-        {"stalled", "no majority, or no disk, answers: check nodes, network, disks"},
-        {"full", "the leader's disk is full: make room for its data directory"},
-        {"disk_full", "this node's disk is full: make room for its data directory"},
-        {"voters_full", "the disks of too many voters are full: see lockfs member"},
-        {"quarantined", "the cluster was restored, and waits: see lockfs(7)"},
-        {"draining", "this node is being stopped or removed, and waits for holders"},
-        {"failed", "lockfsd has failed: its log tells why"},
-        {NO_CLUSTER_STATE, "there is no cluster yet: run 'lockfs init' or 'lockfs join'"},
-    };
-
-    for (size_t i = 0; i < sizeof texts / sizeof *texts; i++) {
-        if (strcmp(state, texts[i][0]) == 0)
-            return texts[i][1];
-    }
-    return NULL;
-}
-
-void status_value(const char *text, const char *key, char *ret_value, size_t size)
-{
-    size_t length = strlen(key);
-
-    snprintf(ret_value, size, "-");
-    for (const char *line = text; line != NULL; line = strchr(line, '\n')) {
-        line += *line == '\n';
-        if (strncmp(line, key, length) == 0 && line[length] == ' ') {
-            line += length + 1;
-            snprintf(ret_value, size, "%.*s", (int)strcspn(line, "\n"), line);
-            return;
-        }
-    }
-}
-
 static atomic_bool answered;
 static atomic_bool progressed;
 

@@ -34,14 +34,9 @@ const char *explain(int error);
 /* Like explain(), for calls that change a lock or revoke a claim. They may still take effect after
  * ETIMEDOUT. */
 const char *explain_change(int error);
-/* Why a node in this `state` grants no locks, and what to do. Returns NULL if it grants them. */
-const char *explain_state(const char *state);
 /* While there is no leader every path into the mount waits, even that of `.lockfs`, for up to
  * --op-timeout. Until then the tool cannot tell these causes apart. */
 #define NO_ANSWER_CAUSES "an election, no majority, or lockfsd hangs"
-
-/* Copies the value of `key` from the text of `.lockfs/status`, or "-" if it has none. */
-void status_value(const char *text, const char *key, char *ret_value, size_t size);
 
 /* lockfs_clock_ns() in milliseconds. The tool uses it for its deadlines. */
 int64_t now_ms(void);

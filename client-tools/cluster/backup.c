@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/place.h"
 #include "client-tools/subcommands.h"
@@ -50,11 +51,10 @@ int backup_main(int argc, char *argv[])
 static int catch_up(const char *mount)
 {
     static const char stale[] = "kind=stale ";
-    char path[PATH_MAX + sizeof "/.lockfs/jobs"];
+    const struct control_path path = control_file_path(mount, "jobs");
     char start[sizeof stale] = "";
 
-    snprintf(path, sizeof path, "%s/.lockfs/jobs", mount);
-    const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
+    const int fd = open(path.text, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK);
     if (fd < 0)
         return -errno;
     const int error = read(fd, start, sizeof start - 1) < 0 ? -errno : 0;
@@ -151,17 +151,16 @@ static int replace_file(const char *file, const char *text, size_t length)
 /* The cluster keeps the time of its last backup, for monitoring. */
 static void note_saved(const char *mount)
 {
-    char path[PATH_MAX + sizeof "/.lockfs/settings"];
+    const struct control_path path = control_file_path(mount, "settings");
 
-    snprintf(path, sizeof path, "%s/.lockfs/settings", mount);
-    const int error = write_file(path, "backup saved\n");
+    const int error = write_file(path.text, "backup saved\n");
     if (error != 0)
         tell("the backup is saved, but the cluster has not noted that: %s", explain(-error));
 }
 
 static int save(const char *mount, const char *file)
 {
-    char path[PATH_MAX + sizeof "/.lockfs/backup"];
+    const struct control_path path = control_file_path(mount, "backup");
     char *text = NULL;
     struct stat status;
 
@@ -170,21 +169,20 @@ static int save(const char *mount, const char *file)
         tell("%s: this is not a regular file, and is not replaced; '-' is standard output", file);
         return EXIT_SYSTEM;
     }
-    snprintf(path, sizeof path, "%s/.lockfs/backup", mount);
     const int behind = catch_up(mount);
-    const ssize_t length = behind < 0 ? behind : read_backup(path, &text);
+    const ssize_t length = behind < 0 ? behind : read_backup(path.text, &text);
     have_answers();
     if (length < 0) {
         if (length == -ESTALE) {
             tell("lockfsd was restarted meanwhile, or has dropped this backup: try again");
             return EXIT_UNAVAILABLE;
         }
-        tell("%s: %s", path, explain((int)-length));
+        tell("%s: %s", path.text, explain((int)-length));
         return exit_code_of((int)-length);
     }
     int error = 0;
     if (!is_whole(text, (size_t)length)) {
-        tell("%s: it ends too early, and nothing was saved", path);
+        tell("%s: it ends too early, and nothing was saved", path.text);
         free(text);
         return EXIT_UNAVAILABLE;
     }

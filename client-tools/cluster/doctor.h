@@ -11,6 +11,7 @@
 #include <stdint.h>
 
 #include "client-tools/control/member_list.h"
+#include "client-tools/control/node_status.h"
 
 /* The kernel gives this inode to the pid namespace of the whole machine. */
 #define FIRST_PID_NAMESPACE 0xEFFFFFFCU
@@ -109,8 +110,8 @@ struct facts {
     struct path_facts working_directory;
     struct path_facts layer; /* any mount whose source or options lead to the mount point */
     /* The files of `.lockfs`. Only the beginning of `metrics` is kept: the rest is about jobs. */
-    char status[FACT_TEXT_BYTES];
-    char settings[FACT_TEXT_BYTES];
+    struct node_status status;
+    struct node_settings settings;
     char metrics[FACT_TEXT_BYTES];
     char members_text[LIMIT_MEMBERS * 1024];
     struct member_list members;

@@ -26,6 +26,7 @@
 
 #include "client-tools/base/fields.h"
 #include "client-tools/base/mount_table.h"
+#include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
@@ -118,13 +119,12 @@ static bool exists(const char *path)
     return access(path, F_OK) == 0;
 }
 
-/* The number after `key` in a text of lines "KEY VALUE", or 0. */
+/* The number after a key of /proc/meminfo, or 0. */
 static int64_t number_in(const char *text, const char *key)
 {
-    char value[64];
+    const char *found = strstr(text, key);
 
-    status_value(text, key, value, sizeof value);
-    return strtoll(value, NULL, 10);
+    return found != NULL ? strtoll(found + strlen(key), NULL, 10) : 0;
 }
 
 /* ---- The table of mounts */
@@ -389,75 +389,72 @@ static void probe_mount(struct facts *facts, size_t row)
         mount->error == ENOTCONN || mount->error == ECONNABORTED ? MOUNT_DEAD : MOUNT_STALLS;
 }
 
-static int read_control_file(const struct facts *facts, const char *name, char *buffer, size_t size)
+static void read_control_file(const struct facts *facts, const char *name, char *buffer,
+                              size_t size)
 {
-    char path[PATH_MAX + 32];
+    const struct control_path path = control_file_path(facts->mount.point, name);
 
-    snprintf(path, sizeof path, "%s/.lockfs/%s", facts->mount.point, name);
-    return append_file(path, buffer, size);
+    append_file(path.text, buffer, size);
 }
 
 static void read_control_files(struct facts *facts, size_t row)
 {
     (void)row;
-    facts->mount.error = read_control_file(facts, "status", facts->status, FACT_TEXT_BYTES);
+    facts->mount.error = -node_status_read(facts->mount.point, &facts->status);
     facts->mount.state = facts->mount.error == 0 ? MOUNT_ANSWERS : MOUNT_REFUSES;
     read_control_file(facts, "members", facts->members_text, sizeof facts->members_text);
-    read_control_file(facts, "settings", facts->settings, FACT_TEXT_BYTES);
+    node_settings_read(facts->mount.point, &facts->settings);
     read_control_file(facts, "metrics", facts->metrics, FACT_TEXT_BYTES);
 }
 
-/* `line` has the columns of `holders`, and `lock` is its directory, from the mount point on. */
-static void note_if_ended(struct facts *facts, const char *lock, char *line)
+/* `lock` is the directory of the holder, from the mount point on. */
+static void note_if_ended(struct facts *facts, const char *lock, const struct row *row)
 {
-    struct row row;
-
-    if (line == NULL || !row_parse(line, &row) || !row.ended ||
-        ++facts->ended.count > ENDED_LOCKFILES_MAX)
+    if (!row->ended || ++facts->ended.count > ENDED_LOCKFILES_MAX)
         return;
     struct ended_lockfile *lockfile = &facts->ended.first[facts->ended.count - 1];
     struct text path = {lockfile->path, sizeof lockfile->path - 1, 0};
     text_string(&path, facts->mount.point);
     text_string(&path, strcmp(lock, "/") == 0 ? "" : lock);
     text_string(&path, "/");
-    text_string(&path, row.columns[COLUMN_FILE]);
+    text_string(&path, row->file);
     field_make_readable(lockfile->path);
-    row_describe(&row, &(struct text){lockfile->holder, sizeof lockfile->holder - 1, 0});
+    row_describe(row, &(struct text){lockfile->holder, sizeof lockfile->holder - 1, 0});
 }
 
-/* Reads the holders of `lock`, or of all locks if that is NULL. Returns false if it cannot. */
-static bool read_holders(struct facts *facts, const char *lock)
+static void read_holders(struct facts *facts, const char *lock)
 {
-    char path[PATH_MAX + 32];
-    char *text;
+    struct place place = {.file = ""};
+    struct rows holders;
 
-    snprintf(path, sizeof path, "%s%s/%s", facts->mount.point, lock != NULL ? lock : "/.lockfs",
-             lock != NULL ? "holders" : "locks");
-    if (read_whole_file(path, &text) < 0)
-        return false;
-    for (char *rest = text, *line; (line = strsep(&rest, "\n")) != NULL;) {
-        if (lock == NULL)
-            strsep(&line, " ");
-        const char *directory = lock != NULL ? lock : strsep(&line, " ");
-        note_if_ended(facts, directory, line);
-    }
-    free(text);
-    return true;
+    if (snprintf(place.directory, PATH_MAX, "%s%s", facts->mount.point, lock) >= PATH_MAX ||
+        rows_read(&place, "holders", &holders) != 0)
+        return;
+    for (size_t i = 0; i < holders.count; i++)
+        note_if_ended(facts, lock, &holders.rows[i]);
+    rows_free(&holders);
 }
 
 static void find_ended_lockfiles(struct facts *facts, size_t row)
 {
+    struct listed_claim claim;
+    char *text;
+
     (void)row;
-    if (read_holders(facts, NULL))
-        return;
     /* Only the daemon's user may read the list of all locks. */
-    read_holders(facts, "");
-    read_holders(facts, "/files");
+    if (control_file_read(facts->mount.point, "locks", &text) != 0) {
+        read_holders(facts, "");
+        read_holders(facts, "/files");
+        return;
+    }
+    for (char *rest = text; listed_claim_take(&rest, &claim, NULL);)
+        note_if_ended(facts, claim.lock, &claim.row);
+    free(text);
 }
 
 static bool daemon_is_remote(const struct facts *facts)
 {
-    const int64_t inode = number_in(facts->status, "pid_namespace");
+    const int64_t inode = facts->status.pid_namespace;
     struct stat own;
 
     return inode != 0 && stat("/proc/self/ns/pid", &own) == 0 && (int64_t)own.st_ino != inode;
@@ -508,7 +505,7 @@ static void ask_systemd(struct facts *facts, size_t row)
  * its options and its mount namespace are, but only for root and for its own user. */
 static bool find_data_lock(struct facts *facts, char ret_link[PATH_MAX])
 {
-    const long long pid = number_in(facts->status, "pid");
+    const long long pid = facts->status.pid;
     char target[PATH_MAX];
     const struct dirent *entry;
     bool found = false;
@@ -578,7 +575,7 @@ static void probe_port(struct facts *facts, size_t row)
     char resolved[64];
     struct in_addr unused;
 
-    snprintf(address, sizeof address, "%s", facts->members.rows[row][MEMBER_ADDRESS]);
+    snprintf(address, sizeof address, "%s", facts->members.rows[row].address);
     char *colon = strrchr(address, ':');
     if (colon == NULL)
         return;
@@ -606,10 +603,10 @@ static void probe_ports(struct facts *facts)
     size_t count = 0;
 
     for (size_t i = 0; i < members->count && count < PORT_PROBES_MAX; i++)
-        if (member_has(members->rows[i], MEMBER_ROLE, "voter") && member_is_away(members->rows[i]))
+        if (members->rows[i].role == ROLE_VOTER && member_is_away(&members->rows[i]))
             probes[count++] = start_step(probe_port, facts, i);
     for (size_t i = 0; i < members->count && count > 0 && count < PORT_PROBES_MAX; i++)
-        if (member_has(members->rows[i], MEMBER_STATE, "self"))
+        if (members->rows[i].state == STATE_SELF)
             probes[count++] = start_step(probe_port, facts, i);
     for (size_t i = 0; i < count; i++)
         finish_step(probes[i], deadline_ms);
@@ -630,7 +627,7 @@ static void ask_daemon(struct facts *facts)
 {
     if (facts->mount.state == MOUNT_STALLS)
         run_step(read_control_files, facts, CONTROL_FILES_MS);
-    if (number_in(facts->metrics, "lockfs_serving") != 0)
+    if (metric_value(facts->metrics, "lockfs_serving", 0) != 0)
         run_step(find_ended_lockfiles, facts, STEP_MS);
     member_list_parse(facts->members_text, &facts->members);
     probe_ports(facts);

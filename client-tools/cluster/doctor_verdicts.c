@@ -1,6 +1,7 @@
 /* Judges the facts of `lockfs doctor`, without I/O. See doctor.h. */
 #include <errno.h>
 #include <linux/magic.h>
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -70,56 +71,23 @@ struct word {
     char text[128];
 };
 
-static struct word word_of(const char *text, const char *key)
-{
-    struct word word = {""};
-
-    status_value(text, key, word.text, sizeof word.text);
-    return word;
-}
-
-static bool has_word(const char *text, const char *key, const char *value)
-{
-    const struct word word = word_of(text, key);
-
-    return strcmp(word.text, value) == 0;
-}
-
-static bool has_key(const char *text, const char *key)
-{
-    return !has_word(text, key, "-");
-}
-
-/* Returns 0 if the key is absent. */
-static double number_of(const char *text, const char *key)
-{
-    const struct word word = word_of(text, key);
-
-    return strtod(word.text, NULL);
-}
-
 /* The key of the sample that a metric has for another voter. */
-static struct word peer_key(const char *metric, const char *const *row)
+static struct word peer_key(const char *metric, const struct member *row)
 {
     struct word key;
 
-    snprintf(key.text, sizeof key.text, "%s{peer=\"%s\"}", metric, row[MEMBER_NAME]);
+    snprintf(key.text, sizeof key.text, "%s{peer=\"%s\"}", metric, row->name);
     return key;
 }
 
-static bool has_state(const struct facts *facts, const char *state)
+static bool is_voter(const struct member *row)
 {
-    return has_word(facts->status, "state", state);
+    return row->role == ROLE_VOTER;
 }
 
-static bool is_voter(const char *const *row)
+static bool is_self(const struct member *row)
 {
-    return member_has(row, MEMBER_ROLE, "voter");
-}
-
-static bool is_self(const char *const *row)
-{
-    return member_has(row, MEMBER_STATE, "self");
+    return row->state == STATE_SELF;
 }
 
 static bool daemon_is_gone(const struct facts *facts)
@@ -137,7 +105,7 @@ static bool require_cluster(struct judge *judge)
     if (facts->members.count > 0 && facts->metrics[0] != '\0')
         return true;
     add(judge, SEVERITY_UNCHECKED, "%s",
-        has_state(facts, NO_CLUSTER_STATE)       ? "there is no cluster yet"
+        facts->status.state == NODE_NO_CLUSTER   ? "there is no cluster yet"
         : facts->mount.state == MOUNT_NOT_WANTED ? "needs a mount: run this on another machine"
                                                  : "needs an answer from lockfsd");
     return false;
@@ -149,12 +117,12 @@ struct names {
     size_t count;
 };
 
-static void add_name(struct names *names, const char *const *row)
+static void add_name(struct names *names, const struct member *row)
 {
     const size_t used = strlen(names->text);
 
-    if (used + 1 + strlen(row[MEMBER_NAME]) < sizeof names->text)
-        sprintf(names->text + used, " %s", row[MEMBER_NAME]);
+    if (used + 1 + strlen(row->name) < sizeof names->text)
+        sprintf(names->text + used, " %s", row->name);
     names->count++;
 }
 
@@ -191,14 +159,13 @@ static void judge_kernel(struct judge *judge)
             kernel->is_container
                 ? "run lockfsd on the host, or start its container with --device /dev/fuse"
                 : "modprobe fuse");
-    if (has_key(facts->status, "wait_max_ms")) {
-        const struct word setting = word_of(facts->status, "wait_max_ms_follows_from");
-        const double wait_s = number_of(facts->status, "wait_max_ms") / 1000;
+    if (facts->status.wait_max_ms > 0) {
+        const double wait_s = (double)facts->status.wait_max_ms / 1000;
         add(judge, SEVERITY_WARNING,
             "a wait for a lock fails with ENOLCK after %.0f s, because of %s\n"
             "sysctl fs.fuse.max_request_timeout=0 fs.fuse.default_request_timeout=0, then stop "
             "and start lockfsd",
-            wait_s, setting.text);
+            wait_s, facts->status.wait_max_cause);
     }
     if (kernel->has_strict_overcommit && kernel->commit_room_kib < COMMIT_ROOM_MIB_MIN * 1024)
         add(judge, SEVERITY_WARNING,
@@ -213,13 +180,13 @@ static void judge_kernel(struct judge *judge)
 /* Returns the end of the verdict's first line, and its second line. */
 static const char *explain_no_cluster(const struct facts *facts)
 {
-    if (has_word(facts->status, "join", JOIN_TRYING))
+    if (facts->status.join == NODE_JOIN_TRYING)
         return ": the cluster of its invitation has not admitted it yet\n"
                "check that a majority of the voters runs, and that their port is open: " READ_LOG;
-    if (has_word(facts->status, "join", JOIN_REFUSED))
+    if (facts->status.join == NODE_JOIN_REFUSED)
         return ": its join was refused\n"
                "it may need a new invitation from 'lockfs member add'; the reason: " READ_LOG;
-    if (has_word(facts->status, "join", JOIN_UNFINISHED))
+    if (facts->status.join == NODE_JOIN_UNFINISHED)
         return ": 'lockfs join' has not succeeded\n"
                "unless it still runs, repeat it, and it says why: lockfs join INVITATION";
     return "\non the first machine: lockfs init; on the others: lockfs join INVITATION";
@@ -230,23 +197,23 @@ static void judge_answering_mount(struct judge *judge)
     const struct facts *facts = judge->facts;
     const char *point = facts->mount.point;
 
-    if (has_state(facts, NO_CLUSTER_STATE))
+    if (facts->status.state == NODE_NO_CLUSTER)
         add(judge, SEVERITY_FAULT,
             "%s refuses every lock, because this machine belongs to no cluster%s", point,
             explain_no_cluster(facts));
-    else if (has_state(facts, "draining"))
+    else if (facts->status.state == NODE_DRAINING)
         add(judge, SEVERITY_FAULT,
             "%s grants no locks, because this node is being stopped or removed\n"
             "it waits for the holders on this machine: lockfs ls %s",
             point, point);
-    else if (has_state(facts, "failed"))
+    else if (facts->status.state == NODE_FAILED)
         add(judge, SEVERITY_FAULT, "lockfsd has failed, and stops\n" READ_LOG);
-    else if (has_state(facts, "quarantined"))
+    else if (facts->status.state == NODE_QUARANTINED)
         add(judge, SEVERITY_FAULT,
             "the cluster was restored, and grants no locks for another %.0f s\n"
             "wait, or if all old nodes and their programs are stopped: "
             "echo quarantine 0 >%s/.lockfs/settings",
-            number_of(facts->status, "quarantine_ms") / 1000, point);
+            (double)facts->status.quarantine_ms / 1000, point);
     if (facts->mount.is_read_only)
         add(judge, SEVERITY_FAULT,
             "%s is read-only here, so locking fails with EROFS\n"
@@ -282,17 +249,15 @@ static void judge_missing_daemon(struct judge *judge)
 static void judge_early_closes(struct judge *judge)
 {
     const char *point = judge->facts->mount.point;
-    char line[8 * LIMIT_EARLY_CLOSE_PATH_BYTES + 64]; /* two paths, with all bytes escaped */
-    char key[32];
+    char line[sizeof *judge->facts->status.early_closes];
     struct fields fields;
 
     for (int i = 0; i < LIMIT_EARLY_CLOSES; i++) {
-        snprintf(key, sizeof key, "early_close_%d", i);
-        status_value(judge->facts->status, key, line, sizeof line);
+        strcpy(line, judge->facts->status.early_closes[i]);
         /* A newline in a name would let its user write the advice. */
         for (char *newline; (newline = strstr(line, "\\012")) != NULL;)
             newline[0] = '?';
-        if (fields_parse(line, &fields))
+        if (line[0] != '\0' && fields_parse(line, &fields))
             add(judge, SEVERITY_WARNING,
                 "%s of user %s closed %s/%s at once and ran on, but that directory is a lock, "
                 "where a file vanishes when it is closed\n"
@@ -318,17 +283,16 @@ static void judge_lockfiles(struct judge *judge)
         add(judge, SEVERITY_WARNING,
             "in all, the holders of %zu lockfiles have ended\nlockfs ls %s | grep 'has ended'",
             ended->count, point);
-    if (has_key(judge->facts->status, "set_aside"))
+    if (judge->facts->status.set_aside > 0)
         add(judge, SEVERITY_WARNING,
             "lockfiles of lost machines are set aside, since they may be data: %.0f in all\n"
             "lockfs log has their former names; rename or remove them: find %s -name '.lost-*'",
-            number_of(judge->facts->status, "set_aside"), point);
+            (double)judge->facts->status.set_aside, point);
 }
 
 static void judge_mount(struct judge *judge)
 {
     const struct mount_facts *mount = &judge->facts->mount;
-    const struct word node = word_of(judge->facts->status, "node");
 
     switch (mount->state) {
     case MOUNT_UNKNOWN:
@@ -373,7 +337,7 @@ static void judge_mount(struct judge *judge)
         judge_answering_mount(judge);
         break;
     }
-    if (has_key(judge->facts->status, "files_is_lock"))
+    if (judge->facts->status.files_is_lock)
         add(judge, SEVERITY_WARNING,
             "%s/files is a lock, so lockfiles in it vanish when they are closed, and keep nobody "
             "out\n"
@@ -388,7 +352,7 @@ static void judge_mount(struct judge *judge)
     if (mount->state == MOUNT_NOT_WANTED)
         add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");
     else
-        add(judge, SEVERITY_OK, "%s is served by node %s", mount->point, node.text);
+        add(judge, SEVERITY_OK, "%s is served by node %s", mount->point, judge->facts->status.node);
 }
 
 /* ---- Clocks */
@@ -402,11 +366,11 @@ static size_t judge_dates(struct judge *judge)
     double largest_s = 0;
 
     for (size_t i = 0; i < facts->members.count; i++) {
-        const char *const *row = facts->members.rows[i];
+        const struct member *row = &facts->members.rows[i];
         const struct word key = peer_key("lockfs_peer_date_ahead_seconds", row);
-        if (!is_voter(row) || !has_key(facts->metrics, key.text))
+        const double ahead_s = metric_value(facts->metrics, key.text, NAN);
+        if (!is_voter(row) || isnan(ahead_s))
             continue;
-        const double ahead_s = number_of(facts->metrics, key.text);
         compared++;
         if (MAX(ahead_s, -ahead_s) <= DATE_OFFSET_S_MAX)
             continue;
@@ -424,22 +388,21 @@ static size_t judge_dates(struct judge *judge)
 /* Returns whether a date is so wrong that jobs are refused (rule C29). */
 static bool judge_wrong_dates(struct judge *judge)
 {
-    const char *status = judge->facts->status;
-    const struct word wrong = word_of(status, "wrong_dates");
+    const struct node_status *status = &judge->facts->status;
 
-    if (!has_key(status, "wrong_dates"))
+    if (status->wrong_dates[0] == '\0')
         return false;
-    if (has_word(status, "date", "disputed"))
+    if (status->date == NODE_DATE_DISPUTED)
         add(judge, SEVERITY_FAULT,
             "the date here differs from that of %s, and no majority of the voters tells which is "
             "right, so --once-per is refused\non the machine whose date is wrong: timedatectl "
             "set-ntp true",
-            wrong.text);
+            status->wrong_dates);
     else
         add(judge, SEVERITY_FAULT,
             "the date of %s is more than %d minutes off the voters' median, so --once-per is "
             "refused there\non the machine whose date is wrong: timedatectl set-ntp true",
-            wrong.text, LIMIT_DATE_ERROR_MS / 60000);
+            status->wrong_dates, LIMIT_DATE_ERROR_MS / 60000);
     return true;
 }
 
@@ -456,13 +419,13 @@ static void judge_clocks(struct judge *judge)
     if (!require_cluster(judge))
         return;
     for (size_t i = 0; i < facts->members.count; i++) {
-        const char *const *row = facts->members.rows[i];
-        if (strstr(row[MEMBER_STATE], "-clock") != NULL)
+        const struct member *row = &facts->members.rows[i];
+        if (member_has_wrong_clock(row))
             add(judge, SEVERITY_FAULT,
                 "the rate of the clock of %s differs from the leader's by %+.1f %%, so a lock may "
                 "get two holders\non both machines, check "
                 "/sys/devices/system/clocksource/clocksource0/current_clocksource",
-                row[MEMBER_NAME], strtod(row[MEMBER_CLOCK], NULL) / 10);
+                row->name, (double)row->clock_permille / 10);
     }
     if (judge_wrong_dates(judge))
         return;
@@ -471,7 +434,7 @@ static void judge_clocks(struct judge *judge)
         add(judge, SEVERITY_OK, "there is no other node to compare with");
     else if (compared == 0)
         add(judge, SEVERITY_UNCHECKED, "the date: no other voter has sent its own");
-    else if (has_word(facts->status, "role", "leader"))
+    else if (facts->status.leads)
         add(judge, SEVERITY_OK, "the date agrees with %zu voter%s, and no rate is known to differ",
             compared, text_plural(compared));
     else
@@ -487,15 +450,15 @@ static void judge_filesystem(struct judge *judge)
 {
     const struct disk_facts *disk = &judge->facts->disk;
     const double needed_bytes =
-        (double)DISK_ROOM_MIB_MIN * MIB + number_of(judge->facts->status, "snapshot_bytes_max");
+        (double)DISK_ROOM_MIB_MIN * MIB + (double)judge->facts->status.snapshot_bytes_max;
 
     switch (disk->type) {
     case TMPFS_MAGIC:
     case RAMFS_MAGIC:
         /* A learner that has lost its data joins anew, and has no vote to forget. */
         for (size_t i = 0; i < judge->facts->members.count; i++)
-            if (is_self(judge->facts->members.rows[i]) &&
-                member_has(judge->facts->members.rows[i], MEMBER_ROLE, "ephemeral"))
+            if (is_self(&judge->facts->members.rows[i]) &&
+                judge->facts->members.rows[i].role == ROLE_EPHEMERAL)
                 return;
         add(judge, SEVERITY_FAULT, "%s is in memory, so a reboot loses this node\n" MOVE_DATA,
             disk->directory);
@@ -526,32 +489,31 @@ static void judge_filesystem(struct judge *judge)
 static void judge_log(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
-    const double syncs = number_of(facts->metrics, "lockfs_log_sync_seconds_count");
+    const double syncs = metric_value(facts->metrics, "lockfs_log_sync_seconds_count", 0);
     const double slow_syncs =
-        syncs - number_of(facts->metrics, "lockfs_log_sync_seconds_bucket{le=\"" SLOW_SYNC_S "\"}");
-    const struct word leader = word_of(facts->status, "leader");
+        syncs -
+        metric_value(facts->metrics, "lockfs_log_sync_seconds_bucket{le=\"" SLOW_SYNC_S "\"}", 0);
 
-    if (has_state(facts, "full"))
+    if (facts->status.state == NODE_LEADER_FULL)
         add(judge, SEVERITY_FAULT,
             "the disk of the leader is full, so no locks are granted\n"
             "make room for the data directory of %s",
-            leader.text);
-    else if (has_state(facts, "disk_full"))
+            facts->status.leader);
+    else if (facts->status.state == NODE_DISK_FULL)
         add(judge, SEVERITY_FAULT,
             "the disk of this node is full, so it grants no locks\n"
             "make room for its data directory");
-    else if (number_of(facts->status, "log_room_bytes") <
-             number_of(facts->status, "log_reserve_bytes"))
+    else if (facts->status.log_room_bytes < facts->status.log_reserve_bytes)
         add(judge, SEVERITY_WARNING,
             "the log has only the room that is reserved for releases\n"
             "make room for the data directory");
     for (size_t i = 0; i < facts->members.count; i++) {
-        const char *const *row = facts->members.rows[i];
-        const bool is_full = member_has(row, MEMBER_STATE, "disk-full");
-        if (is_full || member_has(row, MEMBER_STATE, "disk-hangs"))
+        const struct member *row = &facts->members.rows[i];
+        const bool is_full = row->state == STATE_DISK_FULL;
+        if (is_full || row->state == STATE_DISK_HANGS)
             add(judge, is_voter(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
-                "the disk of %s %s\non %s: %s", row[MEMBER_NAME], is_full ? "is full" : "hangs",
-                row[MEMBER_NAME], is_full ? "make room for the data directory" : "dmesg | tail");
+                "the disk of %s %s\non %s: %s", row->name, is_full ? "is full" : "hangs", row->name,
+                is_full ? "make room for the data directory" : "dmesg | tail");
     }
     if (syncs >= SYNCS_MIN && slow_syncs * 10 > syncs)
         add(judge, SEVERITY_WARNING,
@@ -583,18 +545,18 @@ static void judge_disk(struct judge *judge)
 static const char *own_address(const struct facts *facts)
 {
     for (size_t i = 0; i < facts->members.count; i++)
-        if (is_self(facts->members.rows[i]))
-            return facts->members.rows[i][MEMBER_ADDRESS];
+        if (is_self(&facts->members.rows[i]))
+            return facts->members.rows[i].address;
     return "this machine";
 }
 
-static void judge_absent_voter(struct judge *judge, const char *const *row, enum port_state port)
+static void judge_absent_voter(struct judge *judge, const struct member *row, enum port_state port)
 {
-    const char *name = row[MEMBER_NAME];
-    const char *address = row[MEMBER_ADDRESS];
+    const char *name = row->name;
+    const char *address = row->address;
     char refusal[300];
 
-    snprintf(refusal, sizeof refusal, "%s", row[MEMBER_REFUSAL]);
+    snprintf(refusal, sizeof refusal, "%s", row->refusal != NULL ? row->refusal : "");
     field_make_readable(refusal);
     if (port == PORT_NAME_UNKNOWN)
         add(judge, SEVERITY_FAULT,
@@ -611,7 +573,7 @@ static void judge_absent_voter(struct judge *judge, const char *const *row, enum
             "%s (%s) %s: it is off, or the network or a firewall is in the way\n"
             "start it, or let TCP through to %s; if it has moved: lockfs member move %s HOST:PORT",
             name, address, port == PORT_SILENT ? "does not answer" : "has no route", address, name);
-    else if (!member_has(row, MEMBER_REFUSAL, "-"))
+    else if (row->refusal != NULL)
         add(judge, SEVERITY_FAULT,
             "%s (%s) and this node refuse each other: %s\non both: " READ_LOG, name, address,
             refusal);
@@ -626,19 +588,19 @@ static void judge_absent_voter(struct judge *judge, const char *const *row, enum
             address);
 }
 
-static bool is_stuck(const struct facts *facts, const char *const *row)
+static bool is_stuck(const struct facts *facts, const struct member *row)
 {
-    return is_self(row) ? has_key(facts->status, "stuck") && !has_state(facts, "disk_full")
-                        : member_has(row, MEMBER_STATE, "stuck");
+    return is_self(row) ? facts->status.is_stuck && facts->status.state != NODE_DISK_FULL
+                        : row->state == STATE_STUCK;
 }
 
-static void judge_stuck(struct judge *judge, const char *const *row)
+static void judge_stuck(struct judge *judge, const struct member *row)
 {
     add(judge, is_voter(row) || is_self(row) ? SEVERITY_FAULT : SEVERITY_WARNING,
         "%s runs, but stores nothing from the leader: a wrong MTU may drop large packets\n"
         "between the two, both ways: ping -M do -s 1472 HOST; then check the firewall and disk of "
         "%s",
-        row[MEMBER_NAME], row[MEMBER_NAME]);
+        row->name, row->name);
 }
 
 static void judge_ports(struct judge *judge)
@@ -653,19 +615,19 @@ static void judge_ports(struct judge *judge)
     if (!require_cluster(judge))
         return;
     for (size_t i = 0; i < facts->members.count; i++) {
-        const char *const *row = facts->members.rows[i];
+        const struct member *row = &facts->members.rows[i];
         const enum port_state port = facts->ports[i];
         if (is_stuck(facts, row))
             judge_stuck(judge, row);
         else if (is_voter(row) && member_is_away(row))
             judge_absent_voter(judge, row, port);
         else if (is_voter(row) && !is_self(row))
-            reached += !member_has(row, MEMBER_STATE, "-");
+            reached += row->state != STATE_UNKNOWN;
         else if (is_self(row) && port != PORT_NOT_PROBED && port != PORT_ACCEPTS)
             add(judge, SEVERITY_WARNING,
                 "this node's own address, %s, cannot be reached from here\n"
                 "check the firewall, and the options --listen and --address of lockfsd",
-                row[MEMBER_ADDRESS]);
+                row->address);
     }
     if (reached == 0)
         add(judge, SEVERITY_OK, "there is no other voter to reach");
@@ -690,28 +652,26 @@ struct census {
 
 static struct census take_census(const struct facts *facts)
 {
-    const struct word version = word_of(facts->status, "version");
     struct census census = {.voters = 0};
 
     for (size_t i = 0; i < facts->members.count; i++) {
-        const char *const *row = facts->members.rows[i];
-        const bool is_spare = member_has(row, MEMBER_ROLE, "spare");
+        const struct member *row = &facts->members.rows[i];
+        const bool is_spare = row->role == ROLE_SPARE;
         census.voters += is_voter(row);
         census.spares += is_spare;
         census.has_stuck |= is_stuck(facts, row);
         census.listening_voters +=
             is_voter(row) && member_is_away(row) && facts->ports[i] == PORT_ACCEPTS;
         census.self_votes |= is_voter(row) && is_self(row);
-        census.spare_is_up |= is_spare && (is_self(row) || member_has(row, MEMBER_STATE, "up"));
+        census.spare_is_up |= is_spare && (is_self(row) || row->state == STATE_UP);
         /* Ephemeral members that are away are removed without anybody's help. */
         if (member_is_away(row) && is_voter(row))
             add_name(&census.absent_voters, row);
         else if (member_is_away(row) && is_spare)
             add_name(&census.absent_spares, row);
-        else if (member_is_away(row) && member_has(row, MEMBER_ROLE, "learner"))
+        else if (member_is_away(row) && row->role == ROLE_LEARNER)
             add_name(&census.absent_learners, row);
-        else if (!member_has(row, MEMBER_VERSION, "-") &&
-                 !member_has(row, MEMBER_VERSION, version.text))
+        else if (row->version != NULL && strcmp(row->version, facts->status.version) != 0)
             add_name(&census.other_versions, row);
     }
     return census;
@@ -719,8 +679,9 @@ static struct census take_census(const struct facts *facts)
 
 static bool lacks_confirmation(const struct facts *facts)
 {
-    return has_state(facts, "stalled") || has_state(facts, "voters_full") ||
-           (has_state(facts, "serving") && has_word(facts->metrics, "lockfs_serving", "0"));
+    return facts->status.state == NODE_STALLED || facts->status.state == NODE_VOTERS_FULL ||
+           (facts->status.state == NODE_SERVING &&
+            metric_value(facts->metrics, "lockfs_serving", 1) == 0);
 }
 
 static bool may_be_transient(const struct facts *facts, const struct census *census)
@@ -730,14 +691,14 @@ static bool may_be_transient(const struct facts *facts, const struct census *cen
 
     if (census->listening_voters > 0 || votes_are_due || census->has_stuck)
         return true;
-    return has_majority && (!has_key(facts->status, "leader") || lacks_confirmation(facts));
+    return has_majority && (facts->status.leader[0] == '\0' || lacks_confirmation(facts));
 }
 
 static void judge_majority(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
     const size_t up = census->voters - census->absent_voters.count;
-    const bool has_no_reserve = number_of(facts->metrics, "lockfs_failures_tolerated") == 0;
+    const bool has_no_reserve = metric_value(facts->metrics, "lockfs_failures_tolerated", 0) == 0;
 
     /* A recovery beside a majority that still runs would make two clusters. */
     if (up <= census->voters / 2 && up + census->listening_voters > census->voters / 2)
@@ -750,7 +711,7 @@ static void judge_majority(struct judge *judge, const struct census *census)
             "only %zu of %zu voters are reached from here, which is no majority\n"
             "bring back%s; if they are lost for good, see lockfsd --recover in lockfs(7)",
             up, census->voters, census->absent_voters.text);
-    else if (!has_key(facts->status, "leader"))
+    else if (facts->status.leader[0] == '\0')
         add(judge, SEVERITY_FAULT,
             "there is no leader, although a majority of the voters is up\n"
             "an election takes seconds; if this lasts, start all voters, and: " READ_LOG);
@@ -773,13 +734,12 @@ static void judge_majority(struct judge *judge, const struct census *census)
         add(judge, SEVERITY_WARNING,
             "one more failure stops all locks\nrepair the voters that are not up in: lockfs "
             "member");
-    else if (has_word(facts->status, "zone_loss", "fatal")) {
-        const struct word zone = word_of(facts->status, "critical_zone");
+    else if (facts->status.zone_loss == ZONE_LOSS_FATAL) {
         add(judge, SEVERITY_WARNING,
             "the loss of %s%s stops all locks\n"
             "add machines until voters are in three zones: lockfs member add",
-            has_key(facts->status, "critical_zone") ? "zone " : "the machines without a zone",
-            has_key(facts->status, "critical_zone") ? zone.text : "");
+            facts->status.critical_zone[0] != '\0' ? "zone " : "the machines without a zone",
+            facts->status.critical_zone);
     }
 }
 
@@ -787,16 +747,16 @@ static void judge_majority(struct judge *judge, const struct census *census)
 static void judge_distance(struct judge *judge, const struct census *census)
 {
     const struct facts *facts = judge->facts;
-    const double election_ms = number_of(facts->settings, "election_ms");
+    const double election_ms = (double)facts->settings.election_ms;
     const char *farthest = NULL;
     double longest_ms = 0;
 
     for (size_t i = 0; i < facts->members.count; i++) {
-        const struct word key = peer_key("lockfs_peer_round_trip_seconds", facts->members.rows[i]);
-        const double round_trip_ms = number_of(facts->metrics, key.text) * 1000;
+        const struct word key = peer_key("lockfs_peer_round_trip_seconds", &facts->members.rows[i]);
+        const double round_trip_ms = metric_value(facts->metrics, key.text, 0) * 1000;
         if (round_trip_ms > longest_ms) {
             longest_ms = round_trip_ms;
-            farthest = facts->members.rows[i][MEMBER_NAME];
+            farthest = facts->members.rows[i].name;
         }
     }
     if (farthest == NULL)
@@ -807,7 +767,7 @@ static void judge_distance(struct judge *judge, const struct census *census)
             "a round trip to %s takes %.0f ms, so an election may outlast the leases\n"
             "lockfs backup, then: lockfsd --restore FILE --election-ms %ld --ttl %lds",
             farthest, longest_ms, advised_ms, advised_ms * 20 / 1000);
-    if (20 * longest_ms > number_of(facts->status, "op_timeout_ms"))
+    if (20 * longest_ms > (double)facts->status.op_timeout_ms)
         add(judge, SEVERITY_WARNING,
             "a round trip to %s takes %.0f ms, so requests may time out\n"
             "put 'op-timeout %lds' into " SERVICE_CONFIG ", then: systemctl reload lockfsd",
@@ -821,8 +781,6 @@ static void judge_votes(struct judge *judge)
     if (!require_cluster(judge))
         return;
     const struct census census = take_census(facts);
-    const struct word leader = word_of(facts->status, "leader");
-    const struct word version = word_of(facts->status, "version");
     judge->verdicts->may_be_transient = may_be_transient(facts, &census);
     judge_majority(judge, &census);
     if (census.absent_spares.count > 0)
@@ -839,10 +797,10 @@ static void judge_votes(struct judge *judge)
         add(judge, SEVERITY_WARNING,
             "this node runs version %s, and these run another:%s\n"
             "upgrade the older ones, one after the other: lockfs member shows the versions",
-            version.text, census.other_versions.text);
+            facts->status.version, census.other_versions.text);
     judge_distance(judge, &census);
     add(judge, SEVERITY_OK, "%zu voters are up, %s leads, and %.0f may fail", census.voters,
-        leader.text, number_of(facts->metrics, "lockfs_failures_tolerated"));
+        facts->status.leader, metric_value(facts->metrics, "lockfs_failures_tolerated", 0));
 }
 
 /* ---- Layers above the mount */
@@ -1004,27 +962,25 @@ static void judge_fencer(struct judge *judge, const char *fencer)
 static void judge_fence(struct judge *judge)
 {
     const struct facts *facts = judge->facts;
-    const struct word fencer = word_of(facts->status, "fencer");
-    const bool sees_all =
-        (uint64_t)number_of(facts->status, "pid_namespace") == FIRST_PID_NAMESPACE;
+    const bool sees_all = facts->status.pid_namespace == FIRST_PID_NAMESPACE;
 
     if (!require_cluster(judge))
         return;
-    if (!has_key(facts->status, "fencer")) {
+    if (facts->status.fencer[0] == '\0') {
         add(judge, SEVERITY_OK, "fencing is off: this lockfsd is too old for it");
         return;
     }
-    if (has_word(facts->settings, "fence", "off")) {
+    if (facts->settings.fence == FENCE_SETTING_OFF) {
         add(judge, SEVERITY_OK,
             "fencing is off, so a program that loses its lock runs on; once all machines are "
             "upgraded, this turns it on: echo fence on >%s/.lockfs/settings",
             facts->mount.point);
         return;
     }
-    if (strcmp(fencer.text, "none") == 0)
+    if (strcmp(facts->status.fencer, "none") == 0)
         add(judge, SEVERITY_WARNING,
             "fencing is on, but lockfsd could not set it up on this machine\n" READ_LOG);
-    judge_fencer(judge, fencer.text);
+    judge_fencer(judge, facts->status.fencer);
     if (!sees_all && facts->kernel.is_in_first_namespace)
         add(judge, SEVERITY_WARNING,
             "lockfsd has a pid namespace of its own, and stops no program outside it\n" SHARE_PIDS);
@@ -1033,7 +989,7 @@ static void judge_fence(struct judge *judge)
             "fencing is on, but the pid namespace of lockfsd may not contain this "
             "one; " SHARE_PIDS);
     add(judge, SEVERITY_OK, "fencing is on%s, and lockfsd can pause and kill programs%s",
-        has_word(facts->settings, "fence", "all") ? ", also for unsigned lockfiles" : "",
+        facts->settings.fence == FENCE_SETTING_ALL ? ", also for unsigned lockfiles" : "",
         sees_all ? "" : ", but only in this pid namespace; for others " SHARE_PIDS);
 }
 

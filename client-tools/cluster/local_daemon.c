@@ -18,20 +18,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/control/node_status.h"
 #include "fs/base/defaults.h"
-#include "fs/base/no_cluster.h"
 
 #define UNIT "lockfsd.service"
-
-void local_daemon_status(const struct local_daemon *daemon, const char *key, char *ret_value,
-                         size_t size)
-{
-    char path[PATH_MAX + 32];
-    char text[8192];
-
-    snprintf(path, sizeof path, "%s/.lockfs/status", daemon->mount);
-    status_value(read_file(path, text, sizeof text) < 0 ? "" : text, key, ret_value, size);
-}
 
 bool local_daemon_has_data(const struct local_daemon *daemon)
 {
@@ -158,10 +148,7 @@ static int find_running(struct local_daemon *daemon, struct failure *ret_failure
 {
     char text[4096];
     struct stat process;
-    uint64_t pid = 0;
 
-    local_daemon_status(daemon, "pid", text, sizeof text);
-    daemon->pid = parse_number(text, &pid) && pid <= INT_MAX ? (pid_t)pid : 0;
     if (stat(proc_path(daemon, ""), &process) == 0 && process.st_uid != geteuid())
         return fail(ret_failure, EXIT_NO_PERMISSION, "only %s may do this",
                     process.st_uid == 0 ? "root" : "the user who runs lockfsd");
@@ -205,7 +192,7 @@ static int find_absent(struct local_daemon *daemon, struct failure *ret_failure)
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure)
 {
     static struct configured service;
-    char state[64];
+    struct node_status status;
 
     if (!mount)
         local_daemon_configured(SERVICE_CONFIG, &service);
@@ -215,10 +202,11 @@ int local_daemon_find(const char *mount, struct local_daemon *daemon, struct fai
         return take_service(daemon, ret_failure);
     }
     resolve(mount ? mount : service.mount, daemon->mount);
-    local_daemon_status(daemon, "state", state, sizeof state);
-    daemon->state = strcmp(state, "-") == 0                ? DAEMON_ABSENT
-                    : strcmp(state, NO_CLUSTER_STATE) == 0 ? DAEMON_WAITS
-                                                           : DAEMON_SERVES;
+    node_status_read(daemon->mount, &status);
+    daemon->state = status.state == NODE_UNREAD       ? DAEMON_ABSENT
+                    : status.state == NODE_NO_CLUSTER ? DAEMON_WAITS
+                                                      : DAEMON_SERVES;
+    daemon->pid = (pid_t)status.pid;
     return daemon->state == DAEMON_ABSENT ? find_absent(daemon, ret_failure)
                                           : find_running(daemon, ret_failure);
 }
@@ -322,9 +310,10 @@ bool local_daemon_start(const struct local_daemon *daemon)
 bool local_daemon_reload(const struct local_daemon *daemon)
 {
     char text[32];
-    uint64_t pid;
+    struct node_status status;
 
-    local_daemon_status(daemon, "pid", text, sizeof text);
-    return parse_number(text, &pid) &&
+    node_status_read(daemon->mount, &status);
+    snprintf(text, sizeof text, "%lld", (long long)status.pid);
+    return status.pid > 0 &&
            run_program((const char *[]){daemon_program(), "--reload", text, NULL}, "", 0) == 0;
 }

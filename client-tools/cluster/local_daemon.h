@@ -43,10 +43,6 @@ void local_daemon_configured(const char *config, struct configured *ret_configur
  * working directory of the daemon. Returns 0 or an exit code. */
 int local_daemon_find(const char *mount, struct local_daemon *daemon, struct failure *ret_failure);
 
-/* The present value of `key` in .lockfs/status; "-" if there is none. */
-void local_daemon_status(const struct local_daemon *daemon, const char *key, char *ret_value,
-                         size_t size);
-
 /* For a daemon without a mount: whether a server is using its data directory now. */
 bool local_daemon_has_data(const struct local_daemon *daemon);
 

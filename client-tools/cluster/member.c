@@ -1,5 +1,4 @@
 /* lockfs member: shows the members of the cluster, and changes them. */
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
@@ -13,6 +12,7 @@
 #include "client-tools/base/display.h"
 #include "client-tools/base/table.h"
 #include "client-tools/base/tool.h"
+#include "client-tools/control/control_file.h"
 #include "client-tools/control/member_list.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
@@ -72,12 +72,6 @@ static const struct action {
     {"rekey", 0, "", print_rekeyed},
     {"move", 2, "", NULL},
 };
-
-/* The keys of the columns in JSON. */
-static const char *const keys[] = {"name",   "role",   "leads",   "state",    "address",
-                                   "behind", "claims", "version", "silent_s", "clock_permille",
-                                   "zone",   "only",   "refusal"};
-static_assert(sizeof keys / sizeof *keys == MEMBER_COLUMNS, "each column has a key");
 
 static int parse(int argc, char *argv[], struct options *options);
 static bool add_only(struct options *options);
@@ -290,86 +284,53 @@ static int parse(int argc, char *argv[], struct options *options)
 
 /* The list */
 
-/* The result is valid until the next call. */
-static const char *path_of(const struct options *options, const char *file)
-{
-    static char path[PATH_MAX + NAME_MAX];
-
-    snprintf(path, sizeof path, "%s/.lockfs/%s", options->mount, file);
-    return path;
-}
-
 static int tell_error(const struct options *options, int error)
 {
-    tell("%s: %s", path_of(options, "members"), explain(-error));
+    tell("%s/.lockfs/members: %s", options->mount, explain(-error));
     return exit_code_of(-error);
 }
 
-/* Replaces what `members` has. Returns 0 or a negative errno. */
-static int read_members(const struct options *options, struct member_list *members)
-{
-    char *text;
-    const ssize_t length = read_whole_file(path_of(options, "members"), &text);
-
-    if (length < 0)
-        return (int)length;
-    free(members->text);
-    member_list_parse(text, members);
-    return 0;
-}
-
-static const char *const *find_member(const struct member_list *members, const char *name)
+static const struct member *find_member(const struct member_list *members, const char *name)
 {
     for (size_t i = 0; i < members->count; i++)
-        if (strcmp(members->rows[i][MEMBER_NAME], name) == 0)
-            return members->rows[i];
+        if (strcmp(members->rows[i].name, name) == 0)
+            return &members->rows[i];
     return NULL;
 }
 
-static void describe_state(const char *const *row, char *text, size_t size)
+static void describe_state(const struct member *row, char *text, size_t size)
 {
-    const uint64_t silent_s = strtoull(row[MEMBER_SILENT], NULL, 10);
-
-    if (silent_s >= 2) {
-        snprintf(text, size, "silent %s", display_seconds(silent_s).text);
+    if (row->silent_s >= 2) {
+        snprintf(text, size, "silent %s", display_seconds(row->silent_s).text);
         return;
     }
     snprintf(text, size, "%s",
-             member_has(row, MEMBER_LEADS, "leader") && !member_is_away(row) ? "leads"
-             : member_has(row, MEMBER_STATE, "self")                         ? "up"
-                                                                             : row[MEMBER_STATE]);
+             row->leads == LEADS_LEADER && !member_is_away(row) ? "leads"
+             : row->state == STATE_SELF                         ? "up"
+                                                                : row->columns[MEMBER_STATE]);
 }
 
-static void print_refusal(const char *const *row)
+static void print_refusal(const struct member *row)
 {
     static const char space[] = "\\040";
-    const char *rest = row[MEMBER_REFUSAL];
+    const char *rest = row->refusal;
 
-    printf("No connection with %s: ", row[MEMBER_NAME]);
+    printf("No connection with %s: ", row->name);
     for (const char *end; (end = strstr(rest, space)) != NULL; rest = end + strlen(space))
         printf("%.*s ", (int)(end - rest), rest);
     puts(rest);
 }
 
 /* The daemon decides whether the loss of a zone is survived. */
-static void print_zone_loss(const struct options *options)
+static void print_zone_loss(const struct node_status *status)
 {
-    static const char critical[] = "\ncritical_zone ";
-    char *status;
-
-    if (read_whole_file(path_of(options, "status"), &status) < 0)
-        return;
-    char *zone = strstr(status, critical);
-    if (zone != NULL) {
-        zone += strlen(critical);
-        zone[strcspn(zone, "\n")] = '\0';
+    if (status->zone_loss == ZONE_LOSS_FATAL)
         printf(
             "The loss of %s%s stops all grants. To survive it, voters must be up in three zones.\n",
-            *zone == '-' ? "the machines without a zone" : "zone ", *zone == '-' ? "" : zone);
-    } else if (strstr(status, "\nzone_loss survived") != NULL) {
+            status->critical_zone[0] == '\0' ? "the machines without a zone" : "zone ",
+            status->critical_zone);
+    else if (status->zone_loss == ZONE_LOSS_SURVIVED)
         puts("The loss of any one zone is survived.");
-    }
-    free(status);
 }
 
 /* Voters that were stopped for good stay members, as spares. */
@@ -378,28 +339,26 @@ static void print_absent_spares(const struct member_list *members)
     size_t named = 0;
 
     for (size_t i = 0; i < members->count; i++)
-        if (member_has(members->rows[i], MEMBER_ROLE, "spare") && member_is_away(members->rows[i]))
+        if (members->rows[i].role == ROLE_SPARE && member_is_away(&members->rows[i]))
             printf("%s %s",
                    named++
                        ? ""
                        : "If the spares that are not up are gone for good: lockfs member remove",
-                   members->rows[i][MEMBER_NAME]);
+                   members->rows[i].name);
     if (named)
         putchar('\n');
 }
 
 static void print_absent_voter(const struct options *options, const char *name, bool spare_is_up)
 {
-    char settings[512];
-    char away[32];
+    struct node_settings settings;
 
-    if (!spare_is_up || read_file(path_of(options, "settings"), settings, sizeof settings) < 0) {
+    if (!spare_is_up || node_settings_read(options->mount, &settings) != 0) {
         printf("To replace %s: lockfs member replace %s\n", name, name);
         return;
     }
-    status_value(settings, "away", away, sizeof away);
     printf("A spare gets the vote of %s after %s of silence.\n", name,
-           display_seconds(strtoull(away, NULL, 10)).text);
+           display_seconds((uint64_t)settings.away_s).text);
 }
 
 static void print_advice(const struct options *options, const struct member_list *members)
@@ -413,26 +372,24 @@ static void print_advice(const struct options *options, const struct member_list
     bool spare_is_up = false;
 
     for (size_t i = 0; i < members->count; i++) {
-        const char *const *row = members->rows[i];
-        if (!member_has(row, MEMBER_REFUSAL, "-") && member_is_away(row))
+        const struct member *row = &members->rows[i];
+        if (row->refusal != NULL && member_is_away(row))
             print_refusal(row);
-        if (strstr(row[MEMBER_STATE], "-clock") != NULL)
-            printf("The clock of %s differs from the leader's by %+.1f %%.\n", row[MEMBER_NAME],
-                   strtod(row[MEMBER_CLOCK], NULL) / 10);
+        if (member_has_wrong_clock(row))
+            printf("The clock of %s differs from the leader's by %+.1f %%.\n", row->name,
+                   (double)row->clock_permille / 10);
         if (member_stores_nothing(row))
-            printf("%s stores nothing, and counts as failed: see lockfs doctor.\n",
-                   row[MEMBER_NAME]);
-        has_leaving = has_leaving || member_has(row, MEMBER_ROLE, "leaving");
-        spares += member_has(row, MEMBER_ROLE, "spare");
+            printf("%s stores nothing, and counts as failed: see lockfs doctor.\n", row->name);
+        has_leaving = has_leaving || row->role == ROLE_LEAVING;
+        spares += row->role == ROLE_SPARE;
         spare_is_up |=
-            member_has(row, MEMBER_ROLE, "spare") &&
-            (member_has(row, MEMBER_STATE, "up") || member_has(row, MEMBER_STATE, "self"));
-        if (!member_has(row, MEMBER_ROLE, "voter"))
+            row->role == ROLE_SPARE && (row->state == STATE_UP || row->state == STATE_SELF);
+        if (row->role != ROLE_VOTER)
             continue;
         voters++;
-        voter = row[MEMBER_NAME];
+        voter = row->name;
         up += !member_is_away(row) && !member_stores_nothing(row);
-        away = member_is_away(row) ? row[MEMBER_NAME] : away;
+        away = member_is_away(row) ? row->name : away;
     }
     if (away != NULL && up == voters / 2 + 1)
         fputs("One more loss stops all grants. ", stdout);
@@ -448,102 +405,71 @@ static void print_advice(const struct options *options, const struct member_list
         puts("Two voters can lose none. To add a third: lockfs member add");
 }
 
-static void print_json_field(struct json *json, const char *const *row, int column)
-{
-    char field[LIMIT_CONTROL_LINE_BYTES];
-
-    snprintf(field, sizeof field, "%s", row[column]);
-    field_decode(field);
-    if (column != MEMBER_NAME && member_has(row, column, "-"))
-        json_literal(json, keys[column], "null");
-    else if (column == MEMBER_LEADS)
-        json_literal(json, keys[column],
-                     member_has(row, MEMBER_LEADS, "leader") ? "true" : "false");
-    else if (column == MEMBER_BEHIND || column == MEMBER_CLAIMS || column == MEMBER_SILENT ||
-             column == MEMBER_CLOCK)
-        json_literal(json, keys[column], field);
-    else
-        json_string(json, keys[column], field);
-}
-
-static void print_json(const struct member_list *members)
-{
-    struct json json = json_to_stdout();
-
-    json_open(&json, NULL, '[');
-    for (size_t i = 0; i < members->count; i++) {
-        json_open(&json, NULL, '{');
-        for (int column = 0; column < MEMBER_COLUMNS; column++)
-            print_json_field(&json, members->rows[i], column);
-        json_close(&json, '}');
-    }
-    json_close(&json, ']');
-}
-
 static void list_members(struct table *table, const struct member_list *members)
 {
     bool has_zones = false;
 
     for (size_t i = 0; i < members->count; i++)
-        has_zones = has_zones || !member_has(members->rows[i], MEMBER_ZONE, "-");
+        has_zones = has_zones || members->rows[i].zone != NULL;
     const char *const heads[] = {
         "NAME", "ROLE", "STATE", "BEHIND", "CLAIMS", "VERSION", has_zones ? "ZONE" : "", "ADDRESS"};
     table_line(table, heads, sizeof heads / sizeof *heads);
     for (size_t i = 0; i < members->count; i++) {
-        const char *const *row = members->rows[i];
+        const struct member *row = &members->rows[i];
         char state[64];
         char only[sizeof "only " + 4 * LIMIT_ONLY_BYTES] = "";
         describe_state(row, state, sizeof state);
-        if (!member_has(row, MEMBER_ONLY, "-"))
-            snprintf(only, sizeof only, "only %s", row[MEMBER_ONLY]);
-        const char *const cells[] = {row[MEMBER_NAME],
-                                     row[MEMBER_ROLE],
+        if (row->only != NULL)
+            snprintf(only, sizeof only, "only %s", row->only);
+        const char *const cells[] = {row->name,
+                                     row->columns[MEMBER_ROLE],
                                      state,
-                                     row[MEMBER_BEHIND],
-                                     row[MEMBER_CLAIMS],
-                                     row[MEMBER_VERSION],
-                                     has_zones ? row[MEMBER_ZONE] : "",
-                                     row[MEMBER_ADDRESS],
+                                     row->columns[MEMBER_BEHIND],
+                                     row->columns[MEMBER_CLAIMS],
+                                     row->columns[MEMBER_VERSION],
+                                     has_zones ? row->columns[MEMBER_ZONE] : "",
+                                     row->address,
                                      only};
         table_line(table, cells, sizeof cells / sizeof *cells);
     }
 }
 
 /* The list has "self" in place of this node's state. */
-static void mark_self_if_stuck(const struct options *options, struct member_list *members)
+static void mark_self_as_stuck(struct member_list *members)
 {
-    char *status;
-
-    if (read_whole_file(path_of(options, "status"), &status) < 0)
-        return;
-    for (size_t i = 0; i < members->count; i++)
-        if (member_has(members->rows[i], MEMBER_STATE, "self") &&
-            strstr(status, "\nstuck 1\n") != NULL)
-            members->rows[i][MEMBER_STATE] = "stuck";
-    free(status);
+    for (struct member *row = members->rows; row < members->rows + members->count; row++) {
+        if (row->state == STATE_SELF) {
+            row->state = STATE_STUCK;
+            row->columns[MEMBER_STATE] = "stuck";
+        }
+    }
 }
 
 static int show(const struct options *options)
 {
     struct table table = {.is_escaped = true};
     struct member_list members = {.text = NULL};
-    const int error = read_members(options, &members);
+    const int error = member_list_read(options->mount, &members);
 
     if (error != 0)
         return tell_error(options, error);
     have_answers();
     if (options->as_json) {
-        print_json(&members);
+        struct json json = json_to_stdout();
+        member_list_print_json(&json, &members);
         free(members.text);
         return finish_output();
     }
-    mark_self_if_stuck(options, &members);
+    struct node_status status;
+    node_status_read(options->mount, &status);
+    if (status.is_stuck)
+        mark_self_as_stuck(&members);
     list_members(&table, &members);
     table.out = stdout;
     list_members(&table, &members);
     print_advice(options, &members);
     print_absent_spares(&members);
-    print_zone_loss(options);
+    print_zone_loss(&status);
     free(members.text);
     return finish_output();
 }
@@ -553,7 +479,8 @@ static int show(const struct options *options)
 /* Writes the line, and reads the answer, which may explain an error. Returns 0 or an errno. */
 static int ask(const struct options *options, char *answer, size_t size)
 {
-    const int file = open(path_of(options, "members"), O_RDWR | O_CLOEXEC);
+    const struct control_path path = control_file_path(options->mount, "members");
+    const int file = open(path.text, O_RDWR | O_CLOEXEC);
     ssize_t length;
 
     answer[0] = '\0';
@@ -597,7 +524,7 @@ static int change(const struct options *options)
         return EXIT_NO_PERMISSION;
     }
     if (error != 0) {
-        tell("%s: %s", path_of(options, "members"), explain_change(error));
+        tell("%s/.lockfs/members: %s", options->mount, explain_change(error));
         return exit_code_of(error);
     }
     return options->action->finish != NULL
@@ -658,17 +585,17 @@ static int print_invitations_json(char *text)
     static const char *const names[INVITATION_COLUMNS] = {"id",      "role",     "uses",
                                                           "valid_s", "replaces", "only"};
     struct json json = json_to_stdout();
-    const char *row[MEMBER_COLUMNS];
+    const char *row[INVITATION_COLUMNS];
 
     json_open(&json, NULL, '[');
-    while (member_take_row(&text, row)) {
+    while (columns_take_line(&text, row, INVITATION_COLUMNS)) {
         json_open(&json, NULL, '{');
         for (int column = 0; column < INVITATION_COLUMNS; column++) {
             const bool is_amount = column == USES || column == SECONDS;
             char field[PATH_MAX];
             snprintf(field, sizeof field, "%s", row[column]);
             field_decode(field);
-            if (member_has(row, column, is_amount ? "unlimited" : "-"))
+            if (strcmp(row[column], is_amount ? "unlimited" : "-") == 0)
                 json_literal(&json, names[column], "null");
             else if (is_amount)
                 json_literal(&json, names[column], field);
@@ -684,10 +611,10 @@ static int print_invitations_json(char *text)
 static void list_invitations(struct table *table, char *text)
 {
     static const char *const heads[] = {"ID", "ROLE", "USES", "VALID", "REPLACES", "ONLY"};
-    const char *row[MEMBER_COLUMNS];
+    const char *row[INVITATION_COLUMNS];
 
     table_line(table, heads, INVITATION_COLUMNS);
-    while (member_take_row(&text, row)) {
+    while (columns_take_line(&text, row, INVITATION_COLUMNS)) {
         uint64_t seconds = 0;
         const bool expires = parse_number(row[SECONDS], &seconds);
         const struct words valid = display_seconds(seconds);
@@ -760,30 +687,26 @@ static int print_rekeyed(const struct options *options, const char *answer)
     return finish_output();
 }
 
-static void name_claims(const struct options *options, const char *name, const char *count)
+static void name_claims(const struct options *options, const char *name, uint64_t count)
 {
     char *text;
+    struct listed_claim claim;
     int named = 0;
 
     tell("%s takes no new claims, and leaves when it has none left; --force does not wait. It has "
-         "%s:",
+         "%" PRIu64 ":",
          name, count);
-    if (read_whole_file(path_of(options, "locks"), &text) < 0)
+    if (control_file_read(options->mount, "locks", &text) != 0)
         return;
-    for (char *rest = text; named < CLAIMS_NAMED && rest != NULL;) {
-        char *line = strsep(&rest, "\n");
-        const char *kind = strsep(&line, " ");
-        const char *lock = strsep(&line, " ");
+    for (char *rest = text; named < CLAIMS_NAMED && listed_claim_take(&rest, &claim, NULL);) {
         char words[ROWS_WORDS_BYTES];
         struct text holder = {words, sizeof words, 0};
-        struct row row;
-        if (line == NULL || strcmp(kind, "holder") != 0 || !row_parse(line, &row) ||
-            strcmp(row.columns[COLUMN_NODE], name) != 0)
+        if (claim.waits || strcmp(claim.row.node, name) != 0)
             continue;
-        row_describe(&row, &holder);
-        row_describe_reason(&row, &holder);
+        row_describe(&claim.row, &holder);
+        row_describe_reason(&claim.row, &holder);
         fprintf(stderr, "    %s%s/%s, held by %.*s\n", options->mount,
-                strcmp(lock, "/") == 0 ? "" : lock, row.columns[COLUMN_FILE], (int)holder.len,
+                strcmp(claim.lock, "/") == 0 ? "" : claim.lock, claim.row.file, (int)holder.len,
                 words);
         named++;
     }
@@ -791,11 +714,11 @@ static void name_claims(const struct options *options, const char *name, const c
 }
 
 /* Returns NULL if the member has left. An ephemeral machine may be back under the same name. */
-static const char *const *find_leaving(const struct member_list *members, const char *name)
+static const struct member *find_leaving(const struct member_list *members, const char *name)
 {
-    const char *const *row = find_member(members, name);
+    const struct member *row = find_member(members, name);
 
-    return row != NULL && member_has(row, MEMBER_ROLE, "leaving") ? row : NULL;
+    return row != NULL && row->role == ROLE_LEAVING ? row : NULL;
 }
 
 /* What a removal still waits for. */
@@ -811,19 +734,18 @@ static struct progress check_removal(const struct options *options,
     struct progress progress = {.leaving = NULL};
 
     for (char *const *name = options->names; *name != NULL; name++) {
-        const char *const *row = find_leaving(members, *name);
+        const struct member *row = find_leaving(members, *name);
         if (row == NULL)
             continue;
         progress.leaving = *name;
-        if (options->force || member_has(row, MEMBER_CLAIMS, "0"))
+        if (options->force || row->claims == 0)
             continue;
         /* A leader removes a silent member at once, unless its lockfiles must expire first. */
-        if (member_is_away(row) &&
-            (waited_ms < CHANGE_MS / 2 || member_has(row, MEMBER_LEADS, "-")))
+        if (member_is_away(row) && (waited_ms < CHANGE_MS / 2 || row->leads == LEADS_NO_LEADER))
             continue;
         progress.has_claims = true;
         if (names_claims)
-            name_claims(options, *name, row[MEMBER_CLAIMS]);
+            name_claims(options, *name, row->claims);
     }
     return progress;
 }
@@ -838,7 +760,7 @@ static int await_removal(const struct options *options, const char *answer)
     int error;
 
     (void)answer;
-    while ((error = read_members(options, &members)) == 0 &&
+    while ((error = member_list_read(options->mount, &members)) == 0 &&
            (progress = check_removal(options, &members, !has_named, now_ms() - began_ms)).leaving !=
                NULL &&
            now_ms() < end_ms) {
@@ -876,19 +798,19 @@ static void prepare_removal(struct options *options)
 {
     struct member_list members = {.text = NULL};
 
-    read_members(options, &members);
+    member_list_read(options->mount, &members);
     for (size_t i = 0; i < members.count; i++)
-        if (member_has(members.rows[i], MEMBER_STATE, "self"))
-            snprintf(options->self, sizeof options->self, "%s", members.rows[i][MEMBER_NAME]);
+        if (members.rows[i].state == STATE_SELF)
+            snprintf(options->self, sizeof options->self, "%s", members.rows[i].name);
     if (options->name == NULL) {
         options->own_names[0] = options->self;
         options->names = options->own_names;
     }
     for (char *const *name = options->names; *name != NULL; name++) {
-        const char *const *row = find_member(&members, *name);
+        const struct member *row = find_member(&members, *name);
         options->removes_self |= strcmp(*name, options->self) == 0;
-        options->removes_key |= row != NULL && !member_has(row, MEMBER_ROLE, "learner") &&
-                                !member_has(row, MEMBER_ROLE, "ephemeral");
+        options->removes_key |=
+            row != NULL && row->role != ROLE_LEARNER && row->role != ROLE_EPHEMERAL;
     }
     free(members.text);
 }
@@ -904,10 +826,10 @@ static int await_leader(const struct options *options, const char *answer)
     (void)answer;
     while (!leads && now_ms() < end_ms) {
         nanosleep(&poll_pause, NULL);
-        if (read_members(options, &members) != 0)
+        if (member_list_read(options->mount, &members) != 0)
             break;
-        const char *const *row = find_member(&members, options->name);
-        leads = row != NULL && member_has(row, MEMBER_LEADS, "leader");
+        const struct member *row = find_member(&members, options->name);
+        leads = row != NULL && row->leads == LEADS_LEADER;
         /* Raft abandons a transfer to a member that does not catch up within an election timeout.
          */
         if (!leads && row != NULL && !member_is_away(row) && now_ms() >= asked_ms + repeat_ms) {

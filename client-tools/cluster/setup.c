@@ -19,6 +19,7 @@
 
 #include "client-tools/base/tool.h"
 #include "client-tools/control/member_list.h"
+#include "client-tools/control/node_status.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/defaults.h"
 #include "fs/base/no_cluster.h"
@@ -113,15 +114,13 @@ static bool reaches_leader(const struct local_daemon *daemon, int64_t timeout_ms
 {
     const int64_t began_ms = now_ms();
     bool has_reloaded = false;
-    char value[64];
+    struct node_status status;
 
     while (now_ms() - began_ms < timeout_ms) {
-        local_daemon_status(daemon, "leader", value, sizeof value);
-        if (strcmp(value, "-") != 0)
+        node_status_read(daemon->mount, &status);
+        if (status.leader[0] != '\0')
             return true;
-        local_daemon_status(daemon, "state", value, sizeof value);
-        if (!has_reloaded && now_ms() - began_ms > NOTICE_MS &&
-            strcmp(value, NO_CLUSTER_STATE) == 0)
+        if (!has_reloaded && now_ms() - began_ms > NOTICE_MS && status.state == NODE_NO_CLUSTER)
             has_reloaded = local_daemon_reload(daemon);
         nanosleep(&poll_pause, NULL);
     }
@@ -174,26 +173,21 @@ int init_main(int argc, char *argv[])
 /* Returns why a serving daemon must not give up its cluster, or NULL if it may. */
 static const char *why_cluster_stays(const struct local_daemon *daemon)
 {
-    char path[PATH_MAX + 32];
-    char claims[32];
-    char *members = NULL;
+    struct member_list members = {.text = NULL};
+    struct node_status status;
 
     if (!daemon->mount[0])
         return "lockfsd runs here, and the invitation is not one of its cluster: stop it first";
-    snprintf(path, sizeof path, "%s/.lockfs/members", daemon->mount);
-    if (read_whole_file(path, &members) < 0)
+    if (member_list_read(daemon->mount, &members) != 0)
         return "lockfsd does not say who its members are";
-    const bool is_alone = strchr(members, '\n') == strrchr(members, '\n');
-    const char *row[MEMBER_COLUMNS];
-    char *rest = members;
+    const bool is_alone = members.count <= 1;
     /* The member's row counts lockfiles, and the status counts manual claims. */
-    const bool holds = member_take_row(&rest, row) && !member_has(row, MEMBER_CLAIMS, "0");
-    free(members);
+    const bool holds = members.count > 0 && members.rows[0].claims != 0;
+    free(members.text);
     if (!is_alone)
         return "this machine is a member of a cluster already, and the invitation is not one of "
                "that cluster. To join another one, first run 'lockfs member leave'";
-    local_daemon_status(daemon, "claims", claims, sizeof claims);
-    if (holds || strcmp(claims, "0") != 0)
+    if (holds || node_status_read(daemon->mount, &status) != 0 || status.claims != 0)
         return "this machine is a cluster of its own, and locks are held: see 'lockfs ls'";
     return NULL;
 }
@@ -261,17 +255,17 @@ static bool is_member(const struct local_daemon *daemon, const char *invitation)
 /* Returns an exit code, or -1 if the machine turns out to have been removed in its absence. */
 static int stay(struct local_daemon *daemon, const char *invitation)
 {
-    char state[64];
+    struct node_status status;
 
     have_answers();
     const bool runs = daemon->state != DAEMON_ABSENT || local_daemon_start(daemon);
     const bool has_leader = runs && reaches_leader(daemon, MEMBER_MS);
-    local_daemon_status(daemon, "state", state, sizeof state);
-    if (strcmp(state, "-") == 0 && !is_member(daemon, invitation)) {
+    node_status_read(daemon->mount, &status);
+    if (status.state == NODE_UNREAD && !is_member(daemon, invitation)) {
         daemon->state = DAEMON_ABSENT;
         return -1;
     }
-    if (strcmp(state, "-") == 0) {
+    if (status.state == NODE_UNREAD) {
         tell("this machine has the data of a member, but lockfsd does not serve %s: its log says "
              "why",
              daemon->mount);

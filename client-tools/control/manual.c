@@ -53,17 +53,16 @@ struct machine {
 static int read_machine(const struct place *place, struct machine *ret_machine)
 {
     const int64_t end_ms = now_ms() + NAME_MS;
-    char status[4096];
+    struct node_status status;
 
     for (;;) {
-        const ssize_t length = place_read_status(place, status, sizeof status);
-        if (length < 0)
-            return (int)-length;
-        status_value(status, "node", ret_machine->name, sizeof ret_machine->name);
-        status_value(status, "machine_tags", ret_machine->tags, sizeof ret_machine->tags);
-        if (strcmp(ret_machine->tags, "-") == 0)
-            strcpy(ret_machine->tags, MACHINE_TAG_PLAIN);
-        if (strstr(status, "\nunnamed ") == NULL)
+        const int error = place_read_status(place, &status);
+        if (error != 0)
+            return -error;
+        strcpy(ret_machine->name, status.node);
+        strcpy(ret_machine->tags,
+               status.machine_tags[0] != '\0' ? status.machine_tags : MACHINE_TAG_PLAIN);
+        if (!status.is_unnamed)
             return 0;
         if (now_ms() >= end_ms)
             return ETIMEDOUT;
@@ -203,7 +202,7 @@ bool manual_is_under_way(const struct place *place)
     for (size_t i = 0; i < holders.count && !found; i++) {
         const struct row *row = &holders.rows[i];
         found = row_is_of_user(row, geteuid()) && !row_is_manual(row) &&
-                strcmp(row->columns[COLUMN_COMMAND], MANUAL_COMMAND) == 0;
+                strcmp(row->command, MANUAL_COMMAND) == 0;
     }
     rows_free(&holders);
     return found;

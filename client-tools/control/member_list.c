@@ -1,17 +1,43 @@
-/* The text of `.lockfs/members` as a table. See member_list.h. */
+/* The members of the cluster. See member_list.h. */
 #include "member_list.h"
 
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
-bool member_take_row(char **text, const char *ret_row[MEMBER_COLUMNS])
-{
-    char *line = strsep(text, "\n");
+#include "client-tools/base/fields.h"
+#include "control_file.h"
 
-    if (line == NULL || *line == '\0')
-        return false;
-    for (size_t i = 0; i < MEMBER_COLUMNS; i++)
-        ret_row[i] = line != NULL ? strsep(&line, " ") : "-";
-    return true;
+/* The keys of the columns in JSON. */
+static const char *const keys[] = {"name",   "role",   "leads",   "state",    "address",
+                                   "behind", "claims", "version", "silent_s", "clock_permille",
+                                   "zone",   "only",   "refusal"};
+static_assert(sizeof keys / sizeof *keys == MEMBER_COLUMNS, "each column has a key");
+
+static const char *optional(const char *column)
+{
+    return strcmp(column, "-") != 0 ? column : NULL;
+}
+
+static void read_columns(struct member *member)
+{
+    const char *const *columns = member->columns;
+
+    member->name = columns[MEMBER_NAME];
+    member->role = word_position(columns[MEMBER_ROLE], "voter spare learner ephemeral leaving");
+    member->leads = word_position(columns[MEMBER_LEADS], "follower leader");
+    member->state =
+        word_position(columns[MEMBER_STATE],
+                      "self up silent down stuck disk-full disk-hangs fast-clock slow-clock");
+    member->address = columns[MEMBER_ADDRESS];
+    member->claims = strtoull(columns[MEMBER_CLAIMS], NULL, 10);
+    member->silent_s = strtoull(columns[MEMBER_SILENT], NULL, 10);
+    member->clock_permille = strtoll(columns[MEMBER_CLOCK], NULL, 10);
+    member->version = optional(columns[MEMBER_VERSION]);
+    member->zone = optional(columns[MEMBER_ZONE]);
+    member->only = optional(columns[MEMBER_ONLY]);
+    member->refusal = optional(columns[MEMBER_REFUSAL]);
 }
 
 void member_list_parse(char *text, struct member_list *ret_list)
@@ -19,22 +45,63 @@ void member_list_parse(char *text, struct member_list *ret_list)
     ret_list->text = text;
     ret_list->count = 0;
     while (ret_list->count < LIMIT_MEMBERS &&
-           member_take_row(&text, ret_list->rows[ret_list->count]))
-        ret_list->count++;
+           columns_take_line(&text, ret_list->rows[ret_list->count].columns, MEMBER_COLUMNS))
+        read_columns(&ret_list->rows[ret_list->count++]);
 }
 
-bool member_has(const char *const *row, enum member_column column, const char *word)
+int member_list_read(const char *mount, struct member_list *list)
 {
-    return strcmp(row[column], word) == 0;
+    char *text;
+    const int error = control_file_read(mount, "members", &text);
+
+    if (error != 0)
+        return error;
+    free(list->text);
+    member_list_parse(text, list);
+    return 0;
 }
 
-bool member_is_away(const char *const *row)
+static void print_json_field(struct json *json, const struct member *row, int column)
 {
-    return member_has(row, MEMBER_STATE, "down") || member_has(row, MEMBER_STATE, "silent");
+    char field[LIMIT_CONTROL_LINE_BYTES];
+
+    snprintf(field, sizeof field, "%s", row->columns[column]);
+    field_decode(field);
+    if (column != MEMBER_NAME && strcmp(row->columns[column], "-") == 0)
+        json_literal(json, keys[column], "null");
+    else if (column == MEMBER_LEADS)
+        json_literal(json, keys[column], row->leads == LEADS_LEADER ? "true" : "false");
+    else if (column == MEMBER_BEHIND || column == MEMBER_CLAIMS || column == MEMBER_SILENT ||
+             column == MEMBER_CLOCK)
+        json_literal(json, keys[column], field);
+    else
+        json_string(json, keys[column], field);
 }
 
-bool member_stores_nothing(const char *const *row)
+void member_list_print_json(struct json *json, const struct member_list *members)
 {
-    return member_has(row, MEMBER_STATE, "stuck") || member_has(row, MEMBER_STATE, "disk-full") ||
-           member_has(row, MEMBER_STATE, "disk-hangs");
+    json_open(json, NULL, '[');
+    for (size_t i = 0; i < members->count; i++) {
+        json_open(json, NULL, '{');
+        for (int column = 0; column < MEMBER_COLUMNS; column++)
+            print_json_field(json, &members->rows[i], column);
+        json_close(json, '}');
+    }
+    json_close(json, ']');
+}
+
+bool member_is_away(const struct member *member)
+{
+    return member->state == STATE_DOWN || member->state == STATE_SILENT;
+}
+
+bool member_stores_nothing(const struct member *member)
+{
+    return member->state == STATE_STUCK || member->state == STATE_DISK_FULL ||
+           member->state == STATE_DISK_HANGS;
+}
+
+bool member_has_wrong_clock(const struct member *member)
+{
+    return member->state == STATE_FAST_CLOCK || member->state == STATE_SLOW_CLOCK;
 }

@@ -1,10 +1,11 @@
-/* The text of `.lockfs/members` as a table. lockfs(7) describes the columns. No I/O. */
+/* The members of the cluster, from `.lockfs/members`. lockfs(7) describes the columns. */
 #ifndef MEMBER_LIST_H
 #define MEMBER_LIST_H
 
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "fs/base/json.h"
 #include "fs/base/limits.h"
 
 enum member_column {
@@ -24,22 +25,54 @@ enum member_column {
     MEMBER_COLUMNS
 };
 
+/* These three enums have the order of their words in member_list.c. */
+enum member_role { ROLE_OTHER, ROLE_VOTER, ROLE_SPARE, ROLE_LEARNER, ROLE_EPHEMERAL, ROLE_LEAVING };
+enum member_leads { LEADS_NO_LEADER, LEADS_FOLLOWER, LEADS_LEADER };
+
+enum member_state {
+    STATE_UNKNOWN, /* this node has no connection with it, and needs none */
+    STATE_SELF,
+    STATE_UP,
+    STATE_SILENT,
+    STATE_DOWN,
+    STATE_STUCK,
+    STATE_DISK_FULL,
+    STATE_DISK_HANGS,
+    STATE_FAST_CLOCK,
+    STATE_SLOW_CLOCK,
+};
+
+/* Texts have \ooo for odd characters. */
+struct member {
+    const char *name;
+    enum member_role role;
+    enum member_leads leads;
+    enum member_state state;
+    const char *address;
+    uint64_t claims;
+    uint64_t silent_s;
+    int64_t clock_permille;
+    /* Each of these is NULL if the member has none. */
+    const char *version, *zone, *only, *refusal;
+    const char *columns[MEMBER_COLUMNS]; /* as the file has them, for printing */
+};
+
 struct member_list {
     char *text; /* the rows point into it; the caller owns it */
-    const char *rows[LIMIT_MEMBERS][MEMBER_COLUMNS];
+    struct member rows[LIMIT_MEMBERS];
     size_t count;
 };
 
-/* Takes the next line off `text`, and splits it in place. A column that the line lacks is "-".
- * Returns false at the end of the text. */
-bool member_take_row(char **text, const char *ret_row[MEMBER_COLUMNS]);
 /* Splits all lines of `text` in place. */
 void member_list_parse(char *text, struct member_list *ret_list);
+/* Replaces what `list` has, and frees its former text. Returns 0 or a negative errno. */
+int member_list_read(const char *mount, struct member_list *list);
+void member_list_print_json(struct json *json, const struct member_list *members);
 
-bool member_has(const char *const *row, enum member_column column, const char *word);
 /* Whether this node should receive messages from the member, and does not. */
-bool member_is_away(const char *const *row);
+bool member_is_away(const struct member *member);
 /* Whether the member sends messages, but does not store the log. */
-bool member_stores_nothing(const char *const *row);
+bool member_stores_nothing(const struct member *member);
+bool member_has_wrong_clock(const struct member *member);
 
 #endif

@@ -347,24 +347,22 @@ bool place_join(const struct place *place, const char *name, char *ret_path, siz
     return length >= 0 && (size_t)length < size;
 }
 
-ssize_t place_read_status(const struct place *place, char *buffer, size_t size)
+int place_read_status(const struct place *place, struct node_status *ret_status)
 {
-    struct place above = *place;
     struct location location;
-    char path[PATH_MAX];
+    char above[PATH_MAX];
 
-    if (location_find(place->directory, &location))
-        strcpy(above.directory, location.whole);
-    if (above.directory[0] == '\0')
+    strcpy(above, location_find(place->directory, &location) ? location.whole : place->directory);
+    if (above[0] == '\0') {
+        node_status_parse("", ret_status);
         return -PART_ONLY_ERROR;
+    }
     /* Without /proc the root of the mount must be searched for. */
     for (;;) {
-        ssize_t length = place_join(&above, ".lockfs/status", path, sizeof path)
-                             ? read_file(path, buffer, size)
-                             : -ENAMETOOLONG;
-        char *slash = strrchr(above.directory, '/');
-        if (length >= 0 || slash == NULL || slash == above.directory)
-            return length;
+        const int error = node_status_read(above, ret_status);
+        char *slash = strrchr(above, '/');
+        if (error == 0 || slash == NULL || slash == above)
+            return error;
         *slash = '\0';
     }
 }

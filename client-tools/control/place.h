@@ -3,6 +3,7 @@
 #define PLACE_H
 
 #include "client-tools/base/tool.h"
+#include "node_status.h"
 
 /* An ordinary directory has no control files, so a bind mount of it does not show those of its
  * locks. */
@@ -35,8 +36,8 @@ int place_refuse_many(const char *path, const struct place *place, struct failur
  * lockfs, and prefers one of the whole tree. Returns 0 or an exit code. If there are several
  * daemons, it fails, but writes the mount point of one. */
 int place_find_mount(char *ret_path, size_t size, struct failure *ret_failure);
-/* Reads `.lockfs/status` of the mount that contains the place, as read_file() does. */
-ssize_t place_read_status(const struct place *place, char *buffer, size_t size);
+/* Reads `.lockfs/status` of the mount that contains the place, as node_status_read() does. */
+int place_read_status(const struct place *place, struct node_status *ret_status);
 
 /* The file that exists under the name of a place, so that mkdir(2) fails there. */
 struct presence {

@@ -9,6 +9,7 @@
 
 #include "client-tools/base/display.h"
 #include "client-tools/base/tool.h"
+#include "control_file.h"
 
 /* The end of the year 9999 in milliseconds. A later time counts as unknown. It is no damage, since
  * a wrong clock or any user can record one. */
@@ -122,10 +123,8 @@ void record_print_json(struct json *json, const struct fields *fields)
 
 int record_file_read(const char *mount, const char *name, const char *request, char **ret_text)
 {
-    char path[PATH_MAX + 32];
-
-    snprintf(path, sizeof path, "%s/.lockfs/%s", mount, name);
-    const int fd = open(path, (request != NULL ? O_RDWR : O_RDONLY) | O_CLOEXEC | O_NOCTTY);
+    const struct control_path path = control_file_path(mount, name);
+    const int fd = open(path.text, (request != NULL ? O_RDWR : O_RDONLY) | O_CLOEXEC | O_NOCTTY);
     if (fd < 0)
         return -errno;
     const bool is_asked = request == NULL || pwrite(fd, request, strlen(request), 0) >= 0;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "client-tools/base/display.h"
@@ -14,6 +15,8 @@
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
                                                 "uid",   "seconds", "file", "command"};
+
+static bool row_parse(char *line, struct row *ret_row);
 
 static bool stat_name(const struct place *place, const char *name, struct stat *ret_status)
 {
@@ -26,15 +29,14 @@ static bool stat_name(const struct place *place, const char *name, struct stat *
  * which is looked up when it is first needed: until then it has no links. */
 static bool is_of_link(const struct row *row, const struct place *place, struct stat *own)
 {
-    char name[4 * NAME_MAX + 1];
+    char name[ROW_FILE_BYTES];
     struct stat other;
 
     if (!own->st_nlink && !(place->unlimited && stat_name(place, place->file, own)))
         own->st_nlink = 1;
     if (own->st_nlink < 2)
         return false;
-    snprintf(name, sizeof name, "%s", row->columns[COLUMN_FILE]);
-    field_decode(name);
+    row_decode_file(row, name);
     return stat_name(place, name, &other) && other.st_ino == own->st_ino;
 }
 
@@ -104,9 +106,11 @@ static void take_word(struct row *row, char *word)
         parse_number(word, &row->left_s);
 }
 
-bool row_parse(char *line, struct row *ret_row)
+/* Splits a line in place. Returns false and leaves it unchanged if it has another form. */
+static bool row_parse(char *line, struct row *ret_row)
 {
     struct row row = {.note = NULL};
+    uint64_t uid;
     size_t blanks = 0;
 
     for (const char *c = line; *c != '\0'; c++)
@@ -115,6 +119,17 @@ bool row_parse(char *line, struct row *ret_row)
         return false;
     for (size_t i = 0; i < COLUMN_COUNT; i++)
         row.columns[i] = strsep(&line, " ");
+    const char *mode = row.columns[COLUMN_MODE];
+    row.kind = strcmp(mode, "lockfile") == 0 ? ROW_LOCKFILE
+               : strcmp(mode, "delay") == 0  ? ROW_DELAY
+                                             : ROW_CLAIM;
+    row.token = strtoull(row.columns[COLUMN_TOKEN], NULL, 10);
+    row.node = row.columns[COLUMN_NODE];
+    row.pid = (pid_t)strtol(row.columns[COLUMN_PID], NULL, 10);
+    row.uid = parse_number(row.columns[COLUMN_UID], &uid) ? (int64_t)uid : -1;
+    row.seconds = strtoull(row.columns[COLUMN_SECONDS], NULL, 10);
+    row.file = row.columns[COLUMN_FILE];
+    row.command = row.columns[COLUMN_COMMAND];
     field_make_readable(row.columns[COLUMN_COMMAND]);
     while (line != NULL)
         take_word(&row, strsep(&line, " "));
@@ -122,18 +137,36 @@ bool row_parse(char *line, struct row *ret_row)
     return true;
 }
 
+bool listed_claim_take(char **text, struct listed_claim *ret_claim, uint64_t *age_ms)
+{
+    for (char *line; (line = strsep(text, "\n")) != NULL;) {
+        const char *word = strsep(&line, " ");
+        const char *age = line != NULL ? strstr(line, " age_ms ") : NULL;
+        if (strcmp(word, "index") == 0 && age != NULL && age_ms != NULL)
+            *age_ms = MAX(*age_ms, strtoull(age + strlen(" age_ms "), NULL, 10));
+        ret_claim->lock = strsep(&line, " ");
+        ret_claim->waits = strcmp(word, "waiter") == 0;
+        if (line != NULL && row_parse(line, &ret_claim->row))
+            return true;
+    }
+    return false;
+}
+
+const char *row_decode_file(const struct row *row, char ret_name[ROW_FILE_BYTES])
+{
+    snprintf(ret_name, ROW_FILE_BYTES, "%s", row->file);
+    field_decode(ret_name);
+    return ret_name;
+}
+
 const char *row_user(const struct row *row)
 {
-    uint64_t uid;
-
-    return parse_number(row->columns[COLUMN_UID], &uid) ? user_name((uid_t)uid) : "-";
+    return row->uid >= 0 ? user_name((uid_t)row->uid) : "-";
 }
 
 bool row_is_lockfile(const struct row *row)
 {
-    const char *mode = row->columns[COLUMN_MODE];
-
-    return mode != NULL && strcmp(mode, "lockfile") == 0;
+    return row->kind == ROW_LOCKFILE;
 }
 
 bool row_is_manual(const struct row *row)
@@ -174,35 +207,25 @@ bool row_has_holder(const struct row *row, const char *holder)
 
 bool row_is_of_user(const struct row *row, uid_t uid)
 {
-    uint64_t number;
-
-    return row->note == NULL && parse_number(row->columns[COLUMN_UID], &number) && number == uid;
+    return row->kind != ROW_NOTE && row->uid == uid;
 }
 
 bool row_is_of(const struct row *row, const struct place *place)
 {
-    if (place->file[0] == '\0')
-        return true;
-    char *name = strdup(row->columns[COLUMN_FILE]);
-    if (name == NULL)
-        return false;
-    field_decode(name);
+    char name[ROW_FILE_BYTES];
+
     /* A delay that names no file covers the whole lock. */
-    bool same = strcmp(name, place->file) == 0 ||
-                (strcmp(name, "-") == 0 && strcmp(row->columns[COLUMN_MODE], "delay") == 0);
-    free(name);
-    return same;
+    return place->file[0] == '\0' || strcmp(row_decode_file(row, name), place->file) == 0 ||
+           (row->kind == ROW_DELAY && strcmp(name, "-") == 0);
 }
 
-void own_node_init(struct own_node *own, const char *status)
+void own_node_init(struct own_node *own, const struct node_status *status)
 {
     struct stat ours;
-    char daemons[24];
 
     *own = (struct own_node){.name = ""};
-    status_value(status, "pid_namespace", daemons, sizeof daemons);
-    if (stat("/proc/self/ns/pid", &ours) == 0 && ours.st_ino == strtoull(daemons, NULL, 10))
-        status_value(status, "node", own->name, sizeof own->name);
+    if (stat("/proc/self/ns/pid", &ours) == 0 && (int64_t)ours.st_ino == status->pid_namespace)
+        strcpy(own->name, status->node);
 }
 
 static bool process_ended(pid_t pid)
@@ -216,12 +239,11 @@ static bool process_ended(pid_t pid)
 
 bool row_has_ended(const struct row *row, struct own_node *own)
 {
-    const pid_t pid = (pid_t)strtol(row->columns[COLUMN_PID], NULL, 10);
+    const pid_t pid = row->pid;
 
     if (row_is_lockfile(row))
         return row->ended;
-    if (pid <= 0 || strcmp(row->columns[COLUMN_MODE], "delay") == 0 ||
-        strcmp(row->columns[COLUMN_NODE], own->name) != 0)
+    if (pid <= 0 || row->kind == ROW_DELAY || strcmp(row->node, own->name) != 0)
         return false;
     if (pid != own->last_pid)
         own->last_ended = process_ended(pid);
@@ -232,11 +254,11 @@ bool row_has_ended(const struct row *row, struct own_node *own)
 void rows_find_ended(const struct place *place, struct rows *holders)
 {
     struct own_node own;
-    char status[4096];
+    struct node_status status;
 
-    if (holders->count == 0 || place_read_status(place, status, sizeof status) < 0)
+    if (holders->count == 0 || place_read_status(place, &status) != 0)
         return;
-    own_node_init(&own, status);
+    own_node_init(&own, &status);
     for (size_t i = 0; i < holders->count; i++) {
         struct row *row = &holders->rows[i];
         row->ended = row->note == NULL && row_has_ended(row, &own);
@@ -246,13 +268,12 @@ void rows_find_ended(const struct place *place, struct rows *holders)
 void row_find_openers(const struct place *place, struct row *row)
 {
     char path[PATH_MAX];
-    char file[4 * NAME_MAX + 1];
+    char file[ROW_FILE_BYTES];
 
     if (!row->ended || row_is_lockfile(row))
         return;
     row->openers = calloc(OPENERS_MAX, sizeof *row->openers);
-    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
-    field_decode(file);
+    row_decode_file(row, file);
     if (row->openers != NULL && place_join(place, file, path, sizeof path))
         row->openers_count = openers_find(path, row->openers);
 }
@@ -270,7 +291,7 @@ void rows_free(struct rows *rows)
 
 void row_describe(const struct row *row, struct text *text)
 {
-    text_string(text, row_is_manual(row) ? row->holder : row->columns[COLUMN_COMMAND]);
+    text_string(text, row_is_manual(row) ? row->holder : row->command);
     text_string(text, " (user ");
     text_string(text, row_user(row));
     if (!row_is_manual(row)) {
@@ -278,14 +299,14 @@ void row_describe(const struct row *row, struct text *text)
         text_string(text, row->columns[COLUMN_PID]);
     }
     text_string(text, " on node ");
-    text_string(text, row->columns[COLUMN_NODE]);
+    text_string(text, row->node);
     text_string(text, row->ended ? ", which has ended)" : ")");
 }
 
 void row_describe_times(const struct row *row, struct text *text)
 {
     text_string(text, " for ");
-    text_string(text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
+    text_string(text, display_seconds(row->seconds).text);
     text_string(text, row->left_s != 0 ? ", " : ", until it is unlocked");
     if (row->left_s != 0) {
         text_string(text, display_seconds(row->left_s).text);
@@ -316,9 +337,9 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, presence->maker);
     } else if (row->note != NULL) {
         text_string(&text, row->note);
-    } else if (strcmp(row->columns[COLUMN_MODE], "delay") == 0) {
+    } else if (row->kind == ROW_DELAY) {
         text_string(&text, "delayed after a loss, for ");
-        text_string(&text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
+        text_string(&text, display_seconds(row->seconds).text);
         text_string(&text, " so far");
     } else if (row_is_manual(row)) {
         text_string(&text, "held by hand by ");
@@ -333,7 +354,7 @@ void rows_describe(const struct rows *holders, const struct rows *waiters,
         text_string(&text, row_is_lockfile(row) ? "held by a lockfile of " : "held by ");
         row_describe(row, &text);
         text_string(&text, " for ");
-        text_string(&text, display_seconds(strtoull(row->columns[COLUMN_SECONDS], NULL, 10)).text);
+        text_string(&text, display_seconds(row->seconds).text);
         if (holders->count > 1) {
             text_string(&text, " and ");
             text_number(&text, holders->count - 1);
@@ -389,7 +410,7 @@ static void print_text_json(struct json *json, const char *key, const char *read
 
 static void print_names_json(struct json *json, const struct row *row)
 {
-    if (strcmp(row->columns[COLUMN_UID], "-") == 0)
+    if (row->uid < 0)
         json_literal(json, "user", "null");
     else
         json_string(json, "user", row_user(row));

@@ -17,8 +17,8 @@ enum column {
     COLUMN_PID,
     COLUMN_UID,
     COLUMN_SECONDS,
-    COLUMN_FILE,    /* odd characters as \ooo */
-    COLUMN_COMMAND, /* see field_make_readable() */
+    COLUMN_FILE,
+    COLUMN_COMMAND,
     COLUMN_COUNT,
 };
 
@@ -36,14 +36,29 @@ struct forecast {
     const char *text;
 };
 
+enum row_kind {
+    ROW_NOTE, /* a line of another form; it has only `note` */
+    ROW_CLAIM,
+    ROW_LOCKFILE, /* it has no token, and outlives its process */
+    ROW_DELAY,
+};
+
 struct row {
-    char *columns[COLUMN_COUNT]; /* into the text of the file */
+    enum row_kind kind;
+    uint64_t token; /* 0: none */
+    const char *node;
+    pid_t pid;   /* 0: none */
+    int64_t uid; /* -1: none */
+    uint64_t seconds;
+    const char *file;            /* odd characters as \ooo, see row_decode_file() */
+    const char *command;         /* see field_make_readable() */
+    char *columns[COLUMN_COUNT]; /* the same as the file has them, for printing */
     const char *reason;          /* readable, as the command is; NULL: none was given */
     const char *holder;          /* of a manual claim, readable; else NULL */
     uint64_t left_s;             /* until a manual claim ends by itself; 0: it does not */
     bool deadlock;               /* a waiter that closes a cycle of waits */
     bool standby;                /* a waiter that is meant to wait for long */
-    char *note;                  /* a line of another kind; the columns are NULL */
+    char *note;                  /* the text of a ROW_NOTE */
     bool ended;                  /* a holder whose process is gone, see rows_find_ended() */
     size_t openers_count;
     char (*openers)[40];       /* if `ended`: local processes with the file open */
@@ -63,7 +78,6 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
  * claims on any file of the lock. */
 int rows_read_holders(const struct place *place, struct rows *ret_rows);
 void rows_free(struct rows *rows);
-/* Whether a line of `holders` is that of a lockfile. It has no token, and outlives its process. */
 bool row_is_lockfile(const struct row *row);
 bool row_is_manual(const struct row *row);
 /* The first manual claim, or NULL. */
@@ -84,7 +98,7 @@ struct own_node {
     bool last_ended;
 };
 
-void own_node_init(struct own_node *own, const char *status);
+void own_node_init(struct own_node *own, const struct node_status *status);
 /* Whether the process of a holder is known to have ended. For a lockfile the daemon reports that,
  * on every machine. */
 bool row_has_ended(const struct row *row, struct own_node *own);
@@ -94,9 +108,21 @@ void rows_find_ended(const struct place *place, struct rows *holders);
  * It reads all descriptors of the machine. */
 void row_find_openers(const struct place *place, struct row *row);
 
-/* Splits a line, given without its newline, in place. Returns false and leaves it unchanged if it
- * has another form. */
-bool row_parse(char *line, struct row *ret_row);
+/* A line of `.lockfs/locks`. */
+struct listed_claim {
+    const char *lock; /* "/" or the path of the directory in the mount */
+    bool waits;
+    struct row row;
+};
+
+/* Takes the next claim off the text of `.lockfs/locks`, in place. Returns false at its end. Unless
+ * `age_ms` is NULL, it is raised to the age that the file reports of itself. */
+bool listed_claim_take(char **text, struct listed_claim *ret_claim, uint64_t *age_ms);
+
+enum { ROW_FILE_BYTES = 4 * LIMIT_PATH_BYTES + 1 };
+
+/* Writes the real name of the row's file, and returns it. */
+const char *row_decode_file(const struct row *row, char ret_name[ROW_FILE_BYTES]);
 
 /* The name of its user, as user_name() gives it, or "-" for a delay. */
 const char *row_user(const struct row *row);

@@ -13,13 +13,10 @@
 /* Returns why the node grants no locks, or NULL if no reason is known. */
 static const char *find_problem(const struct place *place)
 {
-    char state[16];
-    char text[4096];
+    struct node_status status;
 
-    if (place_read_status(place, text, sizeof text) < 0)
-        return NULL;
-    status_value(text, "state", state, sizeof state);
-    return explain_state(state);
+    place_read_status(place, &status);
+    return explain_state(status.state);
 }
 
 static int find_holders(const struct place *place, char *ret_text, size_t size)

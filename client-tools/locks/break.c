@@ -169,19 +169,6 @@ static int parse(int argc, char *argv[], struct options *options)
     return -1;
 }
 
-static bool is_delay(const struct row *row)
-{
-    return row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") == 0;
-}
-
-/* Returns 0 for a row that is no claim. */
-static uint64_t token_of(const struct row *row)
-{
-    uint64_t token;
-
-    return row->note == NULL && parse_number(row->columns[COLUMN_TOKEN], &token) ? token : 0;
-}
-
 /* Returns 0 or a negative errno; -ENODATA if the claim has been released meanwhile. */
 static int revoke_claim(struct breaking *breaking, uint64_t token)
 {
@@ -270,8 +257,8 @@ static int revoke_claims(struct breaking *breaking)
     else if ((breaking->holders = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY)) < 0)
         error = -errno;
     for (size_t i = 0; i < rows.count && error == 0; i++) {
-        const uint64_t token = token_of(&rows.rows[i]);
-        breaking->is_delayed = breaking->is_delayed || is_delay(&rows.rows[i]);
+        const uint64_t token = rows.rows[i].token;
+        breaking->is_delayed = breaking->is_delayed || rows.rows[i].kind == ROW_DELAY;
         has_lockfile = has_lockfile || row_is_lockfile(&rows.rows[i]);
         if (token == 0 || (only != 0 && token != only))
             continue;
@@ -322,14 +309,14 @@ static int look(struct breaking *breaking)
     breaking->is_delayed = false;
     for (size_t i = 0; i < rows.count; i++) {
         const struct row *row = &rows.rows[i];
-        const uint64_t token = token_of(row);
-        if (is_delay(row) && row_is_of(row, &breaking->place))
+        const uint64_t token = row->token;
+        if (row->kind == ROW_DELAY && row_is_of(row, &breaking->place))
             breaking->is_delayed = true;
         if (is_revoked_lockfile(breaking, row) || bsearch(&token, breaking->tokens, breaking->count,
                                                           sizeof token, compare_tokens) != NULL) {
-            snprintf(breaking->node, sizeof breaking->node, "%s", row->columns[COLUMN_NODE]);
-            snprintf(breaking->holder, sizeof breaking->holder, "%s, user %s",
-                     row->columns[COLUMN_COMMAND], row_user(row));
+            snprintf(breaking->node, sizeof breaking->node, "%s", row->node);
+            snprintf(breaking->holder, sizeof breaking->holder, "%s, user %s", row->command,
+                     row_user(row));
         }
     }
     rows_free(&rows);

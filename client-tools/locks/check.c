@@ -21,15 +21,13 @@ const struct syntax check_syntax = {
 static int find_claim(const struct place *place, uint64_t token)
 {
     struct rows rows;
-    uint64_t number;
     int error = rows_read(place, "holders", &rows);
 
     if (error != 0)
         return error;
     error = -ESTALE;
     for (size_t i = 0; i < rows.count; i++)
-        if (rows.rows[i].note == NULL &&
-            parse_number(rows.rows[i].columns[COLUMN_TOKEN], &number) && number == token)
+        if (token != 0 && rows.rows[i].token == token)
             error = 0;
     rows_free(&rows);
     return error;

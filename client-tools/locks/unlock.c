@@ -54,15 +54,13 @@ static int give_back(const struct place *place, struct lockfs_manual claim, int 
 /* The same for a claim that `holders` shows, whatever its user and its file. */
 static int give_back_row(struct place place, const struct row *row, struct lockfs_manual claim)
 {
-    char file[4 * NAME_MAX + 1];
-    uint64_t token;
+    char file[ROW_FILE_BYTES];
 
-    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
-    field_decode(file);
-    if (!parse_number(row->columns[COLUMN_TOKEN], &token) ||
+    row_decode_file(row, file);
+    if (row->token == 0 ||
         snprintf(place.file, sizeof place.file, "%s", file) >= (int)sizeof place.file)
         return EINVAL;
-    claim.token = row_is_of_user(row, geteuid()) ? 0 : token;
+    claim.token = row_is_of_user(row, geteuid()) ? 0 : row->token;
     return give_back(&place, claim, 0);
 }
 

@@ -98,14 +98,13 @@ static struct fence fence_of(const struct fields *line)
 
 static bool describes(const struct fields *line, const struct row *row)
 {
-    char file[4 * LIMIT_PATH_BYTES + 1];
+    char file[ROW_FILE_BYTES];
 
     if (row->forecast == NULL || row_is_manual(row))
         return false;
     if (!row_is_lockfile(row))
         return fields_has(line, "token", row->columns[COLUMN_TOKEN]);
-    snprintf(file, sizeof file, "%s", row->columns[COLUMN_FILE]);
-    field_decode(file);
+    row_decode_file(row, file);
     return fields_has(line, "file", file);
 }
 
@@ -181,36 +180,32 @@ static void find_jobs(const struct place *place, const struct search *search)
     finder_free(finder);
 }
 
-void forecast_make(const struct place *place, char *fences, const char *status,
+void forecast_make(const struct place *place, char *fences, const struct node_status *status,
                    struct rows *holders)
 {
     struct own_node own;
     struct fields line;
-    char node[sizeof own.name];
-    char fencer[128];
     size_t lines = 1;
 
     if (fences == NULL || holders->count == 0)
         return;
     own_node_init(&own, status);
-    status_value(status, "node", node, sizeof node);
-    status_value(status, "fencer", fencer, sizeof fencer);
     const bool is_off = strstr(fences, " setting=off") != NULL;
     for (size_t i = 0; i < holders->count; i++) {
         struct row *row = &holders->rows[i];
-        if (row->note == NULL && strcmp(row->columns[COLUMN_MODE], "delay") != 0)
+        if (row->note == NULL && row->kind != ROW_DELAY)
             row->forecast = calloc(1, sizeof *row->forecast);
         if (row->forecast != NULL)
-            set_reason(row->forecast, row_is_manual(row)                             ? "manual"
-                                      : is_off                                       ? "off"
-                                      : strcmp(row->columns[COLUMN_NODE], node) != 0 ? "elsewhere"
-                                                                                     : "ended");
+            set_reason(row->forecast, row_is_manual(row)                     ? "manual"
+                                      : is_off                               ? "off"
+                                      : strcmp(row->node, status->node) != 0 ? "elsewhere"
+                                                                             : "ended");
     }
     for (const char *c = fences; *c != '\0'; c++)
         lines += *c == '\n';
     struct search search = {.holders = holders,
                             .sees_processes = own.name[0] != '\0' && process_correct_start_times(),
-                            .daemon_lacks_kill = strstr(fencer, "CAP_KILL") != NULL,
+                            .daemon_lacks_kill = strstr(status->fencer, "CAP_KILL") != NULL,
                             .jobs = calloc(holders->count, sizeof *search.jobs),
                             .files = calloc(lines, sizeof *search.files)};
     while (fences != NULL && search.jobs != NULL && search.files != NULL)

@@ -8,9 +8,9 @@
 /* Returns the fences of the place's lock as text, which the caller frees. NULL: the daemon does not
  * tell, as that of release 0.9.0. */
 char *forecast_read(const struct place *place);
-/* Sets `forecast` in the holders. `fences` may be NULL, and is taken apart. `status` is the text of
- * `.lockfs/status`. This reads /proc, and does not wait for the mount. */
-void forecast_make(const struct place *place, char *fences, const char *status,
+/* Sets `forecast` in the holders. `fences` may be NULL, and is taken apart.
+ * This reads /proc, and does not wait for the mount. */
+void forecast_make(const struct place *place, char *fences, const struct node_status *status,
                    struct rows *holders);
 void forecast_print(const struct forecast *forecast);
 

@@ -155,7 +155,7 @@ static void list_below(struct listing *listing, const char *directory)
 
 static const char *file_of(const struct row *row)
 {
-    return row->note != NULL ? row->note : row->columns[COLUMN_FILE];
+    return row->note != NULL ? row->note : row->file;
 }
 
 /* Orders rows by file name. Rows of one file keep their original order. */

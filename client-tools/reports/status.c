@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/table.h"
+#include "client-tools/control/control_file.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
@@ -39,7 +40,6 @@ static int show_lock(const char *path, bool as_json, struct failure *ret_failure
 int status_main(int argc, char *argv[])
 {
     char mount[PATH_MAX];
-    char path[PATH_MAX + sizeof "/.lockfs/status"];
     struct failure failure = {.code = 0};
     bool as_json = false;
     int code = syntax_parse(&status_syntax, argc, argv, &as_json);
@@ -49,21 +49,20 @@ int status_main(int argc, char *argv[])
     if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
         return failure_tell(&failure);
     const char *given = optind < argc ? argv[optind] : mount;
-    int length = snprintf(path, sizeof path, "%s/.lockfs/status", given);
     char *text = NULL;
-    ssize_t got = length < (int)sizeof path ? read_whole_file(path, &text) : -ENAMETOOLONG;
-    if (got == -ENOLCK) {
+    const int error = control_file_read(given, "status", &text);
+    if (error == -ENOLCK) {
         tell("%s: too many control files are open: this user has his share of them, or lockfsd has "
              "reached a limit",
              given);
         return EXIT_UNAVAILABLE;
     }
-    if (got >= 0) {
-        char state[32];
-        status_value(text, "state", state, sizeof state);
+    if (error == 0) {
+        struct node_status status;
+        node_status_parse(text, &status);
         code = show_node(given, text, as_json);
         free(text);
-        if (strcmp(state, NO_CLUSTER_STATE) != 0)
+        if (status.state != NODE_NO_CLUSTER)
             return code;
         tell(NO_CLUSTER_REASON);
         return EXIT_UNAVAILABLE;
@@ -125,12 +124,12 @@ static int show_lock(const char *path, bool as_json, struct failure *ret_failure
         code = place_refuse_reserved(path, &place, ret_failure);
     if (code == 0)
         code = read_lock(&place, &lock, ret_failure);
-    char status[4096] = "";
+    struct node_status status = {.state = NODE_UNREAD};
     char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&place) : NULL;
-    if (fences != NULL && place_read_status(&place, status, sizeof status) < 0)
-        status[0] = '\0';
+    if (fences != NULL)
+        place_read_status(&place, &status);
     have_answers();
-    forecast_make(&place, fences, status, &lock.holders);
+    forecast_make(&place, fences, &status, &lock.holders);
     free(fences);
     for (size_t i = 0; i < lock.holders.count; i++)
         row_find_openers(&place, &lock.holders.rows[i]);
@@ -178,7 +177,7 @@ static int read_lock(const struct place *place, struct lock *lock, struct failur
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
         bool single = place->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
-        if (single && row->note == NULL && strcmp(row->columns[COLUMN_TOKEN], "-") != 0)
+        if (single && row->token != 0)
             snprintf(lock->token, sizeof lock->token, "%s", row->columns[COLUMN_TOKEN]);
     }
     return 0;

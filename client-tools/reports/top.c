@@ -7,50 +7,27 @@
 #include <string.h>
 
 #include "client-tools/base/display.h"
+#include "client-tools/control/member_list.h"
 
 /* ---- reading */
-
-/* The sum over all labels. */
-static uint64_t sum_of(const char *metrics, const char *name)
-{
-    size_t length = strlen(name);
-    uint64_t sum = 0;
-
-    for (const char *line = metrics; line != NULL; line = strchr(line, '\n')) {
-        line += *line == '\n';
-        if (strncmp(line, name, length) != 0 || (line[length] != ' ' && line[length] != '{'))
-            continue;
-        const char *end = line + strcspn(line, "\n");
-        while (end > line && end[-1] != ' ')
-            end--;
-        sum += strtoull(end, NULL, 10);
-    }
-    return sum;
-}
 
 /* Summarizes the members, such as "3 voters; down: c". */
 static void describe_members(const char *text, char *ret_text, size_t size)
 {
     char down[120] = "";
     size_t voters = 0;
-    size_t others = 0;
+    struct member_list members;
+    char *copy = strdup(text);
 
-    for (const char *line = text; *line != '\0';
-         line += strcspn(line, "\n") + (strchr(line, '\n') != NULL)) {
-        char name[72];
-        char role[16];
-        char leads[16];
-        char state[16];
-        if (sscanf(line, "%71s %15s %15s %15s", name, role, leads, state) != 4)
-            break;
-        if (strcmp(role, "voter") == 0)
-            voters++;
-        else
-            others++;
-        size_t used = strlen(down);
-        if (strcmp(state, "down") == 0 || strcmp(state, "silent") == 0)
-            snprintf(down + used, sizeof down - used, "%s%s", used > 0 ? ", " : "", name);
+    member_list_parse(copy, &members);
+    for (const struct member *row = members.rows; row < members.rows + members.count; row++) {
+        const size_t used = strlen(down);
+        voters += row->role == ROLE_VOTER;
+        if (member_is_away(row))
+            snprintf(down + used, sizeof down - used, "%s%s", used > 0 ? ", " : "", row->name);
     }
+    free(copy);
+    const size_t others = members.count - voters;
     int length = snprintf(ret_text, size, "%zu voter%s", voters, voters == 1 ? "" : "s");
     if (others > 0)
         length += snprintf(ret_text + length, size - (size_t)length, ", %zu other%s", others,
@@ -59,42 +36,22 @@ static void describe_members(const char *text, char *ret_text, size_t size)
         snprintf(ret_text + length, size - (size_t)length, "; down: %s", down);
 }
 
-static void read_locks(struct top *top, char *text)
-{
-    char *line;
-
-    while ((line = strsep(&text, "\n")) != NULL) {
-        struct top_claim claim = {.waits = false};
-        const char *age = strstr(line, " age_ms ");
-        if (age != NULL && strncmp(line, "index ", strlen("index ")) == 0) {
-            const uint64_t age_ms = strtoull(age + strlen(" age_ms "), NULL, 10);
-            top->age_ms = age_ms > top->age_ms ? age_ms : top->age_ms;
-            continue;
-        }
-        const char *word = strsep(&line, " ");
-        claim.lock = strsep(&line, " ");
-        claim.waits = strcmp(word, "waiter") == 0;
-        if (line != NULL && row_parse(line, &claim.row))
-            top->claims[top->claims_count++] = claim;
-    }
-}
-
 static const char *name_of(const struct row *row)
 {
-    return row_is_manual(row) ? row->holder : row->columns[COLUMN_COMMAND];
+    return row_is_manual(row) ? row->holder : row->command;
 }
 
-static const char *file_of(const struct top_claim *claim)
+static const char *file_of(const struct listed_claim *claim)
 {
-    return claim->row.columns[COLUMN_FILE];
+    return claim->row.file;
 }
 
 /* Orders claims by lock, and by file in an unlimited directory. Holders come before waiters, and
  * each keep their order. */
 static int compare_claims(const void *a_claim, const void *b_claim)
 {
-    const struct top_claim *a = a_claim;
-    const struct top_claim *b = b_claim;
+    const struct listed_claim *a = a_claim;
+    const struct listed_claim *b = b_claim;
     int order = strcmp(a->lock, b->lock);
 
     if (order == 0 && a->row.note != NULL)
@@ -106,7 +63,7 @@ static int compare_claims(const void *a_claim, const void *b_claim)
                : (a->row.columns[0] > b->row.columns[0]) - (a->row.columns[0] < b->row.columns[0]);
 }
 
-static bool is_same_lock(const struct top_claim *a, const struct top_claim *b)
+static bool is_same_lock(const struct listed_claim *a, const struct listed_claim *b)
 {
     return strcmp(a->lock, b->lock) == 0 &&
            (a->row.note == NULL || strcmp(file_of(a), file_of(b)) == 0);
@@ -120,7 +77,7 @@ static void group(struct top *top, top_unlimited *unlimited, void *context)
     bool is_unlimited = false;
 
     for (size_t i = 0; i < top->claims_count; i++) {
-        struct top_claim *claim = &top->claims[i];
+        struct listed_claim *claim = &top->claims[i];
         if (last == NULL || strcmp(last, claim->lock) != 0)
             is_unlimited = unlimited(context, claim->lock);
         last = claim->lock;
@@ -129,13 +86,13 @@ static void group(struct top *top, top_unlimited *unlimited, void *context)
     if (top->claims_count > 0)
         qsort(top->claims, top->claims_count, sizeof *top->claims, compare_claims);
     for (size_t i = 0; i < top->claims_count; i++) {
-        const struct top_claim *claim = &top->claims[i];
-        uint64_t seconds = strtoull(claim->row.columns[COLUMN_SECONDS], NULL, 10);
+        const struct listed_claim *claim = &top->claims[i];
+        uint64_t seconds = claim->row.seconds;
         if (i == 0 || !is_same_lock(claim, claim - 1))
             top->locks[top->locks_count++] = (struct top_lock){.begin = i};
         struct top_lock *lock = &top->locks[top->locks_count - 1];
         uint64_t *longest = claim->waits ? &lock->waited_s : &lock->held_s;
-        uint64_t token = strtoull(claim->row.columns[COLUMN_TOKEN], NULL, 10);
+        uint64_t token = claim->row.token;
         *longest = seconds > *longest && !claim->row.standby ? seconds : *longest;
         lock->standbys += claim->row.standby;
         lock->token = token > lock->token ? token : lock->token;
@@ -160,21 +117,20 @@ bool top_read(struct top *ret_top, const struct top_texts *texts, top_unlimited 
         top_free(&top);
         return false;
     }
-    status_value(texts->status, "node", top.node, sizeof top.node);
-    status_value(texts->status, "leader", top.leader, sizeof top.leader);
-    status_value(texts->status, "state", top.state, sizeof top.state);
-    if (strcmp(top.leader, "0") == 0)
-        strcpy(top.leader, "-");
+    node_status_parse(texts->status, &top.status);
     describe_members(texts->members, top.members, sizeof top.members);
     for (size_t i = 0; i < TOP_COUNTERS; i++) {
-        top.counters[i] = sum_of(texts->metrics, names[i]);
+        top.counters[i] = metric_sum(texts->metrics, names[i]);
         /* A counter goes down only when the daemon has restarted. */
         top.rates[i] =
             before != NULL && elapsed_ms > 0 && top.counters[i] >= before->counters[i]
                 ? (double)(top.counters[i] - before->counters[i]) * 1000 / (double)elapsed_ms
                 : -1;
     }
-    read_locks(&top, texts->locks);
+    for (char *rest = texts->locks;
+         top.claims_count < lines &&
+         listed_claim_take(&rest, &top.claims[top.claims_count], &top.age_ms);)
+        top.claims_count++;
     group(&top, unlimited, context);
     *ret_top = top;
     return true;
@@ -189,7 +145,7 @@ void top_free(struct top *top)
 
 void top_name(const struct top *top, const struct top_lock *lock, char *ret_name, size_t size)
 {
-    const struct top_claim *claim = &top->claims[lock->begin];
+    const struct listed_claim *claim = &top->claims[lock->begin];
 
     if (claim->row.note == NULL)
         snprintf(ret_name, size, "%s", claim->lock);
@@ -234,8 +190,7 @@ static bool is_shown(const struct top *top, const struct top_view *view,
         const struct row *row = &top->claims[i].row;
         if (strstr(name_of(row), view->filter) != NULL ||
             (row->reason != NULL && strstr(row->reason, view->filter) != NULL) ||
-            strcmp(row_user(row), view->filter) == 0 ||
-            strcmp(row->columns[COLUMN_NODE], view->filter) == 0)
+            strcmp(row_user(row), view->filter) == 0 || strcmp(row->node, view->filter) == 0)
             return true;
     }
     return false;
@@ -328,6 +283,8 @@ static void add_rate(char *text, size_t size, const char *name, double rate)
 
 static void add_head(struct page *page, const struct top *top, const char *problem)
 {
+    const struct node_status *status = &top->status;
+    const bool has_leader = status->leader[0] != '\0';
     char rates[160] = "";
     size_t held = 0;
     size_t waiters = 0;
@@ -336,9 +293,10 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         held += top->locks[i].holders > 0;
         waiters += top->locks[i].waiters;
     }
-    add(page, TOP_BOLD, "lockfs: node %s, %s; leader %s; %s", top->node, top->state, top->leader,
-        top->members);
-    if (strcmp(top->state, "stalled") == 0 || strcmp(top->state, "disk_full") == 0) {
+    add(page, TOP_BOLD, "lockfs: node %s, %s; leader %s; %s",
+        status->node[0] != '\0' ? status->node : "-", status->state_name,
+        has_leader ? status->leader : "-", top->members);
+    if (status->state == NODE_STALLED || status->state == NODE_DISK_FULL) {
         snprintf(rates, sizeof rates, ", as far as this node knows: that may be %s old",
                  display_seconds(top->age_ms / 1000).text);
     } else {
@@ -350,9 +308,9 @@ static void add_head(struct page *page, const struct top *top, const char *probl
         rates);
     if (problem != NULL)
         add(page, TOP_REVERSE, "%s", problem);
-    else if (explain_state(top->state) != NULL)
-        add(page, TOP_REVERSE, "NO NEW LOCKS HERE: %s", explain_state(top->state));
-    else if (strcmp(top->leader, "-") == 0)
+    else if (explain_state(status->state) != NULL)
+        add(page, TOP_REVERSE, "NO NEW LOCKS HERE: %s", explain_state(status->state));
+    else if (!has_leader)
         add(page, TOP_REVERSE,
             "The nodes elect a leader: locks are granted again when it is known.");
     else
@@ -409,7 +367,7 @@ static void add_lock(struct page *page, const struct top *top, const struct top_
     else
         add(page, selected ? TOP_REVERSE : TOP_PLAIN,
             "%6s %5zu %6s  %-*s  %-12.12s %7s %s%s (%s)%s%s%s", waited.text, lock->waiters,
-            held.text, width, name, row->columns[COLUMN_NODE], row->columns[COLUMN_PID],
+            held.text, width, name, row->node, row->columns[COLUMN_PID],
             lock->deadlock ? "deadlock: "
             : is_lockfile  ? (row->ended ? "ended lockfile: " : "lockfile: ")
             : row->ended   ? "ended: "
@@ -425,15 +383,14 @@ static void add_queue(struct page *page, const struct top *top, const struct top
         "PID", "USER", "TOKEN", "COMMAND");
     for (size_t i = lock->begin;
          i < lock->begin + lock->holders + lock->waiters && page->count < end; i++) {
-        const struct top_claim *claim = &top->claims[i];
+        const struct listed_claim *claim = &top->claims[i];
         char *const *columns = claim->row.columns;
         char manual[64];
         print_manual(manual, sizeof manual, &claim->row);
         add(page, TOP_PLAIN, "%-7s %6s %-9s  %-12.12s %7s %-8s %6s  %s%s%s",
-            claim->waits ? "waits" : "holds",
-            display_seconds(strtoull(columns[COLUMN_SECONDS], NULL, 10)).text, columns[COLUMN_MODE],
-            columns[COLUMN_NODE], columns[COLUMN_PID], row_user(&claim->row), columns[COLUMN_TOKEN],
-            manual, name_of(&claim->row),
+            claim->waits ? "waits" : "holds", display_seconds(claim->row.seconds).text,
+            columns[COLUMN_MODE], claim->row.node, columns[COLUMN_PID], row_user(&claim->row),
+            columns[COLUMN_TOKEN], manual, name_of(&claim->row),
             claim->row.deadlock  ? " deadlock"
             : claim->row.standby ? " standby"
             : claim->row.ended   ? " ended"

@@ -34,24 +34,16 @@ struct top_lock {
     bool deadlock;
 };
 
-struct top_claim {
-    const char *lock; /* "/" or the path of the directory in the mount */
-    bool waits;
-    struct row row;
-};
-
 enum top_counter { TOP_GRANTS, TOP_RELEASES, TOP_LOSSES, TOP_WAITS, TOP_COUNTERS };
 
 struct top {
-    struct top_claim *claims;
+    struct listed_claim *claims;
     size_t claims_count;
     struct top_lock *locks;
     size_t locks_count;
     uint64_t counters[TOP_COUNTERS];
     double rates[TOP_COUNTERS]; /* per second; negative if not known yet */
-    char node[80];
-    char leader[80];
-    char state[16];
+    struct node_status status;
     char members[200]; /* in words */
     uint64_t age_ms;   /* since the last entry of the log arrived; large in an idle cluster */
 };

@@ -12,6 +12,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/settings.h"
@@ -73,12 +74,10 @@ static int read_texts(const char *mount, struct top_texts *ret_texts)
                  {"metrics", &texts.metrics}};
 
     for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
-        char path[PATH_MAX + 32];
-        snprintf(path, sizeof path, "%s/.lockfs/%s", mount, files[i].name);
-        ssize_t length = read_whole_file(path, files[i].text);
-        if (length < 0) {
+        const int error = control_file_read(mount, files[i].name, files[i].text);
+        if (error != 0) {
             free_texts(&texts);
-            return (int)length;
+            return error;
         }
     }
     *ret_texts = texts;
@@ -206,13 +205,13 @@ static bool is_unlimited(void *context, const char *lock)
     return result;
 }
 
-static void find_ended(struct top *top, const char *status)
+static void find_ended(struct top *top)
 {
     struct own_node own;
 
-    own_node_init(&own, status);
+    own_node_init(&own, &top->status);
     for (size_t i = 0; i < top->claims_count; i++) {
-        struct top_claim *claim = &top->claims[i];
+        struct listed_claim *claim = &top->claims[i];
         claim->row.ended = !claim->waits && row_has_ended(&claim->row, &own);
     }
 }
@@ -254,9 +253,10 @@ static void break_lock(const char *mount, const struct top *top, struct top_view
     field_decode(name);
     snprintf(path, sizeof path, "%s%s", mount, name);
     for (size_t i = lock->begin; i < lock->begin + lock->holders; i++) {
-        const char *token = top->claims[i].row.columns[COLUMN_TOKEN];
+        const struct row *row = &top->claims[i].row;
         /* A delay has no token. */
-        int code = strcmp(token, "-") == 0 ? EXIT_NO_LOCK : break_claim(path, token, view);
+        int code =
+            row->token == 0 ? EXIT_NO_LOCK : break_claim(path, row->columns[COLUMN_TOKEN], view);
         if (code == 0)
             result = "taken away from its holders";
         else if (code != EXIT_NO_LOCK)
@@ -358,7 +358,7 @@ static int run_screen(struct reader *reader, struct top *top, struct top_texts *
             top_free(top);
             free_texts(texts);
             *top = next;
-            find_ended(top, fresh.status);
+            find_ended(top);
             *texts = fresh;
             shown_ms = read_ms;
         }
@@ -423,7 +423,7 @@ int top_main(int argc, char *argv[])
         tell("%s", strerror(ENOMEM));
         return EXIT_SYSTEM;
     }
-    find_ended(&top, texts.status);
+    find_ended(&top);
     if (!isatty(STDOUT_FILENO)) {
         code = print_once(&top);
         top_free(&top);

@@ -48,7 +48,7 @@ static int refuse_early(const struct keeper_request *request, const struct place
                         struct failure *ret_failure)
 {
     char text[PATH_MAX];
-    char state[16] = "";
+    struct node_status status;
 
     if (!place->unlimited || place->is_in_root)
         return 0;
@@ -60,11 +60,11 @@ static int refuse_early(const struct keeper_request *request, const struct place
                                             manual_explain(EOPNOTSUPP))
                                      : 0;
     }
-    if (place_read_status(place, text, sizeof text) >= 0)
-        status_value(text, "state", state, sizeof state);
-    if (strcmp(state, "draining") == 0 ||
-        (strcmp(state, "quarantined") == 0 && (request->flock_operation & LOCK_NB) != 0))
-        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path, explain_state(state));
+    place_read_status(place, &status);
+    if (status.state == NODE_DRAINING ||
+        (status.state == NODE_QUARANTINED && (request->flock_operation & LOCK_NB) != 0))
+        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
+                    explain_state(status.state));
     return 0;
 }
 

@@ -18,6 +18,16 @@
 static struct facts facts;
 static struct verdicts verdicts;
 
+static char status[FACT_TEXT_BYTES];
+static char settings[FACT_TEXT_BYTES];
+
+static void judge(void)
+{
+    node_status_parse(status, &facts.status);
+    node_settings_parse(settings, &facts.settings);
+    doctor_judge(&facts, &verdicts);
+}
+
 static void set_members(const char *text)
 {
     strcpy(facts.members_text, text);
@@ -38,10 +48,10 @@ static void become_healthy(void)
     facts.mount = (struct mount_facts){
         .point = "/locks", .state = MOUNT_ANSWERS, .has_guard = true, .is_of_service = true};
     facts.disk = (struct disk_facts){"/data", DISK_MEASURED, EXT4_SUPER_MAGIC, 1 << 30};
-    strcpy(facts.status, "version 1.0\nrole leader\nstate serving\nnode a\nleader a\n"
-                         "fencer ready\npid_namespace 4026531836\n"
-                         "op_timeout_ms 5000\nlog_room_bytes 9000\nlog_reserve_bytes 100\n");
-    strcpy(facts.settings, "election_ms 500\nfence on\n");
+    strcpy(status, "version 1.0\nrole leader\nstate serving\nnode a\nleader a\n"
+                   "fencer ready\npid_namespace 4026531836\n"
+                   "op_timeout_ms 5000\nlog_room_bytes 9000\nlog_reserve_bytes 100\n");
+    strcpy(settings, "election_ms 500\nfence on\n");
     strcpy(facts.metrics, "lockfs_serving 1\nlockfs_failures_tolerated 1\n"
                           "lockfs_peer_date_ahead_seconds{peer=\"b\"} -1\n"
                           "lockfs_peer_date_ahead_seconds{peer=\"c\"} 5\n"
@@ -54,7 +64,7 @@ static void become_healthy(void)
 static void lose_daemon(enum mount_state state)
 {
     facts.mount.state = state;
-    facts.status[0] = facts.settings[0] = facts.metrics[0] = '\0';
+    status[0] = settings[0] = facts.metrics[0] = '\0';
     set_members("");
 }
 
@@ -65,7 +75,7 @@ static void expect(enum area area, enum severity severity, const char *part)
     bool is_well_formed = true;
     unsigned areas = 0;
 
-    doctor_judge(&facts, &verdicts);
+    judge();
     for (size_t i = 0; i < verdicts.count; i++) {
         const struct verdict *verdict = &verdicts.items[i];
         const bool has_advice = strchr(verdict->text, '\n') != NULL;
@@ -83,7 +93,7 @@ static void expect(enum area area, enum severity severity, const char *part)
 
 static void expect_quiet(const char *when)
 {
-    doctor_judge(&facts, &verdicts);
+    judge();
     tap_ok(verdicts.worst == SEVERITY_OK && verdicts.count == AREA_LAYERS + 1 &&
                !verdicts.may_be_transient,
            "each area has one good line %s", when);
@@ -110,7 +120,7 @@ static void test_kernel(void)
     expect(AREA_KERNEL, SEVERITY_UNCHECKED, "may not open /dev/fuse");
     facts.kernel.fuse_device_error = ENOENT;
     expect_quiet("in a container that has the mount but no /dev/fuse");
-    prepend(facts.status, "wait_max_ms 30000\nwait_max_ms_follows_from fs.fuse.x\n");
+    prepend(status, "wait_max_ms 30000\nwait_max_ms_follows_from fs.fuse.x\n");
     expect(AREA_KERNEL, SEVERITY_WARNING, "after 30 s, because of fs.fuse.x");
     facts.kernel.has_strict_overcommit = true;
     facts.kernel.commit_room_kib = 50 * 1024;
@@ -158,21 +168,21 @@ static void test_mount(void)
     facts.mount.is_subdirectory = true;
     facts.mount.error = ENOENT;
     expect(AREA_MOUNT, SEVERITY_UNCHECKED, "only a part of a lockfs");
-    prepend(facts.status, "state no_cluster\n");
+    prepend(status, "state no_cluster\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "lockfs init");
-    prepend(facts.status, "state draining\n");
+    prepend(status, "state draining\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "being stopped or removed");
-    prepend(facts.status, "state failed\n");
+    prepend(status, "state failed\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "lockfsd has failed");
-    prepend(facts.status, "state quarantined\nquarantine_ms 60000\n");
+    prepend(status, "state quarantined\nquarantine_ms 60000\n");
     expect(AREA_MOUNT, SEVERITY_FAULT, "for another 60 s");
     facts.mount.is_read_only = true;
     expect(AREA_MOUNT, SEVERITY_FAULT, "ReadWritePaths=/locks");
     facts.mount.has_guard = false;
     expect(AREA_MOUNT, SEVERITY_WARNING, "has no guard");
-    prepend(facts.status, "files_is_lock 1\n");
+    prepend(status, "files_is_lock 1\n");
     expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/files is a lock");
-    prepend(facts.status, "set_aside 2\n");
+    prepend(status, "set_aside 2\n");
     expect(AREA_MOUNT, SEVERITY_WARNING, "find /locks -name '.lost-*'");
     facts.ended = (struct ended_lockfiles){1, {{"/locks/job.lock", "sh"}}};
     expect(AREA_MOUNT, SEVERITY_WARNING, "/locks/job.lock is a lockfile of sh");
@@ -198,11 +208,11 @@ static void test_clocks(void)
     prepend(facts.metrics, "lockfs_peer_date_ahead_seconds{peer=\"b\"} -60\n"
                            "lockfs_peer_date_ahead_seconds{peer=\"c\"} -59\n");
     expect(AREA_CLOCKS, SEVERITY_WARNING, "60 s ahead of that of b c,");
-    prepend(facts.status, "date disputed\nwrong_dates b\n");
+    prepend(status, "date disputed\nwrong_dates b\n");
     expect(AREA_CLOCKS, SEVERITY_FAULT, "that of b, and no majority");
     strcpy(facts.metrics, "lockfs_serving 1\n");
     expect(AREA_CLOCKS, SEVERITY_UNCHECKED, "no other voter has sent");
-    prepend(facts.status, "role follower\nleader b\n");
+    prepend(status, "role follower\nleader b\n");
     expect(AREA_CLOCKS, SEVERITY_OK, "only the leader checks rates");
     set_members(SELF);
     expect(AREA_CLOCKS, SEVERITY_OK, "no other node");
@@ -220,17 +230,17 @@ static void test_disk(void)
     facts.disk.type = NFS_SUPER_MAGIC;
     expect(AREA_DISK, SEVERITY_WARNING, "network or FUSE");
     facts.disk.free_bytes = 70 << 20;
-    prepend(facts.status, "snapshot_bytes_max 10485760\n");
+    prepend(status, "snapshot_bytes_max 10485760\n");
     expect(AREA_DISK, SEVERITY_WARNING, "70 MiB free, and may need 74 MiB");
     facts.disk.state = DISK_NO_ANSWER;
     expect(AREA_DISK, SEVERITY_FAULT, "/data does not answer");
     facts.disk.state = DISK_UNKNOWN;
     expect(AREA_DISK, SEVERITY_UNCHECKED, "needs root");
-    prepend(facts.status, "state full\nleader b\n");
+    prepend(status, "state full\nleader b\n");
     expect(AREA_DISK, SEVERITY_FAULT, "the data directory of b");
-    prepend(facts.status, "state disk_full\n");
+    prepend(status, "state disk_full\n");
     expect(AREA_DISK, SEVERITY_FAULT, "the disk of this node is full");
-    prepend(facts.status, "log_room_bytes 99\n");
+    prepend(status, "log_room_bytes 99\n");
     expect(AREA_DISK, SEVERITY_WARNING, "reserved for releases");
     set_members(SELF VOTER_B "c voter follower disk-full\n");
     expect(AREA_DISK, SEVERITY_FAULT, "the disk of c is full");
@@ -244,7 +254,7 @@ static void test_ports(void)
 {
     set_members(SELF VOTER_B "c voter follower stuck\n");
     expect(AREA_PORTS, SEVERITY_FAULT, "c runs, but stores nothing from the leader: a wrong MTU");
-    prepend(facts.status, "stuck 1\n");
+    prepend(status, "stuck 1\n");
     expect(AREA_PORTS, SEVERITY_FAULT, "a runs, but stores nothing");
     static const char *const parts[] = {[PORT_NOT_PROBED] = "unknown reason",
                                         [PORT_NAME_UNKNOWN] = "does not resolve",
@@ -284,10 +294,10 @@ static void test_votes(void)
     facts.ports[1] = PORT_ACCEPTS;
     expect(AREA_VOTES, SEVERITY_FAULT, "a majority is running\nrepair the connections");
     tap_ok(verdicts.may_be_transient, "a voter that listens may be starting");
-    prepend(facts.status, "leader -\n");
+    prepend(status, "leader -\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "there is no leader");
     tap_ok(verdicts.may_be_transient, "an election may be under way");
-    prepend(facts.status, "state stalled\n");
+    prepend(status, "state stalled\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "does not confirm");
     prepend(facts.metrics, "lockfs_serving 0\n");
     expect(AREA_VOTES, SEVERITY_FAULT, "does not confirm the requests");
@@ -307,9 +317,9 @@ static void test_votes(void)
     expect(AREA_VOTES, SEVERITY_WARNING, "there are two voters");
     prepend(facts.metrics, NO_RESERVE);
     expect(AREA_VOTES, SEVERITY_WARNING, "repair the voters");
-    prepend(facts.status, "zone_loss fatal\ncritical_zone east\n");
+    prepend(status, "zone_loss fatal\ncritical_zone east\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "the loss of zone east");
-    prepend(facts.status, "zone_loss fatal\ncritical_zone -\n");
+    prepend(status, "zone_loss fatal\ncritical_zone -\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "the machines without a zone");
     set_members(THREE "d spare follower down\ne spare follower silent\n");
     expect(AREA_VOTES, SEVERITY_WARNING, "lockfs member remove d e");
@@ -329,34 +339,34 @@ static void test_fence(void)
 {
     facts.kernel.ptrace_scope = 2;
     expect(AREA_FENCE, SEVERITY_OK, "can pause and kill");
-    prepend(facts.settings, "fence off\n");
+    prepend(settings, "fence off\n");
     expect(AREA_FENCE, SEVERITY_OK, "echo fence on >/locks/.lockfs/settings");
-    prepend(facts.settings, "fence all\n");
+    prepend(settings, "fence all\n");
     expect(AREA_FENCE, SEVERITY_OK, "also for unsigned");
-    prepend(facts.status, "fencer -\n");
+    prepend(status, "fencer -\n");
     expect(AREA_FENCE, SEVERITY_OK, "too old for it");
-    prepend(facts.status, "fencer none\n");
+    prepend(status, "fencer none\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "could not set it up");
-    prepend(facts.status, "fencer lacks:ptrace\n");
+    prepend(status, "fencer lacks:ptrace\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "seccomp forbids");
     facts.kernel.ptrace_scope = 3;
     expect(AREA_FENCE, SEVERITY_WARNING, "to 2 or less");
     facts.kernel.ptrace_scope = 1;
-    prepend(facts.status, "fencer lacks:CAP_SYS_PTRACE\n");
+    prepend(status, "fencer lacks:CAP_SYS_PTRACE\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "ptrace_scope=0");
-    prepend(facts.status, "fencer lacks:CAP_KILL\n");
+    prepend(status, "fencer lacks:CAP_KILL\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "only programs of its own user");
-    prepend(facts.status, "fencer lacks:kcmp\n");
+    prepend(status, "fencer lacks:kcmp\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "CONFIG_KCMP");
-    prepend(facts.status, "fencer lacks:supervisor\n");
+    prepend(status, "fencer lacks:supervisor\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "without --alone");
-    prepend(facts.status, "pid_namespace 7\n");
+    prepend(status, "pid_namespace 7\n");
     expect(AREA_FENCE, SEVERITY_OK, "only in this pid namespace");
     facts.kernel.is_in_first_namespace = true;
-    prepend(facts.status, "pid_namespace 7\n");
+    prepend(status, "pid_namespace 7\n");
     expect(AREA_FENCE, SEVERITY_WARNING, "--pid=host");
     facts.mount.daemon_is_remote = true;
-    prepend(facts.status, "pid_namespace 7\n");
+    prepend(status, "pid_namespace 7\n");
     expect(AREA_FENCE, SEVERITY_UNCHECKED, "may not contain this one");
 }
 

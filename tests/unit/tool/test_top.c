@@ -47,6 +47,14 @@ static void read_all(const char *locks, uint64_t grants, const struct top *befor
     tap_ok(top_read(&top, &texts, is_unlimited, NULL, before, 2000), "top reads the control files");
 }
 
+static void set_status(const char *state, const char *leader)
+{
+    char text[100];
+
+    snprintf(text, sizeof text, "state %s\nnode web1\nleader %s\n", state, leader);
+    node_status_parse(text, &top.status);
+}
+
 static size_t draw(struct top_view *view, const char *problem, int width, int height)
 {
     return top_draw(&top, view, problem, width, height, lines, LINES);
@@ -231,7 +239,7 @@ static void test_trouble(void)
 
     for (size_t i = 0; i < sizeof states / sizeof *states; i++) {
         read_all(some_locks, 0, NULL);
-        strcpy(top.state, states[i][0]);
+        set_status(states[i][0], "web2");
         size_t count = draw(&view, NULL, 80, 24);
         tap_ok(line_of(count, states[i][1]) == 2 && strchr(lines[2].text, '+') == NULL, "%s: %s",
                states[i][0], lines[2].text);
@@ -241,13 +249,13 @@ static void test_trouble(void)
     tap_equal(line_of(draw(&view, NULL, 80, 24), "(delayed after a loss)"), 4, "a delay is shown");
     top_free(&top);
     read_all("index 1 age_ms 9000\n", 0, NULL);
-    tap_ok(line_of(draw(&view, NULL, 80, 24), "9 s") < 0 && lines[2].text[0] == '\0',
+    tap_ok(line_of(draw(&view, NULL, 80, 24), "9s") < 0 && lines[2].text[0] == '\0',
            "a follower of an idle cluster has no trouble");
     tap_equal(line_of(draw(&view, "no answer", 80, 24), "no answer"), 2,
               "a daemon that hangs is reported");
-    strcpy(top.leader, "-");
+    set_status("serving", "-");
     tap_equal(line_of(draw(&view, NULL, 80, 24), "elect a leader"), 2, "an election is reported");
-    strcpy(top.state, "stalled");
+    set_status("stalled", "-");
     tap_equal(line_of(draw(&view, NULL, 80, 24), "may be 9s old"), 1,
               "a node that is cut off warns that its data may be old");
     top_free(&top);

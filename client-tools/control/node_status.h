@@ -1,0 +1,101 @@
+/* What a node reports of itself and its cluster in `.lockfs/status`, `settings` and `metrics`.
+ * These files have a line "KEY VALUE" for each fact. lockfs(5) describes the keys. */
+#ifndef NODE_STATUS_H
+#define NODE_STATUS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "fs/base/limits.h"
+#include "fs/base/machine_tags.h"
+
+/* The enums of this file have the order of their words in node_status.c. */
+enum node_state {
+    NODE_UNREAD, /* there is no status */
+    NODE_SERVING,
+    NODE_STALLED,
+    NODE_LEADER_FULL,
+    NODE_DISK_FULL,
+    NODE_VOTERS_FULL,
+    NODE_QUARANTINED,
+    NODE_DRAINING,
+    NODE_FAILED,
+    NODE_NO_CLUSTER,
+    NODE_OTHER, /* a state of a later version */
+};
+
+enum node_join { NODE_JOIN_NONE, NODE_JOIN_TRYING, NODE_JOIN_REFUSED, NODE_JOIN_UNFINISHED };
+enum zone_loss { ZONE_LOSS_NO_ZONES, ZONE_LOSS_SURVIVED, ZONE_LOSS_FATAL };
+
+/* How this machine's date compares with the voters' (rule C29). */
+enum node_date {
+    NODE_DATE_NOT_COMPARED,
+    NODE_DATE_UNKNOWN,
+    NODE_DATE_RIGHT,
+    NODE_DATE_WRONG,
+    NODE_DATE_DISPUTED,
+};
+
+/* A fact that the node does not report is zero, false or empty. */
+struct node_status {
+    enum node_state state;
+    char state_name[16];
+    enum node_join join;
+    char version[64];
+    char node[LIMIT_MEMBER_NAME_BYTES + 1];
+    char leader[LIMIT_MEMBER_NAME_BYTES + 1];
+    bool leads;
+    bool is_unnamed; /* `node` is only its number yet */
+    bool is_stuck;
+    bool files_is_lock;
+    int64_t claims;
+    int64_t set_aside;
+    int64_t quarantine_ms;
+    int64_t op_timeout_ms;
+    int64_t wait_max_ms;
+    char wait_max_cause[64];
+
+    int64_t pid;
+    int64_t pid_namespace;
+    char fencer[128];
+    char machine_tags[MACHINE_TAGS_BYTES];
+
+    int64_t log_room_bytes;
+    int64_t log_reserve_bytes;
+    int64_t snapshot_bytes_max;
+
+    enum node_date date;
+    int64_t date_ahead_ms;
+    char wrong_dates[LIMIT_WRONG_DATES_SHOWN * (LIMIT_MEMBER_NAME_BYTES + 1)];
+
+    enum zone_loss zone_loss;
+    char critical_zone[128]; /* empty also for the machines without a zone */
+
+    /* Lines for fields_parse(). Each has two paths, in which all bytes may be escaped. */
+    char early_closes[LIMIT_EARLY_CLOSES][8 * LIMIT_EARLY_CLOSE_PATH_BYTES + 64];
+};
+
+void node_status_parse(const char *text, struct node_status *ret_status);
+/* `mount` shows the whole tree. Returns 0, or a negative errno and an empty status. */
+int node_status_read(const char *mount, struct node_status *ret_status);
+/* Why a node in this state grants no locks, and what to do. Returns NULL if it grants them. */
+const char *explain_state(enum node_state state);
+
+enum fence_setting { FENCE_SETTING_NONE, FENCE_SETTING_OFF, FENCE_SETTING_ON, FENCE_SETTING_ALL };
+
+struct node_settings {
+    enum fence_setting fence;
+    int64_t election_ms;
+    int64_t away_s;
+};
+
+void node_settings_parse(const char *text, struct node_settings *ret_settings);
+/* Returns 0, or a negative errno and empty settings. */
+int node_settings_read(const char *mount, struct node_settings *ret_settings);
+
+/* The value of a sample such as `name{label="x"}` in the text of `metrics`, or `absent`. */
+double metric_value(const char *metrics, const char *sample, double absent);
+/* The sum of a counter over all its labels. */
+uint64_t metric_sum(const char *metrics, const char *name);
+
+#endif
