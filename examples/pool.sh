@@ -1,6 +1,9 @@
 #!/bin/sh
 # Works on many files, on any number of machines, with no more than N of them at a time in the whole
-# cluster: for a licence with N seats, or a server that bears N clients.
+# cluster: for a licence with N seats, or a server that bears N clients. COMMAND finds a number from 1
+# to N in LOCKFS_SLOT, which no other holder has, and can choose its GPU, port or database by it:
+#
+#   CUDA_VISIBLE_DEVICES=$((${LOCKFS_SLOT:?} - 1)) ffmpeg -i "$1" ...
 #
 #   pool.sh N LOCK COMMAND FILE...       such as: pool.sh 3 /locks/converter ./convert *.mov
 #

@@ -151,6 +151,12 @@ struct lockfs_manual {
  * costs no round trip, and has no effect while a machine runs 0.9.0. */
 #define LOCKFS_IOC_STANDBY _IOW('L', 18, __u32)
 
+/* Fills in the slot of this handle's exclusive flock claim in a lock that has a limit: the lowest
+ * number from 1 on that no other claim there had at the grant. It is the claim's own until that
+ * ends, becomes shared or is kept. 0: it has none, as beyond 1,024 holders or if it was granted
+ * while a machine ran 0.9.0. ESTALE as above. ENODATA: the handle has no flock claim. */
+#define LOCKFS_IOC_SLOT _IOWR('L', 15, __u32)
+
 /* Flags for open(2), which have no other use together. A file that they create in the root is like
  * a flock file that was removed: locking it locks the name, but it gets that name only by
  * LOCKFS_IOC_KEEP or by a plain O_CREAT. So a caller that fails or dies leaves nothing behind.

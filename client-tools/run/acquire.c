@@ -371,6 +371,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     if (message.news != KEEPER_GRANTED && !acquisition->renewed)
         return take_miss(acquisition, &message, ret_failure);
     acquisition->token = message.token;
+    acquisition->slot = message.slot;
     acquisition->lease_ms = message.lease_ms;
     return -1;
 }

@@ -26,6 +26,7 @@ struct acquisition {
     struct keeper keeper;
     struct place place;
     uint64_t token;
+    uint32_t slot;
     int64_t lease_ms;
 
     pid_t teller;                 /* the process that prints who holds the lock; 0: none */

@@ -52,6 +52,7 @@ enum keeper_news {
 struct keeper_message {
     enum keeper_news news;
     uint64_t token;
+    uint32_t slot; /* with KEEPER_GRANTED; 0: the claim has no slot number */
     int64_t lease_ms;
     struct interval period;
     struct failure failure;

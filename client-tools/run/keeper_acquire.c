@@ -322,6 +322,25 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
     _exit(EXIT_SYSTEM);
 }
 
+/* Returns 0 if the claim has no slot number. Exits if it has one that CMD does not expect. */
+static uint32_t slot_of_claim(const struct watch *watch, const struct keeper_request *request)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+    uint32_t slot = 0;
+
+    /* ENOTTY: lockfsd has version 0.9.0. */
+    if (!watch->place.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0 &&
+        errno != ENOTTY)
+        fail_to_acquire(watch, request->path, errno);
+    if (request->slots == 0 || slot <= request->slots)
+        return slot;
+    fail(&message.failure, EXIT_USAGE,
+         "%s: not run: its limit was raised above --slots %llu meanwhile", request->path,
+         (unsigned long long)request->slots);
+    send_news(watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
 /* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
  * wastes no attempt, and leaves no manual claim. */
 static void await_begin(const struct watch *watch)
@@ -481,6 +500,7 @@ void keeper__acquire(struct watch *watch, const struct keeper_request *request)
         fail_to_acquire(watch, path, errno);
     check_name(watch);
     check_trust(watch, request);
+    message.slot = slot_of_claim(watch, request);
     begin_run(watch);
     give_name(watch);
     const int error = keeper__watch_lease(watch);

@@ -60,6 +60,7 @@ struct run {
     struct terminal terminal;
     struct place place;
     uint64_t token;
+    uint32_t slot;
     int64_t lease_ms;
     pid_t child; /* and its group */
     int status;  /* of the child, as wait(2) has it */
@@ -125,11 +126,24 @@ static int acquire(struct run *run)
     run->keeper = acquisition.keeper;
     run->place = acquisition.place;
     run->token = acquisition.token;
+    run->slot = acquisition.slot;
     run->lease_ms = acquisition.lease_ms;
     return code;
 }
 
 static _Noreturn void execute(const struct run *run, pid_t parent, int go);
+
+/* A number that is inherited belongs to another lock. Returns 0, or -1 with errno. */
+static int export_slot(const struct run *run)
+{
+    char number[16];
+
+    if (run->slot == 0 && run->options.slots != 0 && !run->options.shared && run->options.verbose)
+        tell("%s: LOCKFS_SLOT is not set: a machine runs lockfs 0.9.0, or all numbers are taken",
+             run->options.lock);
+    snprintf(number, sizeof number, "%u", run->slot);
+    return run->slot != 0 ? setenv("LOCKFS_SLOT", number, 1) : unsetenv("LOCKFS_SLOT");
+}
 
 static int start_child(struct run *run)
 {
@@ -145,7 +159,7 @@ static int start_child(struct run *run)
     else if (!place_join(&run->place, file, lock, sizeof lock))
         return EXIT_SYSTEM; /* impossible: the file was opened under that path */
     if (setenv("LOCKFS_TOKEN", token, 1) != 0 || setenv("LOCKFS_LOCK", lock, 1) != 0 ||
-        pipe2(go, O_CLOEXEC) != 0 || (run->child = fork()) < 0) {
+        export_slot(run) != 0 || pipe2(go, O_CLOEXEC) != 0 || (run->child = fork()) < 0) {
         tell("cannot make a process: %s", strerror(errno));
         return EXIT_SYSTEM;
     }

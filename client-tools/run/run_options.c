@@ -184,7 +184,7 @@ static const struct option_row option_rows[] = {
     {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},
     {"label", 0, "TEXT", "what others see instead of the program's name", .take = take_label},
     {"reason", 0, "TEXT", "tell others why the lock is held", .take = take_reason},
-    {"slots", 0, "N", "let N run at a time; LOCK is made a directory", .take = take_slots},
+    {"slots", 0, "N", "N run at a time, each with its own LOCKFS_SLOT", .take = take_slots},
     {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
      .take = take_retry_every},
     {"wait-all", 0, NULL, "hold the lock for COMMAND's background processes, too",

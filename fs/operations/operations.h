@@ -66,6 +66,7 @@ operation_in_lock requests__force;
 operation_in_lock requests__choose_signal;
 operation_in_lock requests__get_token;
 operation_in_lock requests__get_lease;
+operation_in_lock requests__get_slot;
 operation_in_lock requests__choose_ttl;
 operation_in_lock requests__label;
 operation_in_lock requests__stand_by;

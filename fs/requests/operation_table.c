@@ -287,6 +287,7 @@ static const struct operation operations[] = {
                        .caller = CALLER_GROUPS | CALLER_ANCESTORS},
     [NODE_OP_GETLK] = {.in_lock = {requests__getlk, always}},
     [NODE_OP_IOC_TOKEN] = {.in_lock = {requests__get_token, is_being_unlinked}},
+    [NODE_OP_IOC_SLOT] = {.in_lock = {requests__get_slot, never}},
     [NODE_OP_IOC_LEASE] = {.in_lock = {requests__get_lease, is_being_unlinked}},
     [NODE_OP_IOC_ON_LOSS] = {.in_lock = {requests__choose_signal, never}},
     [NODE_OP_IOC_FORCE] = {.in_lock = {requests__force, always}},

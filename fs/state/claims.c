@@ -102,6 +102,7 @@ void lock_table__detach_from_session(struct applying *applying, uint32_t slot)
     struct claim *claim = claim_at(applying->table, slot);
     assert(claim->kind == CLAIM_FLOCK && claim->session && !claim->manual);
     unlink_holder(applying->table, slot);
+    lock_table__free_number(applying->table, slot);
     lock_table__drop_label(applying->table, claim->label);
     claim->session = 0;
     claim->handle = claim->order;
@@ -132,6 +133,7 @@ void lock_table__remove_claim(struct applying *applying, uint32_t slot, enum eff
     applying->sink(applying->context, &effect);
     lock_table__unsettle(applying, claim->file);
 
+    lock_table__free_number(table, slot);
     lock_table__remove_pieces(table, claim);
     if (claim->holding)
         lock_table__leave_holding(table, claim->holding);

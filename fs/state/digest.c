@@ -91,6 +91,8 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
                                  piece->range.exclusive);
     }
     digest = mix(digest, claim->process_start);
+    if (claim->slot_number)
+        digest = mix(digest, claim->slot_number);
     if (claim->heir)
         digest = mix(digest, claim->heir);
     digest = mix(mix(digest, claim->opener_pid), claim->opener_start);

@@ -94,6 +94,7 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
         struct piece piece = {
             .range = {.end = UINT64_MAX, .exclusive = claim.mode == CLAIM_EXCLUSIVE}};
         lock_table__add_piece(table, granted.slot, &piece);
+        lock_table__give_number(table, granted.slot);
     }
     granted.may_unblock =
         allow_bypasses(applying, claim_at(table, granted.slot)) || granted.converted;
@@ -172,10 +173,12 @@ uint32_t lock_table__held_already(const struct lock_table *table, const struct c
 
 /* The claim keeps its token, its lease and its content, so there is nothing that could fail or that
  * a CANCEL would have to undo. */
-static void downgrade(struct applying *applying, struct claim *claim)
+static void downgrade(struct applying *applying, uint32_t slot)
 {
     struct lock_table *table = applying->table;
+    struct claim *claim = claim_at(table, slot);
     const uint8_t before = lock_table__counted_mode(table, claim, claim->file);
+    lock_table__free_number(table, slot);
     lock_table__share_piece(table, claim->pieces.head);
     lock_table__update_mode(claim);
     lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
@@ -186,10 +189,10 @@ static void downgrade(struct applying *applying, struct claim *claim)
 
 bool lock_table__confirm_held(struct applying *applying, uint32_t held, const struct claim *request)
 {
-    struct claim *claim = claim_at(applying->table, held);
+    const struct claim *claim = claim_at(applying->table, held);
     const bool downgrades = request->kind == CLAIM_FLOCK && claim->mode != request->mode;
     if (downgrades)
-        downgrade(applying, claim);
+        downgrade(applying, held);
     else if (request->kind == CLAIM_FCNTL)
         lock_table__confirm_range(applying->table, claim->holding, request->start, request->end);
     return downgrades;

@@ -320,6 +320,7 @@ struct claim_view {
     uint64_t owner; /* of fcntl */
     uint32_t uid;
     uint32_t ttl_ms;
+    uint32_t slot_number; /* rule C31; 0: none */
     struct process process;
     struct process opener;
     struct label label; /* no copy: its texts are valid until the table changes */

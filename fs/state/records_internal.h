@@ -118,8 +118,9 @@ struct lock {
     struct link siblings;
     struct list locks;
     struct list files;
-    struct list claims;  /* in order of token */
-    struct list waiters; /* in order of position */
+    struct list claims;   /* in order of token */
+    struct list waiters;  /* in order of position */
+    struct list numbered; /* claims, in order of `slot_number` */
     uint32_t locks_count;
     uint32_t claims_count;
     uint32_t waiters_count;
@@ -353,6 +354,7 @@ struct claim {
     struct shared_chain by_owner; /* of claims, fcntl only */
     struct link in_lock;
     struct link in_session;
+    struct link in_numbered;
     union {
         struct link in_queue; /* of a waiter */
         struct link in_file;  /* of a claim */
@@ -365,6 +367,7 @@ struct claim {
     uint32_t ttl_ms;
     uint32_t label; /* 0: none */
     uint16_t session;
+    uint16_t slot_number;  /* of a claim, see slot_numbers.c; 0: none */
     uint8_t kind;          /* 0: no claim is in this slot, see lock_table_walk_claims() */
     uint8_t mode;          /* the strongest of its pieces */
     bool may_bypass_queue; /* of a waiter: counted in `bypass_count` of its queue */

@@ -368,7 +368,8 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
     if (!message->created)
         file->create_claim = creator;
     restoring->pieces = message->pieces;
-    return restore_piece(table, message, slot);
+    return restore_piece(table, message, slot) &&
+           lock_table__restore_number(table, slot, message->slot_number);
 }
 
 static bool restore_more(struct lock_table *table, struct lock_table_restoring *restoring,

@@ -311,6 +311,7 @@ static void save_claim(const struct lock_table *table, const struct claim *claim
     ret_message->is_standby = claim->is_standby;
     ret_message->bypasses_queue = claim->bypasses_queue;
     ret_message->revoked = claim->revoked;
+    ret_message->slot_number = claim->slot_number;
     ret_message->uid = claim->uid;
     ret_message->account = payer_number(claim->payer);
     ret_message->pid = claim->pid;

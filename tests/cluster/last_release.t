@@ -110,6 +110,8 @@ def upgrade(cluster, programs, old_tool):
                ["EEXIST"] * 3, after + "the lock that is held there excludes callers on all nodes")
         tokens = [int(tool(each, program, "run", each.path("turns"), "-c", "echo $LOCKFS_TOKEN"))
                   for each in cluster for program in (old_tool, NEW_TOOL)]
+        slot = tool(node, NEW_TOOL, "run", "--slots", "2", node.path("pool"), "-c", "echo ${LOCKFS_SLOT-none}").strip()
+        t.ok(slot == "none" or (slot, node.state()["format"]) == ("1", "14"), after + "--slots gives no number too early")
         t.same(tokens, sorted(set(tokens)), after + "both tools get growing tokens on all nodes")
     latest = re.search(r"FORMAT = (\d+)", t.cat(revisions.REPOSITORY + "/fs/wire/format.h"))[1]
     t.ok(t.comes_true(lambda: all(node.state()["format"] == latest for node in cluster)),

@@ -270,7 +270,7 @@ static void add_ioctl(struct request *request, const struct record *record, uint
 {
     static const uint32_t commands[] = {
         LOCKFS_IOC_TOKEN,  LOCKFS_IOC_LEASE, LOCKFS_IOC_ON_LOSS, LOCKFS_IOC_FORCE, 0,
-        LOCKFS_IOC_REVOKE, LOCKFS_IOC_DEAD};
+        LOCKFS_IOC_REVOKE, LOCKFS_IOC_DEAD,  LOCKFS_IOC_SLOT};
     const uint32_t command = commands[record->flags % (sizeof commands / sizeof *commands)];
     const uint64_t argument = number_of(record->first);
     ADD(request, fuse_ioctl_in, .fh = handle, .cmd = command,

@@ -1,6 +1,7 @@
 /* The claims, waits and delays of the naive model: who gets what, and what ends it. */
 #include "naive_internal.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -332,6 +333,19 @@ void naive__tell(struct naive_model *model, enum effect_type type, const struct 
     emit(model, type, CAUSE_NONE, claim);
 }
 
+static uint32_t free_slot_number(struct naive_model *model, uint64_t lock)
+{
+    for (uint32_t number = 1;; number++) {
+        bool is_taken = false;
+        for (size_t i = 0; i < model->claims.count; i++) {
+            const struct naive_claim *other = naive_claim_at(model, i);
+            is_taken |= other->lock == lock && other->slot_number == number;
+        }
+        if (!is_taken)
+            return number;
+    }
+}
+
 static void grant(struct naive_model *model, struct naive_claim *claim, int64_t stamp_ms)
 {
     struct naive_lock *lock = naive_lock(model, claim->lock);
@@ -355,6 +369,9 @@ static void grant(struct naive_model *model, struct naive_claim *claim, int64_t 
         claim->ttl_ms = lock->ttl_ms;
     if (claim->ttl_ms < claim->replaced_ttl_ms)
         claim->ttl_ms = claim->replaced_ttl_ms;
+    if (lock->limit != 0 && claim->kind == CLAIM_FLOCK && claim->claim_mode == CLAIM_EXCLUSIVE)
+        claim->slot_number = free_slot_number(model, claim->lock);
+    assert(claim->slot_number <= lock->limit);
     lock->last_token = claim->token;
     naive_session_of(model, claim->node, claim->incarnation)->silent_ms = 0;
     lock->stamp_ms = stamp_ms;
@@ -416,6 +433,7 @@ static void find_held(struct naive_model *model, struct naive_claim *held,
         naive__confirm(held, wanted);
     } else if (held->claim_mode != wanted->claim_mode) {
         held->claim_mode = CLAIM_SHARED;
+        held->slot_number = 0;
         naive__set_range(held, 0, UINT64_MAX, CLAIM_SHARED);
         emit(model, EFFECT_DOWNGRADED, CAUSE_NONE, held);
     }

@@ -283,6 +283,7 @@ static bool check_claim_view(struct naive_compare *c, const struct claim_view *v
            same(c, "current", view->current, session->current) &&
            same(c, "suspect", view->suspect, session->suspect) &&
            same(c, "revoked", view->revoked, claim->revoked) &&
+           same(c, "slot_number", view->slot_number, claim->slot_number) &&
            same(c, "range_start", view->range_start, hull.start) &&
            same(c, "range_end", view->range_end, hull.end) &&
            same(c, "since", view->since, claim->token ? claim->since : 0) &&

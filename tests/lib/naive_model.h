@@ -72,6 +72,7 @@ struct naive_claim {
     uint32_t chosen_ttl_ms;   /* 0: none, or one out of bounds */
     uint32_t replaced_ttl_ms; /* the longest of what it replaces, fcntl only */
     uint32_t ttl_ms;          /* of a claim */
+    uint32_t slot_number;
     struct process process;
     struct pid_namespace pid_namespace;
     int64_t stamp_ms;

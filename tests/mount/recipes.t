@@ -79,7 +79,7 @@ def pool(node):
     os.mkdir(folder)
     job = t.base() + "/pool-job"
     with open(job, "w") as file:
-        file.write('#!/bin/sh\ntouch %s/$1; ls %s | wc -l >>%s.counts; sleep 0.2; rm %s/$1\n' %
+        file.write('#!/bin/sh\nmkdir %s/${LOCKFS_SLOT:?} || exit; ls %s | wc -l >>%s.counts; sleep 0.2; rmdir %s/$LOCKFS_SLOT\n' %
                    ((folder,) * 4))
     os.chmod(job, 0o755)
     jobs = [subprocess.Popen([EXAMPLES + "/pool.sh", "3", node.path("pool"), job,

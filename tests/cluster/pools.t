@@ -1,0 +1,87 @@
+#!/usr/bin/python3 -B
+"""No two commands have one LOCKFS_SLOT at a time (rule C31)."""
+
+import os
+
+import cluster_test as c
+import lockfs_test as t
+import supervised_test as s
+
+LOCKFS = t.BUILD + "/lockfs"
+# A flock outside lockfs stands for the device. The shell reports its number, or that the device is in use.
+USE = 'exec 9>"$BASE/device-$LOCKFS_SLOT"; flock -n 9 || echo shared; echo "slot $LOCKFS_SLOT"; exec sleep %s'
+
+
+class Holder:
+    count = 0
+
+    def __init__(self, node, *options, seconds=1000):
+        Holder.count += 1
+        self.log_path = "%s/holder-%d.log" % (t.base(), Holder.count)
+        self.process = c.Process(node.init, [LOCKFS, "run", *options, node.path("pool"), "-c", USE % seconds],
+                                 self.log_path, {"BASE": t.base()})
+        t.list_process(self.process.pid)
+
+    def slot(self):
+        """Waits for the command. Returns its number, or all that was said if the device was not its own."""
+        t.wait_until(lambda: "slot" in t.cat(self.log_path), 60)
+        said = t.cat(self.log_path)
+        return int(said.split()[1]) if said.startswith("slot ") else said
+
+    def end(self):
+        self.process.terminate()
+        self.process.wait()
+
+
+def crowd(cluster):
+    holders = [Holder(node, "--slots", "3", seconds=0.05) for _ in range(6) for node in cluster]
+    t.same({holder.slot() for holder in holders} - {1, 2, 3}, set(), "18 commands on three machines share no slot of three")
+    for holder in holders:
+        holder.process.wait()
+
+
+def environment(node):
+    def slot(*words):
+        return node.eye().shell("LOCKFS_SLOT=7 %s run %s -c 'echo ${LOCKFS_SLOT-none}'" % (LOCKFS, " ".join(words))).stdout
+    t.same([slot(node.path("pool")), slot(node.path("file.lock")), slot("--shared", node.path("pool"))],
+           ["1\n", "none\n", "none\n"], "a plain run gets its own number or none, and never an inherited one")
+
+
+def failures(cluster):
+    first, second = cluster.followers()
+    third = cluster.leader()
+    holders = []
+    for node in (first, second, third):
+        holders.append(Holder(node, "--slots", "3"))
+        holders[-1].slot()
+    t.same([holder.slot() for holder in holders], [1, 2, 3], "each holder gets the lowest free number")
+
+    waiter = Holder(third, "--slots", "3")
+    t.wait_until(lambda: len(third.rows("pool", "waiters")) == 1)
+    third.put("4", "pool", ".limit")
+    t.same(waiter.process.wait(), 64, "a command that waited for one of three slots is not given a fourth")
+    third.put("3", "pool", ".limit")
+
+    s.reload(second)
+    waiter = Holder(second)
+    cluster.isolate(first)
+    t.same(waiter.slot(), 1, "after a takeover, the number of a holder that is cut off passes on when its command has ended")
+    cluster.heal()
+    cluster.wait_ready(*cluster)
+
+    successor = Holder(first)
+    token = [row.token for row in third.rows("pool", "holders") if row.node == second.name][0]
+    third.eye().shell("%s break --token %s %s" % (LOCKFS, token, third.path("pool")))
+    t.same(successor.slot(), 2, "the number of a holder that is broken passes on when its command has ended")
+    for holder in (holders[2], waiter, successor):
+        holder.end()
+
+
+def test():
+    cluster = s.cluster("--ttl", "5", "--fence", "off")
+    crowd(cluster)
+    environment(cluster.leader())
+    failures(cluster)
+
+
+t.main(test)
