@@ -282,6 +282,16 @@ static void complete_service(struct options *options)
         options->check.start_up_ms = HEALTH_START_UP_MS;
 }
 
+/* In `--once-per 30 3 * * *` the period is 30 seconds and the lock is "3", which is valid. */
+static void warn_of_missing_quotes(const struct options *options, int words_left)
+{
+    const time_t seconds = options->schedule.period.seconds;
+
+    if (seconds > 0 && seconds < 60 && words_left > CRONTAB_FIELDS - 2 &&
+        options->lock[strspn(options->lock, "0123456789*,-/")] == '\0')
+        tell("the fields of a crontab need quotes, as in --once-per '0 3 * * 1-5'");
+}
+
 int run_options_parse(int argc, char *argv[], struct options *ret_options)
 {
     struct options options = run_options_default();
@@ -304,6 +314,8 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
         return usage_error(argv[0]);
     }
     options.lock = argv[optind++];
+    if (optind < argc && strcmp(argv[optind], "--") != 0)
+        warn_of_missing_quotes(&options, argc - optind);
     if (optind + 2 == argc &&
         (strcmp(argv[optind], "-c") == 0 || strcmp(argv[optind], "--command") == 0)) {
         static char shell_option[] = "-c";

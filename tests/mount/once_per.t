@@ -81,6 +81,8 @@ def expression(node):
          "the job remembers a long expression")
     t.same(run("2020-06-15 04:00:00", "0 3 * * 1-5"), (75, ""), "another spelling is the same schedule")
     t.ok(weekdays in run("2020-06-15 04:00:00", "0 3 * * *")[1], "another schedule on the same lock is reported")
+    says(Machine().run("--once-per", "30", "3", "*", "*", "*", node.path("bare.lock"), "--", "true"), 69, "need quotes",
+         "an expression without quotes gets a hint")
     says(run(NOON, "0 24 * * *"), 64, "in the hour, '24'", "a wrong expression is refused with its field")
     says(Machine(zone="Europe/Berlin").run("--once-per", "* 2 25-31 3 */7", node.path("never.lock"), "true"), 64,
          "never due", "an hour that summer time always skips is refused")
