@@ -82,15 +82,29 @@ static void obey_signals(struct acquisition *acquisition)
     }
 }
 
+static const char *awaited_path(const struct acquisition *acquisition)
+{
+    const size_t number = acquisition->awaited;
+
+    return number == 0 ? acquisition->options.lock : acquisition->options.also.paths[number - 1];
+}
+
+static const struct place *awaited_place(const struct acquisition *acquisition)
+{
+    const size_t number = acquisition->awaited;
+
+    return number == 0 ? &acquisition->place : &acquisition->also.places[number - 1];
+}
+
 /* Prints who holds the lock that this process waits for. Unless `verbose`, it is called once. */
 static void tell_of_waiting(struct acquisition *acquisition, bool verbose)
 {
     char words[PATH_MAX + 32];
 
     stop_teller(acquisition);
-    snprintf(words, sizeof words, "waiting for %s", acquisition->options.lock);
+    snprintf(words, sizeof words, "waiting for %s", awaited_path(acquisition));
     acquisition->teller =
-        who_tell(words, &acquisition->place, verbose ? WHO_ALL : WHO_LASTING_LATER);
+        who_tell(words, awaited_place(acquisition), verbose ? WHO_ALL : WHO_LASTING_LATER);
     acquisition->tell_ms = verbose ? now_ms() + TELL_AGAIN_MS : INT64_MAX;
 }
 
@@ -304,6 +318,25 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
 }
 
 static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure);
+
+/* Opens the next lock of --also, which the keeper has found at `place`, and passes it on. Returns
+ * false after a failure. */
+static bool pass_also(struct acquisition *acquisition, const struct place *place,
+                      struct failure *ret_failure)
+{
+    struct acquisition other = {.place = *place};
+    int fd = -1;
+
+    acquisition->also.places[acquisition->awaited++] = *place;
+    other.options.lock = awaited_path(acquisition);
+    if (open_claim(&other, &fd, ret_failure) != 0)
+        return false;
+    ioctl(fd, LOCKFS_IOC_LABEL, &acquisition->options.label);
+    const bool sent = keeper_lock(&acquisition->keeper, fd);
+    close(fd);
+    return sent;
+}
+
 /* Returns -1 if the lock was acquired. Otherwise fills in the failure and returns its exit code. */
 static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
 {
@@ -311,6 +344,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     int how = options->shared ? LOCK_SH : LOCK_EX;
     const struct keeper_request request = {
         .path = options->lock,
+        .also = &options->also,
         .flock_operation = options->wait_ms == 0 ? how | LOCK_NB : how,
         .slots = options->slots,
         .schedule = &options->schedule,
@@ -327,6 +361,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
 
     acquisition->tell_ms = INT64_MAX;
     acquisition->miss = MISS_FAILED;
+    acquisition->awaited = 0;
     int error = keeper_start(&acquisition->keeper, &request);
     if (error != 0)
         return fail(ret_failure, EXIT_SYSTEM, "cannot make a process: %s", strerror(-error));
@@ -352,9 +387,16 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     close(fd);
     if (!sent || next_answer(acquisition, &patience, &message, ret_failure) != 0)
         return ret_failure->code;
-    if (message.news == KEEPER_WAITS) {
+    while (message.news == KEEPER_FOUND) {
+        if (!pass_also(acquisition, &message.place, ret_failure) ||
+            next_answer(acquisition, &patience, &message, ret_failure) != 0)
+            return ret_failure->code;
+    }
+    while (message.news == KEEPER_WAITS) {
+        acquisition->awaited = message.lock;
         if (options->wait_ms > 0)
-            fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time", options->lock);
+            fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time",
+                 awaited_path(acquisition));
         if (options->verbose || options->wait_ms != WAIT_NOT)
             acquisition->tell_ms = now_ms() + TELL_FIRST_MS;
         bool came = options->wait_ms == WAIT_NOT
@@ -372,6 +414,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         return take_miss(acquisition, &message, ret_failure);
     acquisition->token = message.token;
     acquisition->slot = message.slot;
+    memcpy(acquisition->also.tokens, message.also_tokens, sizeof message.also_tokens);
     acquisition->lease_ms = message.lease_ms;
     return -1;
 }
@@ -513,7 +556,7 @@ static int teller_ended(struct acquisition *acquisition)
 /* Returns the exit status of who_tell(). */
 static int tell_who(struct acquisition *acquisition, enum who_detail detail)
 {
-    acquisition->teller = who_tell(acquisition->options.lock, &acquisition->place, detail);
+    acquisition->teller = who_tell(awaited_path(acquisition), awaited_place(acquisition), detail);
     const int code = acquisition->teller > 0 ? teller_ended(acquisition) : EXIT_NOT_ACQUIRED;
     stop_teller(acquisition);
     return code;
@@ -540,7 +583,7 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
     }
     /* Another user's file may exist only because of that user's manual claim. A wait without a
      * timeout is refused by a lockfile, whose holder may have ended. */
-    if (acquisition->place.unlimited &&
+    if (awaited_place(acquisition)->unlimited &&
         (failure->code == EXIT_NO_PERMISSION ||
          (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
         tell_who(acquisition, WHO_LASTING);
@@ -555,6 +598,7 @@ static void stop_keeper(struct acquisition *acquisition)
 {
     if (acquisition->keeper.pid == 0)
         return;
+    keeper_unpin(&acquisition->keeper);
     kill(acquisition->keeper.pid, SIGKILL);
     keeper_ended(&acquisition->keeper, now_ms() + 1000); /* it may hang in the mount */
     close(acquisition->keeper.socket);

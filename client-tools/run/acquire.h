@@ -18,6 +18,12 @@ enum miss {
     MISS_OUTDATED,   /* the file was removed or the period is over, so a new keeper tries again */
 };
 
+/* The locks of --also, in the order of the command line. */
+struct also_claims {
+    struct place places[KEEPER_ALSO_MAX];
+    uint64_t tokens[KEEPER_ALSO_MAX];
+};
+
 /* The caller fills in the first two members. */
 struct acquisition {
     struct options options;
@@ -28,12 +34,14 @@ struct acquisition {
     uint64_t token;
     uint32_t slot;
     int64_t lease_ms;
+    struct also_claims also;
 
     pid_t teller;                 /* the process that prints who holds the lock; 0: none */
     int64_t tell_ms;              /* when the holders are printed next */
     int64_t end_ms;               /* deadline for acquiring the lock */
     time_t period_end;            /* on the wall clock; 0: there is no period */
     struct lock_summary new_lock; /* see struct keeper_message */
+    size_t awaited;               /* the lock that was requested last, as in keeper_message */
     enum miss miss;
     bool renewed;  /* the holder had the manual claim already */
     bool may_hold; /* a manual claim was asked for, and the outcome is not known */

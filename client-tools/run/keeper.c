@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
@@ -46,9 +47,21 @@ int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_messa
     return got == (ssize_t)sizeof *ret_message ? 1 : -EPIPE;
 }
 
-bool keeper_lock(const struct keeper *keeper, int fd)
+bool keeper_lock(struct keeper *keeper, int fd)
 {
+    void *pin = mmap(NULL, 1, PROT_NONE, MAP_PRIVATE, fd, 0);
+
+    if (pin != MAP_FAILED) {
+        madvise(pin, 1, MADV_DONTFORK);
+        keeper->pins[keeper->pin_count++] = pin;
+    }
     return order(keeper, (struct order){.type = ORDER_LOCK}, fd);
+}
+
+void keeper_unpin(struct keeper *keeper)
+{
+    while (keeper->pin_count > 0)
+        munmap(keeper->pins[--keeper->pin_count], 1);
 }
 
 bool keeper_begin(const struct keeper *keeper)
@@ -61,8 +74,9 @@ bool keeper_watch(const struct keeper *keeper, pid_t group)
     return order(keeper, (struct order){.type = ORDER_WATCH, .group = group}, -1);
 }
 
-void keeper_release(const struct keeper *keeper, uint32_t end)
+void keeper_release(struct keeper *keeper, uint32_t end)
 {
+    keeper_unpin(keeper);
     order(keeper, (struct order){.type = ORDER_RELEASE, .end = end}, -1);
 }
 
@@ -100,15 +114,16 @@ static bool order(const struct keeper *keeper, struct order data, int fd)
 /* ---- in the keeper */
 
 static void take_over(int socket, pid_t parent);
-static int take_file(int socket);
+
 static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request *request)
 {
     struct watch watch = {
         .socket = 0, .run = parent, .grace_ms = request->grace_ms, .kill_ms = INT64_MAX};
 
     take_over(socket, parent);
-    keeper__find(&watch, request);
-    watch.lock = take_file(watch.socket);
+    keeper__find_all(&watch, request);
+    if (chdir("/") != 0)
+        _exit(EXIT_SYSTEM);
     if (request->manual != NULL)
         keeper__acquire_manual(&watch, request);
     keeper__acquire(&watch, request);
@@ -161,7 +176,7 @@ static void take_over(int socket, pid_t parent)
         _exit(EXIT_SYSTEM);
 }
 
-static int take_file(int socket)
+int keeper__take_file(int socket)
 {
     struct order data = {.group = 0};
     struct iovec part = {.iov_base = &data, .iov_len = sizeof data};

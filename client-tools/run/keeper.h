@@ -4,11 +4,13 @@
  * Any call on a mount can hang for as long as the daemon hangs, even close(2) and exit(2). So
  * `lockfs run` itself has no descriptor there while the command (CMD) runs, and the keeper queries
  * the lease in a separate thread. If `run` dies, the keeper kills CMD's process group, and holds
- * the lock until the group is gone. If the keeper dies, the lock is gone, and `run` kills the
- * group.
+ * the lock until the group is gone. If the keeper dies, `run` kills CMD, and the lock lasts until
+ * then: see keeper_lock().
  *
  * Where fencing is on, lockfsd pauses CMD when the lease runs low (rule C30). The keeper does not
  * rely on that, and spares CMD only while /proc shows it paused.
+ *
+ * One keeper holds all the locks of --also. The shortest lease counts, and so does any loss.
  *
  * For `lockfs lock` the keeper turns the claim into a manual one, and ends.
  */
@@ -19,9 +21,14 @@
 #include "fs/lockfs.h"
 #include "schedule.h"
 
+/* How many locks a run may hold beside its first. */
+#define KEEPER_ALSO_MAX 16
+
 struct keeper {
     pid_t pid;
     int socket; /* carries its messages; end of file means that it has exited */
+    void *pins[KEEPER_ALSO_MAX + 1]; /* see keeper_lock() */
+    size_t pin_count;
 };
 
 /* A --grace of up to 1/KEEPER_GRACE_PARTS of the TTL moves SIGTERM earlier while the lease is not
@@ -29,15 +36,20 @@ struct keeper {
  * not fit into the lease, and changes nothing while the lease is in doubt. */
 #define KEEPER_GRACE_PARTS 3
 
+struct also_locks {
+    const char *paths[KEEPER_ALSO_MAX];
+    size_t count;
+};
+
 #define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"
 
 /* The messages of the keeper. Each comment begins with the members of keeper_message that are set.
  * KEEPER_DONE, BUSY, FAILED, REPLACED, RENEWED and UNSURE are the last before the keeper exits. */
 enum keeper_news {
-    KEEPER_FOUND = 1,  /* `place`, `period`: now open the file, and call keeper_lock() */
-    KEEPER_WAITS,      /* the keeper now requests the lock */
+    KEEPER_FOUND = 1,  /* `place`, `period`: now call keeper_lock(); once for each lock */
+    KEEPER_WAITS,      /* `lock`: the keeper now requests that lock */
     KEEPER_HOLDS,      /* for a recorded run or a manual claim: now call keeper_begin() */
-    KEEPER_GRANTED,    /* `token`, `lease_ms`: now start CMD, and call keeper_watch() */
+    KEEPER_GRANTED,    /* tokens, `lease_ms`: now start CMD, and call keeper_watch() */
     KEEPER_DONE,       /* `failure`: the period needs no run here */
     KEEPER_BUSY,       /* `failure`: the job runs under another claim */
     KEEPER_FAILED,     /* `failure`: the lock is not acquired */
@@ -51,8 +63,10 @@ enum keeper_news {
 
 struct keeper_message {
     enum keeper_news news;
+    size_t lock; /* 0: the first lock; N: the Nth of --also */
     uint64_t token;
     uint32_t slot; /* with KEEPER_GRANTED; 0: the claim has no slot number */
+    uint64_t also_tokens[KEEPER_ALSO_MAX];
     int64_t lease_ms;
     struct interval period;
     struct failure failure;
@@ -62,8 +76,9 @@ struct keeper_message {
 
 struct keeper_request {
     const char *path;
-    int flock_operation; /* for flock(2) */
-    uint64_t slots;      /* 0: any; else the lock is a directory with this limit, made if missing */
+    const struct also_locks *also; /* `slots` and `schedule` do not apply to these */
+    int flock_operation;           /* for flock(2) */
+    uint64_t slots; /* 0: any; else the lock is a directory with this limit, made if missing */
     const struct schedule_request *schedule;
     const char *command; /* as in the label */
     bool any_owner;      /* the lock may belong to another user: see trust.h */
@@ -79,8 +94,11 @@ int keeper_start(struct keeper *ret_keeper, const struct keeper_request *request
  * exited. */
 int keeper_receive(const struct keeper *keeper, struct keeper_message *ret_message);
 /* Passes the open file to the keeper, which locks it. The caller may then close its descriptor.
- * Returns false if the keeper is gone. */
-bool keeper_lock(const struct keeper *keeper, int fd);
+ * The file stays pinned by a memory mapping, so that its claim outlasts a keeper that is killed.
+ * Unlike a descriptor, a mapping ends without waiting for the daemon. Returns false if the keeper
+ * is gone. */
+bool keeper_lock(struct keeper *keeper, int fd);
+void keeper_unpin(struct keeper *keeper);
 /* Lets the keeper record the beginning of the run, which uses up an attempt, or make the claim a
  * manual one. */
 bool keeper_begin(const struct keeper *keeper);
@@ -88,7 +106,7 @@ bool keeper_begin(const struct keeper *keeper);
 bool keeper_watch(const struct keeper *keeper, pid_t group);
 /* Tells the keeper that CMD has ended, so the id of its group may be reused. The keeper records
  * `end`, which is as for LOCKFS_IOC_END_RUN, releases the lock, and exits. */
-void keeper_release(const struct keeper *keeper, uint32_t end);
+void keeper_release(struct keeper *keeper, uint32_t end);
 /* Waits until the keeper has ended, and so has released the lock. SIGCHLD must be blocked. */
 bool keeper_ended(const struct keeper *keeper, int64_t end_ms);
 

@@ -189,7 +189,7 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     _exit(EXIT_SYSTEM);
 }
 
-static _Noreturn void begin_again(const struct watch *watch)
+_Noreturn void keeper__begin_again(const struct watch *watch)
 {
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_REPLACED});
     _exit(0);
@@ -204,7 +204,7 @@ static bool is_unnamed(const struct watch *watch)
 }
 
 /* A run leaves its file behind, as flock(1) does. The name is locked even if this fails. */
-static void give_name(const struct watch *watch)
+void keeper__give_name(const struct watch *watch)
 {
     char path[PATH_MAX];
 
@@ -249,15 +249,15 @@ static void check_name(const struct watch *watch)
         return;
     if (error != 0 && error != ENOENT && error != ESTALE)
         fail_to_acquire(watch, path, error);
-    begin_again(watch);
+    keeper__begin_again(watch);
 }
 
 /* An ordinary file also answers ESTALE if its name was given to another one. */
-static _Noreturn void fail_to_lock(const struct watch *watch, const char *path, int error)
+_Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error)
 {
     /* Another caller has made the directory, has failed, and has removed it again. */
     if ((error == ESTALE || error == ENOENT) && watch->makes_lock && lock_is_gone(&watch->place))
-        begin_again(watch);
+        keeper__begin_again(watch);
     if (error == ESTALE &&
         (watch->place.route == ROUTE_IN_PART || setting_keeps_files(&watch->place)))
         check_name(watch);
@@ -296,7 +296,7 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
              "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
              request->path, watch->place.directory);
     else
-        fail_to_lock(watch, request->path, errno == ENOTTY ? EOPNOTSUPP : errno);
+        keeper__fail_to_lock(watch, request->path, errno == ENOTTY ? EOPNOTSUPP : errno);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
@@ -372,12 +372,12 @@ static void check_file(const struct watch *watch, const char *path)
     /* Only an unlocked file on a lockfs answers ENODATA. On another filesystem flock would be
      * local. */
     if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) == 0 || errno != ENODATA)
-        fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
+        keeper__fail_to_lock(watch, path, errno == ENOSYS || errno == EINVAL ? ENOTTY : errno);
     check_role(watch, path);
 }
 
 /* Returns false if the lock is held and the request does not wait. Exits after other failures. */
-static bool lock_file(const struct watch *watch, const struct keeper_request *request)
+bool keeper__lock_file(const struct watch *watch, const struct keeper_request *request)
 {
     int64_t asked_ms = now_ms();
 
@@ -387,7 +387,7 @@ static bool lock_file(const struct watch *watch, const struct keeper_request *re
         if (errno == ENOLCK && now_ms() >= asked_ms + ASK_AGAIN_MS)
             asked_ms = now_ms();
         else if (errno != EINTR)
-            fail_to_lock(watch, request->path, errno);
+            keeper__fail_to_lock(watch, request->path, errno);
     }
     return true;
 }
@@ -449,7 +449,7 @@ static void renew_manual(const struct watch *watch)
     const int error = manual_keep(watch->lock, &claim);
 
     if (error == ESTALE)
-        fail_to_lock(watch, watch->path, error);
+        keeper__fail_to_lock(watch, watch->path, error);
     if (error != ENODATA)
         end_after_keep(watch, KEEPER_RENEWED, error, claim.token);
 }
@@ -466,7 +466,7 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
         pthread_create(&thread, NULL, await_same_holder, watch) != 0)
         fail_to_acquire(watch, request->path, ENOMEM);
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
-    while (!lock_file(watch, request)) {
+    while (!keeper__lock_file(watch, request)) {
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
         const bool is_under_way = manual_is_under_way(&watch->place);
@@ -483,26 +483,35 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
     end_after_keep(watch, KEEPER_GRANTED, error, claim.token);
 }
 
+void keeper__prepare(const struct watch *watch, const struct keeper_request *request)
+{
+    check_file(watch, request->path);
+    choose_ttl(watch, request);
+    mark_standby(watch, request);
+    /* This comes before the grant, so that the keeper is never fenced. */
+    keeper__ask_for_signal(watch->lock, 0);
+}
+
+uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request)
+{
+    uint64_t token;
+
+    if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &token) != 0)
+        fail_to_acquire(watch, request->path, errno);
+    check_name(watch);
+    check_trust(watch, request);
+    return token;
+}
+
 void keeper__acquire(struct watch *watch, const struct keeper_request *request)
 {
     const char *path = request->path;
-    struct keeper_message message = {.news = KEEPER_WAITS};
+    struct keeper_message message = {.news = KEEPER_GRANTED};
 
-    check_file(watch, path);
-    choose_ttl(watch, request);
-    mark_standby(watch, request);
-    keeper__ask_for_signal(watch->lock,
-                           0); /* before the grant, so that the keeper is never fenced */
-    send_news(watch->socket, &message);
-    if (!lock_file(watch, request))
-        fail_to_acquire(watch, path, EWOULDBLOCK);
-    if (ioctl(watch->lock, LOCKFS_IOC_TOKEN, &message.token) != 0)
-        fail_to_acquire(watch, path, errno);
-    check_name(watch);
-    check_trust(watch, request);
+    keeper__lock_all(&message);
     message.slot = slot_of_claim(watch, request);
     begin_run(watch);
-    give_name(watch);
+    keeper__name_all();
     const int error = keeper__watch_lease(watch);
     if (error != 0)
         fail_to_acquire(watch, path, error);
@@ -512,7 +521,6 @@ void keeper__acquire(struct watch *watch, const struct keeper_request *request)
     if (getppid() != watch->run)
         _exit(0);
     prctl(PR_SET_NAME, "lockfs-keeper"); /* so that killall lockfs spares it */
-    message.news = KEEPER_GRANTED;
     message.lease_ms = watch->ttl_ms;
     send_news(watch->socket, &message);
 }
@@ -542,6 +550,6 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
     message.period = (struct interval){(time_t)watch->schedule.run.period_begin,
                                        (time_t)watch->schedule.run.period_end};
     send_news(watch->socket, &message);
-    if (message.news == KEEPER_FAILED || chdir("/") != 0)
+    if (message.news == KEEPER_FAILED)
         _exit(EXIT_SYSTEM);
 }

@@ -37,6 +37,9 @@ struct watch {
     int socket;
     pid_t run; /* the parent */
     int lock;
+    size_t number;             /* as `lock` of keeper_message */
+    int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
+    size_t also_count;
     int answers[2]; /* a pipe from the asking thread */
     int timer;
     pid_t group; /* 0: CMD does not run yet */
@@ -59,6 +62,13 @@ struct watch {
     bool makes_lock; /* a missing directory is made */
 };
 
+/* The locks that are held during the wait for another one. */
+struct holding {
+    int locks[KEEPER_ALSO_MAX + 1];
+    size_t count;
+    int64_t end_ms; /* when they are released if the wait still lasts */
+};
+
 static inline void send_news(int socket, const struct keeper_message *message)
 {
     /* A parent that is gone is noticed when its orders are read. */
@@ -70,11 +80,33 @@ static inline void pause_for(int64_t ms)
     nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000}, NULL);
 }
 
+/* Receives the file that `run` has opened. */
+int keeper__take_file(int socket);
+
+/* keeper_also.c: the steps for all locks of the run. Each lock of --also has a watch of its own,
+ * which serves only to acquire it. */
+void keeper__find_all(struct watch *watch, const struct keeper_request *request);
+/* Fills in the tokens. */
+void keeper__lock_all(struct keeper_message *ret_grant);
+void keeper__name_all(void);
+
+/* keeper_wait.c: sends KEEPER_WAITS, and returns when the lock is granted. */
+void keeper__wait(const struct watch *watch, const struct keeper_request *request,
+                  struct holding *holding);
+void keeper__give_up(const struct watch *watch, struct holding *holding);
+
 /* Resolves the path, plans the run, and sends KEEPER_FOUND. */
 void keeper__find(struct watch *watch, const struct keeper_request *request);
 /* Locks the file that `run` has passed, and sends KEEPER_GRANTED. */
 void keeper__acquire(struct watch *watch, const struct keeper_request *request);
 _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request);
+/* The steps for one lock, in their order. keeper__confirm() returns the token. */
+void keeper__prepare(const struct watch *watch, const struct keeper_request *request);
+bool keeper__lock_file(const struct watch *watch, const struct keeper_request *request);
+uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request);
+void keeper__give_name(const struct watch *watch);
+_Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error);
+_Noreturn void keeper__begin_again(const struct watch *watch);
 
 /* Returns 0 or an errno. Without the signal, poll(2) still reports a loss. */
 int keeper__ask_for_signal(int lock, int32_t flags);

@@ -73,7 +73,7 @@ static void on_loss(int number)
     (void)number;
 }
 
-static struct answer ask(int lock)
+static struct answer ask_one(int lock)
 {
     struct answer answer = {.asked_ms = now_ms()};
 
@@ -92,6 +92,48 @@ static bool is_loss(int error)
            error == EBADF || error == ENODEV;
 }
 
+/* Answers for all locks as if they were one: the shortest lease, or the worst error. */
+static struct answer ask(const struct watch *watch)
+{
+    struct answer all = ask_one(watch->lock);
+
+    for (size_t i = 0; i < watch->also_count; i++) {
+        const struct answer one = ask_one(watch->also[i]);
+        all.lease_ms = MIN(all.lease_ms, one.lease_ms);
+        if (all.error == 0 || (is_loss(one.error) && (!is_loss(all.error) || all.is_withheld))) {
+            all.error = one.error;
+            all.is_withheld = one.is_withheld;
+        }
+    }
+    return all;
+}
+
+/* CMD is paused for all of its locks or for none, since the keeper has one plan for all. */
+static bool ask_for_pause(const struct watch *watch)
+{
+    size_t count = 0;
+
+    while (count < watch->also_count &&
+           keeper__ask_for_signal(watch->also[count], LOCKFS_ON_LOSS_PAUSE) == 0)
+        count++;
+    if (count == watch->also_count &&
+        keeper__ask_for_signal(watch->lock, LOCKFS_ON_LOSS_PAUSE) == 0)
+        return true;
+    while (count > 0)
+        keeper__ask_for_signal(watch->also[--count], 0);
+    return false;
+}
+
+/* Sleeps until `end_ms` or a signal. Returns what poll(2) does, which reports a loss. */
+static int await_loss(const struct watch *watch, int64_t end_ms)
+{
+    struct pollfd locks[KEEPER_ALSO_MAX + 1] = {{.fd = watch->lock}};
+
+    for (size_t i = 0; i < watch->also_count; i++)
+        locks[i + 1].fd = watch->also[i];
+    return poll(locks, watch->also_count + 1, timeout_until(end_ms));
+}
+
 static int64_t part_ms(int64_t ttl_ms, int parts)
 {
     return MAX(ASK_MS_MIN, MIN(ttl_ms / parts, ASK_MS_MAX));
@@ -101,16 +143,13 @@ static int64_t part_ms(int64_t ttl_ms, int parts)
 static void *keep_asking(void *context)
 {
     const struct watch *watch = context;
-    int lock = watch->lock;
     int answers = watch->answers[1];
     const int64_t ttl_ms = watch->ttl_ms;
     int64_t next_ms = 0;
 
     for (;;) {
-        struct pollfd poll_lock = {.fd = lock, .events = 0};
-        int64_t left_ms = next_ms - now_ms();
-        int ready = poll(&poll_lock, 1, left_ms > 0 ? (int)left_ms : 0);
-        struct answer answer = ask(lock);
+        int ready = await_loss(watch, next_ms);
+        struct answer answer = ask(watch);
         const int64_t interval_ms =
             part_ms(ttl_ms, answer.lease_ms > ttl_ms / LOOK_PARTS ? ASK_PARTS : TICK_PARTS);
         /* The interval counts from the question, like the lease, so a slow answer is followed up at
@@ -132,7 +171,7 @@ int keeper__watch_lease(struct watch *watch)
 {
     pthread_attr_t attributes;
     pthread_t thread;
-    struct answer answer = ask(watch->lock);
+    struct answer answer = ask(watch);
     if (answer.error != 0)
         return answer.error;
     watch->acted_ms = answer.asked_ms;
@@ -147,8 +186,7 @@ int keeper__watch_lease(struct watch *watch)
     struct sigaction action = {.sa_handler = on_loss};
     sigset_t loss;
     sigaction(SIGUSR1, &action, NULL);
-    watch->may_pause = !watch->grace_fits && offspring_is_visible() &&
-                       keeper__ask_for_signal(watch->lock, LOCKFS_ON_LOSS_PAUSE) == 0;
+    watch->may_pause = !watch->grace_fits && offspring_is_visible() && ask_for_pause(watch);
     pthread_attr_init(&attributes);
     pthread_attr_setdetachstate(&attributes, PTHREAD_CREATE_DETACHED);
     int error = pthread_create(&thread, &attributes, keep_asking, watch);
@@ -465,6 +503,17 @@ static void await_survivors(const struct watch *watch)
     }
 }
 
+/* lockfsd records no success under a claim that is lost, but it does not know of the others. */
+static void check_also(struct watch *watch)
+{
+    uint64_t token;
+
+    for (size_t i = 0; i < watch->also_count; i++) {
+        if (ioctl(watch->also[i], LOCKFS_IOC_TOKEN, &token) != 0 && is_loss(errno))
+            end_group(watch, "the claim was lost");
+    }
+}
+
 static void release_lock(struct watch *watch)
 {
     struct keeper_message message = {.news = KEEPER_LOST};
@@ -495,5 +544,8 @@ void keeper__hold(struct watch *watch)
 {
     watch_until_release(watch);
     judge_end(watch);
+    check_also(watch);
     release_lock(watch);
+    for (size_t i = 0; i < watch->also_count; i++)
+        flock(watch->also[i], LOCK_UN);
 }

@@ -62,6 +62,7 @@ struct run {
     uint64_t token;
     uint32_t slot;
     int64_t lease_ms;
+    struct also_claims also;
     pid_t child; /* and its group */
     int status;  /* of the child, as wait(2) has it */
     struct standby standby;
@@ -127,6 +128,7 @@ static int acquire(struct run *run)
     run->place = acquisition.place;
     run->token = acquisition.token;
     run->slot = acquisition.slot;
+    run->also = acquisition.also;
     run->lease_ms = acquisition.lease_ms;
     return code;
 }
@@ -145,21 +147,45 @@ static int export_slot(const struct run *run)
     return run->slot != 0 ? setenv("LOCKFS_SLOT", number, 1) : unsetenv("LOCKFS_SLOT");
 }
 
+/* Sets LOCKFS_TOKEN and LOCKFS_LOCK with this suffix, or removes them if `place` is NULL. */
+static bool export_lock(const char *suffix, const struct place *place, uint64_t token)
+{
+    char token_name[48];
+    char lock_name[48];
+    char number[24];
+    char path[PATH_MAX];
+
+    snprintf(token_name, sizeof token_name, "LOCKFS_TOKEN%s", suffix);
+    snprintf(lock_name, sizeof lock_name, "LOCKFS_LOCK%s", suffix);
+    if (place == NULL)
+        return unsetenv(token_name) == 0 && unsetenv(lock_name) == 0;
+    snprintf(number, sizeof number, "%llu", (unsigned long long)token);
+    strcpy(path, place->directory);
+    return (!place->unlimited || place_join(place, place->file, path, sizeof path)) &&
+           setenv(token_name, number, 1) == 0 && setenv(lock_name, path, 1) == 0;
+}
+
+/* The command must not take the variables of an outer run for those of this one. */
+static bool export_locks(const struct run *run)
+{
+    char suffix[24];
+
+    for (size_t i = 0; i < KEEPER_ALSO_MAX; i++) {
+        snprintf(suffix, sizeof suffix, "_%zu", i + 1);
+        if (!export_lock(suffix, i < run->options.also.count ? &run->also.places[i] : NULL,
+                         run->also.tokens[i]))
+            return false;
+    }
+    return export_lock("", &run->place, run->token);
+}
+
 static int start_child(struct run *run)
 {
-    char token[24];
-    char lock[PATH_MAX];
-    const char *file = run->place.unlimited ? run->place.file : "";
     pid_t parent = getpid();
     int go[2];
 
-    snprintf(token, sizeof token, "%llu", (unsigned long long)run->token);
-    if (file[0] == '\0')
-        strcpy(lock, run->place.directory);
-    else if (!place_join(&run->place, file, lock, sizeof lock))
-        return EXIT_SYSTEM; /* impossible: the file was opened under that path */
-    if (setenv("LOCKFS_TOKEN", token, 1) != 0 || setenv("LOCKFS_LOCK", lock, 1) != 0 ||
-        export_slot(run) != 0 || pipe2(go, O_CLOEXEC) != 0 || (run->child = fork()) < 0) {
+    if (!export_locks(run) || export_slot(run) != 0 || pipe2(go, O_CLOEXEC) != 0 ||
+        (run->child = fork()) < 0) {
         tell("cannot make a process: %s", strerror(errno));
         return EXIT_SYSTEM;
     }
@@ -332,7 +358,7 @@ static void take_news(struct run *run, int64_t *end_ms)
         }
     }
     if (got < 0 && !run->killed) {
-        /* The claim has ended with the keeper, so another process may hold the lock now. */
+        /* Nobody watches the lease any more. */
         kill(-run->child, SIGKILL);
         tell("the process that kept the lock has been ended; the command is killed");
         run->lost = true;

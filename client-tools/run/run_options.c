@@ -156,6 +156,18 @@ static bool take_name(const char *option, const char *value, void *target)
            option_refuse(option, value, "is no name for a file");
 }
 
+static bool take_also(const char *option, const char *value, void *target)
+{
+    struct also_locks *also = &((struct options *)target)->also;
+
+    if (also->count == KEEPER_ALSO_MAX) {
+        tell("%s may be given %d times at most", option, KEEPER_ALSO_MAX);
+        return false;
+    }
+    also->paths[also->count++] = value;
+    return true;
+}
+
 static const struct option_row option_rows[] = {
     {"try", 'n', NULL, "exit with 75 if the lock is held, instead of waiting", .take = take_try},
     {"timeout", 'w', "TIME", "the same, after waiting for so long, such as 10s",
@@ -163,6 +175,8 @@ static const struct option_row option_rows[] = {
     {NULL, 'E', "STATUS", "exit with STATUS instead of 75", .take = take_held_code},
     {"shared", 's', NULL, "share the lock with others that do the same",
      SETS_FLAG(struct options, shared)},
+    {"also", 0, "LOCK", "hold this lock too, or none; token: LOCKFS_TOKEN_1, _2",
+     .take = take_also},
     {"once-per", 0, "PERIOD", "succeed once per hour, day, TIME, or '0 3 * * 1-5'",
      .take = take_period, .choices = "minute|hour|day|week|month"},
     {"attempts", 0, "N", "start at most N times in a period (default 2)", .take = take_attempts},

@@ -5,6 +5,7 @@
 #include "client-tools/base/tool.h"
 #include "fs/lockfs.h"
 #include "health_check.h"
+#include "keeper.h"
 #include "schedule.h"
 
 enum wait_limit {
@@ -16,6 +17,7 @@ enum wait_limit {
 
 struct options {
     const char *lock;
+    struct also_locks also;
     const char *name; /* NULL: HOST.PID */
     char **command;
     struct lockfs_label label;

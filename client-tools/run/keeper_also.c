@@ -1,0 +1,219 @@
+/*
+ * How the keeper gets all the locks of a run, or none. See keeper_internal.h.
+ *
+ * While it holds one, it waits only for locks that come later in an order which is the same on all
+ * machines, so such runs cannot deadlock. It also waits only for a limited time. Then it releases
+ * what it holds, keeps its place in the queue, and after that grant tries the others without
+ * waiting. If one of them is held, the next round begins with a longer limit, so that the run does
+ * not starve where the queues are never empty.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/ioctl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "client-tools/control/settings.h"
+#include "keeper_internal.h"
+
+/* How long the first round may hold locks while it waits, and how that grows with each round. */
+#define HOLD_MS_FIRST 1000
+#define HOLD_GROWTH   4
+
+/* What names a lock whatever the spelling of its path. Inode numbers are the same on all nodes. */
+struct identity {
+    dev_t device;
+    ino_t directory;
+    const char *name; /* empty: the lock is the directory */
+    ino_t file;       /* 0 if the lock is the directory */
+    bool has_links;
+};
+
+struct member {
+    struct watch *watch;
+    struct keeper_request request;
+    struct identity identity;
+    const struct member *same; /* an earlier member that is the same lock, or NULL */
+    uint64_t token;
+};
+
+static struct member members[KEEPER_ALSO_MAX + 1]; /* in the order of the command line */
+static size_t member_count;
+
+void keeper__find_all(struct watch *watch, const struct keeper_request *request)
+{
+    static const struct schedule_request no_job;
+    static struct watch watches[KEEPER_ALSO_MAX];
+
+    for (member_count = 0; member_count <= request->also->count; member_count++) {
+        struct member *member = &members[member_count];
+        *member = (struct member){.watch = watch, .request = *request};
+        if (member_count > 0) {
+            member->watch = &watches[member_count - 1];
+            *member->watch = (struct watch){.socket = watch->socket, .number = member_count};
+            member->request.path = request->also->paths[member_count - 1];
+            member->request.slots = 0;
+            member->request.schedule = &no_job;
+        }
+        keeper__find(member->watch, &member->request);
+        watch->grace_fits = watch->grace_fits && member->watch->grace_fits;
+        member->watch->lock = keeper__take_file(watch->socket);
+    }
+}
+
+static void identify(struct member *member)
+{
+    const struct place *place = &member->watch->place;
+    const char *slash = strrchr(place->file, '/');
+    char path[2 * PATH_MAX];
+    struct stat directory;
+    struct stat file = {.st_ino = 0};
+
+    snprintf(path, sizeof path, "%s/%.*s", place->directory,
+             slash != NULL ? (int)(slash - place->file) : 0, place->file);
+    if (stat(path, &directory) != 0 || (place->unlimited && fstat(member->watch->lock, &file) != 0))
+        keeper__fail_to_lock(member->watch, member->request.path, errno);
+    const char *name = slash != NULL ? slash + 1 : place->file;
+    member->identity = (struct identity){.device = directory.st_dev,
+                                         .directory = directory.st_ino,
+                                         .name = place->unlimited ? name : "",
+                                         .file = file.st_ino,
+                                         .has_links = file.st_nlink > 1};
+}
+
+/* A file may be removed and made again with its old lock, so the name decides where it can. */
+static int compare(const void *first, const void *second)
+{
+    const struct identity *a = &(*(struct member *const *)first)->identity;
+    const struct identity *b = &(*(struct member *const *)second)->identity;
+
+    if (a->has_links != b->has_links)
+        return a->has_links ? 1 : -1;
+    if (a->has_links)
+        return (a->file > b->file) - (a->file < b->file);
+    if (a->directory != b->directory)
+        return a->directory > b->directory ? 1 : -1;
+    return strcmp(a->name, b->name);
+}
+
+static bool is_same(const struct identity *a, const struct identity *b)
+{
+    return (a->file != 0 && a->file == b->file) ||
+           (a->directory == b->directory && strcmp(a->name, b->name) == 0);
+}
+
+static _Noreturn void refuse(const struct member *a, const struct member *b, const char *why)
+{
+    struct keeper_message message = {.news = KEEPER_FAILED};
+
+    fail(&message.failure, EXIT_USAGE, "%s and %s %s", a->request.path, b->request.path, why);
+    send_news(a->watch->socket, &message);
+    _exit(EXIT_SYSTEM);
+}
+
+/* Returns the earlier member that is the same lock, or NULL. Two runs that each wanted two slots of
+ * a pool could wait for each other. */
+static const struct member *find_same(const struct member *member)
+{
+    const struct place *place = &member->watch->place;
+    char limit[32];
+
+    if (member->identity.device != members->identity.device)
+        refuse(members, member, "are on different lockfs, but --also needs one: nest two runs");
+    for (const struct member *earlier = members; earlier < member; earlier++) {
+        if (earlier->same != NULL || !is_same(&earlier->identity, &member->identity))
+            continue;
+        if (!place->unlimited &&
+            (setting_read(place, "limit", limit, sizeof limit) != 0 || strcmp(limit, "1") != 0))
+            refuse(earlier, member, "are one lock, of which a run takes only one slot");
+        return earlier;
+    }
+    return NULL;
+}
+
+/* Lists each lock once, in the order of acquiring. Returns their number. */
+static size_t sort_members(struct member **ret_sorted)
+{
+    size_t count = 0;
+
+    for (struct member *member = members; member < members + member_count; member++) {
+        if (member_count > 1)
+            identify(member);
+        member->same = find_same(member);
+        if (member->same == NULL)
+            ret_sorted[count++] = member;
+        else
+            close(member->watch->lock);
+    }
+    qsort(ret_sorted, count, sizeof(struct member *), compare);
+    return count;
+}
+
+/* Tries all but `held`, which is held already. If that fails, it leaves nothing held. */
+static bool try_others(struct member *const *sorted, size_t count, const struct member *held)
+{
+    struct holding holding = {.locks = {held->watch->lock}, .count = 1};
+
+    for (size_t i = 0; i < count; i++) {
+        if (sorted[i] == held)
+            continue;
+        if (flock(sorted[i]->watch->lock, sorted[i]->request.flock_operation | LOCK_NB) != 0) {
+            keeper__give_up(held->watch, &holding);
+            return false;
+        }
+        holding.locks[holding.count++] = sorted[i]->watch->lock;
+    }
+    return true;
+}
+
+/* Returns true if all are held, and false if none is. */
+static bool run_round(struct member *const *sorted, size_t count, int64_t hold_ms)
+{
+    struct holding holding = {.end_ms = INT64_MAX};
+
+    for (size_t i = 0; i < count; i++) {
+        keeper__wait(sorted[i]->watch, &sorted[i]->request, &holding);
+        if (holding.count < i)
+            return try_others(sorted, count, sorted[i]);
+        if (i == 0)
+            holding.end_ms = now_ms() + hold_ms;
+        holding.locks[holding.count++] = sorted[i]->watch->lock;
+    }
+    return true;
+}
+
+void keeper__lock_all(struct keeper_message *ret_grant)
+{
+    struct watch *watch = members->watch;
+    struct member *sorted[KEEPER_ALSO_MAX + 1];
+    const size_t count = sort_members(sorted);
+
+    for (size_t i = 0; i < count; i++)
+        keeper__prepare(sorted[i]->watch, &sorted[i]->request);
+    for (int64_t hold_ms = HOLD_MS_FIRST; !run_round(sorted, count, hold_ms);)
+        hold_ms *= HOLD_GROWTH;
+    for (size_t i = 0; i < count; i++) {
+        /* A lock may have been lost during the wait for a later one. */
+        if (count > 1 && ioctl(sorted[i]->watch->lock, LOCKFS_IOC_TOKEN, &sorted[i]->token) != 0 &&
+            errno == ESTALE)
+            keeper__begin_again(watch);
+        sorted[i]->token = keeper__confirm(sorted[i]->watch, &sorted[i]->request);
+        if (sorted[i] != members)
+            watch->also[watch->also_count++] = sorted[i]->watch->lock;
+    }
+    ret_grant->token = members->token;
+    for (size_t i = 1; i < member_count; i++)
+        ret_grant->also_tokens[i - 1] = (members[i].same ? members[i].same : &members[i])->token;
+}
+
+void keeper__name_all(void)
+{
+    for (size_t i = 0; i < member_count; i++) {
+        if (members[i].same == NULL)
+            keeper__give_name(members[i].watch);
+    }
+}
