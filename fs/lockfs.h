@@ -157,6 +157,23 @@ struct lockfs_manual {
  * while a machine ran 0.9.0. ESTALE as above. ENODATA: the handle has no flock claim. */
 #define LOCKFS_IOC_SLOT _IOWR('L', 15, __u32)
 
+/* For a program that locks on behalf of a command, which may itself run under a lock. */
+struct lockfs_nesting {
+    __u32 generations; /* so many ancestors of the calling process are waiting for it to end */
+    __u32 flags;
+};
+
+#define LOCKFS_NESTING_SHARED 1 /* the request is for a shared claim */
+#define LOCKFS_NESTING_ALONE  2 /* the caller waits until nobody holds the lock */
+/* The search for deadlocks is to assume two things of this handle's later waits by flock: those
+ * ancestors keep their claims meanwhile, and the calling process gives its own up. */
+#define LOCKFS_NESTING_DECLARE 4
+
+/* Fails with EDEADLK if the claims on files that the caller and those ancestors have opened leave
+ * no room for a request of this handle, which may also be `holders` of a lock. It costs no round
+ * trip. ENOTTY: lockfsd has version 0.9.0. */
+#define LOCKFS_IOC_NESTING _IOW('L', 17, struct lockfs_nesting)
+
 /* Flags for open(2), which have no other use together. A file that they create in the root is like
  * a flock file that was removed: locking it locks the name, but it gets that name only by
  * LOCKFS_IOC_KEEP or by a plain O_CREAT. So a caller that fails or dies leaves nothing behind.

@@ -77,6 +77,9 @@ int requests__take_structure(struct requests *requests, const struct node_reques
                              void *ret_structure, size_t size, struct handle **ret_handle);
 operation_in_lock requests__poll;
 
+/* operations/nesting.c */
+operation_in_lock requests__nesting;
+
 /* operations/runs.c */
 operation_in_lock requests__begin_run;
 operation_in_lock requests__end_run;

@@ -295,6 +295,7 @@ static const struct operation operations[] = {
     [NODE_OP_IOC_DEAD] = {.in_lock = {requests__force, always}},
     [NODE_OP_IOC_LABEL] = {.in_lock = {requests__label, never}},
     [NODE_OP_IOC_TTL] = {.in_lock = {requests__choose_ttl, never}, .caller = CALLER_GROUPS},
+    [NODE_OP_IOC_NESTING] = {.in_lock = {requests__nesting, never}, .caller = CALLER_ANCESTORS},
     [NODE_OP_IOC_BEGIN_RUN] = {.in_lock = {requests__begin_run, never}, .caller = CALLER_GROUPS},
     [NODE_OP_IOC_END_RUN] = {.in_lock = {requests__end_run, never}},
     [NODE_OP_IOC_KEEP] = {.in_lock = {requests__manual, never}, .caller = CALLER_GROUPS},

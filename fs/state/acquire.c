@@ -73,7 +73,16 @@ static struct claim request_of(const struct applying *applying, uint32_t lock)
 {
     const struct command *command = applying->command;
     const uint64_t opened = lock_table__opened_id(applying);
+    const bool may_nest =
+        command->claim.kind == CLAIM_FLOCK && lock_table_has_format(applying->table, FORMAT_0_10);
+    const uint32_t outer = may_nest && command->claim.outer_token
+                               ? lock_table__claim(applying->table, command->claim.outer_token)
+                               : 0;
     return (struct claim){
+        .outer_token = outer && claim_at(applying->table, outer)->session == applying->session
+                           ? command->claim.outer_token
+                           : 0,
+        .yields = may_nest && command->claim.yields,
         .heir = opened == inode_of_lock_name(command->name) ? 0 : opened,
         .handle = command->handle,
         .seq = command->seq,

@@ -106,7 +106,7 @@ void lock_table__detach_from_session(struct applying *applying, uint32_t slot)
     lock_table__drop_label(applying->table, claim->label);
     claim->session = 0;
     claim->handle = claim->order;
-    claim->seq = claim->process_start = claim->opener_start = 0;
+    claim->seq = claim->process_start = claim->opener_start = claim->outer_token = 0;
     claim->pid = claim->opener_pid = claim->ttl_ms = claim->label = 0;
     memset(claim->comm, 0, sizeof claim->comm);
     claim->pid_namespace = (struct pid_namespace){0, 0};

@@ -6,8 +6,13 @@
  * the process in POSIX, whichever of its threads waits. For flock and claims by creating it is the
  * requesting process; a handle belongs to one file and could never close a cycle, so it is the
  * actor only if the process is unknown. A process and its fcntl owner are two actors, so a cycle
- * that needs both is not found. Nor does the table know that a parent waits for its child: the
- * child's node lets it bypass the queue, see pending/queues.c.
+ * that needs both is not found. The table does not know by itself that a parent waits for its
+ * child: the child's node lets it bypass the queue, see pending/queues.c.
+ *
+ * Nesting. A request of `lockfs run` names its *outer* claim, whose holder waits for it, and that
+ * claim may name a further one. Wherever the actor of a request or waiter is stuck below, so are
+ * the actors of these claims. A waiter that *yields* gives up the claims of its own actor after a
+ * while, so these are not stuck by it.
  *
  * Stuck. The claims of the request's actor are stuck. So are the following:
  *  - a waiter that conflicts with a stuck claim; where the limit is above 1, a waiter that would
@@ -202,6 +207,23 @@ static bool add_actor(struct deadlock_search *search, const struct claim *actor)
     return true;
 }
 
+/* The claim under which a claim or request is nested, or NULL. Tokens fall along this chain. */
+static const struct claim *outer_of(const struct lock_table *table, const struct claim *inner)
+{
+    const uint32_t slot = inner->outer_token ? lock_table__claim(table, inner->outer_token) : 0;
+    return slot && !claim_at(table, slot)->manual ? claim_at(table, slot) : NULL;
+}
+
+/* Marks all claims that last as long as a request waits. Returns false if none of them is new. */
+static bool add_actors(struct deadlock_search *search, const struct claim *request)
+{
+    bool any = !request->yields && add_actor(search, request);
+    for (const struct claim *outer = outer_of(search->table, request);
+         outer && spend_steps(search, 1); outer = outer_of(search->table, outer))
+        any |= add_actor(search, outer);
+    return any;
+}
+
 /* Whether a request is behind an earlier waiter and must keep that order. */
 static bool is_behind(const struct lock_table *table, const struct queue *queue, uint32_t limit,
                       const struct claim *request, const struct claim *before)
@@ -311,7 +333,7 @@ static bool run(struct deadlock_search *search, const struct claim *request)
     const struct lock_table *table = search->table;
     search->number = ++search->table->searches;
     search->assumed = search->stuck_first = search->stuck_last = 0;
-    if (!add_actor(search, request))
+    if (!add_actors(search, request))
         return false;
     for (uint32_t slot = search->stuck_first; slot && spend_steps(search, steps_of(search, slot));
          slot = waiter_at(table, slot)->stuck_next) {
@@ -319,7 +341,7 @@ static bool run(struct deadlock_search *search, const struct claim *request)
         if (search->cycle == CYCLE_BY_TURNS)
             mark_waiters_behind(search, waiter);
         if (search->cycle != CYCLE_BY_FCNTL || waiter->kind == CLAIM_FCNTL)
-            add_actor(search, waiter);
+            add_actors(search, waiter);
     }
     return is_within_budget(search);
 }
@@ -371,7 +393,8 @@ void lock_table__bypass_cycle(struct applying *applying, uint32_t waiter)
     if (!search_from_waiter(&search, waiter))
         return;
     for (uint32_t slot = search.stuck_first; slot; slot = waiter_at(table, slot)->stuck_next)
-        if (next_of_actor(table, waiter_at(table, slot), 0))
+        if (next_of_actor(table, waiter_at(table, slot), 0) ||
+            outer_of(table, waiter_at(table, slot)))
             lock_table__bypass(applying, slot);
 }
 
@@ -383,4 +406,31 @@ bool lock_table_is_in_deadlock(struct lock_table *table, uint64_t position)
                                                 offsetof(struct claim, order), position)
                                    : 0;
     return slot && search_from_waiter(&search, slot);
+}
+
+static bool is_process(const struct process *process, uint32_t pid, uint64_t start)
+{
+    return process->pid == pid && process->start == start;
+}
+
+uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t node,
+                                     const struct process *processes, size_t count)
+{
+    const uint32_t session = lock_table__session(table, node);
+    uint32_t slot = session ? session_at(table, session)->claims.tail : 0;
+    uint64_t token = 0;
+    for (size_t seen = 0; slot && count && seen < LIMIT_OUTER_CLAIMS; seen++) {
+        const struct claim *claim = claim_at(table, slot);
+        const uint32_t pid = claim->opener_pid ? claim->opener_pid : claim->pid;
+        const uint64_t start = claim->opener_pid ? claim->opener_start : claim->process_start;
+        const bool is_own = is_process(processes, claim->pid, claim->process_start);
+        for (size_t i = 0; i < count && !is_own; i++) {
+            if (is_process(&processes[i], pid, start)) {
+                token = claim->order;
+                count = i; /* only a nearer process can replace it */
+            }
+        }
+        slot = claim->in_session.prev;
+    }
+    return token;
 }

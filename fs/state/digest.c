@@ -95,6 +95,8 @@ static uint64_t mix_claim(const struct lock_table *table, uint64_t digest,
         digest = mix(digest, claim->slot_number);
     if (claim->heir)
         digest = mix(digest, claim->heir);
+    if (claim->outer_token || claim->yields)
+        digest = mix(mix(digest, claim->outer_token), claim->yields);
     digest = mix(mix(digest, claim->opener_pid), claim->opener_start);
     digest = mix(mix(digest, claim->pid_namespace.pid), claim->pid_namespace.start);
     digest = mix(digest, (uint64_t)claim->stamp_ms);

@@ -71,7 +71,7 @@ struct granted lock_table__grant(struct applying *applying, const struct claim *
     else if (table->settings.ttl_ms && !claim.ttl_is_chosen)
         claim.ttl_ms = table->settings.ttl_ms;
     claim.may_bypass_queue = claim.bypasses_queue = claim.deadlock = claim.ttl_is_chosen = false;
-    claim.is_standby = false;
+    claim.is_standby = claim.yields = false;
     session_at(table, claim.session)->silent_ms = 0;
     lock->last_token = claim.order;
     lock_table__touch_lock(lock, applying->command);

@@ -541,6 +541,10 @@ bool lock_table_handle_holds(const struct lock_table *table, uint64_t node, uint
                              uint64_t handle, uint64_t except);
 bool lock_table_handle_waits(const struct lock_table *table, uint64_t node, uint64_t incarnation,
                              uint64_t handle);
+/* The token of a claim of `node` whose file was opened by the earliest possible one of `processes`,
+ * or 0. Claims that the first process has asked for do not count. */
+uint64_t lock_table_token_of_nearest(const struct lock_table *table, uint64_t node,
+                                     const struct process *processes, size_t count);
 /* The claim with this token, in any lock. */
 bool lock_table_find_token(const struct lock_table *table, uint64_t token,
                            struct claim_view *ret_view);

@@ -332,6 +332,7 @@ struct claim {
     uint64_t owner; /* of fcntl */
     uint64_t process_start;
     uint64_t opener_start;
+    uint64_t outer_token;               /* as in its ACQUIRE; smaller than its own token */
     uint64_t heir;                      /* as in its ACQUIRE */
     struct pid_namespace pid_namespace; /* of `pid`: of a claim by creating */
     int64_t stamp_ms;
@@ -375,6 +376,7 @@ struct claim {
     bool ttl_is_chosen;    /* of a waiter: `ttl_ms` overrides the cluster's TTL */
     bool is_standby;       /* of a waiter: it is meant to wait for long */
     bool deadlock;         /* of a waiter: it closed a cycle when it was queued */
+    bool yields;           /* of a waiter: as in its ACQUIRE */
     bool revoked;          /* of a claim */
     char comm[LIMIT_COMM_BYTES + 1];
 };

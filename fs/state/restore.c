@@ -296,6 +296,8 @@ static bool decode_claim(struct lock_table *table, const lockfs_SnapshotClaim *m
         .process_start = message->process_start,
         .heir = message->heir,
         .opener_start = message->opener_start,
+        .outer_token = message->outer_token,
+        .yields = message->yields,
         .pid_namespace = {message->namespace_pid, message->namespace_start},
         .stamp_ms = (int64_t)message->stamp_ms,
         .file = file,
@@ -347,7 +349,7 @@ static bool restore_claim(struct lock_table *table, struct lock_table_restoring 
 {
     struct claim claim;
     if (!decode_claim(table, message, &claim) || claim.may_bypass_queue || claim.bypasses_queue ||
-        claim.deadlock || claim.ttl_is_chosen || claim.is_standby ||
+        claim.deadlock || claim.ttl_is_chosen || claim.is_standby || claim.yields ||
         table->claims.used == table->claims.capacity)
         return false;
     struct file *file = file_at(table, claim.file);

@@ -211,8 +211,7 @@ bool requests__any_claimant_of(const struct requests *requests, uint64_t lock,
         for (; slot; slot = index_next(indexes[i], slot)) {
             const struct handle *handle = requests__handle_at(requests, slot);
             if (lock_of(requests, handle) == lock &&
-                (requests__same_process(&handle->opener, process) ||
-                 requests__same_process(&handle->locker, process)) &&
+                requests__same_process(i ? &handle->locker : &handle->opener, process) &&
                 counts(context, handle))
                 return true;
         }

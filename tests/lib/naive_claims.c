@@ -639,7 +639,8 @@ static void end_turns(struct naive_model *model, const struct naive_claim *wante
     naive__closes_cycle(model, wanted, NAIVE_TURNS);
     for (size_t i = 0; i < model->waiters.count; i++) {
         struct naive_claim *waiter = naive_waiter_at(model, i);
-        if (!waiter->stuck || !naive__has_claims(model, waiter))
+        if (!waiter->stuck ||
+            (!naive__has_claims(model, waiter) && !naive__outer_of(model, waiter)))
             continue;
         waiter->bypasses = true;
         naive__append(&waiters, waiter);
@@ -946,6 +947,13 @@ struct command_result naive__acquire(struct naive_model *model, const struct com
     wanted->claim_mode = command->claim.mode;
     wanted->bypasses = command->claim.bypasses_queue;
     wanted->standby = command->claim.is_standby;
+    if (command->claim.kind == CLAIM_FLOCK &&
+        (!model->settings.format || model->settings.format >= FORMAT_0_10)) {
+        wanted->yields = command->claim.yields;
+        wanted->outer_token = command->claim.outer_token;
+        if (!naive__outer_of(model, wanted))
+            wanted->outer_token = 0;
+    }
     if (command->claim.ttl_is_chosen && command->claim.ttl_ms <= LIMIT_TTL_MS &&
         command->claim.ttl_ms / LIMIT_TTL_ELECTIONS >= model->settings.election_ms)
         wanted->chosen_ttl_ms = command->claim.ttl_ms;

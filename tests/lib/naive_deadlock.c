@@ -28,6 +28,26 @@ static bool add_actor(const struct naive_model *model, const struct naive_claim 
     return any;
 }
 
+const struct naive_claim *naive__outer_of(const struct naive_model *model,
+                                          const struct naive_claim *inner)
+{
+    for (size_t i = 0; i < model->claims.count; i++) {
+        const struct naive_claim *claim = naive_claim_at(model, i);
+        if (claim->token == inner->outer_token &&
+            naive__is_of(claim, inner->node, inner->incarnation))
+            return claim;
+    }
+    return NULL;
+}
+
+static void add_actors(const struct naive_model *model, const struct naive_claim *waiter)
+{
+    if (!waiter->yields)
+        add_actor(model, waiter);
+    while ((waiter = naive__outer_of(model, waiter)))
+        add_actor(model, waiter);
+}
+
 bool naive__has_claims(const struct naive_model *model, const struct naive_claim *waiter)
 {
     for (size_t i = 0; i < model->claims.count; i++) {
@@ -97,7 +117,7 @@ static void find_stuck(const struct naive_model *model, const struct naive_claim
         naive_claim_at(model, i)->stuck = false;
     for (size_t i = 0; i < model->waiters.count; i++)
         naive_waiter_at(model, i)->stuck = naive_waiter_at(model, i)->assumed = false;
-    add_actor(model, wanted);
+    add_actors(model, wanted);
     bool changed = true;
     while (changed) {
         changed = false;
@@ -110,7 +130,7 @@ static void find_stuck(const struct naive_model *model, const struct naive_claim
             waiter->stuck |= waiter->assumed;
             changed |= waiter->stuck;
             if (waiter->stuck && (cycle != NAIVE_FCNTL || waiter->kind == CLAIM_FCNTL))
-                add_actor(model, waiter);
+                add_actors(model, waiter);
         }
     }
 }

@@ -104,6 +104,9 @@ enum naive_cycle {
 /* Also sets `stuck` in the waiters that the request's actor blocks. */
 bool naive__closes_cycle(const struct naive_model *model, const struct naive_claim *wanted,
                          enum naive_cycle cycle);
+/* The claim under which a claim or waiter is nested, or NULL. */
+const struct naive_claim *naive__outer_of(const struct naive_model *model,
+                                          const struct naive_claim *inner);
 /* Whether the actor of a waiter holds anything. */
 bool naive__has_claims(const struct naive_model *model, const struct naive_claim *waiter);
 

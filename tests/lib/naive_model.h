@@ -62,12 +62,14 @@ struct naive_claim {
     uint64_t owner; /* of fcntl */
     struct naive_byte bytes[NAIVE_BYTES];
     uint64_t since; /* the first token of its owner since it held nothing of the file */
-    bool deadlock;  /* of a waiter */
-    bool standby;   /* of a waiter */
-    bool bypasses;  /* the request or waiter bypasses the queue */
-    bool stuck;     /* a mark of the current deadlock search */
-    bool assumed;   /* likewise: assumed to be stuck, not proved yet */
-    bool excluded;  /* likewise: known not to be stuck */
+    uint64_t outer_token;
+    bool yields;
+    bool deadlock; /* of a waiter */
+    bool standby;  /* of a waiter */
+    bool bypasses; /* the request or waiter bypasses the queue */
+    bool stuck;    /* a mark of the current deadlock search */
+    bool assumed;  /* likewise: assumed to be stuck, not proved yet */
+    bool excluded; /* likewise: known not to be stuck */
     uint32_t session_ttl_ms;
     uint32_t chosen_ttl_ms;   /* 0: none, or one out of bounds */
     uint32_t replaced_ttl_ms; /* the longest of what it replaces, fcntl only */

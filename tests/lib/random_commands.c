@@ -198,6 +198,10 @@ static void choose_acquire(struct random_commands *r, struct command *command)
     command->claim.ttl_ms = 10000 + (uint32_t)below(r, 3);
     command->claim.ttl_is_chosen = command->claim.ttl_ms == 10001;
     command->claim.is_standby = command->claim.ttl_ms == 10002;
+    const struct naive_claim *outer = some_claim(r);
+    if (outer && chance(r, 30))
+        command->claim.outer_token = outer->token;
+    command->claim.yields = chance(r, 10);
     choose_range(r, command);
     /* Often one of a few processes. */
     command->process.pid = (uint32_t)below(r, chance(r, 70) ? 4 : 1000);

@@ -103,6 +103,7 @@ static bool is_on_handle(enum node_op op)
     case NODE_OP_IOC_LABEL:
     case NODE_OP_IOC_TTL:
     case NODE_OP_IOC_STANDBY:
+    case NODE_OP_IOC_NESTING:
     case NODE_OP_IOC_BEGIN_RUN:
     case NODE_OP_IOC_END_RUN:
     case NODE_OP_IOC_KEEP:
@@ -287,7 +288,7 @@ void fuzz_requests(const uint8_t *data, size_t size)
     }
     while (run.input.size && !run.bench->failed) {
         const uint8_t what = next(&run.input);
-        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_STANDBY)
+        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_NESTING)
             ask(&run, what % 64);
         else
             happen(&run, what);
