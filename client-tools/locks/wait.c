@@ -5,10 +5,12 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "client-tools/control/nesting.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "client-tools/subcommands.h"
+#include "fs/lockfs.h"
 
 static const struct option_row option_rows[] = {
     {"timeout", 'w', "TIME", "wait so long at most, such as 10s; 0: only look",
@@ -56,10 +58,25 @@ static int count_holders(const struct place *place)
     return count;
 }
 
+/* The file is open only for the check, since some files last as long as they are open. */
+static enum nesting_verdict check_nesting(const struct place *place, struct nesting *nesting)
+{
+    char path[PATH_MAX];
+
+    if (!place_join(place, place->file[0] ? place->file : "holders", path, sizeof path) ||
+        (nesting->fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC)) < 0)
+        return NESTING_NONE;
+    const enum nesting_verdict verdict = nesting_check(nesting);
+    close(nesting->fd);
+    return verdict;
+}
+
 static int wait_until_free(const char *path, const struct place *place, int64_t end_ms)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
     int64_t tell_ms = now_ms() + TELL_FIRST_MS;
+    struct nesting nesting = {.flags = LOCKFS_NESTING_ALONE, .process = getpid()};
+    enum nesting_verdict verdict = NESTING_BEHIND;
 
     for (;;) {
         int count = count_holders(place);
@@ -79,6 +96,12 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
         if (left_ms <= 0) {
             who_print_lasting(path, place);
             return EXIT_NOT_ACQUIRED;
+        }
+        if (verdict == NESTING_BEHIND && pause_ms >= NESTING_CHECK_MS)
+            verdict = check_nesting(place, &nesting);
+        if (verdict == NESTING_ENDLESS) {
+            tell("%s: " NESTING_HELD, path);
+            return end_ms == INT64_MAX ? EXIT_USAGE : EXIT_NOT_ACQUIRED;
         }
         if (now_ms() >= tell_ms) {
             char words[PATH_MAX + 32];

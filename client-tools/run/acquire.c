@@ -276,6 +276,7 @@ static int take_miss(struct acquisition *acquisition, const struct keeper_messag
     *ret_failure = message->failure;
     acquisition->miss = message->news == KEEPER_DONE       ? MISS_NOT_NEEDED
                         : message->news == KEEPER_BUSY     ? MISS_BUSY
+                        : message->news == KEEPER_ENDLESS  ? MISS_ENDLESS
                         : message->news == KEEPER_REPLACED ? MISS_OUTDATED
                                                            : MISS_FAILED;
     return ret_failure->code;
@@ -394,6 +395,8 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     }
     while (message.news == KEEPER_WAITS) {
         acquisition->awaited = message.lock;
+        if (message.failure.code != 0)
+            failure_tell(&message.failure);
         if (options->wait_ms > 0)
             fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time",
                  awaited_path(acquisition));
@@ -580,6 +583,10 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
         if (options->verbose || failure->code == EXIT_NOT_DONE)
             failure_tell(failure);
         return options->held_code;
+    }
+    if (acquisition->miss == MISS_ENDLESS) {
+        failure_tell(failure);
+        return options->wait_ms == WAIT_FOREVER ? failure->code : options->held_code;
     }
     /* Another user's file may exist only because of that user's manual claim. A wait without a
      * timeout is refused by a lockfile, whose holder may have ended. */

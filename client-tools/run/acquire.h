@@ -15,6 +15,7 @@ enum miss {
     MISS_FAILED,
     MISS_NOT_NEEDED, /* the period needs no run here */
     MISS_BUSY,       /* the job runs under another claim */
+    MISS_ENDLESS,    /* a caller of this process holds the lock */
     MISS_OUTDATED,   /* the file was removed or the period is over, so a new keeper tries again */
 };
 

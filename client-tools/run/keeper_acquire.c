@@ -454,17 +454,20 @@ static void renew_manual(const struct watch *watch)
         end_after_keep(watch, KEEPER_RENEWED, error, claim.token);
 }
 
-_Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request)
+static void wait_for_manual(struct watch *watch, const struct keeper_request *request)
 {
-    const int64_t end_ms = now_ms() + ANSWER_MS;
-    struct lockfs_manual claim = watch->manual;
     pthread_t thread;
 
-    check_file(watch, request->path);
-    renew_manual(watch);
-    if ((request->flock_operation & LOCK_NB) == 0 &&
-        pthread_create(&thread, NULL, await_same_holder, watch) != 0)
+    if (pthread_create(&thread, NULL, await_same_holder, watch) != 0)
         fail_to_acquire(watch, request->path, ENOMEM);
+    keeper__declare(watch, request);
+    keeper__wait(watch, request, &(struct holding){.end_ms = INT64_MAX});
+}
+
+static void try_manual(const struct watch *watch, const struct keeper_request *request)
+{
+    const int64_t end_ms = now_ms() + ANSWER_MS;
+
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
     while (!keeper__lock_file(watch, request)) {
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
@@ -475,6 +478,18 @@ _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_r
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
         pause_for(POLL_MS_MIN);
     }
+}
+
+_Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request)
+{
+    struct lockfs_manual claim = watch->manual;
+
+    check_file(watch, request->path);
+    renew_manual(watch);
+    if ((request->flock_operation & LOCK_NB) == 0)
+        wait_for_manual(watch, request);
+    else
+        try_manual(watch, request);
     pthread_mutex_lock(&deciding);
     check_name(watch);
     check_trust(watch, request);
@@ -488,6 +503,7 @@ void keeper__prepare(const struct watch *watch, const struct keeper_request *req
     check_file(watch, request->path);
     choose_ttl(watch, request);
     mark_standby(watch, request);
+    keeper__declare(watch, request);
     /* This comes before the grant, so that the keeper is never fenced. */
     keeper__ask_for_signal(watch->lock, 0);
 }

@@ -54,7 +54,8 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
         *member = (struct member){.watch = watch, .request = *request};
         if (member_count > 0) {
             member->watch = &watches[member_count - 1];
-            *member->watch = (struct watch){.socket = watch->socket, .number = member_count};
+            *member->watch =
+                (struct watch){.socket = watch->socket, .run = watch->run, .number = member_count};
             member->request.path = request->also->paths[member_count - 1];
             member->request.slots = 0;
             member->request.schedule = &no_job;

@@ -93,6 +93,8 @@ void keeper__name_all(void);
 /* keeper_wait.c: sends KEEPER_WAITS, and returns when the lock is granted. */
 void keeper__wait(const struct watch *watch, const struct keeper_request *request,
                   struct holding *holding);
+/* Tells lockfsd under which claims the request is nested. */
+void keeper__declare(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_up(const struct watch *watch, struct holding *holding);
 
 /* Resolves the path, plans the run, and sends KEEPER_FOUND. */

@@ -5,15 +5,24 @@
 #include <sys/eventfd.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "client-tools/control/nesting.h"
 #include "keeper_internal.h"
 #include "signals.h"
 
+/* A script that ends by starting its successor in the background is gone before this is said. */
+#define TELL_AFTER_CHECKS 10
+#define NESTING_WAITS     "waiting for a caller of this command to release it"
+
 struct wait {
     const struct watch *watch;
+    const char *path;
     struct holding *holding;
-    int over; /* an eventfd, which is written when the wait is over */
+    struct nesting nesting;
+    uint64_t checks; /* that have found a caller in the way */
+    int over;        /* an eventfd, which is written when the wait is over */
 };
 
 void keeper__give_up(const struct watch *watch, struct holding *holding)
@@ -29,16 +38,54 @@ void keeper__give_up(const struct watch *watch, struct holding *holding)
     }
 }
 
+static struct nesting nesting_of(const struct watch *watch, const struct keeper_request *request)
+{
+    const bool is_shared = (request->flock_operation & LOCK_SH) != 0;
+
+    return (struct nesting){
+        .fd = watch->lock, .flags = is_shared ? LOCKFS_NESTING_SHARED : 0, .process = watch->run};
+}
+
+void keeper__declare(const struct watch *watch, const struct keeper_request *request)
+{
+    const struct nesting nesting = nesting_of(watch, request);
+
+    nesting_declare(&nesting);
+}
+
+/* Exits if the wait would never end. Returns when to check again. */
+static int64_t check_nesting(struct wait *wait)
+{
+    struct keeper_message message = {.news = KEEPER_WAITS, .lock = wait->watch->number};
+    const enum nesting_verdict verdict = nesting_check(&wait->nesting);
+
+    if (verdict == NESTING_ENDLESS) {
+        message.news = KEEPER_ENDLESS;
+        fail(&message.failure, EXIT_USAGE, "%s: " NESTING_HELD, wait->path);
+        send_news(wait->watch->socket, &message);
+        _exit(EXIT_SYSTEM);
+    }
+    if (verdict == NESTING_BEHIND && ++wait->checks == TELL_AFTER_CHECKS) {
+        fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " NESTING_WAITS, wait->path);
+        send_news(wait->watch->socket, &message);
+    }
+    return verdict == NESTING_NONE ? INT64_MAX : now_ms() + NESTING_CHECK_MS;
+}
+
 static void *attend(void *context)
 {
-    const struct wait *wait = context;
+    struct wait *wait = context;
     struct pollfd over = {.fd = wait->over, .events = POLLIN};
+    int64_t check_ms = now_ms() + NESTING_CHECK_MS;
+    int64_t end_ms = wait->holding->end_ms;
 
-    while (poll(&over, 1, timeout_until(wait->holding->end_ms)) <= 0) {
-        if (now_ms() >= wait->holding->end_ms) {
+    while (poll(&over, 1, timeout_until(MIN(check_ms, end_ms))) <= 0) {
+        if (now_ms() >= end_ms) {
             keeper__give_up(wait->watch, wait->holding);
-            break;
+            end_ms = INT64_MAX;
         }
+        if (now_ms() >= check_ms)
+            check_ms = check_nesting(wait);
     }
     return NULL;
 }
@@ -46,9 +93,12 @@ static void *attend(void *context)
 void keeper__wait(const struct watch *watch, const struct keeper_request *request,
                   struct holding *holding)
 {
-    const bool is_attended = holding->count > 0 && (request->flock_operation & LOCK_NB) == 0;
-    struct wait wait = {
-        .watch = watch, .holding = holding, .over = is_attended ? eventfd(0, EFD_CLOEXEC) : -1};
+    const bool is_attended = (request->flock_operation & LOCK_NB) == 0;
+    struct wait wait = {.watch = watch,
+                        .path = request->path,
+                        .holding = holding,
+                        .nesting = nesting_of(watch, request),
+                        .over = is_attended ? eventfd(0, EFD_CLOEXEC) : -1};
     pthread_t thread;
 
     if (is_attended && (wait.over < 0 || pthread_create(&thread, NULL, attend, &wait) != 0))

@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Deadlocks over three nodes: each one of fcntl is broken once, and those of flock are reported."""
+"""Deadlocks over three nodes: each one of fcntl is broken once, and those of flock and `lockfs run` are reported."""
 
 import fcntl
 import os
@@ -86,6 +86,62 @@ def told(cluster, length):
     t.same(ring.unwind(0), [None] * (length - 1), how + "the others get their locks when one process is killed")
 
 
+class Runs:
+    """Scripts that take their first locks, and go on together."""
+
+    def __init__(self, cluster, name, *scripts):
+        self.node, self.gate = cluster.nodes[0], "%s/%s" % (t.base(), name)
+        variables = {"RUN": t.BUILD + "/lockfs run", "GATE": self.gate + ".sh", "SHELL": "/bin/sh"}
+        t.put(variables["GATE"], 'echo >>%s.here; until test -e %s; do sleep 0.05; done; "$@"' % (self.gate, self.gate), t.PLAIN)
+        c.touch(self.gate + ".here")
+        self.processes = [c.Process(cluster.nodes[i].init, ["sh", "-c", "cd %s; exec %s" % (cluster.nodes[i].mount, script)],
+                                    self.gate + ".log", variables) for i, script in scripts]
+        t.wait_until(lambda: len(t.cat(self.gate + ".here")) == sum(script.count("GATE") for _, script in scripts))
+        c.touch(self.gate)
+
+    def marks(self, count):
+        t.wait_until(lambda: len(self.node.rows("waiters")) == count)
+        return [row.marks for row in self.node.rows("waiters")]
+
+    def end(self):
+        for process in self.processes:
+            process.terminate()
+        t.wait_until(lambda: not self.node.cat("holders") + self.node.cat("waiters"))
+
+
+def between_runs(cluster):
+    def logged():
+        return sum(node.log().count("a deadlock") for node in cluster)
+
+    opposite = "$RUN b -- sh $GATE $RUN a true"
+    for number, (what, node, script) in enumerate((
+            ("on one node", 0, "$RUN a -- sh $GATE $RUN b true"),
+            ("on two nodes", 1, "$RUN a -- sh $GATE env -i $RUN b true"),
+            ("through a third run", 1, "$RUN a -- $RUN c -- sh $GATE $RUN b true"),
+            ("through --also", 1, "$RUN --also a c -- sh $GATE $RUN b true"),
+            ("under flock", 1, "flock -F a sh $GATE $RUN b true"))):
+        before = logged()
+        runs = Runs(cluster, "cycle%d" % number, (0, opposite), (node, script))
+        t.same(runs.marks(2), [["deadlock"]] * 2, "nested runs in opposite orders %s are marked as deadlocked" % what)
+        t.ok(t.comes_true(lambda: logged() > before), "the deadlock of runs %s is logged" % what)
+        runs.processes[0].terminate()
+        t.same(runs.processes[1].wait(), 0, "the other run %s goes on when one is ended" % what)
+        runs.end()
+    before = logged()
+    for number, (what, script) in enumerate((
+            ("a run in the background", "$RUN a -- sh $GATE sh -c '$RUN b true & sleep 1000'"),
+            ("a run beside the holder", "$RUN c -- sh -c '$RUN a sh $GATE sleep 1000 & sh $GATE $RUN b true'"))):
+        runs = Runs(cluster, "none%d" % number, (0, opposite), (1, script))
+        t.same(runs.marks(2), [[], []], what + " closes no cycle")
+        runs.end()
+    runs = Runs(cluster, "also", (0, "$RUN b -- sh $GATE sh -c 'until grep -q . waiters; do sleep 0.02; done; $RUN a true'"))
+    node = cluster.nodes[1]
+    t.same(node.eye().code_and_output([t.BUILD + "/lockfs", "run", "--also", node.path("b"), node.path("a"), "true"])[0],
+           0, "a run with --also gives way to a nested run in the opposite order")
+    runs.end()
+    t.same(logged(), before, "no deadlock is logged where a run can go on")
+
+
 def _in_order(paths, rounds, seed):
     """Locks some of the files, always in this order: the names of the errors that it got."""
     chosen, errors = random.Random(seed), []
@@ -123,6 +179,7 @@ def test():
         broken(cluster, length, at_once=False)
         broken(cluster, length, at_once=True)
         told(cluster, length)
+    between_runs(cluster)
     none_where_there_is_none(cluster, seed)
     t.same((cluster.nodes[0].cat("holders"), cluster.nodes[0].cat("waiters")), ("", ""),
            "no holder and no waiter is left after the deadlocks")

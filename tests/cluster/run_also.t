@@ -21,7 +21,7 @@ def environment(node):
 
 def sh(node, script):
     words = ["%s=%s" % pair for pair in environment(node).items()]
-    return node.eye().result_of(["env", *words, "sh", "-c", "cd $M; " + script])
+    return node.eye().result_of(["env", *words, "sh", "-c", "cd $M || exit; " + script])
 
 
 class Run:
@@ -31,7 +31,7 @@ class Run:
         Run.count += 1
         self.node, self.note = node, "%s/note%d" % (t.base(), Run.count)
         c.touch(self.note)
-        self.process = c.Process(node.init, ["sh", "-c", "cd $M; " + script], self.note + ".log",
+        self.process = c.Process(node.init, ["sh", "-c", "cd $M || exit; " + script], self.note + ".log",
                                  dict(environment(node), NOTE=self.note))
 
     def works(self):

@@ -1,0 +1,189 @@
+/* Whether a process that waits for a lock waits for its own caller. See nesting.h. */
+#include "nesting.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/ioctl.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "fs/base/limits.h"
+#include "fs/fence/proc.h"
+#include "fs/lockfs.h"
+
+/* A process with more children, or with more descendants below one parent, is taken to be busy. */
+enum { CHILDREN_MAX = 256 };
+
+struct inquiry {
+    /* A run that has just been forked, or that is about to release its lock, looks like one that
+     * waits. So only an inquiry that is repeated may count those. */
+    bool is_repeated;
+    uint64_t idle_sum; /* of the pids that were found idle, which changes while a script works */
+};
+
+struct children {
+    uint32_t pids[CHILDREN_MAX]; /* the oldest first */
+    size_t count;
+};
+
+/* Appends the children of a process. Returns false if they are not all known. */
+static bool add_children(struct children *children, uint32_t pid)
+{
+    char name[PROC_PATH_BYTES];
+    char text[CHILDREN_MAX * sizeof "4194304 "];
+    size_t length;
+
+    snprintf(name, sizeof name, "task/%u/children", pid);
+    if (proc_read(pid, name, text, sizeof text, &length) != 0)
+        return false;
+    for (const char *at = text; *at >= '0' && *at <= '9'; at += *at == ' ') {
+        if (children->count == CHILDREN_MAX)
+            return false;
+        children->pids[children->count++] = (uint32_t)proc_number(&at);
+    }
+    return true;
+}
+
+static bool sleeps_in(uint32_t pid, const char *function)
+{
+    char text[128];
+    size_t length;
+
+    return proc_read(pid, "wchan", text, sizeof text, &length) == 0 &&
+           strstr(text, function) != NULL;
+}
+
+static bool waits_for_children(uint32_t pid)
+{
+    return sleeps_in(pid, "do_wait") || sleeps_in(pid, "sigsuspend");
+}
+
+/* Whether `file`, such as "fd/0", is a pipe that the process has not inherited from its parent. */
+static bool has_own_pipe(const struct proc_stat *process, const char *file)
+{
+    char path[PROC_PATH_BYTES];
+    char own[32] = "";
+    char inherited[32] = "";
+
+    proc_path(process->process.pid, file, path);
+    if (readlink(path, own, sizeof own - 1) < 0 || strncmp(own, "pipe:", strlen("pipe:")) != 0)
+        return false;
+    proc_path(process->parent, file, path);
+    return readlink(path, inherited, sizeof inherited - 1) < 0 || strcmp(own, inherited) != 0;
+}
+
+/* A shell without job control starts a command with `&` in this way. Its children inherit that. */
+static bool ignores_keyboard(const struct proc_stat *process)
+{
+    const uint64_t keys = SIGNAL_BIT(SIGINT) | SIGNAL_BIT(SIGQUIT);
+
+    return (process->ignored_signals & keys) == keys;
+}
+
+/* Whether the parent's other descendants only wait: for children, in a pipeline, or for a lock. */
+static bool are_siblings_idle(const struct proc_stat *child, struct inquiry *inquiry)
+{
+    struct children found = {.count = 0};
+    struct proc_stat other;
+
+    if (!add_children(&found, child->parent))
+        return false;
+    for (size_t i = 0; i < found.count; i++) {
+        const uint32_t pid = found.pids[i];
+        if (pid == child->process.pid || proc_read_stat(pid, &other) != 0 || proc_has_ended(&other))
+            continue;
+        const bool is_idle = waits_for_children(pid) ||
+                             (sleeps_in(pid, "pipe_read") && has_own_pipe(&other, "fd/0")) ||
+                             (inquiry->is_repeated && ignores_keyboard(&other) &&
+                              strcmp(other.process.comm, "lockfs") == 0);
+        inquiry->idle_sum += pid;
+        if (!is_idle || !add_children(&found, pid))
+            return false;
+    }
+    return true;
+}
+
+/* If `pid` is a `lockfs run`, finds its command: the first leader of a group after the keeper. */
+static bool find_command(uint32_t pid, struct proc_stat *ret_command)
+{
+    struct children children = {.count = 0};
+    bool has_keeper = false;
+
+    add_children(&children, pid);
+    for (size_t i = 0; i < children.count; i++) {
+        if (proc_read_stat(children.pids[i], ret_command) != 0)
+            continue;
+        if (has_keeper && ret_command->group == children.pids[i])
+            return true;
+        has_keeper = has_keeper || strcmp(ret_command->process.comm, "lockfs-keeper") == 0;
+    }
+    return false;
+}
+
+static bool is_awaited(const struct proc_stat *child, const struct proc_stat *parent,
+                       struct inquiry *inquiry)
+{
+    const uint32_t pid = parent->process.pid;
+    struct proc_stat command;
+
+    /* A run adopts orphans. It outlasts its command only by --wait-all. */
+    if (strncmp(parent->process.comm, "lockfs", strlen("lockfs")) == 0 &&
+        find_command(pid, &command))
+        return command.process.pid == child->process.pid ||
+               (inquiry->is_repeated && proc_has_ended(&command));
+    if (!ignores_keyboard(child) && !proc_is_interactive(parent))
+        return true;
+    if (parent->state != 'S' || !are_siblings_idle(child, inquiry))
+        return false;
+    if (sleeps_in(pid, "pipe_read"))
+        return has_own_pipe(child, "fd/1");
+    return waits_for_children(pid) || (ignores_keyboard(parent) && !proc_is_interactive(parent));
+}
+
+/* How many ancestors of the calling process wait for it. Those that /proc hides are taken to. */
+static uint32_t count_generations(pid_t process, struct inquiry *inquiry)
+{
+    uint32_t count = process != getpid();
+    struct proc_stat child;
+    struct proc_stat parent;
+
+    if (proc_read_stat((uint32_t)process, &child) != 0)
+        return LIMIT_ANCESTORS;
+    for (;
+         count < LIMIT_ANCESTORS && child.parent != 0 && proc_read_stat(child.parent, &parent) == 0;
+         count++) {
+        if (!is_awaited(&child, &parent, inquiry))
+            return count;
+        child = parent;
+    }
+    return LIMIT_ANCESTORS;
+}
+
+static bool is_kept_out(const struct nesting *nesting, uint32_t generations, uint32_t flags)
+{
+    const struct lockfs_nesting asked = {generations, nesting->flags | flags};
+
+    return ioctl(nesting->fd, LOCKFS_IOC_NESTING, &asked) != 0 && errno == EDEADLK;
+}
+
+void nesting_declare(const struct nesting *nesting)
+{
+    is_kept_out(nesting,
+                count_generations(nesting->process, &(struct inquiry){.is_repeated = false}),
+                LOCKFS_NESTING_DECLARE);
+}
+
+enum nesting_verdict nesting_check(struct nesting *nesting)
+{
+    struct inquiry inquiry = {.is_repeated = true};
+
+    if (!is_kept_out(nesting, LIMIT_ANCESTORS, 0))
+        return NESTING_NONE;
+    const uint32_t generations = count_generations(nesting->process, &inquiry);
+    const uint32_t before = inquiry.idle_sum == nesting->idle_sum ? nesting->generations : 0;
+    nesting->generations = generations;
+    nesting->idle_sum = inquiry.idle_sum;
+    return is_kept_out(nesting, MIN(before, generations), 0) ? NESTING_ENDLESS : NESTING_BEHIND;
+}
