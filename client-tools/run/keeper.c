@@ -119,6 +119,7 @@ static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request
 {
     struct watch watch = {
         .socket = 0, .run = parent, .grace_ms = request->grace_ms, .kill_ms = INT64_MAX};
+    struct keeper_message grant = {.news = KEEPER_GRANTED};
 
     take_over(socket, parent);
     keeper__find_all(&watch, request);
@@ -126,7 +127,11 @@ static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request
         _exit(EXIT_SYSTEM);
     if (request->manual != NULL)
         keeper__acquire_manual(&watch, request);
-    keeper__acquire(&watch, request);
+    keeper__lock_all(&grant);
+    grant.slot = keeper__slot_of_claim(&watch, request);
+    keeper__begin_run(&watch);
+    keeper__name_all();
+    keeper__grant(&watch, request, grant);
     keeper__hold(&watch);
     _exit(0);
 }
@@ -174,27 +179,4 @@ static void take_over(int socket, pid_t parent)
     if (nowhere < 0 || dup2(socket, 0) < 0 || dup2(nowhere, 1) < 0 || dup2(nowhere, 2) < 0 ||
         close_range(3, ~0U, 0) != 0)
         _exit(EXIT_SYSTEM);
-}
-
-int keeper__take_file(int socket)
-{
-    struct order data = {.group = 0};
-    struct iovec part = {.iov_base = &data, .iov_len = sizeof data};
-    union {
-        char bytes[CMSG_SPACE(sizeof(int))];
-        struct cmsghdr header;
-    } control;
-    struct msghdr message = {.msg_iov = &part,
-                             .msg_iovlen = 1,
-                             .msg_control = control.bytes,
-                             .msg_controllen = sizeof control.bytes};
-    int fd;
-
-    ssize_t got = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
-    const struct cmsghdr *header = CMSG_FIRSTHDR(&message);
-    if (got != (ssize_t)sizeof data || data.type != ORDER_LOCK || header == NULL ||
-        header->cmsg_type != SCM_RIGHTS)
-        _exit(0); /* `run` has given up */
-    memcpy(&fd, CMSG_DATA(header), sizeof fd);
-    return fd;
 }

@@ -189,12 +189,6 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     _exit(EXIT_SYSTEM);
 }
 
-_Noreturn void keeper__begin_again(const struct watch *watch)
-{
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_REPLACED});
-    _exit(0);
-}
-
 /* Whether the file was made by LOCKFS_O_UNNAMED, and still stands for its name without having it.
  */
 static bool is_unnamed(const struct watch *watch)
@@ -323,7 +317,7 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
 }
 
 /* Returns 0 if the claim has no slot number. Exits if it has one that CMD does not expect. */
-static uint32_t slot_of_claim(const struct watch *watch, const struct keeper_request *request)
+uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request)
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
     uint32_t slot = 0;
@@ -354,7 +348,7 @@ static void await_begin(const struct watch *watch)
 }
 
 /* Exits unless the run may begin. */
-static void begin_run(struct watch *watch)
+void keeper__begin_run(struct watch *watch)
 {
     struct keeper_message message = {.news = KEEPER_HOLDS};
 
@@ -377,7 +371,7 @@ static void check_file(const struct watch *watch, const char *path)
 }
 
 /* Returns false if the lock is held and the request does not wait. Exits after other failures. */
-bool keeper__lock_file(const struct watch *watch, const struct keeper_request *request)
+static bool lock_file(const struct watch *watch, const struct keeper_request *request)
 {
     int64_t asked_ms = now_ms();
 
@@ -390,6 +384,22 @@ bool keeper__lock_file(const struct watch *watch, const struct keeper_request *r
             keeper__fail_to_lock(watch, request->path, errno);
     }
     return true;
+}
+
+void keeper__wait(const struct watch *watch, const struct keeper_request *request,
+                  struct holding *holding)
+{
+    const bool blocks = (request->flock_operation & LOCK_NB) == 0;
+
+    if (blocks && !keeper__attend(watch, request, holding))
+        fail_to_acquire(watch, request->path, ENOMEM);
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS, .lock = watch->number});
+    if (!lock_file(watch, request)) {
+        keeper__give_up(watch, holding);
+        fail_to_acquire(watch, request->path, EWOULDBLOCK);
+    }
+    if (blocks)
+        keeper__end_attending();
 }
 
 static int name_manual(struct watch *watch, const struct keeper_request *request,
@@ -469,7 +479,7 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
     const int64_t end_ms = now_ms() + ANSWER_MS;
 
     send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS});
-    while (!keeper__lock_file(watch, request)) {
+    while (!lock_file(watch, request)) {
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
         const bool is_under_way = manual_is_under_way(&watch->place);
@@ -519,18 +529,13 @@ uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request 
     return token;
 }
 
-void keeper__acquire(struct watch *watch, const struct keeper_request *request)
+void keeper__grant(struct watch *watch, const struct keeper_request *request,
+                   struct keeper_message message)
 {
-    const char *path = request->path;
-    struct keeper_message message = {.news = KEEPER_GRANTED};
-
-    keeper__lock_all(&message);
-    message.slot = slot_of_claim(watch, request);
-    begin_run(watch);
-    keeper__name_all();
     const int error = keeper__watch_lease(watch);
+
     if (error != 0)
-        fail_to_acquire(watch, path, error);
+        fail_to_acquire(watch, request->path, error);
 
     /* From here on the parent's end is seen on the socket, and CMD's group is ended first. */
     prctl(PR_SET_PDEATHSIG, 0);

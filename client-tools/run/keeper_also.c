@@ -14,6 +14,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
+#include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -44,6 +45,30 @@ struct member {
 static struct member members[KEEPER_ALSO_MAX + 1]; /* in the order of the command line */
 static size_t member_count;
 
+/* Receives the file that `run` has opened. */
+static int take_file(int socket)
+{
+    struct order data = {.group = 0};
+    struct iovec part = {.iov_base = &data, .iov_len = sizeof data};
+    union {
+        char bytes[CMSG_SPACE(sizeof(int))];
+        struct cmsghdr header;
+    } control;
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = control.bytes,
+                             .msg_controllen = sizeof control.bytes};
+    int fd;
+
+    ssize_t got = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
+    const struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+    if (got != (ssize_t)sizeof data || data.type != ORDER_LOCK || header == NULL ||
+        header->cmsg_type != SCM_RIGHTS)
+        _exit(0); /* `run` has given up */
+    memcpy(&fd, CMSG_DATA(header), sizeof fd);
+    return fd;
+}
+
 void keeper__find_all(struct watch *watch, const struct keeper_request *request)
 {
     static const struct schedule_request no_job;
@@ -62,7 +87,7 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
         }
         keeper__find(member->watch, &member->request);
         watch->grace_fits = watch->grace_fits && member->watch->grace_fits;
-        member->watch->lock = keeper__take_file(watch->socket);
+        member->watch->lock = take_file(watch->socket);
     }
 }
 

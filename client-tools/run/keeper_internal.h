@@ -4,6 +4,7 @@
 
 #include <sys/socket.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "keeper.h"
 
@@ -37,9 +38,6 @@ struct watch {
     int socket;
     pid_t run; /* the parent */
     int lock;
-    size_t number;             /* as `lock` of keeper_message */
-    int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
-    size_t also_count;
     int answers[2]; /* a pipe from the asking thread */
     int timer;
     pid_t group; /* 0: CMD does not run yet */
@@ -48,11 +46,14 @@ struct watch {
     int64_t lease_end_ms;
     bool may_pause; /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
     struct pause pause;
-    int64_t acted_ms;    /* when the keeper last compared the time with its deadlines */
-    int64_t grace_ms;    /* that of the request */
-    bool grace_fits;     /* see KEEPER_GRACE_PARTS; false without --grace */
-    int64_t kill_ms;     /* deadline for SIGKILL apart from the lease, or INT64_MAX */
-    char path[PATH_MAX]; /* that of the request, made absolute */
+    int64_t acted_ms; /* when the keeper last compared the time with its deadlines */
+    int64_t grace_ms; /* that of the request */
+    bool grace_fits;  /* see KEEPER_GRACE_PARTS; false without --grace */
+    int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
+    size_t number;    /* as `lock` of keeper_message */
+    size_t also_count;
+    int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
+    char path[PATH_MAX];       /* that of the request, made absolute */
     struct place place;
     struct schedule schedule;
     struct order release; /* has no type if `run` has died */
@@ -75,13 +76,16 @@ static inline void send_news(int socket, const struct keeper_message *message)
     send(socket, message, sizeof *message, MSG_NOSIGNAL);
 }
 
+static inline _Noreturn void keeper__begin_again(const struct watch *watch)
+{
+    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_REPLACED});
+    _exit(0);
+}
+
 static inline void pause_for(int64_t ms)
 {
     nanosleep(&(struct timespec){.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000}, NULL);
 }
-
-/* Receives the file that `run` has opened. */
-int keeper__take_file(int socket);
 
 /* keeper_also.c: the steps for all locks of the run. Each lock of --also has a watch of its own,
  * which serves only to acquire it. */
@@ -90,25 +94,31 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
 void keeper__lock_all(struct keeper_message *ret_grant);
 void keeper__name_all(void);
 
-/* keeper_wait.c: sends KEEPER_WAITS, and returns when the lock is granted. */
-void keeper__wait(const struct watch *watch, const struct keeper_request *request,
-                  struct holding *holding);
+/* keeper_wait.c: a thread that runs during a wait. It gives `holding` up in time, and ends a wait
+ * for the run's own caller. Returns false if it cannot be started. */
+bool keeper__attend(const struct watch *watch, const struct keeper_request *request,
+                    struct holding *holding);
+void keeper__end_attending(void);
 /* Tells lockfsd under which claims the request is nested. */
 void keeper__declare(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_up(const struct watch *watch, struct holding *holding);
 
 /* Resolves the path, plans the run, and sends KEEPER_FOUND. */
 void keeper__find(struct watch *watch, const struct keeper_request *request);
-/* Locks the file that `run` has passed, and sends KEEPER_GRANTED. */
-void keeper__acquire(struct watch *watch, const struct keeper_request *request);
+uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_request *request);
+/* Records the beginning of a job's run. */
+void keeper__begin_run(struct watch *watch);
+/* Begins to watch the lease, and sends `message`, which has the tokens. */
+void keeper__grant(struct watch *watch, const struct keeper_request *request,
+                   struct keeper_message message);
 _Noreturn void keeper__acquire_manual(struct watch *watch, const struct keeper_request *request);
 /* The steps for one lock, in their order. keeper__confirm() returns the token. */
 void keeper__prepare(const struct watch *watch, const struct keeper_request *request);
-bool keeper__lock_file(const struct watch *watch, const struct keeper_request *request);
+void keeper__wait(const struct watch *watch, const struct keeper_request *request,
+                  struct holding *holding);
 uint64_t keeper__confirm(const struct watch *watch, const struct keeper_request *request);
 void keeper__give_name(const struct watch *watch);
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error);
-_Noreturn void keeper__begin_again(const struct watch *watch);
 
 /* Returns 0 or an errno. Without the signal, poll(2) still reports a loss. */
 int keeper__ask_for_signal(int lock, int32_t flags);

@@ -1,4 +1,4 @@
-/* The keeper's wait for one lock. A second thread looks after what cannot wait for the grant. */
+/* What the keeper looks after while it waits for a lock. See keeper_internal.h. */
 #include <errno.h>
 #include <poll.h>
 #include <pthread.h>
@@ -23,7 +23,10 @@ struct wait {
     struct nesting nesting;
     uint64_t checks; /* that have found a caller in the way */
     int over;        /* an eventfd, which is written when the wait is over */
+    pthread_t thread;
 };
+
+static struct wait present;
 
 void keeper__give_up(const struct watch *watch, struct holding *holding)
 {
@@ -90,27 +93,20 @@ static void *attend(void *context)
     return NULL;
 }
 
-void keeper__wait(const struct watch *watch, const struct keeper_request *request,
-                  struct holding *holding)
+bool keeper__attend(const struct watch *watch, const struct keeper_request *request,
+                    struct holding *holding)
 {
-    const bool is_attended = (request->flock_operation & LOCK_NB) == 0;
-    struct wait wait = {.watch = watch,
-                        .path = request->path,
-                        .holding = holding,
-                        .nesting = nesting_of(watch, request),
-                        .over = is_attended ? eventfd(0, EFD_CLOEXEC) : -1};
-    pthread_t thread;
+    present = (struct wait){.watch = watch,
+                            .path = request->path,
+                            .holding = holding,
+                            .nesting = nesting_of(watch, request),
+                            .over = eventfd(0, EFD_CLOEXEC)};
+    return present.over >= 0 && pthread_create(&present.thread, NULL, attend, &present) == 0;
+}
 
-    if (is_attended && (wait.over < 0 || pthread_create(&thread, NULL, attend, &wait) != 0))
-        keeper__fail_to_lock(watch, request->path, ENOMEM);
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_WAITS, .lock = watch->number});
-    if (!keeper__lock_file(watch, request)) {
-        keeper__give_up(watch, holding);
-        keeper__fail_to_lock(watch, request->path, EWOULDBLOCK);
-    }
-    if (is_attended) {
-        eventfd_write(wait.over, 1);
-        pthread_join(thread, NULL);
-        close(wait.over);
-    }
+void keeper__end_attending(void)
+{
+    eventfd_write(present.over, 1);
+    pthread_join(present.thread, NULL);
+    close(present.over);
 }
