@@ -215,7 +215,7 @@ static bool run_round(struct member *const *sorted, size_t count, int64_t hold_m
 void keeper__lock_all(struct keeper_message *ret_grant)
 {
     struct watch *watch = members->watch;
-    struct member *sorted[KEEPER_ALSO_MAX + 1];
+    struct member *sorted[KEEPER_ALSO_MAX + 1] = {NULL};
     const size_t count = sort_members(sorted);
 
     for (size_t i = 0; i < count; i++)

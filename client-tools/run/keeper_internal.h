@@ -44,22 +44,22 @@ struct watch {
     enum phase phase;
     int64_t ttl_ms; /* the longest lease seen so far */
     int64_t lease_end_ms;
-    bool may_pause; /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
     struct pause pause;
     int64_t acted_ms; /* when the keeper last compared the time with its deadlines */
     int64_t grace_ms; /* that of the request */
-    bool grace_fits;  /* see KEEPER_GRACE_PARTS; false without --grace */
     int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
-    size_t number;    /* as `lock` of keeper_message */
+    struct schedule schedule;
+    struct lockfs_manual manual;
+    size_t number; /* as `lock` of keeper_message */
     size_t also_count;
     int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
     char path[PATH_MAX];       /* that of the request, made absolute */
     struct place place;
-    struct schedule schedule;
-    struct order release; /* has no type if `run` has died */
-    struct lockfs_manual manual;
+    struct order release;      /* has no type if `run` has died */
     struct place manual_place; /* `place` with the file of the manual claim */
     struct lock_summary new_lock;
+    bool may_pause;  /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
+    bool grace_fits; /* see KEEPER_GRACE_PARTS; false without --grace */
     bool makes_lock; /* a missing directory is made */
 };
 
