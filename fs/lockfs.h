@@ -86,13 +86,21 @@ struct lockfs_run {
 #define LOCKFS_RUN_SETS_ZONE 1 /* `zone` replaces another one that the job remembers */
 #define LOCKFS_RUN_ANY_OWNER 2 /* the job may belong to another user */
 
+/* A daemon of version 0.9.0 answers EINVAL to the following flags. */
+
+/* The run begins even if the attempts are used up or a run was broken, and uses none of them. It
+ * has the identity of the job's attempt before it. */
+#define LOCKFS_RUN_BY_HAND 0x80
+/* The bits from this one on are a number that tells jobs on one lock apart; 0: there is none. */
+#define LOCKFS_RUN_IDENTITY_SHIFT 8
+
 /* Records that a run begins under this handle's claim. EALREADY: a run that was due in the period
- * has succeeded. ECANCELED: the attempts of the period are used up. EBUSY: such a run is under way.
- * ETIME: the period is so long past that it is not known any more; or it has not come yet, or this
- * machine's date is not known to be right. EXDEV: the job remembers another zone. EPERM: the job,
- * or a run in the period, belongs to another user. EACCES: the caller may only read the file.
- * EMLINK: the file has several names. ENOSPC, EDQUOT: there is no room for another job. ESTALE and
- * ENODATA as above. A request that fails costs no attempt. */
+ * has succeeded. ECANCELED: the attempts of the period are used up, or one was broken. EBUSY: such
+ * a run is under way. ETIME: the period is so long past that it is not known any more; or it has
+ * not come yet, or this machine's date is not known to be right. EXDEV: the job remembers another
+ * zone. EPERM: the job, or a run in the period, belongs to another user. EACCES: the caller may
+ * only read the file. EMLINK: the file has several names. ENOSPC, EDQUOT: there is no room for
+ * another job. ESTALE and ENODATA as above. A request that fails costs no attempt. */
 #define LOCKFS_IOC_BEGIN_RUN _IOW('L', 8, struct lockfs_run)
 
 /* The same, with what tells when the job is overdue. The job remembers that once all members have

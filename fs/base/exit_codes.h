@@ -20,6 +20,7 @@ enum exit_code {
     EXIT_NO_PERMISSION = 77, /* the permissions forbid it */
     EXIT_REMOVED = 78,       /* lockfsd is no longer a member: starting it again is of no use */
     EXIT_SICK = 79,          /* `lockfs run --check` has failed, and the command was ended */
+    EXIT_FROZEN = 80,        /* `lockfs run --once-per`: not run, because of `lockfs lock` */
     EXIT_OVERTIME = 124,     /* `lockfs run --max-time`, as with timeout(1) */
     EXIT_CANNOT_EXECUTE = 126,
     EXIT_NO_COMMAND = 127,

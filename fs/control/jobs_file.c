@@ -39,7 +39,7 @@ static const char *done_by(const struct lock_table *table, const struct job *job
                                                                                    : "";
 }
 
-void control__add_job(const struct requests *requests, const struct job *job, struct text *line)
+static void add_job(const struct requests *requests, const struct job *job, struct text *line)
 {
     text_string(line, "kind=job path=");
     text_field(line, (struct span){job->path, job->path_len});
@@ -71,6 +71,26 @@ void control__add_job(const struct requests *requests, const struct job *job, st
     add_count(line, "runs", job->runs);
     add_count(line, "failures", job->failures);
     add_count(line, "id", job->id);
+}
+
+/* The identity is a digest of arguments, which could be guessed by it. So only users who run the
+ * job see it. */
+void control__add_job_progress(const struct requests *requests, const struct node_request *request,
+                               const struct job *job, struct text *line)
+{
+    const struct job_progress progress = lock_table_job_progress(requests->table, job);
+    const struct run *run = progress.run;
+    add_job(requests, job, line);
+    add_count(line, "attempts_used", progress.attempts);
+    if (progress.is_broken)
+        add_count(line, "broken", 1);
+    if (run && run->end == RUN_UNDER_WAY)
+        add_count(line, "running", 1);
+    else if (run)
+        add_count(line, "last_stop", (uint64_t)run->stop_ms);
+    if (run && run->identity &&
+        (!request->uid || request->uid == job->uid || request->uid == run->uid || job->is_shared))
+        add_count(line, "identity", run->identity);
     text_string(line, "\n");
 }
 
@@ -130,7 +150,8 @@ bool control__next_of_jobs(const struct rendering *file, struct text *line)
         reader->key = job->id;
     } while (!control__may_see_job(requests, requests->control->read, job));
     reader->run = 0;
-    control__add_job(requests, job, line);
+    add_job(requests, job, line);
+    text_string(line, "\n");
     return true;
 }
 

@@ -1,19 +1,26 @@
 /* LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN. state/jobs.c decides whether a run may begin. */
+#include <assert.h>
 #include <errno.h>
 
 #include "operations.h"
 
 static bool read_begin(const struct lockfs_run *asked, struct run_begin *ret_begin)
 {
+    /* These have the same places in the command. */
+    const uint32_t copied = LOCKFS_RUN_BY_HAND | UINT32_MAX << LOCKFS_RUN_IDENTITY_SHIFT;
+    static_assert(LOCKFS_RUN_BY_HAND == RUN_BY_HAND &&
+                      LOCKFS_RUN_IDENTITY_SHIFT == RUN_IDENTITY_SHIFT,
+                  "lockfs.h");
     *ret_begin = (struct run_begin){
         .due_s = asked->due,
         .period_begin_s = asked->period_begin,
         .period_end_s = asked->period_end,
         .attempts = asked->attempts,
         .flags = (asked->flags & LOCKFS_RUN_SETS_ZONE ? RUN_SETS_ZONE : 0) |
-                 (asked->flags & LOCKFS_RUN_ANY_OWNER ? RUN_ANY_OWNER : 0),
+                 (asked->flags & LOCKFS_RUN_ANY_OWNER ? RUN_ANY_OWNER : 0) |
+                 (asked->flags & copied),
     };
-    return !(asked->flags & ~(uint32_t)(LOCKFS_RUN_SETS_ZONE | LOCKFS_RUN_ANY_OWNER)) &&
+    return !(asked->flags & ~(uint32_t)(LOCKFS_RUN_SETS_ZONE | LOCKFS_RUN_ANY_OWNER | copied)) &&
            text_from_array(asked->period, sizeof asked->period, &ret_begin->period) &&
            text_from_array(asked->zone, sizeof asked->zone, &ret_begin->zone);
 }

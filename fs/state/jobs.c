@@ -131,6 +131,27 @@ uint64_t job_attempts(const struct job *job)
     return summarize_period(job, job->period_begin_s, job->period_end_s).attempts;
 }
 
+static struct job_progress progress_of(const struct lock_table *table, const struct job *job,
+                                       int64_t begin_s, int64_t end_s)
+{
+    struct job_progress progress = {.attempts = summarize_period(job, begin_s, end_s).attempts};
+    for (uint32_t slot = job->kept_runs.head; slot; slot = run_at(table, slot)->in_job.next) {
+        const struct run *run = run_at(table, slot);
+        if (!run->period_end_s || run->due_s < begin_s || run->due_s >= end_s)
+            continue;
+        progress.attempts -= run->is_by_hand && progress.attempts;
+        progress.is_broken |= run->is_broken;
+        if (!progress.run || !run_has_succeeded(progress.run))
+            progress.run = run;
+    }
+    return progress;
+}
+
+struct job_progress lock_table_job_progress(const struct lock_table *table, const struct job *job)
+{
+    return progress_of(table, job, job->period_begin_s, job->period_end_s);
+}
+
 /* NULL if the run is no attempt, or if its tally was merged. */
 static struct job_tally *tally_of(struct job *job, const struct run *run)
 {
@@ -505,6 +526,11 @@ bool lock_table__changes_zone(const struct job *job, const struct run_begin *beg
     return begin->period_end_s && job->period_end_s && !text_equals(begin->zone, job->zone);
 }
 
+static bool is_by_hand(const struct lock_table *table, const struct run_begin *begin)
+{
+    return begin->flags & RUN_BY_HAND && lock_table_has_format(table, FORMAT_0_10);
+}
+
 static int check_period(const struct lock_table *table, const struct command *command,
                         const struct job_subject *subject, const struct job *job)
 {
@@ -519,7 +545,9 @@ static int check_period(const struct lock_table *table, const struct command *co
         return -EALREADY;
     if (is_running(table, job, begin->period_begin_s, begin->period_end_s))
         return -EBUSY;
-    if (summary.attempts >= begin->attempts)
+    const struct job_progress progress =
+        progress_of(table, job, begin->period_begin_s, begin->period_end_s);
+    if ((progress.attempts >= begin->attempts || progress.is_broken) && !is_by_hand(table, begin))
         return -ECANCELED;
     return summary.is_forgotten || begin->due_s < job->known_from_s ? -ETIME : 0;
 }
@@ -543,6 +571,15 @@ static void describe_run(const struct lock_table *table, const struct claim *cla
     lock_table__set_text(run->reason, sizeof run->reason, label.reason);
 }
 
+static uint32_t identity_of(const struct lock_table *table, const struct job *job,
+                            const struct run_begin *begin)
+{
+    if (!is_by_hand(table, begin))
+        return lock_table_has_format(table, FORMAT_0_10) ? begin->flags >> RUN_IDENTITY_SHIFT : 0;
+    const struct run *before = lock_table_job_progress(table, job).run;
+    return before ? before->identity : 0;
+}
+
 static void add_run(struct applying *applying, uint32_t slot, const struct claim *claim)
 {
     struct lock_table *table = applying->table;
@@ -560,6 +597,8 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
                       .period_begin_s = begin->period_begin_s,
                       .period_end_s = begin->period_end_s,
                       .start_ms = command->stamp_ms,
+                      .is_by_hand = is_by_hand(table, begin),
+                      .identity = identity_of(table, job, begin),
                       .job = slot};
     describe_run(table, claim, &run);
     lock_table__put_run(table, &run);
@@ -714,6 +753,13 @@ void lock_table__close_run(struct applying *applying, uint64_t token, enum effec
                                         .stop_ms = applying->command->stamp_ms};
     if (slot && run_at(applying->table, slot)->end == RUN_UNDER_WAY)
         set_end(applying, slot, &outcome, false);
+}
+
+void lock_table__break_run(struct lock_table *table, uint64_t token)
+{
+    const uint32_t slot = table->used[POOL_RUNS] ? unreported_run(table, token) : 0;
+    if (slot && lock_table_has_format(table, FORMAT_0_10))
+        run_at(table, slot)->is_broken = true;
 }
 
 static void correct_end(struct applying *applying, uint32_t slot)

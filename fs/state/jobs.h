@@ -82,6 +82,9 @@ struct run {
     enum run_end end;
     uint8_t code; /* the exit status, or the signal */
     bool is_overtime;
+    bool is_by_hand;                             /* see LOCKFS_RUN_BY_HAND */
+    bool is_broken;                              /* its claim was revoked while it was under way */
+    uint32_t identity;                           /* see LOCKFS_RUN_IDENTITY_SHIFT */
     char node_name[LIMIT_MEMBER_NAME_BYTES + 1]; /* as it was then */
     char command[LIMIT_LABEL_COMMAND_BYTES + 1];
     char reason[LIMIT_REASON_BYTES + 1];
@@ -118,6 +121,16 @@ bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct
 bool job_is_done(const struct job *job);
 bool job_is_by_others(const struct job *job);
 uint64_t job_attempts(const struct job *job);
+
+/* What the tool must know of the period of the job's latest attempt to wait, pause or give up. */
+struct job_progress {
+    uint64_t attempts; /* without the runs by hand */
+    bool is_broken;
+    /* The attempt that has succeeded, or else the latest one. NULL: it is no longer kept. */
+    const struct run *run;
+};
+
+struct job_progress lock_table_job_progress(const struct lock_table *table, const struct job *job);
 
 /* Whether a wrong clock has used up the period around this time before it began. */
 bool job_was_done_early(const struct job *job, int64_t at_s);

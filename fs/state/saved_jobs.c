@@ -18,6 +18,8 @@
     X(token) X(uid) X(due_s) X(period_begin_s) X(period_end_s) X(start_ms) X(stop_ms) X(end)       \
     X(code) X(is_overtime)
 #define RUN_TEXTS(X) X(node_name) X(command) X(reason)
+/* Release 0.9.0 lacks these, so digests and backups have them only if one of them is not 0. */
+#define RUN_MARKS(X) X(identity) X(is_by_hand) X(is_broken)
 /* The members that have a meaning only within one cluster, and so are in no backup. */
 #define JOB_IDS(X) X(id) X(lock) X(learner)
 #define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq)
@@ -61,6 +63,11 @@ static bool is_run(const struct run *run)
 {
     return (unsigned)run->end < RUN_UNDONE && is_time(run->due_s) && is_time(run->period_begin_s) &&
            is_time(run->period_end_s);
+}
+
+static bool has_marks(const struct run *run)
+{
+    return run->identity || run->is_by_hand || run->is_broken;
 }
 
 /* Snapshots */
@@ -114,6 +121,7 @@ bool lock_table__save_run(const struct lock_table *table, struct lock_table_curs
     RUN_IDS(SAVE_NUMBER)
     to->account = payer_number(from->payer);
     RUN_NUMBERS(SAVE_NUMBER)
+    RUN_MARKS(SAVE_NUMBER)
     RUN_TEXTS(COPY_TEXT)
     return true;
 }
@@ -153,6 +161,7 @@ bool lock_table__restore_run(struct lock_table *table, const lockfs_SnapshotRun 
     RUN_IDS(RESTORE_NUMBER)
     to->payer = payer_from_number(from->account);
     RUN_NUMBERS(RESTORE_NUMBER)
+    RUN_MARKS(RESTORE_NUMBER)
     RUN_TEXTS(COPY_TEXT)
     if (!fits || !run.job || !is_run(&run) || run.id >= table->next_id ||
         run.id <= run_at(table, job_at(table, run.job)->kept_runs.tail)->id ||
@@ -181,6 +190,9 @@ static uint64_t mix_run(uint64_t digest, const struct run *from)
     digest = hash_number(digest ^ payer_number(from->payer)) + 1;
     RUN_NUMBERS(MIX_NUMBER)
     RUN_TEXTS(MIX_TEXT)
+    if (has_marks(from)) {
+        RUN_MARKS(MIX_NUMBER)
+    }
     return digest;
 }
 
@@ -236,6 +248,9 @@ static void add_run(const struct run *from, struct text *line)
     text_string(line, "run");
     RUN_NUMBERS(ADD_NUMBER)
     RUN_TEXTS(ADD_TEXT)
+    if (has_marks(from)) {
+        RUN_MARKS(ADD_NUMBER)
+    }
 }
 
 bool lock_table__back_up_jobs(const struct lock_table *table, struct backup_cursor *cursor,
@@ -346,6 +361,9 @@ static bool take_run(struct lock_table *table, const struct backup_restoring *re
     uint64_t number;
     RUN_NUMBERS(TAKE_NUMBER)
     RUN_TEXTS(TAKE_TEXT)
+    if (line->len) {
+        RUN_MARKS(TAKE_NUMBER)
+    }
     if (!fits || !run.job || !is_run(&run))
         return false;
     if (run.end == RUN_UNDER_WAY) {

@@ -199,6 +199,7 @@ static bool revoke(struct applying *applying, uint32_t slot)
         return true;
     }
     claim->revoked = true;
+    lock_table__break_run(applying->table, claim->order);
     lock_table__count_loss(applying->table, claim);
     lock_table__emit(applying, EFFECT_REVOKED, CAUSE_NONE, claim);
     return true;

@@ -71,8 +71,8 @@ def periods(node):
     t.same([(one["code"], one["command"], one["reason"]) for one in job["list"]],
            [(code, "nightly.sh", r"for\040a\040test") for code in "30"],
            "each run has its status and the label of its claim")
-    t.same(os.getxattr(node.path(), "user.lockfs.job.night ly.lock").decode(),
-           node.cat(".lockfs", "jobs").splitlines(True)[0], "the directory has the line of the job")
+    t.same(os.getxattr(node.path(), "user.lockfs.job.night ly.lock").decode().split(" last_stop=")[0],
+           node.cat(".lockfs", "jobs").splitlines()[0] + " attempts_used=2", "the directory has the line of the job")
     t.fails("ENODATA", "reading the job attribute of a name that never ran",
             os.getxattr, node.path(), "user.lockfs.job.x")
     t.fails("EXDEV", "beginning a run in another time zone", run, path, 0, 0, b"Asia/Tokyo")

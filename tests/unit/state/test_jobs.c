@@ -183,6 +183,59 @@ static void test_early_periods(void)
            "a success in time after an early failure is not early");
 }
 
+static struct run_begin with_flags(uint32_t flags)
+{
+    struct run_begin begin = on_day(TODAY);
+    begin.flags |= flags;
+    return begin;
+}
+
+static void run_until_broken(const char *path, struct run_begin begin)
+{
+    const int64_t token = hold(path);
+    begin_run(token, begin);
+    revoke_claim(token);
+    say_of(COMMAND_LOSE, token);
+    root_close(HANDLE);
+}
+
+static struct job_progress progress(const char *name)
+{
+    return lock_table_job_progress(table(), job_of(name));
+}
+
+static void test_operators(void)
+{
+    begin_test();
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10});
+    run_until_broken("a", with_flags(7 << RUN_IDENTITY_SHIFT));
+    tap_equal(run("a", TODAY, 0), -ECANCELED, "a run that was broken is not repeated");
+    tap_ok(root_restore_backup() && progress("a").is_broken && progress("a").run->identity == 7,
+           "a backup keeps that a run was broken, and its identity");
+    tap_equal(run_with("a", with_flags(RUN_BY_HAND | 9 << RUN_IDENTITY_SHIFT), 0), 0,
+              "a run by hand begins after a broken one");
+    tap_ok(job_is_done(job_of("a")) && progress("a").run->identity == 7,
+           "a run by hand counts for its period, under the identity of the job");
+    tap_equal(run("a", TODAY + 1, 0), 0, "a break does not affect the next period");
+
+    run_with("b", with_flags(RUN_BY_HAND), 1);
+    run_with("b", with_flags(RUN_BY_HAND), 1);
+    tap_ok(!run("b", TODAY, 1) && !run("b", TODAY, 1) && run("b", TODAY, 0) == -ECANCELED,
+           "runs by hand that fail leave all attempts to the others");
+    tap_equal(run_with("b", with_flags(RUN_BY_HAND), 0), 0,
+              "a run by hand begins although the attempts are used up");
+}
+
+static void test_operators_in_oldest_format(void)
+{
+    begin_test();
+    root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10 - 1});
+    run_until_broken("a", on_day(TODAY));
+    tap_ok(!run_with("a", with_flags(7 << RUN_IDENTITY_SHIFT), 1) && !progress("a").run->identity &&
+               run_with("a", with_flags(RUN_BY_HAND), 0) == -ECANCELED,
+           "in the format of release 0.9.0 a break, an identity and a run by hand mean nothing");
+}
+
 static void test_ends(void)
 {
     begin_test();
@@ -203,10 +256,11 @@ static void test_ends(void)
     end_run(token, RUN_UNDONE, 0);
     tap_ok(job_is_done(job_of("a")), "the end of a run is final");
 
-    begin_run(token = hold("b"), on_day(TODAY));
+    begin_run(token = hold("dead"), on_day(TODAY));
     revoke_claim(token);
     say_of(COMMAND_DECLARE_DEAD, token);
-    tap_equal(last_end("b"), RUN_MACHINE_LOST, "a machine that is declared dead is lost");
+    tap_equal(last_end("dead"), RUN_MACHINE_LOST, "a machine that is declared dead is lost");
+    run("b", TODAY, 1);
     revoke_claim(token = hold("b"));
     tap_equal(begin_run(token, on_day(TODAY)), -ESTALE, "no run begins under a revoked claim");
     root_close(HANDLE);
@@ -443,6 +497,7 @@ static struct known {
     int64_t due_s;
     int job; /* -1: it is undone, or its job was forgotten by its owner */
     bool is_attempt;
+    bool is_broken;
     bool is_told;
     bool has_succeeded;
 } known[RUNS_MAX];
@@ -478,6 +533,7 @@ static void begin_at_random(void)
         due_s,         due_s - due_s % len_s, due_s - due_s % len_s + len_s, 1 + (uint32_t)job % 3,
         RUN_MAY_WRITE, span_of("p"),          .zone = span_of("UTC")};
     unsigned attempts = 0;
+    bool is_broken = false;
     bool is_done = false;
     bool is_running = false;
     if (!random_below(5))
@@ -486,6 +542,7 @@ static void begin_at_random(void)
         if (run->job == job && run->is_attempt && run->due_s >= begin.period_begin_s &&
             run->due_s < begin.period_end_s) {
             attempts++;
+            is_broken |= run->is_broken;
             is_done |= run->has_succeeded;
             is_running |= !run->is_told && is_held(run->token);
         }
@@ -495,10 +552,12 @@ static void begin_at_random(void)
     seen.used_up += error == -ECANCELED;
     seen.too_old += error == -ETIME;
     require(error != -EALREADY || is_done, "a period counts as done without a success");
-    require(error != -ECANCELED || attempts >= begin.attempts, "attempts are left, and refused");
+    require(error != -ECANCELED || attempts >= begin.attempts || is_broken,
+            "attempts are left, and refused");
     if (error)
         return;
     require(!is_done, "a run begins after a success");
+    require(!is_broken, "a run begins after a broken one");
     require(!is_running, "two attempts are under way");
     require(attempts < begin.attempts, "a period has too many attempts");
     seen.begun++;
@@ -558,6 +617,8 @@ static void step_at_random(void)
     } else if (what == 15) {
         expire(root.node, token);
     } else if (what == 16) {
+        for (struct known *run = known; run < known + known_count; run++)
+            run->is_broken |= run->token == token && !run->is_told && is_held(token);
         revoke_claim(token);
         say_of(random_below(2) ? COMMAND_LOSE : COMMAND_DECLARE_DEAD, token);
     } else if (what == 17) {
@@ -632,6 +693,8 @@ int main(void)
     test_periods();
     test_early_periods();
     test_ends();
+    test_operators();
+    test_operators_in_oldest_format();
     test_many_at_once();
     test_owners();
     test_trials();
