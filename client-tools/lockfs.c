@@ -36,7 +36,7 @@ static const struct subcommand commands[] = {
 static int print_help(void)
 {
     printf("Usage: lockfs COMMAND [ARGUMENT...]\n"
-           "Example: lockfs run --try /locks/nightly.lock -- ./nightly.sh\n");
+           "Example: lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n");
     for (size_t i = 0; commands[i].name != NULL; i++)
         if (commands[i].summary != NULL)
             printf("  %-10s %s\n", commands[i].name, commands[i].summary);

@@ -27,7 +27,15 @@ int fail(struct failure *ret_failure, int code, const char *format, ...)
     vsnprintf(ret_failure->text, sizeof ret_failure->text, format, args);
     va_end(args);
     ret_failure->code = code;
+    ret_failure->error = 0;
     return code;
+}
+
+int fail_by_errno(struct failure *ret_failure, const char *path, int error)
+{
+    fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+    ret_failure->error = error;
+    return ret_failure->code;
 }
 
 int failure_tell(const struct failure *failure)

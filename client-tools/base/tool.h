@@ -15,12 +15,15 @@
  * print it. */
 struct failure {
     int code;
+    int error; /* the errno behind it; 0: there is none, or it does not matter */
     char text[700];
 };
 
 /* Fills in a failure, and returns `code`. */
 __attribute__((format(printf, 3, 4))) int fail(struct failure *ret_failure, int code,
                                                const char *format, ...);
+/* Fills in the failure for the errno of a call on `path`, and returns its exit code. */
+int fail_by_errno(struct failure *ret_failure, const char *path, int error);
 /* Prints the message on stderr after "lockfs: ", and returns the exit code. */
 int failure_tell(const struct failure *failure);
 __attribute__((format(printf, 1, 2))) void tell(const char *format, ...);

@@ -134,11 +134,6 @@ static bool step_up(struct place *place)
     return true;
 }
 
-static int path_failure(const char *path, int error, struct failure *ret_failure)
-{
-    return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
-}
-
 /* Splits a path into directory and file. Only the directory is resolved, because the file need
  * not exist. */
 static int split_file(const char *path, struct place *place, struct failure *ret_failure)
@@ -149,9 +144,9 @@ static int split_file(const char *path, struct place *place, struct failure *ret
     size_t length = slash == NULL ? 0 : (size_t)(slash - path);
 
     if (name[0] == '\0')
-        return path_failure(path, ENOENT, ret_failure);
+        return fail_by_errno(ret_failure, path, ENOENT);
     if (length >= sizeof directory || strlen(name) >= sizeof place->file)
-        return path_failure(path, ENAMETOOLONG, ret_failure);
+        return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     memcpy(directory, path, length);
     directory[length] = '\0';
     if (slash == path)
@@ -159,7 +154,7 @@ static int split_file(const char *path, struct place *place, struct failure *ret
     else if (slash == NULL)
         strcpy(directory, ".");
     if (realpath(directory, place->directory) == NULL)
-        return path_failure(directory, errno, ret_failure);
+        return fail_by_errno(ret_failure, directory, errno);
     strcpy(place->file, name);
     return 0;
 }
@@ -181,10 +176,10 @@ static int split(const char *path, struct place *place, struct failure *ret_fail
         error = stat(path, &status) == 0 ? 0 : errno;
     place->was_looked_up = error == 0 || error == ENOENT;
     if (error == ENOTCONN || error == ECONNABORTED)
-        return path_failure(path, error, ret_failure);
+        return fail_by_errno(ret_failure, path, error);
     if (error == 0 && S_ISDIR(status.st_mode))
         return realpath(path, place->directory) != NULL ? 0
-                                                        : path_failure(path, errno, ret_failure);
+                                                        : fail_by_errno(ret_failure, path, errno);
     /* Other links to files are refused, because their target would exist only while it is held. */
     if (is_link)
         return fail(ret_failure, EXIT_NO_LOCK, "%s: is a symbolic link; name the lockfile itself",
@@ -226,9 +221,10 @@ static int read_limit(const char *path, struct place *place, struct failure *ret
     uint64_t number;
 
     if (statfs(place->directory, &filesystem) != 0)
-        return path_failure(path, errno, ret_failure);
+        return fail_by_errno(ret_failure, path, errno);
     if (filesystem.f_type != FUSE_SUPER_MAGIC) {
         fail_as_elsewhere(path, ret_failure);
+        ret_failure->error = ENOTTY;
         return NO_SETTINGS;
     }
     /* The settings of the root are fixed, and each read may cost a round trip. If the lookup has
@@ -240,7 +236,7 @@ static int read_limit(const char *path, struct place *place, struct failure *ret
         return 0;
     }
     if (!place_join(place, ".limit", limit_path, sizeof limit_path))
-        return path_failure(path, ENAMETOOLONG, ret_failure);
+        return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     int fd = open(limit_path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && errno == EACCES)
         return 0; /* claiming needs no read permission, and checks for a lockfs itself */
@@ -248,20 +244,20 @@ static int read_limit(const char *path, struct place *place, struct failure *ret
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: no lock: .lockfs tells of the node and the cluster, see lockfs(5)", path);
     if (fd < 0 && errno == ENOENT) {
-        path_failure(path, ENOTTY, ret_failure);
+        fail_by_errno(ret_failure, path, ENOTTY);
         return NO_SETTINGS;
     }
     if (fd < 0)
-        return path_failure(path, errno, ret_failure);
+        return fail_by_errno(ret_failure, path, errno);
     int error = ioctl(fd, LOCKFS_IOC_TOKEN, &number) == 0 ? 0 : errno;
     ssize_t length = read(fd, limit, sizeof limit - 1);
     if (length < 0)
         error = errno;
     close(fd);
     if (error == ENOTTY || error == ENOSYS)
-        return path_failure(path, ENOTTY, ret_failure);
+        return fail_by_errno(ret_failure, path, ENOTTY);
     if (length < 0)
-        return path_failure(path, error, ret_failure);
+        return fail_by_errno(ret_failure, path, error);
     place->unlimited = strncmp(limit, "unlimited", strlen("unlimited")) == 0;
     return 0;
 }

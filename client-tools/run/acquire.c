@@ -9,10 +9,12 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "client-tools/base/display.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "patience.h"
@@ -32,9 +34,6 @@ static const char busy[] = "not reached in time: lockfsd answers, but other call
 #define PERIOD_POLL_MS 1000
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
-/* How often the run is requested again while the job runs under another claim, as on a file that
- * was removed. */
-#define BUSY_RETRY_MS 2000
 
 static void stop_keeper(struct acquisition *acquisition);
 static void stop_teller(struct acquisition *acquisition);
@@ -150,8 +149,10 @@ static bool next_message(struct acquisition *acquisition, int64_t end_ms,
 static int fail_for_lateness(const struct acquisition *acquisition, enum patience_verdict verdict,
                              struct failure *ret_failure)
 {
-    return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", acquisition->options.lock,
-                verdict == PATIENCE_BUSY ? busy : no_answer);
+    fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", acquisition->options.lock,
+         verdict == PATIENCE_BUSY ? busy : no_answer);
+    ret_failure->error = ETIMEDOUT;
+    return ret_failure->code;
 }
 
 /* Like next_message(), for a message that waits for the daemon but not for a lock. Returns 0 or an
@@ -178,17 +179,92 @@ static int next_answer(struct acquisition *acquisition, struct patience *patienc
 static int acquire(struct acquisition *acquisition, struct failure *ret_failure);
 static int give_up(struct acquisition *acquisition, const struct failure *failure);
 
-/* After how long a failure is tried again; 0: never. --retry-every applies to a missing daemon, a
- * missing majority, or a name that a lockfile has taken. */
-static int64_t retry_ms(const struct acquisition *acquisition, int code)
+/* A pause between attempts follows the wall clock, which may leap forward. */
+static void sleep_as_decided(struct acquisition *acquisition)
 {
-    const struct options *options = &acquisition->options;
+    const struct job_start *job = acquisition->job;
+    const int64_t end_ms = job->decided.steady_ms + job->decision.sleep_ms;
+    const int64_t wall_end_ms = job->decided.wall_ms + job->decision.sleep_ms;
 
-    if (acquisition->miss == MISS_BUSY && options->retry_ms == 0)
-        return options->wait_ms != WAIT_NOT ? BUSY_RETRY_MS : 0;
-    const bool may_pass = (code == EXIT_UNAVAILABLE && !is_period_over(acquisition)) ||
-                          (code == EXIT_NOT_ACQUIRED && acquisition->miss != MISS_NOT_NEEDED);
-    return may_pass ? options->retry_ms : 0;
+    obey_signals(acquisition);
+    while (now_ms() < end_ms && wall_ms() < wall_end_ms) {
+        signals_await(acquisition->signals, MIN(end_ms, now_ms() + PERIOD_POLL_MS));
+        obey_signals(acquisition);
+    }
+}
+
+/* Says why a job sleeps, unless it has said the same before. */
+static void tell_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
+                          const struct failure *failure)
+{
+    const struct decision *decision = &acquisition->job->decision;
+    const bool verbose = acquisition->options.verbose;
+
+    if (decision->reason == before)
+        return;
+    if (verbose && decision->reason == REASON_OUTAGE)
+        tell("%s; it is tried again", failure->text);
+    else if (verbose && decision->reason == REASON_PAUSE)
+        tell("%s: attempt %u of %u begins in %s, here unless another machine takes it",
+             acquisition->options.lock, acquisition->job->state.attempt,
+             acquisition->job->state.rules.attempts,
+             display_duration(decision->sleep_ms + 500).text);
+    /* A lockfile stays for ever if its holder has ended. */
+    else if (decision->reason != REASON_NONE &&
+             (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
+        tell_of_waiting(acquisition, verbose);
+}
+
+/* Like acquire_or_retry(), for a job with a period. It follows the steps in once_per.h. */
+static int acquire_for_job(struct acquisition *acquisition)
+{
+    struct options *options = &acquisition->options;
+    struct job_start *job = acquisition->job;
+    const int64_t wait_ms = options->wait_ms;
+    enum once_per_reason slept_for = REASON_NONE;
+
+    acquisition->end_ms = job->state.timeout_ms;
+    for (;;) {
+        struct failure failure = {.code = 0};
+        options->wait_ms = job_start_may_queue(job) ? wait_ms : WAIT_NOT;
+        const int code = acquire(acquisition, &failure);
+        if (code < 0)
+            return code;
+        stop_keeper(acquisition);
+        if (acquisition->miss == MISS_ENDLESS) {
+            failure_tell(&failure);
+            return code == EXIT_NOT_ACQUIRED ? EXIT_NOT_DONE : code;
+        }
+        const bool has_timed_out =
+            code == EXIT_NOT_ACQUIRED && options->wait_ms != WAIT_NOT && !job_start_may_queue(job);
+        if (acquisition->miss == MISS_OUTDATED ||
+            (acquisition->miss == MISS_FAILED && has_timed_out))
+            continue;
+        if (acquisition->miss == MISS_FAILED) {
+            const bool is_held = code == EXIT_NOT_ACQUIRED && job->state.period.end != 0;
+            if (!is_held && !job_start_is_outage(job, options, &failure))
+                return give_up(acquisition, &failure);
+            job_start_decides(job, is_held ? ONCE_PER_HELD : ONCE_PER_OUTAGE, ACTION_SLEEP);
+        }
+        if (job->decision.action == ACTION_GIVE_UP)
+            return job_start_give_up(job, options, awaited_path(acquisition), &failure);
+        tell_of_sleep(acquisition, slept_for, &failure);
+        slept_for = job->decision.reason;
+        sleep_as_decided(acquisition);
+    }
+}
+
+/* Returns false if a job with a period has decided not to proceed after this message. */
+static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
+                     const struct keeper_message *message)
+{
+    if (acquisition->job == NULL)
+        return true;
+    acquisition->job->report = message->job;
+    if (job_start_decides(acquisition->job, event, ACTION_PROCEED))
+        return true;
+    acquisition->miss = MISS_DECIDED;
+    return false;
 }
 
 static int acquire_with_retries(struct acquisition *acquisition)
@@ -196,14 +272,21 @@ static int acquire_with_retries(struct acquisition *acquisition)
     struct options *options = &acquisition->options;
     char told[sizeof((struct failure *)NULL)->text] = "";
 
+    if (acquisition->job != NULL) {
+        const int code = acquire_for_job(acquisition);
+        stop_teller(acquisition);
+        if (code >= 0)
+            remove_new_lock(acquisition);
+        return code;
+    }
     acquisition->end_ms = options->wait_ms < 0 ? INT64_MAX : now_ms() + options->wait_ms;
-    if (options->schedule.has_period)
-        acquisition->period_end =
-            period_latest_end(&options->schedule.period, options->schedule.started);
     for (;;) {
         struct failure failure = {.code = 0};
         int code = acquire(acquisition, &failure);
-        const int64_t pause_ms = retry_ms(acquisition, code);
+        /* --retry-every applies to a missing daemon, a missing majority, or a name that a lockfile
+         * has taken. */
+        const int64_t pause_ms =
+            code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
         const int64_t next_ms = now_ms() + pause_ms;
         if (code < 0) {
             stop_teller(acquisition);
@@ -274,11 +357,16 @@ static int take_miss(struct acquisition *acquisition, const struct keeper_messag
                      struct failure *ret_failure)
 {
     *ret_failure = message->failure;
-    acquisition->miss = message->news == KEEPER_DONE       ? MISS_NOT_NEEDED
-                        : message->news == KEEPER_BUSY     ? MISS_BUSY
-                        : message->news == KEEPER_ENDLESS  ? MISS_ENDLESS
-                        : message->news == KEEPER_REPLACED ? MISS_OUTDATED
-                                                           : MISS_FAILED;
+    acquisition->miss = message->news == KEEPER_REPLACED  ? MISS_OUTDATED
+                        : message->news == KEEPER_ENDLESS ? MISS_ENDLESS
+                                                          : MISS_FAILED;
+    if (message->news == KEEPER_DONE || message->news == KEEPER_USED_UP)
+        proceeds(acquisition, message->news == KEEPER_DONE ? ONCE_PER_DONE : ONCE_PER_USED_UP,
+                 message);
+    else if (message->job.facts.period.end != 0)
+        acquisition->job->report = message->job;
+    else if (acquisition->job != NULL)
+        acquisition->job->report.facts.holder = message->job.facts.holder;
     return ret_failure->code;
 }
 
@@ -288,9 +376,8 @@ static int begin(struct acquisition *acquisition, struct keeper_message *ret_mes
 {
     struct patience patience = patience_begin(acquisition->options.lock, ANSWER_MS, INT64_MAX);
 
-    if (is_period_over(acquisition))
-        acquisition->miss = MISS_OUTDATED;
-    if (acquisition->miss == MISS_OUTDATED || !keeper_begin(&acquisition->keeper))
+    if (!proceeds(acquisition, ONCE_PER_GRANTED, ret_message) ||
+        !keeper_begin(&acquisition->keeper))
         return fail_for_lateness(acquisition, PATIENCE_NO_ANSWER, ret_failure);
     const bool may_have_held = acquisition->may_hold;
     acquisition->may_hold = acquisition->options.manual != NULL;
@@ -313,8 +400,8 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
         signals_await(acquisition->signals, now_ms() + EARLY_POLL_MS);
         obey_signals(acquisition);
     }
-    if (acquisition->end_ms != INT64_MAX)
-        acquisition->end_ms += now_ms() - from_ms;
+    if (acquisition->end_ms != INT64_MAX && acquisition->options.wait_ms != WAIT_NOT)
+        acquisition->job->state.timeout_ms = acquisition->end_ms += now_ms() - from_ms;
     return true;
 }
 
@@ -366,7 +453,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     int error = keeper_start(&acquisition->keeper, &request);
     if (error != 0)
         return fail(ret_failure, EXIT_SYSTEM, "cannot make a process: %s", strerror(-error));
-    fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", options->lock, no_answer);
+    fail_for_lateness(acquisition, PATIENCE_NO_ANSWER, ret_failure);
 
     if (next_answer(acquisition, &patience, &message, ret_failure) != 0)
         return ret_failure->code;
@@ -375,8 +462,10 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         acquisition->new_lock = message.new_lock;
     if (message.news != KEEPER_FOUND)
         return take_miss(acquisition, &message, ret_failure);
-    acquisition->period_end = message.period.end;
-    if (await_period(acquisition, message.period.begin))
+    if (!proceeds(acquisition, ONCE_PER_FOUND, &message))
+        return ret_failure->code;
+    acquisition->period_end = message.job.facts.period.end;
+    if (await_period(acquisition, message.job.facts.period.begin))
         patience = patience_to_acquire(acquisition);
     /* This process opens the file, and not the keeper, so that COMMAND descends from the opener and
      * reads its own token from `token` (rule A4). The mount has just answered, so a hang is
@@ -400,7 +489,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         if (options->wait_ms > 0)
             fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time",
                  awaited_path(acquisition));
-        if (options->verbose || options->wait_ms != WAIT_NOT)
+        if (options->verbose || (options->wait_ms != WAIT_NOT && acquisition->job == NULL))
             acquisition->tell_ms = now_ms() + TELL_FIRST_MS;
         bool came = options->wait_ms == WAIT_NOT
                         ? next_answer(acquisition, &patience, &message, ret_failure) == 0
@@ -478,7 +567,7 @@ static int fail_to_open(const struct acquisition *acquisition, const char *path,
                         struct failure *ret_failure)
 {
     if (error != EACCES && error != EISDIR && error != ELOOP)
-        return fail(ret_failure, exit_code_of(error), "%s: %s", path, explain(error));
+        return fail_by_errno(ret_failure, path, error);
     if (was_lockfile(&acquisition->place, path, error))
         return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
     if (error != EACCES)
@@ -578,11 +667,6 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
     if (acquisition->may_hold) {
         failure_tell(failure);
         return tell_of_doubt(acquisition);
-    }
-    if (acquisition->miss == MISS_NOT_NEEDED) {
-        if (options->verbose || failure->code == EXIT_NOT_DONE)
-            failure_tell(failure);
-        return options->held_code;
     }
     if (acquisition->miss == MISS_ENDLESS) {
         failure_tell(failure);

@@ -6,6 +6,7 @@
 #define ACQUIRE_H
 
 #include "client-tools/control/place.h"
+#include "job_start.h"
 #include "keeper.h"
 #include "run_options.h"
 #include "signals.h"
@@ -13,10 +14,9 @@
 /* Why the last attempt did not get the lock, which decides whether there is another one. */
 enum miss {
     MISS_FAILED,
-    MISS_NOT_NEEDED, /* the period needs no run here */
-    MISS_BUSY,       /* the job runs under another claim */
-    MISS_ENDLESS,    /* a caller of this process holds the lock */
-    MISS_OUTDATED,   /* the file was removed or the period is over, so a new keeper tries again */
+    MISS_DECIDED,  /* once_per_decide() has decided not to proceed */
+    MISS_ENDLESS,  /* a caller of this process holds the lock */
+    MISS_OUTDATED, /* the file was removed or the period is over, so a new keeper tries again */
 };
 
 /* The locks of --also, in the order of the command line. */
@@ -25,10 +25,11 @@ struct also_claims {
     uint64_t tokens[KEEPER_ALSO_MAX];
 };
 
-/* The caller fills in the first two members. */
+/* The caller fills in the first three members. */
 struct acquisition {
     struct options options;
     const struct signals *signals;
+    struct job_start *job; /* NULL without a period */
 
     struct keeper keeper;
     struct place place;

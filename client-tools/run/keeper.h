@@ -44,16 +44,16 @@ struct also_locks {
 #define KEEPER_HELD_BY_LOCKFILE "held by a lockfile, for which only --retry-every waits"
 
 /* The messages of the keeper. Each comment begins with the members of keeper_message that are set.
- * KEEPER_DONE, BUSY, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the keeper
- * exits. */
+ * KEEPER_DONE, USED_UP, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the
+ * keeper exits. */
 enum keeper_news {
-    KEEPER_FOUND = 1,  /* `place`, `period`: now call keeper_lock(); once for each lock */
+    KEEPER_FOUND = 1,  /* `place`, `job`: now call keeper_lock(); once for each lock */
     KEEPER_WAITS,      /* `lock`, and any `failure` to print: the keeper requests it */
-    KEEPER_HOLDS,      /* for a recorded run or a manual claim: now call keeper_begin() */
+    KEEPER_HOLDS,      /* `job`, for a recorded run or a manual claim: now call keeper_begin() */
     KEEPER_GRANTED,    /* tokens, `lease_ms`: now start CMD, and call keeper_watch() */
-    KEEPER_DONE,       /* `failure`: the period needs no run here */
-    KEEPER_BUSY,       /* `failure`: the job runs under another claim */
-    KEEPER_FAILED,     /* `failure`: the lock is not acquired */
+    KEEPER_DONE,       /* `job`: the period is done */
+    KEEPER_USED_UP,    /* `job`: the period has no attempt left */
+    KEEPER_FAILED,     /* `failure`, and `job` if its code is 75: the lock is not acquired */
     KEEPER_ENDLESS,    /* `failure`: the lock is held by a caller of `run`, which waits for it */
     KEEPER_REPLACED,   /* the file was removed or replaced, so its name is not locked */
     KEEPER_LOST,       /* `failure`: the lock is lost, and CMD gets SIGTERM */
@@ -70,7 +70,7 @@ struct keeper_message {
     uint32_t slot; /* with KEEPER_GRANTED; 0: the claim has no slot number */
     uint64_t also_tokens[KEEPER_ALSO_MAX];
     int64_t lease_ms;
-    struct interval period;
+    struct job_report job;
     struct failure failure;
     struct place place;
     struct lock_summary new_lock; /* in the first message, if the keeper has made the directory */

@@ -29,19 +29,6 @@
 #define POLL_MS_MIN 20
 #define POLL_MS_MAX 1000
 
-/* Exits unless the job is due. */
-static void obey(const struct watch *watch, enum schedule_verdict verdict,
-                 struct keeper_message *message)
-{
-    if (verdict == SCHEDULE_DUE)
-        return;
-    message->news = verdict == SCHEDULE_NOT_NEEDED ? KEEPER_DONE
-                    : verdict == SCHEDULE_BUSY     ? KEEPER_BUSY
-                                                   : KEEPER_FAILED;
-    send_news(watch->socket, message);
-    _exit(0);
-}
-
 /* Outside the root a new ordinary file has its name at once, and removing it again could give two
  * holders. So a request that is bound to fail is refused before it makes one. */
 static int refuse_early(const struct keeper_request *request, const struct place *place,
@@ -62,9 +49,11 @@ static int refuse_early(const struct keeper_request *request, const struct place
     }
     place_read_status(place, &status);
     if (status.state == NODE_DRAINING ||
-        (status.state == NODE_QUARANTINED && (request->flock_operation & LOCK_NB) != 0))
-        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
-                    explain_state(status.state));
+        (status.state == NODE_QUARANTINED && (request->flock_operation & LOCK_NB) != 0)) {
+        fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path, explain_state(status.state));
+        ret_failure->error = ENOLCK;
+        return ret_failure->code;
+    }
     return 0;
 }
 
@@ -82,8 +71,7 @@ static int check_slots(const struct keeper_request *request, const struct place 
     for (;;) {
         int error = setting_read(place, "limit", limit, sizeof limit);
         if (error != 0)
-            return fail(ret_failure, exit_code_of(-error), "%s: %s", request->path,
-                        explain(-error));
+            return fail_by_errno(ret_failure, request->path, -error);
         if (parse_number(limit, &number) && number == request->slots)
             return 0;
         if (now_ms() >= end_ms || strcmp(limit, "1") != 0)
@@ -184,7 +172,9 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     if (error == EWOULDBLOCK)
         fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: held by somebody else", path);
     else
-        fail(&message.failure, exit_code_of(error), "%s: %s", path, explain(error));
+        fail_by_errno(&message.failure, path, error);
+    if (message.failure.code == EXIT_NOT_ACQUIRED)
+        schedule_report(&watch->schedule, LOCK_REFUSED, &message.job);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
@@ -267,6 +257,7 @@ static void check_role(const struct watch *watch, const char *path)
     if (!watch->place.unlimited || !file_has_role(NULL, watch->lock, "lockfile"))
         return;
     fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
+    schedule_report(&watch->schedule, LOCK_REFUSED, &message.job);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
@@ -339,9 +330,11 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
  * wastes no attempt, and leaves no manual claim. */
 static void await_begin(const struct watch *watch)
 {
+    struct keeper_message message = {.news = KEEPER_HOLDS};
     struct order data;
 
-    send_news(watch->socket, &(struct keeper_message){.news = KEEPER_HOLDS});
+    schedule_report(&watch->schedule, LOCK_GRANTED, &message.job);
+    send_news(watch->socket, &message);
     if (recv(watch->socket, &data, sizeof data, 0) != (ssize_t)sizeof data)
         _exit(0);
     assert(data.type == ORDER_BEGIN);
@@ -350,12 +343,23 @@ static void await_begin(const struct watch *watch)
 /* Exits unless the run may begin. */
 void keeper__begin_run(struct watch *watch)
 {
-    struct keeper_message message = {.news = KEEPER_HOLDS};
+    static const enum keeper_news news[] = {[SCHEDULE_DONE] = KEEPER_DONE,
+                                            [SCHEDULE_USED_UP] = KEEPER_USED_UP,
+                                            [SCHEDULE_REPLANNED] = KEEPER_REPLACED,
+                                            [SCHEDULE_REFUSED] = KEEPER_FAILED};
+    struct keeper_message message = {.failure.code = EXIT_NOT_DONE};
 
     if (!watch->schedule.request->records)
         return;
     await_begin(watch);
-    obey(watch, schedule_begin(&watch->schedule, watch->lock, &message.failure), &message);
+    const enum schedule_verdict verdict =
+        schedule_begin(&watch->schedule, watch->lock, &message.failure);
+    if (verdict == SCHEDULE_BEGUN)
+        return;
+    message.news = news[verdict];
+    schedule_report(&watch->schedule, LOCK_GRANTED, &message.job);
+    send_news(watch->socket, &message);
+    _exit(0);
 }
 
 /* Exits unless flock(2) on the file would lock its name in the whole cluster. */
@@ -559,17 +563,14 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
     if (find_lock(watch, request, &message.failure) != 0 ||
         place_refuse_many(request->path, &watch->place, &message.failure) != 0 ||
         refuse_early(request, &watch->place, &message.failure) != 0 ||
-        (request->manual != NULL && name_manual(watch, request, &message.failure) != 0))
+        (request->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
+        schedule_plan(&watch->schedule, &message.job, &message.failure) != 0)
         message.news = KEEPER_FAILED;
     else
         watch->grace_fits = grace_fits(request, &watch->place);
     message.new_lock = watch->new_lock;
-    if (message.news != KEEPER_FAILED)
-        obey(watch, schedule_plan(&watch->schedule, &message.failure), &message);
     const bool is_named = request->manual != NULL && message.news != KEEPER_FAILED;
     message.place = is_named ? watch->manual_place : watch->place;
-    message.period = (struct interval){(time_t)watch->schedule.run.period_begin,
-                                       (time_t)watch->schedule.run.period_end};
     send_news(watch->socket, &message);
     if (message.news == KEEPER_FAILED)
         _exit(EXIT_SYSTEM);

@@ -72,6 +72,7 @@ static int take_file(int socket)
 void keeper__find_all(struct watch *watch, const struct keeper_request *request)
 {
     static const struct schedule_request no_job;
+    static const struct schedule_request beside_job = {.is_beside_job = true};
     static struct watch watches[KEEPER_ALSO_MAX];
 
     for (member_count = 0; member_count <= request->also->count; member_count++) {
@@ -83,7 +84,7 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
                 (struct watch){.socket = watch->socket, .run = watch->run, .number = member_count};
             member->request.path = request->also->paths[member_count - 1];
             member->request.slots = 0;
-            member->request.schedule = &no_job;
+            member->request.schedule = request->schedule->has_period ? &beside_job : &no_job;
         }
         keeper__find(member->watch, &member->request);
         watch->grace_fits = watch->grace_fits && member->watch->grace_fits;

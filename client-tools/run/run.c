@@ -22,6 +22,7 @@
 #include "client-tools/control/place.h"
 #include "client-tools/subcommands.h"
 #include "health_check.h"
+#include "input.h"
 #include "keeper.h"
 #include "left.h"
 #include "run_options.h"
@@ -56,6 +57,7 @@ enum fault {
 struct run {
     struct options options;
     struct signals signals;
+    struct job_start *job; /* NULL without a period */
     struct keeper keeper;
     struct terminal terminal;
     struct place place;
@@ -86,6 +88,9 @@ static void wait_for_release(struct run *run);
 static void tell_of_left(const struct run *run);
 static int exit_status(struct run *run);
 
+static int run_command(struct run *run);
+static int run_job(const struct run *fresh);
+
 int run_main(int argc, char *argv[])
 {
     struct run run = {.child = -1, .ending_ms = INT64_MAX};
@@ -95,33 +100,115 @@ int run_main(int argc, char *argv[])
         return code;
     signals_catch(&run.signals);
     sigemptyset(&run.passed);
+    if (run.options.schedule.has_period)
+        return run_job(&run);
     run.standby = standby_begin(&run.options);
     code = acquire(&run);
     if (code >= 0)
         return code;
     standby_end(&run.standby, &run.options, run.token);
-    terminal_open(&run.terminal);
+    return run_command(&run);
+}
+
+/* Runs the command under the lock, releases the lock, and returns the exit status. */
+static int run_command(struct run *run)
+{
+    terminal_open(&run->terminal);
     left_adopt();
-    code = start_child(&run);
+    const int code = start_child(run);
     if (code != 0)
         return code; /* the keeper sees our end, and releases */
-    run.check = health_check_begin(&run.options.check);
-    wait_for_child(&run);
-    end_rest_of_service(&run);
-    if (run.options.wait_all || run.lost || run.ending != ENDING_NOT)
-        wait_for_left(&run);
-    standby_tend(&run.standby); /* the last messages of the service */
-    health_check_end(&run.check);
-    wait_for_release(&run);
-    if (run.lost) /* the loss may have become known only now */
-        left_signal(run.child, run.keeper.pid, SIGKILL);
-    tell_of_left(&run);
-    return exit_status(&run);
+    run->check = health_check_begin(&run->options.check);
+    wait_for_child(run);
+    end_rest_of_service(run);
+    if (run->options.wait_all || run->lost || run->ending != ENDING_NOT)
+        wait_for_left(run);
+    standby_tend(&run->standby); /* the last messages of the service */
+    health_check_end(&run->check);
+    wait_for_release(run);
+    if (run->lost) /* the loss may have become known only now */
+        left_signal(run->child, run->keeper.pid, SIGKILL);
+    tell_of_left(run);
+    return exit_status(run);
+}
+
+/* Whether a failed command may be run again at all. A shell exits with 130 after Ctrl-C, of which
+ * this process gets no signal. */
+static bool is_worth_repeating(const struct run *run, int status)
+{
+    for (int number = 1; number < SIGRTMIN; number++) {
+        if (signal_terminates(number) && sigismember(&run->passed, number) == 1)
+            return false;
+    }
+    return run->child > 0 && status != EXIT_SIGNAL_BASE + SIGINT &&
+           status != EXIT_SIGNAL_BASE + SIGQUIT && status != EXIT_CANNOT_EXECUTE &&
+           status != EXIT_NO_COMMAND;
+}
+
+/* Clears away a failed attempt. Prints why and returns false if the next one cannot run here. */
+static bool prepare_repeat(struct run *run, const struct input *input)
+{
+    const int64_t end_ms = now_ms() + ANSWER_MS;
+    const char *obstacle = left_count(run->child, run->keeper.pid, NULL, 0) > 0
+                               ? "processes of the failed attempt still run"
+                           : !input_rewind(input) ? "its standard input cannot be read twice"
+                                                  : NULL;
+    int number;
+
+    if (obstacle != NULL) {
+        tell("%s: the command is not run again on this machine, because %s", run->options.lock,
+             obstacle);
+        return false;
+    }
+    /* In an outage the keeper may still be releasing the lock. */
+    while (waitpid(run->keeper.pid, NULL, WNOHANG) == 0) {
+        if (now_ms() >= end_ms) {
+            kill(run->keeper.pid, SIGKILL);
+            break;
+        }
+        signals_await(&run->signals, end_ms);
+        while ((number = signals_take(&run->signals)) != 0) {
+            if (signal_ends(number))
+                return false;
+        }
+    }
+    close(run->keeper.socket);
+    terminal_close(&run->terminal);
+    return true;
+}
+
+/* Makes the attempts of a job with a period that fall to this machine. */
+static int run_job(const struct run *fresh)
+{
+    struct job_start job = job_start_begin(&fresh->options);
+
+    for (;;) {
+        struct run run = *fresh;
+        run.job = &job;
+        const int code = acquire(&run);
+        if (code >= 0)
+            return code;
+        if (!job_start_export(&job)) {
+            tell("cannot make a process: %s", strerror(errno));
+            return EXIT_SYSTEM;
+        }
+        const struct input input = input_mark();
+        const int status = run_command(&run);
+        if (status == 0)
+            return 0;
+        job_start_note_failure(&job, &run.options, status);
+        const bool is_wanted = is_worth_repeating(&run, status);
+        if (!job_start_decides(&job, is_wanted ? ONCE_PER_FAILED : ONCE_PER_UNREPEATABLE,
+                               ACTION_SLEEP) ||
+            !prepare_repeat(&run, &input))
+            return job.status;
+    }
 }
 
 static int acquire(struct run *run)
 {
-    struct acquisition acquisition = {.options = run->options, .signals = &run->signals};
+    struct acquisition acquisition = {
+        .options = run->options, .signals = &run->signals, .job = run->job};
     const int code = acquire_or_retry(&acquisition);
 
     run->keeper = acquisition.keeper;
@@ -436,8 +523,7 @@ static void wait_for_left(struct run *run)
             if (number != SIGCHLD)
                 left_signal(run->child, run->keeper.pid, number);
             /* Work that was cut short is no success, although COMMAND has exited with 0. */
-            if (run->status == 0 &&
-                (number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT))
+            if (run->status == 0 && signal_terminates(number))
                 run->status = number;
         }
         if (end_ms == INT64_MAX)

@@ -180,6 +180,10 @@ static const struct option_row option_rows[] = {
     {"once-per", 0, "PERIOD", "succeed once per hour, day, TIME, or '0 3 * * 1-5'",
      .take = take_period, .choices = "minute|hour|day|week|month"},
     {"attempts", 0, "N", "start at most N times in a period (default 2)", .take = take_attempts},
+    {"pause", 0, "TIME", "the time between attempts (default 1m for a day)",
+     SETS_DURATION(struct options, schedule.pause_ms)},
+    {"by-hand", 0, NULL, "run a job now, for its period, even if no attempt is left",
+     SETS_FLAG(struct options, schedule.is_by_hand)},
     {"time-zone", 0, "ZONE", "the zone of the periods, such as Europe/Berlin",
      .take = take_time_zone},
     {"record", 0, NULL, "record this run for 'lockfs jobs', without a period",
@@ -223,13 +227,15 @@ const struct syntax run_syntax = {
     .usage = "Usage: lockfs run [options] LOCK -- COMMAND [ARGUMENT...]\n"
              "       lockfs run [options] LOCK -c 'SHELL COMMAND'\n"
              "Runs COMMAND under LOCK, such as /locks/job.lock, and ends it if the lock is\n"
-             "lost. COMMAND finds its token in LOCKFS_TOKEN. lockfs(1) has the details.\n",
+             "lost. COMMAND finds its token in LOCKFS_TOKEN. lockfs(1) has the details.\n"
+             "A daily job, with the same line in the crontab of every machine:\n"
+             "  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n",
     .options = option_rows,
     .notes = "Exit status: that of COMMAND (128 + N if signal N ended it), or\n"
              "  64 wrong usage    70 lock lost          75 lock held, or job done elsewhere\n"
              "  66 no such lock   71 out of resources   76 job not done in its period\n"
              "  69 no service     77 permission denied  124 --max-time has passed\n"
-             "  79 check failed   126 and 127 COMMAND cannot be run\n",
+             "  79 check failed   80 job frozen         126, 127 COMMAND cannot be run\n",
     .options_come_first = true,
 };
 
@@ -239,6 +245,7 @@ struct options run_options_default(void)
                             .grace_ms = GRACE_NOT_GIVEN,
                             .check = {.every_ms = TIME_NOT_GIVEN, .start_up_ms = TIME_NOT_GIVEN},
                             .held_code = EXIT_NOT_ACQUIRED,
+                            .schedule.pause_ms = PAUSE_NOT_GIVEN,
                             .verbose = isatty(STDERR_FILENO) != 0};
 }
 
@@ -252,8 +259,9 @@ const char *run_options_clash(const struct options *options)
     if (options->retry_ms > 0 && options->wait_ms == WAIT_NOT)
         return "--retry-every and --try do not go together: try --timeout";
     if (!options->schedule.has_period &&
-        (options->schedule.attempts > 0 || options->schedule.zone != NULL))
-        return "--attempts and --time-zone are for the periods of --once-per, which is missing";
+        (options->schedule.attempts > 0 || options->schedule.zone != NULL ||
+         options->schedule.pause_ms != PAUSE_NOT_GIVEN))
+        return "--attempts, --pause and --time-zone are for --once-per, which is missing";
     if (options->schedule.has_period && (options->slots > 1 || options->shared))
         return "with --once-per only one runs at a time: no --slots, no --shared";
     if (options->standby && (options->wait_ms == WAIT_NOT || options->schedule.has_period))
@@ -313,6 +321,9 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
 
     if (code >= 0)
         return code;
+    if (options.schedule.is_by_hand && !options.schedule.has_period)
+        options.schedule.takes_period = options.schedule.has_period = options.schedule.records =
+            true;
     const char *clash = run_options_clash(&options);
     if (clash != NULL) {
         tell("%s", clash);
@@ -348,6 +359,7 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
         return usage_error(argv[0]);
     }
     options.command = argv + optind;
+    options.schedule.arguments = options.has_label ? NULL : options.command;
     if (!options.has_label)
         label_by_program(options.command[0], &options.label);
     *ret_options = options;

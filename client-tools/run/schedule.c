@@ -1,4 +1,4 @@
-/* Whether a job of `lockfs run` is due. See schedule.h. */
+/* The record of a job of `lockfs run`. See schedule.h. */
 #include "schedule.h"
 
 #include <errno.h>
@@ -11,20 +11,69 @@
 #include "client-tools/base/fields.h"
 #include "client-tools/base/zone.h"
 #include "client-tools/control/cluster_date.h"
+#include "client-tools/control/rows.h"
 #include "fs/base/limits.h"
 #include "fs/base/reserved_names.h"
+#include "schedule_record.h"
 
 /* What the cluster remembers of a job. All is zero if it has none that the caller may see. */
 struct record {
     char zone[sizeof((struct lockfs_run *)NULL)->zone];
     char period[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
-    uint64_t period_begin;                                      /* of the latest attempt */
-    uint64_t period_end;
-    bool is_done;
-    bool is_done_early; /* the present period was done before it began */
-    bool is_own;        /* no other user has made an attempt in that period */
+    struct job_record job;
+    bool is_own;       /* only this user, or its group, has made the attempts of its period */
+    bool has_progress; /* a daemon of version 0.9.0 does not tell how the latest attempt is doing */
 };
+
+static uint64_t number_of(const struct fields *fields, const char *key)
+{
+    uint64_t number = 0;
+
+    fields_number(fields, key, &number);
+    return number;
+}
+
+static bool parse_record(char *line, struct record *ret_record)
+{
+    struct fields fields;
+    uint64_t uid;
+
+    if (!fields_parse(line, &fields) || !fields_number(&fields, "uid", &uid))
+        return false;
+    snprintf(ret_record->zone, sizeof ret_record->zone, "%s", fields_text(&fields, "zone", ""));
+    snprintf(ret_record->period, sizeof ret_record->period, "%s",
+             fields_text(&fields, "period", ""));
+    snprintf(ret_record->done_by, sizeof ret_record->done_by, "%s",
+             fields_text(&fields, "done_by", ""));
+    ret_record->is_own = (uid == geteuid() && !fields_has(&fields, "by_others", "1")) ||
+                         fields_has(&fields, "of_group", "1");
+    ret_record->has_progress = fields_text(&fields, "attempts_used", NULL) != NULL;
+    ret_record->job = (struct job_record){
+        .period = {(time_t)number_of(&fields, "period_begin"),
+                   (time_t)number_of(&fields, "period_end")},
+        .attempts = (uint32_t)number_of(&fields, "attempts"),
+        .attempts_used =
+            (uint32_t)number_of(&fields, ret_record->has_progress ? "attempts_used" : "attempts"),
+        .identity = (uint32_t)number_of(&fields, "identity"),
+        .last_stop_ms = (int64_t)number_of(&fields, "last_stop"),
+        .last_success_ms = (int64_t)number_of(&fields, "last_success"),
+        .is_running = fields_has(&fields, "running", "1"),
+        .is_broken = fields_has(&fields, "broken", "1"),
+        .is_done = fields_has(&fields, "done", "1"),
+        .is_done_early = fields_has(&fields, "done_early", "1"),
+    };
+    return true;
+}
+
+bool schedule_parse_record(char *line, struct job_record *ret_record)
+{
+    struct record record = {.is_own = false};
+    const bool is_parsed = parse_record(line, &record);
+
+    *ret_record = record.job;
+    return is_parsed;
+}
 
 /* Returns 0 or a positive errno. */
 static int read_record(const struct schedule *schedule, struct record *ret_record)
@@ -33,10 +82,8 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
     char path[PATH_MAX];
     char attribute[sizeof NAMES_XATTR_JOB + NAME_MAX];
     char line[8192];
-    struct fields fields;
-    uint64_t uid;
 
-    *ret_record = (struct record){.is_done = false};
+    *ret_record = (struct record){.is_own = false};
     /* A lock is asked itself, since its parent is out of reach where only the lock is mounted. */
     if (!place_join(place, place->unlimited ? place->file : ".", path, sizeof path))
         return ENAMETOOLONG;
@@ -55,25 +102,7 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
     if (length < 0)
         return errno == ENODATA || errno == EACCES || errno == ERANGE ? 0 : errno;
     line[length] = '\0';
-    if (!fields_parse(line, &fields) || !fields_number(&fields, "uid", &uid))
-        return EBADMSG;
-    snprintf(ret_record->zone, sizeof ret_record->zone, "%s", fields_text(&fields, "zone", ""));
-    snprintf(ret_record->period, sizeof ret_record->period, "%s",
-             fields_text(&fields, "period", ""));
-    snprintf(ret_record->done_by, sizeof ret_record->done_by, "%s",
-             fields_text(&fields, "done_by", ""));
-    fields_number(&fields, "period_begin", &ret_record->period_begin);
-    fields_number(&fields, "period_end", &ret_record->period_end);
-    ret_record->is_done = fields_has(&fields, "done", "1");
-    ret_record->is_done_early = fields_has(&fields, "done_early", "1");
-    ret_record->is_own = uid == geteuid() && !fields_has(&fields, "by_others", "1");
-    return 0;
-}
-
-static bool is_of_period(const struct record *record, const struct lockfs_run *run)
-{
-    return record->period_begin == (uint64_t)run->period_begin &&
-           record->period_end == (uint64_t)run->period_end;
+    return parse_record(line, ret_record) ? 0 : EBADMSG;
 }
 
 /* Returns 0 or an exit code. */
@@ -91,7 +120,7 @@ static int choose_zone(struct schedule *schedule, const struct record *record,
                     "%s: neither TZ nor /etc/localtime tells the time zone: give --time-zone",
                     schedule->path);
     if (zone_use(zone) ||
-        (is_remembered && period_ignores_zone(&request->period) && zone_use("UTC")))
+        (is_remembered && period_ignores_zone(&schedule->period) && zone_use("UTC")))
         return 0;
     return fail(ret_failure, EXIT_UNAVAILABLE,
                 "%s: the time zone of %s is '%s', which is not known here: install tzdata, or give "
@@ -110,50 +139,115 @@ static const char *period_words(const struct schedule *schedule)
     return words;
 }
 
-/* If two different jobs share a lock, one of them never runs. That is reported as an error. */
-static enum schedule_verdict explain_done(const struct schedule *schedule,
-                                          const struct record *record, struct failure *ret_failure)
+/* FNV-1a over a text and its NUL. */
+static uint32_t mix(uint32_t digest, const char *text)
 {
-    static const char advice[] = "if that is another job, give each a lock of its own";
-
-    if (record->is_done_early) {
-        fail(
-            ret_failure, EXIT_NOT_DONE,
-            "%s: not run: %s is recorded as done, but a clock was wrong, so that run may have come "
-            "too early ('lockfs jobs' shows its machine, and --forget lets the job run again)",
-            schedule->path, period_words(schedule));
-        return SCHEDULE_REFUSED;
-    }
-    if (record->period[0] != '\0' && !period_is(&schedule->request->period, record->period))
-        fail(ret_failure, EXIT_NOT_DONE, "%s: not run: what runs once per %s has succeeded; %s",
-             schedule->path, record->period, advice);
-    else if (record->done_by[0] != '\0' && strcmp(record->done_by, schedule->command) != 0)
-        fail(ret_failure, EXIT_NOT_DONE, "%s: not run: '%s' has succeeded in this period; %s",
-             schedule->path, record->done_by, advice);
-    else
-        fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: done already for %s", schedule->path,
-             period_words(schedule));
-    return SCHEDULE_NOT_NEEDED;
+    do
+        digest = (digest ^ (unsigned char)*text) * UINT32_C(16777619);
+    while (*text++ != '\0');
+    return digest;
 }
 
-/* The end of a period that had an attempt is no error, since that run may just outlast the period,
- * and reports its own outcome. */
-static enum schedule_verdict explain_period_over(const struct schedule *schedule,
-                                                 const struct record *record,
-                                                 struct failure *ret_failure)
+/* The rest of the path is left out, since machines may mount the lockfs in different places. */
+static uint32_t identity_of(const struct schedule *schedule)
 {
-    if (record->period_end > (uint64_t)schedule->run.period_begin) {
-        fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: %s is over, and the job was started elsewhere",
-             schedule->path, period_words(schedule));
-        return SCHEDULE_NOT_NEEDED;
-    }
-    fail(ret_failure, EXIT_NOT_DONE,
-         "%s: not run: %s was over before the lock was free ('lockfs status' tells who has it)",
-         schedule->path, period_words(schedule));
-    return SCHEDULE_REFUSED;
+    const uint32_t most = UINT32_MAX >> LOCKFS_RUN_IDENTITY_SHIFT;
+    char **argument = schedule->request->arguments;
+    uint32_t digest = UINT32_C(2166136261);
+
+    if (argument == NULL)
+        return 1 + mix(digest, schedule->command) % most;
+    digest = mix(digest, schedule->place->unlimited ? "" : schedule->place->file);
+    while (*argument != NULL)
+        digest = mix(digest, *argument++);
+    return 1 + digest % most;
 }
 
-enum schedule_verdict schedule_plan(struct schedule *schedule, struct failure *ret_failure)
+static bool is_namesake(const struct schedule *schedule, const struct row *row)
+{
+    return row->kind != ROW_NOTE && strcmp(row->command, schedule->command) == 0;
+}
+
+static enum job_holder find_holder(const struct schedule *schedule)
+{
+    enum job_holder holder = HOLDER_UNKNOWN;
+    struct rows holders;
+
+    if (rows_read_holders(schedule->place, &holders) != 0)
+        return holder;
+    if (rows_find_manual(&holders) != NULL)
+        holder = HOLDER_MANUAL;
+    else if (holders.count > 0)
+        holder = row_is_lockfile(holders.rows)         ? HOLDER_LOCKFILE
+                 : is_namesake(schedule, holders.rows) ? HOLDER_NAMESAKE
+                                                       : HOLDER_OTHER;
+    rows_free(&holders);
+    return holder;
+}
+
+static bool namesake_waits(const struct schedule *schedule)
+{
+    struct place lock = *schedule->place;
+    struct rows waiters;
+    bool waits = false;
+
+    if (!lock.unlimited)
+        lock.file[0] = '\0';
+    if (rows_read(&lock, "waiters", &waiters) != 0)
+        return false;
+    for (size_t i = 0; i < waiters.count && !waits; i++)
+        waits = is_namesake(schedule, &waiters.rows[i]);
+    rows_free(&waiters);
+    return waits;
+}
+
+/* Reading the holders costs a round trip, so it is left out where no decision depends on them. That
+ * read also brings the record up to date. */
+void schedule_report(const struct schedule *schedule, enum lock_state lock,
+                     struct job_report *ret_job)
+{
+    const struct lockfs_run *run = &schedule->run;
+    struct job_facts *facts = &ret_job->facts;
+    struct record record;
+
+    *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
+    if (schedule->request->is_beside_job && lock == LOCK_REFUSED)
+        facts->holder = find_holder(schedule);
+    if (run->period_end == 0)
+        return;
+    const bool is_over = period_now() >= run->period_end;
+    if (lock == LOCK_REFUSED || (is_over && lock != LOCK_GRANTED))
+        facts->holder = find_holder(schedule);
+    facts->namesake_waits = is_over && namesake_waits(schedule);
+    read_record(schedule, &record); /* a failure leaves it empty */
+    facts->period = (struct interval){(time_t)run->period_begin, (time_t)run->period_end};
+    facts->identity = run->flags >> LOCKFS_RUN_IDENTITY_SHIFT;
+    facts->record = record.job;
+    facts->record.is_foreign = !record.is_own && !schedule->any_owner;
+    facts->record.has_other_length =
+        record.period[0] != '\0' && !period_is(&schedule->period, record.period);
+    if (!record.has_progress && record.job.attempts > 0 && !record.job.is_done &&
+        lock != LOCK_GRANTED) {
+        const enum job_holder holder = find_holder(schedule);
+        facts->record.is_running = holder == HOLDER_NAMESAKE || holder == HOLDER_OTHER;
+    }
+    snprintf(ret_job->period_words, sizeof ret_job->period_words, "%s", period_words(schedule));
+    snprintf(ret_job->recorded_length, sizeof ret_job->recorded_length, "%s", record.period);
+    snprintf(ret_job->done_by, sizeof ret_job->done_by, "%s", record.done_by);
+    ret_job->shares_directory = !schedule->place->unlimited && schedule->place->file[0] != '\0';
+}
+
+/* Returns 0 or an exit code. */
+static int fail_to(const struct schedule *schedule, const char *what, int error,
+                   struct failure *ret_failure)
+{
+    fail(ret_failure, exit_code_of(error), "%s: %s: %s", schedule->path, what, explain(error));
+    ret_failure->error = error;
+    return ret_failure->code;
+}
+
+int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
+                  struct failure *ret_failure)
 {
     const struct schedule_request *request = schedule->request;
     struct lockfs_run *run = &schedule->run;
@@ -163,31 +257,34 @@ enum schedule_verdict schedule_plan(struct schedule *schedule, struct failure *r
                                .flags = (schedule->any_owner ? LOCKFS_RUN_ANY_OWNER : 0) |
                                         (request->zone != NULL ? LOCKFS_RUN_SETS_ZONE : 0)};
     if (!request->has_period)
-        return SCHEDULE_DUE;
+        return 0;
     if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
-        return SCHEDULE_REFUSED;
+        return ret_failure->code;
     const int error = read_record(schedule, &record);
     if (error != 0)
-        fail(ret_failure, exit_code_of(error), "%s: the job's record cannot be read: %s",
-             schedule->path, explain(error));
-    if (error != 0 || choose_zone(schedule, &record, ret_failure) != 0)
-        return SCHEDULE_REFUSED;
-    run->due = period_due(&request->period, request->started);
-    const struct interval period = period_around(&request->period, (time_t)run->due);
-    if (period.end == PERIOD_NEVER) {
-        fail(ret_failure, EXIT_USAGE,
-             "%s: '%s' is never due, since summer time in %s always skips its hour", schedule->path,
-             request->period.expression, run->zone);
-        return SCHEDULE_REFUSED;
-    }
+        return fail_to(schedule, "the job's record cannot be read", error, ret_failure);
+    schedule->period = request->period;
+    if (request->takes_period && !period_parse(record.period, &schedule->period))
+        return fail(ret_failure, EXIT_NO_LOCK,
+                    "%s: no period is recorded for this job: give --once-per as its crontab does",
+                    schedule->path);
+    if (choose_zone(schedule, &record, ret_failure) != 0)
+        return ret_failure->code;
+    run->due = period_due(&schedule->period, request->started);
+    const struct interval period = period_around(&schedule->period, (time_t)run->due);
+    if (period.end == PERIOD_NEVER)
+        return fail(ret_failure, EXIT_USAGE,
+                    "%s: '%s' is never due, since summer time in %s always skips its hour",
+                    schedule->path, schedule->period.expression, run->zone);
     run->period_begin = period.begin;
     run->period_end = period.end;
-    run->attempts = request->attempts;
-    period_write(&request->period, run->period, sizeof run->period);
-    if (record.is_done && is_of_period(&record, run) && (record.is_own || schedule->any_owner))
-        return explain_done(schedule, &record, ret_failure);
-    return period_now() >= period.end ? explain_period_over(schedule, &record, ret_failure)
-                                      : SCHEDULE_DUE;
+    /* A cluster with members of version 0.9.0 knows no runs by hand. */
+    run->attempts = request->is_by_hand ? INT32_MAX : request->attempts;
+    run->flags |= identity_of(schedule) << LOCKFS_RUN_IDENTITY_SHIFT |
+                  (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
+    period_write(&schedule->period, run->period, sizeof run->period);
+    schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job);
+    return 0;
 }
 
 static void explain_refusal(const struct schedule *schedule, int error, struct failure *ret_failure)
@@ -195,17 +292,13 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
     const char *path = schedule->path;
 
     switch (error) {
-    case ECANCELED:
-        fail(ret_failure, EXIT_NOT_DONE,
-             "%s: not run: the attempts for %s are used up (--attempts %u), and none has succeeded "
-             "('lockfs jobs' tells how they ended)",
-             path, period_words(schedule), schedule->run.attempts);
-        break;
     case ETIME:
         fail(ret_failure, EXIT_NOT_DONE,
              "%s: not run: the voters do not confirm the date, or the cluster no longer knows "
              "whether %s was done; is this machine's clock right?",
              path, period_words(schedule));
+        if (cluster_date_may_be_unknown(schedule->place))
+            ret_failure->error = ETIMEDOUT;
         break;
     case EXDEV:
         fail(ret_failure, EXIT_UNAVAILABLE,
@@ -238,17 +331,22 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
              path);
         break;
     default:
-        fail(ret_failure, exit_code_of(error), "%s: the run cannot be recorded: %s", path,
-             explain(error));
+        fail_to(schedule, "the run cannot be recorded", error, ret_failure);
     }
 }
 
-static int ask_to_begin(const struct schedule *schedule, int fd)
+static int send_begin(const struct schedule *schedule, int fd)
 {
-    const struct period *period = &schedule->request->period;
+    const struct period *period = &schedule->period;
 
     if (schedule->request->has_period) {
+        const struct interval bounds = {(time_t)schedule->run.period_begin,
+                                        (time_t)schedule->run.period_end};
+        const int64_t pause_s =
+            (once_per_pause_ms(schedule->request->pause_ms, bounds) + 999) / 1000;
         struct lockfs_cron_run asked = {.run = schedule->run,
+                                        .retry_pause =
+                                            pause_s < INT32_MAX ? (uint32_t)pause_s : INT32_MAX,
                                         .longest_gap = (uint32_t)period->crontab.longest_gap_s};
         snprintf(asked.expression, sizeof asked.expression, "%s", period->expression);
         if (ioctl(fd, LOCKFS_IOC_BEGIN_CRON_RUN, &asked) == 0)
@@ -257,6 +355,16 @@ static int ask_to_begin(const struct schedule *schedule, int fd)
             return errno;
     }
     return ioctl(fd, LOCKFS_IOC_BEGIN_RUN, &schedule->run) == 0 ? 0 : errno;
+}
+
+static int ask_to_begin(const struct schedule *schedule, int fd)
+{
+    struct schedule older = *schedule;
+    const int error = send_begin(schedule, fd);
+
+    /* A daemon of version 0.9.0 refuses flags that it does not know. */
+    older.run.flags &= LOCKFS_RUN_SETS_ZONE | LOCKFS_RUN_ANY_OWNER;
+    return error == EINVAL ? send_begin(&older, fd) : error;
 }
 
 /* After a start or a takeover, a node may grant a lock before it knows the date (rule C29). */
@@ -281,24 +389,18 @@ enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct f
             return SCHEDULE_REFUSED;
         error = ask_to_begin(schedule, fd);
     }
-    /* The job has got its zone while this process waited for the lock. */
     if (error == EXDEV) {
-        const enum schedule_verdict verdict = schedule_plan(schedule, ret_failure);
-        if (verdict != SCHEDULE_DUE)
-            return verdict;
-        error = ask_to_begin(schedule, fd);
+        const struct lockfs_run before = schedule->run;
+        struct job_report job;
+        if (schedule_plan(schedule, &job, ret_failure) != 0)
+            return SCHEDULE_REFUSED;
+        if (strcmp(before.zone, schedule->run.zone) != 0)
+            return SCHEDULE_REPLANNED;
     }
     if (error == 0)
-        return SCHEDULE_DUE;
-    if (error == EALREADY) {
-        struct record record;
-        read_record(schedule, &record); /* a failure leaves it empty */
-        return explain_done(schedule, &record, ret_failure);
-    }
-    if (error == EBUSY) {
-        fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: the job is running", schedule->path);
-        return SCHEDULE_BUSY;
-    }
+        return SCHEDULE_BEGUN;
+    if (error == EALREADY || error == ECANCELED)
+        return error == EALREADY ? SCHEDULE_DONE : SCHEDULE_USED_UP;
     explain_refusal(schedule, error, ret_failure);
     return SCHEDULE_REFUSED;
 }
@@ -307,6 +409,7 @@ bool schedule_is_done(const struct schedule *schedule)
 {
     struct record record;
 
-    return read_record(schedule, &record) == 0 && record.is_done &&
-           is_of_period(&record, &schedule->run);
+    return read_record(schedule, &record) == 0 && record.job.is_done &&
+           record.job.period.begin == schedule->run.period_begin &&
+           record.job.period.end == schedule->run.period_end;
 }

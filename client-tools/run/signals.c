@@ -58,6 +58,11 @@ bool signal_reloads(int number)
     return number == SIGHUP || number == SIGUSR1 || number == SIGUSR2;
 }
 
+bool signal_terminates(int number)
+{
+    return number == SIGTERM || number == SIGINT || number == SIGHUP || number == SIGQUIT;
+}
+
 int timeout_until(int64_t end_ms)
 {
     int64_t left_ms = end_ms - now_ms();

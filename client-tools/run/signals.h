@@ -27,6 +27,8 @@ bool signal_ends(int number);
 /* Whether services take this signal for an order to read their configuration or reopen their logs.
  * A standby ignores it. */
 bool signal_reloads(int number);
+/* Whether it also asks a running command to end, as SIGUSR1 and SIGUSR2 do not. */
+bool signal_terminates(int number);
 _Noreturn void end_by_signal(int number);
 /* Stops this process group as Ctrl-Z would. Returns after SIGCONT, or at once if the group is
  * orphaned. */

@@ -73,14 +73,17 @@ static void add_job(const struct requests *requests, const struct job *job, stru
     add_count(line, "id", job->id);
 }
 
-/* The identity is a digest of arguments, which could be guessed by it. So only users who run the
- * job see it. */
+/* The identity is a digest of arguments, which could be guessed by it. So other users see it
+ * only if the job is shared. */
 void control__add_job_progress(const struct requests *requests, const struct node_request *request,
                                const struct job *job, struct text *line)
 {
     const struct job_progress progress = lock_table_job_progress(requests->table, job);
     const struct run *run = progress.run;
+    const bool is_of_group = request->uid && lock_table_job_is_of_group(requests->table, job);
     add_job(requests, job, line);
+    if (is_of_group)
+        add_count(line, "of_group", 1);
     add_count(line, "attempts_used", progress.attempts);
     if (progress.is_broken)
         add_count(line, "broken", 1);
@@ -89,7 +92,8 @@ void control__add_job_progress(const struct requests *requests, const struct nod
     else if (run)
         add_count(line, "last_stop", (uint64_t)run->stop_ms);
     if (run && run->identity &&
-        (!request->uid || request->uid == job->uid || request->uid == run->uid || job->is_shared))
+        (!request->uid || request->uid == job->uid || request->uid == run->uid || job->is_shared ||
+         is_of_group))
         add_count(line, "identity", run->identity);
     text_string(line, "\n");
 }

@@ -178,13 +178,13 @@ static int64_t deadline_of_attempts(const struct lock_table *table, const struct
     while (run && !is_due_within(run, begin_s, end_s))
         run = lock_table_previous_run(table, job, run);
     for (const struct run *one = run; one; one = lock_table_previous_run(table, job, one))
-        attempts += is_due_within(one, begin_s, end_s);
+        attempts += is_due_within(one, begin_s, end_s) && !one->is_by_hand;
     const int64_t length_s = end_s - begin_s;
     if (!run)
         return begin_s + 1;
     if (run->end == RUN_UNDER_WAY)
         return run->start_ms / 1000 + longest_run_s(table, job, length_s) + leeway_s(length_s);
-    if (job->attempts_max && attempts >= job->attempts_max)
+    if (run->is_broken || (job->attempts_max && attempts >= job->attempts_max))
         return run->stop_ms / 1000;
     return run->stop_ms / 1000 + job->retry_pause_s + leeway_s(length_s);
 }

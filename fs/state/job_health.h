@@ -4,7 +4,7 @@
  *
  * The deadline belongs to the first period after the last success. It has passed if
  * - no run has begun in that period, a little after it was expected;
- * - the attempts of the period have all failed, or no further one has followed the pause; or
+ * - the attempts of the period have all failed, one was broken, or none has followed the pause; or
  * - a run of the period hangs: it has lasted for the whole period, or for half of it and twice as
  *   long as any kept run that has succeeded.
  * So an overdue job stays so through all later periods, until it succeeds.

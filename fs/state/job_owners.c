@@ -68,6 +68,13 @@ bool lock_table__is_for_group(const struct lock_table *table, const struct lock 
            (lock->mode & (bits | MODE_OTHERS_WRITE)) == bits;
 }
 
+bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job)
+{
+    const uint32_t lock = lock_table__lock(table, job->lock);
+    return job->uid && lock && lock_at(table, lock)->limit &&
+           lock_table__is_for_group(table, lock_at(table, lock));
+}
+
 /* The node has checked that the caller may claim in the lock, and so is a member. */
 static bool runs_for_group(const struct command *command, const struct job_subject *subject,
                            const struct job *job)

@@ -616,7 +616,7 @@ static void add_run(struct applying *applying, uint32_t slot, const struct claim
     job->period_end_s = begin->period_end_s;
     const bool has_crontab = begin->longest_gap_s && text_is_plain(begin->expression) &&
                              lock_table_has_format(table, FORMAT_0_10);
-    if (lock_table_has_format(table, FORMAT_0_10)) {
+    if (lock_table_has_format(table, FORMAT_0_10) && !run.is_by_hand) {
         job->attempts_max = begin->attempts;
         job->retry_pause_s = begin->retry_pause_s;
     }

@@ -114,6 +114,8 @@ const struct run *lock_table_previous_run(const struct lock_table *table, const 
 /* Whether root has run the job in one period only, and a user has a job with its path. Root has
  * then presumably tried the user's command line, and no further run is expected. */
 bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job);
+/* Whether its latest run was under a lock that a group shares, and that still exists. */
+bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job);
 /* Whether this is a user's job, and root has one with its path that is no trial. */
 bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job);
 

@@ -108,6 +108,9 @@ class Machine:
         """The status and the output of a command."""
         return tuple(self.node.eye().code_and_output(self._argv(self.world.environment, "sh", "-c", command)))
 
+    def begin(self, command):
+        return c.Process(self.node.init, self._argv(self.world.environment, "sh", "-c", command), self.root + "/shell.log", {})
+
     def die(self):
         self.node.die()
         self.cron = None
@@ -181,19 +184,28 @@ class World:
         """The machines on which a script has begun that runs until the test ends it."""
         return [machine for machine in self.up() if os.path.exists(machine.root + "/run/end")]
 
-    def settle(self):
-        """Waits until all machines serve, and each job of cron has ended, waits for a lock, or runs."""
+    def await_run(self, pausing=()):
+        must(self.running, "a script begins at " + self.text(self.now))
+        self.settle(pausing)
+
+    def settle(self, pausing=()):
+        """Waits until all machines serve, and each job of cron has ended, waits for a lock, runs, or is on
+        one of the machines that pause between attempts."""
         def is_settled(machine):
             lines = [line.split() for line in machine.node.cat(".lockfs", "locks").splitlines()]
             holds, waits = (sum(line[0] == what and machine.name in line for line in lines)
                             for what in ("holder", "waiter"))
-            return (holds == (machine in self.running()) and machine.cron_jobs() == holds + waits and
+            return (holds == (machine in self.running()) and
+                    machine.cron_jobs() == holds + waits + (machine in pausing) and
                     (not waits or self.running()) and "\nlockfs_serving 1\n" in machine.node.cat(".lockfs", "metrics"))
 
         def agree():
             return len({machine.node.state()["applied_index"] for machine in self.up()}) <= 1
 
         must(lambda: all(map(is_settled, self.up())) and agree(), "the machines come to rest at " + self.text(self.now))
+        self.changed()
+
+    def changed(self):
         self.changed_s = time.monotonic()
 
     def scrape(self):

@@ -34,9 +34,9 @@ RUNS = [
     ("Sat 03:00", "web1", "Sat 03:10", "exit", 0),
     ("Sun 03:00", "web1", "Sun 05:30", "exit", 0),
     ("Mon 03:00", "web1", "Mon 03:05", "exit", 1),
-    ("Mon 03:05", "web2", "Mon 03:10", "exit", 1),
+    ("Mon 03:06", "web2", "Mon 03:10", "exit", 1),
     ("Tue 03:00", "web1", "Tue 03:05", "machine_lost", None),
-    ("Tue 03:05", "web2", "Tue 03:20", "exit", 0),
+    ("Tue 03:06", "web2", "Tue 03:20", "exit", 0),
     ("Wed 03:00", "web1", "Wed 17:00", "lock_lost", None),
     ("Wed 17:00", "web2", "Wed 17:10", "exit", 0),
     ("Fri 03:00", "web1", "Fri 03:10", "exit", 0),
@@ -54,14 +54,14 @@ FIRING = [
 ]
 
 
-def finish(world, machine, status):
+def finish(world, machine, status, pausing=()):
     """Ends the nightly job that runs on this machine."""
     if world.running() != [machine]:
         raise RuntimeError("on %s the job does not run on %s alone" % (world.text(world.now), machine.name))
     with open(machine.root + "/run/end", "w") as fifo:
         os.unlink(fifo.name)
         fifo.write("%d\n" % status)
-    world.settle()
+    world.settle(pausing)
 
 
 def report(machine, words):
@@ -89,7 +89,9 @@ def live(world):
 
     # The job fails.
     world.until("Mon 03:05")
-    finish(world, web1, 1)
+    finish(world, web1, 1, pausing=(web1, web2))
+    world.until("Mon 03:06")
+    world.await_run(pausing=(web1,))
     world.until("Mon 03:10")
     finish(world, web2, 1)
     world.until("Mon 09:00")
@@ -99,20 +101,26 @@ def live(world):
     world.until("Tue 03:05")
     web1.die()
     os.unlink(web1.root + "/run/end")
-    world.settle()
+    world.settle(pausing=(web2,))
+    world.until("Tue 03:06")
+    world.await_run()
     world.until("Tue 03:20")
     finish(world, web2, 0)
     world.until("Tue 08:00")
     world.boot(web1)
 
-    # The job hangs, until somebody breaks its lock.
+    # The job hangs, until somebody breaks its lock and runs it by hand.
     world.until("Wed 17:00")
     nightly_is(world, (True, True, "running"), "the job that hangs is overdue")
     report(web3, "break /locks/nightly.lock")
     os.unlink(web1.root + "/run/end")
     world.settle()
+    by_hand = web2.begin("cd /root; lockfs run --by-hand /locks/nightly.lock -- ./nightly.sh")
+    m.must(world.running, "the run by hand begins")
+    world.changed()
     world.until("Wed 17:10")
     finish(world, web2, 0)
+    t.same(by_hand.wait(60), 0, "the broken job is run by hand")
 
     # All machines are down for the whole of Thursday.
     world.until("Wed 23:30")
@@ -134,7 +142,7 @@ def what_happened(world):
            "the nightly job ran once a day or twice after a failure, and never for the date of Tokyo")
     mails = sorted(glob.glob(world.shared + "/mail/*"))
     t.same([(world.text(int(os.path.basename(name).split(".")[0])), t.cat(name).split()[0]) for name in mails],
-           [("Mon 19:00", "web3"), ("Wed 17:00", "web1")], "cron mailed only of used-up attempts and of the broken lock")
+           [("Mon 19:00", "web3"), ("Wed 17:00", "web1"), ("Wed 17:00", "web2")], "cron mailed only of used-up attempts and of the broken lock")
 
 
 def told_run(world, run, start, stop):

@@ -11,17 +11,25 @@ import lockfs_test as t
 TTL_S = 5
 
 
+def set_clock(ahead_s):
+    """Sets the wall clock of the jobs."""
+    with open(t.base() + "/clock.new", "w") as file:
+        file.write(str(ahead_s))
+    os.rename(t.base() + "/clock.new", t.base() + "/clock")
+
+
 def start(node, line):
     """Returns a function that waits for the status of the line, and for what cron would mail."""
     log = "%s.%d" % (node.log_path, time.monotonic_ns())
     line = "PATH=%s:/usr/bin; %s" % (t.BUILD, line.replace("/locks/", node.mount + "/"))
-    process = c.Process(node.init, ["/bin/sh", "-c", "cd %s; %s" % (t.base(), line)], log, {"TZ": t.zone_at_noon()})
+    process = c.Process(node.init, ["/bin/sh", "-c", "cd %s; %s" % (t.base(), line)], log,
+                        dict(t.preload("shift_clock"), LOCKFS_TEST_CLOCK=t.base() + "/clock", TZ=t.zone_at_noon()))
     return lambda: (process.wait(120 * t.SLOW), t.cat(log))
 
 
 def success_in_doubt(cluster, node):
     """The job ends between the last second of its lease and SIGTERM. Its unlock is then answered soon, by the loss."""
-    job = start(node, "%s/lockfs run --once-per day /locks/doubt -c "
+    job = start(node, "%s/lockfs run --once-per day --attempts 1 /locks/doubt -c "
                       "'mkdir begun; until [ -e end ]; do sleep 0.02; done'" % t.BUILD)
     t.wait_until(lambda: os.path.exists(t.base() + "/begun"))
     fd = node.eye().flock_file(node.path("same-lease"), t.EXCLUSIVE)
@@ -40,6 +48,7 @@ def test():
     with open(t.base() + "/nightly.sh", "w") as file:
         file.write("#!/bin/sh\necho >>ran; mkdir first 2>/dev/null && sleep 1000; true\n")
     os.chmod(t.base() + "/nightly.sh", 0o755)
+    set_clock(0)
     cluster = c.Cluster("--ttl", "3600").start()
     leader = cluster.leader()
     doomed, other = cluster.followers()
@@ -53,6 +62,9 @@ def test():
     others = [start(node, line) for node in (leader, other)]
     t.ok(t.comes_true(lambda: len(leader.rows("waiters")) == 2), "the two other machines wait for the job")
     doomed.die()
+    t.wait_until(lambda: "nightly" not in leader.cat(".lockfs", "locks"), 60)
+    t.same(t.cat(t.base() + "/ran"), "\n", "the others pause before the next attempt")
+    set_clock(70)
     t.same(sorted(wait() for wait in others), [(0, ""), (75, "")],
            "one machine takes over from the dead one, and cron has nothing to mail")
     t.same(start(other, line)(), (75, ""), "a machine that comes later has nothing to do")

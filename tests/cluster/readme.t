@@ -260,7 +260,7 @@ def crontab(machines, blocks):
     once_per.t lets a whole machine die under this line."""
     line = blocks.take("# lockfs", "crontab")
     same_as_recipe(line, "Run a cron job on one machine")
-    command = line.split(None, 5)[5]
+    command = line.split(None, 5)[5].replace(" run ", " run --pause 1s ")
     home = home_with("cron", nightly="#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n"
                                      "[ -e killed ] || { touch killed; kill -9 $PPID; sleep 1000; }\n")
     for machine in machines:

@@ -104,8 +104,8 @@ def frozen(one, two):
     sh(two, "$L lock --reason why b")
     job = "--once-per week --attempts 1 --also b a"
     for option in ("--try", "--timeout 0.3"):
-        result = sh(one, "$L run %s %s -- true" % (option, job))
-        t.same((result.returncode, result.stderr.split()[1], files(one, "holders")), (75, "b:", ["b"]),
+        result = sh(one, "$L run --verbose %s %s -- true" % (option, job))
+        t.same((result.returncode, result.stderr.split()[1], files(one, "holders")), (80, "b:", ["b"]),
                option + " names the lock that is in the way, and leaves nothing held")
     run = Run(one, "exec $L run %s -- true" % job)
     t.wait_until(lambda: files(two, "waiters") == ["b"])

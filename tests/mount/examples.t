@@ -104,9 +104,16 @@ def timer(node):
                        env=dict(os.environ, TZ=zone))
         t.ok("Sun 2025-03-30" in re.sub(r".*in UTC.*", "", result.stdout),
              "nightly.timer does not leave out the day on which summer time begins in " + zone)
-    command = text.partition("ExecStart=")[2].split("\n")[0].split()
-    t.same([t.run(command, env=dict(os.environ, STATUS=status, TZ=t.zone_at_noon())).returncode
-            for status in ("75", "0", "1")], [75, 0, 0],
+    program, run, *words = text.partition("ExecStart=")[2].split("\n")[0].split()
+
+    def status_of(status):
+        return t.run([program, run, "--pause", "0", "--try", *words],
+                     env=dict(os.environ, STATUS=status, TZ=t.zone_at_noon())).returncode
+
+    t.run([program, "lock", "--reason", "test", node.path("nightly.lock")])
+    t.same(status_of("1"), 0, "nightly.service: a job that is frozen is no failure")
+    t.run([program, "unlock", node.path("nightly.lock")])
+    t.same([status_of(status) for status in ("75", "0", "1")], [75, 0, 0],
            "nightly.service: a job's own 75 is a failure, and a day that is done is none")
 
 

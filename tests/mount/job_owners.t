@@ -11,7 +11,7 @@ import lockfs_test as t
 
 ALICE, BOB, MALLORY = 1, 2, 65534
 TEAM = grp.getgrnam("users").gr_gid
-ONCE = ("--once-per", "3650d")
+ONCE = ("--pause", "0", "--once-per", "3650d")
 RAN, DONE = (0, "ran\n", ""), (75, "", "")
 
 

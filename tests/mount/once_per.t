@@ -1,15 +1,20 @@
 #!/usr/bin/python3 -B
-"""`lockfs run --once-per` and `--record`: attempts, time zones, and waiters whose period ends."""
+"""`lockfs run --once-per` and `--record`: attempts, outages, time zones, and waiters whose period ends."""
 
 import calendar
 import os
+import re
+import signal
 import subprocess
 import time
 
 import lockfs_test as t
 
 LOCKFS = t.BUILD + "/lockfs"
-DAY = ("--once-per", "day")
+DAILY = ("--once-per", "day")
+DAY = ("--pause", "0", *DAILY)
+# Fails in its first attempt.
+SECOND = ("sh", "-c", "echo $LOCKFS_ATTEMPT; [ $LOCKFS_ATTEMPT = 2 ]")
 NOON = "2020-06-10 12:00:00"
 
 
@@ -26,18 +31,19 @@ class Machine:
             file.write(str(calendar.timegm(time.strptime(now, "%Y-%m-%d %H:%M:%S")) - int(time.time())))
         os.rename(self.clock + ".new", self.clock)
 
-    def start(self, *words):
-        return subprocess.Popen([LOCKFS, "run", *words], env=self.env, text=True, stdin=subprocess.PIPE,
+    def start(self, *words, stdin=subprocess.DEVNULL):
+        return subprocess.Popen([LOCKFS, "run", *words], env=self.env, text=True, stdin=stdin,
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     def hold(self, *words):
         """A run that lasts until finish() gives it its exit status."""
-        process = self.start(*words, "sh", "-c", "trap 'exit 0' TERM; echo; read status; exit $status")
+        process = self.start(*words, "sh", "-c", "trap 'exit 0' TERM; echo; read status; exit $status",
+                             stdin=subprocess.PIPE)
         process.stdout.readline()
         return process
 
-    def run(self, *words):
-        return finish(self.start(*words))
+    def run(self, *words, **how):
+        return finish(self.start(*words, **how))
 
 
 def finish(process, status=None):
@@ -93,18 +99,18 @@ def once(node):
     os.mkdir(node.path("lock"))
     for name in ("file.lock", "lock", "files/job"):
         job = (*DAY, node.path(name))
-        t.same([machine.run(*job, "test", word) for word in ("", "x", "")], [(1, ""), (0, ""), (75, "")],
+        t.same([machine.run(*job, *SECOND) for _ in "12"], [(0, "1\n2\n"), (75, "")],
                name + ": a failure is repeated, and a success is not, silently")
         t.same(ends(node, name), ["exit 1", "exit 0"], name + ": both runs are recorded")
     job = (*DAY, node.path("file.lock"))
     holder = t.flock_file(job[-1], t.EXCLUSIVE)
-    says(machine.run("--verbose", "-E", "0", *job, "test"), 0, "done already",
+    says(machine.run("--verbose", "-E", "0", *job, *SECOND), 0, "done already",
          "the name is a file for flock, and a job that is done does not wait for it")
     os.close(holder)
     os.unlink(job[-1])
-    t.same(machine.run(*job, "test"), (75, ""), "the record outlasts the file")
-    t.same(Machine("2020-06-11 00:00:00").run(*job, "test", "x"), (0, ""), "the job runs again on the next day")
-    t.same(machine.run(*job, "test"), (75, ""), "a machine whose clock is behind still finds its day done")
+    t.same(machine.run(*job, *SECOND), (75, ""), "the record outlasts the file")
+    t.same(Machine("2020-06-11 00:00:00").run(*job, *SECOND), (0, "1\n2\n"), "the job runs again on the next day")
+    t.same(machine.run(*job, *SECOND), (75, ""), "a machine whose clock is behind still finds its day done")
     crowd = [machine.start(*DAY, node.path("crowd"), "echo", "ran") for _ in range(6)]
     t.same(sorted(map(finish, crowd)), [(0, "ran\n")] + [(75, "")] * 5, "of six at once, one runs")
 
@@ -120,17 +126,28 @@ def names(node):
     os.close(holder)
     finish(first)
     for name, result in (("has waited", finish(second)), ("comes later", machine.run(*DAY, node.path("db"), "echo"))):
-        says(result, 75, "'true'", "another command that %s is not skipped silently" % name)
+        says(result, 76, "'true'", "another command that %s is not skipped silently" % name)
     machine.run("--once-per", "hour", node.path("rotate"), "true")
-    says(machine.run(*DAY, node.path("rotate"), "true"), 75, "once per hour",
+    says(machine.run(*DAY, node.path("rotate"), "true"), 76, "once per hour",
          "a job with another period is not skipped silently")
+
+    os.mkdir(node.path("app"))
+    machine.run(*DAY, node.path("app", "a.lock"), "true")
+    says(machine.run("-E", "0", *DAY, node.path("app", "b.lock"), "true"), 76, "are one lock",
+         "the same command under another name in a lock's directory is not skipped silently")
+    machine.run(*DAY, node.path("arguments"), "true", "secret")
+    result = machine.run(*DAY, node.path("arguments"), "true", "other")
+    says(result, 76, "--label", "a command with other arguments is not skipped silently")
+    t.ok("secret" not in result[1] + node.cat(".lockfs", "jobs"), "the arguments of a job are not shown")
+    t.same([machine.run("--label", "x", *DAY, node.path("labelled"), "true", word)[0] for word in "ab"], [0, 75],
+           "--label makes one job of commands with different arguments")
 
     os.link(node.path("rotate"), node.path("alias"))
     says(machine.run(*DAY, node.path("alias"), "true"), 66, "hard link", "a hard link does not borrow another job's success")
 
     if os.geteuid() == 0:
         os.mkdir(t.base() + "/volume")
-        result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$1" "$2" && "$0" run --once-per day "$2" true',
+        result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$1" "$2" && "$0" run --once-per day "$2/backup" true',
                         LOCKFS, node.path("db"), t.base() + "/volume"], env=Machine(zone="Asia/Tokyo").env)
         t.same((result.returncode, result.stderr), (75, ""), "a container that mounts only the lock finds the job's zone")
 
@@ -144,7 +161,7 @@ def attempts(node):
     machine = Machine()
     job = (*DAY, node.path("failing"))
     crowd = sorted(map(finish, [machine.start(*job, "false") for _ in range(4)]))
-    t.same([code for code, _ in crowd], [1, 1, 76, 76], "a failing job gets two attempts")
+    t.same((crowd[0][0], crowd[2][0], ends(node, "failing")), (1, 76, ["exit 1"] * 2), "a failing job gets two attempts")
     says(crowd[-1], 76, "used up", "later runs say that the attempts are used up")
     t.same(machine.run("-E", "0", *job, "true")[0], 76, "-E does not hide that the attempts are used up")
     t.same(machine.run("--attempts", "3", *job, "true"), (0, ""), "--attempts 3 gives a failed job another attempt")
@@ -158,16 +175,145 @@ def attempts(node):
     job = (*DAY, node.path("lost"))
     first = machine.hold(*job)
     t.run([LOCKFS, "break", job[-1]])
-    t.same((finish(first)[0], machine.run(*job, "true")[0], ends(node, "lost")), (70, 0, ["lock_lost", "exit 0"]),
+    t.same((finish(first)[0], ends(node, "lost")), (70, ["lock_lost"]),
            "a run that loses its lock is no success, whatever its status")
 
-    job = (*DAY, node.path("removed"))
+    job = ("--label", "x", *DAY, node.path("removed"))
     first = machine.hold(*job)
     os.unlink(job[-1])
     t.same(machine.run("--try", *job, "true"), (75, ""), "a job whose file is removed does not run beside itself")
     second = machine.start(*job, "echo", "ran")
     finish(first, "1")
     t.same(finish(second), (0, "ran\n"), "a job whose file was removed is taken over when it fails")
+
+
+def pauses(node):
+    machine = Machine()
+    first = machine.start("--verbose", *DAILY, node.path("minute"), "false")
+    t.ok(any(re.search("attempt 2 of 2 begins in 1m0.s", line) for line in first.stdout),
+         "a daily job pauses for a minute, and says so as on a terminal")
+    first.terminate()
+    t.same((finish(first)[0], ends(node, "minute")), (-signal.SIGTERM, ["exit 1"]), "a signal ends the pause")
+
+    job = ("--label", "x", "--pause", "10m", *DAILY, node.path("pause"))
+    first = machine.hold(*job)
+    waiter = machine.start("--verbose", *job, "echo", "ran")
+    await_waiters(node, 1)
+    finish(first, "1")
+    t.ok(any("begins in 10m00s" in line for line in waiter.stdout), "a waiter pauses after another machine's failure")
+    machine.set("2020-06-10 12:15:00")
+    t.same((waiter.stdout.read(), finish(waiter)[0]), ("ran\n", 0), "the waiter runs the job after the pause")
+
+    job = ("--try", "--pause", "1h", "--once-per", "36500d", node.path("tried"), "false")
+    t.same(t.run([LOCKFS, "run", *job]).returncode, 1, "--try does not repeat a failure")
+    t.ok("--pause" in t.run([LOCKFS, "run", *job]).stderr, "--try within the pause says why it does not run")
+
+    job = ("--label", "x", "--pause", "1s", *DAILY, node.path("yield"))
+    first = machine.start(*job, "-c", "echo; until [ -e %s/fail ]; do sleep 0.02; done; exit 3" % t.base())
+    first.stdout.readline()
+    waiter = machine.start(*job, "printenv", "LOCKFS_ATTEMPT")
+    await_waiters(node, 1)
+    open(t.base() + "/fail", "w").close()
+    t.same([finish(first), finish(waiter)], [(3, ""), (0, "2\n")], "a waiter goes before the machine that has failed")
+
+
+def no_repeat(node):
+    machine = Machine()
+    job = machine.start(*DAY, node.path("signalled"), "-c", "trap 'exit 3' TERM; echo; while :; do sleep 0.02; done")
+    job.stdout.readline()
+    job.terminate()
+    t.same((finish(job)[0], ends(node, "signalled")), (3, ["exit 3"]), "a run that was told to end is not repeated")
+    t.same((machine.run(*DAY, node.path("missing"), "/nowhere")[0], ends(node, "missing")), (127, ["exit 127"]),
+           "a command that does not exist is not repeated")
+    result = machine.run(*DAY, node.path("left"), "-c", "sleep 1000 >/dev/null 2>&1 & echo $!; exit 1")
+    os.kill(int(result[1].split()[0]), signal.SIGKILL)
+    says(result, 1, "processes of the failed attempt", "a command is not repeated beside what it has left running")
+
+    def run_with_pipe(name, text):
+        reader, writer = os.pipe()
+        os.write(writer, text)
+        os.close(writer)
+        with open(reader) as pipe:
+            return machine.run(*DAY, node.path(name), "-c", "echo $(cat); false", stdin=pipe)
+
+    t.same(run_with_pipe("cron", b""), (1, "\n\n"), "a command with cron's empty pipe is repeated")
+    says(run_with_pipe("piped", b"x"), 1, "standard input", "a command that has consumed its input is not repeated")
+    with open(machine.clock) as file:
+        t.same(machine.run(*DAY, node.path("file"), "-c", "cat; false", stdin=file), (1, t.cat(machine.clock) * 2),
+               "a repeated command reads a file from the same place")
+    job = ("--attempts", "1", *DAY)
+    says(machine.run(*job, node.path("own75"), "-c", "exit 75"), 76, "status 75", "a command's 75 is not passed on")
+    t.same(machine.run("-E", "0", *job, node.path("free75"), "-c", "exit 75"), (75, ""), "with -E a command may exit with 75")
+
+
+def operators(node):
+    machine = Machine()
+    lock = node.path("broken")
+    hold = ("-c", "trap 'exit 1' TERM; echo; while :; do sleep 0.02; done")
+    first = machine.start(*DAY, lock, *hold)
+    first.stdout.readline()
+    waiter = machine.start(*DAY, lock, *hold)
+    await_waiters(node, 1)
+    t.run([LOCKFS, "break", lock])
+    says(finish(waiter), 76, "lockfs break", "a run that an operator has broken is not taken over")
+    t.same((finish(first)[0], ends(node, "broken")), (70, ["lock_lost"]), "a broken run is not repeated on its machine")
+    t.same(machine.run("--by-hand", lock, "true"), (0, ""), "--by-hand runs a broken job, in the period of its record")
+    t.same(machine.run(*DAY, lock, *hold), (75, ""), "a run by hand counts for its period, and is not taken for another job")
+    says(machine.run("--by-hand", lock, "true"), 75, "done already", "--by-hand says that the period is done")
+    says(machine.run("--by-hand", node.path("unknown"), "true"), 66, "--once-per", "--by-hand needs a period for a new job")
+
+    show = ("-c", "echo ${LOCKFS_LAST_SUCCESS-none}")
+    t.same(Machine(LOCKFS_LAST_SUCCESS="1").run(*DAY, node.path("latest"), *show), (0, "none\n"),
+           "a job's first run finds no last success")
+    last = Machine("2020-06-11 12:00:00").run(*DAY, node.path("latest"), *show)[1]
+    t.ok(abs(int(last) - time.time()) < 300, "a later run finds the time of the last success")
+
+    lock = node.path("frozen")
+    t.run([LOCKFS, "lock", "--reason", "test", lock])
+    t.same([machine.run(*words, *DAY, lock, "true") for words in (["--try"], ["-w", "100ms"], ["--try", "-E", "0"])],
+           [(80, ""), (80, ""), (0, "")], "a frozen job that does not wait exits silently with 80, or as -E says")
+    await_waiters(node, 0)
+    waiter = machine.start(*DAY, lock, "true")
+    await_waiters(node, 1)
+    time.sleep(1.5)  # another waiter would name the holder after a second
+    machine.set("2020-06-11 03:00:00")
+    t.same(finish(waiter), (80, ""), "a job that is frozen for its whole period exits silently with 80")
+    await_waiters(node, 0)
+    waiter = machine.start(*DAY, lock, "echo", "ran")
+    await_waiters(node, 1)
+    t.run([LOCKFS, "unlock", lock])
+    t.same(finish(waiter), (0, "ran\n"), "a job runs when its freeze ends within the period")
+
+
+def other_holders(node):
+    machine = Machine()
+    job = ("--try", *DAY, node.path("held"))
+    holder = t.flock_file(job[-1], t.EXCLUSIVE)
+    says(machine.run(*job, "true"), 76, "not by a run of this job", "--try does not take any holder for the job")
+    os.close(holder)
+    first = machine.hold(*job)
+    says(machine.run(*job, "true"), 76, "is running", "--try does not take another job's run for its own")
+    finish(first, "0")
+    crowd = [machine.start("--try", *DAY, node.path("racing"), "true") for _ in range(8)]
+    t.same(sorted(map(finish, crowd)), [(0, "")] + [(75, "")] * 7, "of eight at once with --try, none raises an alarm")
+
+
+def outages(_):
+    machine = Machine()
+    node = t.Node("--drain-timeout", "0").start()
+    job = ("--label", "x", *DAY, node.path("outage"))
+    says(machine.run(*DAY, t.base() + "/typo.lock", "true"), 69, "not on a lockfs", "a mistyped path fails at once")
+    first = machine.start(*job, "-c", "echo; [ $LOCKFS_ATTEMPT = 2 ] || exec sleep 1000")
+    first.stdout.readline()
+    node.stop()
+    says(machine.run("--try", *job, "true"), 69, "not running", "--try does not wait for a daemon")
+    waiter = machine.start("--verbose", *DAY, node.path("down"), "echo", "ran")
+    typo = machine.start("--verbose", *DAY, node.path("typo", "down"), "true")
+    t.ok(all("tried again" in run.stdout.readline() for run in (waiter, typo)), "a start waits while no daemon runs")
+    node.start()
+    t.same(finish(waiter), (0, "ran\n"), "the job runs when the daemon is back")
+    t.same(finish(typo)[0], 66, "a path that was mistyped fails when the daemon is back")
+    t.same((finish(first)[0], len(ends(node, "outage"))), (0, 2), "a run that a stopping daemon has ended is repeated")
 
 
 def record(node):
@@ -205,18 +351,28 @@ def zones(node):
 
 def periods_end(node):
     machine = Machine()
-    job = (*DAY, node.path("hung"))
+    job = ("--label", "x", *DAY, node.path("late"))
+    first = machine.hold(*job)
+    waiter = machine.start(*job, "printenv", "LOCKFS_DUE")
+    await_waiters(node, 1)
+    machine.set("2020-06-11 00:30:00")
+    await_waiters(node, 0)
+    finish(first, "1")
+    t.same(finish(waiter), (0, "1591747200\n"), "a run that fails after its period is taken over for that period")
+
+    machine.set(NOON)
+    job = ("--label", "x", *DAY, node.path("hung"))
     hung = machine.hold(*job)
-    for day, code, words, label in (
-            ("11", 75, "", "a waiter gives up silently while the run of its own period goes on"),
-            ("12", 76, "was over before the lock was free",
-             "a waiter behind an earlier period's run reports that its period is over")):
-        waiter = machine.start(*job, "echo", "ran")
-        await_waiters(node, 1)
-        machine.set("2020-06-%s 00:00:00" % day)
-        result = finish(waiter)
-        says(result, code, words or result[1] and "nothing", label)
-        await_waiters(node, 0)
+    waiter = machine.start(*job, "echo", "ran")
+    await_waiters(node, 1)
+    machine.set("2020-06-11 03:00:00")
+    await_waiters(node, 0)
+    later = machine.start(*job, "echo", "ran")
+    t.same(finish(waiter), (75, ""), "a waiter leaves silently when a start of a later period takes its place")
+    machine.set("2020-06-12 00:00:00")
+    says(finish(later), 76, "was over before the lock was free",
+         "a waiter behind an earlier period's run reports that its period is over")
+    await_waiters(node, 0)
     waiter = machine.start(*job, "echo", "ran")
     await_waiters(node, 1)
     machine.set("2020-06-13 00:00:00")
@@ -249,7 +405,7 @@ def wrong_dates(node):
 
 
 def usage(node):
-    for words in (("--attempts", "2"), ("--time-zone", "UTC"), ("--once-per", "fortnight"), ("--shared", *DAY),
+    for words in (("--attempts", "2"), ("--pause", "1s"), ("--time-zone", "UTC"), ("--once-per", "fortnight"), ("--shared", *DAY),
                   ("--slots", "2", *DAY), *(("--attempts", number, *DAY) for number in ("0", "-1", "1.5", "4294967297")),
                   *(("--time-zone", zone, *DAY) for zone in ("", "Berlin", "UTC+2", "Europe", "../../../etc/passwd"))):
         says(Machine().run(*words, node.path("usage"), "true"), 64, words[0],
@@ -258,7 +414,8 @@ def usage(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, expression, names, early, attempts, record, zones, periods_end, wrong_dates, usage):
+    for part in (once, expression, names, early, attempts, pauses, no_repeat, operators, other_holders, outages,
+                 record, zones, periods_end, wrong_dates, usage):
         t.note(part.__name__)
         part(node)
 

@@ -579,7 +579,7 @@ def left_behind(node):
 
 
 def cut_short(node):
-    once = ("--wait-all", "--once-per", "day", node.path("cut"), "--")
+    once = ("--wait-all", "--pause", "0", "--once-per", "day", node.path("cut"), "--")
     # SIGUSR1 reaches a process outside of the group only after `run` has seen the command end.
     child = ("import os, signal, time; os.setsid();"
              "signal.signal(signal.SIGUSR1, lambda *_: os.write(1, b'got'));"

@@ -92,7 +92,7 @@ def files_in_root(node, user):
 
 
 def records(node, user):
-    once = ("--once-per", "3650d")
+    once = ("--try", "--pause", "0", "--label", "job", "--once-per", "3650d")
     for name, is_first in (("his-job", True), ("open-job", False)):
         lock = node.path(name)
         os.mkdir(lock)

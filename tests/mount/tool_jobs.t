@@ -10,7 +10,7 @@ import lockfs_test as t
 
 NOBODY = 65534
 # No test sees this period end.
-ONCE = ("--once-per", "36500d")
+ONCE = ("--try", "--pause", "0", "--once-per", "36500d")
 
 
 def lockfs(*args, **named):

@@ -77,11 +77,12 @@ def timer(boxes):
     """The first machine's job fails with 75, the second does the work, and the third finds it done."""
     for box, status, result in zip(boxes, (75, 0, 1), ("exit-code", "success", "success")):
         box.check("""cp /usr/share/doc/lockfs/examples/nightly.* /etc/systemd/system
+            sed -i 's/lockfs run /&--attempts %d --pause 0 /' /etc/systemd/system/nightly.service; systemctl daemon-reload
             printf '#!/bin/sh\\nexit %d\\n' >/usr/local/bin/nightly.sh; chmod +x /usr/local/bin/nightly.sh
             systemctl set-environment TZ=%s; systemctl start nightly.timer; systemctl start nightly.service || true
             systemctl show --value -p Result nightly.service | grep -x %s
             systemctl stop nightly.timer; rm /etc/systemd/system/nightly.*; systemctl reset-failed"""
-                  % (status, t.zone_at_noon(), result),
+                  % (1 if status == 75 else 2, status, t.zone_at_noon(), result),
                   "nightly.service, whose job would exit with %d, has the result %s" % (status, result))
 
 

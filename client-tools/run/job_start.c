@@ -1,0 +1,189 @@
+/* One start of a job with a period. See job_start.h. */
+#include "job_start.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "client-tools/base/display.h"
+
+#define BY_HAND_ADVICE "'lockfs run --by-hand' runs it all the same"
+
+static struct moment now(void)
+{
+    return (struct moment){.wall_ms = wall_ms(), .steady_ms = now_ms()};
+}
+
+struct job_start job_start_begin(const struct options *options)
+{
+    const struct schedule_request *request = &options->schedule;
+    const struct once_per_rules rules = {.attempts = request->attempts,
+                                         .pause_ms = request->pause_ms,
+                                         .wait_ms = options->wait_ms,
+                                         .retry_ms = options->retry_ms,
+                                         .is_by_hand = request->is_by_hand};
+    const struct period day = {.seconds = 24 * 3600};
+    const time_t latest_end =
+        period_latest_end(request->takes_period ? &day : &request->period, request->started);
+
+    return (struct job_start){.state = once_per_begin(&rules, latest_end, now())};
+}
+
+bool job_start_decides(struct job_start *job, enum once_per_event event,
+                       enum once_per_action action)
+{
+    job->decided = now();
+    job->decision = once_per_decide(&job->state, event, &job->report.facts, job->decided);
+    return job->decision.action == action;
+}
+
+bool job_start_may_queue(const struct job_start *job)
+{
+    return once_per_may_queue(&job->state, now());
+}
+
+bool job_start_is_outage(const struct job_start *job, const struct options *options,
+                         const struct failure *failure)
+{
+    switch (failure->error) {
+    case ENOTCONN:
+    case ECONNABORTED:
+    case EROFS:
+    case ETIMEDOUT:
+    case ENOLCK:
+    case ESTALE:
+        return true;
+    case ENOTTY: /* a daemon without a guard leaves an ordinary directory when it stops */
+        return job->state.period.end != 0 || options->retry_ms != 0;
+    default:
+        return failure->code == EXIT_UNAVAILABLE && options->retry_ms != 0;
+    }
+}
+
+/* With -E, the two statuses that mean "nothing is wrong" are free for the command. */
+void job_start_note_failure(struct job_start *job, const struct options *options, int status)
+{
+    const bool is_ambiguous = options->held_code == EXIT_NOT_ACQUIRED &&
+                              (status == EXIT_NOT_ACQUIRED || status == EXIT_FROZEN);
+
+    job->status = is_ambiguous ? EXIT_NOT_DONE : status;
+    if (is_ambiguous)
+        tell("%s: the command has failed with status %d, which is reported as %d", options->lock,
+             status, job->status);
+    else if (options->verbose)
+        tell("%s: attempt %u has failed with status %d", options->lock, job->state.attempt, status);
+}
+
+static bool export_number(const char *name, int64_t number)
+{
+    char text[24];
+
+    snprintf(text, sizeof text, "%lld", (long long)number);
+    return setenv(name, text, 1) == 0;
+}
+
+bool job_start_export(const struct job_start *job)
+{
+    const int64_t success_ms = job->report.facts.record.last_success_ms;
+
+    return export_number("LOCKFS_DUE", job->state.period.begin) &&
+           export_number("LOCKFS_ATTEMPT", job->state.attempt) &&
+           (success_ms != 0 ? export_number("LOCKFS_LAST_SUCCESS", success_ms / 1000)
+                            : unsetenv("LOCKFS_LAST_SUCCESS") == 0);
+}
+
+static void tell_of_other_job(const char *path, const struct job_report *job,
+                              enum once_per_reason reason)
+{
+    const bool is_done = job->facts.record.is_done;
+    const char *outcome = is_done ? "has succeeded in this period" : "is running";
+
+    if (reason == REASON_OTHER_LENGTH)
+        tell("%s: not run: what runs once per %s %s; if that is another job, give each a lock of "
+             "its own",
+             path, job->recorded_length, outcome);
+    else
+        tell("%s: not run: a command with other arguments or another name%s%s%s %s. Give each job "
+             "a lock of its own%s; if both are one job, give them the same --label",
+             path, job->done_by[0] != '\0' ? ", '" : "", job->done_by,
+             job->done_by[0] != '\0' ? "'," : "", outcome,
+             job->shares_directory ? " (all names in this directory are one lock)" : "");
+}
+
+static void tell_why_not(const char *path, const struct job_report *job,
+                         const struct once_per *start, enum once_per_reason reason)
+{
+    const char *period = job->period_words;
+
+    switch (reason) {
+    case REASON_DONE:
+        tell("%s: done already for %s", path, period);
+        break;
+    case REASON_RUNNING:
+        tell("%s: the job is running elsewhere", path);
+        break;
+    case REASON_SUPERSEDED:
+        tell("%s: %s is over, and the job has been started for a later one", path, period);
+        break;
+    case REASON_FROZEN:
+        tell("%s: not run: the job is paused by 'lockfs lock'", path);
+        break;
+    case REASON_OTHER_JOB:
+    case REASON_OTHER_LENGTH:
+        tell_of_other_job(path, job, reason);
+        break;
+    case REASON_DONE_EARLY:
+        tell("%s: not run: %s is recorded as done, but a clock was wrong, so that run may have "
+             "come too early ('lockfs jobs' shows its machine, and --forget lets the job run "
+             "again)",
+             path, period);
+        break;
+    case REASON_USED_UP:
+        tell("%s: not run: the attempts for %s are used up (--attempts %u), and none has succeeded "
+             "('lockfs jobs' tells how they ended; " BY_HAND_ADVICE ")",
+             path, period, start->rules.attempts);
+        break;
+    case REASON_BROKEN:
+        tell("%s: not run: the run for %s was ended by 'lockfs break' (" BY_HAND_ADVICE ")", path,
+             period);
+        break;
+    case REASON_PAUSE:
+        tell("%s: not run: an attempt has failed less than %s ago (--pause), and this start may "
+             "not wait so long",
+             path, display_duration(once_per_pause_ms(start->rules.pause_ms, start->period)).text);
+        break;
+    case REASON_HELD:
+        tell("%s: not run: the lock is held, but not by a run of this job ('lockfs status' tells "
+             "who has it)",
+             path);
+        break;
+    case REASON_TOO_LATE:
+        tell("%s: not run: %s was over before the lock was free or the cluster answered ('lockfs "
+             "status' tells who has the lock)",
+             path, period);
+        break;
+    case REASON_NONE:
+    case REASON_OUTAGE:
+        break;
+    }
+}
+
+int job_start_give_up(const struct job_start *job, const struct options *options, const char *path,
+                      const struct failure *failure)
+{
+    const struct decision *decision = &job->decision;
+    const bool is_about_holder =
+        decision->reason == REASON_HELD || decision->reason == REASON_FROZEN;
+
+    if (decision->reason == REASON_OUTAGE && (!decision->is_silent || options->verbose))
+        failure_tell(failure);
+    else if (!decision->is_silent || options->verbose)
+        tell_why_not(is_about_holder ? path : options->lock, &job->report, &job->state,
+                     decision->reason);
+    if (decision->status == STATUS_OF_ATTEMPT)
+        return job->status;
+    const bool is_replaced =
+        decision->status == EXIT_NOT_ACQUIRED ||
+        (decision->status == EXIT_FROZEN && options->held_code != EXIT_NOT_ACQUIRED);
+    return is_replaced ? options->held_code : decision->status;
+}

@@ -1,0 +1,290 @@
+/* The decisions of `lockfs run --once-per`. See once_per.h. */
+#include "once_per.h"
+
+#include <sys/param.h>
+
+#include "fs/base/exit_codes.h"
+
+enum {
+    /* The default pause is this part of the period, which is a minute for a day. */
+    PAUSE_PARTS = 24 * 60,
+    PAUSE_MS_MIN = 1000,
+    PAUSE_MS_MAX = 5 * 60 * 1000,
+    /* A start that cannot wait in the lock's queue looks again after this part of its period. */
+    POLL_PARTS = 40,
+    POLL_MS_MIN = 200,
+    POLL_MS_MAX = 2000,
+    /* The machine of a failed attempt pauses so much longer, so that any other one goes first. */
+    YIELD_MS_MAX = POLL_MS_MAX + 1000,
+    /* How long a start of the same job may hold the lock before its run is recorded. */
+    SETTLE_MS = 10000,
+};
+
+static int64_t ms_of(time_t seconds)
+{
+    return (int64_t)seconds * 1000;
+}
+
+static int64_t length_ms(const struct once_per *start)
+{
+    return ms_of(start->period.end - start->period.begin);
+}
+
+int64_t once_per_pause_ms(int64_t given_ms, struct interval period)
+{
+    if (given_ms != PAUSE_NOT_GIVEN)
+        return given_ms;
+    return MIN(MAX(ms_of(period.end - period.begin) / PAUSE_PARTS, PAUSE_MS_MIN), PAUSE_MS_MAX);
+}
+
+static int64_t pause_of(const struct once_per *start)
+{
+    return once_per_pause_ms(start->rules.pause_ms, start->period);
+}
+
+static int64_t poll_ms(const struct once_per *start)
+{
+    if (start->period.end == 0)
+        return POLL_MS_MAX;
+    return MIN(MAX(length_ms(start) / POLL_PARTS, POLL_MS_MIN), POLL_MS_MAX);
+}
+
+static void set_timeout(struct once_per *start, int64_t from_ms)
+{
+    start->timeout_ms = start->rules.wait_ms < 0 ? INT64_MAX : from_ms + start->rules.wait_ms;
+}
+
+struct once_per once_per_begin(const struct once_per_rules *rules, time_t latest_end,
+                               struct moment now)
+{
+    struct once_per start = {.rules = *rules, .last_chance_ms = ms_of(latest_end)};
+
+    set_timeout(&start, now.steady_ms);
+    return start;
+}
+
+static bool is_over(const struct once_per *start, struct moment now)
+{
+    return start->period.end != 0 && now.wall_ms >= ms_of(start->period.end);
+}
+
+/* A start leaves the queue when its period ends. So a namesake that it finds there afterwards
+ * belongs to a later period. */
+bool once_per_may_queue(const struct once_per *start, struct moment now)
+{
+    return now.steady_ms < start->timeout_ms && !is_over(start, now);
+}
+
+/* Decisions */
+
+static const struct decision proceed = {.action = ACTION_PROCEED};
+
+static struct decision sleep_for(int64_t ms, enum once_per_reason reason)
+{
+    return (struct decision){.action = ACTION_SLEEP, .reason = reason, .sleep_ms = ms};
+}
+
+static int status_of(enum once_per_reason reason)
+{
+    switch (reason) {
+    case REASON_DONE:
+    case REASON_RUNNING:
+    case REASON_SUPERSEDED:
+        return EXIT_NOT_ACQUIRED;
+    case REASON_FROZEN:
+        return EXIT_FROZEN;
+    case REASON_OUTAGE:
+        return EXIT_UNAVAILABLE;
+    default:
+        return EXIT_NOT_DONE;
+    }
+}
+
+static struct decision give_up(const struct once_per *start, enum once_per_reason reason)
+{
+    const int status = status_of(reason);
+    /* A failed attempt speaks for itself, but does not reveal a second job. */
+    const bool is_silent = start->failed != 0
+                               ? reason != REASON_OTHER_JOB && reason != REASON_OTHER_LENGTH
+                               : status == EXIT_NOT_ACQUIRED || status == EXIT_FROZEN;
+
+    return (struct decision){.action = ACTION_GIVE_UP,
+                             .reason = reason,
+                             .status = start->failed != 0 ? STATUS_OF_ATTEMPT : status,
+                             .is_silent = is_silent && !start->rules.is_by_hand};
+}
+
+/* Leaves the job to the recorded run, for `reason`, provided that it is a run of this very job. */
+static struct decision rely_on_record(const struct once_per *start, const struct job_facts *facts,
+                                      enum once_per_reason reason)
+{
+    const struct job_record *record = &facts->record;
+
+    if (record->has_other_length)
+        return give_up(start, REASON_OTHER_LENGTH);
+    if (record->identity != 0 && record->identity != facts->identity && !start->rules.is_by_hand)
+        return give_up(start, REASON_OTHER_JOB);
+    return give_up(start, reason);
+}
+
+/* Events */
+
+static struct decision after_outage(const struct once_per *start, struct moment now)
+{
+    const int64_t retry_ms = start->rules.retry_ms != 0 ? start->rules.retry_ms : poll_ms(start);
+
+    if (now.wall_ms >= start->last_chance_ms || now.steady_ms + retry_ms >= start->timeout_ms ||
+        (start->rules.is_by_hand && start->rules.retry_ms == 0))
+        return give_up(start, REASON_OUTAGE);
+    return sleep_for(retry_ms, REASON_OUTAGE);
+}
+
+/* A start whose period has had an attempt may take over after the period, too. Without news of that
+ * attempt it stays for the length of one more period. */
+static void stay_for_takeover(struct once_per *start, struct moment now)
+{
+    start->last_chance_ms =
+        MAX(start->last_chance_ms, now.wall_ms + pause_of(start) + length_ms(start));
+}
+
+/* The pause is not taken here, but when the record shows that the attempt has ended. */
+static struct decision after_failure(struct once_per *start, bool is_repeatable, struct moment now)
+{
+    start->failed = start->attempt;
+    if (!is_repeatable || start->rules.wait_ms == 0 || start->rules.is_by_hand ||
+        start->attempt >= start->rules.attempts)
+        return give_up(start, REASON_NONE);
+    stay_for_takeover(start, now);
+    set_timeout(start, now.steady_ms + pause_of(start) + YIELD_MS_MAX);
+    return sleep_for(0, REASON_NONE);
+}
+
+/* Returns the record if it tells of this start's period, and else an empty one. */
+static const struct job_record *own_record(const struct job_facts *facts)
+{
+    static const struct job_record none = {.attempts = 0};
+    const struct job_record *record = &facts->record;
+
+    return !record->is_foreign && record->period.begin == facts->period.begin &&
+                   record->period.end == facts->period.end
+               ? record
+               : &none;
+}
+
+/* The clocks of machines differ, so a start times the pause itself if it has seen the attempt
+ * end. */
+static void take_facts(struct once_per *start, const struct job_facts *facts, struct moment now)
+{
+    const struct job_record *record = own_record(facts);
+    const uint32_t ended = record->attempts - record->is_running;
+    /* The period changes if the job gets its time zone from another machine. */
+    const bool is_first =
+        start->period.begin != facts->period.begin || start->period.end != facts->period.end;
+
+    if (is_first) {
+        start->period = facts->period;
+        start->last_chance_ms = ms_of(facts->period.end);
+        start->attempts_ended = 0;
+    }
+    if (ended > start->attempts_ended)
+        start->pause_from_ms = is_first ? record->last_stop_ms : now.wall_ms;
+    if (ended > start->attempts_ended || record->is_running)
+        stay_for_takeover(start, now);
+    start->pause_from_ms = MIN(start->pause_from_ms, now.wall_ms);
+    start->attempts_ended = MAX(start->attempts_ended, ended);
+    start->attempt = MAX(record->attempts_used, start->failed) + 1;
+}
+
+/* Returns `proceed` unless the period needs no further attempt, or has none left. */
+static struct decision check_attempts(const struct once_per *start, enum once_per_event event,
+                                      const struct job_facts *facts)
+{
+    const struct job_record *record = own_record(facts);
+
+    if (event == ONCE_PER_DONE || record->is_done)
+        return facts->record.is_done_early ? give_up(start, REASON_DONE_EARLY)
+                                           : rely_on_record(start, facts, REASON_DONE);
+    if (record->is_broken && !start->rules.is_by_hand)
+        return give_up(start, REASON_BROKEN);
+    if (event == ONCE_PER_USED_UP)
+        return give_up(start, REASON_USED_UP);
+    if (record->attempts_used < start->rules.attempts || start->rules.is_by_hand)
+        return proceed;
+    if (!record->is_running)
+        return give_up(start, REASON_USED_UP);
+    /* A start without an attempt of its own stays to report how the last one ends. */
+    return start->failed != 0 ? give_up(start, REASON_RUNNING) : proceed;
+}
+
+/* Returns `proceed` if a start whose period is over may still take over. */
+static struct decision check_lateness(struct once_per *start, const struct job_facts *facts,
+                                      struct moment now)
+{
+    const struct job_record *record = &facts->record;
+    /* The request that this start has just cancelled may be listed once more. */
+    const bool is_replaced = start->saw_successor && facts->namesake_waits;
+
+    start->saw_successor = facts->namesake_waits;
+    if (record->period.begin >= start->period.end && ms_of(record->period.begin) <= now.wall_ms)
+        return (record->is_running || record->is_done) && !record->is_foreign
+                   ? rely_on_record(start, facts, REASON_SUPERSEDED)
+                   : give_up(start, REASON_TOO_LATE);
+    if (own_record(facts)->is_running)
+        return is_replaced ? rely_on_record(start, facts, REASON_RUNNING) : proceed;
+    if (facts->holder == HOLDER_MANUAL)
+        return give_up(start, REASON_FROZEN);
+    return is_replaced || now.wall_ms >= start->last_chance_ms ? give_up(start, REASON_TOO_LATE)
+                                                               : proceed;
+}
+
+static struct decision after_refusal(struct once_per *start, const struct job_facts *facts,
+                                     struct moment now)
+{
+    if (now.steady_ms < start->timeout_ms)
+        return sleep_for(MIN(poll_ms(start), start->timeout_ms - now.steady_ms), REASON_HELD);
+    if (facts->record.is_running && !facts->record.is_foreign)
+        return rely_on_record(start, facts, REASON_RUNNING);
+    if (facts->holder == HOLDER_MANUAL)
+        return give_up(start, REASON_FROZEN);
+    if (start->settled_ms == 0)
+        start->settled_ms = now.steady_ms + SETTLE_MS;
+    if ((facts->holder == HOLDER_NAMESAKE || facts->holder == HOLDER_UNKNOWN) &&
+        now.steady_ms < start->settled_ms)
+        return sleep_for(POLL_MS_MIN, REASON_NONE);
+    return give_up(start, REASON_HELD);
+}
+
+static struct decision check_pause(const struct once_per *start, const struct job_record *record,
+                                   struct moment now)
+{
+    const int64_t pause_ms = pause_of(start);
+    const int64_t yield_ms =
+        start->failed == start->attempt - 1 && start->failed != 0 ? MIN(pause_ms, YIELD_MS_MAX) : 0;
+    const int64_t left_ms = start->pause_from_ms + pause_ms + yield_ms - now.wall_ms;
+
+    if (start->attempts_ended == 0 || record->is_running || left_ms <= 0 || start->rules.is_by_hand)
+        return proceed;
+    return now.steady_ms + left_ms < start->timeout_ms ? sleep_for(left_ms, REASON_PAUSE)
+                                                       : give_up(start, REASON_PAUSE);
+}
+
+struct decision once_per_decide(struct once_per *start, enum once_per_event event,
+                                const struct job_facts *facts, struct moment now)
+{
+    if (event == ONCE_PER_OUTAGE)
+        return after_outage(start, now);
+    if (event == ONCE_PER_FAILED || event == ONCE_PER_UNREPEATABLE)
+        return after_failure(start, event == ONCE_PER_FAILED, now);
+
+    take_facts(start, facts, now);
+    struct decision decision = check_attempts(start, event, facts);
+    if (decision.action == ACTION_PROCEED && is_over(start, now) && event != ONCE_PER_HELD)
+        decision = check_lateness(start, facts, now);
+    if (decision.action != ACTION_PROCEED)
+        return decision;
+    if (event == ONCE_PER_HELD)
+        return after_refusal(start, facts, now);
+    if (own_record(facts)->is_running && is_over(start, now) && now.steady_ms < start->timeout_ms)
+        return sleep_for(poll_ms(start), REASON_RUNNING);
+    return check_pause(start, own_record(facts), now);
+}
