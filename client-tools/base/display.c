@@ -62,7 +62,7 @@ struct words display_duration(int64_t ms)
     return words;
 }
 
-bool run_has_succeeded(const struct fields *run)
+bool run_is_ok(const struct fields *run)
 {
     return fields_has(run, "end", "exit") && fields_has(run, "code", "0") &&
            !fields_has(run, "overtime", "1");
@@ -79,7 +79,7 @@ struct words display_end(const struct fields *run)
     const bool has_code = fields_number(run, "code", &code);
     const char *signal_name = code < NSIG ? sigabbrev_np((int)code) : NULL;
 
-    if (run_has_succeeded(run))
+    if (run_is_ok(run))
         strcpy(words.text, "ok");
     else if (fields_has(run, "overtime", "1"))
         strcpy(words.text, "too long");

@@ -30,6 +30,6 @@ struct words display_seconds(uint64_t seconds);
 /* The outcome of a run by its keys `end`, `code` and `overtime`, such as "ok" or "exit 3". */
 struct words display_end(const struct fields *run);
 /* Whether display_end() returns "ok". */
-bool run_has_succeeded(const struct fields *run);
+bool run_is_ok(const struct fields *run);
 
 #endif

@@ -111,7 +111,7 @@ static enum mark mark_of(const struct fields *run)
 {
     if (fields_has(run, "end", "running"))
         return MARK_RUNNING;
-    return run_has_succeeded(run) ? MARK_SUCCESS : MARK_FAILURE;
+    return run_is_ok(run) ? MARK_SUCCESS : MARK_FAILURE;
 }
 
 enum job_state job_state_at(const struct job *job, int64_t now_ms)

@@ -258,7 +258,7 @@ static void print_run_json(struct json *json, const char *key, const struct fiel
 {
     json_open(json, key, '{');
     record_print_json(json, run);
-    json_literal(json, "ok", run_has_succeeded(run) ? "true" : "false");
+    json_literal(json, "ok", run_is_ok(run) ? "true" : "false");
     json_close(json, '}');
 }
 

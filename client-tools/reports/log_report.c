@@ -317,7 +317,7 @@ static void print_event(FILE *out, const struct fields *event)
     if (sentence == end) {
         print_unknown(out, event);
     } else {
-        const bool has_failed = fields_has(event, "event", "ran") && !run_has_succeeded(event);
+        const bool has_failed = fields_has(event, "event", "ran") && !run_is_ok(event);
         fprintf(out, "%-8s  ", has_failed ? "FAILED" : sentence->word);
         print_sentence(out, event, sentence->text);
     }
