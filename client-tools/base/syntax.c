@@ -114,6 +114,8 @@ static void print_rows(const struct option_row *rows, bool are_options)
         putchar('\n');
     for (int i = 0; i < option_count(rows); i++) {
         spell(&rows[i], are_options, left, sizeof left);
+        if (rows[i].heading != NULL)
+            puts(rows[i].heading);
         if (rows[i].help != NULL)
             print_wrapped(left, widest + 2, rows[i].help);
     }

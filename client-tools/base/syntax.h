@@ -21,6 +21,7 @@ struct option_row {
     option_taker *take;
     size_t offset;
     const char *choices; /* values that completion offers, such as "day|week" */
+    const char *heading; /* the line of --help above this row, if it begins a group */
 };
 
 /* Each of these ends a row whose option sets one member of the struct `type`. */

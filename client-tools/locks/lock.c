@@ -74,10 +74,11 @@ static const struct option_row option_rows[] = {
 
 const struct syntax lock_syntax = {
     .usage = "Usage: lockfs lock LOCK --reason TEXT [options]\n"
-             "Takes LOCK by hand, and prints its token. It stays held when this\n"
-             "command ends or machines reboot, until 'lockfs unlock LOCK'. LOCK is a file in\n"
-             "the root of the mount, which need not exist, or a lock's directory. If the same\n"
-             "user and holder repeat it, the token stays, and reason and time are replaced.\n",
+             "Takes LOCK by hand, and prints its token. It stays held when this command ends\n"
+             "or machines reboot, until 'lockfs unlock LOCK'. A job under LOCK is paused for\n"
+             "so long. LOCK is a file in the root of the mount, which need not exist, or a\n"
+             "lock's directory. If the same user and holder repeat it, the token stays, and\n"
+             "reason and time are replaced.\n",
     .options = option_rows,
     .notes = "Example: lockfs lock /locks/deploy --reason 'release freeze' --for 2d\n"
              "If several users share it, root first runs: lockfs create --group GROUP LOCK\n"

@@ -169,49 +169,55 @@ static bool take_also(const char *option, const char *value, void *target)
 }
 
 static const struct option_row option_rows[] = {
-    {"try", 'n', NULL, "exit with 75 if the lock is held, instead of waiting", .take = take_try},
+    {"try", 'n', NULL, "exit with 75 if the lock is held, instead of waiting", .take = take_try,
+     .heading = "Getting the lock:"},
     {"timeout", 'w', "TIME", "the same, after waiting for so long, such as 10s",
      SETS_DURATION(struct options, wait_ms)},
-    {NULL, 'E', "STATUS", "exit with STATUS instead of 75", .take = take_held_code},
+    {NULL, 'E', "STATUS", "exit with STATUS instead of 75 or 80", .take = take_held_code},
+    {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
+     .take = take_retry_every},
     {"shared", 's', NULL, "share the lock with others that do the same",
      SETS_FLAG(struct options, shared)},
-    {"also", 0, "LOCK", "hold this lock too, or none; token: LOCKFS_TOKEN_1, _2",
-     .take = take_also},
-    {"once-per", 0, "PERIOD", "succeed once per hour, day, TIME, or '0 3 * * 1-5'",
-     .take = take_period, .choices = "minute|hour|day|week|month"},
-    {"attempts", 0, "N", "start at most N times in a period (default 2)", .take = take_attempts},
-    {"pause", 0, "TIME", "the time between attempts (default 1m for a day)",
-     SETS_DURATION(struct options, schedule.pause_ms)},
-    {"by-hand", 0, NULL, "run a job now, for its period, even if no attempt is left",
-     SETS_FLAG(struct options, schedule.is_by_hand)},
+    {"slots", 0, "N", "let N run at a time, each with a number of its own", .take = take_slots},
+    {"also", 0, "LOCK", "hold this lock too: all of them, or none", .take = take_also},
+    {"any-owner", 0, NULL, "use LOCK although it belongs to another ordinary user",
+     SETS_FLAG(struct options, any_owner)},
+    {"verbose", 0, NULL, "say why it waits or does not run, as on a terminal",
+     SETS_FLAG(struct options, verbose)},
+
+    {"max-time", 0, "TIME", "end COMMAND and all that it has started after so long",
+     .take = take_max_time, .heading = "Holding it:"},
+    {"grace", 0, "TIME", "from SIGTERM to SIGKILL (default 10s; less at a loss)",
+     SETS_DURATION(struct options, grace_ms)},
+    {"wait-all", 0, NULL, "hold the lock for COMMAND's background processes, too",
+     SETS_FLAG(struct options, wait_all)},
+    {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},
+    {"label", 0, "TEXT", "what others see instead of the program's name", .take = take_label},
+    {"reason", 0, "TEXT", "tell others why the lock is held", .take = take_reason},
+    {"name", 0, "NAME", "the file that is created in a directory LOCK", .take = take_name},
+
+    {"once-per", 0, "PERIOD", "succeed once per hour, day, week, 15m, '0 3 * * 1-5'",
+     .take = take_period, .choices = "minute|hour|day|week|month",
+     .heading = "Jobs, which cron starts ('lockfs jobs' shows them, 'lockfs lock' pauses one):"},
     {"time-zone", 0, "ZONE", "the zone of the periods, such as Europe/Berlin",
      .take = take_time_zone},
+    {"attempts", 0, "N", "try at most N times in a period (default 2)", .take = take_attempts},
+    {"pause", 0, "TIME", "the time between attempts (default 1m for a day)",
+     SETS_DURATION(struct options, schedule.pause_ms)},
+    {"by-hand", 0, NULL, "catch up now, unless the job is done for this period",
+     SETS_FLAG(struct options, schedule.is_by_hand)},
     {"record", 0, NULL, "record this run for 'lockfs jobs', without a period",
      SETS_FLAG(struct options, schedule.records)},
-    {"standby", 0, NULL, "COMMAND is a service, as of systemd: see lockfs(7)",
-     SETS_FLAG(struct options, standby)},
+
+    {"standby", 0, NULL, "stand by for the lock, and tell systemd so",
+     SETS_FLAG(struct options, standby),
+     .heading = "Services (lockfs(7) has the lines for a unit):"},
     {"check", 0, "SCRIPT", "end COMMAND if SCRIPT fails 3 times in a row", .take = take_check},
     {"check-every", 0, "TIME", "the interval and time limit of checks (default 10s)",
      .take = take_check_every},
     {"start-up", 0, "TIME", "checks may fail for so long at first (default 90s)",
      SETS_DURATION(struct options, check.start_up_ms)},
-    {"max-time", 0, "TIME", "end COMMAND and all that it has started after so long",
-     .take = take_max_time},
-    {"grace", 0, "TIME", "the time from SIGTERM to SIGKILL",
-     SETS_DURATION(struct options, grace_ms)},
-    {"ttl", 0, "TIME", "if this machine dies, the lock is free after so long", .take = take_ttl},
-    {"label", 0, "TEXT", "what others see instead of the program's name", .take = take_label},
-    {"reason", 0, "TEXT", "tell others why the lock is held", .take = take_reason},
-    {"slots", 0, "N", "N run at a time, each with its own LOCKFS_SLOT", .take = take_slots},
-    {"retry-every", 0, "TIME", "wait also for a lockfile, or for lockfsd to answer",
-     .take = take_retry_every},
-    {"wait-all", 0, NULL, "hold the lock for COMMAND's background processes, too",
-     SETS_FLAG(struct options, wait_all)},
-    {"any-owner", 0, NULL, "use LOCK although it belongs to another ordinary user",
-     SETS_FLAG(struct options, any_owner)},
-    {"verbose", 0, NULL, "say who holds the lock, as on a terminal",
-     SETS_FLAG(struct options, verbose)},
-    {"name", 0, "NAME", "the file that is created in a directory LOCK", .take = take_name},
+
     /* The rest are the spellings of flock(1). */
     {"nonblock", .take = take_try},
     {"nb", .take = take_try},
@@ -226,16 +232,19 @@ static const struct option_row option_rows[] = {
 const struct syntax run_syntax = {
     .usage = "Usage: lockfs run [options] LOCK -- COMMAND [ARGUMENT...]\n"
              "       lockfs run [options] LOCK -c 'SHELL COMMAND'\n"
-             "Runs COMMAND under LOCK, such as /locks/job.lock, and ends it if the lock is\n"
-             "lost. COMMAND finds its token in LOCKFS_TOKEN. lockfs(1) has the details.\n"
-             "A daily job, with the same line in the crontab of every machine:\n"
-             "  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n",
+             "Waits for LOCK, runs COMMAND, and ends it if the lock is lost. See lockfs(1).\n"
+             "A daily job, with the very same line in the crontab of every machine:\n"
+             "  0 3 * * *  lockfs run --once-per day /locks/nightly.lock -- ./nightly.sh\n",
     .options = option_rows,
-    .notes = "Exit status: that of COMMAND (128 + N if signal N ended it), or\n"
-             "  64 wrong usage    70 lock lost          75 lock held, or job done elsewhere\n"
-             "  66 no such lock   71 out of resources   76 job not done in its period\n"
-             "  69 no service     77 permission denied  124 --max-time has passed\n"
-             "  79 check failed   80 job frozen         126, 127 COMMAND cannot be run\n",
+    .notes = "COMMAND gets LOCKFS_LOCK, and LOCKFS_TOKEN, which grows with each holder. With\n"
+             "  --slots     LOCKFS_SLOT, from 1 to N\n"
+             "  --also      LOCKFS_LOCK_1, LOCKFS_TOKEN_1, and so on\n"
+             "  --once-per  LOCKFS_ATTEMPT; LOCKFS_DUE and LOCKFS_LAST_SUCCESS in Unix seconds\n"
+             "Exit status: that of COMMAND (128 + N if signal N ended it), or\n"
+             "  64 wrong usage   71 out of resources            79 --check has failed\n"
+             "  66 no such lock  75 lock held, or job done      80 job paused\n"
+             "  69 no lockfs     76 job not done in its period  124 --max-time has passed\n"
+             "  70 lock lost     77 permission denied           126, 127 COMMAND cannot be run\n",
     .options_come_first = true,
 };
 
