@@ -307,7 +307,9 @@ static _Noreturn void execute(const struct run *run, pid_t parent, int go)
     standby_export(&run->standby, parent);
     execvp(command[0], command);
     int error = errno;
-    tell("%s: %s", command[0], strerror(error));
+    const bool may_be_lock = command[1] != NULL && strcmp(command[1], "--") == 0;
+    tell("%s: %s%s", command[0], strerror(error),
+         may_be_lock ? " (it was taken for the command; a second lock needs --also)" : "");
     _exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_EXECUTE);
 }
 

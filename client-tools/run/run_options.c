@@ -323,6 +323,21 @@ static void warn_of_missing_quotes(const struct options *options, int words_left
         tell("the fields of a crontab need quotes, as in --once-per '0 3 * * 1-5'");
 }
 
+static bool is_shell_option(const char *word)
+{
+    return strcmp(word, "-c") == 0 || strcmp(word, "--command") == 0;
+}
+
+/* getopt takes a "--" that stands where the lock should. The next word is the lock all the same if
+ * a command follows it. */
+static bool is_lock_missing(int argc, char *argv[])
+{
+    if (optind == argc || strcmp(argv[optind - 1], "--") != 0)
+        return optind == argc;
+    const char *next = argv[optind + 1];
+    return next == NULL || (next[0] == '-' && strcmp(next, "--") != 0 && !is_shell_option(next));
+}
+
 int run_options_parse(int argc, char *argv[], struct options *ret_options)
 {
     struct options options = run_options_default();
@@ -342,16 +357,14 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
         options.schedule.attempts = ATTEMPTS_DEFAULT;
     complete_service(&options);
     options.schedule.started = period_now();
-    /* getopt takes a "--" that stands where the lock should. */
-    if (optind == argc || (optind + 1 == argc && strcmp(argv[optind - 1], "--") == 0)) {
+    if (is_lock_missing(argc, argv)) {
         tell("the lock is missing");
         return usage_error(argv[0]);
     }
     options.lock = argv[optind++];
     if (optind < argc && strcmp(argv[optind], "--") != 0)
         warn_of_missing_quotes(&options, argc - optind);
-    if (optind + 2 == argc &&
-        (strcmp(argv[optind], "-c") == 0 || strcmp(argv[optind], "--command") == 0)) {
+    if (optind + 2 == argc && is_shell_option(argv[optind])) {
         static char shell_option[] = "-c";
         static char default_shell[] = "/bin/sh";
         char *shell = getenv("SHELL");

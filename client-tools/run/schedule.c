@@ -266,7 +266,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
     schedule->period = request->period;
     if (request->takes_period && !period_parse(record.period, &schedule->period))
         return fail(ret_failure, EXIT_NO_LOCK,
-                    "%s: no period is recorded for this job: give --once-per as its crontab does",
+                    "%s: you have no job with a period under this lock: run it as the user whose "
+                    "crontab has it, and give its --once-per if it has never run",
                     schedule->path);
     if (choose_zone(schedule, &record, ret_failure) != 0)
         return ret_failure->code;

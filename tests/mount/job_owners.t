@@ -63,6 +63,8 @@ def tries(node):
             job(ALICE, path)
             way(path, mask) if name != "run" else lockfs(0, "run", path, "true", umask=mask)
             t.same(job(ALICE, path), DONE, "a user's job outlasts root's later %s with umask %03o" % (name, mask))
+    result = lockfs(0, "run", "--by-hand", node.path("flock-22.lock"), "true")
+    t.same((result.returncode, "as the user" in result.stderr), (66, True), "root is told to catch up a user's job as that user")
     lockfs(0, "run", node.path("service"), "true", umask=0o077, stdin=subprocess.DEVNULL)
     t.same(os.stat(node.path("service")).st_mode & 0o777, 0o600, "the umask of root's service keeps its lock private")
 

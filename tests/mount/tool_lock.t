@@ -148,6 +148,9 @@ def bad_input(node):
         says(lockfs(*command, t.base() + "/plain"), 69, ("not on a lockfs",), command[0] + " refuses a plain directory")
         says(lockfs(*command, "deploy", cwd=t.base()), 69, ("whole path", "/deploy"), command[0] + " says how a bare name is completed")
     says(lockfs("run", "--once-per", "day", "--", "true"), 64, ("lock is missing",), "run says that it is the lock that is missing")
+    says(lockfs("run", "--", "ls", "-l"), 64, ("lock is missing",), "run says so, too, if the command has an option")
+    says(lockfs("run", node.path("one"), node.path("two"), "--", "true"), 127, ("--also",),
+         "run says how to name a second lock")
     holder, reason = "/%é " * 25, "é" * 127
     path = node.path("odd")
     t.same(lockfs("lock", path, "--slots", "1", "--holder", holder, "--reason", reason).returncode, 0, "long odd texts are taken")
