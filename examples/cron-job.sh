@@ -18,7 +18,7 @@
 #   70  `run`: the lock was lost, and the job has been ended
 #   75  the job runs already, or is done (`once`); nothing was done
 #   76  `once`: both attempts have failed, or the lock was held until the day was over
-#   80  `once`: the job is frozen by `lockfs lock`
+#   80  `once`: the job is paused by `lockfs lock`
 # and what else lockfs(1) lists. Let the job itself use small numbers.
 set -u
 

@@ -242,6 +242,10 @@ def python_program(machines, blocks):
 def more_ways(machines, blocks):
     first, second = machines[:2]
     first.run(inline("flock /locks/report").replace("COMMAND", "true"), "flock of a file")
+    home = home_with("ways", job='#!/bin/sh\necho "ran $LOCKFS_DUE/$LOCKFS_SLOT/$LOCKFS_TOKEN_1"\n', healthy="#!/bin/sh\n")
+    said = first.run("cd %s\n%s" % (home, blocks.take("More ways to lock")), "the options of lockfs run")
+    t.same(re.sub(r"\d+", "N", said), "ran N//\nran /N/\nran //N\nran //\n",
+           "a schedule, a pool, several locks and a service each run the job, with their variables")
     script = blocks.take("More ways to lock")
     tokens = []
     for machine in (first, second):
