@@ -2,11 +2,13 @@
 #include "nesting.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "fs/base/limits.h"
@@ -122,6 +124,13 @@ static bool find_command(uint32_t pid, struct proc_stat *ret_command)
     return false;
 }
 
+/* Any program can start a child and go on, without the marks that a shell leaves. */
+static bool goes_on_by_itself(const struct proc_stat *process)
+{
+    return process->threads == 1 && (process->state == 'R' || process->state == 'D' ||
+                                     sleeps_in(process->process.pid, "nanosleep"));
+}
+
 static bool is_awaited(const struct proc_stat *child, const struct proc_stat *parent,
                        struct inquiry *inquiry)
 {
@@ -133,6 +142,8 @@ static bool is_awaited(const struct proc_stat *child, const struct proc_stat *pa
         find_command(pid, &command))
         return command.process.pid == child->process.pid ||
                (inquiry->is_repeated && proc_has_ended(&command));
+    if (inquiry->is_repeated && goes_on_by_itself(parent))
+        return false;
     if (!ignores_keyboard(child) && !proc_is_interactive(parent))
         return true;
     if (parent->state != 'S' || !are_siblings_idle(child, inquiry))
@@ -175,6 +186,51 @@ void nesting_declare(const struct nesting *nesting)
                 LOCKFS_NESTING_DECLARE);
 }
 
+/* This does not ask the filesystem, which may hang. */
+static bool find_device(int directory, const char *name, uint64_t *ret_device)
+{
+    struct statx status;
+
+    if (statx(directory, name, AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &status) != 0)
+        return false;
+    *ret_device = (uint64_t)status.stx_dev_major << 32 | status.stx_dev_minor;
+    return true;
+}
+
+/* Whether the process has a descriptor on the filesystem of `fd`, or /proc hides its descriptors.
+ */
+static bool may_have_file_beside(uint32_t pid, int fd)
+{
+    DIR *files = proc_list(pid, "fd");
+    const struct dirent *entry;
+    uint64_t own = 0;
+    uint64_t device;
+    uint32_t number;
+    bool may_have = files == NULL || !find_device(fd, "", &own);
+
+    while ((entry = proc_next(files, &number)) != NULL)
+        may_have =
+            may_have ||
+            (find_device(dirfd(files), entry->d_name, &device) ? device == own : errno != ENOENT);
+    return may_have;
+}
+
+/* lockfsd knows who has opened a file, but not whether that process has closed it and left the
+ * claim to a child. A run has no descriptor either, but its keeper has. */
+static bool has_left_claim_to_child(const struct nesting *nesting, uint32_t generations)
+{
+    struct proc_stat caller = {.parent = (uint32_t)nesting->process};
+    struct proc_stat command;
+
+    for (uint32_t count = nesting->process != getpid();
+         count <= generations && proc_read_stat(caller.parent, &caller) == 0; count++) {
+        if (is_kept_out(nesting, count, 0))
+            return !find_command(caller.process.pid, &command) &&
+                   !may_have_file_beside(caller.process.pid, nesting->fd);
+    }
+    return false;
+}
+
 enum nesting_verdict nesting_check(struct nesting *nesting)
 {
     struct inquiry inquiry = {.is_repeated = true};
@@ -185,5 +241,8 @@ enum nesting_verdict nesting_check(struct nesting *nesting)
     const uint32_t before = inquiry.idle_sum == nesting->idle_sum ? nesting->generations : 0;
     nesting->generations = generations;
     nesting->idle_sum = inquiry.idle_sum;
-    return is_kept_out(nesting, MIN(before, generations), 0) ? NESTING_ENDLESS : NESTING_BEHIND;
+    return is_kept_out(nesting, MIN(before, generations), 0) &&
+                   !has_left_claim_to_child(nesting, generations)
+               ? NESTING_ENDLESS
+               : NESTING_BEHIND;
 }

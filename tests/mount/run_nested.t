@@ -43,6 +43,10 @@ GRANTED = {
         "$L run --slots 2 X -c 'touch $D/X; %s' & until test -e $D/X; do sleep 0.05; done; $L run X -- $L run X echo ran" % QUEUED,
     "a run that its caller has put in the background": "$L run X -c '$L run X echo ran & %s'" % QUEUED,
     "a run that its caller has left behind": "$L run X -c '(setsid $L run X echo ran &); %s'" % QUEUED,
+    "a run beside which its caller sleeps":
+        "$L run X -- python3 -c 'import os, time; os.spawnl(os.P_NOWAIT, os.environ[\"L\"], *\"lockfs run X echo ran\".split()); time.sleep(2)'",
+    "a run in a script that has left its locked descriptor to a child":
+        "{ flock 9; (%s) & } 9>X; $L run X echo ran; exit" % QUEUED,
     "a run with the variables of the holder":
         "$L run X -c 'export -p >$D/X.new; mv $D/X.new $D/X; %s' & until test -e $D/X; do sleep 0.05; done;"
         " . $D/X; $L run X echo ran" % QUEUED,
