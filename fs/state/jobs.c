@@ -755,11 +755,32 @@ void lock_table__close_run(struct applying *applying, uint64_t token, enum effec
         set_end(applying, slot, &outcome, false);
 }
 
+static void mark_broken(struct lock_table *table, uint64_t token)
+{
+    const uint32_t slot = unreported_run(table, token);
+    if (slot)
+        run_at(table, slot)->is_broken = true;
+}
+
+/* `lockfs run --also` ends its command whichever of its claims is revoked. A process with more
+ * claims than a run can have is left out, since nodes need not list them in the same order. */
 void lock_table__break_run(struct lock_table *table, uint64_t token)
 {
-    const uint32_t slot = table->used[POOL_RUNS] ? unreported_run(table, token) : 0;
-    if (slot && lock_table_has_format(table, FORMAT_0_10))
-        run_at(table, slot)->is_broken = true;
+    enum { CLAIMS_OF_RUN = 17 };
+    const struct claim *revoked = claim_at(table, lock_table__claim(table, token));
+    uint64_t tokens[CLAIMS_OF_RUN];
+    size_t count = 0;
+    if (!table->used[POOL_RUNS] || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    mark_broken(table, token);
+    for (uint32_t slot = 0;
+         (slot = lock_table__next_of_actor(table, &table->claims_by_actor, revoked, slot));) {
+        if (count == CLAIMS_OF_RUN)
+            return;
+        tokens[count++] = claim_at(table, slot)->order;
+    }
+    while (count)
+        mark_broken(table, tokens[--count]);
 }
 
 static void correct_end(struct applying *applying, uint32_t slot)

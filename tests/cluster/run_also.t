@@ -159,6 +159,13 @@ def ends(one, two):
             agent.kill()
 
 
+def broken_job(one, two):
+    job = "$L run --once-per week --pause 0 --also b broken -c 'test -s $NOTE && exit; echo $$ >$NOTE; exec sleep 1000'"
+    run = Run(one, "exec " + job).works()
+    sh(two, "$L break b")
+    t.same(run.process.wait(), 70, "a job is not repeated after a break of its second lock")
+
+
 def follow(node, name):
     agent = node.agent()
     agent.begin("flock_file", node.path(name), t.EXCLUSIVE)
@@ -212,6 +219,7 @@ def test():
     frozen(one, two)
     contention(one, two)
     ends(one, two)
+    broken_job(one, two)
     cut(cluster, one, two)
     cluster.wait_ready()
     outage(cluster, one)
