@@ -439,6 +439,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .command = options->label.command,
         .any_owner = options->any_owner,
         .is_standby = options->standby,
+        .waits_for_all = options->standby || options->wait_all,
         .manual = options->manual,
         .grace_ms = options->grace_ms,
         .ttl_ms = (uint32_t)options->ttl_ms,

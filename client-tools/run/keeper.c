@@ -117,8 +117,11 @@ static void take_over(int socket, pid_t parent);
 
 static _Noreturn void keep(int socket, pid_t parent, const struct keeper_request *request)
 {
-    struct watch watch = {
-        .socket = 0, .run = parent, .grace_ms = request->grace_ms, .kill_ms = INT64_MAX};
+    struct watch watch = {.socket = 0,
+                          .run = parent,
+                          .grace_ms = request->grace_ms,
+                          .kill_ms = INT64_MAX,
+                          .note_ms = request->waits_for_all ? 0 : INT64_MAX};
     struct keeper_message grant = {.news = KEEPER_GRANTED};
 
     take_over(socket, parent);

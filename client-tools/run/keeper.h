@@ -85,6 +85,7 @@ struct keeper_request {
     const char *command; /* as in the label */
     bool any_owner;      /* the lock may belong to another user: see trust.h */
     bool is_standby;     /* see LOCKFS_IOC_STANDBY */
+    bool waits_for_all;  /* the lock is also for those of CMD's processes that leave its group */
     int64_t grace_ms;    /* from SIGTERM to SIGKILL at a loss; negative: the default */
     uint32_t ttl_ms;     /* 0: that of the lock */
     const struct lockfs_manual *manual; /* NULL: the claim is for CMD */

@@ -48,6 +48,7 @@ struct watch {
     int64_t acted_ms; /* when the keeper last compared the time with its deadlines */
     int64_t grace_ms; /* that of the request */
     int64_t kill_ms;  /* deadline for SIGKILL apart from the lease, or INT64_MAX */
+    int64_t note_ms;  /* when CMD's process groups are noted next, or INT64_MAX */
     struct schedule schedule;
     struct lockfs_manual manual;
     size_t number; /* as `lock` of keeper_message */

@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
 #include <sys/param.h>
@@ -15,6 +16,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/processes.h"
+#include "fs/fence/proc.h"
 #include "keeper_internal.h"
 #include "offspring.h"
 #include "signals.h"
@@ -52,6 +54,8 @@
 /* An unlock that lasts this long may have timed out. */
 #define SLOW_UNLOCK_MS   1000
 #define SURVIVOR_POLL_MS 20
+/* Noting CMD's process groups takes 1/NOTE_PARTS of the time at most. */
+#define NOTE_PARTS 100
 
 /* The result of a query of the lease, and when the query began. */
 struct answer {
@@ -205,6 +209,20 @@ static void take_answers(struct watch *watch);
 static void act_on_time(struct watch *watch);
 static void end_without_parent(const struct watch *watch);
 
+static struct offspring_groups noted_groups;
+
+/* This takes time, and so is left out while the lease is short. */
+static void note_groups(struct watch *watch)
+{
+    const int64_t from_ms = now_ms();
+
+    if (watch->group == 0 || from_ms < watch->note_ms ||
+        watch->lease_end_ms - from_ms < watch->ttl_ms / 2)
+        return;
+    offspring_note_groups(watch->run, &noted_groups);
+    watch->note_ms = from_ms + (now_ms() - from_ms) * NOTE_PARTS;
+}
+
 /* Returns when `run` orders the release, when `run` has died and CMD's group is gone, or when all
  * of CMD has been killed, since `run` may be stopped. */
 static void watch_until_release(struct watch *watch)
@@ -222,6 +240,7 @@ static void watch_until_release(struct watch *watch)
             return;
         take_answers(watch);
         act_on_time(watch);
+        note_groups(watch);
         if (watch->phase == PHASE_KILLED && offspring_has_ended(watch->run))
             return;
     }
@@ -424,16 +443,38 @@ static void end_group(struct watch *watch, const char *why)
 
 static bool group_lives(pid_t group);
 
-/* Kills CMD's group and waits until it is gone, so that none of it runs without the lock. */
+static void await_group(pid_t group)
+{
+    while (group_lives(group))
+        pause_for(5);
+}
+
+/* The keeper of a nested run must outlast its own command. */
+static bool is_keeper(pid_t pid)
+{
+    char name[32];
+    size_t length;
+
+    return proc_read((uint32_t)pid, "comm", name, sizeof name, &length) == 0 &&
+           strcmp(name, "lockfs-keeper\n") == 0;
+}
+
+/* Kills CMD's groups and waits until they are gone, so that none of it runs without the lock. */
 static void end_without_parent(const struct watch *watch)
 {
-    struct timespec pause = {.tv_nsec = 5 * 1000000};
+    size_t killed = 0;
 
     if (watch->group == 0)
         return; /* CMD has not started, and never will without its parent */
     kill(-watch->group, SIGKILL);
-    while (group_lives(watch->group))
-        nanosleep(&pause, NULL);
+    for (size_t i = 0; i < noted_groups.count; i++) {
+        const pid_t group = noted_groups.ids[i];
+        if (!is_keeper(group) && kill(-group, SIGKILL) == 0)
+            noted_groups.ids[killed++] = group;
+    }
+    await_group(watch->group);
+    while (killed > 0)
+        await_group(noted_groups.ids[--killed]);
 }
 
 /* Whether the group has a running process. Zombies do not count, since they may never be reaped. */

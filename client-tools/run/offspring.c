@@ -118,3 +118,22 @@ bool offspring_has_ended(pid_t run)
     offspring = offspring_find(run);
     return are_zombies(offspring) && offspring->count == count;
 }
+
+/* A process may also have joined a group of the caller of `run`, but only within that session. */
+void offspring_note_groups(pid_t run, struct offspring_groups *groups)
+{
+    const pid_t session = getsid(run);
+    const struct offspring *offspring = offspring_find(run);
+
+    if (getppid() != run || (offspring->count == 0 && !offspring->is_complete))
+        return;
+    groups->count = 0;
+    for (size_t i = 0; i < offspring->count; i++) {
+        const pid_t pid = offspring->pids[i];
+        const pid_t its_session = getsid(pid);
+        const pid_t group = getpgid(pid);
+        if (group > 1 && (group == pid || (its_session > 0 && its_session != session)) &&
+            (groups->count == 0 || groups->ids[groups->count - 1] != group))
+            groups->ids[groups->count++] = group;
+    }
+}

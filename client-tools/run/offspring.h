@@ -32,4 +32,13 @@ bool offspring_is_paused(const struct offspring *offspring);
 /* Whether all that offspring_find() would list have ended. */
 bool offspring_has_ended(pid_t run);
 
+/* When `run` has died, nothing shows any more which processes were its offspring. */
+struct offspring_groups {
+    size_t count;
+    pid_t ids[LIMIT_COMMAND_PROCESSES];
+};
+
+/* Notes the process groups that the offspring have made. It changes nothing if `run` has died. */
+void offspring_note_groups(pid_t run, struct offspring_groups *groups);
+
 #endif

@@ -162,6 +162,16 @@ def ends(node):
     after = successor(lock, unit.pid_of("worker"), unit.pid_of("detached"))
     t.same((unit.stop(), after.wait()), (-signal.SIGTERM, 0), "a forking service stops cleanly before the lock is free")
 
+    unit = Unit("killed", "--standby", "--wait-all", lock, "sh", "-c", 'setsid sh -c "$0" &', SERVICE)
+    unit.has_noted("start")
+    waiter = t.Agent().begin("flock_file", lock + "/next", t.EXCLUSIVE)
+    time.sleep(2 * t.SLOW)  # the keeper notes the groups each time that it learns the lease
+    unit.process.kill()
+    waiter.finish()
+    t.same([name for name in ("worker", "detached") if lives(unit.pid_of(name))], [],
+           "a forking service whose run is killed ends before the lock is free")
+    waiter.kill()
+
 
 def checks(node):
     def checked(name, check, *options, service="exec sleep 1000"):
