@@ -22,6 +22,8 @@ struct record {
     char period[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
     struct job_record job;
+    uid_t owner;
+    bool is_trial;
     bool is_own;       /* only this user, or its group, has made the attempts of its period */
     bool has_progress; /* a daemon of version 0.9.0 does not tell how the latest attempt is doing */
 };
@@ -48,6 +50,8 @@ static bool parse_record(char *line, struct record *ret_record)
              fields_text(&fields, "done_by", ""));
     ret_record->is_own = (uid == geteuid() && !fields_has(&fields, "by_others", "1")) ||
                          fields_has(&fields, "of_group", "1");
+    ret_record->owner = (uid_t)uid;
+    ret_record->is_trial = fields_has(&fields, "trial", "1");
     ret_record->has_progress = fields_text(&fields, "attempts_used", NULL) != NULL;
     ret_record->job = (struct job_record){
         .period = {(time_t)number_of(&fields, "period_begin"),
@@ -246,6 +250,26 @@ static int fail_to(const struct schedule *schedule, const char *what, int error,
     return ret_failure->code;
 }
 
+/* Root's run by hand would not count for a user's job. It would turn root's try into a second job,
+ * which is soon overdue. Returns 0 or an exit code. */
+static int refuse_users_job(const struct schedule *schedule, const struct record *own,
+                            struct failure *ret_failure)
+{
+    struct schedule shared = *schedule;
+    struct record record;
+
+    if (!schedule->request->is_by_hand || schedule->any_owner || geteuid() != 0 ||
+        (own->period[0] != '\0' && !own->is_trial))
+        return 0;
+    shared.any_owner = true;
+    if (read_record(&shared, &record) != 0 || record.owner == 0)
+        return 0;
+    return fail(ret_failure, EXIT_NO_PERMISSION,
+                "%s: not run: this is a job of the user %s: run it as that user, or give "
+                "--any-owner so that root's run counts for it",
+                schedule->path, user_name(record.owner));
+}
+
 int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   struct failure *ret_failure)
 {
@@ -263,6 +287,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
     const int error = read_record(schedule, &record);
     if (error != 0)
         return fail_to(schedule, "the job's record cannot be read", error, ret_failure);
+    if (refuse_users_job(schedule, &record, ret_failure) != 0)
+        return ret_failure->code;
     schedule->period = request->period;
     if (request->takes_period && !period_parse(record.period, &schedule->period))
         return fail(ret_failure, EXIT_NO_LOCK,

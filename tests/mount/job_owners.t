@@ -64,7 +64,7 @@ def tries(node):
             way(path, mask) if name != "run" else lockfs(0, "run", path, "true", umask=mask)
             t.same(job(ALICE, path), DONE, "a user's job outlasts root's later %s with umask %03o" % (name, mask))
     result = lockfs(0, "run", "--by-hand", node.path("flock-22.lock"), "true")
-    t.same((result.returncode, "as the user" in result.stderr), (66, True), "root is told to catch up a user's job as that user")
+    t.same((result.returncode, "as that user" in result.stderr), (77, True), "root is told to catch up a user's job as that user")
     lockfs(0, "run", node.path("service"), "true", umask=0o077, stdin=subprocess.DEVNULL)
     t.same(os.stat(node.path("service")).st_mode & 0o777, 0o600, "the umask of root's service keeps its lock private")
 
@@ -85,6 +85,18 @@ def roots_job(node):
     t.same(job(0, path, env=dict(os.environ, TZ="UTC")), RAN, "a user's record does not keep root from beginning a job")
     t.ok(" zone=UTC " in os.getxattr(node.path(), "user.lockfs.own.planted").decode(), "root's job does not take a user's zone")
     t.same(job(ALICE, path)[0], 77, "two ordinary users do not share a job by accident")
+
+
+def by_hand(node):
+    for name in ("tried", "untried"):
+        path = node.path("hand-" + name)
+        job(0, path) if name == "tried" else t.run(["flock", path, "true"])
+        lockfs(ALICE, "run", *ONCE, "--label", "x", "--attempts", "1", path, "false")
+        result = lockfs(0, "run", "--by-hand", path, "echo", "ran")
+        t.same((result.returncode, result.stdout, "--any-owner" in result.stderr), (77, "", True),
+               "root's run by hand does not pass for that of a user's job that root has left %s" % name)
+        t.same([job(0, path, "--by-hand", "--any-owner"), job(ALICE, path, "--label", "x")], [RAN, DONE],
+               "with --any-owner it counts for the user's job that root has left %s" % name)
 
 
 def reports(node):
@@ -154,7 +166,7 @@ def groups(node):
 
 def test():
     node = t.Node().start()
-    for part in (tries, roots_job, reports, freezes, groups):
+    for part in (tries, roots_job, by_hand, reports, freezes, groups):
         t.note(part.__name__)
         part(node)
 
