@@ -11,6 +11,8 @@ enum {
     LEEWAY_S = 300,
     /* So many periods tell when a job begins. One early run by hand then raises no alarm. */
     RECENT_PERIODS = 3,
+    /* A start by cron comes within so many seconds after a full minute. */
+    CRON_DELAY_S = 5,
 };
 
 /* Pauses */
@@ -144,6 +146,9 @@ static int64_t deadline_of_start(const struct job *job, const struct job_tally *
     int64_t usual_s = 0;
     if (job->longest_gap_s)
         return done->end_s + leeway_s(length_s);
+    /* A person has tried the job, and cron may start it at any time of the period. */
+    if (job->tallies_count == 1 && done->first_due_s % 60 >= CRON_DELAY_S)
+        usual_s = length_s;
     for (ptrdiff_t i = 0; i < RECENT_PERIODS && i <= done - job->tallies; i++) {
         const int64_t offset_s = done[-i].first_due_s - done[-i].begin_s;
         if (offset_s < length_s)

@@ -154,6 +154,19 @@ static void test_plain_periods(void)
     tap_equal(health().deadline_s, at(WED, 4) + LEEWAY, "a success in the future hides nothing");
 }
 
+static void test_first_try(void)
+{
+    struct run_begin tried = daily(MON, 10);
+
+    begin_test();
+    tried.due_s += 17 * MINUTE + 33;
+    run(tried, 0);
+    tap_equal(health().deadline_s, at(WED, 1) + LEEWAY,
+              "a first try by a person does not tell when cron starts the job");
+    run(daily(TUE, 22), 0);
+    tap_equal(health().deadline_s, at(WED, 23) + LEEWAY, "the first start by cron does");
+}
+
 static void test_pauses(void)
 {
     begin_test();
@@ -181,6 +194,7 @@ int main(void)
     test_attempts();
     test_hangs();
     test_plain_periods();
+    test_first_try();
     test_pauses();
     tap_equal(root_wrong_snapshots, 0, "each snapshot gives the same table, and has its size");
     root_end();
