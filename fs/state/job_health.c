@@ -27,28 +27,39 @@ static struct span take_name(struct span *path)
     return (struct span){name, len};
 }
 
-static bool is_frozen_file(const struct lock_table *table, uint32_t inode, struct span path)
+/* Anybody can take a name that was removed, and must not silence its job's alarm by that. */
+static bool can_pause(const struct job *job, uint32_t lock_owner)
+{
+    return !lock_owner || lock_owner == job->uid || job->is_shared;
+}
+
+static bool is_frozen_file(const struct lock_table *table, const struct job *job, uint32_t inode,
+                           struct span path)
 {
     while (inode && path.len)
         inode = dentry_at(table, lock_table__dentry(table, inode, take_name(&path)))->inode;
-    return inode && lock_table__has_manual_claim(table, inode_at(table, inode));
+    return inode && can_pause(job, inode_at(table, inode)->uid) &&
+           lock_table__has_manual_claim(table, inode_at(table, inode));
 }
 
 /* A manual claim is exclusive, so it is the first claim of its file, or of a lock with one slot. */
-static bool is_frozen(const struct lock_table *table, struct span path)
+static bool is_frozen(const struct lock_table *table, const struct job *job)
 {
+    struct span path = {job->path, job->path_len};
     uint32_t lock = lock_table__lock(table, LOCK_TABLE_ROOT);
     for (struct span rest = path; path.len; path = rest) {
         const struct span name = take_name(&rest);
         const uint32_t child = lock_table__child(table, lock, name);
         if (!child) {
             const uint32_t file = lock_table__file(table, lock, name);
-            return claim_at(table, file_at(table, file)->claims.head)->manual ||
-                   is_frozen_file(table, lock_table__inode(table, lock_at(table, lock)->id), path);
+            if (claim_at(table, file_at(table, file)->claims.head)->manual)
+                return can_pause(job, lock_at(table, lock)->uid);
+            return is_frozen_file(table, job, lock_table__inode(table, lock_at(table, lock)->id),
+                                  path);
         }
         lock = child;
     }
-    return lock_at(table, lock)->limit == 1 &&
+    return lock_at(table, lock)->limit == 1 && can_pause(job, lock_at(table, lock)->uid) &&
            claim_at(table, lock_at(table, lock)->claims.head)->manual;
 }
 
@@ -64,7 +75,7 @@ void lock_table__note_pause(struct applying *applying, const struct claim *claim
         const uint32_t slot =
             lock_table__job(table, (struct span){subject.path, subject.path_len}, of_root);
         struct job *job = job_at(table, slot);
-        if (!slot)
+        if (!slot || !can_pause(job, subject.uid))
             continue;
         if (job->resumed_ms <= job->last_success_ms)
             job->paused_ms = claim->stamp_ms;
@@ -222,7 +233,7 @@ static int64_t deadline_of(const struct lock_table *table, const struct job *job
 struct job_health lock_table_job_health(const struct lock_table *table, const struct job *job,
                                         int64_t now_s)
 {
-    if (table->manuals.used && is_frozen(table, (struct span){job->path, job->path_len}))
+    if (table->manuals.used && is_frozen(table, job))
         return (struct job_health){.is_paused = true};
     const bool is_expected = job->period_end_s && !lock_table_job_is_trial(table, job);
     return (struct job_health){.deadline_s = is_expected ? deadline_of(table, job, now_s) : 0};

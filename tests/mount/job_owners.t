@@ -79,6 +79,13 @@ def roots_job(node):
         t.same(job(0, path, "--attempts", "9"), RAN, "a user's success under root's %s file is not root's" % name)
         lockfs(MALLORY, "jobs", "--forget", path)
         t.same(job(0, path), DONE, "a user cannot forget root's job under a %s file" % name)
+    for name, squat in (("file", lambda path: None), ("directory", lambda path: lockfs(MALLORY, "create", path))):
+        path = node.path("silenced-" + name)
+        job(0, path)
+        os.unlink(path)
+        squat(path)
+        lockfs(MALLORY, "lock", "--reason", "mine", path).check_returncode()
+        t.ok("Paused" not in lockfs(0, "jobs", path).stdout, "a user who takes its name as a %s does not pause root's job" % name)
     path = node.path("planted")
     t.run(["flock", path, "true"])
     job(MALLORY, path, "--time-zone", "Asia/Tokyo")
