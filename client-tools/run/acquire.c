@@ -261,6 +261,7 @@ static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
     if (acquisition->job == NULL)
         return true;
     acquisition->job->report = message->job;
+    job_start_check_zone(acquisition->job, &acquisition->options);
     if (job_start_decides(acquisition->job, event, ACTION_PROCEED))
         return true;
     acquisition->miss = MISS_DECIDED;

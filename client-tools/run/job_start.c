@@ -37,6 +37,14 @@ bool job_start_decides(struct job_start *job, enum once_per_event event,
     return job->decision.action == action;
 }
 
+void job_start_check_zone(const struct job_start *job, const struct options *options)
+{
+    if (job->report.is_due_in_other_zone && job->state.period.end == 0)
+        tell("%s: '%s' is due now in this machine's time zone, but not in the job's, so this start "
+             "counts for %s. Give all machines one zone, and name it by --time-zone",
+             options->lock, options->schedule.period.expression, job->report.period_words);
+}
+
 bool job_start_may_queue(const struct job_start *job)
 {
     return once_per_may_queue(&job->state, now());

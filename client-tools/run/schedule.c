@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/ioctl.h>
 #include <sys/xattr.h>
@@ -130,6 +131,28 @@ static int choose_zone(struct schedule *schedule, const struct record *record,
                 "%s: the time zone of %s is '%s', which is not known here: install tzdata, or give "
                 "--time-zone on all machines",
                 schedule->path, is_remembered ? "the job" : "this machine", zone);
+}
+
+static bool has_just_become_due(const struct schedule *schedule)
+{
+    enum { LATE_S = 300 };
+    const time_t due = period_due(&schedule->period, schedule->request->started);
+
+    return period_around(&schedule->period, due).begin > due - LATE_S;
+}
+
+/* Whether cron seems to have read the expression in another zone than the job's. It follows
+ * /etc/localtime, even if the crontab sets TZ. */
+static bool is_due_in_other_zone(const struct schedule *schedule)
+{
+    if (!period_has_expression(&schedule->period) || schedule->request->zone != NULL ||
+        schedule->request->is_by_hand || has_just_become_due(schedule))
+        return false;
+    unsetenv("TZ");
+    tzset();
+    const bool is_due = has_just_become_due(schedule);
+    zone_use(schedule->run.zone);
+    return is_due;
 }
 
 /* Such as "the period from 2026-12-23 00:00:00 CET". It is valid until the next call. */
@@ -311,6 +334,7 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
     period_write(&schedule->period, run->period, sizeof run->period);
     schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job);
+    ret_job->is_due_in_other_zone = is_due_in_other_zone(schedule);
     return 0;
 }
 

@@ -43,7 +43,8 @@ struct job_report {
     char period_words[80];  /* such as "the period from 2026-12-23 00:00:00 CET" */
     char recorded_length[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
-    bool shares_directory; /* the path names a file in a lock that is a directory */
+    bool shares_directory;     /* the path names a file in a lock that is a directory */
+    bool is_due_in_other_zone; /* this machine's, and not the job's; only from schedule_plan() */
 };
 
 enum schedule_verdict {

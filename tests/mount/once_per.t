@@ -349,6 +349,20 @@ def zones(node):
          "an unknown TZ is not taken for UTC")
 
 
+def zone_of_cron(node):
+    """Cron follows /etc/localtime, whatever TZ is."""
+    noon = "@%d" % calendar.timegm(time.strptime(NOON, "%Y-%m-%d %H:%M:%S"))
+    fields = t.run(["env", "-u", "TZ", "date", "-d", noon, "+%M %H * * *"]).stdout.strip()
+    machine = Machine(zone="ODD-3:20")
+    job = ("--once-per", fields, node.path("elsewhere"), "true")
+    for code in (0, 75):
+        says(machine.run(*job), code, "--time-zone", "a start that is due only in this machine's zone warns, with %d" % code)
+    machine.set("2020-06-10 12:30:00")
+    t.same(machine.run(*job), (75, ""), "a start that is due in neither zone does not warn")
+    t.same(Machine().run("--time-zone", "Asia/Kathmandu", *job[:2], node.path("chosen"), "true"), (0, ""),
+           "a zone that was chosen needs no warning")
+
+
 def periods_end(node):
     machine = Machine()
     job = ("--label", "x", *DAY, node.path("late"))
@@ -415,7 +429,7 @@ def usage(node):
 def test():
     node = t.Node().start()
     for part in (once, expression, names, early, attempts, pauses, no_repeat, operators, other_holders, outages,
-                 record, zones, periods_end, wrong_dates, usage):
+                 record, zones, zone_of_cron, periods_end, wrong_dates, usage):
         t.note(part.__name__)
         part(node)
 
