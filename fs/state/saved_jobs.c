@@ -23,8 +23,8 @@
 /* The members that have a meaning only within one cluster, and so are in no backup. */
 #define JOB_IDS(X) X(id) X(lock) X(learner)
 #define RUN_IDS(X) X(id) X(node) X(incarnation) X(begin_seq)
-/* The members that only tell whether a job is overdue. They are in no backup, since the next run
- * renews them. Release 0.9.0 lacks them, so a digest has only those that are not 0. */
+/* The members that only tell whether a job is overdue. Release 0.9.0 lacks them, so a digest has
+ * only those that are not 0, and a backup has none if all are. */
 #define JOB_HEALTH(X) X(longest_gap_s) X(attempts_max) X(retry_pause_s) X(paused_ms) X(resumed_ms)
 /* clang-format on */
 
@@ -68,6 +68,13 @@ static bool is_run(const struct run *run)
 static bool has_marks(const struct run *run)
 {
     return run->identity || run->is_by_hand || run->is_broken;
+}
+
+#define OR_IS_SET(name) || job->name
+
+static bool has_health(const struct job *job)
+{
+    return false JOB_HEALTH(OR_IS_SET);
 }
 
 /* Snapshots */
@@ -241,6 +248,9 @@ static void add_job(const struct lock_table *table, const struct job *from, stru
     JOB_TEXTS(ADD_TEXT)
     for (uint32_t i = 0; i < from->tallies_count; i++)
         add_tally(&from->tallies[i], line);
+    if (has_health(from)) {
+        JOB_HEALTH(ADD_NUMBER)
+    }
 }
 
 static void add_run(const struct run *from, struct text *line)
@@ -344,6 +354,9 @@ static bool take_job(struct lock_table *table, struct backup_cursor *cursor, str
     JOB_TEXTS(TAKE_TEXT)
     for (uint32_t i = 0; i < job.tallies_count && i < LIMIT_JOB_PERIODS; i++)
         fits &= take_tally(line, &job.tallies[i]);
+    if (line->len) {
+        JOB_HEALTH(TAKE_NUMBER)
+    }
     job.payer.account = job.uid;
     cursor->job = job.id;
     return fits && is_job(&job) &&

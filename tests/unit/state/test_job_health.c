@@ -178,6 +178,8 @@ static void test_pauses(void)
     change_pause(COMMAND_KEEP, at(MON, 12));
     change_pause(COMMAND_GIVE_BACK, at(WED, 12));
     tap_equal(health().deadline_s, at(SAT, 13) + LEEWAY, "due times in a pause are excused");
+    tap_ok(root_restore_backup() && health().deadline_s == at(SAT, 13) + LEEWAY,
+           "a backup keeps the pause and the schedule");
     run(on_weekday(THU), 1);
     tap_equal(health().deadline_s, at(THU, 3) + MINUTE + PAUSE + LEEWAY,
               "a failure after a pause is not excused");
