@@ -100,9 +100,9 @@ int run_main(int argc, char *argv[])
         return code;
     signals_catch(&run.signals);
     sigemptyset(&run.passed);
+    run.standby = standby_begin(&run.options);
     if (run.options.schedule.has_period)
         return run_job(&run);
-    run.standby = standby_begin(&run.options);
     code = acquire(&run);
     if (code >= 0)
         return code;

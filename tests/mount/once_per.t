@@ -418,6 +418,27 @@ def wrong_dates(node):
     says(machine.run("-E", "0", *job), 76, "a clock was wrong", "a day that the only voter has run early is not skipped silently")
 
 
+def ticks_of(process):
+    return sum(map(int, t.cat("/proc/%d/stat" % process.pid).rsplit(")", 1)[1].split()[11:13]))
+
+
+def idle(node):
+    """cron gives a job /dev/null as its input, which is always readable."""
+    started = t.base() + "/idle"
+    job = (*DAY, node.path("idle"), "sh", "-c", "touch %s; exec sleep 600" % started)
+    runs = [Machine().start(*job)]
+    t.wait_until(lambda: os.path.exists(started))
+    runs.append(Machine().start(*job))
+    t.wait_until(lambda: "idle" in t.cat(node.path("waiters")))
+    before = [ticks_of(run) for run in runs]
+    time.sleep(1)
+    t.same([ticks_of(run) - ticks < 5 for run, ticks in zip(runs, before)], [True, True],
+           "neither the run of a job nor its waiter keeps a processor busy")
+    for run in reversed(runs):
+        run.terminate()
+        finish(run)
+
+
 def usage(node):
     for words in (("--attempts", "2"), ("--pause", "1s"), ("--time-zone", "UTC"), ("--once-per", "fortnight"), ("--shared", *DAY),
                   ("--slots", "2", *DAY), *(("--attempts", number, *DAY) for number in ("0", "-1", "1.5", "4294967297")),
@@ -429,7 +450,7 @@ def usage(node):
 def test():
     node = t.Node().start()
     for part in (once, expression, names, early, attempts, pauses, no_repeat, operators, other_holders, outages,
-                 record, zones, zone_of_cron, periods_end, wrong_dates, usage):
+                 record, zones, zone_of_cron, periods_end, wrong_dates, idle, usage):
         t.note(part.__name__)
         part(node)
 
