@@ -179,11 +179,15 @@ static bool is_kept_out(const struct nesting *nesting, uint32_t generations, uin
     return ioctl(nesting->fd, LOCKFS_IOC_NESTING, &asked) != 0 && errno == EDEADLK;
 }
 
+/* A wait for one's own caller is never declared: nesting_check() ends it if it is endless, and
+ * otherwise it is no deadlock. */
 void nesting_declare(const struct nesting *nesting)
 {
-    is_kept_out(nesting,
-                count_generations(nesting->process, &(struct inquiry){.is_repeated = false}),
-                LOCKFS_NESTING_DECLARE);
+    const uint32_t generations =
+        count_generations(nesting->process, &(struct inquiry){.is_repeated = false});
+
+    if (is_kept_out(nesting, generations, LOCKFS_NESTING_DECLARE))
+        is_kept_out(nesting, 0, LOCKFS_NESTING_DECLARE);
 }
 
 /* This does not ask the filesystem, which may hang. */
