@@ -219,9 +219,28 @@ static bool may_have_file_beside(uint32_t pid, int fd)
     return may_have;
 }
 
-/* lockfsd knows who has opened a file, but not whether that process has closed it and left the
- * claim to a child. A run has no descriptor either, but its keeper has. */
-static bool has_left_claim_to_child(const struct nesting *nesting, uint32_t generations)
+/* The kernel shows where a process sleeps only to those who may also see its program. */
+static bool hides_its_sleep(uint32_t pid)
+{
+    char path[PROC_PATH_BYTES];
+    char first;
+
+    proc_path(pid, "exe", path);
+    return readlink(path, &first, 1) < 0;
+}
+
+static bool does_nothing_but_wait(const struct proc_stat *process)
+{
+    const uint32_t pid = process->process.pid;
+
+    return process->threads == 1 && process->state == 'S' &&
+           (waits_for_children(pid) || sleeps_in(pid, "pipe_read") || hides_its_sleep(pid));
+}
+
+/* Whether the claim that is in the way may end before the waiting process does. A run keeps its
+ * claim until its command has ended. Any other caller may unlock while it works or at its next
+ * event, or may have closed the file and left the claim to a child, which lockfsd cannot know. */
+static bool may_claim_end(const struct nesting *nesting, uint32_t generations)
 {
     struct proc_stat caller = {.parent = (uint32_t)nesting->process};
     struct proc_stat command;
@@ -230,7 +249,8 @@ static bool has_left_claim_to_child(const struct nesting *nesting, uint32_t gene
          count <= generations && proc_read_stat(caller.parent, &caller) == 0; count++) {
         if (is_kept_out(nesting, count, 0))
             return !find_command(caller.process.pid, &command) &&
-                   !may_have_file_beside(caller.process.pid, nesting->fd);
+                   (!does_nothing_but_wait(&caller) ||
+                    !may_have_file_beside(caller.process.pid, nesting->fd));
     }
     return false;
 }
@@ -245,8 +265,7 @@ enum nesting_verdict nesting_check(struct nesting *nesting)
     const uint32_t before = inquiry.idle_sum == nesting->idle_sum ? nesting->generations : 0;
     nesting->generations = generations;
     nesting->idle_sum = inquiry.idle_sum;
-    return is_kept_out(nesting, MIN(before, generations), 0) &&
-                   !has_left_claim_to_child(nesting, generations)
+    return is_kept_out(nesting, MIN(before, generations), 0) && !may_claim_end(nesting, generations)
                ? NESTING_ENDLESS
                : NESTING_BEHIND;
 }

@@ -45,6 +45,10 @@ GRANTED = {
     "a run that its caller has left behind": "$L run X -c '(setsid $L run X echo ran &); %s'" % QUEUED,
     "a run beside which its caller sleeps":
         "$L run X -- python3 -c 'import os, time; os.spawnl(os.P_NOWAIT, os.environ[\"L\"], *\"lockfs run X echo ran\".split()); time.sleep(2)'",
+    "a run whose caller holds the descriptor and waits for events":
+        "python3 -c 'import fcntl, os, select; file = open(\"X\", \"w\"); fcntl.flock(file, 2);"
+        " run = os.posix_spawn(os.environ[\"L\"], \"lockfs run X echo ran\".split(), {});"
+        " select.poll().poll(2000); file.close(); os.waitpid(run, 0)'",
     "a run in a script that has left its locked descriptor to a child":
         "{ flock 9; (%s) & } 9>X; $L run X echo ran; exit" % QUEUED,
     "a run with the variables of the holder":
