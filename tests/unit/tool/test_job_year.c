@@ -66,12 +66,11 @@ enum holder { HELD_BY_NONE, HELD_BY_RUN, HELD_BY_DEAD_RUN, HELD_BY_FREEZE, HELD_
 struct simulated_job {
     const char *name;
     const char *period_text;
-    bool rests_at_weekends;
     struct period period;
     uint64_t lock;
     enum holder holder;
-    int64_t held_until; /* unless a living run holds it */
     int holder_machine;
+    int64_t held_until; /* unless a living run holds it */
     uint64_t holder_handle;
     int64_t token;
     struct truth *held_for;
@@ -80,9 +79,10 @@ struct simulated_job {
     int64_t wanted_since; /* NEVER: no run is both wanted and possible */
     int64_t next_cron[MACHINES];
     int64_t thawed_at; /* when the latest freeze ended */
-    bool is_overdue;
     int64_t first_due; /* the first time at which the job is due from `due_after` on */
     time_t due_after;
+    bool rests_at_weekends;
+    bool is_overdue;
     bool has_missed; /* that run, for more than a moment; only a success mends that */
 };
 
@@ -91,16 +91,16 @@ enum phase { PHASE_GONE, PHASE_SLEEPS, PHASE_QUEUED, PHASE_RUNS };
 /* One `lockfs run`. */
 struct start {
     enum phase phase;
+    int machine;
+    struct simulated_job *job;
     int64_t wake_at;
     int64_t queued_at;
     int64_t cut_at; /* while it runs: since when its lease is not renewed, or NEVER */
-    int machine;
-    struct simulated_job *job;
     struct truth *truth;
     time_t due;
-    uint32_t identity;
     struct once_per state;
     uint64_t begin_seq;
+    uint32_t identity;
     bool will_fail;
 };
 
