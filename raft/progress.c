@@ -47,3 +47,8 @@ bool raft__has_loan(const struct raft *raft, const struct raft__peer *peer)
 {
     return raft->now_ms < peer->loan.until_ms;
 }
+
+bool raft__has_whole_loan(const struct raft *raft, const struct raft__peer *peer)
+{
+    return raft->now_ms < peer->loan.whole_until_ms;
+}

@@ -352,7 +352,7 @@ static void take_loan_message(struct server *server, const struct message *messa
         lend(server, message);
     else if (message->boot == server->boot)
         step_quietly(server,
-                     (struct raft_event){.type = RAFT_EVENT_BORROW, .borrow = message->loan});
+                     (struct raft_event){.type = RAFT_EVENT_BORROW, .borrow.loan = message->loan});
     oracle_after_step(server);
 }
 

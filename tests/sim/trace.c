@@ -166,8 +166,12 @@ void trace_step(struct server *server, const struct raft_event *event, enum raft
         record->a = event->lend.to;
         break;
     case RAFT_EVENT_BORROW:
-        record->a = event->borrow.ms;
-        record->b = event->borrow.asked_ms;
+        record->a = event->borrow.loan.ms;
+        record->b = event->borrow.loan.asked_ms;
+        break;
+    case RAFT_EVENT_FOOTPRINT:
+        record->a = event->footprint->index;
+        record->b = event->footprint->count;
         break;
     case RAFT_EVENT_TELL:
         record->a = event->tell.to;
@@ -345,6 +349,7 @@ static void print_event(const struct trace_record *record)
         [RAFT_EVENT_READ] = "READ %" PRIu64,
         [RAFT_EVENT_LEND] = "LEND to %" PRIu64,
         [RAFT_EVENT_BORROW] = "BORROW %" PRIu64 " ms from %" PRIu64,
+        [RAFT_EVENT_FOOTPRINT] = "FOOTPRINT of %" PRIu64 ", %" PRIu64 " keys",
         [RAFT_EVENT_PAUSED] = "PAUSED",
         [RAFT_EVENT_PERSISTED] = "PERSISTED %" PRIu64,
         [RAFT_EVENT_PERSIST_FAILED] = "PERSIST_FAILED",

@@ -270,25 +270,8 @@ static void test_price(void)
     tap_equal(permille_lent(lone, 1), 1000, "a server as far as the majority always has a loan");
     lone_free(lone);
 
-    for (size_t readers = 1; readers <= 9; readers += 8) {
-        lone = new_timed_leader(10, NEAR_MS, FAR_MS);
-        const uint64_t permille = permille_lent(lone, readers);
-        tap_ok(permille > 0 && permille * (FAR_MS - NEAR_MS) < 1000 * NEAR_MS * 3 / 4,
-               "%zu far servers that always read have loans for %u permille of the time", readers,
-               (unsigned)permille);
-        if (readers == 1)
-            tap_ok(lend(lone, LEARNER + 1) > 0,
-                   "another server still gets a loan beside a far reader");
-        lone_free(lone);
-    }
-
     lone = new_timed_leader(1, NEAR_MS, FAR_MS);
-    bool gets_all = true;
-    for (int minute = 0; minute < 20; minute++) {
-        gets_all = gets_all && lend(lone, LEARNER) > 0;
-        pass(lone, 60000);
-    }
-    tap_ok(gets_all, "a far server that reads once a minute always gets a loan");
+    tap_equal(permille_lent(lone, 1), 0, "a far server never has a loan of the whole state");
     lone_free(lone);
 }
 
@@ -405,10 +388,10 @@ static struct lone *new_follower(void)
 static void borrow(struct lone *lone, uint64_t index, uint32_t ms, uint64_t asked_ago_ms)
 {
     lone_step(lone, (struct raft_event){.type = RAFT_EVENT_BORROW,
-                                        .borrow = {.term = 1,
-                                                   .index = index,
-                                                   .ms = ms,
-                                                   .asked_ms = lone->now_ms - asked_ago_ms}});
+                                        .borrow.loan = {.term = 1,
+                                                        .index = index,
+                                                        .ms = ms,
+                                                        .asked_ms = lone->now_ms - asked_ago_ms}});
 }
 
 /* 0: it must ask the leader. */

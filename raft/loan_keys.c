@@ -1,0 +1,109 @@
+/*
+ * The keys of keyed loans (rules L10 to L12 of loans.c): which ones a leader has lent to each
+ * server, and whether the next entry may change one of them.
+ *
+ * A key that has made a commit wait is barred: it is lent to nobody for a while. So where a far
+ * server and another one use the same thing, the far one asks for each read, and the other one does
+ * not wait for each change.
+ */
+#include "internal.h"
+
+static struct raft__lent_key *row_of(struct raft *raft, const struct raft__peer *peer)
+{
+    return raft->lent_keys[peer - raft->peers];
+}
+
+/* The position of a key in the row of a peer; `keys_count` if it is not there. */
+static uint32_t find(const struct raft *raft, const struct raft__peer *peer, uint32_t key)
+{
+    const struct raft__lent_key *row = raft->lent_keys[peer - raft->peers];
+    uint32_t at = 0;
+
+    while (at < peer->loan.keys_count && row[at].key != key)
+        at++;
+    return at;
+}
+
+uint64_t raft__key_lent_until_ms(const struct raft *raft, const struct raft__peer *peer,
+                                 uint32_t key)
+{
+    const uint32_t at = find(raft, peer, key);
+
+    return at < peer->loan.keys_count ? raft->lent_keys[peer - raft->peers][at].until_ms : 0;
+}
+
+static uint64_t *bar_of(struct raft *raft, uint32_t key)
+{
+    return &raft->barred_until_ms[key % RAFT_BARS_MAX];
+}
+
+/* Comparing */
+
+static void compare(struct raft *raft, struct raft__peer *peer)
+{
+    const struct raft_footprint *footprint = &raft->lending.footprint;
+    const bool matters = peer->match < footprint->index && raft->commit < footprint->index &&
+                         peer->member.id != footprint->known_to;
+
+    peer->loan.is_affected = matters && footprint->is_unbounded;
+    for (uint32_t i = 0; matters && i < footprint->count; i++) {
+        if (raft__key_lent_until_ms(raft, peer, footprint->keys[i]) <= raft->now_ms)
+            continue;
+        peer->loan.is_affected = true;
+        *bar_of(raft, footprint->keys[i]) =
+            raft->now_ms + (uint64_t)raft->election_ms * RAFT_BAR_ELECTIONS;
+    }
+}
+
+bool raft_wants_footprint(const struct raft *raft)
+{
+    return raft->role == RAFT_LEADER && raft->now_ms < raft->lending.keyed_until_ms &&
+           raft->commit < raft->log.last && raft->lending.footprint.index <= raft->commit;
+}
+
+void raft__take_footprint(struct raft *raft, const struct raft_footprint *footprint)
+{
+    assert(footprint->index == raft->commit + 1 && footprint->count <= RAFT_FOOTPRINT_KEYS_MAX);
+
+    raft->lending.footprint = *footprint;
+    for (size_t i = 0; i < raft->peers_count; i++)
+        if (raft__has_loan(raft, &raft->peers[i]))
+            compare(raft, &raft->peers[i]);
+}
+
+/* Lending */
+
+static void forget_expired(struct raft *raft, struct raft__peer *peer)
+{
+    struct raft__lent_key *row = row_of(raft, peer);
+    uint32_t kept = 0;
+
+    for (uint32_t at = 0; at < peer->loan.keys_count; at++)
+        if (row[at].until_ms > raft->now_ms)
+            row[kept++] = row[at];
+    peer->loan.keys_count = kept;
+}
+
+/* Keys of earlier loans stay until their own end, since the borrower uses them until the new loan
+ * arrives. */
+bool raft__lend_keys(struct raft *raft, struct raft__peer *peer, const struct raft_keys *keys,
+                     uint64_t until_ms)
+{
+    struct raft__lent_key *row = row_of(raft, peer);
+    bool has_lent = false;
+
+    assert(keys->count <= RAFT_KEYS_MAX);
+
+    forget_expired(raft, peer);
+    for (uint32_t i = 0; i < keys->count; i++) {
+        const uint32_t at = find(raft, peer, keys->items[i]);
+        if (at == RAFT_LENT_KEYS_MAX || raft->now_ms < *bar_of(raft, keys->items[i]))
+            continue;
+        if (at == peer->loan.keys_count)
+            row[peer->loan.keys_count++] = (struct raft__lent_key){.key = keys->items[i]};
+        row[at].until_ms = raft__max(row[at].until_ms, until_ms);
+        has_lent = true;
+    }
+    compare(raft, peer);
+    return has_lent;
+}
