@@ -1,0 +1,260 @@
+/* The lock table: which of its parts a command may change. footprint.h has the rules. A command
+ * that is not listed here may change any part, which is always safe. */
+#include "footprint.h"
+
+#include <assert.h>
+
+#include "lock_table_internal.h"
+#include "manual_claims.h"
+
+/* Keys */
+
+uint32_t key_of_name(uint64_t directory, struct span name)
+{
+    return (uint32_t)hash_bytes(hash_number(directory), name.data, name.len);
+}
+
+uint32_t key_of_entries(uint64_t directory)
+{
+    return (uint32_t)hash_number(directory);
+}
+
+static uint32_t key_of_stored(const struct lock_table *table, uint64_t directory, uint32_t chunks,
+                              size_t len)
+{
+    char name[LIMIT_NAME_BYTES];
+    chunks_read(&table->chunks, chunks, 0, name, len);
+    return key_of_name(directory, (struct span){name, len});
+}
+
+static uint32_t key_of_dentry(const struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    return key_of_stored(table, inode_at(table, dentry->directory)->id, dentry->name,
+                         dentry->name_len);
+}
+
+/* A file shares the key of its only name, so a node that has a name also has the next file of that
+ * name without asking again. */
+uint32_t lock_table_key_of(const struct lock_table *table, uint64_t id)
+{
+    const struct lock *lock = lock_at(table, lock_table__lock(table, id));
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    if (lock->parent)
+        return key_of_stored(table, lock_at(table, lock->parent)->id, lock->name, lock->name_len);
+    if (inode->names.head && inode->names.head == inode->names.tail)
+        return key_of_dentry(table, inode->names.head);
+    return key_of_name(id, (struct span){"", 0});
+}
+
+/* Parts of footprints */
+
+static void widen(struct footprint *footprint, enum footprint_extent extent)
+{
+    if (footprint->extent < extent)
+        footprint->extent = extent;
+}
+
+static void add(struct footprint *footprint, enum footprint_extent extent, uint32_t key)
+{
+    assert(footprint->count < LIMIT_FOOTPRINT_KEYS);
+    footprint->keys[footprint->count++] = key;
+    widen(footprint, extent);
+}
+
+static void add_itself(struct footprint *footprint, const struct lock_table *table, uint64_t id)
+{
+    add(footprint, FOOTPRINT_NAMES, lock_table_key_of(table, id));
+}
+
+/* The file that has the name may have further ones, and loses a link or is truncated. */
+static void add_name(struct footprint *footprint, const struct lock_table *table,
+                     uint64_t directory, struct span name)
+{
+    const uint64_t named = lock_table_look_up(table, directory, name);
+    add(footprint, FOOTPRINT_NAMES, key_of_name(directory, name));
+    add(footprint, FOOTPRINT_NAMES, key_of_entries(directory));
+    if (named)
+        add_itself(footprint, table, named);
+}
+
+/* The file that `lockfs lock` makes in the root gets its name with a manual claim, and loses it
+ * after that claim (rule C27). */
+static void add_manual_name(struct footprint *footprint, const struct lock_table *table,
+                            uint64_t lock_number)
+{
+    const struct inode *bearer = inode_at(table, lock_table__bearer(table, lock_number));
+    const uint32_t name = bearer->former_name ? bearer->former_name : bearer->names.head;
+    if (!name)
+        return;
+    add(footprint, FOOTPRINT_NAMES, key_of_dentry(table, name));
+    add(footprint, FOOTPRINT_NAMES, key_of_entries(bearer->lock));
+}
+
+static void add_claims(struct footprint *footprint, const struct lock_table *table, uint64_t lock,
+                       struct span name)
+{
+    const uint64_t lock_number = inode_of_lock_name(name);
+    const uint32_t slot = lock_table__lock(table, lock);
+    if (!lock_number) {
+        add(footprint, FOOTPRINT_CLAIMS, key_of_name(lock, name));
+        add(footprint, FOOTPRINT_CLAIMS, key_of_entries(lock));
+    } else if (slot && file_at(table, lock_table__file(table, slot, name))->had_manual_claim) {
+        add_manual_name(footprint, table, lock_number);
+    }
+}
+
+static void add_claims_of_file(struct footprint *footprint, const struct lock_table *table,
+                               uint32_t slot)
+{
+    const struct file *file = file_at(table, slot);
+    char name[LIMIT_NAME_BYTES];
+    if (!slot)
+        return;
+    chunks_read(&table->chunks, file->name, 0, name, file->name_len);
+    add_claims(footprint, table, lock_at(table, file->lock)->id,
+               (struct span){name, file->name_len});
+}
+
+/* All claims and waiters of a handle are on one file. */
+static void add_claims_of_handle(struct footprint *footprint, const struct lock_table *table,
+                                 const struct command *command)
+{
+    const uint32_t session = lock_table__session_of(table, command->node, command->incarnation);
+    if (!session)
+        return;
+    const uint32_t claim = lock_table__claim_of(table, session, command->handle, 0);
+    const uint32_t waiter = lock_table__waiter_of(table, session, command->handle, 0);
+    add_claims_of_file(footprint, table,
+                       claim ? claim_at(table, claim)->file : waiter_at(table, waiter)->file);
+}
+
+/* In a lock with a limit, the manual claim may have another name than the command. */
+static void add_manual_claim(struct footprint *footprint, const struct lock_table *table,
+                             const struct command *command)
+{
+    const uint64_t lock_number = inode_of_lock_name(command->name);
+    if (lock_number) {
+        add_manual_name(footprint, table, lock_number);
+        return;
+    }
+    add_claims(footprint, table, command->lock, command->name);
+    add_claims_of_file(footprint, table,
+                       claim_at(table, lock_table__find_manual(table, command))->file);
+}
+
+/* A new file may evict idle flock files (rule C22): one if its user has the most that are allowed,
+ * and any number if there is no room. */
+static void add_evicted(struct footprint *footprint, struct lock_table *table,
+                        const struct command *command)
+{
+    const struct member_view *member = lock_table__member(table, command->node);
+    struct applying trial = {.table = table,
+                             .command = command,
+                             .session = lock_table__session(table, command->node),
+                             .learner = member && member->learner ? member : NULL};
+    const uint32_t idle = lock_table__idle_file_to_remove(&trial);
+    if (!idle)
+        return;
+    add(footprint, FOOTPRINT_NAMES, key_of_dentry(table, idle));
+    add(footprint, FOOTPRINT_NAMES, key_of_entries(LOCK_TABLE_ROOT));
+    if (lock_table__usage(table, command->account)->idle_count > table->limits.idle_files ||
+        lock_table__check_file_room(&trial, 1, 0))
+        widen(footprint, FOOTPRINT_UNBOUNDED);
+}
+
+static bool may_remove_lockfile(const struct lock_table *table, const struct holder_end *end)
+{
+    const uint32_t name = holder_at(table, lock_table__holder(table, end->id))->dentry;
+    return end->how == ENDING_KILLED || is_revoked_lockfile(table, name);
+}
+
+static bool ends_manual_claim(const struct lock_table *table, const struct command *command)
+{
+    const uint64_t left_ms = lock_table_manual_times(table, command->count.before_id).shortest_ms;
+    return left_ms && left_ms <= command->count.passed_ms;
+}
+
+struct footprint lock_table_footprint(struct lock_table *table, const struct command *command)
+{
+    struct footprint footprint = {.extent = FOOTPRINT_CLAIMS};
+    switch (command->type) {
+    case COMMAND_ACQUIRE:
+    case COMMAND_UNLINK:
+    case COMMAND_SET_CLAIM:
+        add_claims(&footprint, table, command->lock, command->name);
+        break;
+    case COMMAND_UNLOCK:
+        if (command->claim.kind == CLAIM_FCNTL)
+            add_claims(&footprint, table, command->lock, command->name);
+        else
+            add_claims_of_handle(&footprint, table, command);
+        break;
+    case COMMAND_CANCEL:
+        add_claims_of_handle(&footprint, table, command);
+        if (lock_table_find(table, command->lock, command->name))
+            add_name(&footprint, table, command->lock, command->name);
+        break;
+    case COMMAND_RELEASE:
+    case COMMAND_WRITE:
+    case COMMAND_TRUNCATE:
+        add_claims_of_handle(&footprint, table, command);
+        break;
+    case COMMAND_LOSE:
+        add_claims_of_file(&footprint, table,
+                           claim_at(table, lock_table__claim(table, command->token))->file);
+        break;
+    case COMMAND_KEEP:
+    case COMMAND_GIVE_BACK:
+        add_manual_claim(&footprint, table, command);
+        break;
+    case COMMAND_MKDIR:
+    case COMMAND_RMDIR:
+        add_name(&footprint, table, command->lock, command->name);
+        break;
+    case COMMAND_SET_LOCK:
+        add_itself(&footprint, table, command->lock);
+        break;
+    case COMMAND_FILE_CREATE:
+        add_name(&footprint, table, command->inode, command->name);
+        if (!lock_table_look_up(table, command->inode, command->name))
+            add_evicted(&footprint, table, command);
+        break;
+    case COMMAND_FILE_LINK:
+        add_name(&footprint, table, command->inode, command->name);
+        add_itself(&footprint, table, command->file.linked_inode);
+        break;
+    case COMMAND_FILE_RENAME:
+        add_name(&footprint, table, command->inode, command->name);
+        add_name(&footprint, table, command->file.old_directory, command->file.old_name);
+        break;
+    case COMMAND_FILE_UNLINK:
+        add_name(&footprint, table, command->inode, command->name);
+        break;
+    case COMMAND_FILE_WRITE:
+    case COMMAND_FILE_SETATTR:
+        add_itself(&footprint, table, command->inode);
+        break;
+    case COMMAND_HOLDER_ENDED:
+        if (may_remove_lockfile(table, &command->holder_end))
+            widen(&footprint, FOOTPRINT_UNBOUNDED);
+        break;
+    case COMMAND_COUNT_TIME:
+        if (ends_manual_claim(table, command))
+            widen(&footprint, FOOTPRINT_UNBOUNDED);
+        break;
+    case COMMAND_REFUSED:
+    case COMMAND_TEST_LOCK:
+    case COMMAND_BEGIN_RUN:
+    case COMMAND_END_RUN:
+    case COMMAND_FENCED:
+    case COMMAND_SILENCE:
+    case COMMAND_END_ORPHANS:
+    case COMMAND_COMPARE:
+    case COMMAND_DIGEST:
+        break;
+    default:
+        widen(&footprint, FOOTPRINT_UNBOUNDED);
+    }
+    return footprint;
+}
