@@ -44,6 +44,12 @@ uint32_t names_mode_of_control(enum control control)
     return controls[control].mode;
 }
 
+bool names_shows_claims(enum control control)
+{
+    return control != CONTROL_NONE && control != CONTROL_LIMIT && control != CONTROL_TTL &&
+           control != CONTROL_RELEASE && control != CONTROL_DELAY && control != CONTROL_FENCE;
+}
+
 bool names_listed(enum names_place place, bool numbered, enum control control)
 {
     return is_in(place, control) &&

@@ -87,6 +87,9 @@ struct span names_of_control(enum control control);
 /* The mode in the row of a control file. */
 uint32_t names_mode_of_control(enum control control);
 
+/* Whether the content of a control file depends on claims, and not only on settings. */
+bool names_shows_claims(enum control control);
+
 /* Whether a place lists a control file when it is read: `numbered` says whether the lock has a
  * numeric limit. */
 bool names_listed(enum names_place place, bool numbered, enum control control);

@@ -30,19 +30,22 @@ bool session_knows_read_index(const struct session *session, uint64_t *ret_index
  * lease. A member that is to leave gets no loan, since its removal would stop all commits until the
  * loan ends. Neither does a member whose disk may be full: a borrower gets early commits, and all
  * reads would wait for its disk. */
-static bool answer_by_lease(struct session *session, const struct lessee *lessee, uint64_t number)
+static bool answer_by_lease(struct session *session, const struct lessee *lessee,
+                            const struct session_message *read)
 {
     const struct raft *raft = replica_raft(session->replica);
-    struct session_message message = {.type = SESSION_READ_INDEX, .number = number};
+    struct session_message message = {.type = SESSION_READ_INDEX, .number = read->number};
     struct member_view member;
     if (!session_knows_read_index(session, &message.index))
         return false;
     if (lessee->has_room &&
         (!lock_table_get_member(session->table, lessee->node, &member) || !member.leaves)) {
-        struct raft_event event = {.type = RAFT_EVENT_LEND,
-                                   .lend = {lessee->node, !session_trusts(session, lessee->node)}};
+        struct raft_event event = {
+            .type = RAFT_EVENT_LEND,
+            .lend = {lessee->node, !session_trusts(session, lessee->node), &read->keys}};
         replica_step(session->replica, &event);
         message.lent_ms = raft_get_lent_ms(raft, lessee->node);
+        message.keyed_ms = raft_get_keyed_ms(raft, lessee->node, &read->keys, &message.lent_keys);
         message.term = raft_get_term(raft);
     }
     session__send_to(session, lessee, message);
@@ -107,7 +110,7 @@ void session__take_renewal(struct session *session, const struct session_message
 void session__take_read(struct session *session, const struct session_message *message,
                         struct lessee *lessee)
 {
-    if (answer_by_lease(session, lessee, message->number))
+    if (answer_by_lease(session, lessee, message))
         return;
     if (lessee->reads_count == SESSION_READS_KEPT)
         return; /* the node repeats its request */

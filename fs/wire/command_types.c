@@ -330,6 +330,13 @@ bool command_is_for_files(enum command_type type)
     return has_trait(type, TRAIT_FOR_FILES);
 }
 
+bool command_is_for_names(enum command_type type)
+{
+    return (command_is_for_files(type) && type != COMMAND_HOLDER_ENDED) || type == COMMAND_MKDIR ||
+           type == COMMAND_RMDIR || type == COMMAND_SET_LOCK || type == COMMAND_KEEP ||
+           type == COMMAND_GIVE_BACK;
+}
+
 bool command_is_for_members(enum command_type type)
 {
     return has_trait(type, TRAIT_FOR_MEMBERS);

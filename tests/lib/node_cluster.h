@@ -192,7 +192,9 @@ struct nodes {
     struct node_limits limits;
     uint64_t true_ms;
     uint32_t latency_ms; /* of messages */
-    bool loses_loans;    /* a leader's answers arrive without the loan that they carry */
+    uint32_t far;        /* the id of a server whose messages take `far_latency_ms` instead */
+    uint32_t far_latency_ms;
+    bool loses_loans; /* a leader's answers arrive without the loan that they carry */
     uint32_t ttl_ms;
     uint32_t count; /* the founding servers, numbered from 1 */
     uint32_t voters;

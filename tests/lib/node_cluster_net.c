@@ -134,8 +134,8 @@ void nodes_send(struct nodes *nodes, uint64_t from, uint64_t to, struct span byt
 {
     char buffer[CODEC_SESSION_BYTES];
     struct session_message answer;
-    if (nodes->loses_loans && codec_decode_session(bytes, &answer) && answer.lent_ms) {
-        answer.lent_ms = 0;
+    if (nodes->loses_loans && codec_decode_session(bytes, &answer) && answer.term) {
+        answer.lent_keys = answer.lent_ms = 0;
         bytes = (struct span){buffer, codec_encode_session(&answer, buffer)};
     }
     struct nodes_message *message = make(from, to, bytes);
@@ -173,8 +173,10 @@ void nodes_give(struct nodes *nodes, const struct nodes_message *message)
 static bool may_arrive(const struct nodes *nodes, const struct nodes_message *message)
 {
     uint32_t at = place_of(nodes, message->to);
-    return nodes->true_ms >= message->sent_ms + nodes->latency_ms && !rule_of(nodes, message) &&
-           !(at && nodes_at(nodes, at)->stopped);
+    const bool is_far = message->from == nodes->far || message->to == nodes->far;
+    return nodes->true_ms >=
+               message->sent_ms + (is_far ? nodes->far_latency_ms : nodes->latency_ms) &&
+           !rule_of(nodes, message) && !(at && nodes_at(nodes, at)->stopped);
 }
 
 void nodes_settle(struct nodes *nodes)

@@ -1,0 +1,140 @@
+/*
+ * On which keys (state/footprint.h) the answer to a read depends, and which keys this node asks the
+ * leader for. A far node gets loans only for such keys (rule C12).
+ *
+ * The node asks for the keys of its latest reads. They age by its questions to the leader and not
+ * by time, so after any pause one round trip brings back what the last commands have needed.
+ */
+#include <assert.h>
+
+#include "fs/state/footprint.h"
+#include "requests_internal.h"
+
+/* The keys of a read. Each function returns false if no keys cover what it is about. */
+
+static bool add(struct read_keys *keys, uint32_t key)
+{
+    assert(keys->count < sizeof keys->items / sizeof *keys->items);
+    keys->items[keys->count++] = key;
+    return true;
+}
+
+static bool add_lock_attributes(const struct requests *requests, struct read_keys *keys,
+                                const struct lock_view *lock)
+{
+    add(keys, lock_table_key_of(requests->table, lock->id));
+    if (requests__counts_as_busy(requests, lock))
+        return true;
+    keys->has_claims |= lock->release != RELEASE_NEVER;
+    return add(keys, key_of_entries(lock->id)) &&
+           (lock->release == RELEASE_NEVER || !lock->waiters_count);
+}
+
+static bool add_claimed_name(const struct requests *requests, struct read_keys *keys, uint64_t lock,
+                             struct span name)
+{
+    keys->has_claims = true;
+    return add(keys, key_of_name(lock, name)) &&
+           !lock_table_is_waited_for(requests->table, lock, name);
+}
+
+static bool add_named_inode(const struct requests *requests, struct read_keys *keys, uint64_t id,
+                            struct inode_view *ret_inode)
+{
+    return lock_table_get_inode(requests->table, id, ret_inode) && ret_inode->links &&
+           add(keys, lock_table_key_of(requests->table, id));
+}
+
+static bool add_ordinary_file(const struct requests *requests, struct read_keys *keys, uint64_t id)
+{
+    struct inode_view inode;
+    return add_named_inode(requests, keys, id, &inode) &&
+           (inode.type != FILE_DIRECTORY || add(keys, key_of_entries(id)));
+}
+
+static bool add_ordinary(const struct requests *requests, struct read_keys *keys,
+                         const struct node_request *request)
+{
+    const uint64_t id = requests__ordinary_inode(requests, request->inode);
+    struct inode_view directory;
+    if (request->op != NODE_OP_LOOKUP)
+        return add_ordinary_file(requests, keys, id);
+    const uint64_t found = lock_table_look_up(requests->table, id, request->name);
+    return add_named_inode(requests, keys, id, &directory) &&
+           add(keys, key_of_name(id, request->name)) &&
+           (!found || add_ordinary_file(requests, keys, found));
+}
+
+static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
+                        const struct node_request *request)
+{
+    const struct kernel_inode *inode = requests__name_inode(requests, request->inode);
+    const enum control control = tree_control(request->inode);
+    struct lock_view lock;
+    if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock) ||
+        names_shows_claims(control))
+        return false;
+    if (request->op != NODE_OP_LOOKUP && !inode->parent && !control)
+        return add_lock_attributes(requests, keys, &lock);
+    add(keys, lock_table_key_of(requests->table, lock.id));
+    if (inode->parent) {
+        const struct copied_name copy = tree_name(&requests->tree, inode);
+        /* A handle on an ordinary file names its claims, for which no key stands. */
+        return lock.release != RELEASE_NEVER &&
+               add_claimed_name(requests, keys, lock.id, span_of_name(&copy));
+    }
+    if (request->op != NODE_OP_LOOKUP)
+        return true; /* a setting */
+    const uint64_t child = lock_table_find(requests->table, lock.id, request->name);
+    return child ? lock_table_get_lock(requests->table, child, &lock) &&
+                       add_lock_attributes(requests, keys, &lock)
+                 : add_claimed_name(requests, keys, lock.id, request->name);
+}
+
+bool requests__keys_of(const struct requests *requests, const struct target *target,
+                       struct read_keys *ret_keys)
+{
+    const enum node_op op = target->request->op;
+    *ret_keys = (struct read_keys){.count = 0};
+    if ((op != NODE_OP_LOOKUP && op != NODE_OP_GETATTR && op != NODE_OP_READ) ||
+        target->request->name.len > LIMIT_NAME_BYTES)
+        return false;
+    if (target->type == TARGET_ORDINARY)
+        return add_ordinary(requests, ret_keys, target->request);
+    return target->type == TARGET_IN_LOCK && add_in_lock(requests, ret_keys, &target->named);
+}
+
+/* The keys that are wanted */
+
+static void want(struct wanted_keys *wanted, uint32_t key)
+{
+    uint32_t at = 0;
+    while (at < wanted->keys.count && wanted->keys.items[at] != key)
+        at++;
+    if (at == RAFT_KEYS_MAX)
+        at--; /* the key that was used least recently gives way */
+    else if (at == wanted->keys.count)
+        wanted->keys.count++;
+    for (; at; at--) {
+        wanted->keys.items[at] = wanted->keys.items[at - 1];
+        wanted->ages[at] = wanted->ages[at - 1];
+    }
+    wanted->keys.items[0] = key;
+    wanted->ages[0] = 0;
+}
+
+void requests__want_keys(struct requests *requests, const struct read_keys *keys)
+{
+    for (uint32_t i = 0; i < keys->count; i++)
+        want(&requests->reads->wanted, keys->items[i]);
+}
+
+struct raft_keys requests__ask_for_keys(struct requests *requests)
+{
+    struct wanted_keys *wanted = &requests->reads->wanted;
+    while (wanted->keys.count && wanted->ages[wanted->keys.count - 1] == LIMIT_KEY_QUESTIONS)
+        wanted->keys.count--;
+    for (uint32_t at = 0; at < wanted->keys.count; at++)
+        wanted->ages[at]++;
+    return wanted->keys;
+}
