@@ -47,6 +47,10 @@ MODES = {
 troubles = []
 
 
+def sized(full, smoke):
+    return smoke if SMOKE else full
+
+
 def trouble(text):
     troubles.append(text)
     print("bench: " + text, file=sys.stderr, flush=True)
