@@ -6,9 +6,11 @@ import subprocess
 
 from bench_lib import base, end_with_parent, wait_until
 from bench_nodes import make_network, NODES
+from bench_places import time_line
 from slow_network import address, inside
 
 CLIENT_HOST = NODES[-1] + 1
+LOCK = "etcdctl lock x true"
 
 
 def is_installed():
@@ -45,6 +47,9 @@ class Etcd:
         if not wait_until(self.leader, 60):
             self.stop()
             raise RuntimeError("etcd elects no leader")
+        leader = self.leader()
+        self.at = {"leader": leader, "learner": CLIENT_HOST,
+                   "follower": next(number for number in NODES if number != leader)}
 
     def leader(self):
         """The number of the member that all members take for the leader, or None."""
@@ -59,15 +64,11 @@ class Etcd:
                      if all(one.get("leader") == state["header"]["member_id"] for one in states)),
                     None)
 
-    def lock_lines(self):
-        """By place: the namespace of its host, and the line that takes a lock there."""
-        leader = self.leader()
-        follower = next(number for number in NODES if number != leader)
-        places = {"leader": (leader, leader), "follower": (follower, follower),
-                  "learner": (CLIENT_HOST, leader)}
-        return {place: (self.network.hosts[host],
-                        "etcdctl --endpoints %s lock x true" % client_url(member))
-                for place, (host, member) in places.items()}
+    def time_lock(self, place):
+        """Takes a lock on the host of that place, and returns the seconds that it took."""
+        member = self.at["leader" if place == "learner" else place]
+        with inside(self.network.hosts[self.at[place]]):
+            return time_line("etcdctl --endpoints %s lock x true" % client_url(member))
 
     def stop(self):
         for process in self.processes:

@@ -10,6 +10,7 @@ Environment: SECONDS (of each measurement, all turns together; 1.5), TURNS (5), 
 --smoke does all of it once, as short as can be: shows that it works, and no figures.
 """
 
+import contextlib
 import ctypes
 import os
 import re
@@ -59,6 +60,18 @@ def trouble(text):
 def progress(text):
     if not SMOKE:
         print("  ... " + text, file=sys.stderr, flush=True)
+
+
+@contextlib.contextmanager
+def attempting(part):
+    """A part that fails does not keep the others from being measured."""
+    progress(part)
+    began = time.monotonic()
+    try:
+        yield
+    except (RuntimeError, OSError) as error:
+        trouble("%s: %s" % (part, error))
+    progress("%s took %.0f s" % (part, time.monotonic() - began))
 
 
 def program(name):

@@ -59,6 +59,12 @@ def running(cluster):
         cluster.stop()
 
 
+def move_away(cluster, place, round_trip_ms):
+    """The machine in that place is so far from the others, which are near each other."""
+    cluster.network.set_round_trip(NEAR_MS)
+    cluster.network.set_round_trip(round_trip_ms, cluster.at[place])
+
+
 class Counters:
     """The metrics of a node, through a descriptor that stays open: opening takes a round trip."""
 

@@ -1,6 +1,6 @@
 """
 Commands that users run, and the locks that they expect to find. round_trips.t counts the round trips
-of these commands, and tests/bench/bench_distance times them.
+of these commands, and tests/bench/bench_distance and bench_far time them.
 
 Each is a line for bash, in which $M is the mount, $LOCKFS is the program, and $PLACE is "follower" or
 "learner". A release takes effect a little after its command has ended, so the commands that fail on

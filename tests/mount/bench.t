@@ -16,6 +16,8 @@ TABLES = {
     "against": ("Three nodes beside",),
     "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
                  "Grants on the leader when", "Beside the older version"),
+    "far": ("Round trips of a far learner", "Whole commands", "What a far learner costs",
+            "Counts on a learner"),
     "fleet": ("All learners try", "The median grant", "The idle leader", "Targets"),
 }
 
