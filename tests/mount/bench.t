@@ -13,7 +13,7 @@ TABLES = {
                 "Targets"),
     "files": ("open, flock, close", "Targets"),
     "restart": ("Restarts under", "Targets"),
-    "against": ("Three nodes beside",),
+    "against": ("Three nodes beside", "Processor time"),
     "distance": ("Round trips of", "The same, while", "Whole commands", "A grant on the leader",
                  "Grants on the leader when", "Beside the older version"),
     "far": ("Round trips of a far learner", "Whole commands", "What a far learner costs",
