@@ -2,9 +2,11 @@
 #include "table_bench.h"
 
 #include <assert.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "footprint_check.h"
 #include "span_of.h"
 
 const struct lock_table_limits table_bench_limits = {
@@ -63,11 +65,18 @@ static void on_effect(void *context, const struct effect *effect)
 struct command_result table_bench_apply(struct table_bench *bench, const struct command *command)
 {
     bench->effects_count = 0;
+    footprint_check_begin(bench->table, command);
     const uint64_t before = lock_table_work(bench->table);
     const struct command_result result = lock_table_apply(bench->table, command, on_effect, bench);
     const uint64_t work = lock_table_work(bench->table) - before;
     if (work > bench->most_work)
         bench->most_work = work;
+    const char *changed = footprint_check_end(bench->table);
+    if (changed) {
+        printf("Bail out! a command of type %d changes %s outside of its footprint\n",
+               (int)command->type, changed);
+        exit(1);
+    }
     return result;
 }
 

@@ -24,7 +24,7 @@ struct table_bench *table_bench_open(void);
 struct table_bench *table_bench_open_with(const struct lock_table_limits *limits);
 void table_bench_close(struct table_bench *bench);
 
-/* Applies the command unchanged. */
+/* Applies the command unchanged. Ends the test if it changes more than its footprint. */
 struct command_result table_bench_apply(struct table_bench *bench, const struct command *command);
 /* Applies a command of a node, or of the leader if `node` is 0. Fills in its session and number. */
 struct command_result table_bench_submit(struct table_bench *bench, uint64_t node,

@@ -12,13 +12,15 @@
 
 #include "fs/base/memory.h"
 #include "fs/state/lock_table.h"
+#include "tests/lib/footprint_check.h"
 #include "tests/lib/naive_compare.h"
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_commands.h"
 #include "tests/lib/random_stats.h"
 #include "tests/lib/tap.h"
 
-#define HISTORY 30
+#define HISTORY         30
+#define FOOTPRINT_STEPS 16
 
 struct effects {
     struct effect *items;
@@ -453,8 +455,14 @@ static void step(struct run *run)
     run->effects.count = run->twin_effects.count = run->expected.count = 0;
     uint64_t highest_lock = model->highest_lock;
     uint64_t token_before = model->token;
+    const bool checks_footprint = run->step % FOOTPRINT_STEPS == 0;
+    if (checks_footprint)
+        footprint_check_begin(run->table, &command);
     struct command_result result =
         lock_table_apply(run->table, &command, keep_effect, &run->effects);
+
+    if (checks_footprint && footprint_check_end(run->table))
+        report(run, "the command changes more than its footprint");
     struct command_result twin_result =
         lock_table_apply(run->twin, &command, keep_effect, &run->twin_effects);
     random_stats_before(&run->stats, model, &command);
