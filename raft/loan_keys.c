@@ -2,9 +2,9 @@
  * The keys of keyed loans (rules L10 to L12 of loans.c): which ones a leader has lent to each
  * server, and whether the next entry may change one of them.
  *
- * A key that has made a commit wait is barred: it is lent to nobody for a while. So where a far
- * server and another one use the same thing, the far one asks for each read, and the other one does
- * not wait for each change.
+ * A key that has made a commit wait is barred: it is lent to nobody until others have left it
+ * alone for a while. So where a far server and another one use the same thing, the far one asks for
+ * each read, and the other one does not wait for each change.
  */
 #include "internal.h"
 
@@ -32,9 +32,33 @@ uint64_t raft__key_lent_until_ms(const struct raft *raft, const struct raft__pee
     return at < peer->loan.keys_count ? raft->lent_keys[peer - raft->peers][at].until_ms : 0;
 }
 
-static uint64_t *bar_of(struct raft *raft, uint32_t key)
+/* Bars */
+
+static struct raft__bar *bar_of(struct raft *raft, uint32_t key)
 {
-    return &raft->barred_until_ms[key % RAFT_BARS_MAX];
+    return &raft->bars[key % RAFT_BARS_MAX];
+}
+
+static bool is_barred(struct raft *raft, uint32_t key)
+{
+    return bar_of(raft, key)->key == key && raft->now_ms < bar_of(raft, key)->until_ms;
+}
+
+static void bar(struct raft *raft, uint32_t key, uint64_t borrower)
+{
+    const uint64_t until_ms = raft->now_ms + (uint64_t)raft->election_ms * RAFT_BAR_ELECTIONS;
+
+    *bar_of(raft, key) = (struct raft__bar){until_ms, borrower, key};
+}
+
+/* The borrower's own changes do not count, or a key that it uses would never come back to it. */
+static void extend_bars(struct raft *raft, const struct raft_footprint *footprint)
+{
+    for (uint32_t i = 0; i < footprint->count; i++) {
+        const uint64_t borrower = bar_of(raft, footprint->keys[i])->borrower;
+        if (is_barred(raft, footprint->keys[i]) && borrower != footprint->known_to)
+            bar(raft, footprint->keys[i], borrower);
+    }
 }
 
 /* Comparing */
@@ -50,8 +74,7 @@ static void compare(struct raft *raft, struct raft__peer *peer)
         if (raft__key_lent_until_ms(raft, peer, footprint->keys[i]) <= raft->now_ms)
             continue;
         peer->loan.is_affected = true;
-        *bar_of(raft, footprint->keys[i]) =
-            raft->now_ms + (uint64_t)raft->election_ms * RAFT_BAR_ELECTIONS;
+        bar(raft, footprint->keys[i], peer->member.id);
     }
 }
 
@@ -66,6 +89,7 @@ void raft__take_footprint(struct raft *raft, const struct raft_footprint *footpr
     assert(footprint->index == raft->commit + 1 && footprint->count <= RAFT_FOOTPRINT_KEYS_MAX);
 
     raft->lending.footprint = *footprint;
+    extend_bars(raft, footprint);
     for (size_t i = 0; i < raft->peers_count; i++)
         if (raft__has_loan(raft, &raft->peers[i]))
             compare(raft, &raft->peers[i]);
@@ -97,7 +121,7 @@ bool raft__lend_keys(struct raft *raft, struct raft__peer *peer, const struct ra
     forget_expired(raft, peer);
     for (uint32_t i = 0; i < keys->count; i++) {
         const uint32_t at = find(raft, peer, keys->items[i]);
-        if (at == RAFT_LENT_KEYS_MAX || raft->now_ms < *bar_of(raft, keys->items[i]))
+        if (at == RAFT_LENT_KEYS_MAX || is_barred(raft, keys->items[i]))
             continue;
         if (at == peer->loan.keys_count)
             row[peer->loan.keys_count++] = (struct raft__lent_key){.key = keys->items[i]};

@@ -136,7 +136,7 @@ static void test_same_name(uint32_t at)
     uint64_t near_ms = 0;
     bool is_missed = false;
     nodes_end_loans(nodes);
-    for (int i = 0; i < 10; i++) {
+    for (const uint64_t end_ms = nodes->true_ms + 2 * (uint64_t)BUSY_MS; nodes->true_ms < end_ms;) {
         near_ms += remove_near("y");
         is_missed |= inode_of(far, NODE_ROOT_INODE, "y") != 0;
         near_ms += make_near(NODE_ROOT_INODE, "y");
