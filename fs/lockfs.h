@@ -182,6 +182,14 @@ struct lockfs_nesting {
  * trip. ENOTTY: lockfsd has version 0.9.0. */
 #define LOCKFS_IOC_NESTING _IOW('L', 17, struct lockfs_nesting)
 
+/* Fills in the role of this handle's file. It costs no round trip, so the answer may be as old as
+ * the handle's open or latest grant. ENOTTY: lockfsd has version 0.9.0. */
+#define LOCKFS_IOC_ROLE _IOWR('L', 19, __u32)
+
+#define LOCKFS_ROLE_OTHER    0
+#define LOCKFS_ROLE_LOCKFILE 1
+#define LOCKFS_ROLE_UNNAMED  2 /* an empty file that has no name, and still locks one */
+
 /* Flags for open(2), which have no other use together. A file that they create in the root is like
  * a flock file that was removed: locking it locks the name, but it gets that name only by
  * LOCKFS_IOC_KEEP or by a plain O_CREAT. So a caller that fails or dies leaves nothing behind.

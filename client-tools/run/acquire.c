@@ -522,14 +522,6 @@ static int open_as_allowed(const char *path, int flags, mode_t mode)
     return fd < 0 && errno == EACCES ? open(path, flags | O_RDONLY, mode) : fd;
 }
 
-static bool may_read_new_files(void)
-{
-    const mode_t mask = umask(0777);
-
-    umask(mask);
-    return (mask & S_IRUSR) == 0;
-}
-
 /* With fs.protected_regular the kernel refuses O_CREAT on another user's file, even to root. */
 static int open_or_create(const char *path, bool may_exist, mode_t mode)
 {
@@ -537,11 +529,9 @@ static int open_or_create(const char *path, bool may_exist, mode_t mode)
 
     if (fd >= 0 || (may_exist && errno != ENOENT))
         return fd;
-    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. But the
-     * keeper can recognize an unnamed file only if it may read its attributes. */
-    fd = may_exist && may_read_new_files()
-             ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
-             : open_as_allowed(path, O_CREAT, mode);
+    /* A file that a failure left behind would keep out whoever uses its name as a lockfile. */
+    fd = may_exist ? open(path, LOCKFS_O_UNNAMED | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, mode)
+                   : open_as_allowed(path, O_CREAT, mode);
     if (fd >= 0 || errno != EACCES)
         return fd;
     fd = open_as_allowed(path, 0, 0); /* somebody may have made it meanwhile */

@@ -180,11 +180,13 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
 }
 
 /* Whether the file was made by LOCKFS_O_UNNAMED, and still stands for its name without having it.
- */
+ * The answer is at least as new as the grant. */
 static bool is_unnamed(const struct watch *watch)
 {
+    uint32_t role = LOCKFS_ROLE_OTHER;
+
     return (fcntl(watch->lock, F_GETFL) & O_DSYNC) != 0 &&
-           file_has_role(NULL, watch->lock, "unnamed");
+           ioctl(watch->lock, LOCKFS_IOC_ROLE, &role) == 0 && role == LOCKFS_ROLE_UNNAMED;
 }
 
 /* A run leaves its file behind, as flock(1) does. The name is locked even if this fails. */
@@ -248,13 +250,23 @@ _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path,
     fail_to_acquire(watch, path, error);
 }
 
+/* The attribute costs a round trip. It is read only to confirm that the file is still a lockfile,
+ * or if lockfsd has version 0.9.0. */
+static bool is_lockfile(int lock)
+{
+    uint32_t role = LOCKFS_ROLE_OTHER;
+
+    return (ioctl(lock, LOCKFS_IOC_ROLE, &role) != 0 || role == LOCKFS_ROLE_LOCKFILE) &&
+           file_has_role(NULL, lock, "lockfile");
+}
+
 /* Exits if the file is a lockfile. Its maker holds the name without flock, so flock would succeed.
  */
 static void check_role(const struct watch *watch, const char *path)
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
-    if (!watch->place.unlimited || !file_has_role(NULL, watch->lock, "lockfile"))
+    if (!watch->place.unlimited || !is_lockfile(watch->lock))
         return;
     fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
     schedule_report(&watch->schedule, LOCK_REFUSED, &message.job);

@@ -131,6 +131,15 @@ static int fail_as_replaced(const char *path, struct failure *ret_failure)
                 "%s: was removed or replaced while it was being locked", path);
 }
 
+/* In the root, the caller's check of the name has just fetched the owner of a file that is held,
+ * unless that file was made without a name. */
+static int stat_file(const char *file, const struct place *place, int held, struct stat *ret_status)
+{
+    if (held < 0)
+        return stat_by_lookup(AT_FDCWD, file, ret_status);
+    return place->is_in_root ? stat_by_lookup(held, "", ret_status) : fstat(held, ret_status);
+}
+
 /* Only an ordinary file is checked. Any other file is a claim, whose owner merely holds the lock.
  */
 static int check_file(const struct walk *walk, const char *file, const struct place *place,
@@ -145,7 +154,7 @@ static int check_file(const struct walk *walk, const char *file, const struct pl
         if (is_known ? strcmp(release, "never") != 0 : held < 0)
             return 0;
     }
-    if ((held >= 0 ? fstat(held, &status) : stat_by_lookup(AT_FDCWD, file, &status)) != 0)
+    if (stat_file(file, place, held, &status) != 0)
         return held < 0 && errno == ENOENT ? 0 : fail_at(file, errno, ret_failure);
     if (is_trusted(walk, status.st_uid))
         return 0;

@@ -87,6 +87,7 @@ operation_in_lock requests__end_run;
 /* operations/xattr.c */
 operation_in_lock requests__getxattr;
 operation_in_lock requests__listxattr;
+operation_in_lock requests__get_role; /* LOCKFS_IOC_ROLE */
 /* Whether a request is a GETXATTR for a job or for fences. It is answered without a linearizable
  * read, and so may be out of date. Only BEGIN_RUN decides whether a job runs. */
 bool requests__asks_for_records(const struct node_request *request);

@@ -302,6 +302,7 @@ static const struct operation operations[] = {
     [NODE_OP_IOC_GIVE_BACK] = {.in_lock = {requests__manual, never}},
     [NODE_OP_POLL] = {.in_lock = {requests__poll, never}},
     [NODE_OP_IOC_STANDBY] = {.in_lock = {requests__stand_by, never}},
+    [NODE_OP_IOC_ROLE] = {.in_lock = {requests__get_role, never}},
 };
 
 static const struct operation *operation_of(enum node_op op)

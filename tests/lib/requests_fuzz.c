@@ -104,6 +104,7 @@ static bool is_on_handle(enum node_op op)
     case NODE_OP_IOC_TTL:
     case NODE_OP_IOC_STANDBY:
     case NODE_OP_IOC_NESTING:
+    case NODE_OP_IOC_ROLE:
     case NODE_OP_IOC_BEGIN_RUN:
     case NODE_OP_IOC_END_RUN:
     case NODE_OP_IOC_KEEP:
@@ -288,7 +289,7 @@ void fuzz_requests(const uint8_t *data, size_t size)
     }
     while (run.input.size && !run.bench->failed) {
         const uint8_t what = next(&run.input);
-        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_NESTING)
+        if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_ROLE)
             ask(&run, what % 64);
         else
             happen(&run, what);

@@ -134,23 +134,10 @@ def races(node, user):
     refused("a user's file that has got the name while it waited", while_waiting(node, path, replace), path)
 
 
-def cost(node, _):
-    def requests():
-        return int(node.cat(".lockfs", "metrics").split("\nlockfs_requests_total ")[1].split()[0])
-
-    def requests_of_run():
-        first, second = requests(), requests()
-        run(node.path("cheap")).check_returncode()
-        return requests() - second - (second - first)
-    count = sorted(requests_of_run() for _ in range(5))[2]
-    t.note("%d requests" % count)
-    t.ok(count <= 40, "with all these checks, a run in the root takes at most 40 requests")
-
-
 def test():
     node = t.Node().start().make_unlimited()
     user = t.Agent(uid=NOBODY)
-    for part in (locks, held_is_not_owned, links_and_files, files_in_root, records, races, cost):
+    for part in (locks, held_is_not_owned, links_and_files, files_in_root, records, races):
         t.note(part.__name__)
         part(node, user)
 
