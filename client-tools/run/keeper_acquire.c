@@ -174,7 +174,7 @@ static _Noreturn void fail_to_acquire(const struct watch *watch, const char *pat
     else
         fail_by_errno(&message.failure, path, error);
     if (message.failure.code == EXIT_NOT_ACQUIRED)
-        schedule_report(&watch->schedule, LOCK_REFUSED, &message.job);
+        schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
@@ -269,7 +269,7 @@ static void check_role(const struct watch *watch, const char *path)
     if (!watch->place.unlimited || !is_lockfile(watch->lock))
         return;
     fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
-    schedule_report(&watch->schedule, LOCK_REFUSED, &message.job);
+    schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
     send_news(watch->socket, &message);
     _exit(EXIT_SYSTEM);
 }
@@ -338,6 +338,20 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
     _exit(EXIT_SYSTEM);
 }
 
+/* Sends a message with the job's record. Exits if that cannot be read, since only the record tells
+ * this job from another one on the same lock. */
+static void report_grant(const struct watch *watch, struct keeper_message *message)
+{
+    const int code =
+        schedule_report(&watch->schedule, LOCK_GRANTED, &message->job, &message->failure);
+
+    if (code != 0)
+        message->news = KEEPER_FAILED;
+    send_news(watch->socket, message);
+    if (code != 0)
+        _exit(EXIT_SYSTEM);
+}
+
 /* What outlasts the keeper begins only by an order. So a caller whose --timeout ends at this moment
  * wastes no attempt, and leaves no manual claim. */
 static void await_begin(const struct watch *watch)
@@ -345,8 +359,7 @@ static void await_begin(const struct watch *watch)
     struct keeper_message message = {.news = KEEPER_HOLDS};
     struct order data;
 
-    schedule_report(&watch->schedule, LOCK_GRANTED, &message.job);
-    send_news(watch->socket, &message);
+    report_grant(watch, &message);
     if (recv(watch->socket, &data, sizeof data, 0) != (ssize_t)sizeof data)
         _exit(0);
     assert(data.type == ORDER_BEGIN);
@@ -369,8 +382,7 @@ void keeper__begin_run(struct watch *watch)
     if (verdict == SCHEDULE_BEGUN)
         return;
     message.news = news[verdict];
-    schedule_report(&watch->schedule, LOCK_GRANTED, &message.job);
-    send_news(watch->socket, &message);
+    report_grant(watch, &message);
     _exit(0);
 }
 

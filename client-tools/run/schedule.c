@@ -228,42 +228,6 @@ static bool namesake_waits(const struct schedule *schedule)
     return waits;
 }
 
-/* Reading the holders costs a round trip, so it is left out where no decision depends on them. That
- * read also brings the record up to date. */
-void schedule_report(const struct schedule *schedule, enum lock_state lock,
-                     struct job_report *ret_job)
-{
-    const struct lockfs_run *run = &schedule->run;
-    struct job_facts *facts = &ret_job->facts;
-    struct record record;
-
-    *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
-    if (schedule->request->is_beside_job && lock == LOCK_REFUSED)
-        facts->holder = find_holder(schedule);
-    if (run->period_end == 0)
-        return;
-    const bool is_over = period_now() >= run->period_end;
-    if (lock == LOCK_REFUSED || (is_over && lock != LOCK_GRANTED))
-        facts->holder = find_holder(schedule);
-    facts->namesake_waits = is_over && namesake_waits(schedule);
-    read_record(schedule, &record); /* a failure leaves it empty */
-    facts->period = (struct interval){(time_t)run->period_begin, (time_t)run->period_end};
-    facts->identity = run->flags >> LOCKFS_RUN_IDENTITY_SHIFT;
-    facts->record = record.job;
-    facts->record.is_foreign = !record.is_own && !schedule->any_owner;
-    facts->record.has_other_length =
-        record.period[0] != '\0' && !period_is(&schedule->period, record.period);
-    if (!record.has_progress && record.job.attempts > 0 && !record.job.is_done &&
-        lock != LOCK_GRANTED) {
-        const enum job_holder holder = find_holder(schedule);
-        facts->record.is_running = holder == HOLDER_NAMESAKE || holder == HOLDER_OTHER;
-    }
-    snprintf(ret_job->period_words, sizeof ret_job->period_words, "%s", period_words(schedule));
-    snprintf(ret_job->recorded_length, sizeof ret_job->recorded_length, "%s", record.period);
-    snprintf(ret_job->done_by, sizeof ret_job->done_by, "%s", record.done_by);
-    ret_job->shares_directory = !schedule->place->unlimited && schedule->place->file[0] != '\0';
-}
-
 /* Returns 0 or an exit code. */
 static int fail_to(const struct schedule *schedule, const char *what, int error,
                    struct failure *ret_failure)
@@ -271,6 +235,67 @@ static int fail_to(const struct schedule *schedule, const char *what, int error,
     fail(ret_failure, exit_code_of(error), "%s: %s: %s", schedule->path, what, explain(error));
     ret_failure->error = error;
     return ret_failure->code;
+}
+
+/* Returns 0 or an exit code. */
+static int load_record(const struct schedule *schedule, struct record *ret_record,
+                       struct failure *ret_failure)
+{
+    const int error = read_record(schedule, ret_record);
+
+    return error != 0 ? fail_to(schedule, "the job's record cannot be read", error, ret_failure)
+                      : 0;
+}
+
+static void report_record(const struct schedule *schedule, enum lock_state lock,
+                          const struct record *record, struct job_report *job)
+{
+    const struct lockfs_run *run = &schedule->run;
+    struct job_facts *facts = &job->facts;
+
+    facts->period = (struct interval){(time_t)run->period_begin, (time_t)run->period_end};
+    facts->identity = run->flags >> LOCKFS_RUN_IDENTITY_SHIFT;
+    facts->record = record->job;
+    facts->record.is_foreign = !record->is_own && !schedule->any_owner;
+    facts->record.has_other_length =
+        record->period[0] != '\0' && !period_is(&schedule->period, record->period);
+    if (!record->has_progress && record->job.attempts > 0 && !record->job.is_done &&
+        lock != LOCK_GRANTED) {
+        const enum job_holder holder = find_holder(schedule);
+        facts->record.is_running = holder == HOLDER_NAMESAKE || holder == HOLDER_OTHER;
+    }
+    snprintf(job->period_words, sizeof job->period_words, "%s", period_words(schedule));
+    snprintf(job->recorded_length, sizeof job->recorded_length, "%s", record->period);
+    snprintf(job->done_by, sizeof job->done_by, "%s", record->done_by);
+    job->shares_directory = !schedule->place->unlimited && schedule->place->file[0] != '\0';
+}
+
+static bool is_over(const struct schedule *schedule)
+{
+    return period_now() >= schedule->run.period_end;
+}
+
+/* Reading the holders costs a round trip, so it is left out where no decision depends on them. That
+ * read also brings the record up to date. */
+int schedule_report(const struct schedule *schedule, enum lock_state lock,
+                    struct job_report *ret_job, struct failure *ret_failure)
+{
+    struct job_facts *facts = &ret_job->facts;
+    struct record record;
+
+    *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
+    if (schedule->request->is_beside_job && lock == LOCK_REFUSED)
+        facts->holder = find_holder(schedule);
+    if (schedule->run.period_end == 0)
+        return 0;
+    const bool is_late = is_over(schedule);
+    if (lock == LOCK_REFUSED || (is_late && lock != LOCK_GRANTED))
+        facts->holder = find_holder(schedule);
+    facts->namesake_waits = is_late && namesake_waits(schedule);
+    if (load_record(schedule, &record, ret_failure) != 0)
+        return ret_failure->code;
+    report_record(schedule, lock, &record, ret_job);
+    return 0;
 }
 
 /* Root's run by hand would not count for a user's job. It would turn root's try into a second job,
@@ -307,10 +332,8 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
         return 0;
     if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
         return ret_failure->code;
-    const int error = read_record(schedule, &record);
-    if (error != 0)
-        return fail_to(schedule, "the job's record cannot be read", error, ret_failure);
-    if (refuse_users_job(schedule, &record, ret_failure) != 0)
+    if (load_record(schedule, &record, ret_failure) != 0 ||
+        refuse_users_job(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
     schedule->period = request->period;
     if (request->takes_period && !period_parse(record.period, &schedule->period))
@@ -333,7 +356,12 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
     run->flags |= identity_of(schedule) << LOCKFS_RUN_IDENTITY_SHIFT |
                   (request->is_by_hand ? LOCKFS_RUN_BY_HAND : 0);
     period_write(&schedule->period, run->period, sizeof run->period);
-    schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job);
+    *ret_job = (struct job_report){.facts.holder = HOLDER_UNKNOWN};
+    /* A late start needs the holders too, and a record that is no older than they are. */
+    if (!is_over(schedule))
+        report_record(schedule, LOCK_NOT_REQUESTED, &record, ret_job);
+    else if (schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job, ret_failure) != 0)
+        return ret_failure->code;
     ret_job->is_due_in_other_zone = is_due_in_other_zone(schedule);
     return 0;
 }

@@ -65,9 +65,9 @@ enum lock_state {
 int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                   struct failure *ret_failure);
 /* Reports on the job again. The report is empty if there is no period, apart from the holder
- * of a lock beside a job. */
-void schedule_report(const struct schedule *schedule, enum lock_state lock,
-                     struct job_report *ret_job);
+ * of a lock beside a job. Returns 0, or an exit code if the record cannot be read. */
+int schedule_report(const struct schedule *schedule, enum lock_state lock,
+                    struct job_report *ret_job, struct failure *ret_failure);
 /* Asks the cluster to begin the run under the claim of `fd`. */
 enum schedule_verdict schedule_begin(struct schedule *schedule, int fd,
                                      struct failure *ret_failure);

@@ -2,6 +2,7 @@
 """`lockfs run --once-per` and `--record`: attempts, outages, time zones, and waiters whose period ends."""
 
 import calendar
+import errno
 import os
 import re
 import signal
@@ -150,6 +151,24 @@ def names(node):
         result = t.run(["unshare", "--mount", "sh", "-c", 'mount --bind "$1" "$2" && "$0" run --once-per day "$2/backup" true',
                         LOCKFS, node.path("db"), t.base() + "/volume"], env=Machine(zone="Asia/Tokyo").env)
         t.same((result.returncode, result.stderr), (75, ""), "a container that mounts only the lock finds the job's zone")
+
+
+def unreadable_record(node):
+    def machine_that_reads(times):
+        machine = Machine(LOCKFS_TEST_XATTR="user.lockfs.own.", LOCKFS_TEST_READS=str(times),
+                          LOCKFS_TEST_ERRNO=str(errno.EIO))
+        machine.env["LD_PRELOAD"] += " " + t.preload("watch_getxattr")["LD_PRELOAD"]
+        return machine
+    job = (*DAY, node.path("unreadable"))
+    first = Machine().hold(*job)
+    says(machine_that_reads(1).run("--try", *job, "true"), 69, "record cannot be read",
+         "a start that is refused the lock fails if it cannot read the record")
+    second = machine_that_reads(1).start(*job, "true")
+    await_waiters(node, 1)
+    finish(first, "0")
+    says(finish(second), 69, "record cannot be read",
+         "a start that has waited does not take another job for its own if it cannot read the record")
+    says(machine_that_reads(1).run(*job, "true"), 76, "other arguments", "one read of the record tells that a job is done")
 
 
 def early(node):
@@ -449,8 +468,8 @@ def usage(node):
 
 def test():
     node = t.Node().start()
-    for part in (once, expression, names, early, attempts, pauses, no_repeat, operators, other_holders, outages,
-                 record, zones, zone_of_cron, periods_end, wrong_dates, idle, usage):
+    for part in (once, expression, names, unreadable_record, early, attempts, pauses, no_repeat, operators,
+                 other_holders, outages, record, zones, zone_of_cron, periods_end, wrong_dates, idle, usage):
         t.note(part.__name__)
         part(node)
 

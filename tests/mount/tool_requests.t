@@ -79,6 +79,8 @@ def creating(node):
 def runs(node):
     t.same([attributes_of("run", node.path("x"), "true") for _ in range(2)], [[], []],
            "a run reads no attribute, whether its file is new or not")
+    t.same(attributes_of("run", "--once-per", "day", node.path("job"), "true"), ["user.lockfs.own.job"] * 2,
+           "a job reads its record once before the grant, and once after it")
     t.ok(requests_of(node, lambda: t.run([LOCKFS, "run", node.path("x"), "true"]).check_returncode()) <= 35,
          "a run in the root takes at most 35 requests")
 
