@@ -13,6 +13,7 @@
 #include "client-tools/base/zone.h"
 #include "client-tools/control/cluster_date.h"
 #include "client-tools/control/rows.h"
+#include "fs/base/hash.h"
 #include "fs/base/limits.h"
 #include "fs/base/reserved_names.h"
 #include "schedule_record.h"
@@ -166,13 +167,9 @@ static const char *period_words(const struct schedule *schedule)
     return words;
 }
 
-/* FNV-1a over a text and its NUL. */
-static uint32_t mix(uint32_t digest, const char *text)
+static uint64_t mix(uint64_t digest, const char *text)
 {
-    do
-        digest = (digest ^ (unsigned char)*text) * UINT32_C(16777619);
-    while (*text++ != '\0');
-    return digest;
+    return hash_bytes(digest, text, strlen(text));
 }
 
 /* The rest of the path is left out, since machines may mount the lockfs in different places. */
@@ -180,14 +177,13 @@ static uint32_t identity_of(const struct schedule *schedule)
 {
     const uint32_t most = UINT32_MAX >> LOCKFS_RUN_IDENTITY_SHIFT;
     char **argument = schedule->request->arguments;
-    uint32_t digest = UINT32_C(2166136261);
 
     if (argument == NULL)
-        return 1 + mix(digest, schedule->command) % most;
-    digest = mix(digest, schedule->place->unlimited ? "" : schedule->place->file);
+        return 1 + (uint32_t)(mix(0, schedule->command) % most);
+    uint64_t digest = mix(0, schedule->place->unlimited ? "" : schedule->place->file);
     while (*argument != NULL)
         digest = mix(digest, *argument++);
-    return 1 + digest % most;
+    return 1 + (uint32_t)(digest % most);
 }
 
 static bool is_namesake(const struct schedule *schedule, const struct row *row)

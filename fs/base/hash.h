@@ -5,7 +5,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* Anybody can find collisions of these two. */
+/* Anybody can find collisions of these two. Their values are stored and compared between machines,
+ * so they must never change. */
 uint64_t hash_number(uint64_t number);
 uint64_t hash_bytes(uint64_t seed, const void *data, size_t len);
 /* SipHash-2-4 (Aumasson and Bernstein 2012), whose key consists of the two numbers. Users who do

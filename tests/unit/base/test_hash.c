@@ -1,4 +1,4 @@
-/* The keyed hash is SipHash-2-4. */
+/* The keyed hash is SipHash-2-4, and the other one does not change. */
 #include "fs/base/hash.h"
 #include "tests/lib/tap.h"
 
@@ -8,5 +8,7 @@ int main(void)
     tap_ok(hash_keyed(0x0706050403020100, 0x0f0e0d0c0b0a0908, bytes, sizeof bytes) ==
                0xa129ca6149be45e5,
            "the example in appendix A of its paper has the hash that is given there");
+    tap_ok(hash_bytes(7, "l\303\244uft", 6) == 0xc9c7b023a366165e,
+           "hash_bytes() keeps its values, on which the identities of jobs depend");
     return tap_done();
 }
