@@ -8,14 +8,23 @@
 
 #include "sim.h"
 
-enum mutant mutant_chosen;
+/* The Makefile defines it for sim-mutants, as X(NAME, "text") for each bug. */
+#ifndef MUTANT_LIST
+#define MUTANT_LIST(X)
+#endif
 
-/* In the order of enum mutant. */
+#define X(name, text)                                                                              \
+    extern bool mutant_##name;                                                                     \
+    bool mutant_##name;
+MUTANT_LIST(X)
+#undef X
+
 static const struct {
     const char *name;
     const char *text;
-} mutants[] = {{"", ""},
-#define X(name, text) {#name, text},
+    bool *is_chosen;
+} mutants[] = {{"", "", NULL},
+#define X(name, text) {#name, text, &mutant_##name},
                MUTANT_LIST(X)
 #undef X
 };
@@ -43,13 +52,9 @@ const char *mutants_text(unsigned at)
 
 void mutants_choose(const char *name, uint64_t *failed)
 {
-    unsigned chosen = 0;
-
-    for (unsigned at = 0; name != NULL && mutants_name(at) != NULL; at++)
-        if (strcmp(mutants_name(at), name) == 0)
-            chosen = at + 1;
+    for (unsigned at = 0; mutants_name(at) != NULL; at++)
+        *mutants[at + 1].is_chosen = name != NULL && strcmp(mutants_name(at), name) == 0;
     failed_assertions = failed;
-    mutant_chosen = (enum mutant)chosen;
 }
 
 bool mutants_read_clock_early(void)
