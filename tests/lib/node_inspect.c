@@ -102,6 +102,11 @@ bool node_inspect_caches_locks(const struct node *node)
     return node->step.now_ms < node->requests->seen_ms + NODE_LOCK_ATTR_VALID_MS;
 }
 
+uint64_t node_inspect_read_round(const struct node *node)
+{
+    return node->requests->reads->sent_round;
+}
+
 bool node_inspect_is_stalled(const struct node *node)
 {
     return session_is_stalled(node->session);

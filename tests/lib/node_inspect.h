@@ -34,6 +34,8 @@ uint64_t node_inspect_file_inode(const struct node *node, uint64_t lock, struct 
                                  uint64_t claim);
 /* Whether the node answers stat(2) of a lock from recent data, as the kernel's cache would. */
 bool node_inspect_caches_locks(const struct node *node);
+/* The number of the round trip for reads that is under way; 0: there is none. */
+uint64_t node_inspect_read_round(const struct node *node);
 /* Whether it has given up waiting for a majority. */
 bool node_inspect_is_stalled(const struct node *node);
 uint64_t node_inspect_incarnation(const struct node *node);

@@ -143,6 +143,7 @@ struct world {
     struct files_oracle *files;
     struct root_oracle *root;
     struct holders_world *holders;
+    struct answers_oracle *answers;
 };
 
 /* What a caller will do with a descriptor once it is open. */
@@ -429,6 +430,11 @@ void oracle_silence(struct server *server);
 /* The lock table after the last entry that any server has applied. */
 const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* NULL is fine */
+
+/* oracles_answers.c */
+/* Is called after each step. */
+void oracle_answers(struct server *server);
+void answers_oracle_destroy(struct answers_oracle *oracle); /* NULL is fine */
 
 /* oracles_leaks.c */
 /* Whether nothing is left where callers have given back all that they had. */

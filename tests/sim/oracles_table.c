@@ -39,6 +39,7 @@ void world_end(struct sim *sim)
     free(world->limits);
     free(world->membership);
     ledger_destroy(world->ledger);
+    answers_oracle_destroy(world->answers);
     files_oracle_destroy(world->files);
     root_oracle_destroy(world->root);
     holders_destroy(world->holders);

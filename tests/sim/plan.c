@@ -581,6 +581,9 @@ void plan_make(struct plan *plan, const struct options *options)
     if (options->nodes && plan->profile == PROFILE_FENCES)
         make_fences(plan, &rng, options->takeovers);
     plan->has_fencers = has_fencers(plan, options);
+    /* That oracle makes a run about a seventh slower. */
+    plan->compares_answers = !plan->clocks_beyond && (plan->profile == PROFILE_LOANS ||
+                                                      rng_mix(options->seed * 8 + 7) % 2 == 0);
     if ((plan->profile == PROFILE_STORM || plan->profile == PROFILE_WAITS ||
          plan->profile == PROFILE_EXPIRY) &&
         options->events == 0)

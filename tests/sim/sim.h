@@ -85,6 +85,7 @@ enum sim_exit {
     X(lenders_deposed, 0)                                                                          \
     X(clocks_stopped, 0)                                                                           \
     X(questions_of_changes, 0)                                                                     \
+    X(answers_compared, 0)                                                                         \
     X(answers_from_behind, 0)                                                                      \
     X(reads_failed, 1)                                                                             \
     X(messages_sent, 1)                                                                            \
@@ -606,7 +607,8 @@ struct plan {
     uint32_t heartbeat_ms;
     uint32_t ttl_ms; /* of nodes' sessions */
     uint32_t max_drift_permille;
-    bool clocks_beyond; /* drift exceeds the bound, so reads may be stale */
+    bool clocks_beyond;    /* drift exceeds the bound, so reads may be stale */
+    bool compares_answers; /* see oracles_answers.c */
     uint64_t rate_min, rate_max;
 
     uint64_t delay_min_us, delay_max_us;

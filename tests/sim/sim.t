@@ -174,7 +174,8 @@ def test_loans():
     """That the profile finds the deliberate bugs of loans is checked by mutants.t."""
     for options, events, counters in (
             ([], "400000", ("reads_by_loan", "commits_held", "lenders_deposed", "clocks_stopped")),
-            (["--kind", "node"], "150000", ("loans_checked", "questions_of_changes", "answers_from_behind")),
+            (["--kind", "node"], "150000", ("loans_checked", "questions_of_changes", "answers_from_behind",
+                                           "answers_compared")),
             (["--kind", "node", "--takeovers"], "60000", ("loans_checked", "takeovers"))):
         result = run(SIM, *options, "--profile", "loans", "--seed", "1", "--total-events", events)
         tried = all(re.search(counter + " +[1-9]", result.stdout) for counter in counters)

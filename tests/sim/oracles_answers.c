@@ -1,0 +1,417 @@
+/*
+ * Each answer that a node could give now without asking anybody is that of the committed state
+ * (rules B6, C12), whether or not a caller asks just then. The committed state is the ledger.
+ *
+ * There are two exceptions. The attributes of a lock may be 10 ms old. About a
+ * name that a node holds itself, it need only be right in that the name exists.
+ *
+ * To be cheap, the oracle asks a node only about what has changed since the last entry that the
+ * node has applied. It finds the changes by walking the ledger after each step that has changed it,
+ * and never examines a command: that is how the node decides, and the oracle must not share its
+ * mistakes.
+ */
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/state/manual_claims.h"
+#include "possible_answers.h"
+#include "server_node.h"
+
+enum {
+    ATTRIBUTES_VALID_US = 10000,
+    WATCHED_MAX = 4096,
+    /* A node that is far behind is asked about so many of the latest changes at a time. */
+    ASKED_MAX = 12,
+    /* A node without the lease or a loan is asked everything after one in so many entries. */
+    FULL_EVERY_ENTRIES = 32,
+    /* For so many entries, something that has ended is still asked about. */
+    ENDED_KEPT_ENTRIES = 256,
+};
+
+/* A subject that the ledger has or had. */
+struct watched {
+    uint64_t id;
+    uint64_t key; /* 0: the slot is free */
+    struct chain by_key;
+    uint64_t state;      /* a hash of all that an answer may show; 0: it does not exist */
+    uint64_t next_state; /* during a walk */
+    uint64_t changed;    /* the entry that has changed it last */
+    struct link in_order;
+    size_t name_len;
+    char name[LIMIT_NAME_BYTES];
+};
+
+struct answers_oracle {
+    struct slab watched;
+    struct index by_key;
+    struct list in_order; /* of their last changes */
+    void *memory;
+    struct inquiry *inquiry;
+    uint64_t applied;
+    uint64_t *applied_us; /* by entry, from the first one of this run */
+    size_t applied_capacity;
+    struct asked {
+        uint64_t entry;     /* the value of `applied` at the time */
+        uint64_t situation; /* a hash of the server's progress and its loan */
+    } asked[SIM_SERVERS_MAX];
+};
+
+static const size_t in_order = offsetof(struct watched, in_order);
+static const struct span itself = {"", 0};
+
+static answer_sink check_answer;
+
+static void lay_out(struct answers_oracle *oracle, struct arena *arena)
+{
+    slab_layout(&oracle->watched, arena, sizeof(struct watched), WATCHED_MAX);
+    index_layout(&oracle->by_key, arena, &oracle->watched, offsetof(struct watched, by_key));
+}
+
+static struct answers_oracle *oracle_of(struct sim *sim)
+{
+    struct world *world = world_of(sim);
+    struct arena arena = {.base = NULL};
+
+    if (world->answers != NULL)
+        return world->answers;
+    struct answers_oracle *oracle = world->answers = calloc(1, sizeof(*oracle));
+    assert(oracle != NULL);
+    lay_out(oracle, &arena);
+    arena = (struct arena){.base = oracle->memory = calloc(1, arena.used)};
+    assert(oracle->memory != NULL);
+    lay_out(oracle, &arena);
+    oracle->applied = sim->old.index;
+    oracle->inquiry = inquiry_make(&node_kind_limits, check_answer);
+    return oracle;
+}
+
+void answers_oracle_destroy(struct answers_oracle *oracle)
+{
+    if (oracle == NULL)
+        return;
+    inquiry_destroy(oracle->inquiry);
+    free(oracle->applied_us);
+    free(oracle->memory);
+    free(oracle);
+}
+
+/* What has changed */
+
+static uint64_t hash_numbers(const uint64_t *numbers, size_t count)
+{
+    uint64_t hash = 0;
+
+    for (size_t i = 0; i < count; i++)
+        hash = (hash + numbers[i]) * UINT64_C(0x9e3779b97f4a7c15) + (hash >> 29);
+    return rng_mix(hash);
+}
+
+#define HASH(...)                                                                                  \
+    hash_numbers((const uint64_t[]){__VA_ARGS__},                                                  \
+                 sizeof((const uint64_t[]){__VA_ARGS__}) / sizeof(uint64_t))
+
+/* Adds a part to the state of a subject. */
+static void note(struct answers_oracle *oracle, uint64_t id, struct span name, uint64_t part)
+{
+    const uint64_t key = hash_bytes(hash_number(id), name.data, name.len) | 1;
+    uint32_t slot = index_find(&oracle->by_key, offsetof(struct watched, key), key);
+
+    if (slot == 0) {
+        slot = slab_take(&oracle->watched);
+        assert(slot != 0);
+        struct watched *made = slab_at(&oracle->watched, slot);
+        *made = (struct watched){.key = key, .id = id, .name_len = name.len};
+        memcpy(made->name, name.data, name.len);
+        index_add(&oracle->by_key, hash_number(key), slot);
+        list_append(&oracle->watched, in_order, &oracle->in_order, slot);
+    }
+    struct watched *watched = slab_at(&oracle->watched, slot);
+    watched->next_state += part;
+}
+
+static uint64_t hash_claim(const struct lock_table *table, const struct claim_view *claim)
+{
+    struct range_view range = {.end = 0};
+    uint64_t hash = HASH(claim->token, claim->position, claim->node, claim->claim_mode,
+                         claim->label.command.len, claim->label.reason.len, claim->revoked,
+                         claim->suspect, claim->manual != NULL ? claim->manual->left_ms + 1 : 0);
+
+    for (uint64_t start = 0; claim->kind == CLAIM_FCNTL && range.end != UINT64_MAX &&
+                             lock_table_next_range(table, claim->token, start, &range);
+         start = range.end + 1)
+        hash = HASH(hash, range.start, range.end, range.mode);
+    return hash;
+}
+
+/* Returns 0 if there is no such file. */
+static uint64_t hash_ordinary(const struct lock_table *table, uint64_t id)
+{
+    struct inode_view inode;
+
+    if (!lock_table_get_inode(table, id, &inode))
+        return 0;
+    return HASH(id, inode.lock_number, inode.mode, inode.uid, inode.gid, inode.links, inode.size,
+                (uint64_t)inode.mtime_ns, (uint64_t)inode.ctime_ms,
+                inode.size != 0 ? lock_table_content_hash(table, id) : 0);
+}
+
+static void walk_directory(struct answers_oracle *oracle, const struct lock_table *table,
+                           uint64_t id)
+{
+    struct dentry_view dentry = {.id = 0};
+    uint64_t names = 0;
+
+    while (lock_table_next_dentry(table, id, dentry.id, &dentry)) {
+        const uint64_t file = hash_ordinary(table, dentry.inode);
+        names = HASH(names, dentry.id, dentry.inode);
+        note(oracle, id, (struct span){dentry.name, dentry.name_len}, file);
+        note(oracle, dentry.inode, itself, file + lock_table_is_lockfile(table, dentry.inode));
+        if (dentry.type == FILE_DIRECTORY)
+            walk_directory(oracle, table, dentry.inode);
+    }
+    note(oracle, id, itself, names);
+}
+
+/* Returns a hash of all claims and waiters. */
+static uint64_t walk_claims(struct answers_oracle *oracle, const struct lock_table *table,
+                            const struct lock_view *lock)
+{
+    struct claim_view claim = {.token = 0};
+    struct inode_view bearer;
+    uint64_t all = 0;
+
+    while (lock->claims_count != 0 && lock_table_next_claim(table, lock->id, claim.token, &claim)) {
+        const struct span name = {claim.name, claim.name_len};
+        const uint64_t hash = hash_claim(table, &claim);
+        all += hash;
+        if (lock->release != RELEASE_NEVER)
+            note(oracle, lock->id, name, hash);
+        else if (lock_table_get_bearer(table, name, &bearer))
+            note(oracle, bearer.id, itself, hash + hash_ordinary(table, bearer.id));
+    }
+    claim.position = 0;
+    while (lock->waiters_count != 0 &&
+           lock_table_next_waiter(table, lock->id, claim.position, &claim))
+        all += hash_claim(table, &claim);
+    return all;
+}
+
+static void walk_files(struct answers_oracle *oracle, const struct lock_table *table, uint64_t lock)
+{
+    struct file_view file = {.id = 0};
+    char content[LIMIT_CONTENT_BYTES];
+
+    while (lock_table_next_file(table, lock, file.id, &file)) {
+        const struct span name = {file.name, file.name_len};
+        const size_t len = file.content_len != 0
+                               ? lock_table_read(table, lock, name, 0, content, sizeof(content))
+                               : 0;
+        if (file.claims_count != 0)
+            note(oracle, lock, name, hash_bytes(HASH(file.mode, file.uid, file.gid), content, len));
+    }
+}
+
+static void walk_lock(struct answers_oracle *oracle, const struct lock_table *table,
+                      const struct lock_view *lock, uint64_t settings)
+{
+    const uint64_t attributes =
+        HASH(lock->id, lock->mode, lock->uid, lock->gid, lock->release, lock->locks_count,
+             (uint64_t)lock->stamp_ms, (uint64_t)lock->mtime_ns, hash_ordinary(table, lock->id));
+
+    if (lock->parent != 0)
+        note(oracle, lock->parent, (struct span){lock->name, lock->name_len}, attributes);
+    note(oracle, lock->id, itself,
+         HASH(attributes, settings, lock->limit, lock->ttl_ms, lock->delay_ms, lock->is_unfenced,
+              lock->last_token, lock->delays_count, walk_claims(oracle, table, lock)));
+    if (lock->release == RELEASE_NEVER)
+        walk_directory(oracle, table, lock->id);
+    else if (lock->claims_count != 0)
+        walk_files(oracle, table, lock->id);
+}
+
+static void conclude_walk(struct answers_oracle *oracle, const struct lock_table *table)
+{
+    for (uint32_t slot = 1; slot <= oracle->watched.touched; slot++) {
+        struct watched *watched = slab_at(&oracle->watched, slot);
+        if (watched->name_len == 0 && watched->state != 0 && watched->next_state == 0)
+            watched->next_state = hash_ordinary(table, watched->id); /* it has no name */
+        if (watched->next_state != watched->state) {
+            watched->state = watched->next_state;
+            watched->changed = oracle->applied;
+            list_remove(&oracle->watched, in_order, &oracle->in_order, slot);
+            list_append(&oracle->watched, in_order, &oracle->in_order, slot);
+        } else if (watched->key != 0 && watched->state == 0 &&
+                   watched->changed + ENDED_KEPT_ENTRIES < oracle->applied) {
+            list_remove(&oracle->watched, in_order, &oracle->in_order, slot);
+            index_remove(&oracle->by_key, hash_number(watched->key), slot);
+            watched->key = 0;
+            slab_give(&oracle->watched, slot);
+        }
+        watched->next_state = 0;
+    }
+}
+
+static void find_changes(struct sim *sim)
+{
+    struct answers_oracle *oracle = oracle_of(sim);
+    const struct lock_table *table = ledger_table(sim);
+    const uint64_t index = sim->oracles.applied_count;
+    struct settings_view settings;
+    struct lock_view lock;
+    uint32_t cursor = 0;
+
+    oracle->applied_us = sim_grow(oracle->applied_us, &oracle->applied_capacity,
+                                  index + 1 - sim->old.index, sizeof(*oracle->applied_us));
+    while (oracle->applied < index)
+        oracle->applied_us[++oracle->applied - sim->old.index] = sim->now_us;
+    lock_table_get_settings(table, &settings);
+    for (uint64_t id; (id = lock_table_walk(table, &cursor)) != 0;)
+        if (lock_table_get_lock(table, id, &lock))
+            walk_lock(oracle, table, &lock, HASH(settings.ttl_ms, settings.fence));
+    conclude_walk(oracle, table);
+}
+
+/* Asking */
+
+static uint64_t applied_by(const struct server *server)
+{
+    uint64_t index;
+    uint64_t term;
+
+    node_get_applied(node_of(server), &index, &term);
+    return index;
+}
+
+static bool holds(const struct server *server, const struct subject *subject)
+{
+    const struct claim_selection own = {.node = server->id};
+    struct claim_view claim;
+
+    return lock_table_prev_selected(node_table(node_of(server)), subject->id, subject->name, own, 0,
+                                    &claim);
+}
+
+/* A clock that has stood still prolongs the time, as it does for the kernel's cache. */
+static bool is_just_behind(struct server *server)
+{
+    struct sim *sim = server->sim;
+    const uint64_t since_us = oracle_of(sim)->applied_us[applied_by(server) + 1 - sim->old.index];
+
+    return sim->now_us <= since_us + UINT64_C(1000000) * ATTRIBUTES_VALID_US / sim->plan.rate_min ||
+           node_inspect_was_paused(node_of(server));
+}
+
+static bool is_allowed(struct server *server, const struct possible_answer *answer)
+{
+    switch (answer->ground) {
+    case GROUND_OWN_CLAIM:
+        return holds(server, answer->subject) && !answer->is_existence_stale;
+    case GROUND_ATTRIBUTES:
+        return is_just_behind(server);
+    case GROUND_LEASE:
+        break;
+    }
+    return false;
+}
+
+static void check_answer(void *context, const struct possible_answer *answer)
+{
+    static const char *const grounds[] = {[GROUND_LEASE] = "the lease or a loan",
+                                          [GROUND_OWN_CLAIM] = "its own claim",
+                                          [GROUND_ATTRIBUTES] = "recent attributes"};
+    struct server *server = context;
+    struct sim *sim = server->sim;
+    const struct subject *subject = answer->subject;
+
+    sim->stats->answers_compared++;
+    if (answer->is_stale && !is_allowed(server, answer))
+        sim_fail(sim, SIM_SAFETY,
+                 "server %" PRIu64 " would answer `%s` about \"%.*s\" in %" PRIu64
+                 " by %s as of entry %" PRIu64
+                 ", but the answer is another one as of entry %" PRIu64,
+                 server->id, answer->question, (int)subject->name.len, subject->name.data,
+                 subject->id, grounds[answer->ground], applied_by(server), oracle_of(sim)->applied);
+}
+
+/* A server whose clock has stood still learns of that before it gets a request. */
+static bool can_answer(const struct server *server)
+{
+    const struct node_server *own = node_kind_of(server);
+
+    return own->node != NULL && !own->failed && !own->takeover.catches_up &&
+           server->missed_ms == 0 && server->stopped_clock_us == 0;
+}
+
+/* What a node may answer at once without the lease or a loan. */
+static bool needs_nobody(const struct server *server, const struct subject *subject)
+{
+    return subject->name.len != 0 ? holds(server, subject)
+                                  : node_inspect_caches_locks(node_of(server));
+}
+
+/* Asks about what has changed after entry `since`. */
+static void ask_server(struct server *server, uint64_t since, enum questions questions)
+{
+    const struct answers_oracle *oracle = oracle_of(server->sim);
+    struct subject subjects[ASKED_MAX];
+    size_t count = 0;
+
+    for (uint32_t slot = oracle->in_order.tail; slot != 0 && count < ASKED_MAX;) {
+        const struct watched *watched = slab_at(&oracle->watched, slot);
+        if (watched->changed <= since)
+            break;
+        subjects[count] = (struct subject){watched->id, {watched->name, watched->name_len}};
+        count += questions == QUESTIONS_ALL || needs_nobody(server, &subjects[count]);
+        slot = watched->in_order.prev;
+    }
+    if (count == 0)
+        return;
+    inquiry_begin(oracle->inquiry, node_of(server), server_clock_ms(server),
+                  ledger_table(server->sim), server);
+    for (size_t i = 0; i < count; i++)
+        inquiry_ask(oracle->inquiry, &subjects[i], questions);
+    inquiry_end(oracle->inquiry);
+}
+
+/* A node is asked about each change once. With the lease or a loan it is asked again whenever it
+ * has applied an entry or got a loan, since it may then answer more. */
+static void check_server(struct server *server)
+{
+    struct answers_oracle *oracle = oracle_of(server->sim);
+    struct asked *asked = &oracle->asked[server->slot];
+    uint64_t index;
+
+    if (server->state != SERVER_UP || !can_answer(server))
+        return;
+    const uint64_t applied = applied_by(server);
+    const struct asked before = *asked;
+    const uint64_t since = applied > before.entry ? applied : before.entry;
+
+    *asked = (struct asked){.entry = oracle->applied};
+    if (applied >= oracle->applied)
+        return;
+    if (!server_knows_read_index(server, &index)) {
+        ask_server(server, since,
+                   oracle->applied % FULL_EVERY_ENTRIES == 0 ? QUESTIONS_ALL : QUESTIONS_OF_PATHS);
+        return;
+    }
+    asked->situation = HASH(applied, node_inspect_read_round(node_of(server)));
+    ask_server(server, asked->situation != before.situation ? applied : since, QUESTIONS_ALL);
+}
+
+void oracle_answers(struct server *server)
+{
+    struct sim *sim = server->sim;
+
+    if (!sim->plan.compares_answers)
+        return;
+    if (oracle_of(sim)->applied >= sim->oracles.applied_count) {
+        check_server(server);
+        return;
+    }
+    find_changes(sim);
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
+        check_server(&sim->servers[slot]);
+}

@@ -1,0 +1,349 @@
+/*
+ * Finds the answers that a node could give now without asking anybody.
+ *
+ * The node's own code decides whether a made-up request would wait. If not, its own code serves the
+ * request twice: from the node's table, and from the committed one. So this file need not know what
+ * an answer depends on, nor which claims a node hides from its callers (rule C7).
+ *
+ * The requests go to a copy of `struct requests` that has inodes of its own, so a run takes the
+ * same course whether or not they are made.
+ */
+#include "possible_answers.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "fs/node_internal.h"
+#include "fs/requests/requests_internal.h"
+#include "fs/session/session_internal.h"
+
+/* The wall clock during a question, by which an answer with the present time is recognized. */
+static const int64_t present_ms = 777;
+
+/* It holds nothing. */
+static const struct process bystander = {.pid = 1 << 30, .start = 1};
+
+struct answer {
+    int error;
+    struct node_attr attr;
+    uint64_t rest; /* a hash */
+};
+
+struct inquiry {
+    struct requests copy;
+    struct tree tree;
+    struct recent_table lookup_rows;
+    void *memory;
+    answer_sink *sink;
+
+    struct node *node;
+    struct step step; /* as the node has left it */
+    struct lock_table *committed;
+    void *context;
+    const struct subject *subject;
+    enum questions questions;
+    struct answer answer;
+    uint64_t found; /* the inode of the last reply; 0: none */
+};
+
+static void lay_out(struct inquiry *inquiry, struct arena *arena, uint32_t inodes)
+{
+    tree_layout(&inquiry->tree, arena, inodes);
+    recent_layout(&inquiry->lookup_rows, arena, sizeof(struct lookup_row), 4);
+}
+
+struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink)
+{
+    struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
+    struct arena arena = {.base = NULL};
+
+    assert(inquiry != NULL);
+    lay_out(inquiry, &arena, limits->inodes);
+    arena = (struct arena){.base = inquiry->memory = calloc(1, arena.used)};
+    assert(inquiry->memory != NULL);
+    lay_out(inquiry, &arena, limits->inodes);
+    tree_init(&inquiry->tree, LOCK_TABLE_ROOT);
+    inquiry->sink = sink;
+    return inquiry;
+}
+
+void inquiry_destroy(struct inquiry *inquiry)
+{
+    if (inquiry != NULL)
+        free(inquiry->memory);
+    free(inquiry);
+}
+
+/* Answers */
+
+static uint64_t mix(uint64_t hash, uint64_t number)
+{
+    return hash_number(hash + 1) ^ number;
+}
+
+static void take_reply(void *context, const struct node_action *action)
+{
+    struct inquiry *inquiry = context;
+    const struct node_reply *reply = &action->reply;
+
+    assert(action->type == NODE_ACTION_REPLY);
+    uint64_t hash = mix(mix(mix(reply->number, reply->pid), reply->range_start), reply->range_end);
+    if (reply->data.len != 0)
+        hash = hash_bytes(hash, reply->data.data, reply->data.len);
+    for (size_t i = 0; i < reply->dirents_count; i++)
+        hash = hash_bytes(mix(hash, reply->dirents[i].ino), reply->dirents[i].name.data,
+                          reply->dirents[i].name.len);
+    inquiry->answer = (struct answer){.error = reply->error, .attr = reply->attr, .rest = hash};
+    inquiry->found = reply->inode;
+}
+
+/* The whole of requests__getlk() might propose a command. */
+static void test_lock(struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *inode =
+        tree_at(&requests->tree, requests__handle(requests, request->handle)->inode);
+    const struct copied_name name = tree_name(&requests->tree, inode);
+    const struct command test = {.lock = inode->lock,
+                                 .name = span_of_name(&name),
+                                 .handle = request->handle,
+                                 .claim.mode = CLAIM_EXCLUSIVE,
+                                 .claim.range_end = UINT64_MAX};
+
+    requests__answer_test(requests, request->slot, &test);
+}
+
+static struct answer serve_from(struct inquiry *inquiry, struct lock_table *table,
+                                const struct node_request *request)
+{
+    struct requests *requests = &inquiry->copy;
+    struct target target;
+
+    requests->table = requests->session->table = table;
+    requests__find_target(requests, request, &target);
+    if (request->op == NODE_OP_GETLK)
+        test_lock(requests, request);
+    else
+        requests__serve(requests, &target);
+    if (inquiry->found != 0)
+        tree_forget(&requests->tree, inquiry->found, 1);
+    requests->table = requests->session->table = inquiry->node->table;
+    return inquiry->answer;
+}
+
+/* A lock may show the present time instead of its own, unless mkdir or utimens has set that. The
+ * root may always do so (rule C12). */
+static bool are_times_right(const struct node_attr *shown, const struct node_attr *committed)
+{
+    if (shown->type == NODE_DIRECTORY && shown->ctime_ms == present_ms &&
+        (shown->ino == LOCK_TABLE_ROOT || committed->set_mtime_ns == 0))
+        return true;
+    return shown->mtime_ms == committed->mtime_ms && shown->ctime_ms == committed->ctime_ms &&
+           shown->set_mtime_ns == committed->set_mtime_ns;
+}
+
+static bool is_right(const struct answer *shown, const struct answer *committed)
+{
+    const struct node_attr *a = &shown->attr;
+    const struct node_attr *b = &committed->attr;
+
+    return shown->error == committed->error && shown->rest == committed->rest && a->ino == b->ino &&
+           a->type == b->type && a->mode == b->mode && a->uid == b->uid && a->gid == b->gid &&
+           a->nlink == b->nlink && a->size == b->size && are_times_right(a, b);
+}
+
+/* Questions */
+
+static void ask(struct inquiry *inquiry, const char *question, struct node_request request)
+{
+    struct requests *requests = &inquiry->copy;
+    struct possible_answer answer = {.subject = inquiry->subject, .question = question};
+    struct target target;
+
+    request.process = bystander;
+    request.ancestors = &bystander;
+    request.ancestors_count = 1;
+    requests__find_target(requests, &request, &target);
+    if (requests__is_fresh(requests) || requests__is_unaffected(requests, &target))
+        answer.ground = GROUND_LEASE;
+    else if (requests__needs_read(requests, &target))
+        return;
+    else if (request.op == NODE_OP_GETATTR && inquiry->subject->name.len == 0)
+        answer.ground = GROUND_ATTRIBUTES;
+    else
+        answer.ground = GROUND_OWN_CLAIM;
+
+    const struct answer shown = serve_from(inquiry, inquiry->node->table, &request);
+    const struct answer committed = serve_from(inquiry, inquiry->committed, &request);
+    answer.is_stale = !is_right(&shown, &committed);
+    answer.is_existence_stale = shown.error != committed.error;
+    inquiry->sink(inquiry->context, &answer);
+}
+
+/* Lends an item that the node has never used. It must be zero again afterwards. */
+static void *spare_item(const struct slab *slab)
+{
+    return slab_at(slab, slab->touched);
+}
+
+/* `like` has the type and the inode of the handle. */
+static void ask_by_handle(struct inquiry *inquiry, const char *question,
+                          struct node_request request, struct handle like)
+{
+    struct requests *requests = &inquiry->copy;
+    struct handle *handle = spare_item(&requests->handles);
+
+    *handle = like;
+    handle->state = HANDLE_OPEN;
+    handle->reader = requests->readers.touched;
+    request.handle = handle->number = requests->handles.touched;
+    if (request.op == NODE_OP_READ)
+        request.read.size = NODE_DATA_BYTES;
+    ask(inquiry, question, request);
+    memset(handle, 0, sizeof(*handle));
+    memset(spare_item(&requests->readers), 0, sizeof(struct reader));
+}
+
+static void ask_for_attribute(struct inquiry *inquiry, uint64_t inode, const char *name)
+{
+    ask(inquiry, name,
+        (struct node_request){
+            .op = NODE_OP_GETXATTR, .inode = inode, .name = {name, strlen(name)}});
+}
+
+/* `name` is the inode of the name under which the file is locked. */
+static void ask_about_file(struct inquiry *inquiry, uint64_t inode, uint32_t name)
+{
+    const struct handle handle = {
+        .type = HANDLE_FILE, .inode = name, .file = inode & TREE_ORDINARY ? 0 : tree_slot(inode)};
+
+    ask(inquiry, "stat", (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
+    ask_for_attribute(inquiry, inode, NAMES_XATTR_PREFIX "token");
+    ask_by_handle(inquiry, "read", (struct node_request){.op = NODE_OP_READ, .inode = inode},
+                  handle);
+    ask_by_handle(inquiry, "F_GETLK", (struct node_request){.op = NODE_OP_GETLK, .inode = inode},
+                  handle);
+}
+
+static uint32_t pin(struct tree *tree, uint32_t slot)
+{
+    assert(slot != 0);
+    tree_pin(tree, slot);
+    return slot;
+}
+
+static void ask_about_claimed_name(struct inquiry *inquiry, uint32_t lock, struct span text)
+{
+    struct tree *tree = &inquiry->copy.tree;
+    const uint32_t name = tree_make_name(tree, lock, text);
+    const uint32_t file = pin(tree, requests__make_file_inode(&inquiry->copy, name));
+
+    ask_about_file(inquiry, file, name);
+    ask(inquiry, "listxattr", (struct node_request){.op = NODE_OP_LISTXATTR, .inode = file});
+    tree_unpin(tree, file);
+}
+
+static void ask_about_contents(struct inquiry *inquiry, uint32_t lock)
+{
+    ask(inquiry, "readdir", (struct node_request){.op = NODE_OP_READDIR, .inode = lock});
+    for (enum control control = CONTROL_TOKEN; control < CONTROL_COUNT; control++) {
+        if (names_is_of_lockfs(control))
+            continue;
+        const uint64_t inode = tree_number(lock, control);
+        const char *name = names_of_control(control).data;
+        if (control == CONTROL_HOLDERS) /* its size is that of its text */
+            ask(inquiry, "stat of holders",
+                (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
+        ask_by_handle(inquiry, name, (struct node_request){.op = NODE_OP_READ, .inode = inode},
+                      (struct handle){.type = HANDLE_CONTROL, .inode = lock, .control = control});
+    }
+}
+
+static void ask_in_lock(struct inquiry *inquiry, const struct lock_view *view, struct span name)
+{
+    struct tree *tree = &inquiry->copy.tree;
+    const uint32_t lock = pin(tree, tree_make_lock(tree, view->id));
+
+    if (name.len == 0)
+        ask(inquiry, "stat", (struct node_request){.op = NODE_OP_GETATTR, .inode = lock});
+    else
+        ask(inquiry, "lookup",
+            (struct node_request){.op = NODE_OP_LOOKUP, .inode = lock, .name = name});
+    if (inquiry->questions == QUESTIONS_ALL && name.len == 0)
+        ask_about_contents(inquiry, lock);
+    else if (inquiry->questions == QUESTIONS_ALL && view->release != RELEASE_NEVER &&
+             lock_table_find(inquiry->copy.table, view->id, name) == 0)
+        ask_about_claimed_name(inquiry, lock, name);
+    tree_unpin(tree, lock);
+}
+
+static void ask_in_ordinary(struct inquiry *inquiry, const struct inode_view *view,
+                            struct span name)
+{
+    struct tree *tree = &inquiry->copy.tree;
+    const uint64_t inode = view->id | TREE_ORDINARY;
+    char buffer[INODE_LOCK_NAME_BYTES];
+
+    if (name.len != 0) {
+        ask(inquiry, "lookup",
+            (struct node_request){.op = NODE_OP_LOOKUP, .inode = inode, .name = name});
+    } else if (inquiry->questions != QUESTIONS_ALL) {
+        return;
+    } else if (view->type == FILE_DIRECTORY) {
+        ask(inquiry, "stat", (struct node_request){.op = NODE_OP_GETATTR, .inode = inode});
+        ask(inquiry, "readdir", (struct node_request){.op = NODE_OP_READDIR, .inode = inode});
+    } else {
+        const uint32_t locked =
+            pin(tree, tree_make_name(tree, tree_make_lock(tree, view->lock),
+                                     inode_lock_name(view->lock_number, buffer)));
+        ask_about_file(inquiry, inode, locked);
+        ask_for_attribute(inquiry, inode, NAMES_XATTR_PREFIX "role");
+        tree_unpin(tree, locked);
+    }
+}
+
+void inquiry_begin(struct inquiry *inquiry, struct node *node, uint64_t now_ms,
+                   const struct lock_table *committed, void *context)
+{
+    struct requests *requests = &inquiry->copy;
+
+    inquiry->node = node;
+    inquiry->committed = (struct lock_table *)(uintptr_t)committed;
+    inquiry->context = context;
+    inquiry->step = node->step;
+    node->step.now_ms = now_ms;
+    node->step.own_wall_ms = present_ms;
+    node->step.sink = take_reply;
+    node->step.context = inquiry;
+    *requests = *node->requests;
+    requests->tree = inquiry->tree;
+    requests->lookup_rows = inquiry->lookup_rows;
+    requests->handles.mirrored = requests->readers.mirrored = requests->slots.mirrored = NULL;
+    requests->handles.touched++;
+    requests->readers.touched++;
+}
+
+void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum questions questions)
+{
+    const struct requests *requests = &inquiry->copy;
+    struct lock_view lock;
+    struct inode_view inode;
+
+    if (requests->handles.touched > requests->handles.capacity ||
+        requests->readers.touched > requests->readers.capacity)
+        return;
+    inquiry->subject = subject;
+    inquiry->questions = questions;
+    /* The kernel can ask only about what the node has shown to it. */
+    if (lock_table_get_lock(requests->table, subject->id, &lock))
+        ask_in_lock(inquiry, &lock, subject->name);
+    else if (lock_table_get_inode(requests->table, subject->id, &inode))
+        ask_in_ordinary(inquiry, &inode, subject->name);
+}
+
+void inquiry_end(struct inquiry *inquiry)
+{
+    inquiry->tree = inquiry->copy.tree;
+    inquiry->lookup_rows = inquiry->copy.lookup_rows;
+    inquiry->node->step = inquiry->step;
+}
