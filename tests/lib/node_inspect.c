@@ -107,6 +107,13 @@ uint64_t node_inspect_read_round(const struct node *node)
     return node->requests->reads->sent_round;
 }
 
+bool node_inspect_has_keyed_loan(const struct node *node, uint64_t now_ms)
+{
+    uint64_t index;
+
+    return raft_knows_keyed_index(node->replica->raft, now_ms, NULL, 0, &index);
+}
+
 bool node_inspect_is_stalled(const struct node *node)
 {
     return session_is_stalled(node->session);

@@ -36,6 +36,7 @@ uint64_t node_inspect_file_inode(const struct node *node, uint64_t lock, struct 
 bool node_inspect_caches_locks(const struct node *node);
 /* The number of the round trip for reads that is under way; 0: there is none. */
 uint64_t node_inspect_read_round(const struct node *node);
+bool node_inspect_has_keyed_loan(const struct node *node, uint64_t now_ms);
 /* Whether it has given up waiting for a majority. */
 bool node_inspect_is_stalled(const struct node *node);
 uint64_t node_inspect_incarnation(const struct node *node);

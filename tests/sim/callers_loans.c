@@ -1,9 +1,10 @@
 /*
- * Profile `loans`: reads of just what a node has not applied yet (rule C12).
+ * Profile `loans`, and far nodes: reads of just what a node has not applied yet (rule C12).
  *
  * The caller compares the node's lock table with the newest one that any server has, and asks about
  * something in which they differ. The node must not answer that at once. If there is no difference,
- * the caller asks about anything, so that the node keeps its loan.
+ * the caller asks about anything, so that the node keeps its loan. A far node is nearly always
+ * behind, so its callers mostly ask about anything.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -42,16 +43,13 @@ static uint64_t hash_ordinary(const struct lock_table *table, uint64_t id)
     return mix(mix(mix(mix(id, inode.links), inode.size), inode.mode), (uint64_t)inode.mtime_ns);
 }
 
+/* The times and the link count of a lock may be shown inexactly, so oracles_answers.c checks them.
+ */
 static uint64_t hash_lock(const struct lock_table *table, uint64_t id)
 {
     struct lock_view lock;
 
-    if (!lock_table_get_lock(table, id, &lock))
-        return 0;
-    /* The times of the root are not promised to be the latest. */
-    if (lock.release == RELEASE_NEVER && id != LOCK_TABLE_ROOT)
-        return hash_ordinary(table, id);
-    return mix(mix(id, lock.mode), lock.locks_count);
+    return lock_table_get_lock(table, id, &lock) ? mix(id, lock.mode) : 0;
 }
 
 static uint64_t hash_name(const struct lock_table *table, uint64_t lock, struct span name)
@@ -134,6 +132,7 @@ static bool must_wait(const struct server *server, const struct question *questi
 
 struct choice {
     struct server *server;
+    bool wants_change;
     struct question question;
     bool must_wait;
     uint64_t count; /* of the questions that were as good as this one */
@@ -147,7 +146,7 @@ static void offer(struct choice *choice, enum question_type type, uint64_t lock,
     if (inode == 0)
         return;
     memcpy(question.name, name.data, name.len);
-    const bool waits = must_wait(choice->server, &question);
+    const bool waits = choice->wants_change && must_wait(choice->server, &question);
     if (waits && !choice->must_wait)
         choice->count = 0;
     choice->must_wait |= waits;
@@ -190,7 +189,8 @@ static struct choice choose(struct server *server)
     const struct lock_table *table = node_table(node_of(server));
     const struct lock_table *newest = ledger_table(server->sim);
     const struct span no_name = {"", 0};
-    struct choice choice = {.server = server};
+    struct choice choice = {
+        .server = server, .wants_change = !network_is_far(server) || callers_draw(server, 8) == 0};
     struct lock_view lock;
     uint32_t cursor = 0;
 
@@ -272,6 +272,22 @@ static bool is_crowded(const struct node_callers *callers)
     return callers->asks[CALLERS_SLOTS / 2].used;
 }
 
+static void count_keyed_answer(struct server *server, const struct question *question)
+{
+    struct sim_stats *stats = server->sim->stats;
+    const struct node *node = node_of(server);
+    uint64_t index;
+
+    if (server_knows_read_index(server, &index) ||
+        !node_inspect_has_keyed_loan(node, server_clock_ms(server)) ||
+        needs_nobody(server, question))
+        return;
+    if (lock_table_is_learner(node_table(node), server->id))
+        stats->keyed_answers_of_learners++;
+    else
+        stats->keyed_answers_of_voters++;
+}
+
 void callers_question(struct server *server)
 {
     struct sim *sim = server->sim;
@@ -286,6 +302,7 @@ void callers_question(struct server *server)
     /* Without a majority the node shows the way to a lost claim as it knows it. */
     if (slot == 0 || !has_answered(server, slot) || node_inspect_is_stalled(node_of(server)))
         return;
+    count_keyed_answer(server, question);
     sim->stats->answers_from_behind +=
         node_kind_of(server)->machine.applied < sim->oracles.applied_count;
     if (must_wait(server, question))

@@ -337,7 +337,10 @@ void callers_act(struct server *server)
             knock(server);
         return;
     }
-    if (server->sim->plan.profile == PROFILE_LOANS && callers_draw(server, 4) == 0) {
+    /* A far node mostly reads, since its own commands keep it from using its loan. */
+    if (network_is_far(server)
+            ? callers_draw(server, 8) != 0
+            : server->sim->plan.profile == PROFILE_LOANS && callers_draw(server, 4) == 0) {
         callers_question(server);
         return;
     }

@@ -66,6 +66,7 @@ static const char usage[] =
     "  --every-write     the same, and the run branches at each write to a mirror: there the\n"
     "                    server dies, and that branch goes on until the cluster agrees\n"
     "  --fence           of nodes: claims have fences, as with some seeds of --all-profiles\n"
+    "  --far             of nodes: some are far from the others, and keep reading; likewise\n"
     "  --old AGE         the cluster is old when it begins: 33 or 62 (tests/README.md)\n"
     "  --trace           print every event\n"
     "  --total-events N  run seed after seed until so many events were simulated\n"
@@ -111,6 +112,8 @@ static void print_replay(const struct program *program, uint64_t seed)
         printf(" --all-profiles");
     if (options->fence)
         printf(" --fence");
+    if (options->far)
+        printf(" --far");
     if (options->takeovers)
         printf(options->every_write ? " --every-write" : " --takeovers");
     if (options->old != 0)
@@ -324,29 +327,18 @@ static const char *mutant_by_name(const char *name)
 static void read_options(struct program *program, int argc, char **argv)
 {
     static const struct option longs[] = {
-        {"seed", required_argument, NULL, 's'},
-        {"events", required_argument, NULL, 'e'},
-        {"servers", required_argument, NULL, 'n'},
-        {"members", required_argument, NULL, 'N'},
-        {"profile", required_argument, NULL, 'p'},
-        {"all-profiles", no_argument, NULL, 'A'},
-        {"trace", no_argument, NULL, 't'},
-        {"total-events", required_argument, NULL, 'E'},
-        {"minutes", required_argument, NULL, 'm'},
-        {"runs", required_argument, NULL, 'r'},
-        {"jobs", required_argument, NULL, 'j'},
-        {"keep-going", no_argument, NULL, 'k'},
-        {"want-all", no_argument, NULL, 'w'},
-        {"mutant", required_argument, NULL, 'M'},
-        {"search", required_argument, NULL, 'S'},
-        {"list-mutants", no_argument, NULL, 'L'},
-        {"takeovers", no_argument, NULL, 'V'},
-        {"every-write", no_argument, NULL, 'W'},
-        {"kind", required_argument, NULL, 'K'},
-        {"old", required_argument, NULL, 'O'},
-        {"fence", no_argument, NULL, 'F'},
-        {"help", no_argument, NULL, 'h'},
-        {NULL, 0, NULL, 0},
+        {"seed", required_argument, NULL, 's'},    {"events", required_argument, NULL, 'e'},
+        {"servers", required_argument, NULL, 'n'}, {"members", required_argument, NULL, 'N'},
+        {"profile", required_argument, NULL, 'p'}, {"all-profiles", no_argument, NULL, 'A'},
+        {"trace", no_argument, NULL, 't'},         {"total-events", required_argument, NULL, 'E'},
+        {"minutes", required_argument, NULL, 'm'}, {"runs", required_argument, NULL, 'r'},
+        {"jobs", required_argument, NULL, 'j'},    {"keep-going", no_argument, NULL, 'k'},
+        {"want-all", no_argument, NULL, 'w'},      {"mutant", required_argument, NULL, 'M'},
+        {"search", required_argument, NULL, 'S'},  {"list-mutants", no_argument, NULL, 'L'},
+        {"takeovers", no_argument, NULL, 'V'},     {"every-write", no_argument, NULL, 'W'},
+        {"kind", required_argument, NULL, 'K'},    {"old", required_argument, NULL, 'O'},
+        {"fence", no_argument, NULL, 'F'},         {"far", no_argument, NULL, 'D'},
+        {"help", no_argument, NULL, 'h'},          {NULL, 0, NULL, 0},
     };
     int option;
 
@@ -406,6 +398,9 @@ static void read_options(struct program *program, int argc, char **argv)
             break;
         case 'F':
             program->options.fence = true;
+            break;
+        case 'D':
+            program->options.far = true;
             break;
         case 'V':
         case 'W':

@@ -143,6 +143,17 @@ static void lose(struct server *server, const struct server *to, struct message 
     message_unref(message);
 }
 
+/* The last of the first voters is far, unless a majority needs it. So are two in three of the
+ * servers that join later. */
+bool network_is_far(const struct server *server)
+{
+    const unsigned voters = server->sim->plan.servers;
+
+    if (server->sim->plan.far_us == 0)
+        return false;
+    return server->starts_cluster ? voters >= 3 && server->slot == voters - 1 : server->id % 3 != 0;
+}
+
 void network_send(struct server *server, struct message *message)
 {
     struct sim *sim = server->sim;
@@ -173,6 +184,8 @@ void network_send(struct server *server, struct message *message)
     }
 
     us += rng_skewed(&sim->rng, plan->delay_min_us, plan->delay_max_us);
+    if (network_is_far(server) || network_is_far(to))
+        us += plan->far_us;
     if (message->session && sim->now_us < network->session_delay_until[to->slot])
         us += network->session_delay_us[to->slot];
     if (!sim->recovering &&

@@ -432,6 +432,9 @@ const struct lock_table *ledger_table(struct sim *sim);
 void ledger_destroy(struct ledger *ledger); /* NULL is fine */
 
 /* oracles_answers.c */
+/* Is called before the ledger applies an entry. `command` is NULL if the entry has none. */
+void oracle_answers_note(struct sim *sim, uint64_t index, struct lock_table *table,
+                         const struct command *command);
 /* Is called after each step. */
 void oracle_answers(struct server *server);
 void answers_oracle_destroy(struct answers_oracle *oracle); /* NULL is fine */

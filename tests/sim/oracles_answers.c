@@ -5,6 +5,10 @@
  * There are two exceptions. The attributes of a lock may be 10 ms old. About a
  * name that a node holds itself, it need only be right in that the name exists.
  *
+ * Footprints are checked without waiting for a lucky loan: if the keys of a read are in no
+ * footprint of the entries that a node lacks, a keyed loan could serve it, so its answer must be
+ * right.
+ *
  * To be cheap, the oracle asks a node only about what has changed since the last entry that the
  * node has applied. It finds the changes by walking the ledger after each step that has changed it,
  * and never examines a command: that is how the node decides, and the oracle must not share its
@@ -15,6 +19,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/state/footprint.h"
 #include "fs/state/manual_claims.h"
 #include "possible_answers.h"
 #include "server_node.h"
@@ -24,8 +29,10 @@ enum {
     WATCHED_MAX = 4096,
     /* A node that is far behind is asked about so many of the latest changes at a time. */
     ASKED_MAX = 12,
-    /* A node without the lease or a loan is asked everything after one in so many entries. */
+    /* A node without the lease or a loan is asked everything after one in so many entries, and
+       after each if some nodes are far. */
     FULL_EVERY_ENTRIES = 32,
+    FOOTPRINTS_KEPT = 16,
     /* For so many entries, something that has ended is still asked about. */
     ENDED_KEPT_ENTRIES = 256,
 };
@@ -52,6 +59,7 @@ struct answers_oracle {
     uint64_t applied;
     uint64_t *applied_us; /* by entry, from the first one of this run */
     size_t applied_capacity;
+    struct footprint footprints[FOOTPRINTS_KEPT]; /* of the last entries, by their indexes */
     struct asked {
         uint64_t entry;     /* the value of `applied` at the time */
         uint64_t situation; /* a hash of the server's progress and its loan */
@@ -62,6 +70,7 @@ static const size_t in_order = offsetof(struct watched, in_order);
 static const struct span itself = {"", 0};
 
 static answer_sink check_answer;
+static key_test is_in_footprint;
 
 static void lay_out(struct answers_oracle *oracle, struct arena *arena)
 {
@@ -83,7 +92,7 @@ static struct answers_oracle *oracle_of(struct sim *sim)
     assert(oracle->memory != NULL);
     lay_out(oracle, &arena);
     oracle->applied = sim->old.index;
-    oracle->inquiry = inquiry_make(&node_kind_limits, check_answer);
+    oracle->inquiry = inquiry_make(&node_kind_limits, check_answer, is_in_footprint);
     return oracle;
 }
 
@@ -273,6 +282,15 @@ static void find_changes(struct sim *sim)
     conclude_walk(oracle, table);
 }
 
+void oracle_answers_note(struct sim *sim, uint64_t index, struct lock_table *table,
+                         const struct command *command)
+{
+    if (sim->plan.compares_answers)
+        oracle_of(sim)->footprints[index % FOOTPRINTS_KEPT] =
+            command != NULL ? lock_table_footprint(table, command)
+                            : (struct footprint){.extent = FOOTPRINT_UNBOUNDED};
+}
+
 /* Asking */
 
 static uint64_t applied_by(const struct server *server)
@@ -282,6 +300,25 @@ static uint64_t applied_by(const struct server *server)
 
     node_get_applied(node_of(server), &index, &term);
     return index;
+}
+
+static bool is_in_footprint(void *context, uint32_t key)
+{
+    const struct server *server = context;
+    const struct answers_oracle *oracle = oracle_of(server->sim);
+    const uint64_t applied = applied_by(server);
+
+    if (oracle->applied - applied > FOOTPRINTS_KEPT)
+        return true;
+    for (uint64_t index = applied + 1; index <= oracle->applied; index++) {
+        const struct footprint *footprint = &oracle->footprints[index % FOOTPRINTS_KEPT];
+        if (footprint->extent == FOOTPRINT_UNBOUNDED)
+            return true;
+        for (uint32_t i = 0; i < footprint->count; i++)
+            if (footprint->keys[i] == key)
+                return true;
+    }
+    return false;
 }
 
 static bool holds(const struct server *server, const struct subject *subject)
@@ -311,6 +348,7 @@ static bool is_allowed(struct server *server, const struct possible_answer *answ
     case GROUND_ATTRIBUTES:
         return is_just_behind(server);
     case GROUND_LEASE:
+    case GROUND_KEYS:
         break;
     }
     return false;
@@ -319,6 +357,7 @@ static bool is_allowed(struct server *server, const struct possible_answer *answ
 static void check_answer(void *context, const struct possible_answer *answer)
 {
     static const char *const grounds[] = {[GROUND_LEASE] = "the lease or a loan",
+                                          [GROUND_KEYS] = "a loan of its keys",
                                           [GROUND_OWN_CLAIM] = "its own claim",
                                           [GROUND_ATTRIBUTES] = "recent attributes"};
     struct server *server = context;
@@ -326,6 +365,7 @@ static void check_answer(void *context, const struct possible_answer *answer)
     const struct subject *subject = answer->subject;
 
     sim->stats->answers_compared++;
+    sim->stats->footprints_checked += answer->ground == GROUND_KEYS;
     if (answer->is_stale && !is_allowed(server, answer))
         sim_fail(sim, SIM_SAFETY,
                  "server %" PRIu64 " would answer `%s` about \"%.*s\" in %" PRIu64
@@ -392,9 +432,11 @@ static void check_server(struct server *server)
     *asked = (struct asked){.entry = oracle->applied};
     if (applied >= oracle->applied)
         return;
-    if (!server_knows_read_index(server, &index)) {
-        ask_server(server, since,
-                   oracle->applied % FULL_EVERY_ENTRIES == 0 ? QUESTIONS_ALL : QUESTIONS_OF_PATHS);
+    if (!server_knows_read_index(server, &index) &&
+        !node_inspect_has_keyed_loan(node_of(server), server_clock_ms(server))) {
+        const bool is_full =
+            server->sim->plan.far_us != 0 || oracle->applied % FULL_EVERY_ENTRIES == 0;
+        ask_server(server, since, is_full ? QUESTIONS_ALL : QUESTIONS_OF_PATHS);
         return;
     }
     asked->situation = HASH(applied, node_inspect_read_round(node_of(server)));

@@ -407,6 +407,44 @@ static void make_loans(struct plan *plan, struct rng *rng)
     plan->fault_us = 1000 * plan->election_ms * rng_between(rng, 2, 5);
 }
 
+/* The other profiles expect quick answers, or need the delays that they choose. */
+static bool has_far_nodes(const struct plan *plan, const struct options *options)
+{
+    const uint64_t draw = rng_mix(options->seed * 8 + 7) / 2;
+
+    if (!options->nodes || options->far)
+        return options->nodes;
+    switch (plan->profile) {
+    case PROFILE_LOANS:
+        return draw % 2 == 0;
+    case PROFILE_NAMES:
+    case PROFILE_FILES:
+    case PROFILE_ROOT:
+    case PROFILE_HOLDERS:
+    case PROFILE_MANUAL:
+    case PROFILE_JOBS:
+    case PROFILE_MEMBERS:
+    case PROFILE_OPERATOR:
+    case PROFILE_LEASES:
+    case PROFILE_ALL:
+        return options->all_profiles && draw % 3 == 0;
+    default:
+        return false;
+    }
+}
+
+/* A round trip of a far node takes a small part of a loan, and much longer than a commit. */
+static void make_far(struct plan *plan, struct rng *rng)
+{
+    const uint64_t election_us = 1000 * (uint64_t)plan->election_ms;
+
+    plan->far_us = election_us / rng_between(rng, 8, 20);
+    plan->delay_min_us = plan->sync_min_us = 20;
+    plan->delay_max_us = plan->sync_max_us = election_us / 200;
+    if (plan->call_us > election_us / 15)
+        plan->call_us = election_us / 15;
+}
+
 /* Leases last for some ten elections: what happens must be less dense. */
 static void choose_for_nodes(struct plan *plan, struct rng *rng)
 {
@@ -581,9 +619,12 @@ void plan_make(struct plan *plan, const struct options *options)
     if (options->nodes && plan->profile == PROFILE_FENCES)
         make_fences(plan, &rng, options->takeovers);
     plan->has_fencers = has_fencers(plan, options);
+    if (has_far_nodes(plan, options))
+        make_far(plan, &rng);
     /* That oracle makes a run about a seventh slower. */
-    plan->compares_answers = !plan->clocks_beyond && (plan->profile == PROFILE_LOANS ||
-                                                      rng_mix(options->seed * 8 + 7) % 2 == 0);
+    plan->compares_answers =
+        !plan->clocks_beyond && (plan->profile == PROFILE_LOANS || plan->far_us != 0 ||
+                                 rng_mix(options->seed * 8 + 7) % 2 == 0);
     if ((plan->profile == PROFILE_STORM || plan->profile == PROFILE_WAITS ||
          plan->profile == PROFILE_EXPIRY) &&
         options->events == 0)

@@ -36,6 +36,7 @@ struct inquiry {
     struct recent_table lookup_rows;
     void *memory;
     answer_sink *sink;
+    key_test *is_in_footprint;
 
     struct node *node;
     struct step step; /* as the node has left it */
@@ -53,7 +54,8 @@ static void lay_out(struct inquiry *inquiry, struct arena *arena, uint32_t inode
     recent_layout(&inquiry->lookup_rows, arena, sizeof(struct lookup_row), 4);
 }
 
-struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink)
+struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
+                             key_test *is_in_footprint)
 {
     struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
     struct arena arena = {.base = NULL};
@@ -65,6 +67,7 @@ struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink
     lay_out(inquiry, &arena, limits->inodes);
     tree_init(&inquiry->tree, LOCK_TABLE_ROOT);
     inquiry->sink = sink;
+    inquiry->is_in_footprint = is_in_footprint;
     return inquiry;
 }
 
@@ -131,33 +134,82 @@ static struct answer serve_from(struct inquiry *inquiry, struct lock_table *tabl
     return inquiry->answer;
 }
 
-/* A lock may show the present time instead of its own, unless mkdir or utimens has set that. The
- * root may always do so (rule C12). */
-static bool are_times_right(const struct node_attr *shown, const struct node_attr *committed)
+static bool has_chosen_mtime(const struct inquiry *inquiry, const struct node_attr *attr)
 {
-    if (shown->type == NODE_DIRECTORY && shown->ctime_ms == present_ms &&
-        (shown->ino == LOCK_TABLE_ROOT || committed->set_mtime_ns == 0))
-        return true;
-    return shown->mtime_ms == committed->mtime_ms && shown->ctime_ms == committed->ctime_ms &&
-           shown->set_mtime_ns == committed->set_mtime_ns;
+    struct inode_view top;
+
+    return attr->set_mtime_ns != 0 && (!lock_table_get_inode(inquiry->committed, attr->ino, &top) ||
+                                       top.mtime_ns != top.ctime_ms * 1000000);
 }
 
-static bool is_right(const struct answer *shown, const struct answer *committed)
+/* A lock may show the present instead of its times, unless mkdir or utimens has set its mtime. The
+ * root may always do so. Such a lock may also show the link count 1 (rule C12). */
+static bool is_right(const struct inquiry *inquiry, const struct answer *shown,
+                     const struct answer *committed)
 {
     const struct node_attr *a = &shown->attr;
     const struct node_attr *b = &committed->attr;
 
-    return shown->error == committed->error && shown->rest == committed->rest && a->ino == b->ino &&
-           a->type == b->type && a->mode == b->mode && a->uid == b->uid && a->gid == b->gid &&
-           a->nlink == b->nlink && a->size == b->size && are_times_right(a, b);
+    if (shown->error != committed->error || shown->rest != committed->rest || a->ino != b->ino ||
+        a->type != b->type || a->mode != b->mode || a->uid != b->uid || a->gid != b->gid ||
+        a->size != b->size)
+        return false;
+    if (a->type == NODE_DIRECTORY && a->ctime_ms == present_ms)
+        return (a->nlink == 1 || a->nlink == b->nlink) &&
+               (a->ino == LOCK_TABLE_ROOT || !has_chosen_mtime(inquiry, b));
+    return a->nlink == b->nlink && a->mtime_ms == b->mtime_ms && a->ctime_ms == b->ctime_ms &&
+           a->set_mtime_ns == b->set_mtime_ns;
 }
 
 /* Questions */
 
+/* Whether the leader would have committed all later entries without this node, had the node
+ * borrowed the keys of the request. */
+static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target *target)
+{
+    struct read_keys keys;
+
+    if (!requests__keys_of(&inquiry->copy, target, &keys))
+        return false;
+    for (uint32_t i = 0; i < keys.count; i++)
+        if (inquiry->is_in_footprint(inquiry->context, keys.items[i]))
+            return false;
+    return true;
+}
+
+/* Changes attributes as the node would if it had a keyed loan. */
+static void show_as_borrower(const struct inquiry *inquiry, struct node_attr *attr)
+{
+    struct lock_view lock;
+
+    if (attr->type == NODE_DIRECTORY &&
+        lock_table_get_lock(inquiry->copy.table, attr->ino, &lock) &&
+        requests__counts_as_busy(&inquiry->copy, &lock)) {
+        attr->ctime_ms = present_ms;
+        attr->nlink = 1;
+    }
+}
+
+static void compare(struct inquiry *inquiry, const char *question,
+                    const struct node_request *request, enum answer_ground ground)
+{
+    struct answer shown = serve_from(inquiry, inquiry->node->table, request);
+    const struct answer committed = serve_from(inquiry, inquiry->committed, request);
+
+    if (ground == GROUND_KEYS)
+        show_as_borrower(inquiry, &shown.attr);
+    inquiry->sink(inquiry->context,
+                  &(struct possible_answer){.subject = inquiry->subject,
+                                            .question = question,
+                                            .ground = ground,
+                                            .is_stale = !is_right(inquiry, &shown, &committed),
+                                            .is_existence_stale = shown.error != committed.error});
+}
+
 static void ask(struct inquiry *inquiry, const char *question, struct node_request request)
 {
     struct requests *requests = &inquiry->copy;
-    struct possible_answer answer = {.subject = inquiry->subject, .question = question};
+    const bool is_of_attributes = request.op == NODE_OP_GETATTR && inquiry->subject->name.len == 0;
     struct target target;
 
     request.process = bystander;
@@ -165,19 +217,12 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
     request.ancestors_count = 1;
     requests__find_target(requests, &request, &target);
     if (requests__is_fresh(requests) || requests__is_unaffected(requests, &target))
-        answer.ground = GROUND_LEASE;
-    else if (requests__needs_read(requests, &target))
-        return;
-    else if (request.op == NODE_OP_GETATTR && inquiry->subject->name.len == 0)
-        answer.ground = GROUND_ATTRIBUTES;
-    else
-        answer.ground = GROUND_OWN_CLAIM;
-
-    const struct answer shown = serve_from(inquiry, inquiry->node->table, &request);
-    const struct answer committed = serve_from(inquiry, inquiry->committed, &request);
-    answer.is_stale = !is_right(&shown, &committed);
-    answer.is_existence_stale = shown.error != committed.error;
-    inquiry->sink(inquiry->context, &answer);
+        compare(inquiry, question, &request, GROUND_LEASE);
+    else if (!requests__needs_read(requests, &target))
+        compare(inquiry, question, &request,
+                is_of_attributes ? GROUND_ATTRIBUTES : GROUND_OWN_CLAIM);
+    else if (is_missed_by_footprints(inquiry, &target))
+        compare(inquiry, question, &request, GROUND_KEYS);
 }
 
 /* Lends an item that the node has never used. It must be zero again afterwards. */

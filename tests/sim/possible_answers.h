@@ -13,6 +13,7 @@ struct subject {
 /* Why the node would not wait. */
 enum answer_ground {
     GROUND_LEASE,      /* it has the lease or a loan (rule C12) */
+    GROUND_KEYS,       /* it would not if it had borrowed the keys, which no later footprint has */
     GROUND_OWN_CLAIM,  /* it holds the name */
     GROUND_ATTRIBUTES, /* it has just seen the lock (rule B6) */
 };
@@ -26,6 +27,8 @@ struct possible_answer {
 };
 
 typedef void answer_sink(void *context, const struct possible_answer *answer);
+/* Whether an entry that the node has not applied has this key in its footprint. */
+typedef bool key_test(void *context, uint32_t key);
 
 enum questions {
     QUESTIONS_ALL,
@@ -34,7 +37,8 @@ enum questions {
 
 struct inquiry;
 
-struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink);
+struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
+                             key_test *is_in_footprint);
 void inquiry_destroy(struct inquiry *inquiry); /* NULL is fine */
 /* Questions are then asked as if they reached `node` at `now_ms`. They must all be asked before
  * its next step. */

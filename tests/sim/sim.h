@@ -86,6 +86,9 @@ enum sim_exit {
     X(clocks_stopped, 0)                                                                           \
     X(questions_of_changes, 0)                                                                     \
     X(answers_compared, 0)                                                                         \
+    X(footprints_checked, 0)                                                                       \
+    X(keyed_answers_of_voters, 0)                                                                  \
+    X(keyed_answers_of_learners, 0)                                                                \
     X(answers_from_behind, 0)                                                                      \
     X(reads_failed, 1)                                                                             \
     X(messages_sent, 1)                                                                            \
@@ -589,8 +592,9 @@ struct options {
     bool every_write;   /* the run branches at each write to a mirror */
     bool takeovers;     /* callers outlive the server of their node */
     bool fence;         /* nodes have fencers */
-    bool nodes;         /* servers are nodes */
-    uint64_t old;       /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
+    bool far;
+    bool nodes;   /* servers are nodes */
+    uint64_t old; /* the age of the cluster when it begins, as old_age_get() has it; or 0 */
 };
 
 /* The parameters of a run. The seed chooses those that the options leave open. */
@@ -612,6 +616,7 @@ struct plan {
     uint64_t rate_min, rate_max;
 
     uint64_t delay_min_us, delay_max_us;
+    uint64_t far_us; /* is added to the delay between a far server and any other; 0: none is far */
     uint64_t loss, repeat, late; /* per million messages */
     uint64_t late_max_us;
     bool in_order; /* messages arrive in order, except for late ones */
@@ -998,6 +1003,7 @@ void network_send(struct server *server, struct message *message);
 void network_deliver_soon(struct sim *sim, struct message *message);
 void network_deliver(struct sim *sim, unsigned slot, struct message *message);
 void network_cut(struct sim *sim, unsigned from, unsigned to, uint64_t until_us);
+bool network_is_far(const struct server *server);
 void network_heal(struct sim *sim);
 /* Breaks a connection. Session messages are lost until both nodes have noticed a new one. */
 void network_break(struct sim *sim, unsigned a, unsigned b);

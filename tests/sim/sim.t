@@ -183,6 +183,17 @@ def test_loans():
            " ".join(["reads by loan miss nothing, and delay commits by one loan at most", *options]), result.stdout)
 
 
+def test_far():
+    """Far nodes read by keyed loans."""
+    for profile in "loans", "loans --takeovers", "names", "files", "root", "holders", "manual", "jobs", "operator":
+        has_learners = profile == "loans"
+        result = run(SIM, "--kind", "node", "--far", "--profile", *profile.split(), "--seed", "1", "--events", "6000",
+                     *(["--runs", "6"] if has_learners else ["--runs", "2", "--servers", "3"]), "--jobs", "2")
+        counters = ["footprints_checked", "keyed_answers_of_voters"] + ["keyed_answers_of_learners"] * has_learners
+        ok(result.returncode == 0 and all(re.search(counter + " +[1-9]", result.stdout) for counter in counters),
+           "far nodes give no stale answer: " + profile, result.stdout)
+
+
 def test_takeovers():
     """In the profile `calm`, a claim that is lost is a violation."""
     for profile in ([], ["--profile", "calm"]):
@@ -205,5 +216,6 @@ test_votes()
 test_busy()
 test_damage()
 test_loans()
+test_far()
 test_takeovers()
 done()
