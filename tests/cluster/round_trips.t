@@ -5,11 +5,15 @@ Everyday commands wait for the leader as seldom as they should, on a follower an
 A command waits for reads and for entries of the log. Both are counted. A busy
 machine may add to the counts: a lent lease ends in the middle of a command, or there is an election.
 The least count of several tries is therefore the one that is judged.
+
+A far learner stays as quick when its commands do not pause, and near machines do not wait for it.
 """
 
+import concurrent.futures
 import fcntl
 import os
 import re
+import threading
 import time
 
 import cluster_test as c
@@ -21,6 +25,8 @@ ROUND_TRIP_MS = 20
 # A lease is lent for 60 % of this, so no loan outlasts the pause between two commands.
 ELECTION_MS = 1500
 TRYING_S = 120
+# Where a clock counts the round trips, they are long beside all else that a command does.
+LONG_ROUND_TRIP_S = 0.2
 
 # The most round trips for reads, and the most entries of the log. An entry that gives a lock back is
 # counted too, although the command does not wait for it.
@@ -68,8 +74,7 @@ def start():
 def recording(cluster, nodes):
     """Entries that travel together are one round trip, which only a clock shows. Load can only add
     to a time, so the least of several counts, and a round trip is made long."""
-    round_trip_s = 0.2
-    cluster.set_round_trip(round_trip_s * 1000)
+    cluster.set_round_trip(LONG_ROUND_TRIP_S * 1000)
 
     def seconds(name, place):
         if name == everyday.ONCE_PER:
@@ -84,10 +89,53 @@ def recording(cluster, nodes):
 
         def is_cheap():
             for name in least:
-                least[name] = min(least[name], seconds(name, place) / round_trip_s)
+                least[name] = min(least[name], seconds(name, place) / LONG_ROUND_TRIP_S)
             return max(least.values()) < least[everyday.RUN] + 1.5
         t.ok(t.comes_true(is_cheap, TRYING_S), "on a %s, recording costs one more round trip" % place)
         t.note("round trips on a %s: %s" % (place, {name: round(count, 1) for name, count in least.items()}))
+
+
+def far_learner(cluster, near, far):
+    """A call that has ended before n + 1 round trips have passed has waited for at most n, whatever
+    it has waited for. Load can only add to that count, so the series goes on until enough runs in a
+    row are cheap. The first runs do not count, since they may live on what happened before them."""
+    first, in_a_row, most = 3, 5, 4
+    cluster.set_round_trip(0)
+    cluster.set_round_trip(LONG_ROUND_TRIP_S * 1000, far)
+    locker, over = near.agent(), threading.Event()
+    runs, grants = [], []  # the round trips of each run, and the most of a near grant during it
+
+    def round_trips(call):
+        began = time.monotonic()
+        call()
+        return int((time.monotonic() - began) / LONG_ROUND_TRIP_S)
+
+    def keep_locking():
+        found = []
+        while not over.wait(0.05) or not found:
+            found.append(round_trips(lambda: locker.close(locker.flock_file(near.path("y"), fcntl.LOCK_EX))))
+        return max(found)
+
+    def stays_at(counts, limit):
+        return any(max(counts[end - in_a_row:end]) <= limit
+                   for end in range(first + in_a_row, len(counts) + 1))
+
+    def run_once_more():
+        over.clear()
+        locking = pool.submit(keep_locking)
+        try:
+            runs.append(round_trips(lambda: shell(far, everyday.LINES[everyday.RUN])))
+        finally:
+            over.set()
+        grants.append(locking.result())
+        return stays_at(runs, most) and stays_at(grants, 0)
+
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        t.comes_true(run_once_more, TRYING_S)
+    t.note("round trips of the runs on a far learner: %s; of near grants: %s" % (runs, grants))
+    t.ok(stays_at(runs, most),
+         "without pauses, while a near node locks, lockfs run on a far learner: round trips <= %d" % most)
+    t.ok(stays_at(grants, 0), "meanwhile, near grants of another name do not wait for the far learner")
 
 
 def test():
@@ -126,6 +174,7 @@ def test():
          "after a pause a read takes a round trip, and that is counted")
     holder.kill()
     recording(cluster, {"leader": leader, "follower": follower})
+    far_learner(cluster, other, learner)
 
 
 t.main(test)
