@@ -19,15 +19,21 @@ static bool add(struct read_keys *keys, uint32_t key)
     return true;
 }
 
+static bool add_all_claims(struct read_keys *keys, const struct lock_view *lock)
+{
+    keys->has_claims = true;
+    return lock->release != RELEASE_NEVER && !lock->waiters_count &&
+           add(keys, key_of_entries(lock->id));
+}
+
 static bool add_lock_attributes(const struct requests *requests, struct read_keys *keys,
                                 const struct lock_view *lock)
 {
     add(keys, lock_table_key_of(requests->table, lock->id));
     if (requests__counts_as_busy(requests, lock))
         return true;
-    keys->has_claims |= lock->release != RELEASE_NEVER;
-    return add(keys, key_of_entries(lock->id)) &&
-           (lock->release == RELEASE_NEVER || !lock->waiters_count);
+    return lock->release == RELEASE_NEVER ? add(keys, key_of_entries(lock->id))
+                                          : add_all_claims(keys, lock);
 }
 
 static bool add_claimed_name(const struct requests *requests, struct read_keys *keys, uint64_t lock,
@@ -71,8 +77,7 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
     const struct kernel_inode *inode = requests__name_inode(requests, request->inode);
     const enum control control = tree_control(request->inode);
     struct lock_view lock;
-    if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock) ||
-        names_shows_claims(control))
+    if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
         return false;
     if (request->op != NODE_OP_LOOKUP && !inode->parent && !control)
         return add_lock_attributes(requests, keys, &lock);
@@ -83,8 +88,10 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return lock.release != RELEASE_NEVER &&
                add_claimed_name(requests, keys, lock.id, span_of_name(&copy));
     }
+    /* `holders` and `waiters` show more of a claim than its key stands for. */
     if (request->op != NODE_OP_LOOKUP)
-        return true; /* a setting */
+        return control == CONTROL_TOKEN ? add_all_claims(keys, &lock)
+                                        : !names_shows_claims(control);
     const uint64_t child = lock_table_find(requests->table, lock.id, request->name);
     return child ? lock_table_get_lock(requests->table, child, &lock) &&
                        add_lock_attributes(requests, keys, &lock)
@@ -127,6 +134,52 @@ void requests__want_keys(struct requests *requests, const struct read_keys *keys
 {
     for (uint32_t i = 0; i < keys->count; i++)
         want(&requests->reads->wanted, keys->items[i]);
+}
+
+static void want_listed_locks(struct requests *requests, uint64_t parent, uint64_t after)
+{
+    struct lock_view lock = {.id = after};
+    for (uint32_t left = LIMIT_KEYS_AHEAD;
+         left && lock_table_next_lock(requests->table, parent, lock.id, &lock); left--) {
+        struct read_keys keys = {.count = 0};
+        if (add_lock_attributes(requests, &keys, &lock))
+            requests__want_keys(requests, &keys);
+    }
+}
+
+static void want_listed_files(struct requests *requests, uint64_t directory, uint64_t after)
+{
+    struct dentry_view dentry = {.id = after};
+    for (uint32_t left = LIMIT_KEYS_AHEAD;
+         left && lock_table_next_dentry(requests->table, directory, dentry.id, &dentry); left--) {
+        struct read_keys keys = {.count = 0};
+        if (add_ordinary_file(requests, &keys, dentry.inode))
+            requests__want_keys(requests, &keys);
+    }
+}
+
+/* ls -l, find and their like look up each name in the order of the listing. */
+void requests__want_keys_ahead(struct requests *requests, const struct node_request *request)
+{
+    struct wanted_keys *wanted = &requests->reads->wanted;
+    const uint64_t now_ms = requests->step->now_ms;
+    if (request->op == NODE_OP_READDIR) {
+        wanted->listed = request->inode;
+        wanted->listed_ms = now_ms;
+    }
+    if (request->op != NODE_OP_LOOKUP || request->inode != wanted->listed ||
+        request->name.len > LIMIT_NAME_BYTES ||
+        now_ms >= wanted->listed_ms + step_election_ms(requests->step))
+        return;
+    wanted->listed_ms = now_ms;
+    const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
+    const uint64_t id = known ? known->lock : requests__ordinary_inode(requests, request->inode);
+    const uint64_t lock = lock_table_find(requests->table, id, request->name);
+    const uint64_t file = lock_table_name_id(requests->table, id, request->name);
+    if (lock)
+        want_listed_locks(requests, id, lock);
+    else if (file)
+        want_listed_files(requests, id, file);
 }
 
 struct raft_keys requests__ask_for_keys(struct requests *requests)

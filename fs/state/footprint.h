@@ -6,7 +6,8 @@
  * A *name* in a lock or directory has a key. It stands for what has that name: a claimed file with
  * its claims and content; a lock with its owner, mode and settings; or an ordinary file with its
  * attributes and content. An ordinary file with several names has a key of its own. The *entries*
- * of a lock or directory have another key, which stands for its times and its link count.
+ * of a lock or directory have another key, which stands for its times and its link count, and
+ * for the tokens and names of all claims in it.
  *
  * No key stands for a file without a name, for the claims on ordinary files, or for grants to
  * waiters. So a keyed loan must serve no read that depends on those.

@@ -99,7 +99,8 @@ static void add_lock(struct facts *facts, const struct lock_table *table,
     } else {
         add(facts, (struct fact){lock->id,
                                  HASH((uint64_t)lock->stamp_ms, (uint64_t)lock->mtime_ns,
-                                      lock->locks_count, lock->waiters_count),
+                                      lock->locks_count, lock->waiters_count, lock->claims_count,
+                                      lock->last_token),
                                  key_of_entries(lock->id), LOCK_ENTRIES, lock->waiters_count != 0});
         add_claimed_names(facts, table, lock->id);
     }

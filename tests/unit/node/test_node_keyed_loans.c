@@ -177,6 +177,41 @@ static void test_many_names(void)
     nodes_close(nodes);
 }
 
+static void test_listing(enum node_op make)
+{
+    enum { NAMES = 2 * (LIMIT_KEYS_AHEAD + 1) };
+    char name[8];
+    begin(N);
+    for (int i = 0; i < NAMES; i++) {
+        snprintf(name, sizeof name, "n%d", i);
+        wait_for(A, ask(A, make, NODE_ROOT_INODE, name));
+    }
+    wait_for(far, ask(far, NODE_OP_READDIR, NODE_ROOT_INODE, ""));
+    const uint64_t begin_ms = nodes->true_ms;
+    for (int i = 0; i < NAMES; i++) {
+        snprintf(name, sizeof name, "n%d", i);
+        attr_of(far, inode_of(far, NODE_ROOT_INODE, name));
+    }
+    tap_equal((nodes->true_ms - begin_ms) / RTT_MS, 2, "ls -l of %d %s takes few round trips",
+              NAMES, make == NODE_OP_MKDIR ? "locks" : "files");
+    nodes_close(nodes);
+}
+
+static void test_token(void)
+{
+    struct nodes_file file;
+    char text[64];
+    begin(N);
+    nodes_read(nodes, far, "l", "token", READER, 0, text, sizeof text);
+    const uint64_t begin_ms = nodes->true_ms;
+    nodes_read(nodes, far, "l", "token", READER, 0, text, sizeof text);
+    tap_ok(nodes->true_ms == begin_ms && !text[0], "`token` is read by a keyed loan");
+    rows_hold(nodes, A, "f", CLAIM_FLOCK, HOLDER, &file);
+    nodes_read(nodes, far, "l", "token", READER, 0, text, sizeof text);
+    tap_ok(strstr(text, " f\n"), "it shows a grant as soon as that is complete");
+    nodes_close(nodes);
+}
+
 /* The voters commit without the far node, which gets neither the entry nor any answer. */
 static void commit_without_far_node(void)
 {
@@ -303,6 +338,9 @@ int main(void)
     test_same_name(C);
     test_forgotten_name();
     test_many_names();
+    test_listing(NODE_OP_MKDIR);
+    test_listing(NODE_OP_CREATE);
+    test_token();
     test_own_file(false);
     test_own_file(true);
     test_own_claim();
