@@ -131,7 +131,7 @@ static void test_same_name(uint32_t at)
     nodes_lookup(nodes, far, NODE_ROOT_INODE, "y");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), -ENOENT, "%u: a free name is borrowed",
               (unsigned)at);
-    tap_equal(make_near(NODE_ROOT_INODE, "y"), RTT_MS, "its creation waits for the borrower");
+    tap_equal(make_near(NODE_ROOT_INODE, "y"), RTT_MS, "the creation of that name waits for the borrower");
     tap_ok(inode_of(far, NODE_ROOT_INODE, "y"), "the borrower finds the new file");
     uint64_t near_ms = 0;
     bool is_missed = false;
@@ -173,7 +173,7 @@ static void test_many_names(void)
     nodes_run(nodes, 2 * RTT_MS + 1);
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, name), -ENOENT,
               "of too many names the last ones are borrowed");
-    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "n1"), -EINPROGRESS, "and not the first");
+    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "n1"), -EINPROGRESS, "the first of too many names is not borrowed");
     nodes_close(nodes);
 }
 
@@ -208,7 +208,7 @@ static void test_token(void)
     tap_ok(nodes->true_ms == begin_ms && !text[0], "`token` is read by a keyed loan");
     rows_hold(nodes, A, "f", CLAIM_FLOCK, HOLDER, &file);
     nodes_read(nodes, far, "l", "token", READER, 0, text, sizeof text);
-    tap_ok(strstr(text, " f\n"), "it shows a grant as soon as that is complete");
+    tap_ok(strstr(text, " f\n"), "`token` shows a grant as soon as that is complete");
     nodes_close(nodes);
 }
 
@@ -218,7 +218,7 @@ static void commit_without_far_node(void)
     const uint64_t applied = nodes_applied(nodes, A);
     nodes_hold(nodes, A, far, NODES_ALL);
     nodes_run(nodes, RTT_MS / 2 + 1);
-    tap_ok(nodes_applied(nodes, A) > applied, "its own command does not wait for a borrower");
+    tap_ok(nodes_applied(nodes, A) > applied, "a borrower's own command does not wait for it");
 }
 
 static void test_own_file(bool is_taken_over)
@@ -251,7 +251,7 @@ static void test_own_claim(void)
     commit_without_far_node();
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), 0,
               "a borrower that is claiming a name finds an ordinary file at once");
-    tap_equal(at_once(NODE_OP_LOOKUP, lock, "f"), -EINPROGRESS, "it does not call that name free");
+    tap_equal(at_once(NODE_OP_LOOKUP, lock, "f"), -EINPROGRESS, "a borrower does not call a name free that it is claiming");
     nodes_close(nodes);
 }
 
@@ -268,7 +268,7 @@ static void test_waiter(void)
     tap_equal(nodes_lookup(nodes, far, lock, "wanted"), -ENOENT, "a name is waited for");
     nodes_release(nodes, &held);
     tap_ok(time_of(slot) < RTT_MS / 2 && inode_of(far, lock, "wanted"),
-           "its grant does not wait for the far node, which finds it all the same");
+           "a grant to a waiter does not wait for the far node, which finds it all the same");
     nodes_close(nodes);
 }
 
@@ -283,7 +283,7 @@ static void test_hard_link(void)
            "a second name waits for a node that has read the first");
     nodes_end_loans(nodes);
     attr_of(far, file);
-    tap_ok(remove_near("z") == RTT_MS && attr_of(far, file).nlink == 1, "so does its removal");
+    tap_ok(remove_near("z") == RTT_MS && attr_of(far, file).nlink == 1, "the removal of a second name waits for a node that has read the file");
     nodes_close(nodes);
 }
 
@@ -303,7 +303,7 @@ static void test_times(void)
     nodes_run(nodes, BUSY_MS);
     attr_of(far, lock);
     tap_equal(at_once(NODE_OP_GETATTR, lock, ""), 0, "an idle lock is borrowed, too");
-    tap_equal(attr_of(far, lock).mtime_ms, attr_of(A, near_lock).mtime_ms, "and shows its age");
+    tap_equal(attr_of(far, lock).mtime_ms, attr_of(A, near_lock).mtime_ms, "an idle lock shows its age");
     nodes_close(nodes);
 }
 
@@ -324,9 +324,9 @@ static void test_cut_off(void)
     inode_of(far, NODE_ROOT_INODE, "x");
     nodes_cut(nodes, far);
     tap_equal(make_near(NODE_ROOT_INODE, "y"), 0, "a far node is cut off: other names do not wait");
-    tap_ok(remove_near("x") <= 300, "its own names wait for one loan at most");
+    tap_ok(remove_near("x") <= 300, "a borrowed name waits for one loan at most");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), -EINPROGRESS,
-              "then it must ask the leader");
+              "after its loan the far node must ask the leader");
     nodes_close(nodes);
 }
 
