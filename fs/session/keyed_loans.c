@@ -52,6 +52,12 @@ bool session_has_keys(const struct session *session, const struct read_keys *key
                                   keys->items, keys->count, ret_index);
 }
 
+bool session_has_keyed_loan(const struct session *session)
+{
+    uint64_t index;
+    return session_has_keys(session, &(struct read_keys){.count = 0}, &index);
+}
+
 bool session_may_be_changing(const struct session *session, const struct read_keys *keys)
 {
     return (keys->has_claims ? session->seq : session->names_seq) > session->own.applied;

@@ -125,13 +125,27 @@ static void test_series(uint32_t at)
     nodes_close(nodes);
 }
 
+static void test_commits_in_a_row(void)
+{
+    struct nodes_file file;
+    begin(N);
+    nodes_open_file(nodes, far, "l", "f", HOLDER, &file);
+    inode_of(far, NODE_ROOT_INODE, "x");
+    for (int i = 0; i < 10; i++)
+        nodes_flock(nodes, &file, i % 2 ? NODE_FLOCK_UNLOCK : NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), 0,
+              "a keyed loan lasts while its node waits for one commit after another");
+    nodes_close(nodes);
+}
+
 static void test_same_name(uint32_t at)
 {
     begin(at);
     nodes_lookup(nodes, far, NODE_ROOT_INODE, "y");
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "y"), -ENOENT, "%u: a free name is borrowed",
               (unsigned)at);
-    tap_equal(make_near(NODE_ROOT_INODE, "y"), RTT_MS, "the creation of that name waits for the borrower");
+    tap_equal(make_near(NODE_ROOT_INODE, "y"), RTT_MS,
+              "the creation of that name waits for the borrower");
     tap_ok(inode_of(far, NODE_ROOT_INODE, "y"), "the borrower finds the new file");
     uint64_t near_ms = 0;
     bool is_missed = false;
@@ -173,7 +187,8 @@ static void test_many_names(void)
     nodes_run(nodes, 2 * RTT_MS + 1);
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, name), -ENOENT,
               "of too many names the last ones are borrowed");
-    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "n1"), -EINPROGRESS, "the first of too many names is not borrowed");
+    tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "n1"), -EINPROGRESS,
+              "the first of too many names is not borrowed");
     nodes_close(nodes);
 }
 
@@ -251,7 +266,8 @@ static void test_own_claim(void)
     commit_without_far_node();
     tap_equal(at_once(NODE_OP_LOOKUP, NODE_ROOT_INODE, "x"), 0,
               "a borrower that is claiming a name finds an ordinary file at once");
-    tap_equal(at_once(NODE_OP_LOOKUP, lock, "f"), -EINPROGRESS, "a borrower does not call a name free that it is claiming");
+    tap_equal(at_once(NODE_OP_LOOKUP, lock, "f"), -EINPROGRESS,
+              "a borrower does not call a name free that it is claiming");
     nodes_close(nodes);
 }
 
@@ -283,7 +299,8 @@ static void test_hard_link(void)
            "a second name waits for a node that has read the first");
     nodes_end_loans(nodes);
     attr_of(far, file);
-    tap_ok(remove_near("z") == RTT_MS && attr_of(far, file).nlink == 1, "the removal of a second name waits for a node that has read the file");
+    tap_ok(remove_near("z") == RTT_MS && attr_of(far, file).nlink == 1,
+           "the removal of a second name waits for a node that has read the file");
     nodes_close(nodes);
 }
 
@@ -303,7 +320,8 @@ static void test_times(void)
     nodes_run(nodes, BUSY_MS);
     attr_of(far, lock);
     tap_equal(at_once(NODE_OP_GETATTR, lock, ""), 0, "an idle lock is borrowed, too");
-    tap_equal(attr_of(far, lock).mtime_ms, attr_of(A, near_lock).mtime_ms, "an idle lock shows its age");
+    tap_equal(attr_of(far, lock).mtime_ms, attr_of(A, near_lock).mtime_ms,
+              "an idle lock shows its age");
     nodes_close(nodes);
 }
 
@@ -334,6 +352,7 @@ int main(void)
 {
     test_series(N);
     test_series(C);
+    test_commits_in_a_row();
     test_same_name(N);
     test_same_name(C);
     test_forgotten_name();
