@@ -57,6 +57,8 @@ operation_in_lock requests__write;
 operation_in_lock requests__release;
 operation_in_lock requests__flock;
 operation_in_lock requests__setlk;
+/* Whether one of these two would fail with EWOULDBLOCK by this node's lock table alone. */
+bool requests__is_futile_try(const struct requests *requests, const struct node_request *request);
 operation_in_lock requests__getlk;
 /* Answers the F_GETLK that a TEST_LOCK describes. */
 int requests__answer_test(struct requests *requests, uint32_t slot, const struct command *test);

@@ -190,6 +190,31 @@ static bool is_free(struct applying *applying, const struct queue *queue, uint32
            is_in_turn(applying, queue, limit, request, check.may_bypass_queue, waits);
 }
 
+bool lock_table_would_refuse(const struct lock_table *table, const struct command *acquire)
+{
+    const uint32_t lock = lock_table__lock(table, acquire->lock);
+    if (!lock || lock_table__child(table, lock, acquire->name))
+        return false;
+    const bool by_fcntl = acquire->claim.kind == CLAIM_FCNTL;
+    const struct claim request = {
+        .session = (uint16_t)lock_table__session_of(table, acquire->node, acquire->incarnation),
+        .handle = acquire->handle,
+        .owner = by_fcntl ? acquire->claim.owner : 0,
+        .kind = (uint8_t)acquire->claim.kind,
+        .mode = (uint8_t)acquire->claim.mode,
+        .file = lock_table__file(table, lock, acquire->name),
+        .start = by_fcntl ? acquire->claim.range_start : 0,
+        .end = by_fcntl ? acquire->claim.range_end : UINT64_MAX};
+    if (!has_bytes(lock_at(table, lock)->limit) && !is_whole(request.start, request.end))
+        return false;
+    /* An upgrade by flock ends the shared claim even if it is refused. */
+    if (by_fcntl ? lock_table__held_already(table, &request, request.file)
+                 : lock_table__flock_of(table, request.session, request.handle))
+        return false;
+    return !lock_table__fits(table, lock, request.file, &request) ||
+           is_delayed(table, lock, lock_table__queue_for(table, lock, request.file, request.kind));
+}
+
 struct command_result lock_table__acquire(struct applying *applying)
 {
     struct lock_table *table = applying->table;

@@ -604,6 +604,11 @@ enum walk_result lock_table_walk_waiters(const struct lock_table *table, uint32_
 bool lock_table_is_taken(const struct lock_table *table, uint64_t lock, struct span name,
                          enum claim_mode mode);
 
+/* Whether a claim or a delay is in the way of an ACQUIRE by flock or fcntl, so that one which does
+ * not wait would be refused and change nothing. The answer is false if only waiters are in the way.
+ * The rights of the sender are not checked. */
+bool lock_table_would_refuse(const struct lock_table *table, const struct command *acquire);
+
 /* Whether a waiter is part of a cycle of waits now, whoever closed it. This costs as much as
  * queueing a request, and nothing if no waiter has ever closed a cycle. What it writes into the
  * table is not part of the state. */

@@ -138,6 +138,20 @@ def far_learner(cluster, near, far):
     t.ok(stays_at(grants, 0), "meanwhile, near grants of another name do not wait for the far learner")
 
 
+def polling(holder, held_on, nodes, entries):
+    """Each program tries on a descriptor that it keeps open, so no lookup precedes its tries."""
+    holder.flock_file(held_on.path("polled"), fcntl.LOCK_EX)
+    tries = 10
+    for place, node in nodes.items():
+        poller = node.agent()
+        fd = poller.open(node.path("polled"), os.O_RDWR)
+        before = entries()
+        outcomes = {t.outcome(poller.lock_range, fd, fcntl.F_SETLK, fcntl.F_WRLCK) for _ in range(tries)}
+        outcomes |= {t.outcome(poller.flock, fd, fcntl.LOCK_EX | fcntl.LOCK_NB) for _ in range(tries)}
+        t.same(outcomes, {"EAGAIN"}, "on a %s, tries by fcntl and flock for a held file are refused" % place)
+        t.ok(entries() - before <= 2 * tries / 10, "on a %s, ten refused tries take one entry at most" % place)
+
+
 def test():
     cluster, leader, follower, other, learner = start()
     shell(leader, everyday.PREPARE)
@@ -172,6 +186,7 @@ def test():
     time.sleep(everyday.PAUSE_S / 2)
     t.ok(count(everyday.CAT_TOKEN, "learner")[0] > 0,
          "after a pause a read takes a round trip, and that is counted")
+    polling(holder, other, {"leader": leader, **nodes}, entries)
     holder.kill()
     recording(cluster, {"leader": leader, "follower": follower})
     far_learner(cluster, other, learner)

@@ -460,6 +460,7 @@ void callers_reply(struct server *server, const struct node_reply *reply)
                  server->id, reply->slot);
     callers->asks[reply->slot].used = false;
     count_answer(server, &asked, error);
+    oracle_try_answered(server, &asked.attempt, error);
     if (asked.question.inode != 0) {
         callers_question_answered(server, &asked, reply);
         return;

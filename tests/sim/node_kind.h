@@ -188,6 +188,22 @@ struct caller_file {
 };
 
 /* A request under way. */
+/* What oracles_shortcuts.c knows of a flock or fcntl request that does not wait. */
+struct pending_try {
+    enum {
+        TRY_NONE = 0,  /* the request is another one */
+        TRY_UNOPPOSED, /* nothing has been in its way since it arrived */
+        TRY_OPPOSED,   /* something has */
+        TRY_LOGGED,    /* an entry has refused it */
+    } state;
+    bool has_waited; /* the step in which it arrived did not answer it */
+    enum claim_kind kind;
+    struct fcntl_request by;
+    uint64_t lock;
+    size_t name_len;
+    char name[LIMIT_NAME_BYTES];
+};
+
 struct caller_request {
     bool used;
     enum node_op op;
@@ -222,8 +238,9 @@ struct caller_request {
         uint64_t inode;  /* 0: the request is no such question */
         uint64_t handle; /* that was opened for it; 0: none */
     } question;          /* of callers_loans.c */
-    unsigned dir;        /* of MKDIR, RMDIR and LOOKUP */
-    int claim;           /* this and the next: numbers in linear.h; -1: none */
+    struct pending_try attempt;
+    unsigned dir; /* of MKDIR, RMDIR and LOOKUP */
+    int claim;    /* this and the next: numbers in linear.h; -1: none */
     int read;
     unsigned observed;
     uint64_t observed_number;
@@ -447,6 +464,9 @@ bool oracle_nothing_left(struct sim *sim, char *ret_why, size_t why_size);
 /* Both are called after a step, whose actions begin at `first_action`. */
 void oracle_kept_back(struct server *server);
 void oracle_refusals(struct server *server, const struct node_event *event, size_t first_action);
+/* The first is called after the ledger has applied a command, and the second for each reply. */
+void oracle_tries_entry(struct sim *sim, const struct command *command, int error);
+void oracle_try_answered(struct server *server, const struct pending_try *attempt, int error);
 
 /* oracles_waits.c */
 void oracle_no_conflict(struct server *server);

@@ -5,8 +5,9 @@
  * When a turn is over, the timer is set so that no command is kept back for longer than
  * LIMIT_DEFERRED_MS (promise B6).
  *
- * A node refuses flock(2) by itself only if the lock is taken after the last entry that any server
- * has applied (B6). Claims whose descriptors its own callers have closed do not count (rule C7).
+ * A node refuses a try by flock or fcntl without an entry only if, at some moment since the try
+ * arrived, the lock was taken after the last entry that any server had applied (B6). Claims whose
+ * descriptors its own callers have closed do not count (rule C7).
  *
  * It refuses a lock for lack of room only if its own disk is full, or if the last answer to a
  * renewal said that the leader's is (C10).
@@ -45,7 +46,7 @@ static bool is_closed_here(const struct server *server, const struct claim_view 
 {
     const struct node_callers *callers = callers_of(server);
 
-    if (claim->kind != CLAIM_FLOCK || claim->node != server->id ||
+    if (claim->kind == CLAIM_CREATE || claim->node != server->id || node_of(server) == NULL ||
         claim->incarnation != node_inspect_incarnation(node_of(server)))
         return false;
     for (int i = 0; i < CALLERS_FILES; i++)
@@ -57,43 +58,115 @@ static bool is_closed_here(const struct server *server, const struct claim_view 
     return !workers_have_open(server, claim->handle);
 }
 
-/* Counts the claims itself, since the node decides by lock_table_is_taken(). A quarantine, any
- * delay in the lock, and any claim by fcntl are accepted as reasons for a refusal. */
-static bool may_be_taken(const struct server *server, const struct lock_table *table,
-                         const struct node_request *request)
+static bool has_bytes_in_way(const struct lock_table *table, const struct claim_view *claim,
+                             const struct fcntl_request *by)
 {
-    char buffer[LIMIT_NAME_BYTES];
-    struct span name;
-    const uint64_t id = node_inspect_file_of(node_of(server), request->handle, buffer, &name);
+    struct range_view range;
+
+    for (uint64_t start = 0; lock_table_next_range(table, claim->token, start, &range);
+         start = range.end + 1) {
+        if (range.start <= by->end && by->start <= range.end &&
+            (range.mode == CLAIM_EXCLUSIVE || by->mode == CLAIM_EXCLUSIVE))
+            return true;
+        if (range.end == UINT64_MAX)
+            break;
+    }
+    return false;
+}
+
+static bool is_own(const struct claim_view *claim, const struct pending_try *attempt)
+{
+    if (claim->node != attempt->by.node || !claim->current)
+        return false;
+    return claim->kind == CLAIM_FCNTL && attempt->kind == CLAIM_FCNTL
+               ? claim->owner == attempt->by.owner
+               : claim->handle == attempt->by.handle;
+}
+
+/* Counts the claims itself, since the node decides by lock_table_would_refuse(). A quarantine, and
+ * any delay in the lock, are accepted as reasons for a refusal. */
+static bool is_opposed(const struct server *server, const struct pending_try *attempt)
+{
+    const struct lock_table *table = ledger_table(server->sim);
     struct claim_view claim = {.token = 0};
     struct lock_view lock;
     struct lock_table_counts counts;
     uint32_t count = 0;
 
-    if (!lock_table_get_lock(table, id, &lock))
+    if (!lock_table_get_lock(table, attempt->lock, &lock))
         return false;
-    while (lock_table_next_claim(table, id, claim.token, &claim)) {
-        const bool is_on_file =
-            claim.name_len == name.len && memcmp(claim.name, name.data, name.len) == 0;
-        const bool shares = request->flock.how == NODE_FLOCK_SHARED && claim.kind == CLAIM_FLOCK &&
-                            claim.claim_mode == CLAIM_SHARED;
-        count += (lock.limit != 0 || is_on_file) && !shares && !is_closed_here(server, &claim);
+    while (lock_table_next_claim(table, attempt->lock, claim.token, &claim)) {
+        const bool is_on_file = claim.name_len == attempt->name_len &&
+                                memcmp(claim.name, attempt->name, attempt->name_len) == 0;
+        count += (lock.limit != 0 || is_on_file) && !(is_on_file && is_own(&claim, attempt)) &&
+                 !is_closed_here(server, &claim) && has_bytes_in_way(table, &claim, &attempt->by);
     }
     lock_table_get_counts(table, &counts);
     return counts.quarantine_ms != 0 || lock.delays_count != 0 ||
            (count != 0 && count >= lock.limit);
 }
 
-static void check_taken(struct server *server, const struct node_request *request)
+static void note_try(struct server *server, const struct node_request *request, bool is_answered)
+{
+    struct pending_try *attempt = &callers_of(server)->asks[request->slot].attempt;
+    const bool by_fcntl = request->op == NODE_OP_SETLK;
+    const enum node_flock how = by_fcntl ? request->fcntl.how : request->flock.how;
+    struct span name;
+
+    if (how == NODE_FLOCK_UNLOCK || (by_fcntl ? request->fcntl.wait : request->flock.wait))
+        return;
+    *attempt = (struct pending_try){
+        .has_waited = !is_answered,
+        .kind = by_fcntl ? CLAIM_FCNTL : CLAIM_FLOCK,
+        .by = {.node = server->id,
+               .handle = request->handle,
+               .owner = by_fcntl ? request->fcntl.owner : 0,
+               .mode = how == NODE_FLOCK_SHARED ? CLAIM_SHARED : CLAIM_EXCLUSIVE,
+               .start = by_fcntl ? request->fcntl.start : 0,
+               .end = by_fcntl ? request->fcntl.end : UINT64_MAX}};
+    attempt->lock = node_inspect_file_of(node_of(server), request->handle, attempt->name, &name);
+    attempt->name_len = name.len;
+    attempt->state = is_opposed(server, attempt) ? TRY_OPPOSED : TRY_UNOPPOSED;
+}
+
+static void follow_try(const struct server *server, struct pending_try *attempt,
+                       const struct command *command, int error)
+{
+    if (command->type == COMMAND_ACQUIRE && error == -EWOULDBLOCK && command->node == server->id &&
+        command->handle == attempt->by.handle)
+        attempt->state = TRY_LOGGED;
+    else if (attempt->state == TRY_UNOPPOSED && is_opposed(server, attempt))
+        attempt->state = TRY_OPPOSED;
+}
+
+void oracle_tries_entry(struct sim *sim, const struct command *command, int error)
+{
+    for (unsigned i = 0; i < SIM_SERVERS_MAX; i++) {
+        const struct server *server = &sim->servers[i];
+        if (server->kind == NULL)
+            continue;
+        for (uint32_t slot = 1; slot < CALLERS_SLOTS; slot++) {
+            struct caller_request *asked = &callers_of(server)->asks[slot];
+            if (asked->used && asked->attempt.state != TRY_NONE)
+                follow_try(server, &asked->attempt, command, error);
+        }
+    }
+}
+
+void oracle_try_answered(struct server *server, const struct pending_try *attempt, int error)
 {
     struct sim *sim = server->sim;
 
+    if (error != -EWOULDBLOCK || attempt->state == TRY_NONE || attempt->state == TRY_LOGGED)
+        return;
     sim->stats->refused_as_taken++;
-    if (!sim->plan.clocks_beyond && !may_be_taken(server, ledger_table(sim), request))
+    sim->stats->refused_after_read += attempt->has_waited;
+    sim->stats->refused_by_fcntl += attempt->kind == CLAIM_FCNTL;
+    if (attempt->state == TRY_UNOPPOSED && !sim->plan.clocks_beyond)
         sim_fail(sim, SIM_SAFETY,
-                 "server %" PRIu64 " refuses the flock of slot %" PRIu32
-                 " without a log entry, although the lock is free",
-                 server->id, request->slot);
+                 "server %" PRIu64 " refuses a try of handle %" PRIx64
+                 " without a log entry, although the lock has been free since it arrived",
+                 server->id, attempt->by.handle);
 }
 
 static void check_full(struct server *server, const struct node_request *request)
@@ -121,6 +194,7 @@ void oracle_refusals(struct server *server, const struct node_event *event, size
 {
     const struct node_server *own = node_kind_of(server);
     const struct node_request *request = &event->request;
+    int error = -EINPROGRESS;
 
     if (event->type == NODE_EVENT_MESSAGE)
         note_renewed(server, event->message);
@@ -130,11 +204,11 @@ void oracle_refusals(struct server *server, const struct node_event *event, size
     /* No command is committed in the step that proposes it, so these answers have no entry. */
     for (size_t i = first_action; i < own->actions_count; i++) {
         const struct node_action *action = &own->actions[i].action;
-        if (action->type != NODE_ACTION_REPLY || action->reply.slot != request->slot)
-            continue;
-        if (callers_error(&action->reply) == -EWOULDBLOCK && request->op == NODE_OP_FLOCK)
-            check_taken(server, request);
-        if (callers_error(&action->reply) == -ENOSPC)
-            check_full(server, request);
+        if (action->type == NODE_ACTION_REPLY && action->reply.slot == request->slot)
+            error = callers_error(&action->reply);
     }
+    if (error == -ENOSPC)
+        check_full(server, request);
+    if (error == -EWOULDBLOCK || error == -EINPROGRESS)
+        note_try(server, request, error == -EWOULDBLOCK);
 }

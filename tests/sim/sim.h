@@ -246,6 +246,8 @@ enum sim_exit {
     X(turns_keeping_back, 2)                                                                       \
     X(turns_behind_batch, 2)                                                                       \
     X(refused_as_taken, 2)                                                                         \
+    X(refused_after_read, 2)                                                                       \
+    X(refused_by_fcntl, 2)                                                                         \
     X(refused_as_full, 0)                                                                          \
     X(tables_compared, 2)                                                                          \
     X(steps, 1)                                                                                    \

@@ -458,6 +458,8 @@ static void step(struct run *run)
     const bool checks_footprint = run->step % FOOTPRINT_STEPS == 0;
     if (checks_footprint)
         footprint_check_begin(run->table, &command);
+    const bool is_futile = command.type == COMMAND_ACQUIRE && command.claim.kind != CLAIM_CREATE &&
+                           !command.claim.wait && lock_table_would_refuse(run->table, &command);
     struct command_result result =
         lock_table_apply(run->table, &command, keep_effect, &run->effects);
 
@@ -474,6 +476,8 @@ static void step(struct run *run)
     }
     past->result = result;
     compare_answers(run, &result, &twin_result, &expected, token_before);
+    if (is_futile && (!expected.error || run->expected.count))
+        report(run, "a try that the table would refuse has an effect");
     run->changed |= !was_void(run, &command, expected.error);
     /* What a leader says of a state that is so already changes nothing. */
     run->unsure |= command_is_leaders(command.type) && !expected.error;
