@@ -83,12 +83,12 @@ static bool never(const struct requests *requests, const struct node_request *re
 }
 
 /* Whether a caller of this node has the claim, and no command of this node is under way that may
- * have ended it. */
+ * have ended it. An F_UNLCK may have come through another handle. */
 static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
 {
     const struct handle *handle =
         claim->node == requests->step->config.id ? requests__handle(requests, claim->handle) : NULL;
-    return handle && !handle->commands &&
+    return handle && !handle->commands && !requests__may_be_releasing(requests, handle) &&
            requests->pending->last_unlink_seq <= session_applied_seq(requests->session) &&
            requests__has_claim(requests, claim) &&
            session_lease_covers(requests->session, claim->ttl_ms);

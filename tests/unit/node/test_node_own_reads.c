@@ -115,8 +115,33 @@ static void test_ended(const struct way *way, bool with_takeover)
     nodes_close(nodes);
 }
 
+/* F_UNLCK ends the claims of its process through whichever descriptor they were made. */
+static void test_unlocked_through_other_descriptor(void)
+{
+    struct nodes *nodes = rows_begin(NODES_TTL_MS);
+    struct nodes_file file, other, next;
+    struct node_request requests[CALLS];
+    rows_hold(nodes, N, "a", CLAIM_FCNTL, HOLDER, &file);
+    prepare(nodes, &file, requests);
+    const struct node_request open = {.op = NODE_OP_OPEN, .inode = file.inode, .open.write = true};
+    nodes_file_of(nodes, N, nodes_ask(nodes, N, open, HOLDER), &other);
+    other.inode = file.inode;
+    nodes_lose(nodes, 0, N, NODES_ALL);
+    nodes_ask_fcntl(nodes, &other, NODE_FLOCK_UNLOCK, false, HOLDER, HOLDER);
+    nodes_run(nodes, 50);
+    rows_hold(nodes, C, "a", CLAIM_CREATE, NEXT_HOLDER, &next);
+    for (size_t i = 0; i < CALLS; i++) {
+        const int error = ask(nodes, requests[i]);
+        tap_ok(error && error != -ENOENT,
+               "after F_UNLCK through another descriptor, the node gives no old answer to %s (%d)",
+               calls[i], error);
+    }
+    nodes_close(nodes);
+}
+
 int main(void)
 {
+    test_unlocked_through_other_descriptor();
     for (const struct way *way = ways; way < ways + sizeof ways / sizeof *ways; way++) {
         test_ended(way, false);
         test_ended(way, true);
