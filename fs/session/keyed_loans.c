@@ -16,7 +16,7 @@ static_assert((int)LIMIT_FOOTPRINT_KEYS <= (int)RAFT_FOOTPRINT_KEYS_MAX,
               "Raft takes any footprint");
 
 /* An INCARNATION has no number in a session, and its footprint is unbounded. */
-static bool is_known_to_sender(const struct command *command, const struct footprint *footprint)
+bool session__is_known_to_sender(const struct command *command, const struct footprint *footprint)
 {
     return command_is_for_names(command->type) ||
            (footprint->extent == FOOTPRINT_CLAIMS && !command_is_leaders(command->type));
@@ -34,7 +34,7 @@ bool session_report_footprint(struct session *session)
     struct command command;
     if (replica_peek_command(session->replica, reported.index, &storage, &command)) {
         const struct footprint footprint = lock_table_footprint(session->table, &command);
-        reported.known_to = is_known_to_sender(&command, &footprint) ? command.node : 0;
+        reported.known_to = session__is_known_to_sender(&command, &footprint) ? command.node : 0;
         reported.is_unbounded = footprint.extent == FOOTPRINT_UNBOUNDED;
         reported.count = footprint.count;
         memcpy(reported.keys, footprint.keys, sizeof footprint.keys);

@@ -375,6 +375,8 @@ static void set_attr(struct server *server, int at, uint32_t valid)
 
     asked.file = at;
     asked.place = file->place;
+    if (valid == NODE_SET_MODE)
+        request.mode = 0700 | (uint32_t)callers_draw(server, 0100);
     if (valid == NODE_SET_SIZE)
         file->marker = 0;
     callers_send(server, &asked, &request);
@@ -466,6 +468,8 @@ void callers_use(struct server *server, int at)
         callers_close(server, file);
     else if (what < 9)
         write_content(server, at);
+    else if (what == 9 && file->kind == CLAIM_CREATE && server->sim->plan.far_us != 0)
+        set_attr(server, at, NODE_SET_MODE);
     else if (what == 9)
         read_content(server, at);
     else if (what == 10)

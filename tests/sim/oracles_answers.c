@@ -59,7 +59,10 @@ struct answers_oracle {
     uint64_t applied;
     uint64_t *applied_us; /* by entry, from the first one of this run */
     size_t applied_capacity;
-    struct footprint footprints[FOOTPRINTS_KEPT]; /* of the last entries, by their indexes */
+    struct examined {
+        struct footprint footprint;
+        uint64_t known_to;
+    } examined[FOOTPRINTS_KEPT]; /* the last entries, by their indexes */
     struct asked {
         uint64_t entry;     /* the value of `applied` at the time */
         uint64_t situation; /* a hash of the server's progress and its loan */
@@ -70,7 +73,7 @@ static const size_t in_order = offsetof(struct watched, in_order);
 static const struct span itself = {"", 0};
 
 static answer_sink check_answer;
-static key_test is_in_footprint;
+static key_test test_key;
 
 static void lay_out(struct answers_oracle *oracle, struct arena *arena)
 {
@@ -92,7 +95,7 @@ static struct answers_oracle *oracle_of(struct sim *sim)
     assert(oracle->memory != NULL);
     lay_out(oracle, &arena);
     oracle->applied = sim->old.index;
-    oracle->inquiry = inquiry_make(&node_kind_limits, check_answer, is_in_footprint);
+    oracle->inquiry = inquiry_make(&node_kind_limits, check_answer, test_key);
     return oracle;
 }
 
@@ -285,10 +288,14 @@ static void find_changes(struct sim *sim)
 void oracle_answers_note(struct sim *sim, uint64_t index, struct lock_table *table,
                          const struct command *command)
 {
-    if (sim->plan.compares_answers)
-        oracle_of(sim)->footprints[index % FOOTPRINTS_KEPT] =
-            command != NULL ? lock_table_footprint(table, command)
-                            : (struct footprint){.extent = FOOTPRINT_UNBOUNDED};
+    if (!sim->plan.compares_answers)
+        return;
+    struct examined *examined = &oracle_of(sim)->examined[index % FOOTPRINTS_KEPT];
+    *examined = (struct examined){.footprint.extent = FOOTPRINT_UNBOUNDED};
+    if (command == NULL)
+        return;
+    examined->footprint = lock_table_footprint(table, command);
+    examined->known_to = inquiry_known_to(command, &examined->footprint);
 }
 
 /* Asking */
@@ -302,23 +309,32 @@ static uint64_t applied_by(const struct server *server)
     return index;
 }
 
-static bool is_in_footprint(void *context, uint32_t key)
+static bool has_key(const struct footprint *footprint, uint32_t key)
+{
+    for (uint32_t i = 0; i < footprint->count; i++)
+        if (footprint->keys[i] == key)
+            return true;
+    return footprint->extent == FOOTPRINT_UNBOUNDED;
+}
+
+static enum key_state test_key(void *context, uint32_t key)
 {
     const struct server *server = context;
     const struct answers_oracle *oracle = oracle_of(server->sim);
     const uint64_t applied = applied_by(server);
+    enum key_state state = KEY_UNTOUCHED;
 
     if (oracle->applied - applied > FOOTPRINTS_KEPT)
-        return true;
+        return KEY_AWAITED;
     for (uint64_t index = applied + 1; index <= oracle->applied; index++) {
-        const struct footprint *footprint = &oracle->footprints[index % FOOTPRINTS_KEPT];
-        if (footprint->extent == FOOTPRINT_UNBOUNDED)
-            return true;
-        for (uint32_t i = 0; i < footprint->count; i++)
-            if (footprint->keys[i] == key)
-                return true;
+        const struct examined *examined = &oracle->examined[index % FOOTPRINTS_KEPT];
+        if (!has_key(&examined->footprint, key))
+            continue;
+        if (examined->known_to != server->id)
+            return KEY_AWAITED;
+        state = KEY_OF_OWN_COMMAND;
     }
-    return false;
+    return state;
 }
 
 static bool holds(const struct server *server, const struct subject *subject)
@@ -328,6 +344,19 @@ static bool holds(const struct server *server, const struct subject *subject)
 
     return lock_table_prev_selected(node_table(node_of(server)), subject->id, subject->name, own, 0,
                                     &claim);
+}
+
+/* A conversion by fcntl replaces claims by a new one, which is hidden until its caller is told. */
+static bool is_converted(struct server *server, const struct subject *subject)
+{
+    const struct claim_selection own = {.node = server->id};
+    struct lock_table_counts counts;
+    struct claim_view claim;
+
+    lock_table_get_counts(node_table(node_of(server)), &counts);
+    return lock_table_prev_selected(ledger_table(server->sim), subject->id, subject->name, own, 0,
+                                    &claim) &&
+           claim.token > counts.token;
 }
 
 /* A clock that has stood still prolongs the time, as it does for the kernel's cache. */
@@ -344,7 +373,8 @@ static bool is_allowed(struct server *server, const struct possible_answer *answ
 {
     switch (answer->ground) {
     case GROUND_OWN_CLAIM:
-        return holds(server, answer->subject) && !answer->is_existence_stale;
+        return holds(server, answer->subject) &&
+               (!answer->is_existence_stale || is_converted(server, answer->subject));
     case GROUND_ATTRIBUTES:
         return is_just_behind(server);
     case GROUND_LEASE:
@@ -412,7 +442,7 @@ static void ask_server(struct server *server, uint64_t since, enum questions que
                   ledger_table(server->sim), server);
     for (size_t i = 0; i < count; i++)
         inquiry_ask(oracle->inquiry, &subjects[i], questions);
-    inquiry_end(oracle->inquiry);
+    inquiry_end(oracle->inquiry, server->sim->plan.far_us != 0);
 }
 
 /* A node is asked about each change once. With the lease or a loan it is asked again whenever it

@@ -6,7 +6,7 @@
  * an answer depends on, nor which claims a node hides from its callers (rule C7).
  *
  * The requests go to a copy of `struct requests` that has inodes of its own, so a run takes the
- * same course whether or not they are made.
+ * same course whether or not they are made, unless their marks are kept.
  */
 #include "possible_answers.h"
 
@@ -36,7 +36,7 @@ struct inquiry {
     struct recent_table lookup_rows;
     void *memory;
     answer_sink *sink;
-    key_test *is_in_footprint;
+    key_test *test_key;
 
     struct node *node;
     struct step step; /* as the node has left it */
@@ -55,7 +55,7 @@ static void lay_out(struct inquiry *inquiry, struct arena *arena, uint32_t inode
 }
 
 struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
-                             key_test *is_in_footprint)
+                             key_test *test_key)
 {
     struct inquiry *inquiry = calloc(1, sizeof(*inquiry));
     struct arena arena = {.base = NULL};
@@ -67,7 +67,7 @@ struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink
     lay_out(inquiry, &arena, limits->inodes);
     tree_init(&inquiry->tree, LOCK_TABLE_ROOT);
     inquiry->sink = sink;
-    inquiry->is_in_footprint = is_in_footprint;
+    inquiry->test_key = test_key;
     return inquiry;
 }
 
@@ -171,10 +171,19 @@ static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target
 
     if (!requests__keys_of(&inquiry->copy, target, &keys))
         return false;
-    for (uint32_t i = 0; i < keys.count; i++)
-        if (inquiry->is_in_footprint(inquiry->context, keys.items[i]))
+    for (uint32_t i = 0; i < keys.count; i++) {
+        const enum key_state state = inquiry->test_key(inquiry->context, keys.items[i]);
+        if (state == KEY_AWAITED || (state == KEY_OF_OWN_COMMAND &&
+                                     (!requests__may_show_table(&inquiry->copy) ||
+                                      session_may_be_changing(inquiry->copy.session, &keys))))
             return false;
+    }
     return true;
+}
+
+uint64_t inquiry_known_to(const struct command *command, const struct footprint *footprint)
+{
+    return session__is_known_to_sender(command, footprint) ? command->node : 0;
 }
 
 /* Changes attributes as the node would if it had a keyed loan. */
@@ -194,8 +203,11 @@ static void compare(struct inquiry *inquiry, const char *question,
                     const struct node_request *request, enum answer_ground ground)
 {
     struct answer shown = serve_from(inquiry, inquiry->node->table, request);
-    const struct answer committed = serve_from(inquiry, inquiry->committed, request);
 
+    /* A session that was paused has no loan, so the committed state is shown exactly. */
+    inquiry->copy.session->own.paused_ms++;
+    const struct answer committed = serve_from(inquiry, inquiry->committed, request);
+    inquiry->copy.session->own.paused_ms--;
     if (ground == GROUND_KEYS)
         show_as_borrower(inquiry, &shown.attr);
     inquiry->sink(inquiry->context,
@@ -386,8 +398,13 @@ void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum qu
         ask_in_ordinary(inquiry, &inode, subject->name);
 }
 
-void inquiry_end(struct inquiry *inquiry)
+void inquiry_end(struct inquiry *inquiry, bool keeps_marks)
 {
+    struct under_way *marks = &inquiry->node->requests->under_way;
+
+    if (keeps_marks && (marks->marked != inquiry->copy.under_way.marked ||
+                        marks->term != inquiry->copy.under_way.term))
+        *marks = inquiry->copy.under_way;
     inquiry->tree = inquiry->copy.tree;
     inquiry->lookup_rows = inquiry->copy.lookup_rows;
     inquiry->node->step = inquiry->step;

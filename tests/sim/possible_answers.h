@@ -3,6 +3,7 @@
 #define TESTS_SIM_POSSIBLE_ANSWERS_H
 
 #include "fs/node.h"
+#include "fs/state/footprint.h"
 
 /* A lock or an ordinary file, or a name in one. */
 struct subject {
@@ -27,8 +28,14 @@ struct possible_answer {
 };
 
 typedef void answer_sink(void *context, const struct possible_answer *answer);
-/* Whether an entry that the node has not applied has this key in its footprint. */
-typedef bool key_test(void *context, uint32_t key);
+/* Whether the entries that the node has not applied have a key in their footprints. */
+enum key_state {
+    KEY_UNTOUCHED,
+    KEY_OF_OWN_COMMAND, /* only those for which the leader does not wait for this node (L11) */
+    KEY_AWAITED,
+};
+
+typedef enum key_state key_test(void *context, uint32_t key);
 
 enum questions {
     QUESTIONS_ALL,
@@ -37,8 +44,11 @@ enum questions {
 
 struct inquiry;
 
+/* The node for which a commit of this command does not wait; 0: none. */
+uint64_t inquiry_known_to(const struct command *command, const struct footprint *footprint);
+
 struct inquiry *inquiry_make(const struct node_limits *limits, answer_sink *sink,
-                             key_test *is_in_footprint);
+                             key_test *test_key);
 void inquiry_destroy(struct inquiry *inquiry); /* NULL is fine */
 /* Questions are then asked as if they reached `node` at `now_ms`. They must all be asked before
  * its next step. */
@@ -46,6 +56,8 @@ void inquiry_begin(struct inquiry *inquiry, struct node *node, uint64_t now_ms,
                    const struct lock_table *committed, void *context);
 /* Asks about a subject, and reports what the node would answer at once. */
 void inquiry_ask(struct inquiry *inquiry, const struct subject *subject, enum questions questions);
-void inquiry_end(struct inquiry *inquiry);
+/* With `keeps_marks`, the node remembers which entries under way it has examined, as it would after
+ * real reads. */
+void inquiry_end(struct inquiry *inquiry, bool keeps_marks);
 
 #endif
