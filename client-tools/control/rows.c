@@ -40,30 +40,19 @@ static bool is_of_link(const struct row *row, const struct place *place, struct 
     return stat_name(place, name, &other) && other.st_ino == own->st_ino;
 }
 
-int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
+int rows_parse(const struct place *place, char *text, struct rows *ret_rows)
 {
     struct rows rows = {.text = NULL};
-    char path[PATH_MAX];
     struct stat own = {.st_nlink = 0};
     size_t lines = 1;
+    char *line;
 
-    if (place->route == ROUTE_IN_PART)
-        return -PART_ONLY_ERROR;
-    if (!place_join(place, name, path, sizeof path))
-        return -ENAMETOOLONG;
-    ssize_t length = read_whole_file(path, &rows.text);
-    if (length < 0)
-        return (int)length;
-    for (const char *c = rows.text; *c != '\0'; c++)
+    for (const char *c = text; *c != '\0'; c++)
         lines += *c == '\n';
     rows.rows = calloc(lines, sizeof *rows.rows);
-    if (rows.rows == NULL) {
-        free(rows.text);
+    if (rows.rows == NULL)
         return -ENOMEM;
-    }
-    char *rest = rows.text;
-    char *line;
-    while ((line = strsep(&rest, "\n")) != NULL) {
+    while ((line = strsep(&text, "\n")) != NULL) {
         struct row *row = &rows.rows[rows.count];
         if (line[0] == '\0')
             continue;
@@ -75,6 +64,26 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
     }
     *ret_rows = rows;
     return 0;
+}
+
+int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
+{
+    char path[PATH_MAX];
+    char *text;
+
+    if (place->route == ROUTE_IN_PART)
+        return -PART_ONLY_ERROR;
+    if (!place_join(place, name, path, sizeof path))
+        return -ENAMETOOLONG;
+    const ssize_t length = read_whole_file(path, &text);
+    if (length < 0)
+        return (int)length;
+    const int error = rows_parse(place, text, ret_rows);
+    if (error != 0)
+        free(text);
+    else
+        ret_rows->text = text;
+    return error;
 }
 
 int rows_read_holders(const struct place *place, struct rows *ret_rows)
@@ -251,18 +260,31 @@ bool row_has_ended(const struct row *row, struct own_node *own)
     return own->last_ended;
 }
 
+void own_node_read(struct own_node *own, const struct place *place)
+{
+    struct node_status status;
+
+    *own = (struct own_node){.name = ""};
+    if (place_read_status(place, &status) == 0)
+        own_node_init(own, &status);
+}
+
+void rows_mark_ended(struct rows *holders, struct own_node *own)
+{
+    for (size_t i = 0; i < holders->count; i++) {
+        struct row *row = &holders->rows[i];
+        row->ended = row->note == NULL && row_has_ended(row, own);
+    }
+}
+
 void rows_find_ended(const struct place *place, struct rows *holders)
 {
     struct own_node own;
-    struct node_status status;
 
-    if (holders->count == 0 || place_read_status(place, &status) != 0)
+    if (holders->count == 0)
         return;
-    own_node_init(&own, &status);
-    for (size_t i = 0; i < holders->count; i++) {
-        struct row *row = &holders->rows[i];
-        row->ended = row->note == NULL && row_has_ended(row, &own);
-    }
+    own_node_read(&own, place);
+    rows_mark_ended(holders, &own);
 }
 
 void row_find_openers(const struct place *place, struct row *row)

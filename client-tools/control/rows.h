@@ -74,6 +74,8 @@ struct rows {
 /* Reads the control file `name`, "holders" or "waiters". If the place names a file, only its rows
  * are kept. Returns 0 or a negative errno. */
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows);
+/* The same for the text of such a file, which it changes, and which must outlast the rows. */
+int rows_parse(const struct place *place, char *text, struct rows *ret_rows);
 /* Reads the holders that keep others out of the place. Where the limit is a number, those are the
  * claims on any file of the lock. */
 int rows_read_holders(const struct place *place, struct rows *ret_rows);
@@ -99,10 +101,14 @@ struct own_node {
 };
 
 void own_node_init(struct own_node *own, const struct node_status *status);
+/* The same with the status of the place's mount. */
+void own_node_read(struct own_node *own, const struct place *place);
 /* Whether the process of a holder is known to have ended. For a lockfile the daemon reports that,
  * on every machine. */
 bool row_has_ended(const struct row *row, struct own_node *own);
 /* Sets `ended` in each holder whose process is known to have ended. */
+void rows_mark_ended(struct rows *holders, struct own_node *own);
+/* The same for the holders of one place. */
 void rows_find_ended(const struct place *place, struct rows *holders);
 /* Finds the processes that keep the claim of such a holder alive through an inherited descriptor.
  * It reads all descriptors of the machine. */

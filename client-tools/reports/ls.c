@@ -1,11 +1,13 @@
 /* lockfs ls: all locks below a path, one on each line. */
 #include <dirent.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "client-tools/control/lock_tree.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
@@ -38,7 +40,6 @@ struct listing {
 };
 
 static void list(struct listing *listing, const struct place *place);
-static void list_below(struct listing *listing, const char *directory);
 
 int ls_main(int argc, char *argv[])
 {
@@ -75,8 +76,34 @@ static void print_lock(struct listing *listing, const char *path, const struct r
 static size_t print_files(struct listing *listing, const struct place *place,
                           const struct rows *holders, const struct rows *waiters);
 
-/* Lists a lock, or each held file of an unlimited directory, and then the subdirectories. */
-static void list(struct listing *listing, const struct place *place)
+static void list_below(struct listing *listing, const char *directory);
+
+static void tell_of_error(struct listing *listing, const char *path, int error)
+{
+    tell("%s: %s", path, explain(error));
+    listing->code = exit_code_of(error);
+}
+
+static bool may_read(const char *directory)
+{
+    return faccessat(AT_FDCWD, directory, R_OK, AT_EACCESS) == 0 || errno != EACCES;
+}
+
+/* Prints a lock, or each held file of an unlimited directory. */
+static void print_place(struct listing *listing, const char *path, const struct place *place,
+                        const struct rows *holders, const struct rows *waiters,
+                        const struct presence *presence)
+{
+    const struct rows none = {.text = NULL};
+
+    if (!place->unlimited || !presence->is_directory)
+        print_lock(listing, path, holders, waiters, presence);
+    else if (print_files(listing, place, holders, waiters) == 0 && place->file[0] != '\0')
+        print_lock(listing, path, &none, &none, presence);
+}
+
+/* Lists a place and then its subdirectories. It takes many requests for each. */
+static void list_by_control_files(struct listing *listing, const struct place *place)
 {
     struct rows holders = {.text = NULL};
     struct rows waiters = {.text = NULL};
@@ -97,20 +124,88 @@ static void list(struct listing *listing, const struct place *place)
     if (error == 0)
         rows_find_ended(place, &holders);
     have_answers();
-    if (error != 0) {
-        tell("%s: %s", path, explain(-error));
-        listing->code = exit_code_of(-error);
-    } else if (place->unlimited && presence.is_directory) {
-        const struct rows none = {.text = NULL};
-        if (print_files(listing, place, &holders, &waiters) == 0 && is_file)
-            print_lock(listing, path, &none, &none, &presence);
+    if (error != 0)
+        tell_of_error(listing, path, -error);
+    else
+        print_place(listing, path, place, &holders, &waiters, &presence);
+    rows_free(&holders);
+    rows_free(&waiters);
+    /* One message is enough for a lock that may not be read. */
+    if (!is_file && (error != -EACCES || may_read(path)))
+        list_below(listing, path);
+}
+
+/* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
+static void list_directory(struct listing *listing, const char *path)
+{
+    struct failure failure = {.code = 0};
+    struct place place;
+    const int code = place_find(path, &place, &failure);
+
+    if (code == 0 && place.file[0] == '\0')
+        list(listing, &place);
+    else if (code != 0 && code != EXIT_NO_LOCK)
+        listing->code = failure_tell(&failure);
+}
+
+static void list_shown(struct listing *listing, const struct place *place,
+                       const struct tree_lock *lock, struct own_node *own)
+{
+    const struct presence presence = place_presence(place);
+    struct rows holders = {.text = NULL};
+    struct rows waiters = {.text = NULL};
+
+    if (rows_parse(place, lock->holders, &holders) == 0 &&
+        rows_parse(place, lock->waiters, &waiters) == 0) {
+        rows_mark_ended(&holders, own);
+        print_place(listing, place->directory, place, &holders, &waiters, &presence);
     } else {
-        print_lock(listing, path, &holders, &waiters, &presence);
+        tell_of_error(listing, place->directory, ENOMEM);
     }
     rows_free(&holders);
     rows_free(&waiters);
-    if (!is_file)
-        list_below(listing, path);
+}
+
+/* The kernel may allow more than the daemon, which knows no capabilities. So it is asked about a
+ * closed lock, unless it has just refused one with the same owner, group and mode. */
+static void list_tree(struct listing *listing, const struct place *top,
+                      const struct lock_tree *tree)
+{
+    const char *above = strcmp(top->directory, "/") == 0 ? "" : top->directory;
+    const char *refused = "";
+    struct own_node own;
+
+    own_node_read(&own, top);
+    have_answers();
+    for (const struct tree_lock *lock = tree->locks; lock < tree->locks + tree->count; lock++) {
+        struct place place = {.unlimited = lock->is_unlimited};
+        if (lock > tree->locks && strcmp(lock->path, lock[-1].path) == 0)
+            continue; /* it was removed and made again between two pages */
+        if (snprintf(place.directory, sizeof place.directory, "%s%s",
+                     lock->path[0] != '\0' ? above : top->directory,
+                     lock->path) >= (int)sizeof place.directory)
+            continue; /* no lock is so deep */
+        if (lock->closed == NULL) {
+            list_shown(listing, &place, lock, &own);
+        } else if (strcmp(lock->closed, refused) == 0 || !may_read(place.directory)) {
+            refused = lock->closed;
+            tell_of_error(listing, place.directory, EACCES);
+        } else {
+            list_directory(listing, place.directory);
+        }
+    }
+}
+
+static void list(struct listing *listing, const struct place *place)
+{
+    struct lock_tree tree;
+
+    if (place->file[0] != '\0' || !lock_tree_read(place->directory, &tree)) {
+        list_by_control_files(listing, place);
+        return;
+    }
+    list_tree(listing, place, &tree);
+    lock_tree_free(&tree);
 }
 
 static int compare_entries(const struct dirent **a, const struct dirent **b)
@@ -129,25 +224,14 @@ static void list_below(struct listing *listing, const char *directory)
     struct dirent **entries;
     int count = scandir(directory, &entries, is_directory, compare_entries);
 
-    if (count < 0 && errno != ENOENT) {
-        tell("%s: %s", directory, explain(errno));
-        listing->code = exit_code_of(errno);
-    }
+    if (count < 0 && errno != ENOENT)
+        tell_of_error(listing, directory, errno);
     for (int i = 0; i < count; i++) {
-        struct failure failure = {.code = 0};
-        struct place place;
         char path[PATH_MAX];
         int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
         free(entries[i]);
-        if (length >= (int)sizeof path)
-            continue; /* no lock is so deep */
-        int code = place_find(path, &place, &failure);
-        /* Skips ordinary directories, whose locks were listed, and those removed meanwhile. */
-        if (code == 0 && place.file[0] == '\0') {
-            list(listing, &place);
-        } else if (code != 0 && code != EXIT_NO_LOCK) {
-            listing->code = failure_tell(&failure);
-        }
+        if (length < (int)sizeof path) /* no lock is deeper */
+            list_directory(listing, path);
     }
     if (count >= 0)
         free(entries);

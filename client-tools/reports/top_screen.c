@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "client-tools/control/control_file.h"
+#include "client-tools/control/lock_tree.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/place.h"
 #include "client-tools/control/settings.h"
@@ -167,9 +168,12 @@ static int start_reader(struct reader *reader)
     return error;
 }
 
-/* Caches which directories are unlimited, since that rarely changes. */
+/* Caches which directories are unlimited, since that rarely changes. After the first few, one
+ * reading tells of all that exist by then. */
 struct unlimited {
     const char *mount;
+    uint64_t questions; /* that `known` could not answer */
+    struct lock_tree tree;
     size_t count;
     struct {
         char *lock;
@@ -179,6 +183,7 @@ struct unlimited {
 
 static bool is_unlimited(void *context, const char *lock)
 {
+    enum { ASKED_SINGLY = 8 };
     struct unlimited *cache = context;
     struct place place = {.file = ""};
     char name[PATH_MAX];
@@ -192,6 +197,11 @@ static bool is_unlimited(void *context, const char *lock)
     }
     snprintf(name, sizeof name, "%s", lock);
     field_decode(name);
+    if (cache->questions++ == ASKED_SINGLY)
+        lock_tree_read(cache->mount, &cache->tree);
+    const struct tree_lock *listed = lock_tree_find(&cache->tree, name);
+    if (listed != NULL && listed->closed == NULL)
+        return listed->is_unlimited;
     if (snprintf(place.directory, sizeof place.directory, "%s%s", cache->mount, name) >=
             (int)sizeof place.directory ||
         setting_read(&place, "limit", limit, sizeof limit) != 0)

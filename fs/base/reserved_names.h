@@ -67,6 +67,8 @@ static inline bool names_is_of_lockfs(enum control control)
 #define NAMES_XATTR_OWN_JOB NAMES_XATTR_PREFIX "own."
 /* A lock has this attribute, followed by the name of a page: see control/fence_pages.c. */
 #define NAMES_XATTR_FENCES NAMES_XATTR_PREFIX "fences."
+/* The same for the locks at and below a lock: see control/tree_pages.c. */
+#define NAMES_XATTR_TREE NAMES_XATTR_PREFIX "tree."
 
 /* A lockfile that is set aside is named by this and a number. */
 #define SET_ASIDE_PREFIX ".lost-"

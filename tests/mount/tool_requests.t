@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
 """What `lockfs` asks of the daemon. Far from the voters, many a request costs a round trip."""
 
+import errno
 import fcntl
 import itertools
 import os
+import re
 import struct
 import subprocess
 import time
@@ -13,6 +15,8 @@ import lockfs_test as t
 LOCKFS = t.BUILD + "/lockfs"
 IOC_ROLE = 3 << 30 | 4 << 16 | ord("L") << 8 | 19
 O_UNNAMED = os.O_RDONLY | os.O_CREAT | os.O_APPEND | os.O_DSYNC
+NOBODY, GROUP = 65534, 4242
+TREE = "user.lockfs.tree."
 NUMBERS = itertools.count()
 
 
@@ -100,9 +104,82 @@ def wait_all(node):
     t.same(run.returncode, 0, "--wait-all still ends with the last process")
 
 
+def ls(*words, user=(), **variables):
+    """The status and both outputs, without the ages of claims."""
+    result = t.run([*user, t.for_all_users(LOCKFS), "ls", *words], env=dict(os.environ, **variables))
+    return result.returncode, re.sub(r'(for |"seconds": )\w+', r"\1", result.stdout), result.stderr
+
+
+def as_user(*options):
+    return ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--groups", str(GROUP), *options]
+
+
+def failing_pages(reads):
+    """A daemon of version 0.9.0 answers like this from the first page on."""
+    variables = t.preload("watch_getxattr")
+    return dict(variables, LD_PRELOAD=t.for_all_users(variables["LD_PRELOAD"]), LOCKFS_TEST_XATTR=TREE,
+                LOCKFS_TEST_READS=str(reads), LOCKFS_TEST_ERRNO=str(errno.ENODATA))
+
+
+def listing(node):
+    modes = {"a": 0o755, "a/b": 0o755, "a/b/c": 0o755, "a-b": 0o755, "odd \\\n\xe4": 0o755, "private": 0o700,
+             "private/in": 0o755, "group": 0o750, "group/in": 0o755, "no_search": 0o744, "no_search/in": 0o755,
+             "no_read": 0o711, "no_read/in": 0o755}
+    for name, mode in modes.items():
+        os.mkdir(node.path(name))
+        os.chmod(node.path(name), mode)
+    os.chown(node.path("group"), 0, GROUP)
+    t.make_unlimited(node.path("a/many"))
+    held = [t.flock_file(node.path(name), t.EXCLUSIVE)
+            for name in ("x", "a/b/x", "a/many/2", "a/many/1", "private/secret", "group/in/x", "files/x")]
+    t.put(node.path("files/y.lock"), "", os.O_WRONLY | os.O_CREAT | os.O_EXCL)
+    waiter = subprocess.Popen(["flock", node.path("a/b/y"), "true"])
+    t.wait_until(lambda: t.rows(node.path("a/b/waiters")))
+
+    capable = as_user("--inh-caps", "+dac_read_search", "--ambient-caps", "+dac_read_search")
+    for who, user in (("root", ()), ("a user", as_user()), ("a user who may read everything", capable)):
+        asked = [(node.mount,), ("--json", node.mount), (node.path("a"),), (node.path("private"),)]
+        t.same([ls(*words, user=user) for words in asked], [ls(*words, user=user, **failing_pages(0)) for words in asked],
+               "ls shows %s the same by pages as by control files" % who)
+    code, out, said = ls(node.mount, user=as_user())
+    t.same((code, "group/in: held" in out, "private/" in out + said, said.count("/private:")), (77, True, False, 1),
+           "ls shows a user the locks of a group, and names a private lock once")
+
+    def page(directory, name):
+        return t.run([*as_user(), "getfattr", "--only-values", "-n", TREE + name, node.path(directory)]).stdout
+    private, inner, shown = (os.stat(node.path(name)).st_ino for name in ("private", "private/in", "a/b"))
+    t.ok(" x " in page("", "%d,1,0" % shown), "a page of the tree begins where its name says")
+    t.same([page(*asked) for asked in (("", "%d,1,0" % private), ("", "%d" % inner), ("a-b", "%d" % shown),
+                                       ("no_search", "0"), ("", "0,3"), ("", "0,0,0,0"), ("", "x"))], [""] * 7,
+           "a page that is made up leads neither into a private lock nor out of the lock that is asked")
+    for fd in held:
+        os.close(fd)
+    waiter.wait()
+    os.unlink(node.path("files/y.lock"))
+
+
+def many_locks(node):
+    count = 150
+    names = ["%s/%03d%s" % (kind, number, "n" * 250) for kind in ("held", "closed") for number in range(count)]
+    for name in ("held", "closed", *names):
+        os.mkdir(node.path(name), 0o700 if "closed/" in name else 0o755)
+    holder = t.Agent()  # each child of this process would close the files, which counts as requests
+    for name in names[:count]:
+        holder.flock_file(node.path(name, "x"), t.EXCLUSIVE)
+    t.ok(len(attributes_of("ls", node.path("held"))) > 1, "the locks of this test fill several pages")
+    whole = ls(node.path("held"))
+    t.same([line.split(" by ")[0] for line in whole[1].splitlines()[1:]],
+           [node.path(name) + ": held" for name in names[:count]], "ls has each lock and holder of all pages once")
+    t.same(ls(node.path("held"), **failing_pages(1)), whole, "ls is complete if a later page cannot be read")
+    for who, call in (("ls", lambda: ls(node.mount)), ("ls --json of a user", lambda: ls("--json", node.mount, user=as_user())),
+                      ("top", lambda: t.run([LOCKFS, "top", "--mount", node.mount]).check_returncode())):
+        t.ok(requests_of(node, call, times=2) < len(names), "%s takes less than one request for each lock" % who)
+    holder.kill()
+
+
 def test():
     node = t.Node().start()
-    for part in (roles, creating, runs, wait_all):
+    for part in (roles, creating, runs, wait_all, listing, many_locks):
         t.note(part.__name__)
         part(node)
 

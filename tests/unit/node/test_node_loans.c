@@ -1,6 +1,10 @@
 /* Reads on a node that has a loan of the leader's lease (rule C12): which ones need no round trip,
  * and that none misses a change that is complete elsewhere (rule B6). */
+#include <string.h>
+
+#include "fs/base/reserved_names.h"
 #include "interleavings.h"
+#include "tests/lib/span_of.h"
 
 enum { HOLDER = 7, READER = 8, RTT_MS = 40 };
 
@@ -246,6 +250,41 @@ static void test_acquire_under_way(void)
     end_scene(&scene, "free", 0);
 }
 
+static void test_tree_under_way(void)
+{
+    static const uint32_t group = 4242;
+    struct scene scene = begin_scene("unlimited\n");
+    struct nodes *nodes = scene.nodes;
+    const struct node_request share = {
+        .op = NODE_OP_SETATTR,
+        .inode = nodes_lock(nodes, A, "other"),
+        .mode = 0750,
+        .setattr = {.valid = NODE_SET_MODE | NODE_SET_GID, .gid = group}};
+    const struct node_request page = {.op = NODE_OP_GETXATTR,
+                                      .inode = NODE_ROOT_INODE,
+                                      .name = span_of(NAMES_XATTR_TREE "0"),
+                                      .uid = 1000,
+                                      .gid = 1000,
+                                      .groups = &group,
+                                      .groups_count = 1};
+    tap_equal(nodes_wait(nodes, A, nodes_ask(nodes, A, share, HOLDER), NODES_PATIENCE_MS), 0,
+              "a lock is given to a group");
+    nodes_lock(nodes, N, "other");
+    keep_commits_from_borrower(&scene);
+    nodes_flock(nodes, &scene.free, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    is_complete_elsewhere(&scene, "a grant in a lock below the root");
+    const uint32_t slot = nodes_ask(nodes, N, page, READER);
+    tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS,
+              "a page of the root's tree waits for that grant");
+    nodes_let_go_all(nodes);
+    nodes_wait(nodes, N, slot, NODES_PATIENCE_MS);
+    const char *text = nodes_at(nodes, N)->slots[slot].text;
+    tap_ok(text && strstr(text, " free "), "the page then shows the grant");
+    tap_ok(text && strstr(text, "lock /other limited"),
+           "a page that has waited still knows the groups of its reader");
+    nodes_close(nodes);
+}
+
 static void test_set_mtime_under_way(void)
 {
     struct scene scene = begin_scene("unlimited\n");
@@ -368,6 +407,7 @@ int main(void)
     test_voters_stall();
     test_full_reader();
     test_acquire_under_way();
+    test_tree_under_way();
     test_set_mtime_under_way();
     test_release_under_way();
     test_grant_to_waiter_under_way();
