@@ -18,6 +18,13 @@ static uint64_t a_while_later_us(struct sim *sim)
     return sim->now_us + rng_between(&sim->rng, election_us(sim) * 2 / 3, 3 * election_us(sim));
 }
 
+static bool has_keyed_loan(const struct server *server)
+{
+    uint64_t index;
+
+    return server_knows_keyed_index(server, NULL, 0, &index);
+}
+
 /* NULL: nobody has a loan. */
 static struct server *draw_borrower(struct sim *sim)
 {
@@ -27,7 +34,8 @@ static struct server *draw_borrower(struct sim *sim)
 
     for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
         if (!server_leads(&sim->servers[slot]) &&
-            server_knows_read_index(&sim->servers[slot], &index))
+            (server_knows_read_index(&sim->servers[slot], &index) ||
+             has_keyed_loan(&sim->servers[slot])))
             borrowers[count++] = &sim->servers[slot];
     return count == 0 ? NULL : borrowers[rng_below(&sim->rng, count)];
 }
@@ -273,6 +281,19 @@ static void strike_borrower(struct server *leader, struct server *borrower)
     }
 }
 
+/* L9 and L10: the disk of a keyed borrower hangs while the members change and its keys may. The
+ * removal of an older member moves what the leader knows of that borrower. */
+static void strike_keyed(struct server *leader, struct server *borrower)
+{
+    struct sim *sim = leader->sim;
+    const struct server *other = &sim->servers[rng_below(&sim->rng, SIM_SERVERS_MAX / 2)];
+    const bool moves = other->state != SERVER_UNUSED && other != leader && other->id < borrower->id;
+
+    borrower->disk.stuck_until_us = a_while_later_us(sim);
+    faults_ask_change(leader, RAFT_CHANGE_REMOVE, moves ? other->id : borrower->id);
+    callers_propose(leader, 8);
+}
+
 void loans_strike(struct sim *sim)
 {
     struct server *leader = sim_leader(sim);
@@ -282,6 +303,8 @@ void loans_strike(struct sim *sim)
         return;
     if ((borrower == NULL || rng_below(&sim->rng, 4) == 0) && add_learner(leader))
         return;
-    if (borrower != NULL)
+    if (borrower != NULL && has_keyed_loan(borrower) && rng_below(&sim->rng, 3) == 0)
+        strike_keyed(leader, borrower);
+    else if (borrower != NULL)
         strike_borrower(leader, borrower);
 }

@@ -2,10 +2,13 @@
  * What loans (raft/loans.c) promise, checked after every step, in all profiles.
  *
  * A server that would answer a read without asking, by the lease or by a loan, waits for every
- * entry that any server has committed. This holds whether or not somebody reads just then.
+ * entry that any server has committed. This holds whether or not somebody reads just then. If
+ * the loan is keyed, it holds for each key, and for the entries of other servers that change it.
  *
  * A leader commits what a majority has, unless it waits for a borrower. It does so for no longer
- * than one loan after it has first sent the entry there, or has removed that member.
+ * than one loan after it has first sent the entry there, or has removed that member. A keyed loan
+ * delays only an entry that may change one of its keys. It does so for one loan from when the
+ * commit began to wait for it, and for no longer than two after the entry was sent.
  */
 #include <inttypes.h>
 #include <string.h>
@@ -29,6 +32,41 @@ static void check_read_index(const struct server *server)
                  ", but entry %" PRIu64 " is committed",
                  server->id, server_leads(server) ? "its lease" : "a loan", index,
                  sim->oracles.commit_max);
+}
+
+static bool would_read_change(const struct server *server, const struct raft_footprint *footprint)
+{
+    bool would = footprint->is_unbounded;
+    uint64_t index;
+
+    for (uint32_t i = 0; i < footprint->count; i++)
+        would = would || server_knows_keyed_index(server, &footprint->keys[i], 1, &index);
+    return would && footprint->known_to != server->id;
+}
+
+static void check_keyed_index(const struct server *server)
+{
+    struct sim *sim = server->sim;
+    uint64_t index;
+
+    if (!server_knows_keyed_index(server, NULL, 0, &index) || sim->plan.clocks_beyond)
+        return;
+    sim->stats->borrowers_passed += index < sim->oracles.committed_count;
+    for (uint64_t missed = index + 1; missed <= sim->oracles.committed_count; missed++) {
+        const struct raft_footprint footprint =
+            footprint_of(missed, sim->oracles.committed[missed - sim->old.index - 1].command);
+        if (would_read_change(server, &footprint))
+            sim_fail(sim, SIM_SAFETY,
+                     "server %" PRIu64 " would answer a read by a keyed loan as of entry %" PRIu64
+                     ", but the committed entry %" PRIu64 " changes that key",
+                     server->id, index, missed);
+    }
+}
+
+void oracle_loans_committed(struct sim *sim)
+{
+    for (unsigned slot = 0; slot < SIM_SERVERS_MAX; slot++)
+        check_keyed_index(&sim->servers[slot]);
 }
 
 /* The price */
@@ -57,7 +95,9 @@ void oracle_loans_append(struct server *server, const struct raft_message *appen
             sent->ms[at] = server_clock_ms(server);
 }
 
-static bool may_wait_for(const struct server *leader, const struct raft__peer *peer, uint64_t index)
+/* Whether the peer lacks the entry, and has had less than `loans` loans to acknowledge it. */
+static bool is_in_time(const struct server *leader, const struct raft__peer *peer, uint64_t index,
+                       uint64_t loans)
 {
     struct sim *sim = leader->sim;
     const struct raft *raft = sim->kind->get_raft(leader);
@@ -70,7 +110,51 @@ static bool may_wait_for(const struct server *leader, const struct raft__peer *p
     const bool was_lost = was_sent && index <= sent->acknowledged;
 
     return peer->match < index && raft__has_loan(raft, peer) &&
-           (!was_sent || was_lost || raft->now_ms < sent->ms[at] + raft__loan_ms(raft));
+           (!was_sent || was_lost || raft->now_ms < sent->ms[at] + loans * raft__loan_ms(raft));
+}
+
+/* Whether the last footprint has met the peer's keys at any step since it was reported. */
+static bool has_met(const struct server *leader, const struct raft__peer *peer)
+{
+    struct sim *sim = leader->sim;
+    const struct raft *raft = sim->kind->get_raft(leader);
+    const struct raft_footprint *footprint = &raft->lending.footprint;
+    const struct server *to = server_by_id(sim, peer->member.id);
+    bool meets = footprint->is_unbounded;
+
+    if (to == NULL)
+        return true;
+    for (uint32_t i = 0; i < footprint->count; i++)
+        meets = meets || raft->now_ms < raft__key_lent_until_ms(raft, peer, footprint->keys[i]);
+    if (meets && footprint->known_to != peer->member.id)
+        sim->oracles.sent[to->slot].met_index = footprint->index;
+    return sim->oracles.sent[to->slot].met_index == footprint->index;
+}
+
+/* Whether the commit of an entry may still wait for some borrower. */
+static bool may_wait(struct server *leader, uint64_t index, bool has_majority)
+{
+    const struct raft *raft = leader->sim->kind->get_raft(leader);
+    struct server_marks *marks = &leader->sim->oracles.marks[leader->slot];
+    const bool is_examined = raft->lending.footprint.index == index;
+    bool may = !has_majority || raft->now_ms < marks->removed_ms + raft__loan_ms(raft);
+    uint64_t holders = 0;
+
+    for (size_t i = 0; i < raft->peers_count; i++) {
+        const struct raft__peer *peer = &raft->peers[i];
+        const bool is_met = is_examined && has_met(leader, peer);
+        if (raft__has_whole_loan(raft, peer))
+            may = may || is_in_time(leader, peer, index, 1);
+        else if (!is_examined)
+            may = may || is_in_time(leader, peer, index, 2);
+        else if (is_met && is_in_time(leader, peer, index, 2))
+            holders += rng_mix(peer->member.id);
+    }
+    if (may || marks->held_index != index || marks->holders != holders)
+        marks->held_ms = raft->now_ms;
+    marks->held_index = may ? 0 : index;
+    marks->holders = holders;
+    return may || (holders != 0 && raft->now_ms < marks->held_ms + raft__loan_ms(raft));
 }
 
 static void check_price(struct server *leader)
@@ -78,20 +162,16 @@ static void check_price(struct server *leader)
     struct sim *sim = leader->sim;
     const struct raft *raft = sim->kind->get_raft(leader);
     const uint64_t index = raft->commit < raft->noop ? raft->noop : raft->commit + 1;
+    const bool has_majority = raft__majority_reached(raft, raft__match_of) >= index;
 
-    if (raft__majority_reached(raft, raft__match_of) < index ||
-        raft_get_deadline_ms(raft) <= raft->now_ms)
+    if (!has_majority && raft->lending.footprint.index != index)
         return;
-    sim->stats->commits_held++;
-    if (raft->now_ms < sim->oracles.marks[leader->slot].removed_ms + raft__loan_ms(raft))
-        return;
-    for (size_t i = 0; i < raft->peers_count; i++)
-        if (may_wait_for(leader, &raft->peers[i], index))
-            return;
-    sim_fail(sim, SIM_SAFETY,
-             "server %" PRIu64 " does not commit entry %" PRIu64
-             ", although a majority has it, and every borrower has had a whole loan for it",
-             leader->id, index);
+    sim->stats->commits_held += has_majority;
+    if (!may_wait(leader, index, has_majority) && raft_get_deadline_ms(raft) > raft->now_ms)
+        sim_fail(sim, SIM_SAFETY,
+                 "server %" PRIu64 " does not commit entry %" PRIu64
+                 ", although a majority has it, and each borrower has had its time or needs none",
+                 leader->id, index);
 }
 
 void oracle_loans_after_step(struct server *server)
@@ -109,6 +189,7 @@ void oracle_loans_after_step(struct server *server)
     marks->members_count = raft->peers_count;
     if (raft->role == RAFT_LEADER)
         check_price(server);
+    check_keyed_index(server);
     if (raft->commit <= sim->oracles.commit_max) {
         check_read_index(server);
         return;

@@ -412,7 +412,7 @@ static bool has_far_nodes(const struct plan *plan, const struct options *options
 {
     const uint64_t draw = rng_mix(options->seed * 8 + 7) / 2;
 
-    if (!options->nodes || options->far)
+    if (options->nodes ? options->far : plan->profile != PROFILE_LOANS)
         return options->nodes;
     switch (plan->profile) {
     case PROFILE_LOANS:

@@ -141,6 +141,16 @@ bool server_knows_read_index(const struct server *server, uint64_t *ret_index)
            raft_knows_read_index(kind->get_raft(server), server_clock_ms(server), ret_index);
 }
 
+bool server_knows_keyed_index(const struct server *server, const uint32_t *keys, size_t count,
+                              uint64_t *ret_index)
+{
+    const struct sim *sim = server->sim;
+
+    return !sim->options.nodes && server->state == SERVER_UP && server->missed_ms == 0 &&
+           raft_knows_keyed_index(sim->kind->get_raft(server), server_clock_ms(server), keys, count,
+                                  ret_index);
+}
+
 struct server *sim_leader(struct sim *sim)
 {
     struct server *leader = NULL;

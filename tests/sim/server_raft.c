@@ -292,17 +292,20 @@ static void after_call(struct server *server, const struct call *call, enum raft
 /* Loans. Requests and answers travel like session messages, and may be lost, late or repeated.
  */
 
-static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan)
+static void send_loan(struct server *server, uint64_t to, uint64_t boot, struct raft_loan loan,
+                      uint32_t first_key)
 {
     struct message *message = message_make(&(struct raft_message){.from = server->id, .to = to}, 0);
 
     message->session = true;
     message->boot = boot;
     message->loan = loan;
+    message->first_key = first_key;
     network_send(server, message);
 }
 
-/* A read on a server that does not lead fails unless that server has a loan. */
+/* A read on a server that does not lead fails unless that server has a whole loan. Every
+ * command changes the register, so it is only oracles_loans.c that uses keyed loans. */
 static void read_by_loan(struct server *server, const struct call *call)
 {
     struct raft_server *own = kind_of(server);
@@ -311,7 +314,8 @@ static void read_by_loan(struct server *server, const struct call *call)
     const bool borrows = raft_knows_read_index(own->raft, server->now_ms, &index);
 
     if (leader != 0 && (!borrows || raft_loan_ends_soon(own->raft, server->now_ms)))
-        send_loan(server, leader, server->boot, (struct raft_loan){.asked_ms = server->now_ms});
+        send_loan(server, leader, server->boot, (struct raft_loan){.asked_ms = server->now_ms},
+                  footprints_draw_key(server->sim));
     if (!borrows) {
         server->sim->stats->reads_failed++;
         return;
@@ -336,24 +340,44 @@ static void lend(struct server *server, const struct message *request)
 {
     const struct raft *raft = kind_of(server)->raft;
     const uint64_t to = request->raft.from;
+    const struct raft_keys keys = footprints_keys_from(request->first_key);
     struct raft_loan loan = request->loan;
 
-    step_quietly(server, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {.to = to}});
+    step_quietly(server,
+                 (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {.to = to, .keys = &keys}});
     loan.term = raft_get_term(raft);
     loan.index = raft_get_read_index(raft);
     loan.ms = raft_get_lent_ms(raft, to);
+    if (loan.ms == 0)
+        loan.ms = raft_get_keyed_ms(raft, to, &keys, &loan.lent_keys);
+    server->sim->stats->keyed_loans += loan.lent_keys != 0;
     if (loan.ms != 0)
-        send_loan(server, to, request->boot, loan);
+        send_loan(server, to, request->boot, loan, request->first_key);
 }
 
 static void take_loan_message(struct server *server, const struct message *message)
 {
+    const struct raft_keys keys = footprints_keys_from(message->first_key);
+
     if (message->loan.ms == 0)
         lend(server, message);
     else if (message->boot == server->boot)
-        step_quietly(server,
-                     (struct raft_event){.type = RAFT_EVENT_BORROW, .borrow.loan = message->loan});
+        step_quietly(server, (struct raft_event){.type = RAFT_EVENT_BORROW,
+                                                 .borrow = {message->loan, &keys}});
     oracle_after_step(server);
+}
+
+/* Duty 14 of raft.h */
+static bool owes_footprint(const struct raft_server *own)
+{
+    return raft_wants_footprint(own->raft) && own->machine.applied == raft_get_commit(own->raft);
+}
+
+static struct raft_footprint next_footprint(const struct raft_server *own)
+{
+    const uint64_t index = own->machine.applied + 1;
+
+    return footprint_of(index, entries_at(&own->log, index)->command);
 }
 
 /* The event of a caller's wish; false: there is none. */
@@ -474,6 +498,7 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     struct raft_server *own = kind_of(server);
     struct raft_event event = {.now_ms = now_ms};
     struct raft_member members[RAFT_MEMBERS_MAX];
+    struct raft_footprint footprint;
     enum raft_error error;
 
     own->next = 0;
@@ -520,7 +545,12 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     case ITEM_APPLY:
         own->applying = false;
         apply(server, false);
-        return;
+        if (!owes_footprint(own))
+            return;
+        footprint = next_footprint(own);
+        event.type = RAFT_EVENT_FOOTPRINT;
+        event.footprint = &footprint;
+        break;
     case ITEM_TICK:
         event.type = RAFT_EVENT_TICK;
         break;
@@ -545,6 +575,15 @@ static void step(struct server *server, const struct item *item, uint64_t now_ms
     oracle_after_step(server);
 }
 
+static void apply_later(struct server *server)
+{
+    struct raft_server *own = kind_of(server);
+
+    if (!own->applying)
+        server_post(server, (struct item){.type = ITEM_APPLY});
+    own->applying = true;
+}
+
 static bool carry_out(struct server *server)
 {
     struct raft_server *own = kind_of(server);
@@ -566,6 +605,8 @@ static bool carry_out(struct server *server)
         }
         maybe_begin_snapshot(server);
     }
+    if (own->raft != NULL && owes_footprint(own))
+        apply_later(server);
     return true;
 }
 
@@ -626,10 +667,8 @@ static void apply(struct server *server, bool all)
         answer_proposals(server, index, entry);
     }
     answer_reads(server);
-    if (own->machine.applied < own->commit && !own->applying) {
-        own->applying = true;
-        server_post(server, (struct item){.type = ITEM_APPLY});
-    }
+    if (own->machine.applied < own->commit)
+        apply_later(server);
 }
 
 /* Actions */
@@ -899,6 +938,7 @@ static bool carry(struct server *server, const struct raft_action *action)
         return send_message(server, &action->send);
     case RAFT_ACTION_COMMIT:
         oracle_commit(server, &own->log, own->commit, action->commit.index);
+        oracle_loans_committed(sim);
         if (action->commit.index > own->log.last)
             return false;
         own->commit = action->commit.index;

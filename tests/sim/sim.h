@@ -17,6 +17,7 @@
  *     machine.c      the state machine below the log, and its snapshots
  *     server.c       the life of a server: start, turns, pauses, crashes, clock
  *     server_raft.c  a server that is the consensus core and the state machine
+ *     footprints.c   the keys that the commands of such servers change
  *     callers.c      clients that propose and read
  *     node_kind.h    a server that is the shipping node, and its callers and oracles
  *     faults.c       random faults
@@ -80,6 +81,8 @@ enum sim_exit {
     X(reads_answered, 1)                                                                           \
     X(reads_answered_at_once, 1)                                                                   \
     X(reads_by_loan, 0)                                                                            \
+    X(keyed_loans, 0)                                                                              \
+    X(borrowers_passed, 0)                                                                         \
     X(loans_checked, 0)                                                                            \
     X(commits_held, 0)                                                                             \
     X(lenders_deposed, 0)                                                                          \
@@ -317,6 +320,7 @@ struct message {
     uint64_t boot;
     bool session;          /* a session message; `raft` has only the sender and the receiver */
     struct raft_loan loan; /* for plain Raft servers; a request if `ms` is 0 */
+    uint32_t first_key;    /* of that request: see footprints_keys_from() */
 };
 
 /* A request of a client to its local server. */
@@ -816,12 +820,15 @@ struct server_marks {
     struct disk_state vote; /* the last one that the core asked to persist */
     size_t members_count;
     uint64_t removed_ms; /* when it has last removed a member */
+    /* The entry whose commit waits for keyed borrowers, a hash of their ids, and since when. */
+    uint64_t held_index, holders, held_ms;
 };
 
 /* When the leader of the latest term has first sent each entry to one server, by its own clock. */
 struct sent_entries {
     uint64_t term;
     uint64_t acknowledged; /* the highest match that the leader of that term has had */
+    uint64_t met_index;    /* the last entry whose footprint has met that server's keys */
     uint64_t *ms;          /* by index */
     size_t capacity;
 };
@@ -1026,6 +1033,9 @@ void server_pause(struct server *server, uint64_t until_us);
 void server_stop_clock(struct server *server, uint64_t until_us);
 /* Whether the server would answer a read without a round trip now, and at which index. */
 bool server_knows_read_index(const struct server *server, uint64_t *ret_index);
+/* The same for a read of these keys by a keyed loan, on a server that is the bare core. */
+bool server_knows_keyed_index(const struct server *server, const uint32_t *keys, size_t count,
+                              uint64_t *ret_index);
 void server_resume(struct server *server);
 /* Called in the middle of a step. Returns true if the process is paused here. */
 bool server_stalls(struct server *server);
@@ -1043,6 +1053,12 @@ void callers_propose(struct server *server, uint32_t count);
 void callers_read(struct server *server);
 void callers_transfer(struct server *server);
 uint32_t callers_command_bytes(const struct sim *sim, uint64_t command);
+
+/* footprints.c */
+struct raft_footprint footprint_of(uint64_t index, uint64_t command);
+/* A key that one of the next commands may change, and the keys of a request that begins with it. */
+uint32_t footprints_draw_key(struct sim *sim);
+struct raft_keys footprints_keys_from(uint32_t first);
 
 /* faults.c */
 void faults_event(struct sim *sim);
@@ -1127,6 +1143,7 @@ void oracle_send(struct server *server, const struct message *message, const str
 
 /* oracles_loans.c */
 void oracle_loans_after_step(struct server *server);
+void oracle_loans_committed(struct sim *sim);
 void oracle_loans_append(struct server *server, const struct raft_message *append);
 
 /* oracles_waits.c; these do nothing outside PROFILE_WAITS */

@@ -173,7 +173,8 @@ def test_damage():
 def test_loans():
     """That the profile finds the deliberate bugs of loans is checked by mutants.t."""
     for options, events, counters in (
-            ([], "400000", ("reads_by_loan", "commits_held", "lenders_deposed", "clocks_stopped")),
+            ([], "400000", ("reads_by_loan", "keyed_loans", "borrowers_passed", "commits_held", "lenders_deposed",
+                            "clocks_stopped")),
             (["--kind", "node"], "150000", ("loans_checked", "questions_of_changes", "answers_from_behind",
                                            "answers_compared")),
             (["--kind", "node", "--takeovers"], "60000", ("loans_checked", "takeovers"))):
