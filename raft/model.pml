@@ -7,7 +7,8 @@
  *     spin -DWITHOUT=NO_VOTE_WHILE_LENDING -t -p -g model.pml
  *
  * It asserts that all applied entries agree, and that no read misses an entry that any server had
- * applied when the read began. It is written by hand, so it checks the rules and not the C code.
+ * applied when the read began. A read of one key may miss the entries that do not change this key.
+ * The model is written by hand, so it checks the rules and not the C code.
  *
  * The abstractions are meant to allow more than the code does. That is argued here, not proved.
  * - Time is the order in which timers end. The model assumes that a timer which begins later and is
@@ -25,6 +26,10 @@
  *   allow, since a read that takes longer only sees more.
  * - A borrower keeps its loan over a restart and a change of its term. So this model does not need
  *   rule L8 of loans.c.
+ * - Each key is lent by a loan of its own. Any server may have loans of both kinds, in any order,
+ *   and may go on using one that was replaced.
+ * - Which key a command changes, and who has proposed it, is chosen when the leader examines it.
+ *   Until then it changes both keys, and so it does once it is applied and no loan runs.
  *
  * Not modelled: changes of members and other numbers of voters (rule L9), snapshots, lost tails,
  * reads by a round of heartbeats, and liveness.
@@ -40,9 +45,12 @@
 #ifndef LOANS
 #define LOANS 1 /* loans that run at the same time */
 #endif
+#ifndef KEYS
+#define KEYS 0 /* 2, or 0 for a search without keyed loans */
+#endif
 
 /* The rules. With -DWITHOUT=NAME one is taken out, and the search must find a counterexample. L1 to
- * L7 are the numbers in loans.c. */
+ * L12 are the numbers in loans.c. */
 #define VOTE_COMPARES_LOGS 1
 #define COMMIT_ONLY_OWN_TERM 2
 #define EARLY_ONLY_AFTER_NOOP 3
@@ -65,6 +73,15 @@
 #define NO_LOAN_AFTER_TRANSFER 20       /* L6 */
 #define NO_VOTE_WHILE_LENDING 21        /* L7 */
 #define NO_VOTE_AFTER_LENDER_RESTART 22 /* L7 */
+#define FOOTPRINT_MEETS_KEYS 23         /* L10 */
+#define FOOTPRINT_OF_THAT_ENTRY 24      /* L10 */
+#define NEW_KEY_IS_COMPARED 25          /* L10 */
+#define KEYED_LOAN_LEAVES_WHOLE 26      /* L10 */
+#define ONLY_PROPOSER_IS_PASSED 27      /* L11 */
+#define PROPOSER_APPLIES_FIRST 28       /* L11 */
+#define KEYED_LOAN_HAS_NEW_INDEX 29     /* L12 */
+#define WHOLE_LOAN_HAS_NEW_INDEX 30     /* L12 */
+#define OLD_KEYS_STAY_LENT 31           /* L12 */
 #ifndef WITHOUT
 #define WITHOUT 0
 #endif
@@ -78,6 +95,8 @@
 #define FOLLOWER_READS_NEW_COMMIT 5
 #define LEARNER_READS_NEW_COMMIT 6
 #define READ_AFTER_LENDER_STEPS_DOWN 7
+#define COMMIT_PAST_KEYED_BORROWER 8
+#define COMMIT_PAST_PROPOSER 9
 #ifndef WITNESS
 #define WITNESS 0
 #endif
@@ -97,6 +116,13 @@
 #define ABSENT 255 /* the term of the learner while it matters to nobody */
 #define BIT(n) (1 << (n))
 
+/* The scope of a loan is the whole state, or the key 1 or 2. A set of loans has one bit for each
+ * scope and borrower. */
+#define WHOLE 0
+#define SCOPES (1 + KEYS)
+#define LOAN(scope, s) ((scope) * SERVERS + (s))
+#define LOANS_TO(s) (BIT(LOAN(WHOLE, s)) | BIT(LOAN(1, s)) | BIT(LOAN(2, s)))
+
 /* A log is a set of bits, one for each entry. Each term has its own range of bits, which begins
  * with its no-op. So the log that is more up to date is the greater number, and the common prefix
  * of two logs is their intersection. A prefix of a leader's log stands for its last index. */
@@ -111,44 +137,64 @@
                      (log >> 4 & 1) + (log >> 5 & 1) + (log >> 6 & 1) + (log >> 7 & 1))
 
 typedef Term {
+    short running;                /* the set of loans that run on their borrowers' clocks */
+    byte loan[SCOPES * SERVERS];  /* the index of each, or 0 */
     byte leader;
-    byte entries;        /* the leader's log, durable there or not */
+    byte entries;                 /* the leader's log, durable there or not */
     byte commit;
-    byte read_index;     /* the commit index, or the highest index that was told */
-    byte match[SERVERS]; /* what each server has acknowledged */
-    byte told[SERVERS];  /* what each server was told to commit early */
-    byte loan[SERVERS];  /* the index of a loan that runs on the borrower's clock, or 0 */
-    byte backer;         /* the voter whose answer to a heartbeat gives the lease, as a set */
-    bool leads;          /* the leader has not stepped down */
-    bool transferred     /* it has sent TIMEOUT_NOW */
+    byte read_index;              /* the commit index, or the highest index that was told */
+    byte match[SERVERS];          /* what each server has acknowledged */
+    byte told[SERVERS];           /* what each server was told to commit early */
+    byte examined;                /* the entry whose footprint the leader knows, or 0 */
+    byte affected;                /* the set of keyed borrowers for which that entry waits */
+    byte backer;                  /* the voter whose answer gives the lease, as a set */
+    bool leads;                   /* the leader has not stepped down */
+    bool transferred              /* it has sent TIMEOUT_NOW */
 };
 
 Term terms[TERMS];
-byte elected;       /* how many terms have had a leader; terms count from 0 */
-byte commands;      /* how many were proposed */
-byte loans;         /* how many run */
+byte elected;           /* how many terms have had a leader; terms count from 0 */
+byte commands;          /* how many were proposed */
+byte spares[3];         /* by key: the entries that do not change it */
+byte proposed[SERVERS]; /* the entries that each server has proposed, where that matters */
+byte loans;             /* how many run */
 byte term[SERVERS];
 byte disk[SERVERS];
-byte lent[VOTERS];  /* the set of borrowers, as the lender knows it */
-bool quiet[VOTERS]; /* no election timeout has passed since a heartbeat or a restart */
-byte applied;       /* the longest log that any server has applied */
+short lent[VOTERS];     /* the set of loans, as the lender knows it */
+bool quiet[VOTERS];     /* no election timeout has passed since a heartbeat or a restart */
+byte applied;           /* the longest log that any server has applied */
 
 /* These live within one step. spin names the one whose assertion fails. */
 hidden byte entries_agree, lease_read_is_fresh, loan_read_is_fresh, witness_is_absent;
-hidden byte i, j, prefix, protecting, learner_matters;
+hidden byte i, j, prefix, missed, passed, protecting, learner_matters;
 
 #define IS_LEADER(s) (terms[term[s]].leads && terms[term[s]].leader == s)
 #define KNOWS_COMMIT(t) (terms[t].commit >= NOOP(t))
 #define IS_LAST(t) ((t) == TERMS - 1)
 #define HAS_LEASE(t) (terms[t].backer != 0 || IS_LAST(t))
-#define HAS_LOANS(t) (terms[t].loan[0] | terms[t].loan[1] | terms[t].loan[2] | terms[t].loan[3])
+#define HAS_LOANS(t) (terms[t].running != 0)
+#define LENT(t) lent[terms[t].leader]
+#define BORROWERS(t, scope) (LENT(t) >> LOAN(scope, 0) & 15)
+#define KEYED_BORROWERS(t) (BORROWERS(t, 1) | BORROWERS(t, 2))
+
+/* loan_keys.c: the set of servers that have borrowed the key which the examined entry changes,
+ * without the one that has proposed it. */
+#define MEETS(t, key) ((terms[t].examined & ~spares[key]) -> BORROWERS(t, key) : 0)
+#define IS_PASSED(t, s) \
+    ((proposed[s] & terms[t].examined) -> (RULE(ONLY_PROPOSER_IS_PASSED) -> BIT(s) : 15) : 0)
+#define AFFECTED(t) \
+    ((RULE(FOOTPRINT_MEETS_KEYS) -> MEETS(t, 1) | MEETS(t, 2) : 0) & \
+     ~(IS_PASSED(t, 0) | IS_PASSED(t, 1) | IS_PASSED(t, 2) | IS_PASSED(t, 3)))
 
 /* The set of servers that have acknowledged an entry, and what a leader asks of such a set. */
 #define HOLDS(t, s, entry) ((terms[t].match[s] & (entry)) -> BIT(s) : 0)
 #define HOLDERS(t, entry) \
     (HOLDS(t, 0, entry) | HOLDS(t, 1, entry) | HOLDS(t, 2, entry) | HOLDS(t, 3, entry))
 #define IS_MAJORITY(set) (((set) & 7) != FIRST((set) & 7))
-#define HAS_BORROWERS(t, set) ((lent[terms[t].leader] & ~(set)) == 0)
+#define AWAITED(t, entry) \
+    (BORROWERS(t, WHOLE) | (terms[t].examined == (entry) || !RULE(FOOTPRINT_OF_THAT_ENTRY) \
+                                -> terms[t].affected : KEYED_BORROWERS(t)))
+#define HAS_BORROWERS(t, entry, set) ((AWAITED(t, entry) & ~(set)) == 0)
 
 inline witness(name, happens)
 {
@@ -184,7 +230,8 @@ inline forget()
         :: else
         fi;
         protecting = protecting | terms[i].backer;
-        learner_matters = learner_matters || terms[i].loan[LEARNER] || terms[i].told[LEARNER]
+        learner_matters =
+            learner_matters || (terms[i].running & LOANS_TO(LEARNER)) || terms[i].told[LEARNER]
     }
     for (j : 0 .. VOTERS - 1) {
         quiet[j] = quiet[j] && (protecting & BIT(j))
@@ -206,16 +253,27 @@ inline forget()
         fi;
         terms[i].transferred = terms[i].transferred && (terms[i].leads || i == elected - 1)
     }
+#if KEYS
+    if
+    :: loans == 0 ->
+        for (j : 1 .. KEYS) { spares[j] = spares[j] & ~applied }
+        for (j : 0 .. SERVERS - 1) { proposed[j] = proposed[j] & ~applied }
+    :: else
+    fi;
+#endif
     skip /* The loop must not leave a d_step by its break. */
 }
 
-inline end_loan(t, s)
+/* The lender stops waiting for the borrower at once, which the code may do later. */
+inline end_loan(t, n)
 {
     if
-    :: terms[t].loan[s] != 0 ->
-        terms[t].loan[s] = 0;
+    :: terms[t].loan[n] != 0 ->
+        terms[t].loan[n] = 0;
+        terms[t].running = terms[t].running & ~BIT(n);
         loans--;
-        lent[terms[t].leader] = lent[terms[t].leader] & ~BIT(s)
+        LENT(t) = LENT(t) & ~BIT(n);
+        terms[t].affected = (KEYS -> terms[t].affected & AFFECTED(t) : 0)
     :: else
     fi
 }
@@ -262,6 +320,8 @@ end:
         terms[term[_pid]].leads = false;
         terms[term[_pid]].read_index = 0;
         terms[term[_pid]].commit = 0;
+        terms[term[_pid]].examined = 0;
+        terms[term[_pid]].affected = 0;
         forget()
     }
 
@@ -281,7 +341,7 @@ end:
             if
             :: terms[i].leader == _pid ||
                terms[i].backer == BIT(_pid) && RULE(LOAN_ENDS_WITH_LEASE) ->
-                for (j : 0 .. SERVERS - 1) { end_loan(i, j) }
+                for (j : 0 .. SCOPES * SERVERS - 1) { end_loan(i, j) }
             :: else
             fi;
             terms[i].backer = terms[i].backer & ~BIT(_pid)
@@ -291,15 +351,85 @@ end:
     od
 }
 
-#define T ((_pid - VOTERS) / SERVERS)
+#define T ((_pid - VOTERS) / SERVERS % TERMS)
 #define S ((_pid - VOTERS) % SERVERS)
 #define LEADS (terms[T].leads && terms[T].leader == S)
 #define IS_PEER (terms[T].leads && terms[T].leader != S)
 #define MAY_RECEIVE (term[S] == T || term[S] < T && !IS_LEADER(S))
 
+#define SCOPE ((_pid - VOTERS) / (SERVERS * TERMS))
+#define THIS LOAN(SCOPE, S)
+#define OTHER_KEY LOAN((SCOPE == WHOLE -> 1 : 3 - SCOPE), S)
+#define KEYS_ARE_ALIKE (spares[1] == spares[2] && KEYED_BORROWERS(T) == 0)
+
+/* The index of a new loan, and whether the borrower keeps that of its keyed loan instead. */
+#define NEW_INDEX \
+    (!RULE(LOAN_NAMES_COMMIT) -> FIRST(terms[T].commit) : \
+     (!RULE(LOAN_NAMES_TOLD) -> terms[T].commit : terms[T].read_index))
+#define KEEPS_INDEX \
+    ((terms[T].running & BIT(OTHER_KEY)) != 0 && \
+     (SCOPE == WHOLE -> !RULE(WHOLE_LOAN_HAS_NEW_INDEX) : !RULE(KEYED_LOAN_HAS_NEW_INDEX)))
+
+/* The loans that the leader forgets when it lends a key. */
+#define DROPPED \
+    ((RULE(KEYED_LOAN_LEAVES_WHOLE) -> 0 : BIT(LOAN(WHOLE, S))) | \
+     (RULE(OLD_KEYS_STAY_LENT) -> 0 : BIT(OTHER_KEY)))
+
+/* loans.c: the loans of one scope that the leader of term T gives to server S. */
+active [SCOPES * TERMS * SERVERS] proctype borrower()
+{
+end:
+    do
+    /* The leader lends its lease. A loan that is renewed in time is one long loan here, with the
+     * index of the first. */
+    :: d_step { IS_PEER && terms[T].loan[THIS] == 0 && loans < LOANS && KNOWS_COMMIT(T) &&
+                (SCOPE != 2 || !KEYS_ARE_ALIKE) &&
+                (HAS_LEASE(T) || !RULE(LOAN_NEEDS_LEASE)) &&
+                (!terms[T].transferred || !RULE(NO_LOAN_AFTER_TRANSFER)) ->
+        terms[T].loan[THIS] = (KEEPS_INDEX -> terms[T].loan[OTHER_KEY] : NEW_INDEX);
+        terms[T].running = terms[T].running | BIT(THIS);
+        term[S] = (term[S] == ABSENT -> T : term[S]);
+        loans++;
+        LENT(T) = LENT(T) & ~(SCOPE == WHOLE -> 0 : DROPPED) | BIT(THIS);
+        terms[T].affected = (KEYS && RULE(NEW_KEY_IS_COMPARED) -> AFFECTED(T) : terms[T].affected)
+    }
+
+    /* The loan ends. The borrower counts from when it asked, so at worst both end together. */
+    :: d_step { terms[T].loan[THIS] != 0 ->
+        if
+        :: RULE(BORROWER_ENDS_FIRST) -> end_loan(T, THIS)
+        :: else -> LENT(T) = LENT(T) & ~BIT(THIS)
+        fi;
+        forget()
+    }
+
+    /* The borrower reads once it has applied the loan's index and all that is on its disk. Under a
+     * keyed loan it also waits for its own entries. */
+    :: d_step { terms[T].loan[THIS] != 0 ->
+        prefix = terms[T].loan[THIS];
+        if
+        :: RULE(BORROWER_APPLIES_DURABLE) && LENGTH(disk[S]) > LENGTH(prefix) -> prefix = disk[S]
+        :: else
+        fi;
+        missed = applied;
+        for (i : 1 .. LENGTH(prefix)) { missed = missed & ~FIRST(missed) }
+        if
+        :: SCOPE != WHOLE ->
+            missed = missed & ~spares[SCOPE] & ~(RULE(PROPOSER_APPLIES_FIRST) -> proposed[S] : 0)
+        :: else
+        fi;
+        loan_read_is_fresh = missed == 0 || IGNORES(LOAN_READ_IS_FRESH);
+        assert(loan_read_is_fresh);
+        witness((S == LEARNER -> LEARNER_READS_NEW_COMMIT : FOLLOWER_READS_NEW_COMMIT),
+                disk[S] == terms[T].commit && disk[S] > terms[T].loan[THIS]);
+        witness(READ_AFTER_LENDER_STEPS_DOWN, !terms[T].leads && disk[S] == applied)
+    }
+    od
+}
+
 #define MAY_COMMIT(entry) \
     (IS_MAJORITY(HOLDERS(T, entry)) && \
-     (HAS_BORROWERS(T, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_BORROWERS)))
+     (HAS_BORROWERS(T, entry, HOLDERS(T, entry)) || !RULE(COMMIT_WAITS_FOR_BORROWERS)))
 
 /* The next entry to commit, the next to tell S of, and all that S may apply early. */
 #define TO_COMMIT \
@@ -307,6 +437,16 @@ end:
 #define TO_TELL \
     FIRST(terms[T].entries & ~(terms[T].commit | terms[T].told[S] | terms[T].read_index & applied))
 #define TO_APPLY (terms[T].told[S] & (RULE(EARLY_ONLY_WHEN_DURABLE) -> disk[S] : 255))
+
+#define MAY_EXAMINE (LEADS && KEYED_BORROWERS(T) != 0 && terms[T].examined != TO_COMMIT)
+#define HAS_PROPOSER(entry) ((proposed[0] | proposed[1] | proposed[2] | proposed[3]) & (entry))
+
+inline examine(key)
+{
+    terms[T].examined = TO_COMMIT;
+    spares[3 - key] = spares[3 - key] | terms[T].examined;
+    terms[T].affected = AFFECTED(T)
+}
 
 /* What passes between the leader of term T and server S, which may be that leader. */
 active [TERMS * SERVERS] proctype link()
@@ -319,6 +459,18 @@ end:
         terms[T].entries = terms[T].entries | FIRST(~terms[T].entries & -NOOP(T))
     }
 
+#if KEYS
+    /* loan_keys.c: the leader learns which key the next entry to commit changes. */
+    :: d_step { MAY_EXAMINE -> examine(1) }
+    :: d_step { MAY_EXAMINE -> examine(2) }
+
+    /* It is S that has proposed this entry. */
+    :: d_step { IS_PEER && (terms[T].affected & BIT(S)) && !HAS_PROPOSER(terms[T].examined) ->
+        proposed[S] = proposed[S] | terms[T].examined;
+        terms[T].affected = AFFECTED(T)
+    }
+#endif
+
     /* follower.c: the next entry becomes durable, in the place of any that conflict with it. */
     :: d_step { !IS_PREFIX(terms[T].entries, disk[S]) && MAY_RECEIVE ->
         term[S] = T;
@@ -329,7 +481,15 @@ end:
 
     /* leader.c: the leader commits and applies an entry. */
     :: d_step { LEADS && MAY_COMMIT(TO_COMMIT) ->
+#if KEYS
+        passed = KEYED_BORROWERS(T) & ~HOLDERS(T, TO_COMMIT);
+        witness(COMMIT_PAST_KEYED_BORROWER, passed != 0 && !HAS_PROPOSER(terms[T].examined));
+        passed = passed & (MEETS(T, 1) | MEETS(T, 2));
+        witness(COMMIT_PAST_PROPOSER, passed != 0);
+#endif
         terms[T].commit = UP_TO(terms[T].entries, TO_COMMIT);
+        terms[T].examined = 0;
+        terms[T].affected = 0;
         terms[T].read_index = terms[T].read_index | terms[T].commit;
         apply(terms[T].commit);
         witness(SECOND_LEADER_COMMITS, S != 0 && (applied & NOOP(0)));
@@ -342,7 +502,7 @@ end:
     :: d_step { IS_PEER && TO_TELL != 0 && (KNOWS_COMMIT(T) || !RULE(EARLY_ONLY_AFTER_NOOP)) &&
                 !MAY_COMMIT(TO_TELL) &&
                 (IS_MAJORITY(HOLDERS(T, TO_TELL) | BIT(S)) || !RULE(EARLY_ONLY_WITH_MAJORITY)) &&
-                (HAS_BORROWERS(T, HOLDERS(T, TO_TELL) | BIT(S)) ||
+                (HAS_BORROWERS(T, TO_TELL, HOLDERS(T, TO_TELL) | BIT(S)) ||
                  !RULE(EARLY_WAITS_FOR_BORROWERS)) ->
         terms[T].told[S] = UP_TO(terms[T].entries, TO_TELL);
         terms[T].read_index = terms[T].read_index | terms[T].told[S];
@@ -383,41 +543,6 @@ end:
                 (lent[S] == 0 || !RULE(TRANSFER_WAITS_FOR_LOANS)) ->
         terms[T].transferred = true;
         forget()
-    }
-
-    /* loans.c: the leader lends its lease. A loan that is renewed in time is one long loan here,
-     * with the index of the first. */
-    :: d_step { IS_PEER && terms[T].loan[S] == 0 && loans < LOANS && KNOWS_COMMIT(T) &&
-                (HAS_LEASE(T) || !RULE(LOAN_NEEDS_LEASE)) &&
-                (!terms[T].transferred || !RULE(NO_LOAN_AFTER_TRANSFER)) ->
-        terms[T].loan[S] = (!RULE(LOAN_NAMES_COMMIT) -> FIRST(terms[T].commit) :
-                            (!RULE(LOAN_NAMES_TOLD) -> terms[T].commit : terms[T].read_index));
-        term[S] = (term[S] == ABSENT -> T : term[S]);
-        loans++;
-        lent[terms[T].leader] = lent[terms[T].leader] | BIT(S)
-    }
-
-    /* The loan ends. The borrower counts from when it asked, so at worst both end together. */
-    :: d_step { terms[T].loan[S] != 0 ->
-        if
-        :: RULE(BORROWER_ENDS_FIRST) -> end_loan(T, S)
-        :: else -> lent[terms[T].leader] = lent[terms[T].leader] & ~BIT(S)
-        fi;
-        forget()
-    }
-
-    /* The borrower reads once it has applied the loan's index and all that is on its disk. */
-    :: d_step { terms[T].loan[S] != 0 ->
-        prefix = terms[T].loan[S];
-        if
-        :: RULE(BORROWER_APPLIES_DURABLE) && LENGTH(disk[S]) > LENGTH(prefix) -> prefix = disk[S]
-        :: else
-        fi;
-        loan_read_is_fresh = LENGTH(prefix) >= LENGTH(applied) || IGNORES(LOAN_READ_IS_FRESH);
-        assert(loan_read_is_fresh);
-        witness((S == LEARNER -> LEARNER_READS_NEW_COMMIT : FOLLOWER_READS_NEW_COMMIT),
-                disk[S] == terms[T].commit && disk[S] > terms[T].loan[S]);
-        witness(READ_AFTER_LENDER_STEPS_DOWN, !terms[T].leads && disk[S] == applied)
     }
     od
 }

@@ -3,6 +3,7 @@
 
 Witnesses show that the model reaches the situations that the rules are about."""
 
+import functools
 import os
 import re
 import sys
@@ -13,10 +14,11 @@ from sim_test import done, ok, run, TESTS
 
 MODEL = TESTS + "/../raft/model.pml"
 
-# Bounds are the model's TERMS, COMMANDS and LOANS. Each counterexample lies within one of ALL_BOUNDS.
-TWO_TERMS = (2, 1, 1)
-FOUR_TERMS = (4, 0, 1)
-ALL_BOUNDS = [(2, 2, 1), (2, 1, 3), (3, 1, 1), FOUR_TERMS]
+# Bounds are the model's TERMS, COMMANDS, LOANS and KEYS. Each counterexample lies within one of ALL_BOUNDS.
+TWO_TERMS = (2, 1, 1, 0)
+FOUR_TERMS = (4, 0, 0, 0)
+KEYED = (1, 1, 2, 2)
+ALL_BOUNDS = [(2, 2, 1, 0), (2, 1, 3, 0), (3, 1, 1, 0), (4, 0, 1, 0), KEYED, (1, 2, 1, 2), (2, 1, 1, 2)]
 
 # For each rule, the assertion that fails without it, and within which bounds.
 AGREE, LEASE, LOAN = "entries_agree", "lease_read_is_fresh", "loan_read_is_fresh"
@@ -43,26 +45,59 @@ RULES = {
     "NO_LOAN_AFTER_TRANSFER": (LOAN, TWO_TERMS),
     "NO_VOTE_WHILE_LENDING": (LOAN, TWO_TERMS),
     "NO_VOTE_AFTER_LENDER_RESTART": (LOAN, TWO_TERMS),
+    "FOOTPRINT_MEETS_KEYS": (LOAN, KEYED),
+    "FOOTPRINT_OF_THAT_ENTRY": (LOAN, KEYED),
+    "NEW_KEY_IS_COMPARED": (LOAN, KEYED),
+    "KEYED_LOAN_LEAVES_WHOLE": (LOAN, KEYED),
+    "ONLY_PROPOSER_IS_PASSED": (LOAN, KEYED),
+    "PROPOSER_APPLIES_FIRST": (LOAN, KEYED),
+    "KEYED_LOAN_HAS_NEW_INDEX": (LOAN, KEYED),
+    "WHOLE_LOAN_HAS_NEW_INDEX": (LOAN, KEYED),
+    "OLD_KEYS_STAY_LENT": (LOAN, KEYED),
 }
+KEYED_WITNESSES = ["COMMIT_PAST_KEYED_BORROWER", "COMMIT_PAST_PROPOSER"]
+
+# Compiling takes longer than finding a counterexample. So one verifier serves all of them: it takes the model's
+# switches from its environment.
+SWITCHES = ("WITHOUT", "ONLY", "WITNESS")
+SWITCHED_MODEL = "".join("hidden byte {0}_value = c_expr {{ {0}_SWITCH }};\n#define {0} {0}_value\n".format(switch)
+                         for switch in SWITCHES) + '#include "%s"\n' % MODEL
+# With the voters' steps first, the search meets the counterexamples of four terms much sooner.
+SWITCHED_CFLAGS = ["-O0", "-DNOBOUNDCHECK", "-DP_REVERSE",
+                   *('-D{0}_SWITCH=atoi(getenv("{0}"))'.format(switch) for switch in SWITCHES)]
 
 
-def names_in_model(switch):
-    """The values that the model defines for a switch, in the paragraph that describes it."""
+def values_in_model(switch):
+    """The values that the model defines for a switch, by name, in the paragraph that describes it."""
     with open(MODEL) as file:
         paragraph = re.search(r"-D%s=NAME(.*?)#ifndef" % switch, file.read(), re.S)[1]
-    return re.findall(r"#define (\w+)", paragraph)
+    return dict(re.findall(r"#define (\w+) (\d+)", paragraph))
 
 
-def search(bounds, *switches, cflags=("-O0", "-DNOBOUNDCHECK"), depth=100000):
-    """Returns what the verifier prints, or what failed. A short search is not worth optimizing."""
-    sizes = ["-D%s=%d" % pair for pair in zip(("TERMS", "COMMANDS", "LOANS"), bounds)]
-    for command in (["spin", *sizes, *switches, "-a", MODEL],
-                    ["cc", *cflags, "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=1024", "-o", "pan", "pan.c"],
-                    ["./pan", "-n", "-w20", "-m%d" % depth]):
+@functools.cache
+def make_verifier(model, bounds, *cflags):
+    """Returns the path of the program."""
+    sizes = ["-D%s=%d" % pair for pair in zip(("TERMS", "COMMANDS", "LOANS", "KEYS"), bounds)]
+    verifier = os.path.join(tempfile.mkdtemp(dir="."), "pan")
+    for command in (["spin", *sizes, "-a", model],
+                    ["cc", *cflags, "-w", "-DSAFETY", "-DNOREDUCE", "-DMEMLIM=1024", "-o", verifier, "pan.c"]):
         result = run(*command)
         if result.returncode != 0:
-            return "%s failed:\n%s" % (command[0], result.stdout)
-    return result.stdout
+            sys.exit("%s failed:\n%s" % (command[0], result.stdout))
+    return verifier
+
+
+def verify(*command, depth=100000):
+    """Returns what a verifier prints."""
+    result = run(*command, "-n", "-w20", "-m%d" % depth)
+    return result.stdout if result.returncode == 0 else "the verifier failed:\n" + result.stdout
+
+
+def search(bounds, depth=100000, **switches):
+    """A short search, which is not worth optimizing."""
+    values = ["%s=%s" % (switch, values_in_model(switch)[switches[switch]] if switch in switches else 0)
+              for switch in SWITCHES]
+    return verify("env", *values, make_verifier("switched.pml", bounds, *SWITCHED_CFLAGS), depth=depth)
 
 
 def is_proof(output):
@@ -77,21 +112,23 @@ def violates(output, assertion):
 
 with tempfile.TemporaryDirectory() as folder:
     os.chdir(folder)
+    with open("switched.pml", "w") as file:
+        file.write(SWITCHED_MODEL)
 
     for bounds in ALL_BOUNDS:
-        output = search(bounds, cflags=["-O1"])
-        ok(is_proof(output), "no state has a fault, with terms: %d, commands: %d, loans at a time: %d" % bounds,
-           output)
+        output = verify(make_verifier(MODEL, bounds, "-O1"))
+        ok(is_proof(output),
+           "no state has a fault, with terms: %d, commands: %d, loans at a time: %d, keys: %d" % bounds, output)
         print("# " + "".join(re.findall(r"\d+ states, stored", output)))
     output = search(TWO_TERMS, depth=5)
     ok("errors: 0\n" in output and not is_proof(output), "a search that is cut short does not count", output)
 
-    ok(list(RULES) == names_in_model("WITHOUT"), "this test knows all rules of the model")
+    ok(list(RULES) == list(values_in_model("WITHOUT")), "this test knows all rules of the model")
     for rule, (assertion, bounds) in RULES.items():
-        output = search(bounds, "-DWITHOUT=" + rule, "-DONLY=" + assertion.upper())
+        output = search(bounds, WITHOUT=rule, ONLY=assertion.upper())
         ok(violates(output, assertion), "without %s, %s is violated" % (rule, assertion), output)
 
-    for witness in names_in_model("WITNESS"):
-        output = search(TWO_TERMS, "-DWITNESS=" + witness)
+    for witness in values_in_model("WITNESS"):
+        output = search(KEYED if witness in KEYED_WITNESSES else TWO_TERMS, WITNESS=witness)
         ok(violates(output, "witness_is_absent"), "the model reaches " + witness, output)
 done()
