@@ -96,10 +96,11 @@ static void add_claims(struct footprint *footprint, const struct lock_table *tab
 {
     const uint64_t lock_number = inode_of_lock_name(name);
     const uint32_t slot = lock_table__lock(table, lock);
-    if (!lock_number) {
+    /* A removed file can still be locked after its file directory has become a lock. */
+    if (!lock_number || lock_at(table, slot)->release != RELEASE_NEVER) {
         add(footprint, FOOTPRINT_CLAIMS, key_of_name(lock, name));
         add(footprint, FOOTPRINT_CLAIMS, key_of_entries(lock));
-    } else if (slot && file_at(table, lock_table__file(table, slot, name))->had_manual_claim) {
+    } else if (file_at(table, lock_table__file(table, slot, name))->had_manual_claim) {
         add_manual_name(footprint, table, lock_number);
     }
 }

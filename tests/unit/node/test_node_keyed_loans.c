@@ -227,6 +227,27 @@ static void test_token(void)
     nodes_close(nodes);
 }
 
+/* A removed file outlasts its file directory, and is locked in the lock that this has become. */
+static void test_token_of_removed_file(void)
+{
+    struct nodes_file file;
+    char near_text[64];
+    char far_text[64];
+    begin(N);
+    nodes_set(nodes, A, "l", ".release", "never\n");
+    nodes_open_file(nodes, A, "l", "f", HOLDER, &file);
+    nodes_unlink(nodes, A, "l", "f", HOLDER);
+    nodes_set(nodes, A, "l", ".release", "close\n");
+    nodes_run(nodes, 2000);
+    nodes_read(nodes, far, "l", "token", READER, 0, far_text, sizeof far_text);
+    nodes_flock(nodes, &file, NODE_FLOCK_EXCLUSIVE, false, HOLDER);
+    nodes_read(nodes, A, "l", "token", READER, 0, near_text, sizeof near_text);
+    nodes_read(nodes, far, "l", "token", READER, 0, far_text, sizeof far_text);
+    tap_ok(near_text[0] && !strcmp(near_text, far_text),
+           "`token` shows a grant on a file that the lock had as a file directory");
+    nodes_close(nodes);
+}
+
 /* The voters commit without the far node, which gets neither the entry nor any answer. */
 static void commit_without_far_node(void)
 {
@@ -360,6 +381,7 @@ int main(void)
     test_listing(NODE_OP_MKDIR);
     test_listing(NODE_OP_CREATE);
     test_token();
+    test_token_of_removed_file();
     test_own_file(false);
     test_own_file(true);
     test_own_claim();
