@@ -164,8 +164,11 @@ bool control__add_tree_page(const struct requests *requests, const struct node_r
     struct walk walk = {.requests = requests, .request = request, .top = lock};
     if (!resume(&walk, name))
         return false;
-    for (int steps = 0; walk.lock.id && steps < LIMIT_TREE_PAGE_STEPS &&
-                        text->size - text->len > LIMIT_CONTROL_LINE_BYTES + LAST_LINE_BYTES;
+    /* One step may visit the lockfiles and delays of all locks (rule C28). */
+    const uint64_t before = requests__work(requests);
+    for (int steps = 0;
+         walk.lock.id && steps < LIMIT_TREE_PAGE_STEPS && !requests__must_pause(requests, before) &&
+         text->size - text->len > LIMIT_CONTROL_LINE_BYTES + LAST_LINE_BYTES;
          steps++)
         step(&walk, text);
     if (walk.lock.id)

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/base/reserved_names.h"
 #include "fs/lockfs.h"
 #include "fs/node.h"
 #include "fs/state/backup.h"
@@ -888,6 +889,39 @@ static void test_far_seek(void)
     fixture_close(fixture);
 }
 
+/* The holders of each file directory are searched among the lockfiles of all. */
+static uint64_t tree_page_beside_lockfiles(uint32_t directories)
+{
+    static const char page[] = NAMES_XATTR_TREE "0";
+    struct fixture *fixture = fixture_open();
+    char name[16];
+    for (uint32_t i = 0; i < directories; i++) {
+        fixture->lock = make_lock(fixture, NODE_ROOT_INODE, numbered(name, i).data, 0777);
+        set(fixture, ".release", "never");
+    }
+    for (uint32_t i = 0; i < 2 * MANY; i++)
+        add_name(fixture, i);
+    const uint64_t before = blocks;
+    const struct node_reply *reply =
+        ask(fixture, PROBE, 1,
+            (struct node_request){
+                .op = NODE_OP_GETXATTR, .inode = NODE_ROOT_INODE, .name = {page, sizeof page - 1}});
+    const uint64_t cost = blocks - before;
+    assert(reply->type == NODE_REPLY_DATA);
+    fixture_close(fixture);
+    return cost;
+}
+
+static void test_tree_page(void)
+{
+    const uint64_t few = tree_page_beside_lockfiles(FEW / 10);
+    const uint64_t many = tree_page_beside_lockfiles(FEW);
+    tap_ok(
+        many <= GROWTH_MAX * few,
+        "a page of the tree beside many lockfiles: %llu blocks with %d directories, %llu with %d",
+        (unsigned long long)few, FEW / 10, (unsigned long long)many, FEW);
+}
+
 /* Requests that wait for the leader */
 
 enum { CROWD = 1000 };
@@ -1012,6 +1046,7 @@ static void compare_crowds(const char *what, uint64_t (*cost)(uint32_t), uint64_
 int main(void)
 {
     test_far_seek();
+    test_tree_page();
     test_crowd_of_readers();
     compare_crowds("a snapshot beside waiters", snapshot_beside_waiters, 1200);
     compare_crowds("a close beside pending grants", close_beside_pending_grants, 130);
