@@ -66,8 +66,9 @@ static void extend_bars(struct raft *raft, const struct raft_footprint *footprin
 static void compare(struct raft *raft, struct raft__peer *peer)
 {
     const struct raft_footprint *footprint = &raft->lending.footprint;
+    const bool may_be_of_original = footprint->index <= peer->loan.copied_index;
     const bool matters = peer->match < footprint->index && raft->commit < footprint->index &&
-                         peer->member.id != footprint->known_to;
+                         (may_be_of_original || peer->member.id != footprint->known_to);
 
     peer->loan.is_affected = matters && footprint->is_unbounded;
     for (uint32_t i = 0; matters && i < footprint->count; i++) {

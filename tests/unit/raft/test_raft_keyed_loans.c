@@ -112,6 +112,20 @@ static void test_footprints(void)
     }
 }
 
+static void test_copy(void)
+{
+    const struct raft_footprint own = {.known_to = LEARNER, .count = 1, .keys = {KEY}};
+    struct lone *lone = new_far_leader(1);
+    propose(lone);
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_COPIED, .copied = {LEARNER}});
+    lend_key(lone, LEARNER, KEY);
+    report(lone, own);
+    acknowledge(lone, FOLLOWER);
+    tap_ok(!all_is_committed(lone),
+           "L11: an entry that its original has proposed waits for a copy");
+    lone_free(lone);
+}
+
 static void test_one_footprint_at_a_time(void)
 {
     struct lone *lone = new_far_leader(2);
@@ -545,6 +559,7 @@ int main(void)
 {
     test_keyed_length();
     test_footprints();
+    test_copy();
     test_one_footprint_at_a_time();
     test_keyed_early_commit(KEY);
     test_keyed_early_commit(OTHER_KEY);
