@@ -2,11 +2,13 @@
  * Programs in the root. Some make lockfiles by O_EXCL, link, symlink or mkdir, also in `files`, and
  * mostly leave them there; a directory gets a file, and some are renamed. Others open a name by
  * O_CREAT, lock it without comparing stat and fstat, and unlink it at any time. Now and then such a
- * name is made in another way.
+ * name is made in another way. Where nodes are far, some programs take manual claims on other
+ * names.
  */
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "fs/lockfs.h"
 #include "fs/view/tree.h"
 #include "node_kind.h"
 
@@ -127,6 +129,44 @@ static bool is_patient(const struct server *server, const struct program *progra
     return program_pid(server, program) == 1 && !server->sim->recovering;
 }
 
+/* The file has its name only while it has a manual claim, or the claims that follow one (rule C27).
+ */
+static void open_for_manual_claim(struct server *server, struct program *program)
+{
+    struct name name = {.text = ""};
+
+    callers_set_name(&name, 'm', callers_draw(server, 2));
+    program_send(server, program, PROGRAM_KEEPS,
+                 (struct node_request){.op = NODE_OP_CREATE,
+                                       .inode = NODE_ROOT_INODE,
+                                       .name = name.span,
+                                       .mode = 01666,
+                                       .open = {.write = true, .unnamed = true}});
+}
+
+static void go_on_with_manual_claim(struct server *server, struct program *program, enum node_op op,
+                                    const struct node_reply *reply)
+{
+    const struct lockfs_manual manual = {.duration_ms = server->sim->plan.ttl_ms / 4,
+                                         .holder = "a"};
+    struct node_request request = {.op = op == NODE_OP_CREATE ? NODE_OP_IOC_GIVE_BACK
+                                                              : NODE_OP_IOC_KEEP,
+                                   .structure = {(const char *)&manual, sizeof(manual)}};
+
+    if (op != NODE_OP_CREATE && (op != NODE_OP_FLOCK || callers_draw(server, 2) == 0)) {
+        program_end(server, program);
+        return;
+    }
+    if (op == NODE_OP_CREATE) {
+        program->inode = reply->inode;
+        program->handle = reply->handle;
+    }
+    if (op == NODE_OP_CREATE && callers_draw(server, 3) != 0)
+        request = (struct node_request){
+            .op = NODE_OP_FLOCK, .flock = {NODE_FLOCK_EXCLUSIVE, callers_draw(server, 2) == 0}};
+    program_send_by_handle(server, program, PROGRAM_KEEPS, request);
+}
+
 static void begin(struct server *server, struct program *program)
 {
     const uint64_t what =
@@ -206,6 +246,9 @@ void callers_root_act(struct server *server)
         return;
     if (callers->top == 0)
         program_find_top(server, program);
+    else if (program->step == PROGRAM_IDLE && server->sim->plan.far_us != 0 &&
+             callers_draw(server, 6) == 0)
+        open_for_manual_claim(server, program);
     else if (program->step == PROGRAM_IDLE)
         begin(server, program);
     else if (program->step == PROGRAM_OPENS)
@@ -267,6 +310,8 @@ void callers_root_told(struct server *server, unsigned at, enum node_op op,
         return;
     } else if (error != 0) {
         program_end(server, program);
+    } else if (program->step == PROGRAM_KEEPS) {
+        go_on_with_manual_claim(server, program, op, reply);
     } else if (program->step == PROGRAM_MAKES) {
         made(server, program, op, reply);
     } else if (op == NODE_OP_GETATTR) {

@@ -23,7 +23,8 @@ struct program {
         PROGRAM_MAKES,          /* a name that only this program uses */
         PROGRAM_FINDS_OLD_NAME, /* the two lookups of a rename */
         PROGRAM_FINDS_NEW_NAME,
-        PROGRAM_ENDS, /* after its last request */
+        PROGRAM_KEEPS, /* it acts like `lockfs lock` or `lockfs unlock` */
+        PROGRAM_ENDS,  /* after its last request */
     } step;
     bool asks;
     bool links;         /* `root`: it makes a temporary name, and links `old_name` to that */
