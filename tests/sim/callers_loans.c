@@ -122,7 +122,8 @@ static bool needs_nobody(const struct server *server, const struct question *que
 
 static bool must_wait(const struct server *server, const struct question *question)
 {
-    return node_kind_of(server)->machine.applied < server->sim->oracles.applied_count &&
+    return !server->sim->plan.clocks_beyond &&
+           node_kind_of(server)->machine.applied < server->sim->oracles.applied_count &&
            hash_answer(node_table(node_of(server)), question) !=
                hash_answer(ledger_table(server->sim), question) &&
            !needs_nobody(server, question);
@@ -235,6 +236,8 @@ static uint32_t ask(struct server *server, const struct question *question)
     struct node_request request = {
         .op = ops[question->type], .process = bystander, .inode = question->inode};
 
+    if (must_wait(server, question))
+        asked.question.needs = node_kind_of(server)->machine.applied + 1;
     if (question->type == QUESTION_LOOKUP)
         request.name = (struct span){question->name, question->name_len};
     if (question->type == QUESTION_TOKEN) {
@@ -326,6 +329,14 @@ void callers_question_others(struct server *server)
 void callers_question_answered(struct server *server, const struct caller_request *asked,
                                const struct node_reply *reply)
 {
+    const int error = callers_error(reply);
+
+    if ((error == 0 || error == -ENOENT) && !node_inspect_is_stalled(node_of(server)) &&
+        node_kind_of(server)->machine.applied < asked->question.needs)
+        sim_fail(server->sim, SIM_SAFETY,
+                 "server %" PRIu64
+                 " answers a question about a change before it has applied entry %" PRIu64,
+                 server->id, asked->question.needs);
     if (reply->type == NODE_REPLY_ENTRY)
         callers_forget_inode(server, reply->inode);
     close_file(server, asked);

@@ -237,6 +237,7 @@ struct caller_request {
     struct {
         uint64_t inode;  /* 0: the request is no such question */
         uint64_t handle; /* that was opened for it; 0: none */
+        uint64_t needs;  /* an entry that the node must apply before it answers; 0: none */
     } question;          /* of callers_loans.c */
     struct pending_try attempt;
     unsigned dir; /* of MKDIR, RMDIR and LOOKUP */
