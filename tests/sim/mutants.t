@@ -14,8 +14,7 @@ SEEDS_MAX = 2000
 
 def known_seeds():
     with open(TESTS + "/sim/known_seeds", encoding="utf-8") as file:
-        lines = [line.split() for line in file if not line.startswith("#")]
-    return {line[0]: line[1:] for line in lines}
+        return [line.split() for line in file if not line.startswith("#")]
 
 
 def is_found(result, options):
@@ -42,9 +41,10 @@ def test():
     names = [line.split()[0] for line in run(MUTANTS, "--list-mutants").stdout.splitlines()]
     ok(len(names) > 0 and run(SIM, "--list-mutants").stdout == "", "what ships has no mutants")
     for name in names:
-        ok(name in known, name + " has a known seed")
-        if name in known:
-            test_mutant(name, *known[name])
+        lines = [line for line in known if line[0] == name]
+        ok(len(lines) > 0, name + " has a known seed")
+        for line in lines:
+            test_mutant(*line)
 
 
 test()
