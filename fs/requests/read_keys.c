@@ -26,14 +26,17 @@ static bool add_all_claims(struct read_keys *keys, const struct lock_view *lock)
            add(keys, key_of_entries(lock->id));
 }
 
+static bool add_entries(struct read_keys *keys, const struct lock_view *lock)
+{
+    return lock->release == RELEASE_NEVER ? add(keys, key_of_entries(lock->id))
+                                          : add_all_claims(keys, lock);
+}
+
 static bool add_lock_attributes(const struct requests *requests, struct read_keys *keys,
                                 const struct lock_view *lock)
 {
     add(keys, lock_table_key_of(requests->table, lock->id));
-    if (requests__counts_as_busy(requests, lock))
-        return true;
-    return lock->release == RELEASE_NEVER ? add(keys, key_of_entries(lock->id))
-                                          : add_all_claims(keys, lock);
+    return requests__counts_as_busy(requests, lock) || add_entries(keys, lock);
 }
 
 static bool add_claimed_name(const struct requests *requests, struct read_keys *keys, uint64_t lock,
@@ -79,7 +82,7 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
     struct lock_view lock;
     if (!inode || !lock_table_get_lock(requests->table, inode->lock, &lock))
         return false;
-    if (request->op != NODE_OP_LOOKUP && !inode->parent && !control)
+    if (request->op == NODE_OP_GETATTR && !inode->parent && !control)
         return add_lock_attributes(requests, keys, &lock);
     add(keys, lock_table_key_of(requests->table, lock.id));
     if (inode->parent) {
@@ -88,6 +91,8 @@ static bool add_in_lock(const struct requests *requests, struct read_keys *keys,
         return lock.release != RELEASE_NEVER &&
                add_claimed_name(requests, keys, lock.id, span_of_name(&copy));
     }
+    if (request->op == NODE_OP_READDIR)
+        return add_entries(keys, &lock);
     /* `holders` and `waiters` show more of a claim than its key stands for. */
     if (request->op != NODE_OP_LOOKUP)
         return control == CONTROL_TOKEN ? add_all_claims(keys, &lock)
@@ -103,7 +108,8 @@ bool requests__keys_of(const struct requests *requests, const struct target *tar
 {
     const enum node_op op = target->request->op;
     *ret_keys = (struct read_keys){.count = 0};
-    if ((op != NODE_OP_LOOKUP && op != NODE_OP_GETATTR && op != NODE_OP_READ) ||
+    if ((op != NODE_OP_LOOKUP && op != NODE_OP_GETATTR && op != NODE_OP_READDIR &&
+         op != NODE_OP_READ) ||
         target->request->name.len > LIMIT_NAME_BYTES)
         return false;
     if (target->type == TARGET_ORDINARY)
@@ -158,28 +164,41 @@ static void want_listed_files(struct requests *requests, uint64_t directory, uin
     }
 }
 
-/* ls -l, find and their like look up each name in the order of the listing. */
+/* Wants the keys that follow in the listing, if the request is about a name in it. The kernel skips
+ * the LOOKUP of a lock whose name it has cached. */
+static bool follow_listing(struct requests *requests, const struct node_request *request,
+                           uint64_t directory, uint64_t listed)
+{
+    struct lock_view lock = {.id = directory};
+    if (request->op == NODE_OP_LOOKUP && directory == listed) {
+        const uint64_t file = lock_table_name_id(requests->table, listed, request->name);
+        if (file) {
+            want_listed_files(requests, listed, file);
+            return true;
+        }
+        lock.id = lock_table_find(requests->table, listed, request->name);
+    }
+    if (!lock_table_get_lock(requests->table, lock.id, &lock) || lock.parent != listed)
+        return false;
+    want_listed_locks(requests, listed, lock.id);
+    return true;
+}
+
+/* ls -l, find and their like visit each name in the order of the listing. */
 void requests__want_keys_ahead(struct requests *requests, const struct node_request *request)
 {
     struct wanted_keys *wanted = &requests->reads->wanted;
-    const uint64_t now_ms = requests->step->now_ms;
-    if (request->op == NODE_OP_READDIR) {
-        wanted->listed = request->inode;
-        wanted->listed_ms = now_ms;
-    }
-    if (request->op != NODE_OP_LOOKUP || request->inode != wanted->listed ||
-        request->name.len > LIMIT_NAME_BYTES ||
-        now_ms >= wanted->listed_ms + step_election_ms(requests->step))
-        return;
-    wanted->listed_ms = now_ms;
     const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
     const uint64_t id = known ? known->lock : requests__ordinary_inode(requests, request->inode);
-    const uint64_t lock = lock_table_find(requests->table, id, request->name);
-    const uint64_t file = lock_table_name_id(requests->table, id, request->name);
-    if (lock)
-        want_listed_locks(requests, id, lock);
-    else if (file)
-        want_listed_files(requests, id, file);
+    const bool follows = requests->step->now_ms < wanted->listed_until_ms &&
+                         !tree_is_control(request->inode) &&
+                         request->name.len <= LIMIT_NAME_BYTES &&
+                         follow_listing(requests, request, id, wanted->listed);
+    if (!follows && request->op != NODE_OP_READDIR)
+        return;
+    if (!follows)
+        wanted->listed = id;
+    wanted->listed_until_ms = requests->step->now_ms + step_election_ms(requests->step);
 }
 
 struct raft_keys requests__ask_for_keys(struct requests *requests)

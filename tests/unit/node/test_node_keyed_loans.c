@@ -212,6 +212,43 @@ static void test_listing(enum node_op make)
     nodes_close(nodes);
 }
 
+static void test_walk(void)
+{
+    enum { LOCKS = 2 * (LIMIT_KEYS_AHEAD + 1) };
+    uint64_t locks[LOCKS];
+    char name[8];
+    begin(N);
+    for (int i = 0; i < LOCKS; i++) {
+        snprintf(name, sizeof name, "n%d", i);
+        nodes_mkdir(nodes, A, name);
+        locks[i] = inode_of(far, NODE_ROOT_INODE, name);
+    }
+    wait_for(far, ask(far, NODE_OP_READDIR, NODE_ROOT_INODE, ""));
+    const uint64_t begin_ms = nodes->true_ms;
+    for (int i = 0; i < LOCKS; i++) {
+        attr_of(far, locks[i]);
+        wait_for(far, ask(far, NODE_OP_READDIR, locks[i], ""));
+    }
+    tap_ok(nodes->true_ms - begin_ms <= 3 * (uint64_t)RTT_MS,
+           "a walk through %d locks whose names the kernel has cached takes %u ms", LOCKS,
+           (unsigned)(nodes->true_ms - begin_ms));
+    nodes_close(nodes);
+}
+
+static void test_open_directory(void)
+{
+    begin(N);
+    const uint32_t slot = ask(far, NODE_OP_OPENDIR, NODE_ROOT_INODE, "");
+    const struct nodes_file root = {far, NODE_ROOT_INODE, nodes_reply(nodes, far, slot)->handle};
+    attr_of(far, NODE_ROOT_INODE);
+    tap_equal(attr_of(far, NODE_ROOT_INODE).ctime_ms, attr_of(A, NODE_ROOT_INODE).ctime_ms,
+              "the times of an open directory are exact");
+    nodes_release(nodes, &root);
+    tap_equal(attr_of(far, NODE_ROOT_INODE).ctime_ms, nodes_date_ms(nodes),
+              "the root shows the present after it is closed");
+    nodes_close(nodes);
+}
+
 static void test_token(void)
 {
     struct nodes_file file;
@@ -380,6 +417,8 @@ int main(void)
     test_many_names();
     test_listing(NODE_OP_MKDIR);
     test_listing(NODE_OP_CREATE);
+    test_walk();
+    test_open_directory();
     test_token();
     test_token_of_removed_file();
     test_own_file(false);
