@@ -117,9 +117,10 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
                                  NUMBER(start.lapsed, lapsed),
                                  NUMBER(start.last_told_token, token)),
                              .is_valid = has_node},
-    [COMMAND_MKDIR] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
+    [COMMAND_MKDIR] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
                        .fields = FIELDS(NUMBER(mkdir.mode, mode))},
-    [COMMAND_RMDIR] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER, .fields = no_fields},
+    [COMMAND_RMDIR] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
+                       .fields = no_fields},
     [COMMAND_ACQUIRE] =
         {.traits = TRAIT_NEEDS_NAME,
          .fields = FIELDS(
@@ -139,7 +140,7 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_WRITE] = {.fields = FIELDS(NUMBER(write.offset, offset), NUMBER(write.append, append),
                                         SPAN(write.data, data))},
     [COMMAND_TRUNCATE] = {.fields = FIELDS(CHANGE_FIELDS(set), NUMBER(set.size, offset))},
-    [COMMAND_SET_LOCK] = {.traits = TRAIT_NAMES_CALLER,
+    [COMMAND_SET_LOCK] = {.traits = TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
                           .fields = FIELDS(CHANGE_FIELDS(set), NUMBER(set.limit, limit),
                                            NUMBER(set.ttl_ms, ttl_ms), NUMBER(set.release, release),
                                            NUMBER(set.delay_ms, delay_ms),
@@ -174,40 +175,40 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_CREATE_DEFAULT_DIRECTORY] = {.traits = TRAIT_FROM_LEADER | TRAIT_NEEDS_NAME,
                                           .fields = FIELDS(NUMBER(mkdir.mode, mode))},
 
-    [COMMAND_FILE_CREATE] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
+    [COMMAND_FILE_CREATE] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_FOR_NAMES,
                              .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS, FILE_TYPE_FIELD,
                                               NUMBER(file.writes, writes),
                                               FLAG(file.truncates, attributes, 7),
                                               NUMBER(file.unnamed, unnamed), SPAN(file.data, data)),
                              .is_valid = has_data_only_if_symlink},
-    [COMMAND_FILE_LINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME,
+    [COMMAND_FILE_LINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_FOR_NAMES,
                            .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
                                             NUMBER(file.linked_inode, target))},
-    [COMMAND_FILE_UNLINK] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
-                             .fields =
-                                 FIELDS(FILE_FIELDS, FILE_TYPE_FIELD,
-                                        NUMBER(file.expected_inode, target),
-                                        NUMBER(file.name_id, name_id),
-                                        NUMBER(file.content_hash, content_hash), LOSER_FIELDS)},
-    [COMMAND_FILE_RENAME] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
+    [COMMAND_FILE_UNLINK] =
+        {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
+         .fields = FIELDS(FILE_FIELDS, FILE_TYPE_FIELD, NUMBER(file.expected_inode, target),
+                          NUMBER(file.name_id, name_id), NUMBER(file.content_hash, content_hash),
+                          LOSER_FIELDS)},
+    [COMMAND_FILE_RENAME] = {.traits = TRAIT_FOR_FILES | TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER |
+                                       TRAIT_FOR_NAMES,
                              .fields = FIELDS(FILE_FIELDS, HOLDER_FIELDS,
                                               NUMBER(file.old_directory, target),
                                               SPAN(file.old_name, from), LOSER_FIELDS)},
-    [COMMAND_FILE_WRITE] = {.traits = TRAIT_FOR_FILES,
+    [COMMAND_FILE_WRITE] = {.traits = TRAIT_FOR_FILES | TRAIT_FOR_NAMES,
                             .fields =
                                 FIELDS(FILE_FIELDS, HOLDER_FIELDS, SPAN(file.data, data),
                                        NUMBER(file.offset, offset), NUMBER(file.append, append),
                                        NUMBER(file.follows, follows), NUMBER(file.rest, rest))},
-    [COMMAND_FILE_SETATTR] = {.traits = TRAIT_FOR_FILES,
+    [COMMAND_FILE_SETATTR] = {.traits = TRAIT_FOR_FILES | TRAIT_FOR_NAMES,
                               .fields = FIELDS(NUMBER(file.losses, losses),
                                                NUMBER(file.exclusive, exclusive),
                                                NUMBER(file.writes, writes), CHANGE_FIELDS(file.set),
                                                NUMBER(file.set.size, offset),
                                                NUMBER(file.set.mtime_ns, mtime_ns))},
-    [COMMAND_FILE_UNDO] = {.traits = TRAIT_FOR_FILES,
+    [COMMAND_FILE_UNDO] = {.traits = TRAIT_FOR_FILES | TRAIT_FOR_NAMES,
                            .fields = FIELDS(NUMBER(undo.incarnation, of_incarnation),
                                             NUMBER(undo.seq, target))},
-    [COMMAND_FILE_BREAK] = {.traits = TRAIT_FOR_FILES | TRAIT_NAMES_CALLER,
+    [COMMAND_FILE_BREAK] = {.traits = TRAIT_FOR_FILES | TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
                             .fields =
                                 FIELDS(NUMBER(file.losses, losses), NUMBER(file.if_idle, if_idle),
                                        NUMBER(file.is_dead, is_dead))},
@@ -272,10 +273,10 @@ static const struct command_layout layouts[COMMAND_TYPE_MAX + 1] = {
     [COMMAND_FORGET_JOB] = {.traits = TRAIT_NAMES_CALLER,
                             .fields = FIELDS(SPAN(forget.path, data))},
 
-    [COMMAND_KEEP] = {.traits = TRAIT_NEEDS_NAME,
+    [COMMAND_KEEP] = {.traits = TRAIT_NEEDS_NAME | TRAIT_FOR_NAMES,
                       .fields = FIELDS(MANUAL_FIELDS),
                       .is_valid = has_plain_terms},
-    [COMMAND_GIVE_BACK] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER,
+    [COMMAND_GIVE_BACK] = {.traits = TRAIT_NEEDS_NAME | TRAIT_NAMES_CALLER | TRAIT_FOR_NAMES,
                            .fields = FIELDS(MANUAL_FIELDS),
                            .is_valid = has_plain_terms},
     [COMMAND_COUNT_TIME] = {.traits = TRAIT_FROM_LEADER,
@@ -332,9 +333,7 @@ bool command_is_for_files(enum command_type type)
 
 bool command_is_for_names(enum command_type type)
 {
-    return (command_is_for_files(type) && type != COMMAND_HOLDER_ENDED) || type == COMMAND_MKDIR ||
-           type == COMMAND_RMDIR || type == COMMAND_SET_LOCK || type == COMMAND_KEEP ||
-           type == COMMAND_GIVE_BACK;
+    return has_trait(type, TRAIT_FOR_NAMES);
 }
 
 bool command_is_for_members(enum command_type type)

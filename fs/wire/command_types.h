@@ -37,6 +37,7 @@ enum command_traits {
     TRAIT_FOR_MEMBERS = 4,  /* see command_is_for_members() */
     TRAIT_NAMES_CALLER = 8, /* see command_names_caller() */
     TRAIT_NEEDS_NAME = 16,  /* `name` is not empty */
+    TRAIT_FOR_NAMES = 32,   /* see command_is_for_names() */
 };
 
 struct command_layout {
