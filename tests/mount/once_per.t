@@ -194,7 +194,9 @@ def attempts(node):
     job = (*DAY, node.path("lost"))
     first = machine.hold(*job)
     t.run([LOCKFS, "break", job[-1]])
-    t.same((finish(first)[0], ends(node, "lost")), (70, ["lock_lost"]),
+    status = finish(first)[0]
+    t.wait_until(lambda: ends(node, "lost") != ["running"])
+    t.same((status, ends(node, "lost")), (70, ["lock_lost"]),
            "a run that loses its lock is no success, whatever its status")
 
     job = ("--label", "x", *DAY, node.path("removed"))
