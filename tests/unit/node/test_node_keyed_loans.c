@@ -28,7 +28,8 @@ static int at_once(enum node_op op, uint64_t inode, const char *name)
 static struct node_attr attr_of(uint32_t at, uint64_t inode)
 {
     const uint32_t slot = ask(at, NODE_OP_GETATTR, inode, "");
-    return wait_for(at, slot) ? (struct node_attr){.ino = 0} : nodes_reply(nodes, at, slot)->attr;
+    const struct node_attr none = {.ino = 0};
+    return wait_for(at, slot) ? none : nodes_reply(nodes, at, slot)->attr;
 }
 
 static uint64_t inode_of(uint32_t at, uint64_t parent, const char *name)
