@@ -222,7 +222,7 @@ enum trick { RUNS_OUT, SEEMS_FAR, STALLS_BRIEFLY, TAKES_BACK, IS_COPIED };
 
 static void play(struct lone *lone, uint64_t id, enum trick trick)
 {
-    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true}});
+    lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true, NULL}});
     if (trick == IS_COPIED)
         lone_step(lone, (struct raft_event){.type = RAFT_EVENT_COPIED, .copied = {id}});
     propose(lone);
@@ -255,7 +255,8 @@ static void test_untrusted(enum trick trick, size_t learners, uint64_t percent_m
                 acknowledge(lone, id);
             pass(lone, TURN_MS);
             if (trick == TAKES_BACK)
-                lone_step(lone, (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true}});
+                lone_step(lone,
+                          (struct raft_event){.type = RAFT_EVENT_LEND, .lend = {id, true, NULL}});
         }
         held_ms += ms;
         longest_ms = ms > longest_ms ? ms : longest_ms;
