@@ -10,6 +10,7 @@
 #include "fs/base/quota.h"
 #include "fuse_edge.h"
 #include "process.h"
+#include "submounts.h"
 
 enum {
     /* The kernel divides longer writes and reads into pieces of this size. It sends no more than
@@ -98,6 +99,7 @@ struct fuse_edge {
     void *own_buffer;       /* the memory of `buffer` while there is no shared file */
     struct process_cache processes;
     struct accounts accounts;
+    struct submounts submounts;
     gid_t groups[FUSE_EDGE_GROUPS];
     struct process ancestors[LIMIT_ANCESTORS];
     struct lineage lineage;

@@ -11,6 +11,7 @@
 void fuse_edge__deallocate(struct fuse_edge *edge)
 {
     process_cache_close(&edge->processes);
+    submounts_close(&edge->submounts);
     accounts_close(&edge->accounts);
     free(edge->slots);
     free(edge->requests_memory);

@@ -18,8 +18,25 @@ struct dotlocker {
     char name[48];
 };
 
+/* A thread for which the name of a lock leads to its stand-in: operations/stand_ins.c. */
+struct swap {
+    struct recent recent;
+    uint64_t name; /* a hash of the lock above and of the name */
+    uint64_t lock; /* the lock that had this name at the last lookup */
+    uint64_t until_ms;
+    struct process process;
+    uint32_t lookups;       /* how many were answered with the stand-in */
+    uint32_t other_lookups; /* the count in `lock_lookups` when the swap began */
+};
+
+enum { SWAP_LOOKUP_COUNTS = 256 };
+
 struct operations_part {
     struct recent_table dotlockers;
+    struct recent_table swaps;
+    uint64_t swaps_due_ms; /* no swap ends earlier; 0: there is none */
+    /* How many lookups were answered with the directory of a lock, by the hash of its name. */
+    uint32_t lock_lookups[SWAP_LOOKUP_COUNTS];
     struct node_dirent *dirents; /* LIMIT_DIRENTS */
     char (*dirent_names)[LIMIT_NAME_BYTES];
 };
@@ -78,6 +95,21 @@ operation_in_lock requests__stand_by;
 int requests__take_structure(struct requests *requests, const struct node_request *request,
                              void *ret_structure, size_t size, struct handle **ret_handle);
 operation_in_lock requests__poll;
+
+/* operations/stand_ins.c */
+/* Answers an OPENDIR of the lock `inode` whose caller wants to flock it. Returns a negative errno:
+ * -ESTALE if a swap begins. */
+int requests__open_to_flock(struct requests *requests, const struct node_request *request,
+                            const struct kernel_inode *inode);
+/* The inode with which a LOOKUP is answered that has found the lock `directory`: that one, or its
+ * stand-in. Returns 0 if there is no room. */
+uint32_t requests__swap_lookup(struct requests *requests, const struct node_request *request,
+                               uint32_t directory);
+/* Call this for each request that arrives. It prolongs or ends the swap of its thread. */
+void requests__follow_swap(struct requests *requests, const struct node_request *request);
+void requests__swaps_tick(struct requests *requests);
+/* Call this after a takeover, whose duration must not end a swap. */
+void requests__resume_swaps(struct requests *requests);
 
 /* operations/nesting.c */
 operation_in_lock requests__nesting;

@@ -122,10 +122,13 @@ static void lay_out_control(struct requests *requests, struct arena *arena)
     requests->control->line = arena_take(arena, LIMIT_CONTROL_LINE_BYTES);
 }
 
-static void lay_out_operations(struct requests *requests, struct arena *arena)
+static void lay_out_operations(struct requests *requests, struct arena *arena,
+                               const struct node_limits *limits)
 {
     recent_layout(&requests->operations->dotlockers, arena, sizeof(struct dotlocker),
                   LIMIT_DOTLOCKERS);
+    recent_layout(&requests->operations->swaps, arena, sizeof(struct swap),
+                  limits->requests < LIMIT_SWAPS ? limits->requests : LIMIT_SWAPS);
     requests->operations->dirents =
         arena_take(arena, sizeof *requests->operations->dirents * LIMIT_DIRENTS);
     requests->operations->dirent_names =
@@ -161,7 +164,7 @@ struct requests *requests_layout(struct arena *arena, const struct node_limits *
     lay_out_removals(requests->pending, arena, limits);
     lay_out_fence_notes(&requests->pending->fence_notes, arena, limits);
     lay_out_control(requests, arena);
-    lay_out_operations(requests, arena);
+    lay_out_operations(requests, arena, limits);
     lay_out_reads(requests, arena);
     return taken ? &taken->view : NULL;
 }

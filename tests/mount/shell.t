@@ -152,17 +152,6 @@ def makes_directories(node):
 def refusals(node):
     """What is no lock fails loudly."""
     os.mkdir(node.path("dir"))
-    for where in ("dir", "."):
-        result = t.run(["flock", "-n", node.path(where), "true"])
-        t.ok(result.returncode not in (0, None), "`flock DIRECTORY` is refused (%s)" % where)
-        t.ok("supported" in result.stderr, "`flock DIRECTORY` reports EOPNOTSUPP")
-    t.ok(t.comes_true(lambda: "'dir/' as if to flock it" in node.log()),
-         "the log names the directory that flock has tried")
-    t.ok("lock a file in it, such as 'dir/lock'" in node.log(),
-         "the log names the file to lock instead of the directory")
-    result = t.run(["flock", "-n", node.path("dir", "lock"), "true"])
-    t.same(result.returncode, 0, "the file that the log suggests can be locked")
-    t.note("it says: " + " / ".join(line for line in node.log().splitlines() if "dir" in line))
     t.same(t.outcome(os.open, node.path("dir"), os.O_RDONLY), "EOPNOTSUPP",
            "a directory opens with O_DIRECTORY only")
 

@@ -1,0 +1,95 @@
+#!/usr/bin/python3 -B
+"""
+flock of a lock's directory across machines (rule A7): under contention with O_EXCL and with readers of the directory,
+while servers are replaced, after the lock was made again, and with fencing.
+
+ROUNDS=n kills each server so often.
+"""
+
+import os
+
+import cluster_test as c
+import fenced_test as f
+import supervised_test as s
+from cluster_test import t
+
+ROUNDS = int(os.environ.get("ROUNDS") or 1)
+
+# $D is on the disk that all machines share. A second holder would fail to make its directory there.
+INSIDE = 'mkdir "$D/inside" && echo "$0 $(cat "$L/token")" >>"$D/grants" && rmdir "$D/inside"'
+# O_EXCL and a try lose against any waiter. So waiters come in bursts, between which the others get their turn.
+BURST = "[ $(($(wc -l <$D/grants) % 16)) -gt 2 ] || "
+WAYS = {
+    "command": BURST + 'flock "$L" sh -c "$INSIDE" command',
+    "descriptor": BURST + '(exec 9<"$L" && flock 9 && sh -c "$INSIDE" descriptor)',
+    "try": 'flock -n -E 0 "$L" sh -c "$INSIDE" try',
+    "O_EXCL": '(set -C; if { command exec 9>"$L/mine"; } 2>&-; then sh -c "$INSIDE" O_EXCL; fi)',
+    "reader": 'ls "$L" >/dev/null && [ -d "$L" ] && cat "$L/holders" >/dev/null',
+}
+
+
+def contention(cluster):
+    shared = t.base() + "/contention"
+    os.mkdir(shared)
+    t.put(shared + "/grants", "", t.PLAIN)
+    cluster.nodes[0].eye().mkdir(cluster.nodes[0].path("job"))
+
+    def begin(way):
+        script = 'until [ -e "$D/stop" ]; do %s || exit; sleep 0.02; done' % WAYS[way]
+        return [c.Process(node.init, ["sh", "-c", script], "%s/%s.%s" % (shared, way, node.name),
+                          {"D": shared, "L": node.path("job"), "INSIDE": INSIDE}) for node in cluster]
+
+    def grants():
+        return [line.split() for line in t.cat(shared + "/grants").splitlines()]
+
+    def await_grants(are_enough):
+        t.wait_until(lambda: are_enough(grants()) or any(loop.poll() is not None for loop in loops), 120)
+
+    loops = [loop for way in WAYS for loop in begin(way)]
+    for node in cluster.nodes * ROUNDS:
+        s.crash(node)
+        wanted = len(grants()) + 16
+        await_grants(lambda granted: len(granted) >= wanted)
+    await_grants(lambda granted: len(dict(granted)) == len(WAYS) - 1)
+    t.put(shared + "/stop", "", t.PLAIN)
+    t.same([loop.wait(120) for loop in loops], [0] * len(loops), "no second holder and no error, also across takeovers")
+    said = "".join(t.cat(shared + "/" + name) for name in os.listdir(shared) if "." in name)
+    t.same(said, "", "no program has complained")
+    tokens = [int(token) for _, token in grants()]
+    t.ok(tokens == sorted(set(tokens)), "each holder has read a larger token than the one before")
+    t.note(", ".join("%s %d" % (way, [way for way, _ in grants()].count(way)) for way in dict(grants())))
+
+
+def made_again(a, b):
+    """The kernel of b has cached the name, and repeats an open only once."""
+    a.eye().mkdir(a.path("again"))
+    t.same(b.eye().shell("flock %s sleep 1.2; ls %s" % (b.path("again"), b.path("again"))).returncode, 0, "a lock is used")
+    t.eventually(a.eye().rmdir, a.path("again"))
+    a.eye().mkdir(a.path("again"))
+    fd = a.eye().acquire(a.path("again", "mine"))
+    t.same(b.eye().shell("flock -n -E 75 %s true" % b.path("again")).returncode, 75, "flock finds the lock that was made in its place")
+    a.eye().close(fd)
+
+
+def fencing():
+    cluster = f.cluster(learners=1)
+    a, learner = cluster.nodes[0], cluster.nodes[3]
+    for name in ("command", "descriptor"):
+        a.eye().mkdir(a.path(name))
+    jobs = [f.Job(learner, "command"), f.Job(learner, "descriptor", "exec 9<$F; flock 9; $WORK")]
+    t.same([a.eye().shell("flock -n %s true" % a.path(job.name)).returncode for job in jobs], [1, 1], "a learner's flock keeps a voter out")
+    for job in jobs:
+        a.eye().shell("%s/lockfs break %s" % (t.BUILD, a.path(job.name)))
+    t.ok(f.become("ended", *jobs), "a holder whose lock is broken is killed")
+    t.same([a.eye().shell("flock -w 30 %s true" % a.path(job.name)).returncode for job in jobs], [0, 0], "the broken lock is free")
+
+
+def test():
+    cluster = s.cluster("--ttl", "60s")
+    contention(cluster)
+    made_again(*cluster.nodes[:2])
+    c.check_equal(cluster)
+    fencing()
+
+
+t.main(test, limit_s=300 + 60 * ROUNDS)

@@ -1,0 +1,150 @@
+#!/usr/bin/python3 -B
+"""flock of a lock's directory, by flock(1) or through a shell's descriptor, is a claim like any other (rule A7)."""
+
+import os
+import subprocess
+
+import lockfs_test as t
+
+USER, GROUP = 4101, 4102
+
+
+def hold(path, *options):
+    """flock(1) with a command that ends when its input does."""
+    process = subprocess.Popen(["flock", *options, path, "sh", "-c", "echo held; read line"],
+                               stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+    t.list_process(process.pid)
+    return process
+
+
+def holding(path, *options):
+    process = hold(path, *options)
+    process.stdout.readline()
+    return process
+
+
+def end(*processes):
+    for process in processes:
+        process.communicate()
+
+
+def tries(path, *options, prefix=()):
+    return t.run([*prefix, "flock", *(options or ["-n"]), path, "true"]).returncode
+
+
+def claims(node):
+    lock = node.path("job")
+    os.mkdir(lock)
+    holder = holding(lock)
+    row, = t.rows(lock + "/holders")
+    t.same((row.pid, row.file, t.cat(lock + "/token")), (holder.pid, "flock", row.token + "\n"),
+           "`holders` and `token` show the claim")
+    t.ok(os.path.isdir(lock) and "flock" in os.listdir(lock), "for others the lock is a directory, which lists the claim")
+    t.same([tries(lock, *options) for options in (["-n"], ["-w", "0.05"], ["-sn"])], [1, 1, 1], "-n, -w and -s are refused")
+    t.fails("EEXIST", "O_EXCL beside it", t.acquire, lock + "/mine")
+    t.fails("ENOTEMPTY", "rmdir", os.rmdir, lock)
+    waiter = hold(lock)
+    t.ok(t.comes_true(lambda: t.pids(lock + "/waiters") == [waiter.pid]), "a second flock waits in the queue")
+    end(holder)
+    waiter.stdout.readline()
+    t.ok(int(t.cat(lock + "/token")) > int(row.token), "the waiter is granted with a larger token")
+    end(waiter)
+
+    mine = t.eventually(t.acquire, lock + "/mine")
+    t.same(tries(lock), 1, "a claim by O_EXCL keeps flock out")
+    os.close(mine)
+    readers = [holding(lock, "-s") for _ in range(2)]
+    t.same((len(t.rows(lock + "/holders")), tries(lock)), (2, 1), "shared holders admit each other, and nobody else")
+    end(*readers)
+
+    t.put(lock + "/.limit", "3")
+    holders, mine = [holding(lock) for _ in range(2)], t.acquire(lock + "/mine")
+    t.same((tries(lock), t.outcome(t.acquire, lock + "/more")), (1, "EEXIST"), "flock and O_EXCL fill a limit together")
+    os.close(mine)
+    t.same(tries(lock), 0, "flock takes the place that O_EXCL has left")
+    end(*holders)
+
+    t.put(lock + "/.limit", "unlimited")
+    holder = holding(lock)
+    t.same((tries(lock), tries(lock + "/x")), (1, 0), "without a limit, the directory is one more name that is locked by itself")
+    end(holder)
+
+
+def shells(node):
+    lock = node.path("outer", "outer")
+    os.makedirs(lock)
+    script = """tries() { flock -n "$1" true && echo 0 || echo 1; }
+        exec 9<"$L"; flock 9; cat "$L/token"; cut -d" " -f1 "$L/holders"; tries "$L"; tries "${L%/*}"
+        exec 9<&-; tries "$L"; cd "$L" """
+    for shell in (["bash"], ["dash"], ["zsh"], ["busybox", "sh"]):
+        result = t.run([*shell, "-ec", script], env=dict(os.environ, L=lock))
+        token, *rest = result.stdout.split() or [None]
+        t.same((result.returncode, rest), (0, [token, "1", "0", "0"]), shell[0] + ": `exec 9<LOCK; flock 9` holds it until the close")
+    t.put(t.base() + "/nightly", '#!/bin/sh\n{ flock -n 9 && cat "$1/holders"; } 9<"$1"\n', t.PLAIN)
+    os.chmod(t.base() + "/nightly", 0o755)
+    t.ok(" flock " in t.run([t.base() + "/nightly", lock]).stdout, "a script does so under its own name too")
+    os.symlink(lock, t.base() + "/link")
+    holder = holding(t.base() + "/link")
+    t.same(tries(lock), 1, "a symbolic link leads to the same lock")
+    end(holder)
+
+
+def rights(node):
+    lock = node.path("staff")
+    os.mkdir(lock)
+    os.chown(lock, 0, GROUP)
+    os.chmod(lock, 0o775)
+    user = ["setpriv", "--reuid", str(USER), "--regid", str(USER)]
+    for mode in ("-n", "-sn"):
+        result = t.run([*user, "--clear-groups", "flock", mode, lock, "true"])
+        t.ok(result.returncode != 0 and "Permission denied" in result.stderr, "flock %s needs write permission" % mode)
+    t.same(tries(lock, prefix=[*user, "--groups", str(GROUP)]), 0, "a supplementary group gives it")
+
+
+def refusals(node):
+    """Where the caller cannot be given a file, nothing is granted."""
+    for name in ("slash", "taken", "taken/flock", "files/plain"):
+        os.mkdir(node.path(name))
+    result = t.shell('{ command exec 9<"$L/"; } && exit 3; cd "$L"; pwd -P', L=node.path("slash"))
+    t.same((result.returncode, result.stdout), (0, node.path("slash") + "\n"),
+           "a final slash fails, and the shell then finds the directory again")
+    t.ok(t.comes_true(lambda: "'slash/' as if to flock it" in node.log()) and "without a slash" in node.log(), "the log says why")
+    for name in ("slash/", "slash/.", "taken", "files", "files/plain", ".", ".lockfs"):
+        result = t.run(["flock", "-n", node.path(name), "echo", "granted"])
+        t.ok(result.returncode not in (0, 1, None) and not result.stdout, "flock of %s is an error" % name)
+    result = t.run(["flock", "-n", ".", "true"], cwd=node.path("slash"))
+    t.ok("not supported" in result.stderr, "flock of the working directory is an error")
+
+
+def mounts(node):
+    """The kernel detaches the mounts on and below a directory whose name leads elsewhere, in all namespaces."""
+    for name in ("served", "served/inner", "served/other", "bound"):
+        os.mkdir(node.path(name))
+    inner = node.path("served", "inner")
+    service = subprocess.Popen(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$0" && echo && read line && grep -cF " $0 " /proc/self/mountinfo',
+                                inner], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+    service.stdout.readline()
+    for path in (inner, node.path("served")):
+        t.ok("busy" in t.run(["flock", "-n", path, "true"]).stderr, "flock is refused above a mount of another namespace")
+    t.ok(t.comes_true(lambda: "would detach" in node.log()), "the log says why")
+    t.same(tries(node.path("served", "other")), 0, "the lock beside it is not concerned")
+    t.same(service.communicate("\n")[0], "1\n", "the mount is still there")
+    t.ok(t.comes_true(lambda: tries(inner) == 0), "flock works when the mount has gone")
+
+    os.mkdir(t.base() + "/elsewhere")
+    result = t.run(["unshare", "--mount", "sh", "-ec", 'mount --bind "$0" "$1"; exec 9<"$0"; flock 9; cat "$1/token"; '
+                    '! flock -n "$1/x" true; flock -n "$1" true || echo $?', node.path("bound"), t.base() + "/elsewhere"])
+    t.ok(len(result.stdout.split()) == 2 and result.stdout.split()[1] != "1",
+         "a bind mount of the lock goes on working, and flock of its top is an error")
+
+
+def test():
+    node = t.Node().start()
+    mounts(node)  # first, since the daemon relies on its last search for a moment
+    claims(node)
+    shells(node)
+    rights(node)
+    refusals(node)
+
+
+t.main(test)
