@@ -4,7 +4,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <microhttpd.h>
-#include <netdb.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdatomic.h>
@@ -12,10 +11,9 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/eventfd.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
-#include "fs/net/peer_address.h"
+#include "fs/net/listener.h"
 
 enum {
     CONNECTIONS_MAX = 16,
@@ -125,44 +123,6 @@ static enum MHD_Result on_request(void *context, struct MHD_Connection *connecti
                report->problem ? report->problem : "This node can grant locks.");
 }
 
-/* Returns a socket that listens, or a negative errno. */
-static int listen_at(const struct addrinfo *at)
-{
-    const int on = 1;
-    int file = socket(at->ai_family, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
-    if (file < 0)
-        return -errno;
-    setsockopt(file, SOL_SOCKET, SO_REUSEADDR, &on, sizeof on);
-    if (bind(file, at->ai_addr, at->ai_addrlen) == 0 && listen(file, BACKLOG) == 0)
-        return file;
-    int error = -errno;
-    close(file);
-    return error;
-}
-
-static int listen_on(const char *text, char *message, size_t message_size)
-{
-    const struct addrinfo hints = {.ai_socktype = SOCK_STREAM, .ai_flags = AI_PASSIVE};
-    struct peer_address address;
-    struct addrinfo *found;
-    char port[8];
-    int file = peer_address_parse(text, &address, message, message_size);
-    if (file < 0)
-        return file;
-    snprintf(port, sizeof port, "%u", (unsigned)address.port);
-    int unknown = getaddrinfo(address.host, port, &hints, &found);
-    if (unknown) {
-        snprintf(message, message_size, "cannot serve metrics on %s: %s", text,
-                 gai_strerror(unknown));
-        return -EADDRNOTAVAIL;
-    }
-    file = listen_at(found);
-    freeaddrinfo(found);
-    if (file < 0)
-        snprintf(message, message_size, "cannot serve metrics on %s: %s", text, strerror(-file));
-    return file;
-}
-
 /* The thread receives no signals, since the loop handles them. */
 static struct MHD_Daemon *start_http(struct metrics_server *server, int listener)
 {
@@ -191,7 +151,7 @@ int metrics_server_open(uv_loop_t *loop, const char *address,
                         void *context, char *message, size_t message_size,
                         struct metrics_server **ret_server)
 {
-    const int listener = listen_on(address, message, message_size);
+    const int listener = listener_open(address, BACKLOG, "metrics", message, message_size);
     if (listener < 0)
         return listener;
     snprintf(message, message_size, "cannot serve metrics: out of memory, threads or descriptors");
