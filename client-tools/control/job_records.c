@@ -82,8 +82,9 @@ bool jobs_parse(char *text, const char *path, const char *other_path, struct job
         if ((is_job || is_orphan) && !add_job(ret_jobs, is_job ? &fields : &no_line))
             return false;
         struct job *job = &ret_jobs->jobs[ret_jobs->count - 1];
-        if (!is_job && !add_run(job, &fields,
-                                strcmp(job->path, path) == 0 || strcmp(job->path, other_path) == 0))
+        const bool keeps_all =
+            path == NULL || strcmp(job->path, path) == 0 || strcmp(job->path, other_path) == 0;
+        if (!is_job && !add_run(job, &fields, keeps_all))
             return false;
     }
     if (ret_jobs->count > 0)

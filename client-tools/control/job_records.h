@@ -21,8 +21,8 @@ struct jobs {
 };
 
 /* Parses `text`, into which the result points. Only the jobs that have one of the two paths keep
- * more than their last run. Returns false if memory is short. The caller frees the jobs in any
- * case. */
+ * more than their last run, or all jobs if `path` is NULL. Returns false if memory is short. The
+ * caller frees the jobs in any case. */
 bool jobs_parse(char *text, const char *path, const char *other_path, struct jobs *ret_jobs);
 void jobs_free(struct jobs *jobs);
 const struct job *jobs_find(const struct jobs *jobs, const char *path);

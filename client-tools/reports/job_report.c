@@ -262,10 +262,9 @@ static void print_run_json(struct json *json, const char *key, const struct fiel
     json_close(json, '}');
 }
 
-void job_print_json(struct json *json, const struct job *job, const struct strip *strip,
-                    int64_t now_ms)
+static void print_summary_json(struct json *json, const struct job *job, const struct strip *strip,
+                               int64_t now_ms)
 {
-    json_open(json, NULL, '{');
     record_print_json(json, &job->line);
     json_literal(json, "running", job->running > 0 ? "true" : "false");
     json_literal(json, "overdue", job_state_at(job, now_ms) == JOB_OVERDUE ? "true" : "false");
@@ -274,6 +273,31 @@ void job_print_json(struct json *json, const struct job *job, const struct strip
         json_number(json, "next_due", (uint64_t)strip->next_due);
     if (job->runs_count > 0)
         print_run_json(json, "last_run", &job->runs[job->runs_count - 1]);
+}
+
+void job_print_brief_json(struct json *json, const struct job *job, const struct strip *strip,
+                          int64_t now_ms)
+{
+    json_open(json, NULL, '{');
+    print_summary_json(json, job, strip, now_ms);
+    if (job->runs_count > 0)
+        json_string(json, "last_end", display_end(&job->runs[job->runs_count - 1]).text);
+    json_open(json, "strip", '[');
+    for (size_t i = 0; i < strip->count; i++) {
+        json_open(json, NULL, '[');
+        json_number(json, NULL, (uint64_t)strip->cells[i].begin);
+        json_string(json, NULL, marks[strip->cells[i].mark].key);
+        json_close(json, ']');
+    }
+    json_close(json, ']');
+    json_close(json, '}');
+}
+
+void job_print_json(struct json *json, const struct job *job, const struct strip *strip,
+                    int64_t now_ms)
+{
+    json_open(json, NULL, '{');
+    print_summary_json(json, job, strip, now_ms);
     if (strip != NULL) {
         json_open(json, "last_runs", '[');
         for (size_t i = 0; i < job->runs_count; i++)

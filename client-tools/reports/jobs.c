@@ -15,6 +15,7 @@ struct options {
     const char *mount;
     bool forgets;
     bool as_json;
+    bool for_web;
 };
 
 static const struct option_row option_rows[] = {
@@ -22,6 +23,7 @@ static const struct option_row option_rows[] = {
      SETS_FLAG(struct options, as_json)},
     {"forget", 0, NULL, "remove the record of NAME, so that it may run again in this period",
      SETS_FLAG(struct options, forgets)},
+    {"for-web", 0, NULL, NULL, SETS_FLAG(struct options, for_web)},
     {MOUNT_OPTION, SETS_STRING(struct options, mount)},
     {0},
 };
@@ -96,19 +98,40 @@ static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
     }
 }
 
-static void show_one(const struct job *job, int64_t now, bool as_json)
+/* It also makes the time zone of the job that of this process. */
+static void make_strip(const struct job *job, int64_t now, struct strip *ret_strip)
 {
     const char *zone = fields_text(&job->line, "zone", NULL);
-    struct json json = json_to_stdout();
     struct period period;
-    struct strip strip = {.count = 0};
     bool has_period = period_parse(fields_text(&job->line, "period", ""), &period);
 
     if (zone != NULL && !zone_use(zone)) {
         tell("this machine does not know the time zone of the job (is tzdata installed?)");
         has_period = false;
     }
-    job_strip(job, has_period ? &period : NULL, now, &strip);
+    job_strip(job, has_period ? &period : NULL, now, ret_strip);
+}
+
+static void show_for_web(const struct jobs *jobs, int64_t now)
+{
+    struct json json = json_to_stdout();
+    struct strip strip = {.count = 0};
+
+    json.indents = false;
+    json_open(&json, NULL, '[');
+    for (size_t i = 0; i < jobs->count; i++) {
+        make_strip(&jobs->jobs[i], now, &strip);
+        job_print_brief_json(&json, &jobs->jobs[i], &strip, now);
+    }
+    json_close(&json, ']');
+}
+
+static void show_one(const struct job *job, int64_t now, bool as_json)
+{
+    struct json json = json_to_stdout();
+    struct strip strip = {.count = 0};
+
+    make_strip(job, now, &strip);
     if (as_json)
         job_print_json(&json, job, &strip, now);
     else
@@ -124,8 +147,9 @@ static int exit_code_of_state(enum job_state state)
     return state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
 }
 
-static int show(const struct mount_path *where, bool is_named, bool as_json)
+static int show(const struct mount_path *where, const struct options *options)
 {
+    const bool is_named = strcmp(where->path, "/") != 0;
     struct jobs jobs;
     char *text;
     const int error = record_file_read(where->mount, "jobs", NULL, &text);
@@ -136,14 +160,16 @@ static int show(const struct mount_path *where, bool is_named, bool as_json)
     have_answers();
     if (error != 0)
         return record_file_fail(where->mount, "jobs", error);
-    if (!jobs_parse(text, where->path, where->listed, &jobs)) {
+    if (!jobs_parse(text, options->for_web ? NULL : where->path, where->listed, &jobs)) {
         code = record_file_fail(where->mount, "jobs", -ENOMEM);
+    } else if (options->for_web) {
+        show_for_web(&jobs, now);
     } else if (!is_named) {
-        show_all(&jobs, now, as_json);
+        show_all(&jobs, now, options->as_json);
     } else {
         const struct job *job = jobs_find(&jobs, where->path);
         if (job != NULL || (job = jobs_find(&jobs, where->listed)) != NULL) {
-            show_one(job, now, as_json);
+            show_one(job, now, options->as_json);
             verdict = exit_code_of_state(job_state_at(job, now));
         } else {
             code = no_such_job(where);
@@ -177,6 +203,5 @@ int jobs_main(int argc, char *argv[])
     }
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_tell(&failure);
-    return options.forgets ? forget(&where)
-                           : show(&where, strcmp(where.path, "/") != 0, options.as_json);
+    return options.forgets ? forget(&where) : show(&where, &options);
 }

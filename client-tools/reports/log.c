@@ -19,6 +19,7 @@ struct options {
     const char *since;
     bool follows;
     bool as_json;
+    bool for_web;
 };
 
 static const struct option_row option_rows[] = {
@@ -28,6 +29,7 @@ static const struct option_row option_rows[] = {
      SETS_FLAG(struct options, follows)},
     {"json", 0, NULL, "print an object on each line, with Unix milliseconds",
      SETS_FLAG(struct options, as_json)},
+    {"for-web", 0, NULL, NULL, SETS_FLAG(struct options, for_web)},
     {MOUNT_OPTION, SETS_STRING(struct options, mount)},
     {0},
 };
@@ -240,6 +242,7 @@ int log_main(int argc, char *argv[])
     }
     json.indents = false;
     reader.json = options.as_json ? &json : NULL;
+    reader.adds_words = options.for_web;
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
         return failure_tell(&failure);
     if (options.since != NULL) /* events have the cluster's date */

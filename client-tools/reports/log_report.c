@@ -306,14 +306,13 @@ static void print_time(FILE *out, int64_t ms)
     fprintf(out, "%-*s  ", (int)(strlen("2026-10-25 02:30:00 ") + zone), time.text);
 }
 
-static void print_event(FILE *out, const struct fields *event)
+static void print_words(FILE *out, const struct fields *event)
 {
     const struct sentence *const end = sentences + sizeof sentences / sizeof *sentences;
     const struct sentence *sentence = sentences;
 
     while (sentence < end && !fits(sentence, event))
         sentence++;
-    print_time(out, record_number(event, "time", 0));
     if (sentence == end) {
         print_unknown(out, event);
     } else {
@@ -321,7 +320,27 @@ static void print_event(FILE *out, const struct fields *event)
         fprintf(out, "%-8s  ", has_failed ? "FAILED" : sentence->word);
         print_sentence(out, event, sentence->text);
     }
+}
+
+static void print_event(FILE *out, const struct fields *event)
+{
+    print_time(out, record_number(event, "time", 0));
+    print_words(out, event);
     fputc('\n', out);
+}
+
+static void print_words_json(struct json *json, const struct fields *event)
+{
+    char *words = NULL;
+    size_t size;
+    FILE *out = open_memstream(&words, &size);
+
+    if (out == NULL)
+        return;
+    print_words(out, event);
+    if (fclose(out) == 0)
+        json_string(json, "words", words);
+    free(words);
 }
 
 /* Reading */
@@ -369,6 +388,8 @@ static void take_event(struct log_reader *reader, const struct fields *event, ui
     struct json json = *reader->json;
     json_open(&json, NULL, '{');
     record_print_json(&json, event);
+    if (reader->adds_words)
+        print_words_json(&json, event);
     json_close(&json, '}');
 }
 

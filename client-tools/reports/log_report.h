@@ -15,6 +15,7 @@ bool log_parse_since(const char *text, int64_t now_ms, int64_t *ret_ms);
 struct log_reader {
     FILE *out;
     const struct json *json; /* a writer for each line; NULL: sentences go to `out` */
+    bool adds_words;         /* JSON also has the sentence of each event, under "words" */
     const char *path;        /* selects this subtree; "/" includes the events of the cluster */
     int64_t since_ms;
 
