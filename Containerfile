@@ -14,8 +14,8 @@ COPY raft raft
 COPY fs fs
 COPY client-tools client-tools
 # The packages of libraries have other names in each release of Debian, so dpkg is asked for them.
-RUN make -j"$(nproc)" BUILD=out out/lockfsd static && strip out/lockfsd out/lockfs-static && \
-    objdump -p out/lockfsd | awk '$1 == "NEEDED" { print "*/" $2 }' | xargs dpkg --search | cut -d: -f1 | sort -u >libraries
+RUN make -j"$(nproc)" BUILD=out out/lockfsd out/lockfs-web static && strip out/lockfsd out/lockfs-web out/lockfs-static && \
+    objdump -p out/lockfsd out/lockfs-web | awk '$1 == "NEEDED" { print "*/" $2 }' | xargs dpkg --search | cut -d: -f1 | sort -u >libraries
 
 FROM $BASE
 COPY --from=build /src/libraries /tmp/
@@ -25,6 +25,7 @@ RUN apt-get -q update && apt-get -q -y install --no-install-recommends curl $(ca
 RUN mkdir /run/lockfs && ln -s /run/lockfs/locks /locks
 COPY --from=build /src/out/lockfsd /usr/sbin/lockfsd
 COPY --from=build /src/out/lockfs-static /usr/bin/lockfs
+COPY --from=build /src/out/lockfs-web /usr/libexec/lockfs/
 COPY examples/kubernetes/kubernetes-voter /usr/sbin/
 VOLUME /var/lib/lockfs
 EXPOSE 7101

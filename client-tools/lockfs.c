@@ -15,6 +15,7 @@ static const struct subcommand commands[] = {
     {"status", status_main, &status_syntax,
      "show this machine, or a lock with its holders and waiters"},
     {"top", top_main, &top_syntax, "show all locks and the cluster, live"},
+    {"web", web_main, &web_syntax, "show locks, their past, jobs and machines in a browser"},
     {"jobs", jobs_main, &jobs_syntax, "show whether jobs ran, where, and how they ended"},
     {"log", log_main, &log_syntax, "show who held, lost or broke which lock, and when"},
     {"token", token_main, &token_syntax, "print the token of an open descriptor"},

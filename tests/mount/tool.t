@@ -641,7 +641,8 @@ def installs(_):
     t.same((result.returncode, result.stderr), (0, ""), "make install succeeds")
     installed = sorted(os.path.relpath(os.path.join(where, name), root + "/usr")
                        for where, _, names in os.walk(root) for name in names)
-    t.same(installed, sorted(["../etc/lockfs/lockfsd.conf", "bin/lockfs", "sbin/lockfsd", "include/lockfs.h",
+    t.same(installed, sorted(["../etc/lockfs/lockfsd.conf", "bin/lockfs", "libexec/lockfs/lockfs-web", "sbin/lockfsd",
+                              "include/lockfs.h",
                               "lib/systemd/system/lockfsd.service",
                               "share/man/man1/lockfs.1", "share/man/man5/lockfs.5",
                               "share/man/man7/lockfs.7", "share/man/man8/lockfsd.8",

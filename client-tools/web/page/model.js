@@ -1,0 +1,134 @@
+// Joins the outputs of the tool to what the sections draw. A lock is named by its path in the mount, and all
+// times are Unix milliseconds by the date of the cluster.
+
+const COLOURS = 8;
+const ENDS_OF_CLAIMS = new Set(["released", "lost", "lockfile_removed"]);
+const ROUTINE = new Set(["granted", "released", "mkdir", "rmdir"]);
+
+export const byName = (a, b) => (a.name > b.name) - (a.name < b.name);
+const searchText = (...words) => words.join("\n").toLowerCase();
+const wordsOf = (claim) => searchText(claim.node, claim.user, claim.command, claim.holder, claim.reason);
+
+// Returns "loss", "break", "kill", "pause", "failure" or undefined.
+function markOf(event) {
+  switch (event.event) {
+    case "lost": return event.cause === "forced" ? "break" : "loss";
+    case "lockfile_removed": return event.cause === "lease" || event.cause === "killed" ? "loss" : "break";
+    case "revoked": case "declared_dead": return "break";
+    case "killed": return "kill";
+    case "resumed": return "pause";
+    case "ran": return event.words?.startsWith("FAILED") ? "failure" : undefined;
+    default: return undefined;
+  }
+}
+
+// The longest wait comes first. Locks without a queue follow by name, and the free ones come last.
+function locksOf(output, mount, aheadMs, grants) {
+  // The tool tells whole seconds. The history is exact, if it has the grant.
+  const withSince = (claim) => ({ since: grants.get(claim.token) ?? output.time - aheadMs - 1000 * (claim.seconds ?? 0), ...claim });
+  const longest = (claims) => claims.reduce((most, claim) => (claim.standby ? most : Math.max(most, claim.seconds ?? 0)), -1);
+  const locks = (output?.value ?? []).map(({ lock, holders, waiters }) => ({
+    name: lock.slice(mount === "/" ? 0 : mount.length) || "/",
+    holders: holders.map(withSince),
+    waiters: waiters.map(withSince),
+    waited: longest(waiters),
+  }));
+  const order = (lock) => (lock.waited >= 0 ? 0 : lock.holders.length > 0 ? 1 : 2);
+  return locks.sort((a, b) => order(a) - order(b) || b.waited - a.waited || byName(a, b));
+}
+
+// A file belongs to its directory if that is one lock, which `lockfs ls` then lists.
+function lockNameOf(event, listed) {
+  if (event.file === undefined || (event.path !== "/" && listed.has(event.path))) return event.path;
+  return `${event.path === "/" ? "" : event.path}/${event.file}`;
+}
+
+// A track is a row of the timeline. A claim that is still held has no `end`.
+function tracksOf(locks, events) {
+  const tracks = new Map();
+  const ended = new Set();
+  const trackOf = (name) => tracks.get(name) ?? tracks.set(name, { name, claims: [], marks: [] }).get(name);
+  for (const { name, mark, event } of events) {
+    if (name === undefined) continue;
+    if (ENDS_OF_CLAIMS.has(event.event) && event.since !== undefined) {
+      trackOf(name).claims.push({ begin: event.since, end: event.time, who: event });
+      if (event.token !== undefined) ended.add(event.token);
+    }
+    // A machine reports a pause when it reaches a leader again, and `since` is when the pause ended.
+    const isOfFencing = mark === "pause" || mark === "kill";
+    const time = isOfFencing ? event.since ?? event.time : event.time;
+    if (mark) trackOf(name).marks.push({ mark, time, pausedMs: isOfFencing ? Number(event.value ?? 0) : 0, event });
+  }
+  for (const { name, holders } of locks) {
+    for (const who of holders) {
+      if (who.node && who.mode !== "delay" && !ended.has(who.token)) trackOf(name).claims.push({ begin: who.since, who });
+    }
+  }
+  return [...tracks.values()];
+}
+
+export const isAway = (member) => member.state === "down" || member.state === "silent";
+export const isWell = (member) => [null, "self", "up"].includes(member.state);
+
+function jobsOf(output) {
+  const jobs = (output?.value ?? []).map((job) => ({
+    ...job,
+    name: job.path ?? "/?",
+    hasFailed: job.last_run?.ok === false && job.last_run.end !== "running",
+  }));
+  const isUnwell = (job) => job.overdue || job.hasFailed;
+  return jobs.sort((a, b) => isUnwell(b) - isUnwell(a) || byName(a, b));
+}
+
+function claimsOf(feed, aheadMs) {
+  const grants = new Map();
+  for (const event of feed.history.events) {
+    if (event.event === "granted" && event.token !== undefined) grants.set(event.token, event.time);
+  }
+  const locks = locksOf(feed.locks, feed.state?.mount ?? "/", aheadMs, grants);
+  const listed = new Set(locks.map((lock) => lock.name));
+  const events = feed.history.events.map((event) => {
+    const mark = markOf(event);
+    const isNotable = mark !== undefined || !(ROUTINE.has(event.event) || event.event === "ran");
+    return { name: lockNameOf(event, listed), mark, isNotable, event };
+  });
+  return { locks, events, tracks: tracksOf(locks, events) };
+}
+
+// `before` is the last model, if there is one. Its large parts are kept unless their sources have changed.
+export function modelOf(feed, before) {
+  const status = feed.status?.value ?? {};
+  const aheadMs = Number(status.date_ahead_ms ?? 0);
+  const edition = [feed.locks?.version, feed.history.version, feed.history.bytes, Math.round(aheadMs / 1000)].join();
+  const { locks, events, tracks } = edition === before?.edition ? before : claimsOf(feed, aheadMs);
+  const members = [...(feed.members?.value ?? [])].sort(byName);
+  const colours = new Map(members.map((member, index) => [member.name, `colour${index % COLOURS}`]));
+  members.sort((a, b) => isWell(a) - isWell(b) || (b.role === "voter") - (a.role === "voter"));
+  return {
+    edition,
+    status,
+    aheadMs,
+    members,
+    locks,
+    events,
+    tracks,
+    jobs: jobsOf(feed.jobs),
+    colourOf: (name) => colours.get(String(name)) ?? "",
+  };
+}
+
+// What the visitor has chosen: one lock, or all that has each word of the filter.
+export function selectionOf(lock, filter) {
+  const words = filter.toLowerCase().split(/\s+/).filter(Boolean);
+  const fits = (text) => words.every((word) => text.includes(word));
+  // The text of each row is made once, and only if there is a filter.
+  const has = (name, row, textOf) => (lock === null || name === lock) && (words.length === 0 || fits(row.text ??= searchText(name, textOf(row))));
+  return {
+    isAll: lock === null && words.length === 0,
+    isOneLock: lock !== null,
+    hasLock: (row) => has(row.name, row, ({ holders, waiters }) => holders.concat(waiters).map(wordsOf).join("\n")),
+    hasJob: (row) => has(row.name, row, (job) => searchText(job.state, job.last_end, wordsOf(job.last_run ?? {}))),
+    hasClaim: (name, row) => has(name, row, ({ who }) => wordsOf(who)),
+    hasEvent: (name, row) => has(name, row, ({ event }) => event.words),
+  };
+}

@@ -1,0 +1,142 @@
+// The timeline: a row for each lock, a bar for each claim in the colour of its machine, and marks for what went wrong.
+
+import { clock, counted, day, exactDuration, heading, html, lockLink, moment, moreButton, note, svg } from "./elements.js";
+import { byName } from "./model.js";
+
+const MINUTE = 60000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
+
+// How far each range reaches back, and the distance of its ticks.
+export const RANGES = {
+  "1m": { ms: MINUTE, tickMs: MINUTE / 4 },
+  "10m": { ms: 10 * MINUTE, tickMs: 2 * MINUTE },
+  "1h": { ms: HOUR, tickMs: 15 * MINUTE },
+  "1d": { ms: DAY, tickMs: 6 * HOUR },
+  "7d": { ms: 7 * DAY, tickMs: 2 * DAY },
+  "30d": { ms: 30 * DAY, tickMs: 7 * DAY },
+};
+
+export const MARKS = {
+  loss: { sign: "✕", words: "lost" },
+  break: { sign: "▼", words: "broken" },
+  pause: { sign: "‖", words: "paused" },
+  kill: { sign: "■", words: "killed" },
+  failure: { sign: "!", words: "job failed" },
+};
+
+// These two are in pixels.
+const ROW_HEIGHT = 18;
+const LETTER_WIDTH = 7;
+const LANES_MAX = 4;
+// These two are in percent of the range, as all positions are.
+const BAR_MIN = 0.25;
+const MARK_DISTANCE_MIN = 0.7;
+
+const percent = (value) => `${value.toFixed(2)}%`;
+
+// Claims that overlap get lanes of their own. A claim that would not show beside its neighbours gets no bar, so a
+// busy lock costs no more than a few hundred.
+function barsOf(claims, scale) {
+  const lanes = [];
+  const bars = [];
+  for (const claim of claims.sort((a, b) => a.begin - b.begin)) {
+    const end = claim.end ?? scale.openEnd;
+    let index = lanes.findIndex((lane) => lane.end <= claim.begin);
+    if (index < 0) index = Math.min(lanes.length, LANES_MAX - 1);
+    const lane = (lanes[index] ??= { end: 0, drawn: -Infinity });
+    const left = Math.min(scale.at(claim.begin), 100 - BAR_MIN);
+    const right = Math.max(scale.at(end), left + BAR_MIN);
+    lane.end = Math.max(lane.end, end);
+    if (right < lane.drawn + BAR_MIN / 2) continue;
+    lane.drawn = right;
+    bars.push({ claim, end, left, right, lane: index });
+  }
+  return { bars, laneCount: lanes.length };
+}
+
+function drawBars(model, claims, scale) {
+  const { bars, laneCount } = barsOf(claims, scale);
+  const height = ROW_HEIGHT / laneCount;
+  return bars.map(({ claim: { who, begin, end: ended }, end, left, right, lane }) =>
+    svg("svg", { class: `claim ${model.colourOf(who.node)}`, x: percent(left), width: percent(right - left), y: lane * height, height },
+      svg("title", {}, `${who.holder ?? who.command} (${who.user} on ${who.node}) from ${moment(begin)}`,
+        ended === undefined ? ", still held" : ` for ${exactDuration(end - begin)}`, who.reason && `: ${who.reason}`),
+      svg("rect", { width: "100%", height, rx: 2 }),
+      laneCount <= 2 && (right - left) * scale.pixelsPerPercent >= LETTER_WIDTH * (String(who.node).length + 1)
+        && svg("text", { x: LETTER_WIDTH + 1, y: height / 2, class: laneCount > 1 && "small" }, who.node)));
+}
+
+function drawMarks(marks, scale) {
+  const lastAt = {};
+  return marks.map(({ mark, time, pausedMs, event }) => {
+    const at = scale.at(time);
+    if (Math.abs(at - lastAt[mark]) < MARK_DISTANCE_MIN) return false;
+    lastAt[mark] = at;
+    const pausedAt = scale.at(time - pausedMs);
+    const sign = (kind, x) => svg("text", { class: `mark ${kind}`, x: percent(x), y: ROW_HEIGHT / 2 }, MARKS[kind].sign);
+    return svg("g", {}, svg("title", {}, `${moment(time)} ${event.words}`),
+      pausedMs > 0 && svg("rect", { class: "paused", x: percent(pausedAt), width: percent(at - pausedAt), height: ROW_HEIGHT }),
+      (pausedMs > 0 || mark === "pause") && sign("pause", pausedAt),
+      mark !== "pause" && sign(mark, at));
+  });
+}
+
+// Ticks stand at round times of the browser's time zone.
+function ticksOf(range, now) {
+  const offset = new Date(now).getTimezoneOffset() * MINUTE;
+  const ticks = [];
+  for (let time = now - ((now - offset) % range.tickMs); time > now - range.ms; time -= range.tickMs) {
+    const label = range.tickMs >= DAY ? day(time + HOUR).slice(5) : clock(time).slice(0, range.tickMs < MINUTE ? 8 : 5);
+    ticks.push({ time, label });
+  }
+  return ticks;
+}
+
+function drawRow(model, track, scale, ticks) {
+  const label = [counted(track.claims.length, "claim"), ...new Set(track.marks.map(({ mark }) => MARKS[mark].words))].join(", ");
+  return html("div", { class: "track", "data-key": track.name }, lockLink(track.name),
+    svg("svg", { height: ROW_HEIGHT, role: "img", "aria-label": label },
+      svg("g", {}, ticks.map(({ time }) => svg("rect", { class: "tick", x: percent(scale.at(time)), y: -3, width: 1, height: ROW_HEIGHT + 6 }))),
+      scale.at(scale.openEnd) < 100 && svg("rect", { class: "unknown", x: percent(scale.at(scale.openEnd)),
+        width: percent(100 - scale.at(scale.openEnd)), height: ROW_HEIGHT }, svg("title", {}, "not known")),
+      svg("g", {}, drawBars(model, track.claims, scale)),
+      svg("g", {}, drawMarks(track.marks, scale))));
+}
+
+// If not all tracks fit, those with marks are preferred, and then those that have changed last.
+function tracksInRange({ model, selection }, from) {
+  const tracks = [];
+  for (const { name, claims: allClaims, marks: allMarks } of model.tracks) {
+    const claims = allClaims.filter((claim) => (claim.end ?? from) >= from && selection.hasClaim(name, claim));
+    const marks = allMarks.filter((mark) => mark.time >= from && (claims.length > 0 || selection.hasEvent(name, mark)));
+    const changed = claims.reduce((latest, { begin, end }) => Math.max(latest, end ?? begin), 0);
+    if (claims.length + marks.length > 0) tracks.push({ name, claims, marks, changed });
+  }
+  return tracks.sort((a, b) => (b.marks.length > 0) - (a.marks.length > 0) || b.changed - a.changed);
+}
+
+export function timelineSection(view) {
+  const range = RANGES[view.range];
+  const from = view.now - range.ms;
+  const scale = {
+    at: (time) => Math.min(100, Math.max(0, (100 * (time - from)) / range.ms)),
+    openEnd: view.pictureTime,
+    pixelsPerPercent: view.trackWidth / 100,
+  };
+  const tracks = tracksInRange(view, from);
+  const shown = tracks.slice(0, view.rows.timeline).sort(byName);
+  const ticks = ticksOf(range, view.now);
+  const legend = html("span", { class: "legend" }, Object.entries(MARKS)
+    .map(([mark, { sign, words }]) => html("span", {}, html("b", { class: mark }, sign), words)));
+  const ranges = html("span", { class: "ranges", role: "group", "aria-label": "Range" }, Object.keys(RANGES)
+    .map((name) => html("button", { "data-range": name, "aria-pressed": String(name === view.range) }, name)));
+  const axis = html("div", { class: "track axis", "aria-hidden": "true" }, html("span", {}), svg("svg", { height: 14 },
+    ticks.filter(({ time }) => Math.abs(scale.at(time) - 50) < 46)
+      .map(({ time, label }) => svg("text", { x: percent(scale.at(time)), y: 10 }, label))));
+  return [heading("Timeline", ranges, legend),
+    shown.length > 0 ? html("div", { class: "tracks" }, axis, shown.map((track) => drawRow(view.model, track, scale, ticks)))
+      : note(view.whyUnread("history") ?? "Nothing was held in this time."),
+    moreButton("timeline", shown.length, tracks.length),
+    view.historyGaps.map((text) => note(text))];
+}
