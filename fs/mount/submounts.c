@@ -39,7 +39,7 @@ static struct libmnt_fs *find_mount(struct libmnt_table *table, int id)
 }
 
 /* `parent` may be a bind mount of a directory below the root. The kernel calls that directory
- * deleted from a swap until its next lookup. */
+ * deleted during a swap. */
 static void add_path(FILE *paths, struct libmnt_fs *parent, struct libmnt_fs *child)
 {
     const char *root = mnt_fs_get_root(parent) + 1;

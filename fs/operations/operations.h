@@ -18,25 +18,28 @@ struct dotlocker {
     char name[48];
 };
 
+/* A swap goes through these states in their order. */
+enum swap_state {
+    SWAP_NEW = 0,
+    SWAP_SHOWS_LINK, /* the name of the lock is a symbolic link to its stand-in */
+    SWAP_SHOWS_FILE, /* the kernel has read that link */
+    SWAP_FOUND,      /* the kernel has looked up the stand-in, and has not used it yet */
+};
+
 /* A thread for which the name of a lock leads to its stand-in: operations/stand_ins.c. */
 struct swap {
     struct recent recent;
+    enum swap_state state;
     uint64_t name; /* a hash of the lock above and of the name */
-    uint64_t lock; /* the lock that had this name at the last lookup */
+    uint64_t lock; /* from SWAP_SHOWS_FILE on */
     uint64_t until_ms;
     struct process process;
-    uint32_t lookups;       /* how many were answered with the stand-in */
-    uint32_t other_lookups; /* the count in `lock_lookups` when the swap began */
 };
-
-enum { SWAP_LOOKUP_COUNTS = 256 };
 
 struct operations_part {
     struct recent_table dotlockers;
     struct recent_table swaps;
-    uint64_t swaps_due_ms; /* no swap ends earlier; 0: there is none */
-    /* How many lookups were answered with the directory of a lock, by the hash of its name. */
-    uint32_t lock_lookups[SWAP_LOOKUP_COUNTS];
+    uint64_t swaps_due_ms;       /* no swap ends earlier; 0: there is none */
     struct node_dirent *dirents; /* LIMIT_DIRENTS */
     char (*dirent_names)[LIMIT_NAME_BYTES];
 };
@@ -101,11 +104,15 @@ operation_in_lock requests__poll;
  * -ESTALE if a swap begins. */
 int requests__open_to_flock(struct requests *requests, const struct node_request *request,
                             const struct kernel_inode *inode);
-/* The inode with which a LOOKUP is answered that has found the lock `directory`: that one, or its
- * stand-in. Returns 0 if there is no room. */
-uint32_t requests__swap_lookup(struct requests *requests, const struct node_request *request,
-                               uint32_t directory);
-/* Call this for each request that arrives. It prolongs or ends the swap of its thread. */
+/* Whether a LOOKUP that has found `lock` is answered with the link to its stand-in. */
+bool requests__shows_link(struct requests *requests, const struct node_request *request,
+                          uint64_t lock);
+/* Reads that link. Any other symbolic link is an ordinary file. */
+operation_in_lock requests__readlink;
+/* Whether a LOOKUP in `lock` is for its stand-in, and finds it even if it is free. */
+bool requests__shows_stand_in(struct requests *requests, const struct node_request *request,
+                              uint64_t lock);
+/* Call this for each request that arrives. It ends a swap that has reached its file. */
 void requests__follow_swap(struct requests *requests, const struct node_request *request);
 void requests__swaps_tick(struct requests *requests);
 /* Call this after a takeover, whose duration must not end a swap. */
@@ -141,7 +148,6 @@ operation_in_lock requests__rmdir;
 operation_in_lock requests__unlink;
 operation_in_lock requests__rename;
 operation_in_lock requests__make_other;
-operation_in_lock requests__readlink;
 operation_in_lock requests__readdir;
 /* Sets entry `at` of the reply to a READDIR. */
 void requests__add_dirent(struct requests *requests, size_t at, struct span name, uint64_t ino,

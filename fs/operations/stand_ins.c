@@ -2,13 +2,17 @@
  * Makes flock(2) of a lock's directory a claim (rule A7).
  *
  * The kernel grants flock of a directory by itself. So a caller that opens a lock in order to flock
- * it gets a regular file instead, the stand-in: the name NAMES_STAND_IN in that lock. Its OPENDIR
- * is answered with ESTALE, after which the kernel walks the path once more. In that walk the name
- * of the lock leads to the stand-in, for this thread only. From its OPEN on, the stand-in is a file
- * like any other in the lock.
+ * it gets a regular file instead, the stand-in: the name NAMES_STAND_IN in that lock.
+ *
+ * The caller's OPENDIR is answered with ESTALE, after which the kernel walks the path once more.
+ * For this thread only, the lock `job` is then a symbolic link to `job/flock`. Once the link is
+ * read, `job` is the directory again, and `flock` exists in it even if it is free. The detour by a
+ * link puts the directory back into the kernel's cache at once. Until then it would count as
+ * removed for those who have it as working directory or bind mount.
  *
  * Nothing here can grant a lock. Where a swap goes wrong, open(2) fails.
  */
+#include <assert.h>
 #include <errno.h>
 #include <string.h>
 
@@ -16,25 +20,18 @@
 
 static const struct span stand_in = {NAMES_STAND_IN, sizeof NAMES_STAND_IN - 1};
 
-/* The kernel looks a name up twice if the first answer contradicts its cache. It does so more often
- * only while other threads put the directory back there. */
-enum { LOOKUPS_OF_QUIET_WALK = 2 };
-
 /* A swap names its lock by the path, since the lock may be made again before the second walk. */
 static uint64_t name_hash(uint64_t parent, struct span name)
 {
     return hash_bytes(hash_number(parent), name.data, name.len);
 }
 
-static struct swap *find_swap(struct requests *requests, uint32_t thread)
+/* Returns NULL unless the thread has a swap in this state. */
+static struct swap *find_swap(struct requests *requests, uint32_t thread, enum swap_state state)
 {
     struct recent_table *swaps = &requests->operations->swaps;
-    return recent_has(swaps, thread) ? recent_put(swaps, thread) : NULL;
-}
-
-static uint32_t *other_lookups(struct requests *requests, uint64_t name)
-{
-    return &requests->operations->lock_lookups[name % SWAP_LOOKUP_COUNTS];
+    struct swap *swap = recent_has(swaps, thread) ? recent_put(swaps, thread) : NULL;
+    return swap && swap->state == state ? swap : NULL;
 }
 
 static void note_deadline(struct operations_part *part, const struct swap *swap)
@@ -43,44 +40,23 @@ static void note_deadline(struct operations_part *part, const struct swap *swap)
         part->swaps_due_ms = swap->until_ms;
 }
 
-static void keep_for(struct requests *requests, struct swap *swap, uint32_t ms)
+/* A swap may take as long as a lookup can wait, unless its walk should be over. */
+static void renew(struct requests *requests, struct swap *swap)
 {
-    swap->until_ms = requests->step->now_ms + ms;
+    swap->until_ms = requests->step->now_ms + LIMIT_SWAP_IDLE_MS +
+                     (swap->state == SWAP_FOUND ? 0 : requests->step->config.op_timeout_ms);
     note_deadline(requests->operations, swap);
     step_arm_timer(requests->step, swap->until_ms);
 }
 
-static void keep_for_a_request(struct requests *requests, struct swap *swap)
+static void advance(struct requests *requests, struct swap *swap, enum swap_state state)
 {
-    keep_for(requests, swap, requests->step->config.op_timeout_ms + LIMIT_SWAP_IDLE_MS);
+    assert(state == swap->state + 1);
+    swap->state = state;
+    renew(requests, swap);
 }
 
-static int begin_swap(struct requests *requests, const struct node_request *request, uint64_t lock,
-                      uint64_t name)
-{
-    struct swap *swap = recent_put(&requests->operations->swaps, request->thread);
-    swap->lock = lock;
-    swap->name = name;
-    swap->process = request->process;
-    swap->lookups = 0;
-    swap->other_lookups = *other_lookups(requests, name);
-    keep_for_a_request(requests, swap);
-    return -ESTALE;
-}
-
-/* The kernel has cached the name of a lock that is gone. The ESTALE for that is the only one after
- * which it walks the path again, so it must begin the swap too. */
-static int open_removed(struct requests *requests, const struct node_request *request,
-                        const struct kernel_inode *inode)
-{
-    if (!inode->trusted_name)
-        return requests__error_of_removed(requests, inode);
-    const struct kernel_inode *name = tree_at(&requests->tree, inode->trusted_name);
-    const struct copied_name copy = tree_name(&requests->tree, name);
-    return begin_swap(requests, request, 0, name_hash(name->lock, span_of_name(&copy)));
-}
-
-static bool can_stand_in(const struct requests *requests, const struct lock_view *lock)
+static bool has_stand_in(const struct requests *requests, const struct lock_view *lock)
 {
     return lock->release != RELEASE_NEVER && !lock_table_find(requests->table, lock->id, stand_in);
 }
@@ -101,11 +77,11 @@ int requests__open_to_flock(struct requests *requests, const struct node_request
 {
     struct lock_view lock;
     /* A path such as "." or the top of a bind mount reaches the directory without a lookup. */
-    const bool has_failed = recent_has(&requests->operations->swaps, request->thread);
+    const bool has_failed = find_swap(requests, request->thread, SWAP_SHOWS_LINK) != NULL;
     recent_forget(&requests->operations->swaps, request->thread);
     if (!lock_table_get_lock(requests->table, inode->lock, &lock))
-        return has_failed ? -ENOENT : open_removed(requests, request, inode);
-    if (has_failed || !can_stand_in(requests, &lock))
+        return requests__error_of_removed(requests, inode);
+    if (has_failed || !has_stand_in(requests, &lock))
         return requests__refuse_directory_lock(requests, request, lock.id, (struct span){NULL, 0});
     if (!requests__may_claim(&lock, request))
         return -EACCES;
@@ -115,8 +91,62 @@ int requests__open_to_flock(struct requests *requests, const struct node_request
         requests__notice(requests, &notice, lock.id, (struct span){NULL, 0});
         return -EBUSY;
     }
-    return begin_swap(requests, request, lock.id,
-                      name_hash(lock.parent, (struct span){lock.name, lock.name_len}));
+    struct swap *swap = recent_put(&requests->operations->swaps, request->thread);
+    swap->name = name_hash(lock.parent, (struct span){lock.name, lock.name_len});
+    swap->process = request->process;
+    advance(requests, swap, SWAP_SHOWS_LINK);
+    return -ESTALE;
+}
+
+bool requests__shows_link(struct requests *requests, const struct node_request *request,
+                          uint64_t lock)
+{
+    const struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
+    struct lock_view view;
+    return swap && lock_table_get_lock(requests->table, lock, &view) &&
+           swap->name == name_hash(view.parent, request->name) && has_stand_in(requests, &view);
+}
+
+int requests__readlink(struct requests *requests, const struct node_request *request)
+{
+    struct text target = {.data = requests->data, .size = NODE_DATA_BYTES};
+    struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
+    struct lock_view lock;
+    if (!(request->inode & TREE_LINK))
+        return -EINVAL;
+    if (!lock_table_get_lock(requests->table, tree_inode(&requests->tree, request->inode)->lock,
+                             &lock))
+        return -ENOENT;
+    if (swap) {
+        swap->lock = lock.id;
+        advance(requests, swap, SWAP_SHOWS_FILE);
+    }
+    text_add(&target, (struct span){lock.name, lock.name_len});
+    text_string(&target, "/" NAMES_STAND_IN);
+    return requests__reply_data(requests, request->slot, (struct span){target.data, target.len});
+}
+
+bool requests__shows_stand_in(struct requests *requests, const struct node_request *request,
+                              uint64_t lock)
+{
+    struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_FILE);
+    /* The kernel looks a name up again if the first answer contradicts its cache. */
+    if (!swap)
+        swap = find_swap(requests, request->thread, SWAP_FOUND);
+    if (!swap || swap->lock != lock || !text_equals(request->name, NAMES_STAND_IN))
+        return false;
+    if (swap->state == SWAP_SHOWS_FILE)
+        advance(requests, swap, SWAP_FOUND);
+    return true;
+}
+
+void requests__follow_swap(struct requests *requests, const struct node_request *request)
+{
+    const struct kernel_inode *inode = find_swap(requests, request->thread, SWAP_FOUND)
+                                           ? tree_inode(&requests->tree, request->inode)
+                                           : NULL;
+    if (inode && inode->is_file)
+        recent_forget(&requests->operations->swaps, request->thread);
 }
 
 /* The kernel refuses the stand-in without a further request if the path ends with a slash. */
@@ -125,51 +155,9 @@ static void give_up(struct requests *requests, const struct swap *swap)
     const struct node_notice notice = {.type = NODE_NOTICE_DIRECTORY_LOCK,
                                        .process = swap->process};
     struct lock_view lock;
-    if (swap->lookups && lock_table_get_lock(requests->table, swap->lock, &lock))
+    if (swap->state == SWAP_FOUND && lock_table_get_lock(requests->table, swap->lock, &lock))
         requests__notice(requests, &notice, lock.id, (struct span){NULL, 0});
     recent_forget(&requests->operations->swaps, swap->recent.key);
-}
-
-/* Whether a further lookup of the name can belong to the open(2) that has begun the swap. */
-static bool may_walk_on(struct requests *requests, const struct swap *swap)
-{
-    return swap->lookups < LOOKUPS_OF_QUIET_WALK ||
-           (swap->lookups < LIMIT_SWAP_LOOKUPS &&
-            swap->other_lookups != *other_lookups(requests, swap->name));
-}
-
-void requests__follow_swap(struct requests *requests, const struct node_request *request)
-{
-    struct swap *swap = find_swap(requests, request->thread);
-    const struct kernel_inode *inode = swap ? tree_inode(&requests->tree, request->inode) : NULL;
-    if (inode && inode->is_file) {
-        recent_forget(&requests->operations->swaps, request->thread);
-    } else if (inode && request->op == NODE_OP_LOOKUP &&
-               swap->name == name_hash(inode->lock, request->name)) {
-        if (may_walk_on(requests, swap))
-            keep_for_a_request(requests, swap);
-        else
-            give_up(requests, swap);
-    }
-}
-
-uint32_t requests__swap_lookup(struct requests *requests, const struct node_request *request,
-                               uint32_t directory)
-{
-    const uint64_t name =
-        name_hash(tree_inode(&requests->tree, request->inode)->lock, request->name);
-    struct swap *swap = find_swap(requests, request->thread);
-    struct lock_view lock;
-    if (!swap || swap->name != name ||
-        !lock_table_get_lock(requests->table, tree_at(&requests->tree, directory)->lock, &lock) ||
-        !can_stand_in(requests, &lock)) {
-        ++*other_lookups(requests, name);
-        return directory;
-    }
-    swap->lock = lock.id;
-    if (++swap->lookups >= LOOKUPS_OF_QUIET_WALK)
-        keep_for(requests, swap, LIMIT_SWAP_IDLE_MS);
-    return requests__make_named_file(requests, directory, stand_in);
 }
 
 void requests__swaps_tick(struct requests *requests)
@@ -194,8 +182,7 @@ void requests__resume_swaps(struct requests *requests)
     struct recent_table *swaps = &requests->operations->swaps;
     for (uint32_t at = swaps->in_order.head; at;) {
         struct swap *swap = slab_at(&swaps->items, at);
-        swap->other_lookups = UINT32_MAX; /* the counts of the last server are lost */
-        keep_for_a_request(requests, swap);
+        renew(requests, swap);
         at = swap->recent.in_order.next;
     }
 }

@@ -61,13 +61,15 @@ def contention(cluster):
 
 
 def made_again(a, b):
-    """The kernel of b has cached the name, and repeats an open only once."""
+    """The kernel of b has cached the name. If finding that out takes its one repetition of the open, that fails."""
     a.eye().mkdir(a.path("again"))
     t.same(b.eye().shell("flock %s sleep 1.2; ls %s" % (b.path("again"), b.path("again"))).returncode, 0, "a lock is used")
     t.eventually(a.eye().rmdir, a.path("again"))
     a.eye().mkdir(a.path("again"))
     fd = a.eye().acquire(a.path("again", "mine"))
-    t.same(b.eye().shell("flock -n -E 75 %s true" % b.path("again")).returncode, 75, "flock finds the lock that was made in its place")
+    codes = [b.eye().shell("flock -n -E 75 %s true" % b.path("again")).returncode for _ in range(2)]
+    t.note("flock has exited with %s" % codes)
+    t.ok(codes in ([75, 75], [66, 75]), "flock is never granted the lock that was removed, and finds the new one")
     a.eye().close(fd)
 
 

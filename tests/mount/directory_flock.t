@@ -89,6 +89,16 @@ def shells(node):
     end(holder)
 
 
+def working_directory(node):
+    """The kernel must not be left with a directory that it takes for removed."""
+    os.mkdir(node.path("here"))
+    result = t.run(["flock", node.path("here"), "readlink", "/proc/self/cwd"], cwd=node.path("here"))
+    t.same(result.stdout, node.path("here") + "\n", "a lock stays the working directory of its holder")
+    with t.setting("fs.protected_symlinks", 1):
+        os.chown(node.path("here"), USER + 1, GROUP)
+        t.same(tries(node.path("here"), prefix=["setpriv", "--reuid", str(USER + 1)]), 0, "protected_symlinks keeps no user out")
+
+
 def rights(node):
     lock = node.path("staff")
     os.mkdir(lock)
@@ -143,6 +153,7 @@ def test():
     mounts(node)  # first, since the daemon relies on its last search for a moment
     claims(node)
     shells(node)
+    working_directory(node)
     rights(node)
     refusals(node)
 

@@ -28,17 +28,29 @@ static int begin(uint32_t thread)
     return open_to_flock(thread, job, span_of(""));
 }
 
-static const struct node_reply *look_up(uint32_t thread, const char *name)
+static const struct node_reply *ask(uint32_t thread, enum node_op op, uint64_t inode,
+                                    const char *name)
 {
     const struct node_request request = {
-        .op = NODE_OP_LOOKUP, .inode = NODE_ROOT_INODE, .name = span_of(name), .thread = thread};
+        .op = op, .inode = inode, .name = span_of(name), .thread = thread};
     return bench_request(bench, request, 0, thread);
 }
 
-static bool finds_file(uint32_t thread)
+/* These return the inode, or 0 if the lookup finds nothing of that type. */
+static uint64_t find(uint32_t thread, uint64_t parent, const char *name, enum node_file_type type)
 {
-    const struct node_reply *reply = look_up(thread, "job");
-    return reply->type == NODE_REPLY_ENTRY && reply->attr.type == NODE_FILE;
+    const struct node_reply *reply = ask(thread, NODE_OP_LOOKUP, parent, name);
+    return reply->type == NODE_REPLY_ENTRY && reply->attr.type == type ? reply->inode : 0;
+}
+
+static uint64_t find_link(uint32_t thread)
+{
+    return find(thread, NODE_ROOT_INODE, "job", NODE_SYMLINK);
+}
+
+static uint64_t find_file(uint32_t thread)
+{
+    return find(thread, job, "flock", NODE_FILE);
 }
 
 static void pass(uint64_t ms)
@@ -51,44 +63,38 @@ static void test_swap(void)
 {
     bench_mkdir(bench, NODE_ROOT_INODE, "beside", NULL);
     tap_equal(begin(LOCKER), -ESTALE, "the kernel is told to walk the path again");
-    tap_ok(!finds_file(OTHER), "another thread finds the directory");
-    tap_equal(look_up(LOCKER, "beside")->attr.type, NODE_DIRECTORY, "other locks are not swapped");
-    const struct node_reply found = *look_up(LOCKER, "job");
-    tap_ok(found.attr.type == NODE_FILE && !found.entry_valid_ms,
-           "the thread finds a file, whose name is not cached");
-    bench_request(bench,
-                  (struct node_request){.op = NODE_OP_OPEN, .inode = found.inode, .thread = LOCKER},
-                  0, LOCKER);
-    tap_ok(!finds_file(LOCKER), "the OPEN of the file ends the swap");
+    tap_ok(!find_link(OTHER), "another thread finds no link");
+    tap_ok(find(LOCKER, NODE_ROOT_INODE, "beside", NODE_DIRECTORY), "other locks are not swapped");
+    const uint64_t link = find_link(LOCKER);
+    tap_ok(link && find_link(LOCKER) == link && !bench_reply(bench, 0)->entry_valid_ms,
+           "the thread finds a link, whose name is not cached");
+    const struct span target = ask(LOCKER, NODE_OP_READLINK, link, "")->data;
+    tap_ok(target.len == 9 && memcmp(target.data, "job/flock", 9) == 0, "the link has its target");
+    tap_equal(find(LOCKER, NODE_ROOT_INODE, "job", NODE_DIRECTORY), job,
+              "the target leads through the directory");
+    const uint64_t file = find_file(LOCKER);
+    tap_ok(file && find_file(LOCKER) == file && !find_file(OTHER),
+           "the free name exists for this thread only");
+    ask(LOCKER, NODE_OP_OPEN, file, "");
+    tap_ok(!find_file(LOCKER), "the OPEN of the file ends the swap");
 }
 
 static void test_walks_without_an_open(void)
 {
     begin(LOCKER);
     tap_equal(begin(LOCKER), -EOPNOTSUPP, "a path that needs no lookup is refused");
-    tap_ok(!finds_file(LOCKER), "the refusal ends the swap");
+    tap_ok(!find_link(LOCKER), "the refusal ends the swap");
 
     begin(LOCKER);
     bench->notices_count = 0;
-    const int swapped = finds_file(LOCKER) + finds_file(LOCKER);
-    tap_ok(swapped == 2 && !finds_file(LOCKER), "an undisturbed walk has two lookups at most");
+    pass(2 * LIMIT_SWAP_IDLE_MS);
+    ask(LOCKER, NODE_OP_READLINK, find_link(LOCKER), "");
+    pass(2 * LIMIT_SWAP_IDLE_MS);
+    tap_ok(find_file(LOCKER), "a walk may be slow");
+    pass(LIMIT_SWAP_IDLE_MS);
+    tap_ok(!find_file(LOCKER), "a swap ends if its file is not opened");
     tap_ok(bench->notices_count == 1 && strcmp(bench->notice_path, "job/") == 0,
            "the log names the lock");
-
-    begin(LOCKER);
-    int count = 0;
-    while (!finds_file(OTHER) && count <= LIMIT_SWAP_LOOKUPS && finds_file(LOCKER))
-        count++;
-    tap_equal(count, LIMIT_SWAP_LOOKUPS, "a disturbed one has more, up to the limit");
-
-    begin(LOCKER);
-    finds_file(OTHER);
-    pass(2 * LIMIT_SWAP_IDLE_MS);
-    tap_ok(finds_file(LOCKER), "a thread may be slow to begin its walk");
-    finds_file(LOCKER);
-    tap_ok(bench->timer_at_ms <= bench->now_ms + LIMIT_SWAP_IDLE_MS, "a timer is armed");
-    pass(LIMIT_SWAP_IDLE_MS);
-    tap_ok(!finds_file(LOCKER), "a pause after the second lookup ends the swap");
 }
 
 static void test_submounts(void)
@@ -105,16 +111,15 @@ static void test_room(void)
 {
     for (uint32_t i = 0; i <= bench_limits.requests; i++)
         begin(LAST + i);
-    tap_ok(!finds_file(LAST) && finds_file(LAST + 1), "a full table forgets its oldest swap");
+    tap_ok(!find_link(LAST) && find_link(LAST + 1), "a full table forgets its oldest swap");
 }
 
 static void test_lock_made_again(void)
 {
-    tap_ok(look_up(OTHER, "job")->entry_valid_ms, "the kernel caches the name of an old lock");
+    begin(LOCKER);
     bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "job", OTHER);
     bench_mkdir(bench, NODE_ROOT_INODE, "job", NULL);
-    tap_ok(begin(LOCKER) == -ESTALE && finds_file(LOCKER),
-           "one ESTALE leads from a removed lock to the stand-in of the new one");
+    tap_ok(find_link(LOCKER), "a swap goes on with a lock that is made again during it");
 }
 
 int main(void)
