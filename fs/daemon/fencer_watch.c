@@ -5,9 +5,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/wait.h>
@@ -19,42 +17,16 @@
 #include "fs/os/clock.h"
 #include "fs/os/report.h"
 
-/* The fencer blocks all signals, so that one which is sent to all processes of the daemon kills no
- * paused job. Returns 0 or an errno. */
-static int spawn(struct fencer_watch *watch, char **environment)
-{
-    char name[] = "lockfsd: fencer";
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attributes;
-    sigset_t all;
-
-    sigfillset(&all);
-    posix_spawnattr_init(&attributes);
-    posix_spawnattr_setsigmask(&attributes, &all);
-    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSID);
-    posix_spawn_file_actions_init(&files);
-    int error = posix_spawn_file_actions_adddup2(&files, watch->file, STDIN_FILENO);
-    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
-    if (report_lasting_target() != REPORT_STDERR)
-        posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
-    if (!error)
-        error = posix_spawn(&watch->child, "/proc/self/exe", &files, &attributes,
-                            (char *[]){name, NULL}, environment);
-    posix_spawn_file_actions_destroy(&files);
-    posix_spawnattr_destroy(&attributes);
-    return error;
-}
-
 static void start(struct fencer_watch *watch)
 {
     static struct report_limit limit;
+    char name[] = "lockfsd: fencer";
     char variable[64];
 
     snprintf(variable, sizeof variable, FENCER_VARIABLE "=%d %d", (int)report_lasting_target(),
              (int)report_line_format());
-    char **environment = child_environment(variable, NULL);
-    const int error = environment ? spawn(watch, environment) : ENOMEM;
-    free(environment);
+    const int error = child_spawn_helper(name, variable, watch->file,
+                                         report_lasting_target() == REPORT_STDERR, &watch->child);
     if (error)
         report_limited(&limit, REPORT_ERROR,
                        "programs may run on without their locks: cannot start the fencer: %s",

@@ -2,7 +2,9 @@
 #include "child.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
@@ -65,4 +67,31 @@ char **child_environment(char *first, char *second)
     environment[count] = first;
     environment[count + 1] = second;
     return environment;
+}
+
+int child_spawn_helper(char *name, char *variable, int input, bool keeps_stderr, pid_t *ret_pid)
+{
+    char **environment = child_environment(variable, NULL);
+    posix_spawn_file_actions_t files;
+    posix_spawnattr_t attributes;
+    sigset_t all;
+
+    if (!environment)
+        return ENOMEM;
+    sigfillset(&all);
+    posix_spawnattr_init(&attributes);
+    posix_spawnattr_setsigmask(&attributes, &all);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK | POSIX_SPAWN_SETSID);
+    posix_spawn_file_actions_init(&files);
+    int error = posix_spawn_file_actions_adddup2(&files, input, STDIN_FILENO);
+    posix_spawn_file_actions_addopen(&files, STDOUT_FILENO, "/dev/null", O_WRONLY, 0);
+    if (!keeps_stderr)
+        posix_spawn_file_actions_adddup2(&files, STDOUT_FILENO, STDERR_FILENO);
+    if (!error)
+        error = posix_spawn(ret_pid, "/proc/self/exe", &files, &attributes, (char *[]){name, NULL},
+                            environment);
+    posix_spawn_file_actions_destroy(&files);
+    posix_spawnattr_destroy(&attributes);
+    free(environment);
+    return error;
 }

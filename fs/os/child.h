@@ -2,6 +2,7 @@
 #ifndef FS_OS_CHILD_H
 #define FS_OS_CHILD_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 /*
@@ -13,6 +14,11 @@
  * the child may call only async-signal-safe functions.
  */
 pid_t child_fork(pid_t (*do_fork)(void), int input);
+
+/* Runs this program again as `name`, with one more variable, `input` as its standard input, and a
+ * session of its own. All signals are blocked in it, so that it survives one which is sent to all
+ * processes of the daemon. Returns 0 or an errno. */
+int child_spawn_helper(char *name, char *variable, int input, bool keeps_stderr, pid_t *ret_pid);
 
 /* Closes all descriptors from `first` on. Returns 0, or -1 and errno. */
 int child_close_from(unsigned first);
