@@ -53,6 +53,9 @@ struct mount_facts {
     bool is_off_at_boot;   /* systemd runs, and neither the service nor fstab would mount it */
     bool daemon_is_remote; /* lockfsd runs in another pid namespace, as outside a container */
     bool default_port_is_taken;
+    /* Whether lockfsd keeps the kernel from granting flock of a directory. */
+    enum { GATES_UNKNOWN, GATES_SHUT, GATES_MISSING, GATES_HANG } gates;
+    char directory_waiter[64]; /* a process that waits for flock of a directory; "": none */
 };
 
 struct disk_facts {

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
@@ -32,6 +33,7 @@
 #include "client-tools/control/rows.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"
+#include "fs/fence/proc.h"
 #include "local_daemon.h"
 
 enum {
@@ -623,12 +625,37 @@ static bool default_port_is_taken(void)
     return file_contains("/proc/net/tcp", v4) || file_contains("/proc/net/tcp6", v6);
 }
 
+/* No program locks `.lockfs`, so the attempt disturbs nobody. */
+static void examine_gates(struct facts *facts, size_t row)
+{
+    struct mount_facts *mount = &facts->mount;
+    char path[PATH_MAX + 16];
+    struct stat status;
+    struct proc_stat waiter;
+    uint32_t pid;
+
+    (void)row;
+    snprintf(path, sizeof path, "%s/.lockfs", mount->point);
+    mount->gates = GATES_HANG;
+    const int directory = open(path, O_RDONLY | O_DIRECTORY | O_NONBLOCK);
+    if (directory < 0 || fstat(directory, &status) != 0) {
+        mount->gates = GATES_UNKNOWN;
+        return;
+    }
+    mount->gates = flock(directory, LOCK_SH | LOCK_NB) == 0 ? GATES_MISSING : GATES_SHUT;
+    close(directory);
+    if (proc_flock_waiters(status.st_dev, &pid, 1) && proc_read_stat(pid, &waiter) == 0)
+        proc_describe(&waiter.process, mount->directory_waiter, sizeof mount->directory_waiter);
+}
+
 static void ask_daemon(struct facts *facts)
 {
     if (facts->mount.state == MOUNT_STALLS)
         run_step(read_control_files, facts, CONTROL_FILES_MS);
-    if (metric_value(facts->metrics, "lockfs_serving", 0) != 0)
+    if (metric_value(facts->metrics, "lockfs_serving", 0) != 0) {
+        run_step(examine_gates, facts, STEP_MS);
         run_step(find_ended_lockfiles, facts, STEP_MS);
+    }
     member_list_parse(facts->members_text, &facts->members);
     probe_ports(facts);
 }

@@ -290,6 +290,28 @@ static void judge_lockfiles(struct judge *judge)
             (double)judge->facts->status.set_aside, point);
 }
 
+static void judge_gates(struct judge *judge)
+{
+    const struct mount_facts *mount = &judge->facts->mount;
+
+    if (mount->gates == GATES_MISSING)
+        add(judge, SEVERITY_WARNING,
+            "the kernel grants flock of a directory, which excludes nobody on other machines\n"
+            "lock files instead, or run lockfsd 0.10 or later with all rights of root; its log "
+            "says "
+            "what it lacks");
+    if (mount->gates == GATES_HANG)
+        add(judge, SEVERITY_WARNING,
+            "directories cannot be opened in time\n"
+            "ps -o pid,stat,cmd -C lockfs-gate; in state T: kill -CONT PID");
+    if (mount->directory_waiter[0] != '\0')
+        add(judge, SEVERITY_WARNING,
+            "%s waits for flock of a directory, which lockfs never grants, since it would exclude "
+            "nobody on other machines\n"
+            "end it, and let it lock a file in that directory",
+            mount->directory_waiter);
+}
+
 static void judge_mount(struct judge *judge)
 {
     const struct mount_facts *mount = &judge->facts->mount;
@@ -347,12 +369,17 @@ static void judge_mount(struct judge *judge)
     if (mount->is_off_at_boot)
         add(judge, SEVERITY_WARNING,
             "lockfsd will not start after a reboot\nsystemctl enable lockfsd");
+    judge_gates(judge);
     judge_lockfiles(judge);
     judge_early_closes(judge);
     if (mount->state == MOUNT_NOT_WANTED)
         add(judge, SEVERITY_OK, "lockfsd runs with no-mount, and only votes");
     else
-        add(judge, SEVERITY_OK, "%s is served by node %s", mount->point, judge->facts->status.node);
+        add(judge, SEVERITY_OK, "%s is served by node %s%s", mount->point,
+            judge->facts->status.node,
+            mount->gates == GATES_SHUT
+                ? "; it refuses flock of a directory, except that of a lock by flock(1)"
+                : "");
 }
 
 /* ---- Clocks */

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 /* By how many ticks this time namespace shifts the start times in /proc. */
@@ -226,4 +227,27 @@ void proc_describe(const struct process *process, char *ret_text, size_t size)
     for (char *c = ret_text; *c != '\0'; c++)
         if (*c < ' ' || *c > '~')
             *c = '?';
+}
+
+/* The line of a waiter is like "1: -> FLOCK  ADVISORY  WRITE 4711 00:2d:1 0 EOF". */
+size_t proc_flock_waiters(dev_t device, uint32_t *ret_pids, size_t max)
+{
+    FILE *locks = fopen("/proc/locks", "re");
+    char wanted[32];
+    char line[256];
+    size_t count = 0;
+
+    if (!locks)
+        return 0;
+    snprintf(wanted, sizeof wanted, " %02x:%02x:", major(device), minor(device));
+    while (count < max && fgets(line, sizeof line, locks)) {
+        char *end = strstr(line, "-> FLOCK") ? strstr(line, wanted) : NULL;
+        if (!end)
+            continue;
+        *end = '\0';
+        const char *pid = strrchr(line, ' ') + 1;
+        ret_pids[count++] = (uint32_t)proc_number(&pid);
+    }
+    fclose(locks);
+    return count;
 }

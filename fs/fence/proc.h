@@ -4,6 +4,7 @@
 #define FS_FENCE_PROC_H
 
 #include <dirent.h>
+#include <sys/types.h>
 
 #include "fs/wire/command.h"
 
@@ -60,6 +61,10 @@ int proc_read_file(const char *path, char *buffer, size_t size, size_t *ret_len)
 int proc_read(uint32_t pid, const char *name, char *buffer, size_t size, size_t *ret_len);
 /* Parses decimal digits, and moves the cursor behind them. */
 uint64_t proc_number(const char **cursor);
+
+/* Finds up to `max` processes that wait in the kernel for a flock(2) on the filesystem `device`.
+ * Returns their number. */
+size_t proc_flock_waiters(dev_t device, uint32_t *ret_pids, size_t max);
 
 /* Opens the directory /proc/PID/`name`. */
 DIR *proc_list(uint32_t pid, const char *name);

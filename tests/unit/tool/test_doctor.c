@@ -100,6 +100,18 @@ static void expect_quiet(const char *when)
     become_healthy();
 }
 
+static void test_gates(void)
+{
+    facts.mount.gates = GATES_SHUT;
+    expect(AREA_MOUNT, SEVERITY_OK, "refuses flock of a directory");
+    facts.mount.gates = GATES_MISSING;
+    expect(AREA_MOUNT, SEVERITY_WARNING, "the kernel grants flock of a directory");
+    facts.mount.gates = GATES_HANG;
+    expect(AREA_MOUNT, SEVERITY_WARNING, "directories cannot be opened");
+    strcpy(facts.mount.directory_waiter, "java (7)");
+    expect(AREA_MOUNT, SEVERITY_WARNING, "java (7) waits for flock of a directory");
+}
+
 static void test_kernel(void)
 {
     lose_daemon(MOUNT_ABSENT);
@@ -427,6 +439,7 @@ int main(void)
     become_healthy();
     expect_quiet("in a healthy cluster of three");
     test_kernel();
+    test_gates();
     test_mount();
     test_clocks();
     test_disk();
