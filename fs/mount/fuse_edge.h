@@ -17,6 +17,8 @@ struct fuse_edge_options {
     const char *mount_point;
     /* Other users may use the mount: needs root, or user_allow_other in fuse.conf. */
     bool allow_other;
+    /* This program is lockfsd and runs as root, so it can start a gatekeeper. */
+    bool has_gates;
     uint32_t requests_max; /* node_limits.requests */
     uint32_t handle_slots; /* node_handle_slots() */
     /* Instead of mounting, take over the connection `inherited_fd`, whose last server has left this

@@ -9,6 +9,7 @@
 #include "accounts.h"
 #include "fs/base/quota.h"
 #include "fuse_edge.h"
+#include "gatekeeper.h"
 #include "process.h"
 #include "submounts.h"
 
@@ -43,6 +44,7 @@ enum fuse_slot_state {
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
     FUSE_SLOT_KEPT,     /* a READ into the kernel's cache, which the node does not have yet */
+    FUSE_SLOT_GATED,    /* an OPENDIR that the node has granted, and whose gate is not shut yet */
 };
 
 /* A request from its admission until its reply has reached the kernel. */
@@ -55,6 +57,7 @@ struct fuse_slot {
     uint32_t account;     /* whose quota it is charged to */
     uint32_t tid;         /* the calling thread; 0: unknown */
     uint32_t size;        /* READ, READDIR, GETXATTR, LISTXATTR: the bytes that were asked for */
+    uint32_t open_flags;  /* OPENDIR */
     uint32_t next;        /* link in the free list */
     uint32_t next_due;    /* link in the queue of slots that have an event due */
     uint8_t state;        /* enum fuse_slot_state */
@@ -71,7 +74,8 @@ struct fuse_slot {
 /* Whether the caller of a slot waits for an answer. */
 static inline bool fuse_edge__is_unanswered(const struct fuse_slot *slot)
 {
-    return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT;
+    return slot->state == FUSE_SLOT_ASKED || slot->state == FUSE_SLOT_KEPT ||
+           slot->state == FUSE_SLOT_GATED;
 }
 
 /* The kernel's poll of a handle. */
@@ -79,6 +83,32 @@ struct fuse_poller {
     uint64_t handle;
     uint64_t kernel_handle; /* by which the pollers are woken */
     uint64_t cached;        /* an inode of which the kernel should forget size and times; 0: none */
+};
+
+/* An open directory that has a gate, or waits for it. */
+struct fuse_directory {
+    uint64_t inode;   /* 0: the handle is no such directory */
+    uint32_t suspect; /* the process that may have opened it only to flock it; 0: none */
+    char comm[LIMIT_COMM_BYTES + 1];
+};
+
+struct fuse_gates {
+    bool are_possible;
+    uint64_t device;                    /* of the mount; 0: unknown */
+    uint64_t address;                   /* in the name of the gatekeeper's socket; 0: none yet */
+    struct fuse_directory *directories; /* by the low half of the handle */
+    struct mirror_array *mirrored;
+    uint32_t directories_end;
+    uint32_t open;         /* directories */
+    uint32_t awaited;      /* slots in the state GATED */
+    uv_pipe_t *connection; /* NULL: none */
+    uv_timer_t timer;
+    struct gate_message received;
+    pid_t child; /* the gatekeeper that this server has started and not reaped */
+    uint32_t silent_ms;
+    uint32_t breaks; /* of the connection, since the last answer */
+    int last_error;  /* why the last gate could not be shut; 0: it was shut */
+    char last_suspect[LIMIT_COMM_BYTES + 1];
 };
 
 /* Requests that were waiting together. All are read before the first is handled, so that one system
@@ -142,6 +172,7 @@ struct fuse_edge {
 
     struct fuse_poller *pollers; /* by the low half of the handle */
     uint32_t handle_slots;
+    struct fuse_gates gates;
 
     /* fuse_takeover.c */
     struct shared_file *shared; /* NULL: no other server will take over */
@@ -218,6 +249,22 @@ void fuse_edge__deallocate(struct fuse_edge *edge);
 /* The id of the topmost mount on a path, or FUSE_NO_MOUNT. */
 int fuse_edge__topmost_mount(const char *path);
 
+/* fuse_gates.c */
+
+void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop);
+/* After a takeover, before the first request is handled. */
+void fuse_edge__resume_gates(struct fuse_edge *edge);
+/* The gates stay shut for as long as they are needed. `on_closed` is called for one handle. */
+void fuse_edge__end_gates(struct fuse_edge *edge, uv_close_cb on_closed);
+/* Answers an OPENDIR, for which the node has given `handle`, once the directory's gate is shut. */
+void fuse_edge__shut_gate(struct fuse_edge *edge, struct fuse_slot *slot, uint64_t handle);
+/* The directory was listed or synced, so it was not opened only to flock it. */
+void fuse_edge__note_directory_use(struct fuse_edge *edge, uint64_t handle);
+void fuse_edge__release_gate(struct fuse_edge *edge, uint64_t handle);
+/* Reports that there is no gate, because of the errno `why`. Returns the errno for a thread that
+ * opens a directory with `flags`, or 0 if it is unlikely to flock it. */
+int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t flags, uint32_t tid);
+
 /* fuse_reply.c */
 
 /* The errno that the caller is told. For fcntl(2), ENOLCK becomes ETIMEDOUT: some programs, such as
@@ -229,6 +276,8 @@ void fuse_edge__send(struct fuse_edge *edge, struct fuse_slot *slot,
                      const struct node_reply *reply);
 /* Answers the request in `buffer`, which has no slot, with 0 or a positive errno. */
 void fuse_edge__send_status(fuse_req_t request, int error);
+/* Answers the OPENDIR in `buffer`, which has no slot, with the handle 0. */
+void fuse_edge__send_no_handle(fuse_req_t request);
 /* Sends a notification. `code` is an enum fuse_notify_code. */
 void fuse_edge__notify(struct fuse_edge *edge, int code, void *notice, size_t len);
 

@@ -106,6 +106,9 @@ static struct fuse_slot *admit(struct fuse_edge *edge, fuse_req_t request,
         slot->range_start = asked->fcntl.start;
         slot->range_end = asked->fcntl.end;
     }
+    if (asked->op == NODE_OP_OPENDIR)
+        memcpy(&slot->open_flags, (const char *)edge->buffer.mem + sizeof(struct fuse_in_header),
+               sizeof slot->open_flags); /* the first member of struct fuse_open_in */
     slot->interrupted = false;
     return slot;
 }
@@ -292,6 +295,7 @@ static void give_back(struct fuse_edge *edge, struct fuse_slot *slot)
         break;
     case NODE_OP_OPENDIR:
         event.request.op = NODE_OP_RELEASEDIR;
+        fuse_edge__release_gate(edge, slot->handle);
         fuse_edge__deliver(edge, &event);
         break;
     case NODE_OP_FLOCK:
@@ -330,6 +334,11 @@ void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply)
     count_grant(edge, slot, reply);
     edge->late_replies += !edge->working;
     mirror_mark(edge->slots_mirrored, reply->slot);
+    if (slot->op == NODE_OP_OPENDIR && reply->type == NODE_REPLY_OPENED &&
+        edge->gates.are_possible) {
+        fuse_edge__shut_gate(edge, slot, reply->handle);
+        return;
+    }
     fuse_edge__set_state(slot, FUSE_SLOT_ANSWERED);
     slot->gives = reply->type != NODE_REPLY_ERROR && has_something_to_give_back(slot);
     if (reply->type == NODE_REPLY_ENTRY || reply->type == NODE_REPLY_CREATED)

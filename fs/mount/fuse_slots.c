@@ -4,9 +4,9 @@
 #define TO(state) (1u << FUSE_SLOT_##state)
 
 static const unsigned transitions[] = {
-    [FUSE_SLOT_FREE] = TO(ASKED),   [FUSE_SLOT_ASKED] = TO(KEPT) | TO(ANSWERED),
+    [FUSE_SLOT_FREE] = TO(ASKED),   [FUSE_SLOT_ASKED] = TO(KEPT) | TO(GATED) | TO(ANSWERED),
     [FUSE_SLOT_KEPT] = TO(ASKED),   [FUSE_SLOT_ANSWERED] = TO(FREE) | TO(REFUSED),
-    [FUSE_SLOT_REFUSED] = TO(FREE),
+    [FUSE_SLOT_REFUSED] = TO(FREE), [FUSE_SLOT_GATED] = TO(ANSWERED),
 };
 
 void fuse_edge__set_state(struct fuse_slot *slot, enum fuse_slot_state state)

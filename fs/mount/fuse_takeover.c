@@ -39,12 +39,17 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
     static const struct mirror_member slot[] = {
         SLOT(unique) SLOT(asked_ns) SLOT(inode) SLOT(handle) SLOT(account) SLOT(size) SLOT(state)
         SLOT(op) SLOT(unlock) SLOT(owner) SLOT(range_start) SLOT(range_end) SLOT(tid)
-        SLOT(interrupted) {NULL, 0, 0}};
+        SLOT(interrupted) SLOT(open_flags) {NULL, 0, 0}};
     /* clang-format on */
     edge->slots_mirrored = mirror_add_array(mirror, "fuse.slots", edge->slots, sizeof *edge->slots,
                                             edge->slots_max, slot);
     edge->pollers_mirrored = mirror_add_array(mirror, "fuse.pollers", edge->pollers,
                                               sizeof *edge->pollers, edge->handle_slots + 1, NULL);
+    edge->gates.mirrored =
+        mirror_add_array(mirror, "fuse.directories", edge->gates.directories,
+                         sizeof *edge->gates.directories, edge->handle_slots + 1, NULL);
+    MIRROR_VALUE(mirror, "fuse.gates", &edge->gates, directories_end);
+    MIRROR_VALUE(mirror, "fuse.gates", &edge->gates, address);
     MIRROR_VALUE(mirror, "fuse", edge, slots_touched);
     MIRROR_VALUE(mirror, "fuse", edge, requests_handled);
     MIRROR_VALUE(mirror, "fuse", edge, outputs);

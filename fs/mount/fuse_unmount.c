@@ -16,6 +16,7 @@ void fuse_edge__deallocate(struct fuse_edge *edge)
     free(edge->slots);
     free(edge->requests_memory);
     free(edge->pollers);
+    free(edge->gates.directories);
     free(edge->mount_point);
     free(edge->own_buffer);
     free(edge);
@@ -96,6 +97,7 @@ void fuse_edge__unmount_now(struct fuse_edge *edge)
     uv_close((uv_handle_t *)&edge->continuing, on_closed);
     uv_close((uv_handle_t *)&edge->giving_back, on_closed);
     uv_close((uv_handle_t *)&edge->rechecking, on_closed);
+    fuse_edge__end_gates(edge, on_closed);
     fuse_edge__close_session(edge);
 }
 

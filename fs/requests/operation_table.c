@@ -155,8 +155,17 @@ static bool lookup_needs_read(const struct requests *requests, const struct node
                                 &lock);
 }
 
+static bool unless_stale_will_do(const struct requests *requests,
+                                 const struct node_request *request)
+{
+    (void)requests;
+    return !request->getattr.may_be_stale;
+}
+
 static bool getattr_needs_read(const struct requests *requests, const struct node_request *request)
 {
+    if (request->getattr.may_be_stale)
+        return false;
     return tree_inode(&requests->tree, request->inode)->parent
                ? !is_own_inode(requests, request->inode)
                : !requests__lock_attr_valid_ms(requests);
@@ -225,7 +234,8 @@ static const struct operation operations[] = {
     [NODE_OP_LOOKUP] = {.in_lock = {requests__lookup, lookup_needs_read},
                         .ordinary = {is_ordinary_name, requests__lookup_ordinary, always}},
     [NODE_OP_GETATTR] = {.in_lock = {requests__getattr, getattr_needs_read},
-                         .ordinary = {is_ordinary_inode, requests__getattr_ordinary, always}},
+                         .ordinary = {is_ordinary_inode, requests__getattr_ordinary,
+                                      unless_stale_will_do}},
     [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
                          .ordinary = {is_ordinary_setattr, requests__change_ordinary,
                                       if_renewal_may_wait},

@@ -34,15 +34,10 @@ def _is_directory(fd):
 
 def _open(fd, path, flags, mode):
     opened = os.open(path, flags, mode)
-    refused = _is_directory(opened) and not flags & (os.O_DIRECTORY | os.O_NOFOLLOW)
-    if not refused:
-        os.dup2(opened, fd)
-        # Closing the first descriptor would end the process's fcntl locks each time.
-        _close_twin(fd)
-        _twins[fd] = opened
-        return None
-    os.close(opened)
-    return "EOPNOTSUPP"
+    os.dup2(opened, fd)
+    # Closing the first descriptor would end the process's fcntl locks each time.
+    _close_twin(fd)
+    _twins[fd] = opened
 
 
 _twins = {}

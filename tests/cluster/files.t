@@ -113,7 +113,9 @@ def kinds(one):
     t.same(sh(one, "! $L create --files --delay 9d ../no && ! test -e ../no").returncode, 0,
            "lockfs create --files leaves nothing if a setting is refused")
     t.fails("EPERM", "mkfifo in a file directory", a.mkfifo, "pipe")
-    t.fails("EOPNOTSUPP", "opening a directory to lock it", a.open, "d", os.O_RDONLY)
+    fd = a.open("d", os.O_RDONLY)
+    t.fails("EAGAIN", "flock of a directory", a.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
+    a.close(fd)
 
 
 def limits(one, two):

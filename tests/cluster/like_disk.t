@@ -5,8 +5,7 @@ calls on ext4 and on lockfs, there on two nodes, and must get the same answers. 
 shortened, and printed. Two runs have fixed seeds. RUNS=n adds random ones, SEED=n repeats them.
 
 Permitted differences, and why:
-- open(2) of a directory without O_DIRECTORY or O_NOFOLLOW fails: the kernel would flock it locally.
-- flock and fcntl of a directory hold on one node only: the kernel does not tell the daemon of them.
+- flock of a directory is never granted, and fcntl holds on one node only: the kernel does not tell the daemon.
 - Other nodes see a lock end a moment after close(2) or EINTR: nobody waits for that commit (B6, C8).
 - F_GETLK may name another one of several conflicting locks, and pid 0: POSIX leaves the choice open.
 - The position after an O_APPEND write may be too small: the kernel counts from the size that it saw.

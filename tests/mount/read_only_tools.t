@@ -14,9 +14,7 @@ LOOKS = (
     ('rsync -a "$M"/ "$T"/rsync', 23), ('tar -cf "$T"/tar -C "$M" .', 2),
     ('cat "$M"/job/{x,token,last,holders,waiters,.limit}', 0),
     # The number of a free lock is no data, which they say.
-    ('cp -r "$M" "$T"/cp', 1), ('grep -r . "$HOME"', 2),
-    # It opens the directory that it is given as flock(1) does.
-    ('grep -r . "$M"', 2),
+    ('cp -r "$M" "$T"/cp', 1), ('grep -r . "$HOME"', 2), ('grep -r . "$M"', 2),
     # What backs up a system, and is told to keep to one.
     ('tar --one-file-system -cf "$T"/tar-x -C "$HOME" .', 0),
     ('rsync -ax "$HOME"/ "$T"/rsync-x', 0), ('find "$HOME" -xdev -name x', 0), ('du -x "$HOME"', 0),

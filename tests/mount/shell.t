@@ -152,8 +152,6 @@ def makes_directories(node):
 def refusals(node):
     """What is no lock fails loudly."""
     os.mkdir(node.path("dir"))
-    t.same(t.outcome(os.open, node.path("dir"), os.O_RDONLY), "EOPNOTSUPP",
-           "a directory opens with O_DIRECTORY only")
 
     for program in ("bash", "dash"):
         result = t.shell('echo 42 > "$F"', program, F=node.path("dir", "pidfile"))

@@ -14,11 +14,10 @@ static uint64_t job;
 
 static int open_to_flock(uint32_t thread, uint64_t inode, struct span submounts)
 {
-    const struct node_request request = {
-        .op = NODE_OP_OPENDIR,
-        .inode = inode,
-        .thread = thread,
-        .open = {.exclusive = true, .to_flock = true, .submounts = submounts}};
+    const struct node_request request = {.op = NODE_OP_OPENDIR,
+                                         .inode = inode,
+                                         .thread = thread,
+                                         .open = {.to_flock = true, .submounts = submounts}};
     const struct node_reply *reply = bench_request(bench, request, 0, thread);
     return reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }

@@ -1,0 +1,459 @@
+/*
+ * The server's side of gatekeeper.h: the answer to OPENDIR waits until the directory's gate is
+ * shut.
+ *
+ * The mirror has the open directories, and the address of the gatekeeper. Whenever the server
+ * connects, it sends the whole list. So it does not matter which side has died, or when.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/random.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <sys/un.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/os/child.h"
+#include "fs/os/report.h"
+#include "fuse_internal.h"
+
+#define ADVICE "lock a file in it, or use flock(1) on a lock"
+
+enum { TICK_MS = 100 };
+
+static void on_tick(uv_timer_t *timer);
+
+/* Directories without a gate */
+
+/* mkdir(1) and install(1) of GNU open the working directory in order to return to it. Some systems
+ * call them gmkdir and ginstall. */
+static bool saves_working_directory(const struct process *process)
+{
+    const char *name = process->comm + (process->comm[0] == 'g');
+    return strcmp(name, "mkdir") == 0 || strcmp(name, "install") == 0;
+}
+
+static const char *explain(int error)
+{
+    switch (error) {
+    case EPERM:
+        return "it needs root with CAP_SYS_ADMIN, CAP_DAC_READ_SEARCH and CAP_SETGID, outside of "
+               "user namespaces";
+    case EWOULDBLOCK:
+        return "a process has locked the directory while it had no gate";
+    case ENODEV:
+        return "the mount is no longer on its mount point";
+    case EPIPE:
+        return "the gatekeeper dies again and again";
+    default:
+        return strerror(error);
+    }
+}
+
+static void report_missing_gate(struct fuse_gates *gates, int error)
+{
+    static struct report_limit limit;
+
+    if (error != gates->last_error)
+        report_limited(&limit, REPORT_WARNING,
+                       "flock of a directory may be granted on several machines at once, because "
+                       "no gate can be shut: %s",
+                       explain(error));
+    gates->last_error = error;
+}
+
+int fuse_edge__refusal_without_gate(struct fuse_edge *edge, int why, uint32_t flags, uint32_t tid)
+{
+    static struct report_limit limit;
+    struct process caller;
+
+    report_missing_gate(&edge->gates, why);
+    /* Programs that list a directory pass one of these flags. tar passes only O_NOFOLLOW. */
+    if (flags & (O_DIRECTORY | O_NOFOLLOW))
+        return 0;
+    /* df opens a directory like this to trigger an automount, and ignores the error. */
+    if (flags & O_NONBLOCK)
+        return EOPNOTSUPP;
+    process_identify(tid, &caller);
+    /* After EACCES they fork. After other errors they make the next directory in the wrong place.
+     */
+    if (saves_working_directory(&caller))
+        return EACCES;
+    report_limited(&limit, REPORT_WARNING,
+                   "process %" PRIu32 " (%s) may open a directory only with O_DIRECTORY, since it "
+                   "might flock it, and no gate can be shut: %s",
+                   caller.pid, caller.comm, explain(why));
+    return EOPNOTSUPP;
+}
+
+/* Answers */
+
+static void answer(struct fuse_edge *edge, struct fuse_slot *slot, int refusal)
+{
+    const uint32_t index = (uint32_t)(slot - edge->slots);
+
+    mirror_mark(edge->slots_mirrored, index);
+    fuse_edge__set_state(slot, FUSE_SLOT_ANSWERED);
+    edge->gates.awaited--;
+    slot->gives = true;
+    if (refusal) {
+        fuse_edge__send(edge, slot,
+                        &(struct node_reply){
+                            .slot = FUSE_NO_SLOT, .type = NODE_REPLY_ERROR, .error = -refusal});
+        fuse_edge__answered(edge, slot, false); /* the node gets its handle back */
+    } else {
+        fuse_edge__send(
+            edge, slot,
+            &(struct node_reply){.slot = index, .type = NODE_REPLY_OPENED, .handle = slot->handle});
+    }
+    fuse_edge_commit(edge);
+}
+
+/* `error` is 0 if the gate is shut. */
+static void conclude(struct fuse_edge *edge, struct fuse_slot *slot, int error)
+{
+    const bool was_removed = error == ESTALE || error == ENOENT;
+
+    if (!error) {
+        edge->gates.last_error = 0;
+    } else {
+        fuse_edge__note_directory_use(edge, slot->handle);
+        fuse_edge__release_gate(edge, slot->handle);
+    }
+    if (error && !was_removed && error != ETIMEDOUT)
+        error = fuse_edge__refusal_without_gate(edge, error, slot->open_flags, slot->tid);
+    answer(edge, slot, error);
+}
+
+static void conclude_all(struct fuse_edge *edge, int error)
+{
+    for (uint32_t i = 0; i < edge->slots_touched; i++)
+        if (edge->slots[i].state == FUSE_SLOT_GATED)
+            conclude(edge, &edge->slots[i], error);
+}
+
+static void report_waiter(uint32_t pid)
+{
+    static struct report_limit limit;
+    struct process waiter;
+
+    if (process_identify(pid, &waiter) == 0)
+        report_limited(&limit, REPORT_WARNING,
+                       "process %" PRIu32
+                       " (%s) waits for flock of a directory, and will never get "
+                       "it, since that would exclude nobody on other machines: " ADVICE,
+                       pid, waiter.comm);
+}
+
+static void on_message(struct fuse_edge *edge, const struct gate_message *message)
+{
+    struct fuse_slot *slot =
+        message->request < edge->slots_touched ? &edge->slots[message->request] : NULL;
+
+    edge->gates.silent_ms = 0;
+    edge->gates.breaks = 0;
+    if (message->type == GATE_WAITER)
+        report_waiter(message->pid);
+    else if (slot && slot->state == FUSE_SLOT_GATED && slot->handle == message->handle)
+        conclude(edge, slot, message->error);
+    else if (message->error && message->error != ESTALE && message->error != ENOENT)
+        report_missing_gate(&edge->gates, message->error);
+}
+
+/* The connection */
+
+static void free_handle(uv_handle_t *handle)
+{
+    free(handle);
+}
+
+static void disconnect(struct fuse_gates *gates)
+{
+    if (gates->connection)
+        uv_close((uv_handle_t *)gates->connection, free_handle);
+    gates->connection = NULL;
+}
+
+static void connect_again(struct fuse_gates *gates)
+{
+    disconnect(gates);
+    gates->breaks++;
+    uv_timer_start(&gates->timer, on_tick, 0, TICK_MS);
+}
+
+static void give_buffer(uv_handle_t *connection, size_t wanted, uv_buf_t *ret_buffer)
+{
+    struct fuse_edge *edge = connection->data;
+
+    (void)wanted;
+    *ret_buffer = uv_buf_init((char *)&edge->gates.received, sizeof edge->gates.received);
+}
+
+static void on_read(uv_stream_t *connection, ssize_t got, const uv_buf_t *buffer)
+{
+    struct fuse_edge *edge = connection->data;
+
+    if (got < 0)
+        connect_again(&edge->gates);
+    else if ((size_t)got == buffer->len)
+        on_message(edge, &edge->gates.received);
+}
+
+struct sending {
+    uv_write_t request;
+    struct gate_message message;
+};
+
+static void on_sent(uv_write_t *request, int status)
+{
+    (void)status; /* on_read() learns of a broken connection */
+    free(request);
+}
+
+/* Never blocks, since the gatekeeper may be waiting for this server. */
+static void tell(struct fuse_gates *gates, struct gate_message message)
+{
+    if (!gates->connection)
+        return;
+    struct sending *sending = malloc(sizeof *sending);
+    if (sending) {
+        const uv_buf_t bytes = uv_buf_init((char *)&sending->message, sizeof message);
+        sending->message = message;
+        if (uv_write(&sending->request, (uv_stream_t *)gates->connection, &bytes, 1, on_sent) == 0)
+            return;
+    }
+    free(sending);
+    connect_again(gates);
+}
+
+static void ask(struct fuse_gates *gates, uint64_t handle, uint32_t request)
+{
+    tell(gates, (struct gate_message){.type = GATE_SHUT,
+                                      .handle = handle,
+                                      .inode = gates->directories[(uint32_t)handle].inode,
+                                      .request = request});
+}
+
+/* Returns 0 or an errno. */
+static int spawn_keeper(struct fuse_edge *edge, int listener)
+{
+    char name[] = GATEKEEPER_NAME;
+    char variable[PATH_MAX + 64];
+
+    snprintf(variable, sizeof variable, GATEKEEPER_VARIABLE "=%" PRIu64 " %s", edge->gates.device,
+             edge->mount_point);
+    return child_spawn_helper(name, variable, listener, false, &edge->gates.child);
+}
+
+/* Connects `own` to the gatekeeper, which is started if none listens. Returns 0 or an errno. */
+static int reach_keeper(struct fuse_edge *edge, int own)
+{
+    struct sockaddr_un name = {.sun_family = AF_UNIX};
+    const struct sockaddr *address = (const struct sockaddr *)&name;
+    const int name_len = snprintf(name.sun_path + 1, sizeof name.sun_path - 1,
+                                  GATEKEEPER_NAME "-%016" PRIx64, edge->gates.address);
+    const socklen_t len =
+        (socklen_t)offsetof(struct sockaddr_un, sun_path) + 1 + (socklen_t)name_len;
+    struct ucred peer;
+    socklen_t peer_len = sizeof peer;
+
+    if (connect(own, address, len) == 0)
+        return getsockopt(own, SOL_SOCKET, SO_PEERCRED, &peer, &peer_len) ? errno
+               : peer.uid == geteuid()                                    ? 0
+                                                                          : EADDRINUSE;
+    if (errno != ECONNREFUSED)
+        return errno;
+    if (edge->gates.open > edge->gates.awaited)
+        report_error("the gatekeeper has ended while directories were open: whoever waited for "
+                     "flock of one has got it, and excludes nobody on other machines");
+    const int listener = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (listener < 0)
+        return errno;
+    const int error =
+        bind(listener, address, len) || listen(listener, SOMAXCONN) || connect(own, address, len)
+            ? errno
+            : spawn_keeper(edge, listener);
+    close(listener);
+    return error;
+}
+
+/* Returns 0 or an errno. */
+static int open_connection(struct fuse_edge *edge)
+{
+    struct fuse_gates *gates = &edge->gates;
+
+    if (!gates->address && getrandom(&gates->address, sizeof gates->address, 0) < 0)
+        return errno;
+    fuse_edge_commit(edge); /* a successor must find this gatekeeper */
+    const int own = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+    if (own < 0)
+        return errno;
+    const int error = reach_keeper(edge, own);
+    gates->connection = error ? NULL : malloc(sizeof *gates->connection);
+    if (!gates->connection) {
+        close(own);
+        return error ? error : ENOMEM;
+    }
+    uv_pipe_init(gates->timer.loop, gates->connection, 0);
+    gates->connection->data = edge;
+    uv_pipe_open(gates->connection, own);
+    uv_read_start((uv_stream_t *)gates->connection, give_buffer, on_read);
+    return 0;
+}
+
+static void connect_and_list(struct fuse_edge *edge)
+{
+    struct fuse_gates *gates = &edge->gates;
+    const int error = gates->breaks > LIMIT_GATE_BREAKS ? EPIPE : open_connection(edge);
+
+    /* Any user can take an abstract address that has become free, or fill its queue. */
+    if (error == EADDRINUSE || (error == EAGAIN && gates->open == gates->awaited))
+        gates->address = 0;
+    if (error == EADDRINUSE || error == EAGAIN)
+        return;
+    if (error) {
+        report_missing_gate(gates, error);
+        conclude_all(edge, error);
+        gates->breaks = 0;
+        uv_timer_stop(&gates->timer);
+        return;
+    }
+    for (uint32_t row = 1; row < gates->directories_end; row++)
+        if (gates->directories[row].inode)
+            ask(gates, row, FUSE_NO_SLOT);
+    tell(gates, (struct gate_message){.type = GATE_LISTED});
+    for (uint32_t i = 0; i < edge->slots_touched; i++)
+        if (edge->slots[i].state == FUSE_SLOT_GATED)
+            ask(gates, edge->slots[i].handle, i);
+}
+
+/* Silence is counted in ticks, since the whole machine may have stood still. */
+static void on_tick(uv_timer_t *timer)
+{
+    static struct report_limit limit;
+    struct fuse_edge *edge = timer->data;
+    struct fuse_gates *gates = &edge->gates;
+
+    if (gates->child && waitpid(gates->child, NULL, WNOHANG) != 0)
+        gates->child = 0;
+    gates->silent_ms = gates->awaited ? gates->silent_ms + TICK_MS : 0;
+    if (gates->silent_ms > LIMIT_GATE_SILENCE_MS) {
+        report_limited(&limit, REPORT_ERROR,
+                       "directories cannot be opened: the process " GATEKEEPER_NAME
+                       " does not answer");
+        conclude_all(edge, ETIMEDOUT);
+    }
+    if (!gates->connection && gates->open)
+        connect_and_list(edge);
+    else if (!gates->awaited)
+        uv_timer_stop(timer);
+}
+
+/* The rest of the edge */
+
+void fuse_edge__begin_gates(struct fuse_edge *edge, uv_loop_t *loop)
+{
+    struct statx status;
+
+    uv_timer_init(loop, &edge->gates.timer);
+    edge->gates.timer.data = edge;
+    /* With AT_STATX_DONT_SYNC the kernel sends no request, for which this process would wait. */
+    if (edge->gates.are_possible &&
+        statx(AT_FDCWD, edge->mount_point, AT_STATX_DONT_SYNC, STATX_MNT_ID, &status) == 0 &&
+        status.stx_mnt_id == (uint64_t)edge->mount_id)
+        edge->gates.device = makedev(status.stx_dev_major, status.stx_dev_minor);
+}
+
+void fuse_edge__resume_gates(struct fuse_edge *edge)
+{
+    struct fuse_gates *gates = &edge->gates;
+
+    gates->open = gates->awaited = 0;
+    for (uint32_t row = 1; row < gates->directories_end; row++)
+        gates->open += gates->directories[row].inode != 0;
+    for (uint32_t i = 0; i < edge->slots_touched; i++)
+        gates->awaited += edge->slots[i].state == FUSE_SLOT_GATED;
+    uv_timer_start(&gates->timer, on_tick, TICK_MS, TICK_MS);
+    if (gates->open)
+        connect_and_list(edge);
+}
+
+void fuse_edge__end_gates(struct fuse_edge *edge, uv_close_cb on_closed)
+{
+    disconnect(&edge->gates);
+    uv_close((uv_handle_t *)&edge->gates.timer, on_closed);
+}
+
+static struct fuse_directory *directory_of(struct fuse_edge *edge, uint64_t handle)
+{
+    if (!fuse_edge__is_handle(edge, handle) || !edge->gates.directories[(uint32_t)handle].inode)
+        return NULL;
+    mirror_mark(edge->gates.mirrored, (uint32_t)handle);
+    return &edge->gates.directories[(uint32_t)handle];
+}
+
+void fuse_edge__shut_gate(struct fuse_edge *edge, struct fuse_slot *slot, uint64_t handle)
+{
+    struct fuse_gates *gates = &edge->gates;
+    struct fuse_directory *directory = &gates->directories[(uint32_t)handle];
+    struct process opener = {.pid = 0};
+
+    fuse_edge__set_state(slot, FUSE_SLOT_GATED);
+    slot->handle = handle;
+    gates->awaited++;
+    gates->open += !directory->inode;
+    gates->directories_end = MAX(gates->directories_end, (uint32_t)handle + 1);
+    /* opendir(3) passes O_NONBLOCK, and programs that lock do not. */
+    if (!(slot->open_flags & O_NONBLOCK))
+        process_cache_identify(&edge->processes, slot->tid, uv_now(gates->timer.loop), &opener);
+    mirror_mark(gates->mirrored, (uint32_t)handle);
+    *directory = (struct fuse_directory){
+        .inode = slot->inode, .suspect = saves_working_directory(&opener) ? 0 : opener.pid};
+    memcpy(directory->comm, opener.comm, sizeof directory->comm);
+    ask(gates, handle, (uint32_t)(slot - edge->slots));
+    if (!gates->connection || !uv_is_active((uv_handle_t *)&gates->timer))
+        uv_timer_start(&gates->timer, on_tick, gates->connection ? TICK_MS : 0, TICK_MS);
+}
+
+void fuse_edge__note_directory_use(struct fuse_edge *edge, uint64_t handle)
+{
+    struct fuse_directory *directory = directory_of(edge, handle);
+
+    if (directory)
+        directory->suspect = 0;
+}
+
+/* A flock with LOCK_NB leaves no trace, so this is a guess. It is not repeated for one program. */
+static void report_suspect(struct fuse_gates *gates, const struct fuse_directory *directory)
+{
+    static struct report_limit limit;
+
+    if (!directory->suspect || strcmp(gates->last_suspect, directory->comm) == 0)
+        return;
+    memcpy(gates->last_suspect, directory->comm, sizeof gates->last_suspect);
+    report_limited(
+        &limit, REPORT_INFO,
+        "process %" PRIu32 " (%s) has closed a directory without listing it. If it tried "
+        "flock, that was refused, since it would exclude nobody on other machines: " ADVICE,
+        directory->suspect, directory->comm);
+}
+
+void fuse_edge__release_gate(struct fuse_edge *edge, uint64_t handle)
+{
+    struct fuse_directory *directory = directory_of(edge, handle);
+
+    if (!directory)
+        return;
+    report_suspect(&edge->gates, directory);
+    directory->inode = 0;
+    edge->gates.open--;
+    tell(&edge->gates, (struct gate_message){.type = GATE_RELEASED, .handle = handle});
+}

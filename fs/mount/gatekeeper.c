@@ -1,0 +1,425 @@
+/*
+ * See gatekeeper.h.
+ *
+ * Opening a gate sends requests to the server. So the gatekeeper has no descriptor of /dev/fuse,
+ * and the server never blocks on the gatekeeper.
+ */
+#include "gatekeeper.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/fsuid.h>
+#include <sys/mman.h>
+#include <sys/mount.h>
+#include <sys/param.h>
+#include <sys/prctl.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "fs/base/limits.h"
+#include "fs/fence/proc.h"
+#include "fs/os/child.h"
+#include "fs/os/clock.h"
+
+enum {
+    /* The descriptors below the gates are always open, so that a server can connect even if no
+     * other number is left. While unused, they are copies of the listener. */
+    LISTENER = STDIN_FILENO,
+    SERVER = STDERR_FILENO + 1,
+    CALLER,
+    FIRST_GATE,
+    /* A search of /proc has so many open at once. */
+    PROC_DESCRIPTORS = 2,
+    DESCRIPTORS = 2 * LIMIT_HANDLES,
+    /* More than the slots for handles in any server. */
+    HANDLE_SLOTS = 1 << 20,
+    /* The kernel's type of file handle for a node id of FUSE and its generation. */
+    FILEID_INO64_GEN = 0x81,
+};
+
+static_assert(LIMIT_HANDLES + LIMIT_PENDING_ENTRIES < HANDLE_SLOTS, "each handle has a row");
+
+/* The memory that both processes share. The index of a gate is its descriptor. */
+struct gates {
+    int end;                      /* no descriptor from here on was ever a gate */
+    uint64_t inodes[DESCRIPTORS]; /* 0: the descriptor is no gate */
+};
+
+struct keeper {
+    dev_t device;
+    const char *mount_point;
+    struct gates *gates;
+    int gates_max;                    /* the descriptors from here on are kept for reading /proc */
+    unsigned count;                   /* of gates */
+    uint32_t users[DESCRIPTORS];      /* for each gate, the number of handles */
+    int gate_of_handle[HANDLE_SLOTS]; /* 0: none */
+    uint32_t handles_end;
+    bool has_server;
+    pid_t twin;                           /* -1: none */
+    bool is_in_mount;                     /* the working directory is a copy of the mount */
+    uint64_t due_ms;                      /* of the next call of tick() */
+    uint32_t waiters[LIMIT_GATE_WAITERS]; /* those that were reported */
+    size_t waiters_count;
+    char witness[PROC_PATH_BYTES]; /* the last descriptor in /proc that had a directory open */
+};
+
+/* Gates */
+
+static bool is_directory_of_mount(const struct keeper *self, int at, const char *path)
+{
+    struct statx status;
+
+    return statx(at, path, AT_STATX_DONT_SYNC | AT_EMPTY_PATH, STATX_TYPE, &status) == 0 &&
+           S_ISDIR(status.stx_mode) &&
+           makedev(status.stx_dev_major, status.stx_dev_minor) == self->device;
+}
+
+/* Gates are opened in a copy of the mount that is attached nowhere, so they never make umount(8)
+ * fail. Returns 0 or an errno. */
+static int enter_mount(struct keeper *self)
+{
+    if (self->is_in_mount)
+        return 0;
+    /* Under another group, the server would make this process wait for a gate of its own. */
+    setfsgid(GATEKEEPER_GID);
+    if ((uint32_t)setfsgid(GATEKEEPER_GID) != GATEKEEPER_GID)
+        return EPERM;
+    const int copy = open_tree(AT_FDCWD, self->mount_point, OPEN_TREE_CLONE);
+    if (copy < 0)
+        return errno == ENOENT || errno == EINVAL ? ENODEV : errno;
+    const int error = !is_directory_of_mount(self, copy, "") ? ENODEV : fchdir(copy) ? errno : 0;
+    close(copy);
+    self->is_in_mount = !error;
+    self->due_ms = MIN(self->due_ms, clock_ms() + LIMIT_GATE_LINGER_MS);
+    return error;
+}
+
+/* The copy would keep the daemon from noticing an unmount. */
+static void leave_mount(struct keeper *self)
+{
+    self->is_in_mount = chdir("/") != 0;
+}
+
+static int open_inode(uint64_t inode)
+{
+    const uint32_t words[] = {(uint32_t)(inode >> 32), (uint32_t)inode, 0};
+    union {
+        struct file_handle handle;
+        char room[sizeof(struct file_handle) + sizeof words];
+    } name = {.handle = {.handle_bytes = sizeof words, .handle_type = FILEID_INO64_GEN}};
+
+    memcpy(name.room + sizeof name.handle, words, sizeof words);
+    return open_by_handle_at(AT_FDCWD, &name.handle, O_RDONLY | O_DIRECTORY);
+}
+
+/* Returns the directory's gate, which may be new, or a negative errno. */
+static int find_gate(struct keeper *self, uint64_t inode)
+{
+    struct gates *gates = self->gates;
+
+    for (int gate = FIRST_GATE; gate < gates->end; gate++)
+        if (gates->inodes[gate] == inode)
+            return gate;
+    int error = enter_mount(self);
+    if (error)
+        return -error;
+    const int gate = open_inode(inode);
+    if (gate < 0)
+        return -errno;
+    error = gate >= self->gates_max ? EMFILE : flock(gate, LOCK_EX | LOCK_NB) ? errno : 0;
+    if (error) {
+        close(gate);
+        return -error;
+    }
+    gates->end = MAX(gates->end, gate + 1);
+    gates->inodes[gate] = inode;
+    if (self->count++ == 0)
+        self->due_ms = clock_ms() + LIMIT_GATE_FIRST_LOOK_MS;
+    return gate;
+}
+
+static void drop_if_unused(struct keeper *self, int gate)
+{
+    if (!self->gates->inodes[gate] || self->users[gate])
+        return;
+    self->gates->inodes[gate] = 0;
+    flock(gate, LOCK_UN); /* a reader of /proc may delay the effect of close(2) */
+    close(gate);
+    if (--self->count == 0)
+        self->due_ms = clock_ms() + LIMIT_GATE_LINGER_MS;
+}
+
+/* `gate` is 0 if the handle is closed. */
+static void set_gate_of_handle(struct keeper *self, uint32_t row, int gate)
+{
+    const int before = self->gate_of_handle[row];
+
+    self->gate_of_handle[row] = gate;
+    self->handles_end = MAX(self->handles_end, row + 1);
+    if (gate)
+        self->users[gate]++;
+    if (before) {
+        self->users[before]--;
+        drop_if_unused(self, before);
+    }
+}
+
+/* The server */
+
+static void hang_up(struct keeper *self)
+{
+    dup2(LISTENER, SERVER);
+    self->has_server = false;
+    self->due_ms = 0;
+}
+
+/* All gates stay shut until the new server has listed its handles. */
+static void accept_server(struct keeper *self)
+{
+    struct ucred peer;
+    socklen_t len = sizeof peer;
+
+    close(CALLER);
+    if (accept(LISTENER, NULL, NULL) == CALLER &&
+        getsockopt(CALLER, SOL_SOCKET, SO_PEERCRED, &peer, &len) == 0 && peer.uid == geteuid()) {
+        dup2(CALLER, SERVER);
+        self->has_server = true;
+        memset(self->users, 0, (size_t)self->gates->end * sizeof *self->users);
+        memset(self->gate_of_handle, 0, self->handles_end * sizeof *self->gate_of_handle);
+    }
+    dup2(LISTENER, CALLER);
+}
+
+static void serve(struct keeper *self)
+{
+    struct gate_message message;
+
+    if (recv(SERVER, &message, sizeof message, 0) != sizeof message ||
+        (uint32_t)message.handle >= HANDLE_SLOTS) {
+        hang_up(self);
+    } else if (message.type == GATE_SHUT) {
+        const int gate = find_gate(self, message.inode);
+        set_gate_of_handle(self, (uint32_t)message.handle, MAX(gate, 0));
+        message.error = MAX(-gate, 0);
+        send(SERVER, &message, sizeof message, MSG_NOSIGNAL);
+    } else if (message.type == GATE_RELEASED) {
+        set_gate_of_handle(self, (uint32_t)message.handle, 0);
+    } else if (message.type == GATE_LISTED) {
+        for (int gate = FIRST_GATE; gate < self->gates->end; gate++)
+            drop_if_unused(self, gate);
+    }
+}
+
+static void report_new_waiters(struct keeper *self)
+{
+    uint32_t waiters[LIMIT_GATE_WAITERS];
+    const size_t count = proc_flock_waiters(self->device, waiters, LIMIT_GATE_WAITERS);
+
+    for (size_t i = 0; i < count; i++) {
+        const struct gate_message message = {.type = GATE_WAITER, .pid = waiters[i]};
+        size_t known = 0;
+        while (known < self->waiters_count && self->waiters[known] != waiters[i])
+            known++;
+        if (known == self->waiters_count)
+            send(SERVER, &message, sizeof message, MSG_NOSIGNAL);
+    }
+    memcpy(self->waiters, waiters, count * sizeof *waiters);
+    self->waiters_count = count;
+}
+
+/* Without a server */
+
+/* Sets `witness` to the descriptor that it finds. */
+static bool has_directory_open(struct keeper *self, uint32_t pid)
+{
+    DIR *files = proc_list(pid, "fd");
+    uint32_t file;
+
+    while (proc_next(files, &file)) {
+        snprintf(self->witness, sizeof self->witness, "/proc/%u/fd/%u", pid, file);
+        if (is_directory_of_mount(self, AT_FDCWD, self->witness)) {
+            closedir(files);
+            return true;
+        }
+    }
+    self->witness[0] = '\0';
+    return false;
+}
+
+static bool finds_open_directory(struct keeper *self)
+{
+    DIR *processes = opendir("/proc");
+    uint32_t pid;
+
+    while (proc_next(processes, &pid)) {
+        if ((pid_t)pid != getpid() && (pid_t)pid != self->twin && has_directory_open(self, pid)) {
+            closedir(processes);
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_needed(struct keeper *self)
+{
+    uint32_t waiter;
+    int gate = FIRST_GATE;
+
+    if (self->count == 0)
+        return false;
+    while (!self->gates->inodes[gate])
+        gate++;
+    /* The last server may have left an answer to OPENDIR for its successor to send. This request
+     * returns only when that has happened, or when the mount has ended. */
+    fgetxattr(gate, "trusted.gate", NULL, 0);
+    if (self->witness[0] && is_directory_of_mount(self, AT_FDCWD, self->witness))
+        return true;
+    /* One search can miss a descriptor that moves to another process. */
+    for (int search = 0; search < 2; search++)
+        if (finds_open_directory(self))
+            return true;
+    return proc_flock_waiters(self->device, &waiter, 1);
+}
+
+/* The twin */
+
+static pid_t fork_with_same_descriptors(void)
+{
+#ifdef __s390__
+    return (pid_t)syscall(SYS_clone, 0, CLONE_FILES | SIGCHLD, 0, 0, 0);
+#else
+    return (pid_t)syscall(SYS_clone, CLONE_FILES | SIGCHLD, 0, 0, 0, 0);
+#endif
+}
+
+/* The last process may have died at any point. The server connects again, and repeats all. */
+static void take_charge(struct keeper *self)
+{
+    child_close_from((unsigned)self->gates->end);
+    self->count = 0;
+    for (int gate = FIRST_GATE; gate < self->gates->end; gate++) {
+        if (self->gates->inodes[gate])
+            self->count++;
+        else
+            close(gate);
+    }
+    dup2(LISTENER, CALLER);
+    hang_up(self);
+}
+
+/* Returns at once in the parent. In the twin it returns when the parent has died, and the twin has
+ * got a twin of its own. */
+static void keep_twin(struct keeper *self)
+{
+    sigset_t death;
+
+    if (self->twin > 0 && waitpid(self->twin, NULL, WNOHANG) == 0)
+        return;
+    sigemptyset(&death);
+    sigaddset(&death, SIGUSR1);
+    for (pid_t parent = getpid(); (self->twin = fork_with_same_descriptors()) == 0;
+         parent = getpid()) {
+        leave_mount(self);
+        prctl(PR_SET_PDEATHSIG, SIGUSR1);
+        while (getppid() == parent)
+            sigwaitinfo(&death, NULL);
+        take_charge(self);
+    }
+}
+
+/* The loop */
+
+static bool server_calls(void)
+{
+    return poll(&(struct pollfd){.fd = LISTENER, .events = POLLIN}, 1, 0) > 0;
+}
+
+static void tick(struct keeper *self)
+{
+    if (!self->has_server && !is_needed(self) && !server_calls()) {
+        if (self->twin > 0 && kill(self->twin, SIGKILL) == 0)
+            waitpid(self->twin, NULL, 0);
+        _exit(0);
+    }
+    if (self->count == 0)
+        leave_mount(self);
+    else if (self->has_server)
+        report_new_waiters(self);
+    self->due_ms = clock_ms() + (self->has_server ? LIMIT_GATE_LOOK_MS : LIMIT_GATE_ORPHAN_MS);
+}
+
+static void turn(struct keeper *self)
+{
+    struct pollfd sources[] = {{.fd = self->has_server ? SERVER : -1, .events = POLLIN},
+                               {.fd = LISTENER, .events = POLLIN}};
+    const uint64_t now_ms = clock_ms();
+    const uint64_t wait_ms = MAX(self->due_ms, now_ms) - now_ms;
+    const struct timespec timeout = {(time_t)(wait_ms / 1000), (long)(wait_ms % 1000 * 1000000)};
+    sigset_t all_but_child;
+
+    sigfillset(&all_but_child);
+    sigdelset(&all_but_child, SIGCHLD);
+    ppoll(sources, 2, &timeout, &all_but_child);
+    if (sources[0].revents)
+        serve(self);
+    if (sources[1].revents)
+        accept_server(self);
+    if (clock_ms() >= self->due_ms)
+        tick(self);
+}
+
+static void only_wake(int number)
+{
+    (void)number;
+}
+
+/* Returns the new limit, which is at most DESCRIPTORS. */
+static int raise_descriptor_limit(void)
+{
+    struct rlimit limit = {DESCRIPTORS, DESCRIPTORS};
+
+    if (setrlimit(RLIMIT_NOFILE, &limit) != 0 && getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        setrlimit(RLIMIT_NOFILE, &limit);
+    }
+    return (int)MIN(limit.rlim_cur, DESCRIPTORS);
+}
+
+void gatekeeper_run(const char *variable)
+{
+    struct keeper *self = calloc(1, sizeof *self);
+    char *rest;
+
+    if (!self)
+        _exit(1);
+    self->device = (dev_t)strtoull(variable, &rest, 10);
+    self->mount_point = rest + (*rest == ' ');
+    self->gates =
+        mmap(NULL, sizeof *self->gates, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    if (self->gates == MAP_FAILED)
+        _exit(1);
+    self->gates->end = FIRST_GATE;
+    prctl(PR_SET_NAME, GATEKEEPER_NAME);
+    sigaction(SIGCHLD, &(struct sigaction){.sa_handler = only_wake}, NULL);
+    self->gates_max = raise_descriptor_limit() - PROC_DESCRIPTORS;
+    leave_mount(self);
+    take_charge(self);
+    for (;;) {
+        keep_twin(self);
+        turn(self);
+    }
+}

@@ -1,0 +1,223 @@
+#!/usr/bin/python3 -B
+"""
+Directories can be opened, but the kernel, which would grant flock of one for this machine alone,
+never does. That holds whichever process of lockfs dies.
+"""
+
+import fcntl
+import os
+import resource
+import shutil
+import signal
+import subprocess
+
+import lockfs_test as t
+
+DIRECTORY = os.O_RDONLY | os.O_DIRECTORY
+NOBODY = 65534
+
+
+def keepers(node):
+    """The gatekeeper that works, and then its twin."""
+    parents = {}
+    for name in filter(str.isdigit, os.listdir("/proc")):
+        if t.outcome(t.cat, "/proc/%s/cmdline" % name) == "lockfs-gate\0" and \
+                " %s\0" % node.mount in t.outcome(t.cat, "/proc/%s/environ" % name):
+            parents[int(name)] = t.outcome(t.cat, "/proc/%s/stat" % name).split()[3:4]
+    return sorted(parents, key=lambda pid: any(parents[pid] == [str(other)] for other in parents))
+
+
+def both_keepers(node, without=None):
+    return t.wait_until(lambda: len(found := keepers(node)) == 2 and without not in found and found)
+
+
+def kernel_locks(device):
+    """The lines of /proc/locks about a mount."""
+    return [line for line in t.cat("/proc/locks").splitlines()
+            if " %02x:%02x:" % (os.major(device), os.minor(device)) in line]
+
+
+def try_flock(path, flags=DIRECTORY, how=fcntl.LOCK_EX):
+    fd = os.open(path, flags)
+    try:
+        return t.outcome(t.flock, fd, how | fcntl.LOCK_NB) or "granted"
+    finally:
+        os.close(fd)
+
+
+def waiter_at(path):
+    agent = t.Agent(NOBODY)
+    agent.fd = agent.open(path, DIRECTORY)
+    agent.device = agent.fstat(agent.fd).st_dev
+    agent.begin("flock", agent.fd, fcntl.LOCK_EX)
+    t.wait_until(lambda: waits(agent))
+    return agent
+
+
+def waits(agent):
+    return any("->" in line and " %d " % agent.pid in line for line in kernel_locks(agent.device))
+
+
+def doctor(node):
+    return t.run([t.BUILD + "/lockfs", "doctor", node.mount]).stdout
+
+
+def programs(node):
+    top = node.path("files", "tree")
+    for script in ('cd "$M"/files && mkdir -p tree/a/b tree/c && echo needle >tree/a/b/f',
+                   'cd "$T" && install -D a/b/f c/d/e/f && test -f c/d/e/f',
+                   'test "$(grep -r needle "$T" | wc -l)" = 2', 'sync "$T" "$M"', 'df "$T"'):
+        result = t.shell(script, M=node.mount, T=top)
+        t.same((result.returncode, result.stderr), (0, ""), "this works: " + script)
+    shutil.rmtree(top)
+    t.ok(not os.path.exists(top), "shutil.rmtree removes a tree")
+
+
+def refusals(node):
+    os.makedirs(node.path("job", "inner"))
+    os.makedirs(node.path("files", "a", "b"))
+    for name in ("", "job", "job/inner", "files", "files/a/b", ".lockfs"):
+        t.same({try_flock(node.path(name), flags, how) for how in (fcntl.LOCK_EX, fcntl.LOCK_SH)
+                for flags in (os.O_RDONLY, DIRECTORY, os.O_NOFOLLOW, os.O_NONBLOCK)}, {"EAGAIN"},
+               "flock of '/%s' is refused, however it was opened" % name)
+    t.ok(node.says("If it tried flock, that was refused"), "the log explains a refusal")
+    first, second = (os.open(node.path("job"), DIRECTORY) for _ in range(2))
+    os.close(first)
+    os.listdir(node.mount)  # the gatekeeper has handled the close before this open
+    t.fails("EAGAIN", "flock after the first opener has left", t.flock, second, t.EXCLUSIVE | fcntl.LOCK_NB)
+    os.close(second)
+    racers = [subprocess.Popen(["python3", "-c", """if True:
+        import fcntl, os, sys
+        for _ in range(300):
+            fd = os.open(sys.argv[1], os.O_DIRECTORY)
+            try:
+                sys.exit(fcntl.flock(fd, fcntl.LOCK_SH | fcntl.LOCK_NB) or 1)
+            except BlockingIOError:
+                os.close(fd)""", node.path("job")]) for _ in range(3)]
+    t.same([racer.wait() for racer in racers], [0] * 3, "nobody slips through while a gate comes and goes")
+    device = os.stat(node.mount).st_dev
+    t.ok(t.comes_true(lambda: not kernel_locks(device)), "no gate stays when all directories are closed")
+
+
+def deaths(node):
+    waiter = waiter_at(node.path("job"))
+    t.ok(node.says("process %d (" % waiter.pid) and node.says("waits for flock of a directory"),
+         "the log names who waits")
+    t.ok("(%d) waits for flock of a directory" % waiter.pid in doctor(node), "the doctor names who waits")
+
+    def survives(what):
+        t.same((try_flock(node.path("files")), try_flock(node.path("job")), waits(waiter)),
+               ("EAGAIN", "EAGAIN", True), "old and new gates are shut after " + what)
+
+    for which, name in ((0, "the gatekeeper"), (0, "its successor"), (1, "the twin"), (0, "the third one")):
+        victim = both_keepers(node)[which]
+        os.kill(victim, signal.SIGKILL)
+        both_keepers(node, without=victim)
+        survives("the death of " + name)
+    before = both_keepers(node)
+    for pid in before:
+        os.kill(pid, signal.SIGTERM)
+    t.suspend(before[0])
+    opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
+    t.ok(not opener.ready(0.2), "a directory does not open before its gate is shut")
+    os.kill(node.server_pid(), signal.SIGKILL)
+    t.wait_until(lambda: node.log().count(" serves ") == 2)
+    os.kill(before[0], signal.SIGCONT)
+    t.fails("EAGAIN", "flock after an open that a takeover has interrupted", opener.flock, opener.finish(),
+            t.EXCLUSIVE | fcntl.LOCK_NB)
+    survives("the death of the server")
+    t.same(keepers(node), before, "the gatekeeper outlives the server, and SIGTERM")
+    opener.kill()
+    t.ok(t.comes_true(lambda: len(kernel_locks(waiter.device)) == 2), "the next server drops an old gate")
+    node.process.kill()
+    t.wait_until(lambda: node.log().count("takes its place"))
+    survives("the death of the supervisor")
+    os.kill(node.server_pid(), signal.SIGTERM)
+    t.wait_until(lambda: not t.daemon_pids(node.data))
+    outlives(node, waiter, "an orderly stop")
+
+
+def outlives(node, waiter, what):
+    victim = both_keepers(node)[0]
+    os.kill(victim, signal.SIGKILL)
+    t.ok(both_keepers(node, without=victim) and not waiter.ready(0.5),
+         "flock still waits after %s and the death of a gatekeeper" % what)
+    waiter.kill()
+    t.ok(t.comes_true(lambda: not keepers(node)), "after %s, the gatekeeper ends with the last waiter" % what)
+
+
+def ends():
+    node = t.Node().start()
+    waiter = waiter_at(node.mount)
+    node.kill()
+    outlives(node, waiter, "the death of the whole daemon")
+
+    node = t.Node().start()
+    fd = os.open(node.mount, DIRECTORY)
+    pids = both_keepers(node)
+    for number in (signal.SIGSTOP, signal.SIGKILL):
+        for pid in reversed(pids):
+            os.kill(pid, number)
+    t.ok(node.says("the gatekeeper has ended while directories were open"), "the log tells of the loss of both")
+    os.listdir(node.path("files"))
+    t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
+    t.suspend(both_keepers(node)[0])
+    os.close(fd)
+    t.same(t.run(["umount", node.mount]).returncode, 0, "a gate does not make the mount busy")
+    os.kill(keepers(node)[0], signal.SIGCONT)
+    t.ok(node.wait() is not None and t.comes_true(lambda: not keepers(node)), "all processes end after umount")
+
+
+class Restricted(t.Node):
+    def __init__(self, *prefix):
+        super().__init__()
+        self.prefix = prefix
+
+    def argv(self, *options):
+        return [*self.prefix, *super().argv(*options)]
+
+
+def without_gates():
+    node = Restricted("setpriv", "--bounding-set", "-dac_read_search").start()
+    t.fails("EOPNOTSUPP", "without the capability, an open that may be meant for flock", os.open, node.mount, 0)
+    t.ok("files" in os.listdir(node.mount), "without the capability, directories can be listed")
+    t.ok(node.says("no gate can be shut: it needs root with"), "the log says what is missing")
+    t.ok("the kernel grants flock of a directory" in doctor(node), "the doctor warns that there are no gates")
+    t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
+           "without gates, mkdir -p finds its way back")
+
+    limit = 1024
+    node = Restricted("prlimit", "--nofile=%d" % limit, "setpriv", "--bounding-set", "-sys_resource").start()
+    resource.setrlimit(resource.RLIMIT_NOFILE, (2 * limit, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
+    fds = []
+    for number in range(limit):
+        os.mkdir(node.path("files", str(number)))
+        fds.append(os.open(node.path("files", str(number)), DIRECTORY))
+    t.fails("EOPNOTSUPP", "without descriptors, an open that may be meant for flock", os.open, node.mount, 0)
+    t.ok(node.says("no gate can be shut: Too many open files"), "the log says that descriptors are short")
+    for fd in fds:
+        os.close(fd)
+    t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "gates return with the descriptors")
+
+
+def main():
+    t.provoked.append("has died (Killed)")
+    silent = t.Node().start()
+    os.listdir(silent.mount)
+    stopped = both_keepers(silent)[0]
+    t.suspend(stopped)
+    try:
+        opener = t.Agent().begin("open", silent.mount, DIRECTORY)
+        node = t.Node().start()
+        programs(node)
+        refusals(node)
+        deaths(node)
+        ends()
+        without_gates()
+        t.fails("ETIMEDOUT", "an open while the gatekeeper is stopped", opener.finish)
+    finally:
+        os.kill(stopped, signal.SIGCONT)
+    t.same(try_flock(silent.mount), "EAGAIN", "directories open again when it continues")
+
+
+t.main(main)
