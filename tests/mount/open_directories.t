@@ -4,9 +4,9 @@ Directories can be opened, but the kernel, which would grant flock of one for th
 never does. That holds whichever process of lockfs dies.
 """
 
+import contextlib
 import fcntl
 import os
-import resource
 import shutil
 import signal
 import subprocess
@@ -29,6 +29,16 @@ def keepers(node):
 
 def both_keepers(node, without=None):
     return t.wait_until(lambda: len(found := keepers(node)) == 2 and without not in found and found)
+
+
+@contextlib.contextmanager
+def stopped_keeper(node):
+    pid = both_keepers(node)[0]
+    t.suspend(pid)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
 
 
 def kernel_locks(device):
@@ -117,12 +127,11 @@ def deaths(node):
     before = both_keepers(node)
     for pid in before:
         os.kill(pid, signal.SIGTERM)
-    t.suspend(before[0])
-    opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
-    t.ok(not opener.ready(0.2), "a directory does not open before its gate is shut")
-    os.kill(node.server_pid(), signal.SIGKILL)
-    t.wait_until(lambda: node.log().count(" serves ") == 2)
-    os.kill(before[0], signal.SIGCONT)
+    with stopped_keeper(node):
+        opener = t.Agent().begin("open", node.path("files", "a"), DIRECTORY)
+        t.ok(not opener.ready(0.2), "a directory does not open before its gate is shut")
+        os.kill(node.server_pid(), signal.SIGKILL)
+        t.wait_until(lambda: node.log().count(" serves ") == 2)
     t.fails("EAGAIN", "flock after an open that a takeover has interrupted", opener.flock, opener.finish(),
             t.EXCLUSIVE | fcntl.LOCK_NB)
     survives("the death of the server")
@@ -161,10 +170,9 @@ def ends():
     t.ok(node.says("the gatekeeper has ended while directories were open"), "the log tells of the loss of both")
     os.listdir(node.path("files"))
     t.fails("EAGAIN", "flock of a directory that was open at that loss", t.flock, fd, t.EXCLUSIVE | fcntl.LOCK_NB)
-    t.suspend(both_keepers(node)[0])
-    os.close(fd)
-    t.same(t.run(["umount", node.mount]).returncode, 0, "a gate does not make the mount busy")
-    os.kill(keepers(node)[0], signal.SIGCONT)
+    with stopped_keeper(node):
+        os.close(fd)
+        t.same(t.run(["umount", node.mount]).returncode, 0, "a gate does not make the mount busy")
     t.ok(node.wait() is not None and t.comes_true(lambda: not keepers(node)), "all processes end after umount")
 
 
@@ -186,9 +194,8 @@ def without_gates():
     t.same(t.shell('cd "$M"/files && mkdir -p a/b c/d && test -d c/d', M=node.mount).returncode, 0,
            "without gates, mkdir -p finds its way back")
 
-    limit = 1024
+    limit = 256
     node = Restricted("prlimit", "--nofile=%d" % limit, "setpriv", "--bounding-set", "-sys_resource").start()
-    resource.setrlimit(resource.RLIMIT_NOFILE, (2 * limit, resource.getrlimit(resource.RLIMIT_NOFILE)[1]))
     fds = []
     for number in range(limit):
         os.mkdir(node.path("files", str(number)))
@@ -204,9 +211,7 @@ def main():
     t.provoked.append("has died (Killed)")
     silent = t.Node().start()
     os.listdir(silent.mount)
-    stopped = both_keepers(silent)[0]
-    t.suspend(stopped)
-    try:
+    with stopped_keeper(silent):
         opener = t.Agent().begin("open", silent.mount, DIRECTORY)
         node = t.Node().start()
         programs(node)
@@ -215,8 +220,6 @@ def main():
         ends()
         without_gates()
         t.fails("ETIMEDOUT", "an open while the gatekeeper is stopped", opener.finish)
-    finally:
-        os.kill(stopped, signal.SIGCONT)
     t.same(try_flock(silent.mount), "EAGAIN", "directories open again when it continues")
 
 
