@@ -2,15 +2,18 @@
 #include "rows.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "client-tools/base/display.h"
 #include "client-tools/base/processes.h"
+#include "control_file.h"
 #include "fs/base/text.h"
 
 const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid",
@@ -66,16 +69,31 @@ int rows_parse(const struct place *place, char *text, struct rows *ret_rows)
     return 0;
 }
 
+/* In the root, `holders` is a link to the holders of all locks. Its own are in `.lockfs`. */
+static ssize_t read_own_file(const struct place *place, const char *name, char **ret_text)
+{
+    const int flags = O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | O_NOFOLLOW;
+    char path[PATH_MAX];
+
+    if (!place_join(place, name, path, sizeof path))
+        return -ENAMETOOLONG;
+    int fd = open(path, flags);
+    if (fd < 0 && errno == ELOOP)
+        fd = open(control_file_path(place->directory, name).text, flags);
+    if (fd < 0)
+        return -errno;
+    const ssize_t length = read_to_end(fd, ret_text);
+    close(fd);
+    return length;
+}
+
 int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
 {
-    char path[PATH_MAX];
     char *text;
 
     if (place->route == ROUTE_IN_PART)
         return -PART_ONLY_ERROR;
-    if (!place_join(place, name, path, sizeof path))
-        return -ENAMETOOLONG;
-    const ssize_t length = read_whole_file(path, &text);
+    const ssize_t length = read_own_file(place, name, &text);
     if (length < 0)
         return (int)length;
     const int error = rows_parse(place, text, ret_rows);

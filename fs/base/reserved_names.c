@@ -14,6 +14,8 @@ static const struct {
 
 static bool is_in(enum names_place place, enum control control)
 {
+    if (control == CONTROL_HOLDERS || control == CONTROL_HOLDERS_LINK)
+        return (place == NAMES_ROOT) == (control == CONTROL_HOLDERS_LINK);
     switch (place) {
     case NAMES_LOCK:
         return control >= CONTROL_TOKEN && !names_is_of_lockfs(control);
@@ -52,8 +54,11 @@ bool names_shows_claims(enum control control)
 
 bool names_listed(enum names_place place, bool numbered, enum control control)
 {
-    return is_in(place, control) &&
-           (numbered || place == NAMES_LOCKFS || control == CONTROL_LOCKFS);
+    if (!is_in(place, control))
+        return false;
+    if (place == NAMES_LOCKFS)
+        return !names_is_holders(control); /* these fail without a majority, unlike the others */
+    return numbered || control == CONTROL_LOCKFS || control == CONTROL_HOLDERS_LINK;
 }
 
 int names_check(enum names_place place, bool refuse_hidden, struct span name)

@@ -15,6 +15,9 @@
  * lock, and the others in the directory `.lockfs`. A new row goes last: inode numbers and the
  * mirror contain the position of a row.
  *
+ * The root is an exception: its `holders` is the symbolic link HOLDERS_LINK to ALL_HOLDERS, and its
+ * own HOLDERS is in `.lockfs`. Programs that copy, search or clean a tree do not follow a link.
+ *
  * In a lock, a file can be read by those who may read the lock. Files with the mode 0400 name the
  * holders of all locks. A write to a file with the mode 0666 needs no privilege, or checks its own.
  */
@@ -39,7 +42,9 @@
     X(USERS, "users", 0444, .next_line = next_user) \
     X(JOBS, "jobs", 0666, .next_line = control__next_of_jobs, .write = control__write_jobs) \
     X(HISTORY, "history", 0666, .read = control__read_history, .write = control__write_history) \
-    X(FENCE, ".fence", 0644, .show = show_fence, .write = control__write_fence)
+    X(FENCE, ".fence", 0644, .show = show_fence, .write = control__write_fence) \
+    X(ALL_HOLDERS, "all-holders", 0444, .next_line = control__next_of_all_holders) \
+    X(HOLDERS_LINK, "holders", 0777, .show = NULL)
 /* clang-format on */
 
 #define CONTROL_ENUMERATOR(id, ...) CONTROL_##id,
@@ -48,10 +53,18 @@ enum control {
     CONTROL_FILES(CONTROL_ENUMERATOR) CONTROL_COUNT,
 };
 
-/* Whether this is `.lockfs` or a file in it. */
+#define NAMES_HOLDERS_TARGET ".lockfs/all-holders"
+
+/* Whether this is `.lockfs`, a file that is only there, or the link to one. */
 static inline bool names_is_of_lockfs(enum control control)
 {
     return control >= CONTROL_LOCKFS && control != CONTROL_FENCE;
+}
+
+/* Whether this is what the name `holders` leads to. Some ioctls work on these files. */
+static inline bool names_is_holders(enum control control)
+{
+    return control == CONTROL_HOLDERS || control == CONTROL_ALL_HOLDERS;
 }
 
 /* The bit that only a control file has in its st_ino. */

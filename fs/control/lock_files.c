@@ -77,29 +77,33 @@ static bool add_bystander_token(const struct requests *requests, const struct lo
 #define LOCKFILE_KEY (UINT64_C(1) << 63)
 #define DELAY_KEY    (UINT64_C(3) << 62)
 
-static bool add_lockfile_line(const struct requests *requests, const struct lock_view *lock,
-                              uint64_t *key, struct text *line)
+static bool add_lockfile_line(const struct rendering *file, struct text *line)
 {
+    const struct requests *requests = file->requests;
+    const struct lock_view *lock = file->lock;
+    uint64_t *key = &file->reader->key;
     struct lockfile_view lockfile;
     if (lock->release != RELEASE_NEVER || *key >= DELAY_KEY ||
         !lock_table_next_lockfile(requests->table, lock->id,
                                   *key >= LOCKFILE_KEY ? *key - LOCKFILE_KEY : 0, &lockfile))
         return false;
     *key = LOCKFILE_KEY | lockfile.id;
-    control__add_lockfile(requests, line, &lockfile);
+    control__add_lockfile(requests, line, &lockfile, file->naming);
     return true;
 }
 
-static bool add_delay_line(const struct requests *requests, const struct lock_view *lock,
-                           uint64_t *key, struct text *line)
+static bool add_delay_line(const struct rendering *file, struct text *line)
 {
+    const struct requests *requests = file->requests;
+    const struct lock_view *lock = file->lock;
+    uint64_t *key = &file->reader->key;
     struct delay_view delay = {.id = *key >= DELAY_KEY ? *key - DELAY_KEY : 0};
     if (!lock->delays_count)
         return false; /* avoids a walk over the delays of other locks */
     if (!lock_table_next_delay_in(requests->table, lock->id, delay.id, &delay))
         return false;
     *key = DELAY_KEY | delay.id;
-    control__add_delay(requests, line, &delay);
+    control__add_delay(requests, line, &delay, file->naming);
     return true;
 }
 
@@ -120,10 +124,9 @@ bool control__next_holder(const struct rendering *file, struct text *line)
     uint64_t *key = &file->reader->key;
     struct claim_view view;
     if (*key >= LOCKFILE_KEY || !next_visible_claim(file->requests, file->lock->id, *key, &view))
-        return add_lockfile_line(file->requests, file->lock, key, line) ||
-               add_delay_line(file->requests, file->lock, key, line);
+        return add_lockfile_line(file, line) || add_delay_line(file, line);
     *key = view.token;
-    control__add_claim(file->requests, line, &view);
+    control__add_claim(file->requests, line, &view, file->naming);
     return true;
 }
 
@@ -133,7 +136,7 @@ bool control__next_waiter(const struct rendering *file, struct text *line)
     if (!next_visible_waiter(file->requests, file->lock->id, file->reader->key, &view))
         return false;
     file->reader->key = view.position;
-    control__add_claim(file->requests, line, &view);
+    control__add_claim(file->requests, line, &view, file->naming);
     return true;
 }
 

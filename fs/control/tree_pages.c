@@ -27,21 +27,16 @@ struct walk {
     struct reader reader; /* has the position within the part */
 };
 
-static bool is_open(const struct walk *walk, const struct lock_view *lock)
-{
-    return requests__has_right(lock, walk->request, NODE_RIGHT_TO_READ) &&
-           requests__has_right(lock, walk->request, NODE_RIGHT_TO_SEARCH);
-}
-
 /* The reader may have made the position up, or have lost a right since the page before. */
 static bool may_resume(const struct walk *walk)
 {
     struct lock_view lock = walk->lock;
-    if ((walk->part != PART_HEAD || lock.id == walk->top) && !is_open(walk, &lock))
+    if ((walk->part != PART_HEAD || lock.id == walk->top) &&
+        !control__is_open_to(&lock, walk->request))
         return false;
     while (lock.id != walk->top) {
         if (!lock.parent || !lock_table_get_lock(walk->requests->table, lock.parent, &lock) ||
-            !is_open(walk, &lock))
+            !control__is_open_to(&lock, walk->request))
             return false;
     }
     return true;
@@ -121,7 +116,7 @@ static void add_head(struct walk *walk, struct text *text)
     const struct lock_view *lock = &walk->lock;
     text_string(text, "lock ");
     add_path(walk, text);
-    if (is_open(walk, lock)) {
+    if (control__is_open_to(lock, walk->request)) {
         text_string(text, lock->limit ? " limited\n" : " unlimited\n");
         begin_part(walk, PART_HOLDERS);
         return;
@@ -139,7 +134,8 @@ static void add_head(struct walk *walk, struct text *text)
 /* Adds at most one line. */
 static void step(struct walk *walk, struct text *text)
 {
-    const struct rendering file = {walk->requests, &walk->lock, &walk->reader, 0};
+    const struct rendering file = {
+        .requests = walk->requests, .lock = &walk->lock, .reader = &walk->reader};
     switch (walk->part) {
     case PART_HEAD:
         add_head(walk, text);

@@ -58,7 +58,7 @@ int requests__nesting(struct requests *requests, const struct node_request *requ
     if (!handle || !handle_is_open(handle))
         return -ESTALE;
     if (handle->type != HANDLE_FILE &&
-        (handle->type != HANDLE_CONTROL || handle->control != CONTROL_HOLDERS))
+        (handle->type != HANDLE_CONTROL || !names_is_holders(handle->control)))
         return -EOPNOTSUPP;
     if (request->structure.len != sizeof asked)
         return -EINVAL;

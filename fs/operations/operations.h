@@ -107,8 +107,8 @@ int requests__open_to_flock(struct requests *requests, const struct node_request
 /* Whether a LOOKUP that has found `lock` is answered with the link to its stand-in. */
 bool requests__shows_link(struct requests *requests, const struct node_request *request,
                           uint64_t lock);
-/* Reads that link. Any other symbolic link is an ordinary file. */
-operation_in_lock requests__readlink;
+/* Reads that link. Any other inode gets EINVAL. */
+operation_in_lock requests__readlink_to_stand_in;
 /* Whether a LOOKUP in `lock` is for its stand-in, and finds it even if it is free. */
 bool requests__shows_stand_in(struct requests *requests, const struct node_request *request,
                               uint64_t lock);
@@ -148,6 +148,7 @@ operation_in_lock requests__rmdir;
 operation_in_lock requests__unlink;
 operation_in_lock requests__rename;
 operation_in_lock requests__make_other;
+operation_in_lock requests__readlink;
 operation_in_lock requests__readdir;
 /* Sets entry `at` of the reply to a READDIR. */
 void requests__add_dirent(struct requests *requests, size_t at, struct span name, uint64_t ino,

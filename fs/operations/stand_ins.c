@@ -107,7 +107,7 @@ bool requests__shows_link(struct requests *requests, const struct node_request *
            swap->name == name_hash(view.parent, request->name) && has_stand_in(requests, &view);
 }
 
-int requests__readlink(struct requests *requests, const struct node_request *request)
+int requests__readlink_to_stand_in(struct requests *requests, const struct node_request *request)
 {
     struct text target = {.data = requests->data, .size = NODE_DATA_BYTES};
     struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);

@@ -235,7 +235,8 @@ static const struct operation operations[] = {
                         .ordinary = {is_ordinary_name, requests__lookup_ordinary, always}},
     [NODE_OP_GETATTR] = {.in_lock = {requests__getattr, getattr_needs_read},
                          .ordinary = {is_ordinary_inode, requests__getattr_ordinary,
-                                      unless_stale_will_do}},
+                                      unless_stale_will_do},
+                         .caller = CALLER_GROUPS},
     [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
                          .ordinary = {is_ordinary_setattr, requests__change_ordinary,
                                       if_renewal_may_wait},
@@ -354,6 +355,8 @@ bool requests__needs_read(const struct requests *requests, const struct target *
     case TARGET_ORDINARY:
         return operation->ordinary.needs_read(requests, target->request);
     case TARGET_LOCKFS:
+        if (requests__reads_all_holders(target->request))
+            return target->request->op == NODE_OP_READ;
         /* After the first bytes, the table has all that was committed before the file was read. */
         return requests__reads_records(target->request) &&
                begins_to_read(requests, target->request);
@@ -372,7 +375,7 @@ static int serve_ordinary(struct requests *requests, const struct node_request *
     return operation_of(request->op)->ordinary.serve(requests, request, id);
 }
 
-void requests__serve(struct requests *requests, const struct target *target)
+bool requests__serve(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
     int error = requests__forget_cached_name(requests, request) ? -ESTALE : target->error;
@@ -383,6 +386,9 @@ void requests__serve(struct requests *requests, const struct target *target)
     else if (!error)
         error = operation_of(request->op)->in_lock.serve(requests, &target->named);
     assert(error <= 0);
+    if (error == -EINPROGRESS && requests__reads_all_holders(request))
+        return false;
     if (error)
         requests__reply_error(requests, request->slot, error);
+    return true;
 }

@@ -72,7 +72,7 @@ def _create(text, path):
 
 def _names():
     return sorted(prefix + name for prefix in ("", "files/") for name in os.listdir(prefix or ".")
-                  if name not in ("files", "lost+found", ".lockfs"))
+                  if name not in ("files", "lost+found", ".lockfs", "holders"))
 
 
 def _look():
@@ -224,8 +224,7 @@ class Comparison:
     def compare_lockfiles(self, node):
         """These are the names that would go with their machine."""
         def listed():
-            return sorted(place + row.file for place in ("", "files/") for row in node.rows(place, "holders")
-                          if row.mode == "lockfile")
+            return sorted(row.file for row in node.rows("holders") if row.mode == "lockfile")
         if not t.comes_true(lambda: listed() == self.model.lockfiles(), REPORT_S):
             raise Differs("the lockfiles are %s instead of %s" % (listed(), self.model.lockfiles()))
 

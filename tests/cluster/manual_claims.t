@@ -35,7 +35,7 @@ def tries(node, *names):
 
 def manual(node):
     """The tokens of the manual claims in `db` and in the root."""
-    return [int(row.token) for row in node.rows("db", "holders") + node.rows("holders") if row.mode == "manual"]
+    return [int(row.token) for row in node.rows("db", "holders") + node.rows(".lockfs", "holders") if row.mode == "manual"]
 
 
 def first_look(node, other):

@@ -40,7 +40,7 @@ def like_a_disk(one, two):
     sh(one, "exec 9>>n; flock 9; echo 1 >&9")
     t.same(says(two, "cat n"), "1\n", "what is written under flock stays")
     sh(one, "touch j; mkdir lock")
-    t.same(says(two, "test -f j && ls -I 'serves-*'"), "files\nj\nlock\nn\n",
+    t.same(says(two, "test -f j && ls -I 'serves-*'"), "files\nholders\nj\nlock\nn\n",
            "files and locks are listed together")
     t.same(says(two, "cat lock/.limit"), "1\n", "mkdir makes a lock")
     t.ok("File exists" in says(two, "mkdir j"), "a file keeps mkdir out")

@@ -97,7 +97,7 @@ def number_of_last(node):
 
 
 def holders_of(node):
-    return t.rows(node.path("holders")) + t.rows(node.unlimited("holders"))
+    return t.rows(node.path("holders"))
 
 
 def full(node, disk):

@@ -281,7 +281,7 @@ def test():
     t.same([t.cat(node.unlimited(lock, "holders")) for lock in sorted(world.locks)],
            [""] * len(world.locks), "the end of all processes releases all")
     result = t.run(["sh", "-c", 'rm -rf "$1"/*', "sh", node.path()])
-    left = set(os.listdir(node.mount)) - {".lockfs"}
+    left = set(os.listdir(node.mount)) - {".lockfs", "holders"}
     t.same((result.returncode, left), (1, {"files"}), "rm -rf removes all locks after the random calls")
     wanted = {"locks": "1", "claims": "0", "waiters": "0", "claims_of_this_node": "0"}
     # One handle reads the status.

@@ -70,7 +70,7 @@ def reserved(node):
            "O_EXCL of a reserved name in the root fails with EEXIST")
     t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED),
            "control files are listed where the limit is a number")
-    t.same(set(os.listdir(node.mount)) & set(RESERVED), set(), "control files are not listed in the root")
+    t.same(set(os.listdir(node.mount)) & set(RESERVED), {"holders"}, "the root lists only `holders` of its control files")
     modes = {name: stat.S_IMODE(os.stat(node.path("names", name)).st_mode) for name in RESERVED}
     t.same({name: mode & 0o7777 for name, mode in modes.items() if name in (".limit", ".ttl",
             ".release", ".delay")}, dict.fromkeys((".limit", ".ttl", ".release", ".delay"), 0o644),
@@ -289,7 +289,7 @@ def programs(node):
     t.ok(all(name in result.stdout for name in ("claim", "inner", "token", ".limit")),
          "ls -la shows claims, locks and control files")
     t.same(t.run(["ls", node.path()]).stdout.split(),
-           ["files", "other", "root-claim", "top", t.UNLIMITED], "ls of the root lists its locks and files")
+           ["files", "holders", "other", "root-claim", "top", t.UNLIMITED], "ls of the root lists its locks and files")
     t.same(t.run(["ls", "-laR", node.path()]).returncode, 0, "ls -laR of the mount succeeds")
     result = t.run(["find", node.path(), "-type", "d", "-not", "-name", ".lockfs"])
     t.same(sorted(result.stdout.split()),

@@ -487,7 +487,7 @@ static void test_handles(void)
               "one more claim: ENOLCK");
     tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", false, 7, NULL, NULL), -ENOLCK,
               "a plain open without a free handle: ENOLCK");
-    bench_lookup(bench, NODE_ROOT_INODE, "holders", &inode);
+    bench_lookup(bench, NODE_ROOT_INODE, "waiters", &inode);
     tap_equal(open_file(bench, inode, &handle), -ENOLCK,
               "opening a control file without a free handle: ENOLCK");
     struct node_request opendir = {.op = NODE_OP_OPENDIR, .inode = NODE_ROOT_INODE};
@@ -517,7 +517,7 @@ static void test_control_readers(void)
     uint64_t inode, handle;
     uint32_t count = 0;
     int error = 0;
-    bench_lookup(bench, NODE_ROOT_INODE, "holders", &inode);
+    bench_lookup(bench, NODE_ROOT_INODE, "waiters", &inode);
     while (!error && count < LIMIT_CONTROL_READERS) {
         error = open_file(bench, inode, &handles[count]);
         count += error == 0;

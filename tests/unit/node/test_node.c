@@ -524,8 +524,8 @@ static void test_names(void)
            "readdir of a lock lists its control files and children");
     readdir.inode = NODE_ROOT_INODE;
     bench_request(bench, readdir, 0, 7);
-    tap_ok(strcmp(bench->data[0], ".\n..\n.lockfs\nl\n.x.swp\n") == 0,
-           "readdir of the root lists .lockfs, locks and claims");
+    tap_ok(strcmp(bench->data[0], ".\n..\n.lockfs\nholders\nl\n.x.swp\n") == 0,
+           "readdir of the root lists .lockfs, holders, locks and claims");
     readdir.readdir.offset = bench->replies[0].number;
     bench_request(bench, readdir, 0, 7);
     tap_equal(bench->replies[0].dirents_count, 0, "readdir past the last entry returns nothing");

@@ -877,14 +877,15 @@ static void test_far_seek(void)
 {
     struct fixture *fixture = fixture_open();
     char name[LIMIT_NAME_BYTES + 1] = "";
-    tap_equal(read_control_at(fixture, NODE_ROOT_INODE, "holders", 1, UINT32_MAX), 0,
+    const uint64_t lockfs = lookup(fixture, NODE_ROOT_INODE, ".lockfs");
+    tap_equal(read_control_at(fixture, lockfs, "holders", 1, UINT32_MAX), 0,
               "a read far behind the end of a short control file succeeds");
     for (int i = 0; i < LIMIT_CONTROL_SEEK_BYTES / LIMIT_NAME_BYTES; i++)
         create(
             fixture, NODE_ROOT_INODE,
             (struct span){name, (size_t)snprintf(name, sizeof name, "%0*d", LIMIT_NAME_BYTES, i)},
             true, 1);
-    tap_equal(read_control_at(fixture, NODE_ROOT_INODE, "holders", 1, UINT32_MAX), -ESTALE,
+    tap_equal(read_control_at(fixture, lockfs, "holders", 1, UINT32_MAX), -ESTALE,
               "a seek renders no more than LIMIT_CONTROL_SEEK_BYTES");
     fixture_close(fixture);
 }
@@ -920,6 +921,45 @@ static void test_tree_page(void)
         many <= GROWTH_MAX * few,
         "a page of the tree beside many lockfiles: %llu blocks with %d directories, %llu with %d",
         (unsigned long long)few, FEW / 10, (unsigned long long)many, FEW);
+}
+
+/* Reads the only holder, whose lock lies behind so many free ones. Returns the dearest step. */
+static uint64_t all_holders_behind(uint32_t locks)
+{
+    struct fixture *fixture = fixture_open();
+    char name[16];
+    for (uint32_t i = 0; i <= locks; i++)
+        fixture->lock = make_lock(fixture, NODE_ROOT_INODE, numbered(name, i).data, 0777);
+    create(fixture, fixture->lock, (struct span){"x", 1}, true, 1);
+    struct node_request request = {
+        .op = NODE_OP_OPEN,
+        .inode = lookup(fixture, lookup(fixture, NODE_ROOT_INODE, ".lockfs"), "all-holders")};
+    request.handle = ask(fixture, PROBE, 1, request)->handle;
+    request.op = NODE_OP_READ;
+    request.read.size = 4096;
+    uint64_t before = blocks;
+    ask(fixture, PROBE, 1, request);
+    uint64_t most = blocks - before;
+    for (int steps = 0; steps < 100 && !fixture->answered[PROBE]; steps++) {
+        fixture->now_ms++;
+        before = blocks;
+        step(fixture, (struct node_event){.type = NODE_EVENT_TIMER});
+        most = blocks - before > most ? blocks - before : most;
+    }
+    tap_ok(fixture->answered[PROBE] && fixture->replies[PROBE].type == NODE_REPLY_DATA &&
+               fixture->replies[PROBE].data.len,
+           "the first read of `all-holders` finds a holder behind %u free locks", locks);
+    fixture_close(fixture);
+    return most;
+}
+
+static void test_all_holders(void)
+{
+    const uint64_t few = all_holders_behind(LIMIT_LOCKS_STEPS + 1);
+    const uint64_t many = all_holders_behind(3 * LIMIT_LOCKS_STEPS);
+    tap_ok(many <= 2 * few,
+           "a step of that read takes %llu blocks, and %llu with three times the locks",
+           (unsigned long long)few, (unsigned long long)many);
 }
 
 /* Requests that wait for the leader */
@@ -1047,6 +1087,7 @@ int main(void)
 {
     test_far_seek();
     test_tree_page();
+    test_all_holders();
     test_crowd_of_readers();
     compare_crowds("a snapshot beside waiters", snapshot_beside_waiters, 1200);
     compare_crowds("a close beside pending grants", close_beside_pending_grants, 130);
