@@ -11,6 +11,7 @@
 #include "client-tools/base/fields.h"
 #include "client-tools/base/tool.h"
 #include "fs/base/reserved_names.h"
+#include "fs/base/text.h"
 
 /* A reading begins again if the lock at which a page begins has been removed. */
 enum { READINGS_MAX = 3 };
@@ -50,10 +51,12 @@ static char *read_text(const char *directory)
         if (out == NULL)
             return NULL;
         reading = copy_pages(directory, out);
+        const int error = errno;
         const bool is_written = !ferror(out);
         if (fclose(out) == 0 && is_written && reading == READING_WHOLE)
             return text;
         free(text);
+        errno = reading == READING_BROKEN_OFF ? ESTALE : error;
     }
     return NULL;
 }
@@ -138,11 +141,49 @@ bool lock_tree_read(const char *directory, struct lock_tree *ret_tree)
     struct lock_tree tree = {.text = read_text(directory)};
 
     if (tree.text == NULL || !parse(&tree)) {
+        const int error = tree.text == NULL ? errno : ENOMEM;
         lock_tree_free(&tree);
+        errno = error;
         return false;
     }
     *ret_tree = tree;
     return true;
+}
+
+static void print_lines(FILE *out, const char *word, const char *path, const char *lines)
+{
+    char buffer[4 * LIMIT_PATH_BYTES];
+    struct text field = {buffer, sizeof buffer, 0};
+
+    text_field(&field, (struct span){path, strlen(path)});
+    if (field.len == 0)
+        text_string(&field, "/");
+    while (*(lines += strspn(lines, "\n")) != '\0') {
+        const size_t length = strcspn(lines, "\n");
+        fprintf(out, "%s %.*s %.*s\n", word, (int)field.len, buffer, (int)length, lines);
+        lines += length;
+    }
+}
+
+char *lock_tree_as_locks(const struct lock_tree *tree)
+{
+    char *text = NULL;
+    size_t size;
+    FILE *out = open_memstream(&text, &size);
+
+    if (out == NULL)
+        return NULL;
+    for (const struct tree_lock *lock = tree->locks; lock < tree->locks + tree->count; lock++) {
+        if (lock->closed != NULL)
+            continue;
+        print_lines(out, "holder", lock->path, lock->holders);
+        print_lines(out, "waiter", lock->path, lock->waiters);
+    }
+    const bool is_written = !ferror(out);
+    if (fclose(out) == 0 && is_written)
+        return text;
+    free(text);
+    return NULL;
 }
 
 const struct tree_lock *lock_tree_find(const struct lock_tree *tree, const char *path)

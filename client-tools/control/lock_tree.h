@@ -22,8 +22,10 @@ struct lock_tree {
 };
 
 /* Returns false if it has read nothing, as from a daemon of version 0.9.0. The control files then
- * tell the same, or why not. */
+ * tell the same, or why not. errno is set, to ENODATA by such a daemon. */
 bool lock_tree_read(const char *directory, struct lock_tree *ret_tree);
+/* Returns the holders and waiters as the text of `.lockfs/locks`, or NULL if memory is short. */
+char *lock_tree_as_locks(const struct lock_tree *tree);
 /* Returns NULL if the tree has no lock with this path. */
 const struct tree_lock *lock_tree_find(const struct lock_tree *tree, const char *path);
 void lock_tree_free(struct lock_tree *tree);

@@ -27,15 +27,15 @@ static const struct option_row option_rows[] = {
 
 const struct syntax top_syntax = {
     .usage = "Usage: lockfs top [--mount DIR]\n"
-             "Shows all locks, those with the longest wait first, with their holders, and the\n"
-             "state of the cluster, again every second. In a pipe it prints them once.\n"
+             "Shows the locks that you may see, the longest wait first, with their holders,\n"
+             "and the state of the cluster, every second. In a pipe it prints them once.\n"
              "\n"
              "  up, down, k, j  select a lock       /  show only what has this text\n"
              "  Enter           show its queue      s  sort by wait, age, queue, name\n"
              "  b               break it            q  quit\n",
     .options = option_rows,
     .notes = "Exit status: 0 done, 64 wrong usage, 69 no lockfs or daemon gone, 77 permission\n"
-             "denied (root, and who runs lockfsd, may).\n",
+             "denied.\n",
 };
 
 enum { INTERVAL_MS = 1000, KEY_WAIT_MS = 100, LINES_MAX = 1000, UNLIMITED_MAX = 1024 };
@@ -63,26 +63,38 @@ static void free_texts(struct top_texts *texts)
     *texts = (struct top_texts){.locks = NULL};
 }
 
+/* Only the daemon's user may read `.lockfs/locks`. Others read the tree, which needs a majority. */
+static int read_locks(const char *mount, char **ret_text)
+{
+    struct lock_tree tree;
+    const int error = control_file_read(mount, "locks", ret_text);
+
+    if (error != -EACCES)
+        return error;
+    if (!lock_tree_read(mount, &tree))
+        return errno == ENODATA ? -EACCES : -errno;
+    *ret_text = lock_tree_as_locks(&tree);
+    lock_tree_free(&tree);
+    return *ret_text != NULL ? 0 : -ENOMEM;
+}
+
 static int read_texts(const char *mount, struct top_texts *ret_texts)
 {
     struct top_texts texts = {.locks = NULL};
     const struct {
         const char *name;
         char **text;
-    } files[] = {{"locks", &texts.locks},
-                 {"status", &texts.status},
-                 {"members", &texts.members},
-                 {"metrics", &texts.metrics}};
+    } files[] = {
+        {"status", &texts.status}, {"members", &texts.members}, {"metrics", &texts.metrics}};
 
-    for (size_t i = 0; i < sizeof files / sizeof *files; i++) {
-        const int error = control_file_read(mount, files[i].name, files[i].text);
-        if (error != 0) {
-            free_texts(&texts);
-            return error;
-        }
-    }
-    *ret_texts = texts;
-    return 0;
+    int error = read_locks(mount, &texts.locks);
+    for (size_t i = 0; i < sizeof files / sizeof *files && error == 0; i++)
+        error = control_file_read(mount, files[i].name, files[i].text);
+    if (error != 0)
+        free_texts(&texts);
+    else
+        *ret_texts = texts;
+    return error;
 }
 
 /* Sends the error of each reading, and if there is none the texts, each with its zero byte. */
@@ -421,7 +433,8 @@ int top_main(int argc, char *argv[])
     if (error != 0) {
         tell("%s: %s", mount,
              error == -ENOENT   ? "this is not on a lockfs"
-             : error == -EACCES ? "only root may see all locks; lockfs ls shows what others may"
+             : error == -EACCES ? "you may not read it, or its lockfsd is of version 0.9.0, which "
+                                  "shows this only to root"
                                 : explain(-error));
         return error == -ENOENT ? EXIT_UNAVAILABLE : exit_code_of(-error);
     }
