@@ -78,6 +78,26 @@ static void print_json_field(struct json *json, const struct member *row, int co
         json_string(json, keys[column], field);
 }
 
+void member_list_describe(const struct member_list *members, char *ret_text, size_t size)
+{
+    char down[120] = "";
+    size_t voters = 0;
+
+    for (const struct member *row = members->rows; row < members->rows + members->count; row++) {
+        const size_t used = strlen(down);
+        voters += row->role == ROLE_VOTER;
+        if (member_is_away(row))
+            snprintf(down + used, sizeof down - used, "%s%s", used > 0 ? ", " : "", row->name);
+    }
+    const size_t others = members->count - voters;
+    int length = snprintf(ret_text, size, "%zu voter%s", voters, voters == 1 ? "" : "s");
+    if (others > 0)
+        length += snprintf(ret_text + length, size - (size_t)length, ", %zu other%s", others,
+                           others == 1 ? "" : "s");
+    if (down[0] != '\0')
+        snprintf(ret_text + length, size - (size_t)length, "; down: %s", down);
+}
+
 void member_list_print_json(struct json *json, const struct member_list *members)
 {
     json_open(json, NULL, '[');

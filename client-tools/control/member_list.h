@@ -67,6 +67,8 @@ struct member_list {
 void member_list_parse(char *text, struct member_list *ret_list);
 /* Replaces what `list` has, and frees its former text. Returns 0 or a negative errno. */
 int member_list_read(const char *mount, struct member_list *list);
+/* Summarizes the members, such as "3 voters; down: c". */
+void member_list_describe(const struct member_list *members, char *ret_text, size_t size);
 void member_list_print_json(struct json *json, const struct member_list *members);
 
 /* Whether this node should receive messages from the member, and does not. */

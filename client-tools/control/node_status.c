@@ -63,6 +63,7 @@ void node_status_parse(const char *text, struct node_status *ret_status)
         .is_stuck = number_of(text, "stuck") != 0,
         .files_is_lock = number_of(text, "files_is_lock") != 0,
         .claims = number_of(text, "claims"),
+        .waiters = number_of(text, "waiters"),
         .set_aside = number_of(text, "set_aside"),
         .quarantine_ms = number_of(text, "quarantine_ms"),
         .op_timeout_ms = number_of(text, "op_timeout_ms"),

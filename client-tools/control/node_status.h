@@ -49,6 +49,7 @@ struct node_status {
     bool is_stuck;
     bool files_is_lock;
     int64_t claims;
+    int64_t waiters;
     int64_t set_aside;
     int64_t quarantine_ms;
     int64_t op_timeout_ms;

@@ -14,6 +14,7 @@
 #include "forecast.h"
 #include "fs/base/json.h"
 #include "fs/base/no_cluster.h"
+#include "summary.h"
 
 static const struct option_row option_rows[] = {
     {"json", 0, NULL, "print a JSON object", .take = option_take_flag},
@@ -22,8 +23,9 @@ static const struct option_row option_rows[] = {
 
 const struct syntax status_syntax = {
     .usage = "Usage: lockfs status [--json] [PATH]\n"
-             "Shows the state of this machine if PATH is the mount, or the lock PATH with its\n"
-             "settings, holders and waiters. Without PATH: the only mounted lockfs.\n"
+             "Without PATH, or if it is the mount: shows whether locking works here, the\n"
+             "machines, how much is held and waited for, failing jobs, and then details.\n"
+             "Otherwise shows the lock PATH with its settings, holders and waiters.\n"
              "For each holder it says which processes fencing would stop, or why none.\n",
     .options = option_rows,
     .notes = "Odd characters in names are shown as \\ooo, in JSON, too.\n"
@@ -34,7 +36,7 @@ const struct syntax status_syntax = {
     .argument_is_optional = true,
 };
 
-static int show_node(const char *path, char *text, bool as_json);
+static int show_node(const char *path, char *text, const struct summary *summary);
 static int show_lock(const char *path, bool as_json, struct failure *ret_failure);
 
 int status_main(int argc, char *argv[])
@@ -59,8 +61,11 @@ int status_main(int argc, char *argv[])
     }
     if (error == 0) {
         struct node_status status;
+        struct summary summary;
+        if (!as_json)
+            summary_read(given, &text, &summary);
         node_status_parse(text, &status);
-        code = show_node(given, text, as_json);
+        code = show_node(given, text, as_json ? NULL : &summary);
         free(text);
         if (status.state != NODE_NO_CLUSTER)
             return code;
@@ -70,9 +75,10 @@ int status_main(int argc, char *argv[])
     return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_tell(&failure);
 }
 
-/* The file has a line "KEY VALUE" for each thing. */
-static int show_node(const char *path, char *text, bool as_json)
+/* The file has a line "KEY VALUE" for each thing. Without a summary, JSON is printed. */
+static int show_node(const char *path, char *text, const struct summary *summary)
 {
+    const bool as_json = summary == NULL;
     struct json json = json_to_stdout();
     char *line;
 
@@ -82,6 +88,8 @@ static int show_node(const char *path, char *text, bool as_json)
         json_string(&json, "mount", path);
     } else {
         printf("%-20s %s\n", "mount", path);
+        for (size_t i = 0; i < SUMMARY_LINES; i++)
+            printf("%-20s %s\n", summary_keys[i], summary->values[i]);
     }
     while ((line = strsep(&text, "\n")) != NULL) {
         const char *key = strsep(&line, " ");

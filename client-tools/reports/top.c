@@ -11,29 +11,14 @@
 
 /* ---- reading */
 
-/* Summarizes the members, such as "3 voters; down: c". */
 static void describe_members(const char *text, char *ret_text, size_t size)
 {
-    char down[120] = "";
-    size_t voters = 0;
     struct member_list members;
     char *copy = strdup(text);
 
     member_list_parse(copy, &members);
-    for (const struct member *row = members.rows; row < members.rows + members.count; row++) {
-        const size_t used = strlen(down);
-        voters += row->role == ROLE_VOTER;
-        if (member_is_away(row))
-            snprintf(down + used, sizeof down - used, "%s%s", used > 0 ? ", " : "", row->name);
-    }
+    member_list_describe(&members, ret_text, size);
     free(copy);
-    const size_t others = members.count - voters;
-    int length = snprintf(ret_text, size, "%zu voter%s", voters, voters == 1 ? "" : "s");
-    if (others > 0)
-        length += snprintf(ret_text + length, size - (size_t)length, ", %zu other%s", others,
-                           others == 1 ? "" : "s");
-    if (down[0] != '\0')
-        snprintf(ret_text + length, size - (size_t)length, "; down: %s", down);
 }
 
 static const char *name_of(const struct row *row)

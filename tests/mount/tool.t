@@ -63,7 +63,7 @@ def wrong_usage(node):
                  ("init", "a"), ("init", "--timeout", "1"), ("join",), ("join", "a", "b"),
                  ("wait", "a", "b"), ("wait", "--timeout", "x", node.path("x"))):
         t.same(code(*args), 64, "wrong usage exits with 64: lockfs " + " ".join(args).replace(node.mount, "MOUNT"))
-    t.same(os.listdir(node.mount), [".lockfs", "files"], "wrong usage makes no file")
+    t.same(os.listdir(node.mount), [".lockfs", "holders", "files"], "wrong usage makes no file")
     here, there = socket.socketpair(socket.AF_UNIX, socket.SOCK_DGRAM)
     with here, there:
         lockfs("status", "/", stderr=there)
@@ -143,7 +143,8 @@ def status(node):
     shown = json.loads(lockfs("status", "--json", node.mount).stdout)
     t.same((shown["mount"], shown["state"], type(shown["term"])), (node.mount, "serving", int),
            "lockfs status --json shows the mount and the state of a node")
-    t.same(sorted(shown), sorted(pairs(result.stdout)), "lockfs status has the same keys as text and as JSON")
+    t.same(list(pairs(result.stdout)), ["mount", "locking", "machines", "held", "waiting", "jobs", *list(shown)[1:]],
+           "lockfs status has a summary, and then the same keys as its JSON")
 
     lock = node.path("shown")
     os.mkdir(lock)

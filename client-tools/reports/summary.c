@@ -1,0 +1,145 @@
+/* The first lines of `lockfs status`. See summary.h. */
+#include "summary.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "client-tools/base/display.h"
+#include "client-tools/base/tool.h"
+#include "client-tools/control/control_file.h"
+#include "client-tools/control/job_records.h"
+#include "client-tools/control/member_list.h"
+#include "client-tools/control/node_status.h"
+
+const char *const summary_keys[SUMMARY_LINES] = {"locking", "machines", "held", "waiting", "jobs"};
+
+enum { COUNTED_HOLDERS_MAX = 10000 };
+
+__attribute__((format(printf, 3, 4))) static void
+say(struct summary *summary, enum summary_line line, const char *format, ...)
+{
+    va_list args;
+
+    va_start(args, format);
+    vsnprintf(summary->values[line], sizeof summary->values[line], format, args);
+    va_end(args);
+}
+
+/* Returns a negative errno, or the number of lines, which it counts to a little over the limit. */
+static int count_holders(const char *mount)
+{
+    static char buffer[1 << 16];
+    const int fd = open(control_file_path(mount, "all-holders").text, O_RDONLY | O_CLOEXEC);
+    ssize_t length = 0;
+    int count = 0;
+
+    if (fd < 0)
+        return -errno;
+    while (count <= COUNTED_HOLDERS_MAX && (length = read(fd, buffer, sizeof buffer)) > 0) {
+        for (ssize_t i = 0; i < length; i++)
+            count += buffer[i] == '\n';
+    }
+    count = length < 0 ? -errno : count;
+    close(fd);
+    return count;
+}
+
+static void say_locking(struct summary *summary, const struct node_status *status)
+{
+    if (explain_state(status->state) != NULL)
+        say(summary, SUMMARY_LOCKING, "FAILS: %s", explain_state(status->state));
+    else if (status->state != NODE_SERVING)
+        say(summary, SUMMARY_LOCKING, "unknown");
+    else
+        say(summary, SUMMARY_LOCKING,
+            status->leader[0] != '\0' ? "works" : "waits for an election");
+}
+
+static void say_machines(struct summary *summary, const char *mount)
+{
+    static struct member_list members;
+
+    if (member_list_read(mount, &members) == 0 && members.count > 0)
+        member_list_describe(&members, summary->values[SUMMARY_MACHINES], sizeof *summary->values);
+    else
+        say(summary, SUMMARY_MACHINES, "unknown");
+}
+
+static void say_held(struct summary *summary, int holders, const struct node_status *status)
+{
+    if (holders > COUNTED_HOLDERS_MAX)
+        say(summary, SUMMARY_HELD, "more than %d (see lockfs ls)", COUNTED_HOLDERS_MAX);
+    else if (holders >= 0)
+        say(summary, SUMMARY_HELD, "%d%s%s", holders, geteuid() == 0 ? "" : " that you may see",
+            holders > 0 ? " (see lockfs ls)" : "");
+    else if (holders == -ENOENT) /* a daemon of version 0.9.0 */
+        say(summary, SUMMARY_HELD, "%lld, apart from lockfiles", (long long)status->claims);
+    else
+        say(summary, SUMMARY_HELD, "unknown");
+}
+
+static void say_waiting(struct summary *summary, const char *mount,
+                        const struct node_status *status)
+{
+    char *metrics = NULL;
+    double longest_s = 0;
+
+    if (status->waiters > 0 && control_file_read(mount, "metrics", &metrics) == 0)
+        longest_s = metric_value(metrics, "lockfs_longest_wait_seconds", 0);
+    free(metrics);
+    if (longest_s >= 1)
+        say(summary, SUMMARY_WAITING, "%lld, the longest for %s", (long long)status->waiters,
+            display_seconds((uint64_t)longest_s).text);
+    else
+        say(summary, SUMMARY_WAITING, "%lld", (long long)status->waiters);
+}
+
+static void say_jobs(struct summary *summary, const char *mount, const struct node_status *status)
+{
+    struct jobs jobs;
+    char *text;
+    size_t counts[JOB_UNKNOWN + 1] = {0};
+
+    say(summary, SUMMARY_JOBS, "unknown");
+    if (status->state == NODE_STALLED || record_file_read(mount, "jobs", NULL, &text) != 0)
+        return;
+    const bool is_parsed = jobs_parse(text, "", "", &jobs);
+    for (size_t i = 0; is_parsed && i < jobs.count; i++)
+        counts[job_state_at(&jobs.jobs[i], wall_ms() - status->date_ahead_ms)]++;
+    const size_t unwell = counts[JOB_OVERDUE] + counts[JOB_FAILED];
+    if (unwell > 0)
+        say(summary, SUMMARY_JOBS, "%zu of %zu failing or overdue (see lockfs jobs)", unwell,
+            jobs.count);
+    else if (is_parsed && jobs.count == 0)
+        say(summary, SUMMARY_JOBS, "none%s", geteuid() == 0 ? "" : " that you may see");
+    else if (is_parsed && counts[JOB_UNKNOWN] == 0)
+        say(summary, SUMMARY_JOBS, "%zu, none failing or overdue", jobs.count);
+    jobs_free(&jobs);
+    free(text);
+}
+
+void summary_read(const char *mount, char **status_text, struct summary *ret_summary)
+{
+    struct node_status status;
+    char *later;
+
+    node_status_parse(*status_text, &status);
+    const bool may_ask = status.state != NODE_STALLED && status.state != NODE_NO_CLUSTER;
+    /* An idle node learns only by such a read that it has no majority. */
+    const int holders = may_ask ? count_holders(mount) : -ENOTCONN;
+    expect_more_answers();
+    if (holders == -ETIMEDOUT && control_file_read(mount, "status", &later) == 0) {
+        free(*status_text);
+        *status_text = later;
+        node_status_parse(later, &status);
+    }
+    say_locking(ret_summary, &status);
+    say_machines(ret_summary, mount);
+    say_held(ret_summary, holders, &status);
+    say_waiting(ret_summary, mount, &status);
+    say_jobs(ret_summary, mount, &status);
+}

@@ -1,0 +1,135 @@
+#!/usr/bin/python3 -B
+"""`ls` and `cat holders` in the root, `lockfs top` and `lockfs status` show each user who holds what he may see."""
+
+import os
+
+import lockfs_test as t
+
+LOCKFS = t.BUILD + "/lockfs"
+NOBODY, GROUP = 65534, 4242
+USER = ["setpriv", "--reuid", str(NOBODY), "--regid", str(NOBODY), "--clear-groups"]
+MEMBER = USER[:-1] + ["--groups", str(GROUP)]
+LOCKS = {"db": 0o755, "db/shard": 0o755, "free": 0o755, "free/in": 0o755, "private": 0o700, "private/in": 0o755,
+         "group": 0o750, "no_read": 0o711, "no_read/in": 0o755, "no_search": 0o744, "odd name": 0o755}
+PUBLIC = ["by-hand", "db/shard/x", "db/x", "files/app/x", "files/app/y.lock", "free/in/x", "job.lock",
+          "odd\\040name/x", "report"]
+HIDDEN = ["group/x", "no_read/in/x", "no_read/x", "no_search/x", "private/in/x", "private/x"]
+
+
+def printed(user, *argv):
+    result = t.run([*user, *argv])
+    t.note(result.stderr)
+    return result.stdout
+
+
+def files(text):
+    return sorted(t.Row(line).file for line in text.splitlines())
+
+
+def hold_all(node):
+    holder = t.Agent()
+    for name, mode in LOCKS.items():
+        os.mkdir(node.path(name))
+        os.chmod(node.path(name), mode)
+    os.chown(node.path("group"), 0, GROUP)
+    os.mkdir(node.path("files/app"))
+    t.put(node.path("idle"), "", t.PLAIN)
+    t.run([LOCKFS, "lock", "--reason", "test", node.path("by-hand")]).check_returncode()
+    for name in PUBLIC[1:] + HIDDEN:
+        path = node.path(name.replace("\\040", " "))
+        if name.endswith(".lock"):
+            holder.acquire(path)
+        else:
+            holder.flock_file(path, t.EXCLUSIVE)
+    t.Agent().begin("flock_file", node.path("db/y"), t.EXCLUSIVE)
+    t.wait_until(lambda: t.rows(node.path("db/waiters")))
+
+
+def by_cat(node):
+    path = node.path("holders")
+    t.ok("holders" in os.listdir(node.mount), "the root lists `holders`")
+    t.same(files(t.cat(path)), sorted(PUBLIC + HIDDEN), "root reads each holder once, with its path")
+    t.same(files(printed(USER, "cat", path)), PUBLIC, "a user reads nothing of locks that are closed to him")
+    t.same(files(printed(MEMBER, "cat", path)), sorted(PUBLIC + ["group/x"]), "a supplementary group opens a lock")
+    for program in ('tail -n 99 "$0"', 'busybox cat "$0"', 'while read -r line; do echo "$line"; done <"$0"'):
+        t.same(files(printed(MEMBER, "bash", "-c", program, path)), sorted(PUBLIC + ["group/x"]),
+               "%s reads the same as cat" % program)
+    t.ok(int(printed(USER, "stat", "-Lc", "%s", path)) < os.stat(path).st_size, "the size counts no hidden line")
+    t.same(files(node.cat(".lockfs", "holders")), ["by-hand", "job.lock", "report"],
+           "`.lockfs/holders` has the root's own holders")
+    t.same(printed((), LOCKFS, "ls", node.path("db")).count("held"), 2, "lockfs ls shows each lock once")
+    os.chmod(node.mount, 0o1711)
+    t.same(t.run([*USER, "cat", path]).returncode, 1, "a user who may not read the root cannot read `holders`")
+    os.chmod(node.mount, 0o1777)
+    os.chown(node.mount, 1234, 0)
+    t.same(os.lstat(path).st_uid, 1234, "the link has the owner of the root, as fs.protected_symlinks demands")
+    os.chown(node.mount, 0, 0)
+
+
+def by_top(node):
+    def names(user):
+        lines = printed(user, t.for_all_users(LOCKFS), "top", "--mount", node.mount).splitlines()[4:]
+        return [line.split()[3] for line in lines]
+    all_names = names(())
+    t.same(len(all_names), len(PUBLIC + HIDDEN), "top shows root all locks")
+    t.same(sorted(names(USER)), sorted(name for name in all_names if not name.startswith(("/private", "/group", "/no_"))),
+           "top shows a user the same locks as root, apart from those that are closed to him")
+    t.ok("9 locks held, 1 waiting" in printed(USER, t.for_all_users(LOCKFS), "top", "--mount", node.mount),
+         "top counts for a user what it shows him")
+
+
+def by_status(node):
+    def summary(user):
+        lines = printed(user, t.for_all_users(LOCKFS), "status", node.mount).splitlines()
+        return [" ".join(line.split()) for line in lines[1:6]]
+    t.same(summary(())[4], "jobs none", "status says that there is no job")
+    for name, command in (("good", "true"), ("bad", "false")):
+        t.run([LOCKFS, "run", "--once-per", "day", "--attempts", "1", node.path(name), command])
+    t.wait_until(lambda: len(t.rows(node.path("holders"))) == len(PUBLIC + HIDDEN))
+    locking, machines, held, waiting, jobs = summary(())
+    t.same((locking, machines, held, waiting.split(",")[0], jobs),
+           ("locking works", "machines 1 voter", "held 15 (see lockfs ls)", "waiting 1",
+            "jobs 1 of 2 failing or overdue (see lockfs jobs)"), "status begins with what a user asks")
+    t.same(summary(USER)[2], "held 9 that you may see (see lockfs ls)", "status counts for a user what he may see")
+
+
+def while_it_changes(node):
+    """A reader stands in a lock that is then removed, or closed to it."""
+    for name in ("z1", "z1/a", "z1/b", "z2"):
+        os.mkdir(node.path(name))
+    holder = t.Agent()
+    first, *_ = [holder.flock_file(node.path(name, "x"), t.EXCLUSIVE) for name in ("z1/a", "z1/b", "z2")]
+
+    def rest_after(change):
+        reader, text = t.Agent(NOBODY), b""
+        fd = reader.open(node.path("holders"), os.O_RDONLY)
+        while b" z1/a/" not in text:
+            text += reader.read(fd, 5)
+        change()
+        return files(reader.read(fd, 1 << 16).decode().partition("\n")[2])
+    t.same(rest_after(lambda: os.chmod(node.path("z1"), 0o700)), ["z2/x"], "a reader leaves a lock that is closed to it")
+    os.chmod(node.path("z1"), 0o755)
+    t.same(rest_after(lambda: (holder.close(first), t.eventually(os.rmdir, node.path("z1/a")))), ["z1/b/x", "z2/x"],
+           "a reader goes on behind a lock that is removed")
+
+
+def walkers():
+    node = t.Node().start()
+    t.Agent().flock_file(node.path("files", "x"), t.EXCLUSIVE)
+    for script in ('tar -cf "$T/tar" --exclude .lockfs -C "$M" .', 'rsync -a --exclude .lockfs "$M/" "$T/copy"',
+                   'rsync -a --delete --exclude .lockfs "$T/copy/" "$M"', '[ "$(find "$M" -maxdepth 1 -type f)" = "" ]',
+                   'find "$M" -maxdepth 1 ! -type d -delete', 'rm -rf "$M"/h*'):
+        result = t.shell(script, M=node.mount, T=t.base())
+        t.same((result.returncode, result.stderr, files(node.cat("holders"))), (0, "", ["files/x"]),
+               "%s succeeds, and `holders` stays" % script)
+
+
+def test():
+    node = t.Node().start()
+    hold_all(node)
+    for part in (by_cat, by_top, by_status, while_it_changes):
+        part(node)
+    walkers()
+
+
+t.main(test)
