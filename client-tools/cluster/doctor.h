@@ -112,6 +112,7 @@ struct facts {
     struct path_facts path; /* that of the command line, or else the mount point */
     struct path_facts working_directory;
     struct path_facts layer; /* any mount whose source or options lead to the mount point */
+    char link[256]; /* a symbolic link into the mount, among the system's lock files; empty: none */
     /* The files of `.lockfs`. Only the beginning of `metrics` is kept: the rest is about jobs. */
     struct node_status status;
     struct node_settings settings;

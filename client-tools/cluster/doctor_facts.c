@@ -9,6 +9,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fts.h>
 #include <mntent.h>
 #include <signal.h>
 #include <stdio.h>
@@ -454,6 +455,42 @@ static void find_ended_lockfiles(struct facts *facts, size_t row)
     free(text);
 }
 
+/* The target of a link need not exist, so only its directory is resolved. */
+static bool leads_into(const char *link, const char *point)
+{
+    char target[PATH_MAX];
+    char path[2 * PATH_MAX];
+    const ssize_t length = readlink(link, target, sizeof target - 1);
+
+    if (length <= 0)
+        return false;
+    target[length] = '\0';
+    snprintf(path, sizeof path, "%.*s%s", target[0] == '/' ? 0 : (int)(basename(link) - link), link,
+             target);
+    *basename(path) = '\0';
+    return realpath(path, target) != NULL && strncmp(target, point, strlen(point)) == 0 &&
+           (target[strlen(point)] == '\0' || target[strlen(point)] == '/');
+}
+
+static void find_link(struct facts *facts, size_t row)
+{
+    static char run[] = "/run/lock";
+    static char var[] = "/var/lock";
+    FTS *walk = fts_open((char *[]){run, var, NULL}, FTS_PHYSICAL | FTS_XDEV | FTS_NOCHDIR, NULL);
+    const FTSENT *entry;
+
+    (void)row;
+    if (walk == NULL)
+        return;
+    while (facts->link[0] == '\0' && (entry = fts_read(walk)) != NULL) {
+        if (entry->fts_info != FTS_SL || !leads_into(entry->fts_path, facts->mount.point))
+            continue;
+        text_field(&(struct text){facts->link, sizeof facts->link - 1, 0},
+                   (struct span){entry->fts_path, entry->fts_pathlen});
+    }
+    fts_close(walk);
+}
+
 static bool daemon_is_remote(const struct facts *facts)
 {
     const int64_t inode = facts->status.pid_namespace;
@@ -655,6 +692,7 @@ static void ask_daemon(struct facts *facts)
     if (metric_value(facts->metrics, "lockfs_serving", 0) != 0) {
         run_step(examine_gates, facts, STEP_MS);
         run_step(find_ended_lockfiles, facts, STEP_MS);
+        run_step(find_link, facts, STEP_MS);
     }
     member_list_parse(facts->members_text, &facts->members);
     probe_ports(facts);

@@ -939,6 +939,12 @@ static void judge_layers(struct judge *judge)
         add(judge, SEVERITY_OK, "there is no mount to lie above");
         return;
     }
+    if (facts->link[0] != '\0')
+        add(judge, SEVERITY_WARNING,
+            "%s is a symbolic link into lockfs: a program that removes it then locks on this "
+            "machine only\n"
+            "use a bind mount: see \"Programs whose lock path is fixed\" in lockfs(7)",
+            facts->link);
     judge_exports(judge);
     if (facts->exports_are_hidden)
         add(judge, SEVERITY_UNCHECKED, "the exports of NFS and Samba: needs root");

@@ -402,6 +402,8 @@ static void test_layers(void)
     expect(AREA_LAYERS, SEVERITY_FAULT, "/lock/x is on ext4");
     facts.path = (struct path_facts){"/mnt", PATH_NO_ANSWER, ""};
     expect(AREA_LAYERS, SEVERITY_FAULT, "on the way does not answer");
+    strcpy(facts.link, "/run/lock/app");
+    expect(AREA_LAYERS, SEVERITY_WARNING, "/run/lock/app is a symbolic link");
     facts.exports_are_hidden = true;
     expect(AREA_LAYERS, SEVERITY_UNCHECKED, "the exports of NFS and Samba");
     facts.working_directory.kind = PATH_NO_ANSWER;
