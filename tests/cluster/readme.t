@@ -16,6 +16,7 @@ import cluster_test as c
 from cluster_test import t
 
 README = t.REPOSITORY + "/README.md"
+CLUSTER = "Use it on several machines"
 MANUAL = t.REPOSITORY + "/client-tools/man/lockfs.7"
 # Makes a root directory at $1 out of this one, with what was installed below $2.
 NEW_ROOT = r"""
@@ -111,9 +112,7 @@ def make(command, **variables):
 
 
 def demonstration(blocks):
-    printed = make(blocks.take("Try it"))
-    shown = blocks.take("Try it", "text")
-    t.ok(re.sub(r"\d+", "N", shown) in re.sub(r"\d+", "N", printed), "the demonstration prints what README shows")
+    t.ok("flock 9" in make(blocks.take("# lockfs")), "the demonstration locks a directory")
 
 
 def installed():
@@ -127,9 +126,18 @@ def installed():
     return root
 
 
+def first_screen(machine, blocks):
+    """The build that is tested stands for that of `make demo`."""
+    script = blocks.take("# lockfs").replace("build/gcc/", t.BUILD + "/")
+    said = machine.run("export TMPDIR=/run\n" + script, "the first commands")
+    t.ok(re.search(r"^(\d+)\nfiles\nholders\njob\n\1 exclusive .* job/flock flock$", said, re.M),
+         "the first commands print the token, the names in the root, and the holder")
+    t.same(machine.status("ls -d /locks || ls -d /var/lib/lockfs"), 2, "the trial leaves nothing in the way of a cluster")
+
+
 def as_installed(machines, blocks):
     """The block of the package without systemd. tests/system/package.t runs all of it, with systemd."""
-    build, install, init, invite, join, doctor = blocks.take("# lockfs").splitlines()
+    build, install, init, invite, join, doctor = blocks.take(CLUSTER).splitlines()
     t.ok(build.startswith("make deb") and install.startswith("apt install"), "the package is installed first")
     first, second, third = machines
     second.run("mkdir /locks; systemctl enable --now lockfsd", "the command of the unit")
@@ -193,7 +201,7 @@ def home_with(name, **scripts):
 
 
 def lockfile_script(machines, blocks):
-    script = blocks.take("# lockfs")
+    script = blocks.take(CLUSTER)
     same_as_recipe(script, "Use a lockfile")
     first, second = machines[:2]
 
@@ -221,7 +229,7 @@ def lockfile_script(machines, blocks):
 
 
 def python_program(machines, blocks):
-    program = blocks.take("# lockfs", "python")
+    program = blocks.take(CLUSTER, "python")
     same_as_recipe(program, "Lock in Python")
     home = home_with("python")
     waits = "    import os, time\n    os.mkdir('begun')\n    while not os.path.exists('end'): time.sleep(0.05)\n"
@@ -240,19 +248,12 @@ def python_program(machines, blocks):
 
 
 def more_ways(machines, blocks):
-    first, second = machines[:2]
+    first = machines[0]
     first.run(inline("flock /locks/report").replace("COMMAND", "true"), "flock of a file")
     home = home_with("ways", job='#!/bin/sh\necho "ran $LOCKFS_DUE/$LOCKFS_SLOT/$LOCKFS_TOKEN_1"\n', healthy="#!/bin/sh\n")
     said = first.run("cd %s\n%s" % (home, blocks.take("More ways to lock")), "the options of lockfs run")
     t.same(re.sub(r"\d+", "N", said), "ran N//\nran /N/\nran //N\nran //\n",
            "a schedule, a pool, several locks and a service each run the job, with their variables")
-    script = blocks.take("More ways to lock")
-    tokens = []
-    for machine in (first, second):
-        tokens.append(int(machine.run(script, "a directory is a lock")))
-        # Other machines see a close a moment later.
-        second.run("lockfs wait /locks/db", "the lock ends with the script")
-    t.ok(tokens[0] < tokens[1], "the token grows with each holder")
     home = home_with("recipes", job="#!/bin/sh\n")
     for title in ("Lock in a script", "See who holds what"):
         first.run("cd %s\n%s" % (home, recipe(title)), "the recipe '%s' of lockfs(7)" % title)
@@ -262,7 +263,7 @@ def crontab(machines, blocks):
     """The same line on all of them: one runs the job and is killed, another takes over, and the third
     has nothing to do or to say. PATH is that of cron, and the place of `make install`.
     once_per.t lets a whole machine die under this line."""
-    line = blocks.take("# lockfs", "crontab")
+    line = blocks.take(CLUSTER, "crontab")
     same_as_recipe(line, "Run a cron job on one machine")
     command = line.split(None, 5)[5].replace(" run ", " run --pause 1s ")
     home = home_with("cron", nightly="#!/bin/sh\necho >>ran; until [ -e end ]; do sleep 0.05; done\n"
@@ -284,6 +285,7 @@ def test():
     demonstration(blocks)
     files = installed()
     machines = [Machine(node, files) for node in c.Cluster().nodes]
+    first_screen(machines[0], blocks)
     as_installed(machines, blocks)
     crontab(machines, blocks)
     lockfile_script(machines, blocks)
