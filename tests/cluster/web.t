@@ -110,6 +110,13 @@ def outages(cluster, page):
     page.evaluate("location.reload()")
     t.ok(page.shows("#locks tr", "db holds", "node3") and page.shows("#freshness", "not current"),
          "without a majority a reload shows the last picture, as not current")
+    late, address = b.serve(one)
+    first_address = page.evaluate("return location.href")
+    page.open(address)
+    t.ok(page.shows("#trouble", "no picture of the locks", "this node knew") and page.shows("#locks", "cannot be read") and
+         page.shows("#jobs th", "nightly"), "a server that starts without a majority shows no lock as free, and the jobs with their age")
+    late.terminate()
+    page.open(first_address)
     cluster.heal()
     t.ok(page.shows("#freshness", "live") and has_mark(page, "db", "pause"), "the page is live again, and the timeline marks the pause")
     three.die()
@@ -216,4 +223,4 @@ def body():
     page.close()
 
 
-t.main(body)
+t.main(body, limit_s=480)

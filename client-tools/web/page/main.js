@@ -58,8 +58,11 @@ function drawFrame(stale, ageMs) {
   document.title = visible([stale && "Not current", lock?.slice(1), "lockfs", model.status.node].filter(Boolean).join(" · "));
   show("where", state?.mount, model.status.node && ` on ${model.status.node}`);
   show("freshness", stale ? tag("not current", "bad") : ageMs !== undefined && tag("live", "good"));
+  // Without a picture of the locks, the message of `lockfs jobs` tells the age of the other sections.
+  const others = ageMs === undefined && feed.jobs !== null && messagesOf("jobs").at(-1);
   // Only the reason is an alert. A screen reader would else read out the age each second.
-  show("trouble", stale ? html("p", {}, html("strong", {}, age), " ", html("span", { role: "alert" }, stale))
+  show("trouble", stale ? [html("p", {}, html("strong", {}, age), " ", html("span", { role: "alert" }, stale)),
+    others && html("p", {}, `Jobs and history: ${others}.`)]
     : state && warnings().map((text) => html("p", { role: "alert" }, text)));
   show("chosen", lock !== null && [html("a", { href: "#" }, "← All locks"), html("h2", {}, lock.slice(1) || "/")]);
   show("rights", state && [`Read-only, with the rights of ${state.user}. `,

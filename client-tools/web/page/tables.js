@@ -53,12 +53,13 @@ export function machinesSection(view) {
 function claimCells({ model, pictureTime }, claim, place) {
   if (claim.note !== undefined) return html("td", { colspan: 5 }, claim.note);
   const waits = place > 0;
-  const who = claim.mode === "delay" ? "nobody, after a loss" : claim.holder ?? claim.command;
+  const age = cell(waits ? "time waits" : "time", duration(pictureTime - claim.since));
+  if (claim.mode === "delay") return [cell("waits", "delayed"), age, html("td", { colspan: 3, class: "quiet" }, "after a loss")];
   return [
-    cell(waits ? "state waits" : "state", waits ? `waits #${place}` : "holds"),
-    cell(waits ? "time waits" : "time", duration(pictureTime - claim.since)),
+    cell(waits ? "waits" : "", waits ? `waits #${place}` : "holds"),
+    age,
     cell("", claim.node !== null && machine(model, claim.node)),
-    cell("who", html("bdi", {}, who), " ", quiet([claim.user, claim.pid && `pid ${claim.pid}`].filter(Boolean).join(", ")), " ",
+    cell("who", html("bdi", {}, claim.holder ?? claim.command), " ", quiet([claim.user, claim.pid && `pid ${claim.pid}`].filter(Boolean).join(", ")), " ",
       claim.mode !== "exclusive" && tag(claim.mode === "manual" ? "by hand" : claim.mode),
       claim.left && tag(`${duration(1000 * claim.left)} left`),
       claim.standby && tag("standby"),

@@ -25,10 +25,11 @@ export const MARKS = {
   failure: { sign: "!", words: "job failed" },
 };
 
-// These two are in pixels.
+// These three are in pixels.
 const ROW_HEIGHT = 18;
+const LANE_HEIGHT_MIN = 4;
 const LETTER_WIDTH = 7;
-const LANES_MAX = 4;
+const LANES_MAX = 16;
 // These two are in percent of the range, as all positions are.
 const BAR_MIN = 0.25;
 const MARK_DISTANCE_MIN = 0.7;
@@ -55,9 +56,8 @@ function barsOf(claims, scale) {
   return { bars, laneCount: lanes.length };
 }
 
-function drawBars(model, claims, scale) {
-  const { bars, laneCount } = barsOf(claims, scale);
-  const height = ROW_HEIGHT / laneCount;
+function drawBars(model, { bars, laneCount }, scale, rowHeight) {
+  const height = rowHeight / laneCount;
   return bars.map(({ claim: { who, begin, end: ended }, end, left, right, lane }) =>
     svg("svg", { class: `claim ${model.colourOf(who.node)}`, x: percent(left), width: percent(right - left), y: lane * height, height },
       svg("title", {}, `${who.holder ?? who.command} (${who.user} on ${who.node}) from ${moment(begin)}`,
@@ -67,16 +67,16 @@ function drawBars(model, claims, scale) {
         && svg("text", { x: LETTER_WIDTH + 1, y: height / 2, class: laneCount > 1 && "small" }, who.node)));
 }
 
-function drawMarks(marks, scale) {
+function drawMarks(marks, scale, height) {
   const lastAt = {};
   return marks.map(({ mark, time, pausedMs, event }) => {
     const at = scale.at(time);
     if (Math.abs(at - lastAt[mark]) < MARK_DISTANCE_MIN) return false;
     lastAt[mark] = at;
     const pausedAt = scale.at(time - pausedMs);
-    const sign = (kind, x) => svg("text", { class: `mark ${kind}`, x: percent(x), y: ROW_HEIGHT / 2 }, MARKS[kind].sign);
+    const sign = (kind, x) => svg("text", { class: `mark ${kind}`, x: percent(x), y: height / 2 }, MARKS[kind].sign);
     return svg("g", {}, svg("title", {}, `${moment(time)} ${event.words}`),
-      pausedMs > 0 && svg("rect", { class: "paused", x: percent(pausedAt), width: percent(at - pausedAt), height: ROW_HEIGHT }),
+      pausedMs > 0 && svg("rect", { class: "paused", x: percent(pausedAt), width: percent(at - pausedAt), height }),
       (pausedMs > 0 || mark === "pause") && sign("pause", pausedAt),
       mark !== "pause" && sign(mark, at));
   });
@@ -94,14 +94,16 @@ function ticksOf(range, now) {
 }
 
 function drawRow(model, track, scale, ticks) {
+  const layout = barsOf(track.claims, scale);
+  const height = Math.max(ROW_HEIGHT, layout.laneCount * LANE_HEIGHT_MIN);
   const label = [counted(track.claims.length, "claim"), ...new Set(track.marks.map(({ mark }) => MARKS[mark].words))].join(", ");
   return html("div", { class: "track", "data-key": track.name }, lockLink(track.name),
-    svg("svg", { height: ROW_HEIGHT, role: "img", "aria-label": label },
-      svg("g", {}, ticks.map(({ time }) => svg("rect", { class: "tick", x: percent(scale.at(time)), y: -3, width: 1, height: ROW_HEIGHT + 6 }))),
+    svg("svg", { height, role: "img", "aria-label": label },
+      svg("g", {}, ticks.map(({ time }) => svg("rect", { class: "tick", x: percent(scale.at(time)), y: -3, width: 1, height: height + 6 }))),
       scale.at(scale.openEnd) < 100 && svg("rect", { class: "unknown", x: percent(scale.at(scale.openEnd)),
-        width: percent(100 - scale.at(scale.openEnd)), height: ROW_HEIGHT }, svg("title", {}, "not known")),
-      svg("g", {}, drawBars(model, track.claims, scale)),
-      svg("g", {}, drawMarks(track.marks, scale))));
+        width: percent(100 - scale.at(scale.openEnd)), height }, svg("title", {}, "not known")),
+      svg("g", {}, drawBars(model, layout, scale, height)),
+      svg("g", {}, drawMarks(track.marks, scale, height))));
 }
 
 // If not all tracks fit, those with marks are preferred, and then those that have changed last.
@@ -138,5 +140,6 @@ export function timelineSection(view) {
     shown.length > 0 ? html("div", { class: "tracks" }, axis, shown.map((track) => drawRow(view.model, track, scale, ticks)))
       : note(view.whyUnread("history") ?? "Nothing was held in this time."),
     moreButton("timeline", shown.length, tracks.length),
+    shown.length > 0 && view.whyUnread("locks") && note("Claims that are still held are missing until the locks are read."),
     view.historyGaps.map((text) => note(text))];
 }
