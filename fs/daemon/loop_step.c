@@ -162,6 +162,12 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_TRIM:
         fuse_edge_trim(daemon->fuse, &daemon->loop);
         break;
+    case NODE_ACTION_ANNOUNCE:
+        fuse_edge_announce(daemon->fuse, &action->announcement);
+        break;
+    case NODE_ACTION_PRUNE:
+        fuse_edge_prune(daemon->fuse, action->pruned);
+        break;
     case NODE_ACTION_LOST:
         fuse_edge_lost(daemon->fuse, action->lost.handle);
         break;

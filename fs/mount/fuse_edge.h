@@ -79,6 +79,12 @@ void fuse_edge_reply(struct fuse_edge *edge, const struct node_reply *reply);
 /* Carries out NODE_ACTION_TRIM on libuv's pool. */
 void fuse_edge_trim(struct fuse_edge *edge, uv_loop_t *loop);
 
+/* Carries out NODE_ACTION_ANNOUNCE. `edge` may be NULL. */
+void fuse_edge_announce(struct fuse_edge *edge, const struct announcement *announcement);
+
+/* Carries out NODE_ACTION_PRUNE. */
+void fuse_edge_prune(struct fuse_edge *edge, uint64_t inode);
+
 /* The recent callers. NULL if `edge` is NULL. */
 const struct process_cache *fuse_edge_callers(const struct fuse_edge *edge);
 

@@ -7,6 +7,7 @@
 #include <sys/uio.h>
 
 #include "accounts.h"
+#include "announcer.h"
 #include "fs/base/quota.h"
 #include "fuse_edge.h"
 #include "gatekeeper.h"
@@ -130,6 +131,7 @@ struct fuse_edge {
     struct process_cache processes;
     struct accounts accounts;
     struct submounts submounts;
+    struct announcer announcer;
     gid_t groups[FUSE_EDGE_GROUPS];
     struct process ancestors[LIMIT_ANCESTORS];
     struct lineage lineage;

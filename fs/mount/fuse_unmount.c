@@ -86,6 +86,7 @@ void fuse_edge__unmount_now(struct fuse_edge *edge)
     fuse_edge__end_sharing(edge);
     uv_poll_stop(&edge->readable);
     uv_idle_stop(&edge->giving_back);
+    announcer_close(&edge->announcer);
     take_mount_away(edge);
     /* Otherwise libfuse would write to stderr about each reply that fails. */
     fuse_session_exit(edge->session);

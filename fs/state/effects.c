@@ -65,3 +65,15 @@ struct effect lock_table__lockfile_effect(const struct lock_table *table, uint32
                            .process = dentry->lockfile.process,
                            .since_ms = dentry->lockfile.stamp_ms};
 }
+
+void lock_table_report_names(struct lock_table *table, name_sink *sink, void *context)
+{
+    table->on_name = sink;
+    table->on_name_context = context;
+}
+
+void lock_table__report_name(const struct lock_table *table, enum name_change change, uint64_t id)
+{
+    if (table->on_name)
+        table->on_name(table->on_name_context, change, id);
+}

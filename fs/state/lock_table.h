@@ -261,6 +261,19 @@ typedef void result_sink(void *context, const struct command_result *result);
 void lock_table_apply_in_order(struct lock_table *table, const struct command *command,
                                result_sink *on_result, effect_sink *sink, void *context);
 
+enum name_change {
+    NAME_REMOVED, /* an inode has lost one of its names, or its id */
+    NAME_MOVED,   /* a name of an inode was renamed */
+    NAME_OF_LOCK_REMOVED,
+};
+
+/* Called in the middle of a command, so it must not query the table. `id` is that of the inode or
+ * the lock. */
+typedef void name_sink(void *context, enum name_change change, uint64_t id);
+
+/* Makes the following commands report the names that they take away; NULL: none. */
+void lock_table_report_names(struct lock_table *table, name_sink *sink, void *context);
+
 /* The name of a release mode, as `.release` shows it. */
 const char *lock_table_release_name(enum release_mode release);
 

@@ -48,6 +48,8 @@ static void count_link(struct applying *applying, uint32_t slot, int change)
     struct inode *inode = inode_at(applying->table, slot);
     lock_table__begin_change(applying->table, slot);
     inode->links += (uint32_t)change;
+    if (change < 0)
+        lock_table__report_name(applying->table, NAME_REMOVED, inode->id);
     inode->stamp_ms = applying->command->stamp_ms;
     lock_table__end_change(applying->table, slot);
 }
@@ -127,6 +129,7 @@ void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
     /* Locks refer to the id, so a locked inode keeps it. */
     if (lock_table__locks_of(table, inode_at(table, inode)))
         return;
+    lock_table__report_name(table, NAME_REMOVED, inode_at(table, inode)->id);
     lock_table__set_lock_number(table, inode, 0, inode_at(table, inode)->role);
     index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
     inode_at(table, inode)->id = table->next_id++;
@@ -451,6 +454,7 @@ static int rename_name(struct applying *applying, uint32_t directory)
     lock_table__note_if_taken(applying, source);
     lock_table__note_if_taken(applying, target);
     lock_table__drop_dentry(applying->table, source);
+    lock_table__report_name(table, NAME_MOVED, inode_at(table, inode)->id);
     inode_at(table, inode)->stamp_ms = command->stamp_ms;
     if (target)
         replace(applying, target, inode);

@@ -485,6 +485,8 @@ struct lock_table {
     int64_t jobs_dropped_s; /* the periods of all dropped jobs had ended by then */
     uint64_t *marks;        /* a bit for each claim, used within one query; not part of the state */
     uint64_t *work;         /* see lock_table_work(); not part of the state */
+    name_sink *on_name;     /* and its context; not part of the state */
+    void *on_name_context;
     struct history history;
 };
 

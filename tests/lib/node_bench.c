@@ -69,7 +69,16 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
+        break;
+    case NODE_ACTION_ANNOUNCE:
+        bench->announcement = action->announcement;
+        bench->announcements++;
+        break;
+    case NODE_ACTION_PRUNE:
+        bench->pruned = action->pruned;
+        break;
     case NODE_ACTION_TRIM:
+        bench->trims++;
         break;
     case NODE_ACTION_PERSIST_RESET:
     case NODE_ACTION_SEND_SESSION:
@@ -212,6 +221,7 @@ static void boot(struct bench *bench, const struct node_limits *limits)
         .id = 1,
         .incarnation = ++bench->incarnation,
         .boot_id = {1, 2, 3},
+        .has_announcer = bench->has_announcer,
         .file_device = 1,
         .file_inode = 1,
         .ttl_ms = 3600 * 1000,

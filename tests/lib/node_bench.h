@@ -23,6 +23,7 @@ struct bench {
     size_t memory_bytes;
     uint64_t incarnation;
     bool creates_default_directory; /* at the next start, as a daemon does */
+    bool has_announcer;             /* likewise */
     bool log_grows;
     uint64_t now_ms;
     int64_t wall_ms;
@@ -54,6 +55,10 @@ struct bench {
     int signal_sent;
     struct process watched; /* the last one */
     uint32_t watches;
+    struct announcement announcement; /* the last one */
+    uint32_t announcements;
+    uint64_t pruned;
+    uint32_t trims;
     enum node_notice_type notices[BENCH_NOTICES];
     size_t notices_count;
     uint32_t notice_pid; /* the process in the last notice */

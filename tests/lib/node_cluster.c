@@ -209,6 +209,8 @@ static void sink(void *context, const struct node_action *action)
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
+    case NODE_ACTION_ANNOUNCE:
+    case NODE_ACTION_PRUNE:
     case NODE_ACTION_TRIM:
         break;
     case NODE_ACTION_SNAPSHOT_CHUNK:

@@ -136,6 +136,8 @@ void node_kind_sink(void *context, const struct node_action *action)
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
+    case NODE_ACTION_ANNOUNCE:
+    case NODE_ACTION_PRUNE:
     case NODE_ACTION_TRIM:
         break;
     case NODE_ACTION_SNAPSHOT_CHUNK:
@@ -329,6 +331,8 @@ static void carry(struct server *server, struct kept_action *kept)
     case NODE_ACTION_BACKUP_TASK:
     case NODE_ACTION_DIGEST:
     case NODE_ACTION_MEMBER_TASK:
+    case NODE_ACTION_ANNOUNCE:
+    case NODE_ACTION_PRUNE:
     case NODE_ACTION_TRIM: /* no kernel, and so none that forgets */
         break;
     case NODE_ACTION_PERSIST_RESET:

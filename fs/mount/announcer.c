@@ -1,0 +1,154 @@
+/* See announcer.h. */
+#include "announcer.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "fs/base/limits.h"
+#include "fs/os/child.h"
+#include "fs/os/clock.h"
+#include "fs/os/report.h"
+
+/* The server's side */
+
+/* Returns 0 or an errno. */
+static int start(struct announcer *announcer, const char *mount_point)
+{
+    char name[] = "lockfsd: announcer";
+    char variable[sizeof ANNOUNCER_VARIABLE + PATH_MAX];
+    int ends[2];
+    pid_t pid;
+
+    if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) == -1)
+        return errno;
+    snprintf(variable, sizeof variable, ANNOUNCER_VARIABLE "=%s", mount_point);
+    const int error = child_spawn_helper(name, variable, ends[1], false, &pid);
+    close(ends[1]);
+    if (error) {
+        close(ends[0]);
+        return error;
+    }
+    announcer->pid = pid;
+    announcer->socket = ends[0];
+    return 0;
+}
+
+static bool try_to_send(const struct announcer *announcer, const struct announcement *announcement)
+{
+    return announcer->pid && send(announcer->socket, announcement, sizeof *announcement,
+                                  MSG_DONTWAIT | MSG_NOSIGNAL) != -1;
+}
+
+void announcer_send(struct announcer *announcer, const char *mount_point,
+                    const struct announcement *announcement)
+{
+    static struct report_limit limit;
+
+    if (try_to_send(announcer, announcement))
+        return;
+    if (announcer->pid && waitpid(announcer->pid, NULL, WNOHANG) != 0)
+        announcer_close(announcer);
+    if (announcer->pid ||
+        (announcer->started_ms && clock_ms() < announcer->started_ms + LIMIT_ANNOUNCE_AGAIN_MS))
+        return;
+    announcer->started_ms = clock_ms();
+    const int error = start(announcer, mount_point);
+    if (error)
+        report_limited(&limit, REPORT_WARNING,
+                       "inotify hears of removals late: cannot start a process: %s",
+                       strerror(error));
+    try_to_send(announcer, announcement);
+}
+
+void announcer_close(struct announcer *announcer)
+{
+    if (announcer->pid)
+        close(announcer->socket);
+    announcer->pid = 0;
+}
+
+/* The announcer's side */
+
+/* Something else may be on the mount point by now, and nothing must be removed there. */
+static bool enter_directory(const char *mount_point)
+{
+    char path[PATH_MAX + sizeof "/.lockfs/" ANNOUNCER_DIRECTORY];
+    struct stat status;
+
+    snprintf(path, sizeof path, "%s/.lockfs/" ANNOUNCER_DIRECTORY, mount_point);
+    return chdir(path) == 0 && stat(".", &status) == 0 && status.st_ino == ANNOUNCER_DIRECTORY_INO;
+}
+
+/* Makes the kernel look a name up, and drop it from its cache if the server does not have it. */
+static void look_up(const char *name)
+{
+    const int found = open(name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+
+    if (found != -1)
+        close(found);
+}
+
+static void carry_out(const struct announcement *announcement)
+{
+    static const char target[] = "target"; /* no name of an announcement, so it is never found */
+    const char *name = announcement->name;
+    struct announcement done = *announcement;
+
+    done.name[0] = ANNOUNCE_DONE;
+    switch (name[0]) {
+    case ANNOUNCE_REMOVAL:
+        if (unlink(name) == 0)
+            return;
+        break;
+    case ANNOUNCE_LINKS:
+        if (link(name, target) == 0)
+            look_up(target);
+        break;
+    case ANNOUNCE_MOVE:
+        if (rename(name, target) == 0)
+            look_up(target);
+        break;
+    case ANNOUNCE_DIRECTORY:
+        /* This finds the directory without asking for its attributes, which are gone. */
+        if (unlink(name) == -1 && errno == EISDIR)
+            look_up(done.name);
+        break;
+    default:
+        break;
+    }
+    look_up(name);
+}
+
+static bool receive(struct announcement *ret_announcement, int flags)
+{
+    ssize_t got;
+
+    do
+        got = recv(STDIN_FILENO, ret_announcement, sizeof *ret_announcement, flags);
+    while (got == -1 && errno == EINTR);
+    return got == sizeof *ret_announcement;
+}
+
+void announcer_run(const char *mount_point)
+{
+    struct announcement announcement;
+
+    child_close_from(STDIN_FILENO + 1);
+    prctl(PR_SET_NAME, "lockfs-announce");
+    /* While it waits, the announcer is outside the mount, which can therefore be unmounted. */
+    while (chdir("/") == 0 && receive(&announcement, 0)) {
+        if (!enter_directory(mount_point))
+            continue;
+        do
+            carry_out(&announcement);
+        while (receive(&announcement, MSG_DONTWAIT));
+    }
+}

@@ -1,0 +1,115 @@
+/* Serves `.lockfs/announcer`, where each file that is being announced has a name (rule C32). */
+#include <errno.h>
+
+#include "view.h"
+
+/* No inode has the slot 0. */
+#define DIRECTORY_NUMBER tree_number(0, CONTROL_LOCKFS)
+
+enum { DIRECTORY_ATTR_VALID_MS = 3600 * 1000 };
+
+static struct node_reply directory_reply(const struct requests *requests, uint32_t slot,
+                                         enum node_reply_type type)
+{
+    return (struct node_reply){.slot = slot,
+                               .type = type,
+                               .inode = DIRECTORY_NUMBER,
+                               .attr_valid_ms = DIRECTORY_ATTR_VALID_MS,
+                               .attr = {.ino = ANNOUNCER_DIRECTORY_INO,
+                                        .type = NODE_DIRECTORY,
+                                        .mode = 0700,
+                                        .uid = requests->step->config.uid,
+                                        .nlink = 2}};
+}
+
+/* The inode number in a name; 0: there is none. */
+static uint64_t number_in(struct span name)
+{
+    uint64_t number;
+    return text_parse_number((struct span){name.data + 1, name.len - 1}, &number) ? number : 0;
+}
+
+/* The kernel takes the attributes for those of the real file, so they are true where it has any.
+ * With another size it would drop pages that are mapped. */
+static int reply_file(struct requests *requests, uint32_t slot, struct watchable *file,
+                      enum announcement_kind kind)
+{
+    struct node_reply reply = {.slot = slot, .type = NODE_REPLY_ENTRY, .inode = file->number};
+    if (requests__attr(requests, file->number, &reply.attr))
+        reply.attr = (struct node_attr){
+            .ino = tree_ordinary_id(file->number), .type = file->type, .size = file->size};
+    if (kind == ANNOUNCE_REMOVAL)
+        reply.attr.nlink = 1; /* which the unlink takes away */
+    if (kind == ANNOUNCE_DIRECTORY)
+        reply.attr.nlink = 0;
+    if (file->number & TREE_ORDINARY)
+        file->lookups++;
+    else
+        tree_at(&requests->tree, tree_slot(file->number))->lookups++;
+    return requests__reply(requests, &reply);
+}
+
+static int look_up(struct requests *requests, const struct node_request *request)
+{
+    const enum announcement_kind kind = (enum announcement_kind)request->name.data[0];
+    struct watchable *file = requests__find_announced(
+        requests, number_in(request->name), kind == ANNOUNCE_DONE ? ANNOUNCE_DIRECTORY : kind);
+    if (file && kind != ANNOUNCE_DONE)
+        return reply_file(requests, request->slot, file, kind);
+    if (file)
+        requests__end_announcement(requests, file);
+    return -ENOENT;
+}
+
+/* Serves the request at whose success the kernel sends the event of `kind`. */
+static int confirm(struct requests *requests, const struct node_request *request,
+                   enum announcement_kind kind)
+{
+    const uint64_t number = kind == ANNOUNCE_LINKS ? request->link.inode : number_in(request->name);
+    struct watchable *file = requests__find_announced(requests, number, kind);
+    if (!file)
+        return -ENOENT;
+    requests__end_announcement(requests, file);
+    if (kind == ANNOUNCE_LINKS)
+        return reply_file(requests, request->slot, file, kind);
+    if (kind == ANNOUNCE_REMOVAL)
+        step_emit(requests->step,
+                  &(struct node_action){.type = NODE_ACTION_PRUNE, .pruned = number});
+    return requests__reply_done(requests, request->slot);
+}
+
+static int serve_in_directory(struct requests *requests, const struct node_request *request)
+{
+    const struct node_reply attr = directory_reply(requests, request->slot, NODE_REPLY_ATTR);
+    switch (request->op) {
+    case NODE_OP_GETATTR:
+        return requests__reply(requests, &attr);
+    case NODE_OP_LOOKUP:
+        return look_up(requests, request);
+    case NODE_OP_UNLINK:
+        return confirm(requests, request, ANNOUNCE_REMOVAL);
+    case NODE_OP_LINK:
+        return confirm(requests, request, ANNOUNCE_LINKS);
+    case NODE_OP_RENAME:
+        return request->rename.inode == DIRECTORY_NUMBER ? confirm(requests, request, ANNOUNCE_MOVE)
+                                                         : -EPERM;
+    default:
+        return -EPERM;
+    }
+}
+
+bool requests__serve_announcer(struct requests *requests, const struct node_request *request)
+{
+    if (request->op == NODE_OP_LOOKUP && request->inode == tree_number(TREE_ROOT, CONTROL_LOCKFS) &&
+        text_equals(request->name, ANNOUNCER_DIRECTORY)) {
+        const struct node_reply entry = directory_reply(requests, request->slot, NODE_REPLY_ENTRY);
+        requests__reply(requests, &entry);
+        return true;
+    }
+    if (request->inode != DIRECTORY_NUMBER)
+        return false;
+    const int error = serve_in_directory(requests, request);
+    if (error)
+        requests__reply_error(requests, request->slot, error);
+    return true;
+}
