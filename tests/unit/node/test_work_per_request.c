@@ -955,10 +955,10 @@ static uint64_t all_holders_behind(uint32_t locks)
 
 static void test_all_holders(void)
 {
-    const uint64_t few = all_holders_behind(LIMIT_LOCKS_STEPS + 1);
-    const uint64_t many = all_holders_behind(3 * LIMIT_LOCKS_STEPS);
+    const uint64_t few = all_holders_behind(4 * LIMIT_TREE_PAGE_STEPS);
+    const uint64_t many = all_holders_behind(20 * LIMIT_TREE_PAGE_STEPS);
     tap_ok(many <= 2 * few,
-           "a step of that read takes %llu blocks, and %llu with three times the locks",
+           "a step of that read takes %llu blocks, and %llu with five times the locks",
            (unsigned long long)few, (unsigned long long)many);
 }
 
