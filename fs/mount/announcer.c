@@ -4,11 +4,14 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/utsname.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -76,6 +79,16 @@ void announcer_close(struct announcer *announcer)
 }
 
 /* The announcer's side */
+
+enum { REMOUNT_PAUSE_MS = 100 };
+
+/* FUSE_NOTIFY_PRUNE came with Linux 6.18. */
+static bool kernel_prunes(void)
+{
+    struct utsname system;
+
+    return uname(&system) == 0 && strverscmp(system.release, "6.18") >= 0;
+}
 
 /* Something else may be on the mount point by now, and nothing must be removed there. */
 static bool enter_directory(const char *mount_point)
@@ -145,10 +158,19 @@ void announcer_run(const char *mount_point)
     prctl(PR_SET_NAME, "lockfs-announce");
     /* While it waits, the announcer is outside the mount, which can therefore be unmounted. */
     while (chdir("/") == 0 && receive(&announcement, 0)) {
+        bool has_removed = false;
+        unsigned count = 0;
         if (!enter_directory(mount_point))
             continue;
-        do
+        do {
             carry_out(&announcement);
-        while (receive(&announcement, MSG_DONTWAIT));
+            has_removed = has_removed || announcement.name[0] == ANNOUNCE_REMOVAL;
+        } while (++count < LIMIT_ANNOUNCE_STEPS && receive(&announcement, MSG_DONTWAIT));
+        /* IN_DELETE_SELF waits for the end of the old name. An older kernel can only be made to
+         * drop all unused names, as by fuse_edge_trim(), so that is not done too often. */
+        if (has_removed && !kernel_prunes() &&
+            mount(NULL, "../..", NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOATIME, NULL) == 0 &&
+            chdir("/") == 0)
+            poll(NULL, 0, REMOUNT_PAUSE_MS);
     }
 }
