@@ -44,7 +44,7 @@ enum fuse_slot_state {
     FUSE_SLOT_ASKED,    /* the node owes an answer */
     FUSE_SLOT_ANSWERED, /* the answer is on its way to the kernel */
     FUSE_SLOT_REFUSED,  /* the reply reached nobody, so its grant must be undone */
-    FUSE_SLOT_KEPT,     /* a READ into the kernel's cache, which the node does not have yet */
+    FUSE_SLOT_KEPT,     /* the node does not have it yet, since facts about it are missing */
     FUSE_SLOT_GATED,    /* an OPENDIR that the node has granted, and whose gate is not shut yet */
 };
 
@@ -67,6 +67,9 @@ struct fuse_slot {
     uint64_t owner;       /* SETLK; and its range */
     uint64_t range_start; /* of a kept READ, too */
     uint64_t range_end;
+    uint64_t kept_ns; /* a kept OPENDIR: when it came, by uv_hrtime(); and its caller */
+    uint32_t uid;
+    uint32_t gid;
     bool interrupted; /* the reply may be EINTR */
     bool due;
     bool gives; /* the answer gives something that must be given back if it reaches nobody */
@@ -219,6 +222,10 @@ void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_e
  * caller would find old contents there next time. */
 void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
                                    struct node_event *event);
+/* The same for an OPENDIR whose caller wants to flock the directory (rule A7). */
+void fuse_edge__submit_open_to_flock(struct fuse_edge *edge, fuse_req_t request,
+                                     const struct node_request *asked);
+void fuse_edge__add_groups(fuse_req_t request, struct node_request *asked);
 
 /* Keeps the poll handle (NULL: none) in place of the handle's earlier one. */
 void fuse_edge__set_poller(struct fuse_edge *edge, uint64_t handle,

@@ -127,6 +127,18 @@ void fuse_edge__submit(struct fuse_edge *edge, fuse_req_t request, struct node_e
         fuse_req_interrupt_func(request, fuse_edge__on_interrupt, slot);
 }
 
+/* The kernel does not send the caller's groups, so libfuse reads them from /proc. */
+void fuse_edge__add_groups(fuse_req_t request, struct node_request *asked)
+{
+    struct fuse_edge *edge = fuse_req_userdata(request);
+    const int count = fuse_req_getgroups(request, FUSE_EDGE_GROUPS, edge->groups);
+
+    if (count <= 0)
+        return;
+    asked->groups = edge->groups;
+    asked->groups_count = count < FUSE_EDGE_GROUPS ? (size_t)count : FUSE_EDGE_GROUPS;
+}
+
 /* splice(2) and its like would use the cached pages for as long as the file is open, whatever other
  * nodes write. After EINVAL programs fall back to read(2). mmap(2) has no such fallback, and the
  * kernel empties the cache for each new mapping, so page faults are served. */
@@ -183,6 +195,59 @@ void fuse_edge__submit_cached_read(struct fuse_edge *edge, fuse_req_t request,
         fuse_req_interrupt_func(request, fuse_edge__on_interrupt, slot);
 }
 
+static void on_submounts_found(void *context);
+
+/* Hands an OPENDIR to the node once a search for submounts has ended that began after it came. */
+static void decide_open_to_flock(struct fuse_edge *edge, struct fuse_slot *slot)
+{
+    const uint32_t index = (uint32_t)(slot - edge->slots);
+    const struct submounts *submounts = &edge->submounts;
+    const bool is_searched = submounts->began_ns >= slot->kept_ns;
+    uv_loop_t *loop = edge->readable.loop;
+    struct node_event event;
+
+    if (!is_searched &&
+        submounts_search(&edge->submounts, loop, edge->mount_id, on_submounts_found, edge))
+        return;
+    mirror_mark(edge->slots_mirrored, index);
+    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
+    if (!is_searched || submounts->error) {
+        fuse_edge_reply(
+            edge, &(struct node_reply){.slot = index, .type = NODE_REPLY_ERROR, .error = -ENOLCK});
+        fuse_edge_commit(edge);
+        return;
+    }
+    memset(&event, 0, sizeof event);
+    event.type = NODE_EVENT_REQUEST;
+    event.request.slot = index;
+    event.request.op = NODE_OP_OPENDIR;
+    event.request.thread = slot->tid;
+    event.request.uid = slot->uid;
+    event.request.gid = slot->gid;
+    event.request.account = slot->account;
+    event.request.inode = slot->inode;
+    event.request.open.to_flock = true;
+    event.request.open.submounts = (struct span){submounts->paths, submounts->len};
+    process_cache_identify(&edge->processes, slot->tid, uv_now(loop), &event.request.process);
+    if (edge->handler->needs(edge->context, &event.request).groups)
+        fuse_edge__add_groups(slot->request, &event.request);
+    fuse_edge__deliver(edge, &event);
+}
+
+void fuse_edge__submit_open_to_flock(struct fuse_edge *edge, fuse_req_t request,
+                                     const struct node_request *asked)
+{
+    struct fuse_slot *slot = admit(edge, request, asked, 0);
+
+    if (slot == NULL)
+        return;
+    fuse_edge__set_state(slot, FUSE_SLOT_KEPT);
+    slot->uid = asked->uid;
+    slot->gid = asked->gid;
+    slot->kept_ns = uv_hrtime();
+    decide_open_to_flock(edge, slot);
+}
+
 /* The queue of slots that have an event due */
 
 static void give_back(struct fuse_edge *edge, struct fuse_slot *slot);
@@ -202,6 +267,8 @@ void fuse_edge__serve_due_slots(struct fuse_edge *edge)
             fuse_edge__deliver(edge, &event);
             if (slot->state == FUSE_SLOT_ASKED)
                 fuse_edge__recheck_in(edge, LIMIT_RECHECK_MS);
+        } else if (slot->state == FUSE_SLOT_KEPT && slot->op == NODE_OP_OPENDIR) {
+            decide_open_to_flock(edge, slot);
         } else if (slot->state == FUSE_SLOT_KEPT) {
             decide_cached_read(edge, slot);
         } else if (slot->state == FUSE_SLOT_REFUSED) {
@@ -221,6 +288,16 @@ static void serve_due_slots_now(struct fuse_edge *edge)
     edge->working = false;
     if (edge->unmount_wanted)
         fuse_edge__unmount_now(edge);
+}
+
+static void on_submounts_found(void *context)
+{
+    struct fuse_edge *edge = context;
+
+    for (uint32_t i = 0; i < edge->slots_touched; i++)
+        if (edge->slots[i].state == FUSE_SLOT_KEPT)
+            fuse_edge__queue_slot(edge, &edge->slots[i]);
+    serve_due_slots_now(edge);
 }
 
 void fuse_edge__on_giving_back(uv_idle_t *giving_back)

@@ -39,7 +39,7 @@ void fuse_edge__mirror(struct fuse_edge *edge, struct mirror *mirror)
     static const struct mirror_member slot[] = {
         SLOT(unique) SLOT(asked_ns) SLOT(inode) SLOT(handle) SLOT(account) SLOT(size) SLOT(state)
         SLOT(op) SLOT(unlock) SLOT(owner) SLOT(range_start) SLOT(range_end) SLOT(tid)
-        SLOT(interrupted) SLOT(open_flags) {NULL, 0, 0}};
+        SLOT(interrupted) SLOT(open_flags) SLOT(kept_ns) SLOT(uid) SLOT(gid) {NULL, 0, 0}};
     /* clang-format on */
     edge->slots_mirrored = mirror_add_array(mirror, "fuse.slots", edge->slots, sizeof *edge->slots,
                                             edge->slots_max, slot);
@@ -277,11 +277,12 @@ void fuse_edge_commit(struct fuse_edge *edge)
 /* Taking over */
 
 /* libfuse reports interrupts only of requests that it has seen, but needs nothing of them except
- * their number. So it is shown a STATFS with that number, whose handler puts it into the slot. */
+ * their number and thread. So it is shown a STATFS with that number, whose handler puts it into the
+ * slot. */
 static void revive(struct fuse_edge *edge, struct fuse_slot *slot)
 {
     struct fuse_in_header request = {
-        .len = sizeof request, .opcode = FUSE_STATFS, .unique = slot->unique};
+        .len = sizeof request, .opcode = FUSE_STATFS, .unique = slot->unique, .pid = slot->tid};
     edge->reviving = slot;
     fuse_session_process_buf(edge->session,
                              &(struct fuse_buf){.mem = &request, .size = sizeof request});

@@ -11,7 +11,6 @@
 void fuse_edge__deallocate(struct fuse_edge *edge)
 {
     process_cache_close(&edge->processes);
-    submounts_close(&edge->submounts);
     accounts_close(&edge->accounts);
     free(edge->slots);
     free(edge->requests_memory);
@@ -87,6 +86,7 @@ void fuse_edge__unmount_now(struct fuse_edge *edge)
     uv_poll_stop(&edge->readable);
     uv_idle_stop(&edge->giving_back);
     announcer_close(&edge->announcer);
+    submounts_close(&edge->submounts);
     take_mount_away(edge);
     /* Otherwise libfuse would write to stderr about each reply that fails. */
     fuse_session_exit(edge->session);

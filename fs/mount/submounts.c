@@ -1,31 +1,43 @@
 /*
  * Searches the mount namespaces of all processes. See submounts.h.
  *
- * The links in /proc/PID/ns would tell namespaces apart more cheaply. But they may wait for a
- * process in execve(2), which may in turn wait for this daemon to close a file.
+ * The links in /proc/PID/ns would tell namespaces apart more cheaply, but they may wait for a
+ * process in execve(2).
  */
 #include "submounts.h"
 
+#include <errno.h>
 #include <libmount.h>
+#include <search.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
-#include <uv.h>
 
-#include "fs/base/limits.h"
 #include "fs/fence/proc.h"
 
 enum { ID_MAP_BYTES = 64 };
 
-struct search {
-    struct submounts *known;
+struct submount_search {
+    uv_work_t work;
+    struct submounts *known; /* NULL: it is closed */
+    void (*done)(void *context);
+    void *context;
+    /* The rest belongs to the pool while the search runs. */
     int mount_id;
+    dev_t device; /* of this filesystem */
+    struct submounts found;
     FILE *paths;
     char own_id_map[ID_MAP_BYTES];
-    uint32_t namespaces[LIMIT_SUBMOUNT_NAMESPACES]; /* each by the id of its first mount */
-    size_t namespace_count;
+    void *namespaces; /* a tree of tsearch(3): the id of each one's first mount */
 };
+
+/* A process may end, or hide from a daemon that is not root. */
+static bool succeeds(struct submount_search *search, int error)
+{
+    if (error == -ENOMEM || error == -EMFILE || error == -ENFILE)
+        search->found.error = error;
+    return error == 0;
+}
 
 static struct libmnt_fs *find_mount(struct libmnt_table *table, int id)
 {
@@ -64,104 +76,124 @@ static void add_children(FILE *paths, struct libmnt_table *table, struct libmnt_
     mnt_free_iter(lines);
 }
 
-static void search_namespace(struct search *search, const char *mountinfo)
+static void search_namespace(struct submount_search *search, const char *mountinfo)
 {
-    struct libmnt_table *table = mnt_new_table_from_file(mountinfo);
+    struct libmnt_table *table = mnt_new_table();
     struct libmnt_iter *lines = mnt_new_iter(MNT_ITER_FORWARD);
     struct libmnt_fs *mount;
 
-    if (table && !search->known->device && (mount = find_mount(table, search->mount_id)))
-        search->known->device = mnt_fs_get_devno(mount);
-    while (table && lines && mnt_table_next_fs(table, lines, &mount) == 0)
-        if (mnt_fs_get_devno(mount) == search->known->device)
-            add_children(search->paths, table, mount);
+    if (succeeds(search, table && lines ? mnt_table_parse_file(table, mountinfo) : -ENOMEM)) {
+        if (!search->device && (mount = find_mount(table, search->mount_id)))
+            search->device = mnt_fs_get_devno(mount);
+        while (mnt_table_next_fs(table, lines, &mount) == 0)
+            if (mnt_fs_get_devno(mount) == search->device)
+                add_children(search->paths, table, mount);
+    }
     mnt_free_iter(lines);
     mnt_unref_table(table);
 }
 
 /* Any user can mount in a user namespace, and could so keep everybody from locking a directory.
  * Only root can put root into the map of one. */
-static bool is_trusted(const struct search *search, uint32_t pid)
+static bool is_trusted(struct submount_search *search, uint32_t pid)
 {
     char map[ID_MAP_BYTES];
     char *outside;
     size_t len;
 
-    if (proc_read(pid, "uid_map", map, sizeof map, &len) != 0)
-        return false;
+    const int error = proc_read(pid, "uid_map", map, sizeof map, &len);
+    if (!succeeds(search, error))
+        return !search->own_id_map[0]; /* the kernel has no user namespaces */
     (void)strtoul(map, &outside, 10);
     return strcmp(map, search->own_id_map) == 0 || (len && strtoul(outside, NULL, 10) == 0);
 }
 
-static bool has_new_namespace(struct search *search, uint32_t pid)
+static int compare_ids(const void *left, const void *right)
+{
+    return (*(const uint64_t *)left > *(const uint64_t *)right) -
+           (*(const uint64_t *)left < *(const uint64_t *)right);
+}
+
+static bool has_new_namespace(struct submount_search *search, uint32_t pid)
 {
     char line[16];
     const char *cursor = line;
     size_t len;
 
-    if (proc_read(pid, "mountinfo", line, sizeof line, &len) != 0)
+    if (!succeeds(search, proc_read(pid, "mountinfo", line, sizeof line, &len)))
         return false;
-    const uint32_t first_mount = (uint32_t)proc_number(&cursor);
-    for (size_t i = 0; i < search->namespace_count; i++)
-        if (search->namespaces[i] == first_mount)
-            return false;
-    if (search->namespace_count == LIMIT_SUBMOUNT_NAMESPACES || !is_trusted(search, pid))
+    const uint64_t first_mount = proc_number(&cursor);
+    if (tfind(&first_mount, &search->namespaces, compare_ids) || !is_trusted(search, pid))
         return false;
-    search->namespaces[search->namespace_count++] = first_mount;
+    uint64_t *kept = malloc(sizeof *kept);
+    if (kept &&
+        !tsearch(memcpy(kept, &first_mount, sizeof *kept), &search->namespaces, compare_ids))
+        free(kept);
     return true;
 }
 
-/* Time in which the daemon waits for a processor must not cut a search short. */
-static uint64_t processor_ns(void)
+static void search_on_pool(uv_work_t *work)
 {
-    struct timespec used = {0, 0};
-
-    clock_gettime(CLOCK_THREAD_CPUTIME_ID, &used);
-    return (uint64_t)used.tv_sec * 1000000000 + (uint64_t)used.tv_nsec;
-}
-
-static void search_processes(struct search *search, uint64_t end_ns)
-{
+    struct submount_search *search = work->data;
     DIR *processes = opendir("/proc");
     char path[PROC_PATH_BYTES];
     uint32_t pid;
     size_t len;
 
-    (void)proc_read_file("/proc/self/uid_map", search->own_id_map, ID_MAP_BYTES, &len);
-    if (!search->known->device)
-        search_namespace(search, "/proc/self/mountinfo");
+    succeeds(search, processes ? 0 : -errno);
+    succeeds(search, proc_read_file("/proc/self/uid_map", search->own_id_map, ID_MAP_BYTES, &len));
+    search_namespace(search, "/proc/self/mountinfo");
     while (proc_next(processes, &pid)) {
         proc_path(pid, "mountinfo", path);
         if (has_new_namespace(search, pid))
             search_namespace(search, path);
-        if (processor_ns() >= end_ns) {
-            closedir(processes);
-            return;
-        }
     }
+    tdestroy(search->namespaces, free);
 }
 
-struct span submounts_find(struct submounts *known, int mount_id)
+static void on_searched(uv_work_t *work, int status)
 {
-    const uint64_t began_ns = uv_hrtime();
+    struct submount_search *search = work->data;
 
-    if (began_ns < known->valid_until_ns)
-        return (struct span){known->paths, known->len};
-    const uint64_t used_ns = processor_ns();
-    submounts_close(known);
-    struct search search = {
-        .known = known, .mount_id = mount_id, .paths = open_memstream(&known->paths, &known->len)};
-    if (search.paths) {
-        search_processes(&search, used_ns + LIMIT_SUBMOUNT_SEARCH_MS * UINT64_C(1000000));
-        fclose(search.paths);
+    succeeds(search, fclose(search->paths) == 0 && status == 0 ? 0 : -ENOMEM);
+    if (search->known) {
+        free(search->known->paths);
+        *search->known = search->found;
+        search->done(search->context);
+    } else {
+        free(search->found.paths);
     }
-    known->valid_until_ns = began_ns + (processor_ns() - used_ns) * LIMIT_SUBMOUNT_REUSE;
-    return (struct span){known->paths, known->len};
+    free(search);
+}
+
+bool submounts_search(struct submounts *known, uv_loop_t *loop, int mount_id,
+                      void (*done)(void *context), void *context)
+{
+    if (known->running)
+        return true;
+    struct submount_search *search = malloc(sizeof *search);
+    if (!search)
+        return false;
+    *search = (struct submount_search){.work.data = search,
+                                       .known = known,
+                                       .done = done,
+                                       .context = context,
+                                       .mount_id = mount_id,
+                                       .found.began_ns = uv_hrtime()};
+    search->paths = open_memstream(&search->found.paths, &search->found.len);
+    if (!search->paths) {
+        free(search);
+        return false;
+    }
+    known->running = search;
+    uv_queue_work(loop, &search->work, search_on_pool, on_searched);
+    return true;
 }
 
 void submounts_close(struct submounts *known)
 {
+    if (known->running)
+        known->running->known = NULL;
     free(known->paths);
-    known->paths = NULL;
-    known->len = 0;
+    *known = (struct submounts){.paths = NULL};
 }

@@ -6,23 +6,26 @@
 #ifndef FS_MOUNT_SUBMOUNTS_H
 #define FS_MOUNT_SUBMOUNTS_H
 
+#include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
-#include <sys/types.h>
+#include <uv.h>
 
-#include "fs/base/span.h"
-
-/* All zeros at first. */
+/* What a search has found. All zeros at first. */
 struct submounts {
-    dev_t device; /* of this filesystem */
+    /* The paths below the root, each followed by a slash and a zero byte. */
     char *paths;
     size_t len;
-    uint64_t valid_until_ns;
+    int error;         /* a negative errno if the search is incomplete */
+    uint64_t began_ns; /* by uv_hrtime() */
+    struct submount_search *running;
 };
 
-/* Returns the paths below the root, each followed by a slash and a zero byte. They are valid until
- * the next call. `mount_id` is that of the daemon's own mount. A search is reused for a moment, and
- * has a limit of time: see LIMIT_SUBMOUNT_SEARCH_MS. */
-struct span submounts_find(struct submounts *known, int mount_id);
+/* Begins a search on libuv's pool, unless one runs. It updates `known`, and then calls `done` from
+ * the loop. `mount_id` is that of the daemon's own mount. Returns false if memory is short. */
+bool submounts_search(struct submounts *known, uv_loop_t *loop, int mount_id,
+                      void (*done)(void *context), void *context);
+/* A search that still runs calls nothing afterwards. */
 void submounts_close(struct submounts *known);
 
 #endif

@@ -168,6 +168,9 @@ static void fill_in(struct run *run, uint32_t slot, struct node_request *request
         request->open.write = choice & 2;
         request->open.truncate = choice & 4;
         break;
+    case NODE_OP_OPENDIR:
+        request->open.to_flock = choice & 1;
+        break;
     case NODE_OP_READ:
         request->read.offset = choice & 1 ? next(&run->input) : 0;
         request->read.size = 4096;

@@ -150,12 +150,12 @@ def mounts(node):
 
 def test():
     node = t.Node().start()
-    mounts(node)  # first, since the daemon relies on its last search for a moment
     claims(node)
     shells(node)
     working_directory(node)
     rights(node)
     refusals(node)
+    mounts(node)
 
 
 t.main(test)
