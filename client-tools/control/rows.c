@@ -340,7 +340,12 @@ void row_describe(const struct row *row, struct text *text)
     }
     text_string(text, " on node ");
     text_string(text, row->node);
-    text_string(text, row->ended ? ", which has ended)" : ")");
+    if (row->ended)
+        text_string(text, ", which has ended");
+    /* After `exec 9<LOCK; flock 9` the shell holds the lock, which must not look abandoned. */
+    if (row->ended && !row_is_lockfile(row))
+        text_string(text, "; another may have its descriptor");
+    text_string(text, ")");
 }
 
 void row_describe_times(const struct row *row, struct text *text)

@@ -474,12 +474,13 @@ def ended_holder(node):
     holder = json.loads(lockfs("status", "--json", path).stdout)["holders"][0]
     t.same((holder["ended"], holder["open_in"]), (True, ["odd? (%d)" % pid]),
            "status --json names the process that keeps an ended holder's lock")
-    t.ok(", which has ended)" in lockfs("ls", path).stdout, "ls marks a holder that has ended")
+    t.ok(", which has ended; another may have its descriptor)" in lockfs("ls", path).stdout,
+         "ls marks a holder that has ended, and says why its lock can still be in use")
     t.ok(json.loads(lockfs("ls", "--json", path).stdout)[0]["holders"][0].get("ended"),
          "ls --json marks a holder that has ended")
     t.ok("ended: flock" in lockfs("top", "--mount", node.mount).stdout, "top marks a holder that has ended")
     said = lockfs("run", "-n", "--verbose", path, "true").stderr
-    t.ok(", which has ended)" in said and "lockfs status tells" in said,
+    t.ok(", which has ended;" in said and "lockfs status tells" in said,
          "run --verbose marks a holder that has ended: " + said.strip())
     nobody = t.Agent(uid=65534)
     said = nobody.shell("'%s' status '%s'" % (t.for_all_users(LOCKFS), path)).stdout

@@ -64,7 +64,7 @@ function claimCells({ model, pictureTime }, claim, place) {
       claim.left && tag(`${duration(1000 * claim.left)} left`),
       claim.standby && tag("standby"),
       claim.deadlock && tag("deadlock", "bad"),
-      claim.ended && tag("process has ended", "warn"),
+      claim.ended && (claim.mode === "lockfile" ? tag("process has ended", "warn") : tag("ended; another may have its descriptor")),
       claim.reason && html("q", {}, claim.reason)),
     labelled("token", claim.token),
   ];
