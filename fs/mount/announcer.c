@@ -7,7 +7,6 @@
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/mount.h>
 #include <sys/prctl.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
@@ -18,6 +17,7 @@
 #include "fs/base/limits.h"
 #include "fs/os/child.h"
 #include "fs/os/clock.h"
+#include "fs/os/mounts.h"
 #include "fs/os/report.h"
 
 /* The server's side */
@@ -80,7 +80,7 @@ void announcer_close(struct announcer *announcer)
 
 /* The announcer's side */
 
-enum { REMOUNT_PAUSE_MS = 100 };
+enum { DROP_PAUSE_MS = 100 };
 
 /* FUSE_NOTIFY_PRUNE came with Linux 6.18. */
 static bool kernel_prunes(void)
@@ -168,9 +168,7 @@ void announcer_run(const char *mount_point)
         } while (++count < LIMIT_ANNOUNCE_STEPS && receive(&announcement, MSG_DONTWAIT));
         /* IN_DELETE_SELF waits for the end of the old name. An older kernel can only be made to
          * drop all unused names, as by fuse_edge_trim(), so that is not done too often. */
-        if (has_removed && !kernel_prunes() &&
-            mount(NULL, "../..", NULL, MS_REMOUNT | MS_NOSUID | MS_NODEV | MS_NOATIME, NULL) == 0 &&
-            chdir("/") == 0)
-            poll(NULL, 0, REMOUNT_PAUSE_MS);
+        if (has_removed && !kernel_prunes() && mounts_drop_unused_names("../..") && chdir("/") == 0)
+            poll(NULL, 0, DROP_PAUSE_MS);
     }
 }

@@ -9,6 +9,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -240,4 +241,15 @@ bool mounts_would_be_private(const char *path)
         id = stack.entries[stack.count - 1].id;
     const long group = find_peer_group("/proc/self/mountinfo", id, 0);
     return group >= 0 && find_peer_group("/proc/1/mountinfo", id, group) == -ENOENT;
+}
+
+bool mounts_drop_unused_names(const char *path)
+{
+    const int context = fspick(AT_FDCWD, path, FSPICK_CLOEXEC);
+
+    if (context < 0)
+        return false;
+    const bool is_done = fsconfig(context, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0) == 0;
+    close(context);
+    return is_done;
 }

@@ -46,4 +46,10 @@ const struct mount_entry *mounts_top(const struct mount_stack *stack);
  */
 bool mounts_would_be_private(const char *path);
 
+/* Makes the kernel drop the unused names of the filesystem that is mounted on `path`, and their
+ * inodes, which it otherwise keeps until memory is short. A remount would do so too, but sets the
+ * flags of the mount and wakes all who watch the table of mounts, such as systemd. Returns false
+ * without the privilege to mount. */
+bool mounts_drop_unused_names(const char *path);
+
 #endif

@@ -45,6 +45,10 @@ def _is_silent(fd):
     return not select.select([fd], [], [], 0)[0]
 
 
+def _has_changed(mountinfo):
+    return bool(select.select([], [], [mountinfo], 0)[2])
+
+
 def _cycle(path, count):
     for _ in range(count):
         os.close(t.acquire(path))
@@ -56,7 +60,7 @@ def _write_often(fd, count):
 
 
 t.ACTS.update(break_lockfile=t.break_lockfile, watch=_watch, heard=_heard, is_silent=_is_silent, cycle=_cycle,
-              write_often=_write_often)
+              write_often=_write_often, has_changed=_has_changed)
 
 
 class Pair:
@@ -243,7 +247,10 @@ def test():
     learner = next(node for node in cluster if node.name not in leader.voters())
     follower = cluster.others(leader, learner)[0]
     pair = Pair(follower, leader)
-    for part in (ordinary, claims, undisturbed, many, takeover):
+    mountinfo = pair.watcher.open("/proc/self/mountinfo", os.O_RDONLY)
+    ordinary(pair)
+    t.ok(not pair.watcher.has_changed(mountinfo), "announcements wake nobody who watches the table of mounts")
+    for part in (claims, undisturbed, many, takeover):
         part(pair)
     snapshot(cluster, Pair(learner, leader))
     dead_machine(Pair(leader, learner))
