@@ -40,6 +40,9 @@ def claims(node):
     t.same((row.pid, row.file, t.cat(lock + "/token")), (holder.pid, "flock", row.token + "\n"),
            "`holders` and `token` show the claim")
     t.ok(os.path.isdir(lock) and "flock" in os.listdir(lock), "for others the lock is a directory, which lists the claim")
+    os.mkdir(node.path("free"))
+    result = t.run(["grep", "-rlw", row.token, lock, node.path("free")])
+    t.ok(result.returncode == 0 and lock + "/token" in result.stdout, "grep -r finds the token, and no error in a free lock")
     t.same([tries(lock, *options) for options in (["-n"], ["-w", "0.05"], ["-sn"])], [1, 1, 1], "-n, -w and -s are refused")
     t.fails("EEXIST", "O_EXCL beside it", t.acquire, lock + "/mine")
     t.fails("ENOTEMPTY", "rmdir", os.rmdir, lock)

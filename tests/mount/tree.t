@@ -10,6 +10,7 @@ import lockfs_test as t
 
 PLAIN_TRUNC = os.O_CREAT | os.O_RDWR | os.O_TRUNC
 RESERVED = ("token", "last", "holders", "waiters", ".limit", ".ttl", ".release", ".delay", ".fence")
+LISTED = RESERVED[1:]  # in a free lock
 
 
 def directories(node):
@@ -68,7 +69,7 @@ def reserved(node):
            "mkdir of a reserved name in the root fails with EEXIST")
     t.same([t.outcome(t.acquire, node.path(name)) for name in names], ["EEXIST"] * len(names),
            "O_EXCL of a reserved name in the root fails with EEXIST")
-    t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED),
+    t.same(sorted(os.listdir(node.path("names"))), sorted(LISTED),
            "control files are listed where the limit is a number")
     t.same(set(os.listdir(node.mount)) & set(RESERVED), {"holders"}, "the root lists only `holders` of its control files")
     modes = {name: stat.S_IMODE(os.stat(node.path("names", name)).st_mode) for name in RESERVED}
@@ -80,7 +81,7 @@ def reserved(node):
     t.same(oct(modes["token"] & 0o222), "0o222", "`token` may be written by whoever may read it")
     t.same([t.outcome(os.unlink, node.path("names", name)) for name in RESERVED],
            [None] * len(RESERVED), "unlink of a control file does nothing")
-    t.same(sorted(os.listdir(node.path("names"))), sorted(RESERVED), "control files are still there after unlink")
+    t.same(sorted(os.listdir(node.path("names"))), sorted(LISTED), "control files are still there after unlink")
     t.fails("EPERM", "O_EXCL of an editor's swap file in a lock", t.acquire, node.path("names", ".foo.swp"))
     fd = t.plain(node.path("names", ".foo.swp"))
     t.fails("EPERM", "a write to a dot file that was opened without O_EXCL", os.write, fd, b"x")
@@ -330,7 +331,7 @@ def many(node):
     for name in locks:
         os.mkdir(node.path("many", name))
     listed = os.listdir(node.path("many"))
-    t.same(sorted(listed), sorted(locks | set(RESERVED)), "a listing has each of 300 locks once")
+    t.same(sorted(listed), sorted(locks | set(LISTED)), "a listing has each of 300 locks once")
     a = t.Agent()
     for name in sorted(locks)[:100]:
         os.mkdir(node.unlimited(name))
@@ -344,8 +345,8 @@ def many(node):
             seen.append(entry.name)
             if entry.name in locks:
                 os.rmdir(entry.path)
-    t.same(sorted(seen), sorted(locks | set(RESERVED)), "listing and removing at once sees all")
-    t.same(sorted(os.listdir(node.path("many"))), sorted(RESERVED), "removing while listing removes all locks")
+    t.same(sorted(seen), sorted(locks | set(LISTED)), "listing and removing at once sees all")
+    t.same(sorted(os.listdir(node.path("many"))), sorted(LISTED), "removing while listing removes all locks")
     with os.scandir(node.unlimited()) as entries:
         first = next(entries).name
         a.kill()

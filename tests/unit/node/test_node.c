@@ -518,8 +518,7 @@ static void test_names(void)
     bench_request(bench, readdir, 0, 7);
     char expected[512];
     snprintf(expected, sizeof expected,
-             ".\n..\ntoken\nlast\nholders\nwaiters\n.limit\n.ttl\n.release\n.delay\n.fence\n%s\n",
-             name);
+             ".\n..\nlast\nholders\nwaiters\n.limit\n.ttl\n.release\n.delay\n.fence\n%s\n", name);
     tap_ok(strcmp(bench->data[0], expected) == 0,
            "readdir of a lock lists its control files and children");
     readdir.inode = NODE_ROOT_INODE;
