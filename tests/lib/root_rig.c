@@ -18,7 +18,8 @@ static void start_nodes(void)
 void root_begin(const struct lock_table_limits *limits)
 {
     root_end();
-    root = (struct root_rig){.bench = table_bench_open_with(limits), .node = 1, .now_ms = 1000000};
+    root = (struct root_rig){
+        .bench = table_bench_open_with(limits), .node = 1, .pid = 42, .now_ms = 1000000};
     root_submit((struct command){.type = COMMAND_SETTINGS, .cluster.ttl_ms = ROOT_TTL_MS});
     root_submit((struct command){
         .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("files"), .mkdir.mode = 01777});
@@ -73,7 +74,7 @@ int64_t root_submit(struct command command)
         change_as_user(&command.file.set);
     if (command.type >= COMMAND_FILE_CREATE && command.type <= COMMAND_FILE_WRITE)
         command.file.holder = root.holder;
-    command.process = (struct process){.pid = 42, .comm = "program"};
+    command.process = (struct process){.pid = root.pid, .comm = "program"};
     command.pid_namespace = root.pid_namespace;
     command.stamp_ms = root.now_ms;
     const struct command_result result =

@@ -17,6 +17,7 @@ struct root_rig {
     /* Who makes the next calls, and when. */
     uint64_t node;
     uint32_t user;
+    uint32_t pid;
     bool only_reads; /* the files that the user locks */
     struct pid_namespace pid_namespace;
     struct holder_verdict holder;

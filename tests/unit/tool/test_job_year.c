@@ -182,6 +182,8 @@ static int64_t submit(int machine, struct command command)
 
 static bool take_lock(struct simulated_job *job, int machine, enum holder holder)
 {
+    /* A break ends all runs of a process, so each job needs one of its own. */
+    root.pid = 100 + (uint32_t)(job - jobs);
     const int64_t token = submit(machine, table_bench_acquire(job->lock, "x", ++handles,
                                                               CLAIM_FLOCK, CLAIM_EXCLUSIVE, false));
     if (token <= 0)
