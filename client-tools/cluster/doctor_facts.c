@@ -681,7 +681,7 @@ static void examine_gates(struct facts *facts, size_t row)
     }
     mount->gates = flock(directory, LOCK_SH | LOCK_NB) == 0 ? GATES_MISSING : GATES_SHUT;
     close(directory);
-    if (proc_flock_waiters(status.st_dev, &pid, 1) && proc_read_stat(pid, &waiter) == 0)
+    if (proc_flock_waiters(status.st_dev, SIZE_MAX, &pid, 1) && proc_read_stat(pid, &waiter) == 0)
         proc_describe(&waiter.process, mount->directory_waiter, sizeof mount->directory_waiter);
 }
 

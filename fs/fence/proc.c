@@ -230,7 +230,7 @@ void proc_describe(const struct process *process, char *ret_text, size_t size)
 }
 
 /* The line of a waiter is like "1: -> FLOCK  ADVISORY  WRITE 4711 00:2d:1 0 EOF". */
-size_t proc_flock_waiters(dev_t device, uint32_t *ret_pids, size_t max)
+size_t proc_flock_waiters(dev_t device, size_t lines, uint32_t *ret_pids, size_t max)
 {
     FILE *locks = fopen("/proc/locks", "re");
     char wanted[32];
@@ -240,7 +240,7 @@ size_t proc_flock_waiters(dev_t device, uint32_t *ret_pids, size_t max)
     if (!locks)
         return 0;
     snprintf(wanted, sizeof wanted, " %02x:%02x:", major(device), minor(device));
-    while (count < max && fgets(line, sizeof line, locks)) {
+    for (; lines && count < max && fgets(line, sizeof line, locks); lines--) {
         char *end = strstr(line, "-> FLOCK") ? strstr(line, wanted) : NULL;
         if (!end)
             continue;

@@ -63,8 +63,8 @@ int proc_read(uint32_t pid, const char *name, char *buffer, size_t size, size_t 
 uint64_t proc_number(const char **cursor);
 
 /* Finds up to `max` processes that wait in the kernel for a flock(2) on the filesystem `device`.
- * Returns their number. */
-size_t proc_flock_waiters(dev_t device, uint32_t *ret_pids, size_t max);
+ * Returns their number. Only the first `lines` of /proc/locks are read. */
+size_t proc_flock_waiters(dev_t device, size_t lines, uint32_t *ret_pids, size_t max);
 
 /* Opens the directory /proc/PID/`name`. */
 DIR *proc_list(uint32_t pid, const char *name);

@@ -227,7 +227,8 @@ static void serve(struct keeper *self)
 static void report_new_waiters(struct keeper *self)
 {
     uint32_t waiters[LIMIT_GATE_WAITERS];
-    const size_t count = proc_flock_waiters(self->device, waiters, LIMIT_GATE_WAITERS);
+    const size_t count =
+        proc_flock_waiters(self->device, LIMIT_GATE_LOCK_LINES, waiters, LIMIT_GATE_WAITERS);
 
     for (size_t i = 0; i < count; i++) {
         const struct gate_message message = {.type = GATE_WAITER, .pid = waiters[i]};
@@ -292,7 +293,7 @@ static bool is_needed(struct keeper *self)
     for (int search = 0; search < 2; search++)
         if (finds_open_directory(self))
             return true;
-    return proc_flock_waiters(self->device, &waiter, 1);
+    return proc_flock_waiters(self->device, SIZE_MAX, &waiter, 1);
 }
 
 /* The twin */

@@ -207,6 +207,17 @@ def without_gates():
     t.same(try_flock(node.mount, os.O_RDONLY), "EAGAIN", "gates return with the descriptors")
 
 
+def many_locks():
+    node = t.Node(environment=t.preload("endless_locks")).start()
+    fd = os.open(node.mount, DIRECTORY)
+    keeper, twin = both_keepers(node)
+    t.list_process(twin)
+    t.list_process(keeper)
+    t.wait_until(lambda: int(t.cat("/proc/%d/io" % keeper).split()[1]) > 1 << 19)  # it has begun with /proc/locks
+    t.same(t.outcome(try_flock, node.path("files")), "EAGAIN", "a long /proc/locks does not keep directories from opening")
+    os.close(fd)
+
+
 def main():
     t.provoked.append("has died (Killed)")
     silent = t.Node().start()
@@ -219,6 +230,7 @@ def main():
         deaths(node)
         ends()
         without_gates()
+        many_locks()
         t.fails("ETIMEDOUT", "an open while the gatekeeper is stopped", opener.finish)
     t.same(try_flock(silent.mount), "EAGAIN", "directories open again when it continues")
 
