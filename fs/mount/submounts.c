@@ -76,13 +76,16 @@ static void add_children(FILE *paths, struct libmnt_table *table, struct libmnt_
     mnt_free_iter(lines);
 }
 
-static void search_namespace(struct submount_search *search, const char *mountinfo)
+/* Returns false if the table cannot be read, as when its process has ended. */
+static bool search_namespace(struct submount_search *search, const char *mountinfo)
 {
     struct libmnt_table *table = mnt_new_table();
     struct libmnt_iter *lines = mnt_new_iter(MNT_ITER_FORWARD);
     struct libmnt_fs *mount;
 
-    if (succeeds(search, table && lines ? mnt_table_parse_file(table, mountinfo) : -ENOMEM)) {
+    const bool is_read =
+        succeeds(search, table && lines ? mnt_table_parse_file(table, mountinfo) : -ENOMEM);
+    if (is_read) {
         if (!search->device && (mount = find_mount(table, search->mount_id)))
             search->device = mnt_fs_get_devno(mount);
         while (mnt_table_next_fs(table, lines, &mount) == 0)
@@ -91,6 +94,7 @@ static void search_namespace(struct submount_search *search, const char *mountin
     }
     mnt_free_iter(lines);
     mnt_unref_table(table);
+    return is_read;
 }
 
 /* Any user can mount in a user namespace, and could so keep everybody from locking a directory.
@@ -114,40 +118,38 @@ static int compare_ids(const void *left, const void *right)
            (*(const uint64_t *)left < *(const uint64_t *)right);
 }
 
-static bool has_new_namespace(struct submount_search *search, uint32_t pid)
+static void search_process(struct submount_search *search, uint32_t pid)
 {
+    char path[PROC_PATH_BYTES];
     char line[16];
     const char *cursor = line;
     size_t len;
 
-    if (!succeeds(search, proc_read(pid, "mountinfo", line, sizeof line, &len)))
-        return false;
+    proc_path(pid, "mountinfo", path);
+    if (!succeeds(search, proc_read_file(path, line, sizeof line, &len)))
+        return;
     const uint64_t first_mount = proc_number(&cursor);
-    if (tfind(&first_mount, &search->namespaces, compare_ids) || !is_trusted(search, pid))
-        return false;
+    if (tfind(&first_mount, &search->namespaces, compare_ids) || !is_trusted(search, pid) ||
+        !search_namespace(search, path))
+        return;
     uint64_t *kept = malloc(sizeof *kept);
     if (kept &&
         !tsearch(memcpy(kept, &first_mount, sizeof *kept), &search->namespaces, compare_ids))
         free(kept);
-    return true;
 }
 
 static void search_on_pool(uv_work_t *work)
 {
     struct submount_search *search = work->data;
     DIR *processes = opendir("/proc");
-    char path[PROC_PATH_BYTES];
     uint32_t pid;
     size_t len;
 
     succeeds(search, processes ? 0 : -errno);
     succeeds(search, proc_read_file("/proc/self/uid_map", search->own_id_map, ID_MAP_BYTES, &len));
     search_namespace(search, "/proc/self/mountinfo");
-    while (proc_next(processes, &pid)) {
-        proc_path(pid, "mountinfo", path);
-        if (has_new_namespace(search, pid))
-            search_namespace(search, path);
-    }
+    while (proc_next(processes, &pid))
+        search_process(search, pid);
     tdestroy(search->namespaces, free);
 }
 
