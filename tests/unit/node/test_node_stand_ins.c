@@ -67,6 +67,8 @@ static void test_swap(void)
     const uint64_t link = find_link(LOCKER);
     tap_ok(link && find_link(LOCKER) == link && !bench_reply(bench, 0)->entry_valid_ms,
            "the thread finds a link, whose name is not cached");
+    tap_equal(ask(LOCKER, NODE_OP_SETATTR, link, "")->error, -EPERM,
+              "the lock cannot be changed through the link");
     const struct span target = ask(LOCKER, NODE_OP_READLINK, link, "")->data;
     tap_ok(target.len == 9 && memcmp(target.data, "job/flock", 9) == 0, "the link has its target");
     tap_equal(find(LOCKER, NODE_ROOT_INODE, "job", NODE_DIRECTORY), job,
