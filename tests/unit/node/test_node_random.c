@@ -27,6 +27,7 @@
 
 #include "fs/node_internal.h"
 #include "fs/requests/requests_internal.h"
+#include "fs/view/tree.h"
 #include "tests/lib/random_node.h"
 #include "tests/lib/tap.h"
 
@@ -642,7 +643,10 @@ static void read_control(int dir)
     uint64_t inode = dirs[dir].inode;
     char text[4096];
     char own[64];
-    int error = bench_control(run.bench, inode, "holders", STRANGER, 0, text, sizeof text);
+    /* The root's own `holders` is in .lockfs. */
+    const uint64_t place =
+        inode == NODE_ROOT_INODE ? tree_number(TREE_ROOT, CONTROL_LOCKFS) : inode;
+    int error = bench_control(run.bench, place, "holders", STRANGER, 0, text, sizeof text);
     if (error)
         fail("holders: %d", error);
     for (int i = 0; i < FILES; i++) {
