@@ -19,8 +19,9 @@ struct fuse_edge_options {
     bool allow_other;
     /* This program is lockfsd and runs as root, so it can start a gatekeeper. */
     bool has_gates;
-    uint32_t requests_max; /* node_limits.requests */
-    uint32_t handle_slots; /* node_handle_slots() */
+    uint32_t gate_timeout_ms; /* an open fails if the gatekeeper is silent for this long */
+    uint32_t requests_max;    /* node_limits.requests */
+    uint32_t handle_slots;    /* node_handle_slots() */
     /* Instead of mounting, take over the connection `inherited_fd`, whose last server has left this
      * open file. The node has added its part to the mirror. NULL: mount. */
     struct shared_file *inherited;

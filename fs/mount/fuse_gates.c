@@ -117,6 +117,21 @@ static void answer(struct fuse_edge *edge, struct fuse_slot *slot, int refusal)
     fuse_edge_commit(edge);
 }
 
+/* A shortage ends by itself, and a user may bring it about. So no directory opens meanwhile. */
+static bool is_shortage(int error)
+{
+    return error == EMFILE || error == ENFILE || error == ENOMEM || error == EPIPE;
+}
+
+static int refusal_in_shortage(int error)
+{
+    static struct report_limit limit;
+
+    report_limited(&limit, REPORT_ERROR,
+                   "directories cannot be opened, because no gate can be shut: %s", explain(error));
+    return ENOLCK;
+}
+
 /* `error` is 0 if the gate is shut. */
 static void conclude(struct fuse_edge *edge, struct fuse_slot *slot, int error)
 {
@@ -128,7 +143,9 @@ static void conclude(struct fuse_edge *edge, struct fuse_slot *slot, int error)
         fuse_edge__note_directory_use(edge, slot->handle);
         fuse_edge__release_gate(edge, slot->handle);
     }
-    if (error && !was_removed && error != ETIMEDOUT)
+    if (is_shortage(error))
+        error = refusal_in_shortage(error);
+    else if (error && !was_removed && error != ETIMEDOUT)
         error = fuse_edge__refusal_without_gate(edge, error, slot->open_flags, slot->tid);
     answer(edge, slot, error);
 }
@@ -345,7 +362,7 @@ static void on_tick(uv_timer_t *timer)
     if (gates->child && waitpid(gates->child, NULL, WNOHANG) != 0)
         gates->child = 0;
     gates->silent_ms = gates->awaited ? gates->silent_ms + TICK_MS : 0;
-    if (gates->silent_ms > LIMIT_GATE_SILENCE_MS) {
+    if (gates->silent_ms > gates->timeout_ms) {
         report_limited(&limit, REPORT_ERROR,
                        "directories cannot be opened: the process " GATEKEEPER_NAME
                        " does not answer");

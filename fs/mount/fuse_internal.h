@@ -97,6 +97,7 @@ struct fuse_directory {
 };
 
 struct fuse_gates {
+    uint32_t timeout_ms; /* fuse_edge_options.gate_timeout_ms */
     bool are_possible;
     uint64_t device;                    /* of the mount; 0: unknown */
     uint64_t address;                   /* in the name of the gatekeeper's socket; 0: none yet */

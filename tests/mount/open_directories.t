@@ -199,8 +199,9 @@ def without_gates():
     fds = []
     for number in range(limit):
         os.mkdir(node.path("files", str(number)))
-        fds.append(os.open(node.path("files", str(number)), DIRECTORY))
-    t.fails("EOPNOTSUPP", "without descriptors, an open that may be meant for flock", os.open, node.mount, 0)
+        fds.append(t.outcome(os.open, node.path("files", str(number)), DIRECTORY))
+    t.same(fds[-1], "ENOLCK", "without descriptors for its gate, no directory opens")
+    fds = [fd for fd in fds if fd != "ENOLCK"]
     t.ok(node.says("no gate can be shut: Too many open files"), "the log says that descriptors are short")
     for fd in fds:
         os.close(fd)
