@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "fs/view/tree.h"
 #include "node_kind.h"
 
 static const struct caller_request no_ask = {.file = -1, .job = -1, .claim = -1, .read = -1};
@@ -408,6 +409,9 @@ void callers_job_told(struct server *server, const struct caller_request *asked,
             break;
         }
         job->inode = reply->inode;
+        /* The oracle knows the root's own lines. Their file shares its lookups with the link. */
+        if (tree_control(job->inode) == CONTROL_HOLDERS_LINK)
+            job->inode = tree_number(TREE_ROOT, CONTROL_HOLDERS);
         step(server, asked->job, NODE_OP_OPEN);
         break;
     case NODE_OP_OPEN:
