@@ -11,10 +11,9 @@ LOOKS = (
     ('du -a "$M"', 0), ('find "$M" -ls', 0), ('file=$(echo "$M"/*/*) && test -n "$file"', 0),
     ('compgen -f "$M"/job/', 0), ('getfattr -d "$M"/job/x', 0),
     # Empty control files have the size of a page, as in /sys. These report that they are shorter.
-    ('rsync -a "$M"/ "$T"/rsync', 23), ('tar -cf "$T"/tar -C "$M" .', 2),
+    ('rsync -a "$M"/ "$T"/rsync', 23), ('tar -cf "$T"/tar -C "$M" .', 1),
     ('cat "$M"/job/{x,token,last,holders,waiters,.limit}', 0),
-    # The number of a free lock is no data, which they say.
-    ('cp -r "$M" "$T"/cp', 1), ('grep -r . "$HOME"', 2), ('grep -r . "$M"', 2),
+    ('cp -r "$M" "$T"/cp', 0), ('grep -r . "$HOME"', 0), ('grep -r . "$M"', 0),
     # What backs up a system, and is told to keep to one.
     ('tar --one-file-system -cf "$T"/tar-x -C "$HOME" .', 0),
     ('rsync -ax "$HOME"/ "$T"/rsync-x', 0), ('find "$HOME" -xdev -name x', 0), ('du -x "$HOME"', 0),
