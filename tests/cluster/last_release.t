@@ -93,7 +93,8 @@ class Programs:
 
 
 def holders(node):
-    return sorted((row.node, row.pid, row.file) for row in node.rows("holders"))
+    """Those of the root, since the release lists no others there."""
+    return sorted((row.node, row.pid, row.file) for row in node.rows("holders") if "/" not in row.file)
 
 
 def upgrade(cluster, programs, old_tool):

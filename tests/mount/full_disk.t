@@ -117,7 +117,7 @@ def full(node, disk):
     t.note("it says: " + node.log().strip().splitlines()[-1])
     t.fails("ENOSPC", "flock on the full disk", t.flock_file, node.path("other"), t.EXCLUSIVE | t.NONBLOCK)
     t.fails("ENOSPC", "mkdir on the full disk", os.mkdir, node.path("new"))
-    names = [row.file for row in holders_of(node)]
+    names = [os.path.basename(row.file) for row in holders_of(node)]
     t.same(sum(not name.startswith("use-") for name in names), 16,
            "all claims are still listed on the full disk")
     t.ok(holders[0].token_of(creates[0]) > 0, "a token can be read on the full disk")
