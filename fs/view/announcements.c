@@ -92,7 +92,7 @@ void requests__note_found_ordinary(struct requests *requests, const struct node_
     struct watchable *file = note_found(requests, reply->inode);
     if (!file)
         return;
-    file->type = reply->attr.type;
+    file->type = (uint8_t)reply->attr.type;
     file->size = (uint32_t)reply->attr.size;
     file->lookups++;
     file->name_id = lock_table_name_id(
@@ -126,7 +126,7 @@ static void note_change(struct requests *requests, uint32_t slot, enum announcem
         return;
     struct watchable *file = file_at(requests, slot);
     if (change && file->change != ANNOUNCE_MOVE && file->type != NODE_DIRECTORY)
-        file->change = change;
+        file->change = (uint8_t)change;
     if (file->state == WATCHABLE_IDLE || (file->state == WATCHABLE_SENT && change))
         set_state(requests, slot, WATCHABLE_DUE);
 }
