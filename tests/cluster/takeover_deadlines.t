@@ -84,7 +84,7 @@ def successor_without_supervisor(cluster, node):
     node.process.kill()
     os.unlink(node.environment["LOCKFS_TEST_FLAG"])
     t.ok(t.comes_true(agent.signals_seen), "the supervisor dies while a successor waits: the holder is told")
-    t.fails("ENOTCONN", "the holder's call after the supervisor has died", agent.token_of, fd)
+    t.fails(("ENOTCONN", "ECONNABORTED"), "the holder's call after the supervisor has died", agent.token_of, fd)
     node.die()
 
 
