@@ -139,12 +139,46 @@ void fuse_edge__add_groups(fuse_req_t request, struct node_request *asked)
     asked->groups_count = count < FUSE_EDGE_GROUPS ? (size_t)count : FUSE_EDGE_GROUPS;
 }
 
+/* Kept requests */
+
+static uint32_t stop_keeping(struct fuse_edge *edge, struct fuse_slot *slot)
+{
+    const uint32_t index = (uint32_t)(slot - edge->slots);
+
+    mirror_mark(edge->slots_mirrored, index);
+    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
+    return index;
+}
+
+static void refuse_kept(struct fuse_edge *edge, struct fuse_slot *slot, int error)
+{
+    const struct node_reply reply = {
+        .slot = stop_keeping(edge, slot), .type = NODE_REPLY_ERROR, .error = error};
+
+    fuse_edge_reply(edge, &reply);
+    fuse_edge_commit(edge);
+}
+
+/* Makes the event of a kept request. The caller adds what only its operation has, and delivers it.
+ */
+static void resume_kept(struct fuse_edge *edge, struct fuse_slot *slot,
+                        struct node_event *ret_event)
+{
+    memset(ret_event, 0, sizeof *ret_event);
+    ret_event->type = NODE_EVENT_REQUEST;
+    ret_event->request.slot = stop_keeping(edge, slot);
+    ret_event->request.op = (enum node_op)slot->op;
+    ret_event->request.thread = slot->tid;
+    ret_event->request.account = slot->account;
+    ret_event->request.inode = slot->inode;
+    ret_event->request.handle = slot->handle;
+}
+
 /* splice(2) and its like would use the cached pages for as long as the file is open, whatever other
  * nodes write. After EINVAL programs fall back to read(2). mmap(2) has no such fallback, and the
  * kernel empties the cache for each new mapping, so page faults are served. */
 static void decide_cached_read(struct fuse_edge *edge, struct fuse_slot *slot)
 {
-    const uint32_t index = (uint32_t)(slot - edge->slots);
     const enum process_call call = process_call_of(slot->tid);
     struct node_event event;
 
@@ -152,22 +186,11 @@ static void decide_cached_read(struct fuse_edge *edge, struct fuse_slot *slot)
         fuse_edge__recheck_in(edge, LIMIT_RECHECK_AWAKE_MS);
         return;
     }
-    mirror_mark(edge->slots_mirrored, index);
-    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
     if (call == PROCESS_CALL_SPLICES) {
-        fuse_edge_reply(
-            edge, &(struct node_reply){.slot = index, .type = NODE_REPLY_ERROR, .error = -EINVAL});
-        fuse_edge_commit(edge);
+        refuse_kept(edge, slot, -EINVAL);
         return;
     }
-    memset(&event, 0, sizeof event);
-    event.type = NODE_EVENT_REQUEST;
-    event.request.slot = index;
-    event.request.op = NODE_OP_READ;
-    event.request.thread = slot->tid;
-    event.request.account = slot->account;
-    event.request.inode = slot->inode;
-    event.request.handle = slot->handle;
+    resume_kept(edge, slot, &event);
     event.request.read.offset = slot->range_start;
     event.request.read.size = slot->size;
     fuse_edge__deliver(edge, &event);
@@ -200,7 +223,6 @@ static void on_submounts_found(void *context);
 /* Hands an OPENDIR to the node once a search for submounts has ended that began after it came. */
 static void decide_open_to_flock(struct fuse_edge *edge, struct fuse_slot *slot)
 {
-    const uint32_t index = (uint32_t)(slot - edge->slots);
     const struct submounts *submounts = &edge->submounts;
     const bool is_searched = submounts->began_ns >= slot->kept_ns;
     uv_loop_t *loop = edge->readable.loop;
@@ -209,23 +231,13 @@ static void decide_open_to_flock(struct fuse_edge *edge, struct fuse_slot *slot)
     if (!is_searched &&
         submounts_search(&edge->submounts, loop, edge->mount_id, on_submounts_found, edge))
         return;
-    mirror_mark(edge->slots_mirrored, index);
-    fuse_edge__set_state(slot, FUSE_SLOT_ASKED);
     if (!is_searched || submounts->error) {
-        fuse_edge_reply(
-            edge, &(struct node_reply){.slot = index, .type = NODE_REPLY_ERROR, .error = -ENOLCK});
-        fuse_edge_commit(edge);
+        refuse_kept(edge, slot, -ENOLCK);
         return;
     }
-    memset(&event, 0, sizeof event);
-    event.type = NODE_EVENT_REQUEST;
-    event.request.slot = index;
-    event.request.op = NODE_OP_OPENDIR;
-    event.request.thread = slot->tid;
+    resume_kept(edge, slot, &event);
     event.request.uid = slot->uid;
     event.request.gid = slot->gid;
-    event.request.account = slot->account;
-    event.request.inode = slot->inode;
     event.request.open.to_flock = true;
     event.request.open.submounts = (struct span){submounts->paths, submounts->len};
     process_cache_identify(&edge->processes, slot->tid, uv_now(loop), &event.request.process);
