@@ -9,7 +9,6 @@ COPY debian/control debian/
 COPY tests/install_packages tests/
 RUN apt-get -q update && apt-get -q -y install --no-install-recommends make && tests/install_packages build
 COPY Makefile ./
-COPY tests/long_tests tests/
 COPY raft raft
 COPY fs fs
 COPY client-tools client-tools

@@ -24,7 +24,7 @@ struct names {
 static struct names built;
 static bool is_recording;
 
-/* A mirror keeps only hashes. It hashes the scope and then the name, and the Makefile sends those
+/* A mirror keeps only hashes. It hashes the scope and then the name, and tests.mk sends those
  * calls here. Constants are dropped, since they would be hashed, too. */
 uint64_t __real_hash_bytes(uint64_t seed, const void *bytes, size_t len);
 uint64_t __wrap_hash_bytes(uint64_t seed, const void *bytes, size_t len);

@@ -630,7 +630,7 @@ static int in_pid_namespace(bool (*body)(struct process_cache *cache))
     return status;
 }
 
-/* See the Makefile. */
+/* See tests/tests.mk. */
 static bool has_no_thread_pidfds;
 int __real_pidfd_open(pid_t pid, unsigned flags);
 int __wrap_pidfd_open(pid_t pid, unsigned flags);
@@ -706,7 +706,7 @@ static uint32_t namespace_of(struct process_cache *cache, uint32_t pid)
     return process_cache_namespace(cache, pid, &process).pid;
 }
 
-/* See the Makefile. */
+/* See tests/tests.mk. */
 static bool kernel_is_old;
 int __real_ioctl(int file, unsigned long request, ...);
 int __wrap_ioctl(int file, unsigned long request, ...);

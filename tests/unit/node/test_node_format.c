@@ -7,7 +7,7 @@ struct expected {
     uint32_t format;
 };
 
-/* The type that counts as introduced by format 8. The Makefile sends the calls here. */
+/* The type that counts as introduced by format 8. tests/tests.mk sends the calls here. */
 static enum command_type new_type;
 
 uint32_t __wrap_command_since(enum command_type type);
