@@ -26,7 +26,6 @@
 #include "fs/os/clock.h"
 #include "fs/os/datagram.h"
 #include "fs/os/report.h"
-#include "loop.h"
 #include "reload.h"
 #include "supervised.h"
 
@@ -359,7 +358,8 @@ static void adopt(struct supervisor *self)
 {
     const struct supervision_record *record = self->record;
     const enum supervision_origin origin = self->supervision->origin;
-    const char *obstacle = supervisor_obstacle(self->supervision, self->config);
+    const char *obstacle =
+        supervisor_obstacle(self->supervision, self->config, self->handler->can_take_over);
 
     self->server = pidfd_open((pid_t)record->server_pid, 0);
     self->ready_ms = clock_ms();
@@ -571,7 +571,8 @@ enum exit_code supervisor_run(struct supervision *supervision, const struct conf
     return self.exit_code;
 }
 
-const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config)
+const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config,
+                                bool (*can_take_over)(int shared_fd))
 {
     const struct supervision_record *record = supervision->record;
 
@@ -580,7 +581,7 @@ const char *supervisor_obstacle(const struct supervision *supervision, const str
     if (strcmp(record->mount_point, config->mount_point) != 0 ||
         strcmp(record->data, config->data) != 0)
         return "the options name another mount point or data directory";
-    if (!config->no_mount && !loop_can_take_over(supervision->files[KEPT_SHARED]))
+    if (!config->no_mount && !can_take_over(supervision->files[KEPT_SHARED]))
         return "this version cannot read the state of the server";
     return NULL;
 }

@@ -14,6 +14,8 @@ struct supervisor_handler {
     enum exit_code (*serve)(void);
     /* Runs in the supervisor whenever a server has become ready. */
     void (*ready)(void);
+    /* See supervisor_obstacle(). */
+    bool (*can_take_over)(int shared_fd);
 };
 
 /* Returns when the last server has ended, or when systemd is to start another supervisor. The
@@ -21,7 +23,9 @@ struct supervisor_handler {
 enum exit_code supervisor_run(struct supervision *supervision, const struct config *config,
                               const struct supervisor_handler *handler);
 
-/* Why a server of this program cannot take the mount over with these options; NULL: it can. */
-const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config);
+/* Why a server of this program cannot take the mount over with these options; NULL: it can.
+ * `can_take_over` says whether this program can read the descriptor KEPT_SHARED. */
+const char *supervisor_obstacle(const struct supervision *supervision, const struct config *config,
+                                bool (*can_take_over)(int shared_fd));
 
 #endif

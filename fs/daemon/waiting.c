@@ -18,7 +18,6 @@
 #include "fs/os/report.h"
 #include "fs/os/service.h"
 #include "fs/store/data_dir.h"
-#include "loop.h"
 #include "reload.h"
 
 /* How often the data directory is read. It may not exist yet, or get a disk mounted on it, so
@@ -40,6 +39,7 @@ enum {
 /* A thread tries to join, so that the mount answers meanwhile. It needs as large a stack as a start
  * does, and inherits the blocked signals. */
 static struct {
+    enum exit_code (*prepare)(const struct config *config);
     struct config config;
     uv_thread_t thread;
     enum { ATTEMPT_NONE, ATTEMPT_RUNS, ATTEMPT_ENDED } _Atomic state;
@@ -109,7 +109,7 @@ static bool has_new_options(const struct config *config, char *argv[])
 static void run_attempt(void *unused)
 {
     (void)unused;
-    attempt.was_refused = loop_prepare(&attempt.config) == EXIT_UNAVAILABLE;
+    attempt.was_refused = attempt.prepare(&attempt.config) == EXIT_UNAVAILABLE;
     attempt.due_ms = clock_ms() + (attempt.was_refused ? REFUSED_RETRY_MS : RETRY_MS);
     attempt.state = ATTEMPT_ENDED;
 }
@@ -264,12 +264,14 @@ static enum exit_code end(enum waiting_outcome outcome)
     _exit(code); /* exit(3) would clean OpenSSL up under the thread */
 }
 
-enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context))
+enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context),
+                           enum exit_code (*prepare)(const struct config *config))
 {
     char program[PATH_MAX] = "";
     sigset_t before;
     const int signals = open_signals(&before);
 
+    attempt.prepare = prepare;
     /* The name is read now, since an upgrade may replace the file. */
     if (signals < 0 || readlink("/proc/self/exe", program, sizeof program - 1) < 0) {
         report_answer("cannot start: %s", strerror(errno));

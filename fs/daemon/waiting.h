@@ -16,7 +16,9 @@
 bool waiting_is_needed(const struct config *config);
 
 /* Calls `ready` once the mount is there and refuses locks. Returns the exit status, unless it
- * executes `argv`. */
-enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context));
+ * executes `argv`. Each attempt to join is a call of `prepare` with CONFIG_STEP_TRY, on a thread of
+ * its own. */
+enum exit_code waiting_run(const struct config *config, char *argv[], void (*ready)(void *context),
+                           enum exit_code (*prepare)(const struct config *config));
 
 #endif
