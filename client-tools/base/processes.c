@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 #include "tool.h"
 
 bool process_read(pid_t pid, struct local_process *ret_process)

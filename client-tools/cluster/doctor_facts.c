@@ -34,7 +34,7 @@
 #include "client-tools/control/rows.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 #include "local_daemon.h"
 
 enum {

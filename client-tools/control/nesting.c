@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
-#include "fs/fence/proc.h"
 #include "fs/lockfs.h"
+#include "fs/proc/proc.h"
 
 /* A process with more children, or with more descendants below one parent, is taken to be busy. */
 enum { CHILDREN_MAX = 256 };

@@ -12,7 +12,7 @@
 #include <sys/xattr.h>
 
 #include "fs/base/reserved_names.h"
-#include "fs/fence/finder.h"
+#include "fs/proc/finder.h"
 
 static const struct {
     const char *why;

@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/processes.h"
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 #include "keeper_internal.h"
 #include "offspring.h"
 #include "signals.h"

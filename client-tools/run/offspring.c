@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/tool.h"
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 
 bool offspring_is_visible(void)
 {

@@ -11,12 +11,12 @@
 #include <unistd.h>
 
 #include "fence_file.h"
-#include "fs/fence/ability.h"
-#include "fs/fence/finder.h"
 #include "fs/mount/process.h"
 #include "fs/os/child.h"
 #include "fs/os/clock.h"
 #include "fs/os/report.h"
+#include "fs/proc/ability.h"
+#include "fs/proc/finder.h"
 
 /* Each round reads all rows, so the wait between two rounds grows by 1 ms for so many of them. */
 enum { ROWS_PER_MS = 2048 };

@@ -31,9 +31,9 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
-#include "fs/fence/proc.h"
 #include "fs/os/child.h"
 #include "fs/os/clock.h"
+#include "fs/proc/proc.h"
 
 enum {
     /* The descriptors below the gates are always open, so that a server can connect even if no

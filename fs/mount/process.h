@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 #include "fs/step/events.h"
 
 /* Whether the numbers in /proc are those that the kernel uses for the daemon. They are not if /proc

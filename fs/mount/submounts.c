@@ -13,7 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/fence/proc.h"
+#include "fs/proc/proc.h"
 
 enum { ID_MAP_BYTES = 64 };
 

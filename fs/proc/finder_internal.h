@@ -1,6 +1,6 @@
 /* What the files of the finder share. Rounds are counted from 1, so a round of 0 means never. */
-#ifndef FS_FENCE_FINDER_INTERNAL_H
-#define FS_FENCE_FINDER_INTERNAL_H
+#ifndef FS_PROC_FINDER_INTERNAL_H
+#define FS_PROC_FINDER_INTERNAL_H
 
 #include <sys/param.h>
 

@@ -1,7 +1,7 @@
 /* Reads processes from /proc, for the daemon and the tool. Functions that return an int return 0 or
  * a negative errno: -ESRCH if there is no such process, or if /proc hides it. */
-#ifndef FS_FENCE_PROC_H
-#define FS_FENCE_PROC_H
+#ifndef FS_PROC_PROC_H
+#define FS_PROC_PROC_H
 
 #include <dirent.h>
 #include <sys/types.h>

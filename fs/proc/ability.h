@@ -1,6 +1,6 @@
 /* What this process, and so a fencer that it starts, is allowed to do. */
-#ifndef FS_FENCE_ABILITY_H
-#define FS_FENCE_ABILITY_H
+#ifndef FS_PROC_ABILITY_H
+#define FS_PROC_ABILITY_H
 
 #include <stdbool.h>
 

@@ -25,9 +25,9 @@
 #include <sys/syscall.h>
 #include <sys/wait.h>
 
-#include "fs/fence/ability.h"
-#include "fs/fence/finder.h"
 #include "fs/os/clock.h"
+#include "fs/proc/ability.h"
+#include "fs/proc/finder.h"
 #include "tests/lib/tap.h"
 
 enum { HOLDER, OTHER, ROWS, USER = 4001, STRANGER = 4002, PATIENCE_MS = 30000 };

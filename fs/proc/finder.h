@@ -5,8 +5,8 @@
  * paused for which. Nothing here waits for a filesystem or for a process. All calls must come from
  * one thread, which becomes the tracer of the paused: when it ends, the kernel kills them.
  */
-#ifndef FS_FENCE_FINDER_H
-#define FS_FENCE_FINDER_H
+#ifndef FS_PROC_FINDER_H
+#define FS_PROC_FINDER_H
 
 #include "fs/step/fence.h"
 #include "proc.h"
