@@ -11,14 +11,14 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fence_file.h"
-#include "fencer_watch.h"
+#include "fs/fencer/fence_file.h"
+#include "fs/fencer/fencer_watch.h"
 #include "fs/mount/process.h"
 #include "fs/os/clock.h"
 #include "fs/os/mounts.h"
 #include "fs/os/report.h"
 #include "fs/os/worker.h"
-#include "supervised.h"
+#include "fs/supervisor/supervised.h"
 
 /* The file is written as a whole, so the time between two writes grows by 1 ms for so many rows. */
 enum { ROWS_PER_MS = 64 };

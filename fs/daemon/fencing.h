@@ -5,7 +5,7 @@
 
 #include <uv.h>
 
-#include "config.h"
+#include "fs/config/config.h"
 #include "fs/node.h"
 
 struct fencing;

@@ -1,10 +1,10 @@
 /* The event loop of the daemon: it passes events to the node and carries out the node's actions.
- * main.c reads the options (config.h) and starts the supervisor (supervisor.h), whose child, the
- * server, calls loop_run(). */
+ * main.c reads the options (config/config.h) and starts the supervisor (supervisor/supervisor.h),
+ * whose child, the server, calls loop_run(). */
 #ifndef FS_DAEMON_LOOP_H
 #define FS_DAEMON_LOOP_H
 
-#include "config.h"
+#include "fs/config/config.h"
 
 /* loop_run() returns this if the node was removed or rolled back, and another start can repair
  * that. loop_prepare() returns it if no member has answered during CONFIG_STEP_TRY. */

@@ -6,10 +6,10 @@
 
 #include "fs/os/report.h"
 #include "fs/state/event_names.h"
+#include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"
 #include "losers.h"
-#include "supervised.h"
 
 /* The cluster appends a number to a name that is taken, so only the prefix is compared. */
 static void check_name(const struct daemon *daemon)

@@ -14,11 +14,11 @@
 #include "fs/os/clock.h"
 #include "fs/os/report.h"
 #include "fs/os/rtc.h"
+#include "fs/supervisor/supervised.h"
 #include "loop_internal.h"
 #include "notice.h"
 #include "promises.h"
 #include "removals.h"
-#include "supervised.h"
 
 /* Room in the log beyond the reserve, so that work does not wait for preallocation. */
 enum { LOG_AHEAD_BYTES = 2 << 20 };

@@ -1,7 +1,7 @@
 /* Ends the event loop, and records whether this node has left its cluster. */
 #include "fs/os/report.h"
+#include "fs/supervisor/supervised.h"
 #include "loop_internal.h"
-#include "supervised.h"
 
 const char loop__removed[] =
     "this node was removed from the cluster. To join it again, run 'lockfs "

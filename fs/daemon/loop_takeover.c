@@ -8,9 +8,9 @@
 
 #include "fs/os/lazy_memory.h"
 #include "fs/os/report.h"
+#include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"
-#include "supervised.h"
 
 static void do_without(const char *what, int error)
 {

@@ -2,7 +2,7 @@
 #ifndef FS_DAEMON_RESTORE_H
 #define FS_DAEMON_RESTORE_H
 
-#include "config.h"
+#include "fs/config/config.h"
 
 /* Makes the data directory that of the new cluster, if the options ask for it or a crash has
  * interrupted that. Call this before the daemon goes to the background: it reports its progress on

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/mman.h>
 
-#include "fs/daemon/config.h"
+#include "fs/config/config.h"
 #include "fs/store/data_dir.h"
 #include "fs/store/first_state.h"
 #include "tests/lib/old_age.h"

@@ -3,16 +3,16 @@
  * alive while there is no server, and starts the next one. Either process can be replaced by one of
  * another version, so the numbers and fields here never change their meaning.
  */
-#ifndef FS_DAEMON_SUPERVISION_H
-#define FS_DAEMON_SUPERVISION_H
+#ifndef FS_SUPERVISOR_SUPERVISION_H
+#define FS_SUPERVISOR_SUPERVISION_H
 
 #include <limits.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "config.h"
-#include "fencer_watch.h"
+#include "fs/config/config.h"
+#include "fs/fencer/fencer_watch.h"
 #include "fs/os/rtc.h"
 
 /* The descriptors that outlive both processes. */

@@ -1,6 +1,6 @@
 /* The server's side of supervision.h. With --alone there is no supervisor, and these do nothing. */
-#ifndef FS_DAEMON_SUPERVISED_H
-#define FS_DAEMON_SUPERVISED_H
+#ifndef FS_SUPERVISOR_SUPERVISED_H
+#define FS_SUPERVISOR_SUPERVISED_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* fs/daemon/config.c: the command line. fs/os/report.c: messages to people. */
+/* fs/config/config.c: the command line. fs/os/report.c: messages to people. */
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
@@ -9,7 +9,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "fs/daemon/config.h"
+#include "fs/config/config.h"
 #include "fs/os/report.h"
 #include "tests/lib/tap.h"
 

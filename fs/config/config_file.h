@@ -3,8 +3,8 @@
  * in ".conf", in the order of their names. Each line has one long option, as `ttl 20`, `ttl = 20`
  * or `--ttl=20`. Empty lines are ignored. A # at the start of a line or word begins a comment.
  */
-#ifndef FS_DAEMON_CONFIG_FILE_H
-#define FS_DAEMON_CONFIG_FILE_H
+#ifndef FS_CONFIG_CONFIG_FILE_H
+#define FS_CONFIG_CONFIG_FILE_H
 
 #include <dirent.h>
 #include <limits.h>

@@ -2,8 +2,8 @@
  * The options of the command line and of the configuration file. Nothing here exits or prints.
  * An option is a member of struct config and a row of the table in config.c.
  */
-#ifndef FS_DAEMON_CONFIG_H
-#define FS_DAEMON_CONFIG_H
+#ifndef FS_CONFIG_CONFIG_H
+#define FS_CONFIG_CONFIG_H
 
 #include <assert.h>
 #include <limits.h>
@@ -100,7 +100,7 @@ struct config {
     char join_file[PATH_MAX];
     char restore[PATH_MAX]; /* the backup that a new cluster begins with; "": none */
     bool recover;
-    bool waits_for_cluster; /* see waiting.h */
+    bool waits_for_cluster; /* see supervisor/waiting.h */
     enum config_step prepare;
     bool others_stopped;
     bool ignores_clock;

@@ -7,10 +7,10 @@
  * If its options have an invitation, or get one while it waits, it tries to join by itself, again
  * and again. With --no-mount it waits in the same way, without a mount.
  */
-#ifndef FS_DAEMON_WAITING_H
-#define FS_DAEMON_WAITING_H
+#ifndef FS_SUPERVISOR_WAITING_H
+#define FS_SUPERVISOR_WAITING_H
 
-#include "config.h"
+#include "fs/config/config.h"
 
 /* Whether a start with these options must wait for a cluster. */
 bool waiting_is_needed(const struct config *config);

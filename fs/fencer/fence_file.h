@@ -3,8 +3,8 @@
  * starts after all processes of the last one have ended. It is never synced, because no job
  * outlives a reboot.
  */
-#ifndef FS_DAEMON_FENCE_FILE_H
-#define FS_DAEMON_FENCE_FILE_H
+#ifndef FS_FENCER_FENCE_FILE_H
+#define FS_FENCER_FENCE_FILE_H
 
 #include "fence_table.h"
 

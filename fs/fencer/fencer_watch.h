@@ -1,7 +1,7 @@
 /* Starts the fencer when it has work, and kills one that hangs. The server and the supervisor both
  * do that, since either may hang or be dead. */
-#ifndef FS_DAEMON_FENCER_WATCH_H
-#define FS_DAEMON_FENCER_WATCH_H
+#ifndef FS_FENCER_FENCER_WATCH_H
+#define FS_FENCER_FENCER_WATCH_H
 
 #include <sys/types.h>
 

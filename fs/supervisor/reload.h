@@ -3,8 +3,8 @@
  * package upgrade can report a failure. The signal carries the pid of the waiting process, the
  * reloader.
  */
-#ifndef FS_DAEMON_RELOAD_H
-#define FS_DAEMON_RELOAD_H
+#ifndef FS_SUPERVISOR_RELOAD_H
+#define FS_SUPERVISOR_RELOAD_H
 
 #include <stdatomic.h>
 #include <stdint.h>

@@ -3,8 +3,8 @@
  * and the fencer the outcomes, both without a system call. A writer that dies leaves the earlier
  * value. Processes of different versions share the table, so its layout never changes.
  */
-#ifndef FS_DAEMON_FENCE_TABLE_H
-#define FS_DAEMON_FENCE_TABLE_H
+#ifndef FS_FENCER_FENCE_TABLE_H
+#define FS_FENCER_FENCE_TABLE_H
 
 #include <limits.h>
 #include <stdatomic.h>

@@ -1,7 +1,7 @@
 /* The process that starts servers, and keeps the mount alive between two of them. lockfsd(8)
  * describes what it does at a crash and at each signal. */
-#ifndef FS_DAEMON_SUPERVISOR_H
-#define FS_DAEMON_SUPERVISOR_H
+#ifndef FS_SUPERVISOR_SUPERVISOR_H
+#define FS_SUPERVISOR_SUPERVISOR_H
 
 #include "supervision.h"
 

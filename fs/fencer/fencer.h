@@ -3,10 +3,10 @@
  * while it has work, and shares nothing with the server and the supervisor but the table of fences,
  * so it outlasts both. A lock on the table's file admits one fencer at a time.
  */
-#ifndef FS_DAEMON_FENCER_H
-#define FS_DAEMON_FENCER_H
+#ifndef FS_FENCER_FENCER_H
+#define FS_FENCER_FENCER_H
 
-#include "config.h"
+#include "fs/config/config.h"
 
 /* lockfsd is the fencer if it has this variable, with the target and the format of its messages.
  * Its standard input is then the file of the table. */
