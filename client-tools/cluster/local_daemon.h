@@ -4,7 +4,7 @@
 
 #include "client-tools/base/tool.h"
 
-/* As in examples/lockfsd.service. */
+/* As in fs/daemon/lockfsd.service. */
 #define SERVICE_CONFIG "/etc/lockfs/lockfsd.conf"
 
 enum { DAEMON_ARGUMENTS_MAX = 128 };
