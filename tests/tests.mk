@@ -69,7 +69,7 @@ preloads   := $(patsubst %.c,$(BUILD)/%.so,$(wildcard tests/mount/preload/*.c))
 make_old   := $(BUILD)/tests/mount/make_old
 due_times  := $(BUILD)/tests/cluster/due_times
 # The pure part of fs/: tests/lint/layering checks that it is.
-pure_c     := fs/node.c $(wildcard $(patsubst %,fs/%/*.c,base wire state step replica session view pending control operations requests))
+pure_c     := fs/node.c $(wildcard $(patsubst %,fs/%/*.c,base wire state state/* step replica session view pending control operations requests))
 
 $(testlib): $(lib_o) tests/lib $(BUILD)/flags
 	$(archive)
@@ -80,7 +80,7 @@ $(unit_tests) $(make_old) $(due_times): %: %.o $(testlib) $(core)
 
 $(filter $(BUILD)/tests/unit/tool/%,$(unit_tests)) $(due_times): $(toollib)
 $(BUILD)/tests/unit/sim/test_sim_linear: $(BUILD)/tests/sim/linear.o
-# This takes the place of fs/state/deadlock.c.
+# This takes the place of fs/state/locks/deadlock.c.
 $(BUILD)/tests/unit/state/test_lock_table_random: $(BUILD)/tests/unit/state/unbounded_deadlock.o
 # It has no memory when the test says so.
 $(BUILD)/tests/unit/net/test_peer_memory: private required_ldflags += -Wl,--wrap=calloc

@@ -17,7 +17,7 @@
 #include "fs/base/text.h"
 #include "fs/net/peer_address.h"
 #include "fs/os/mounts.h"
-#include "fs/state/event_names.h"
+#include "fs/state/jobs/event_names.h"
 
 /* The variable in which a daemon passes its invitation to its next program. */
 #define HANDOVER "LOCKFSD_HANDOVER_INVITATION"

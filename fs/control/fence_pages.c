@@ -5,7 +5,7 @@
  * next page.
  */
 #include "control.h"
-#include "fs/state/event_names.h"
+#include "fs/state/jobs/event_names.h"
 
 struct page {
     const struct requests *requests;

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "control.h"
-#include "fs/state/history.h"
+#include "fs/state/jobs/history.h"
 
 /* Each byte of an event takes at most four as text, and the keys take the rest. */
 enum { EVENT_LINE_BYTES = 4 * LIMIT_HISTORY_PAGE_BYTES + 512 };

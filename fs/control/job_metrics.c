@@ -2,7 +2,7 @@
 #include <assert.h>
 
 #include "control.h"
-#include "fs/state/job_health.h"
+#include "fs/state/jobs/job_health.h"
 
 enum family {
     LAST_START,

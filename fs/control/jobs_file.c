@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "control.h"
-#include "fs/state/job_health.h"
+#include "fs/state/jobs/job_health.h"
 
 static void add_count(struct text *line, const char *key, uint64_t number)
 {

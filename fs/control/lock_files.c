@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "control.h"
-#include "fs/state/event_names.h"
+#include "fs/state/jobs/event_names.h"
 
 bool control__is_own(const struct requests *requests, const struct node_request *request,
                      const struct handle *handle)

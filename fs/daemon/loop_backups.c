@@ -15,7 +15,7 @@
 
 #include "fs/os/child.h"
 #include "fs/os/clock.h"
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "loop_internal.h"
 
 struct frozen_copy {

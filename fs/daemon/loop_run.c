@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "fs/os/report.h"
-#include "fs/state/event_names.h"
+#include "fs/state/jobs/event_names.h"
 #include "fs/supervisor/supervised.h"
 #include "loop.h"
 #include "loop_internal.h"

@@ -1,4 +1,5 @@
-/* LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN. state/jobs.c decides whether a run may begin. */
+/* LOCKFS_IOC_BEGIN_RUN and LOCKFS_IOC_END_RUN. state/jobs/jobs.c decides whether a run may begin.
+ */
 #include <assert.h>
 #include <errno.h>
 

@@ -1,6 +1,6 @@
 /*
- * Saves and restores a node's snapshot: the records of the lock table (state/snapshot.c), followed
- * by the Raft configuration and this node's lost processes.
+ * Saves and restores a node's snapshot: the records of the lock table (state/saving/snapshot.c),
+ * followed by the Raft configuration and this node's lost processes.
  */
 #include <assert.h>
 #include <string.h>

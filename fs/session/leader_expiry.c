@@ -6,8 +6,8 @@
  */
 #include <string.h>
 
-#include "fs/state/inodes.h"
-#include "fs/state/overdue.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/locks/overdue.h"
 #include "fs/wire/format.h"
 #include "session_internal.h"
 

@@ -6,7 +6,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 #include "session_internal.h"
 
 /* Notes that a message has arrived from a session. If the session was suspect, SOUND is logged

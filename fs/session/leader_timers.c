@@ -6,8 +6,8 @@
 #include <assert.h>
 #include <string.h>
 
-#include "fs/state/inodes.h"
-#include "fs/state/manual_claims.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/locks/manual_claims.h"
 #include "session_internal.h"
 
 enum { BLOCK_DELAYS = 256, RETRY_MS = 100, QUARANTINE_STEP_MS = 10 * 1000 };

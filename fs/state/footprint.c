@@ -4,8 +4,8 @@
 
 #include <assert.h>
 
+#include "fs/state/locks/manual_claims.h"
 #include "lock_table_internal.h"
-#include "manual_claims.h"
 
 /* Keys */
 

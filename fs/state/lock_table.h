@@ -51,7 +51,7 @@
  * together they stay below the sum of both, so that every waiter can become a claim. A wait also
  * needs fewer than LIMIT_RANGE_WAITERS waits on its resource if parts of files are locked there,
  * and a new file needs room for its name. An upgrade by flock that finds no room has lost its
- * claim. Claims are stored in pieces (see pieces.c), of which there are always enough to lock
+ * claim. Claims are stored in pieces (see locks/pieces.c), of which there are always enough to lock
  * and unlock whole files; some are kept for unlocks that leave a hole.
  *
  * Granting waiters. A command first ends whatever it ends. Then it checks each resource where a
@@ -60,7 +60,7 @@
  * nothing and has no other one before it, and repeats this until there is none. Two threads may
  * wait through one handle: if the waiter then finds its lock held, as in step 2, that claim stays,
  * and the effect has `already_held`, with its token. A shared flock claim ends before an exclusive
- * one is granted, as converted. grants.c bounds the work of all this.
+ * one is granted, as converted. locks/grants.c bounds the work of all this.
  *
  * CANCEL ends the claim that its target was granted, if it was by creating or by flock. Of an fcntl
  * claim, it takes back those bytes that the owner has neither locked again nor unlocked since. They
@@ -70,8 +70,8 @@
  *
  * Deadlocks. A waiting request closes a cycle if it cannot be granted before its own actor gives
  * something up, regardless of what all other actors do that are not waiting for this one.
- * deadlock.c defines actors, and which cycles are found. An fcntl request that closes a cycle of
- * fcntl claims alone fails with EDEADLK. Any other request is queued and marked, and
+ * locks/deadlock.c defines actors, and which cycles are found. An fcntl request that closes a cycle
+ * of fcntl claims alone fails with EDEADLK. Any other request is queued and marked, and
  * EFFECT_DEADLOCK names it. The mark stays while it waits, even if the cycle is broken;
  * lock_table_is_in_deadlock() tells whether a waiter is in a cycle now. A cycle that exists only
  * because waiters keep their order is no deadlock: the waiters in it that hold something bypass
@@ -145,10 +145,10 @@ struct lock_table_limits {
     uint32_t labels;
     uint32_t sessions; /* half of them for older ones, see LIMIT_SESSIONS */
     uint32_t results;  /* of all nodes together; each node gets an equal part */
-    uint32_t files;    /* ordinary ones, see inodes.h */
+    uint32_t files;    /* ordinary ones, see files/inodes.h */
     uint32_t file_bytes;
     uint32_t idle_files;    /* of each user */
-    uint32_t jobs;          /* see jobs.h */
+    uint32_t jobs;          /* see jobs/jobs.h */
     uint32_t history_pages; /* 0: no history is kept; else at least 3 */
     uint32_t batch;         /* 0: LIMIT_BATCH */
     uint64_t names_bytes;
@@ -190,7 +190,7 @@ enum effect_type {
     EFFECT_DEADLOCK, /* a waiter closes a cycle, see Deadlocks; reported once, when it is queued */
     EFFECT_DOWNGRADED,       /* an exclusive flock claim has become shared */
     EFFECT_LOCKFILE_REMOVED, /* by expiry or by force; `name` is its path */
-    EFFECT_KEPT,             /* a claim has become manual, or was renewed: see manual_claims.h */
+    EFFECT_KEPT, /* a claim has become manual, or was renewed: see locks/manual_claims.h */
     /* The next two concern no claim, and have only `job` and `run`. A run that ended with its claim
      * is reported a second time if its node later reports another end. */
     EFFECT_RUN_ENDED,
@@ -242,7 +242,7 @@ struct effect {
     /* By the leaders' clocks, for statistics. ENDED: when it was granted; GRANTED: when it was
      * queued. */
     int64_t since_ms;
-    const struct job *job; /* see jobs.h */
+    const struct job *job; /* see jobs/jobs.h */
     const struct run *run;
 };
 
@@ -705,7 +705,7 @@ enum table_pool {
     POOL_WAITERS,
     POOL_NAMES,    /* bytes; they count for the user who made the name */
     POOL_CONTENTS, /* bytes; a content counts for the user who last made it longer */
-    POOL_FILES,    /* ordinary ones, see inodes.h; they and their bytes count for their owner */
+    POOL_FILES, /* ordinary ones, see files/inodes.h; they and their bytes count for their owner */
     POOL_FILE_BYTES,
     POOL_LABELS,
     POOL_JOBS,
@@ -744,7 +744,7 @@ struct lock_table_counts {
     uint32_t set_aside; /* names `.lost-NUMBER` (rule C21) */
     uint32_t jobs;
     uint32_t runs;          /* that are under way */
-    uint32_t pieces;        /* of claims and waiters, see pieces.c */
+    uint32_t pieces;        /* of claims and waiters, see locks/pieces.c */
     uint64_t token;         /* the highest that was ever granted */
     uint32_t quarantine_ms; /* for this long a restored cluster still grants nothing (rule C14) */
     int64_t backup_ms;      /* when the last backup was saved; 0: never */

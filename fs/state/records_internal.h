@@ -6,12 +6,12 @@
 #include "fs/base/memory.h"
 #include "fs/base/range_tree.h"
 #include "fs/base/reserved_names.h"
-#include "history_internal.h"
-#include "inodes.h"
-#include "jobs.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/files/lockfile_holders.h"
+#include "fs/state/jobs/history_internal.h"
+#include "fs/state/jobs/jobs.h"
+#include "fs/state/locks/manual_claims.h"
 #include "lock_table.h"
-#include "lockfile_holders.h"
-#include "manual_claims.h"
 #include "payer.h"
 
 enum { MODE_SETUID = 04000, MODE_SETGID = 02000, MODE_STICKY = 01000, MODE_GROUP_EXECUTES = 010 };
@@ -29,7 +29,7 @@ struct queue {
     uint32_t bypass_count;     /* waiters with `may_bypass_queue` */
     uint32_t delay;            /* 0: none */
     struct list waiters;
-    /* Scratch space of a deadlock search, see deadlock.c. */
+    /* Scratch space of a deadlock search, see locks/deadlock.c. */
     uint64_t search;
     uint64_t stuck_from; /* the position of the first stuck waiter */
 };
@@ -127,7 +127,7 @@ struct lock {
     struct queue queue; /* where the limit is a number */
 };
 
-/* The role of an inode in the rules of flock_files.c and former_names.c. */
+/* The role of an inode in the rules of files/flock_files.c and files/former_names.c. */
 enum inode_role {
     ROLE_NONE,
     ROLE_FLOCK_FILE, /* it was created in the root without O_EXCL, and was never linked or filled */
@@ -135,7 +135,7 @@ enum inode_role {
     ROLE_PREDECESSOR, /* it shares its lock with a later file of its former name */
 };
 
-/* An ordinary file, see inodes.h. */
+/* An ordinary file, see files/inodes.h. */
 struct inode {
     uint64_t id;
     int64_t stamp_ms; /* the ctime */
@@ -168,12 +168,12 @@ struct inode {
     uint32_t subdirectories;
     struct payer payer;
     uint32_t losses;
-    uint32_t pages; /* chunks: the heads of the pages that follow `content`, see inodes.c */
+    uint32_t pages; /* chunks: the heads of the pages that follow `content`, see files/inodes.c */
     /* Many names can lead to one inode, which a command must examine only once. These two are
      * values of the table's `commands`, and no part of the state. */
-    uint64_t unprotected_in; /* lockfiles.c has found no process number in this directory */
+    uint64_t unprotected_in; /* files/lockfiles.c has found no process number in this directory */
     uint64_t walked_in;      /* trust.c has examined it */
-    /* Nor are these: backup.c has judged this directory before that command. */
+    /* Nor are these: saving/backup.c has judged this directory before that command. */
     uint64_t judged_before;
     bool is_data;
 };
@@ -192,7 +192,7 @@ enum holder_state {
     HOLDER_LOST,  /* it lives, and its lockfile was taken away */
 };
 
-/* The holder of a lockfile, see lockfile_holders.h. */
+/* The holder of a lockfile, see files/lockfile_holders.h. */
 struct holder {
     uint64_t id;
     uint64_t node;
@@ -309,7 +309,7 @@ struct holding {
     enum holding_handles handles; /* of its claims; a cache, and no part of the state */
 };
 
-/* See labels.c. */
+/* See locks/labels.c. */
 struct label_record {
     struct payer payer;
     uint8_t command_len;
@@ -341,7 +341,7 @@ struct claim {
     struct list pieces;    /* in order of their bytes */
     uint32_t pieces_count; /* of a claim; and how many of them are exclusive */
     uint32_t exclusive_count;
-    /* The next four members are scratch space of a deadlock search, see deadlock.c. */
+    /* The next four members are scratch space of a deadlock search, see locks/deadlock.c. */
     uint64_t search;
     uint64_t excluded;
     uint32_t assumed_next;
@@ -368,11 +368,11 @@ struct claim {
     uint32_t ttl_ms;
     uint32_t label; /* 0: none */
     uint16_t session;
-    uint16_t slot_number;  /* of a claim, see slot_numbers.c; 0: none */
+    uint16_t slot_number;  /* of a claim, see locks/slot_numbers.c; 0: none */
     uint8_t kind;          /* 0: no claim is in this slot, see lock_table_walk_claims() */
     uint8_t mode;          /* the strongest of its pieces */
     bool may_bypass_queue; /* of a waiter: counted in `bypass_count` of its queue */
-    bool bypasses_queue;   /* of a waiter: it ignores FIFO order, see deadlock.c */
+    bool bypasses_queue;   /* of a waiter: it ignores FIFO order, see locks/deadlock.c */
     bool ttl_is_chosen;    /* of a waiter: `ttl_ms` overrides the cluster's TTL */
     bool is_standby;       /* of a waiter: it is meant to wait for long */
     bool deadlock;         /* of a waiter: it closed a cycle when it was queued */
@@ -383,7 +383,7 @@ struct claim {
 
 enum usage_kind { USAGE_OF_ACCOUNT, USAGE_OF_LEARNER, USAGE_OF_INVITATION };
 
-/* How much of each pool one account, learner or invitation uses, see usage.c. */
+/* How much of each pool one account, learner or invitation uses, see quotas.c. */
 struct usage {
     enum usage_kind kind;
     uint32_t who;   /* the member of struct payer that `kind` names */
@@ -443,7 +443,7 @@ struct lock_table {
     struct slab manuals;
     struct list manual_claims; /* claims, by `in_session`, in order of token */
     /* The number of places where pieces begin or end, counted once where two pieces touch, over all
-     * owners and files. There are never more pieces than that, see pieces.c. */
+     * owners and files. There are never more pieces than that, see locks/pieces.c. */
     uint64_t edges;
     uint64_t commands;      /* applied to this memory; not part of the state */
     uint64_t walked;        /* within a command: the records that trust.c has examined */
@@ -502,7 +502,7 @@ struct applying {
     /* Files on which something has ended. Waiters are granted only after everything that the
      * command ends has ended. */
     struct list unsettled;
-    uint64_t grant_steps; /* see grants.c */
+    uint64_t grant_steps; /* see locks/grants.c */
     bool is_numbered;     /* the command has a number in its session, so its result is kept */
     uint32_t over_quota;  /* see struct command_result */
 };

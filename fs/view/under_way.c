@@ -114,7 +114,8 @@ bool requests__mark_up_to(struct requests *requests, uint64_t index)
 
 bool requests__lock_may_change(const struct requests *requests, const struct lock_view *lock)
 {
-    /* A request for one lock can let a waiter for another one go first: see state/deadlock.c. */
+    /* A request for one lock can let a waiter for another one go first: see state/locks/deadlock.c.
+     */
     return is_marked(requests, place_of_lock(lock->id)) ||
            (lock->waiters_count && is_unapplied(requests, requests->under_way.marked));
 }

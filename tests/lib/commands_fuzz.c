@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "fs/state/lock_table.h"
-#include "fs/state/snapshot.h"
+#include "fs/state/saving/snapshot.h"
 #include "fs/wire/command_codec.h"
 #include "fuzz.h"
 

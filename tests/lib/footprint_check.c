@@ -5,7 +5,7 @@
 #include <assert.h>
 
 #include "fs/base/hash.h"
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 
 enum { RECORDS_MAX = 40, FACTS_MAX = 8 * RECORDS_MAX };
 

@@ -3,9 +3,9 @@
 
 #include <string.h>
 
-#include "fs/state/inodes.h"
-#include "fs/state/jobs.h"
-#include "fs/state/lockfile_holders.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/files/lockfile_holders.h"
+#include "fs/state/jobs/jobs.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/peer_codec.h"
 

@@ -8,11 +8,11 @@
 
 #include "fs/base/memory.h"
 #include "fs/lockfs.h"
-#include "fs/state/backup.h"
-#include "fs/state/inodes.h"
-#include "fs/state/jobs.h"
-#include "fs/state/lockfile_holders.h"
-#include "fs/state/manual_claims.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/files/lockfile_holders.h"
+#include "fs/state/jobs/jobs.h"
+#include "fs/state/locks/manual_claims.h"
+#include "fs/state/saving/backup.h"
 #include "span_of.h"
 
 enum { PID = 7 };

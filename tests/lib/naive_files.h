@@ -3,7 +3,7 @@
 #ifndef TESTS_NAIVE_FILES_H
 #define TESTS_NAIVE_FILES_H
 
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 
 struct naive_files;
 

@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "span_of.h"
 
 struct root_rig root;

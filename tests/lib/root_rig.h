@@ -7,7 +7,7 @@
 #ifndef TESTS_ROOT_RIG_H
 #define TESTS_ROOT_RIG_H
 
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 #include "table_bench.h"
 
 enum { ROOT_TTL_MS = 10000, ROOT_NODES = 3 };

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "fuzz.h"
 #include "node_bench.h"
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/state/lockfile_holders.h"
+#include "fs/state/files/lockfile_holders.h"
 #include "fuzz.h"
 #include "greedy_user.h"
 

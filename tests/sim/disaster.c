@@ -10,7 +10,7 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "server_node.h"
 
 struct disaster {

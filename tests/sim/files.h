@@ -2,7 +2,7 @@
 #ifndef TESTS_SIM_FILES_H
 #define TESTS_SIM_FILES_H
 
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 #include "fs/step/events.h"
 #include "sim.h"
 

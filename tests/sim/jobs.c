@@ -18,7 +18,7 @@
 #include <string.h>
 
 #include "fs/lockfs.h"
-#include "fs/state/jobs.h"
+#include "fs/state/jobs/jobs.h"
 #include "node_kind.h"
 
 enum {

@@ -20,7 +20,7 @@
 #include <string.h>
 
 #include "fs/state/footprint.h"
-#include "fs/state/manual_claims.h"
+#include "fs/state/locks/manual_claims.h"
 #include "possible_answers.h"
 #include "server_node.h"
 

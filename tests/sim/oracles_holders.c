@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "fs/base/hash.h"
-#include "fs/state/lockfile_holders.h"
+#include "fs/state/files/lockfile_holders.h"
 #include "members.h"
 #include "node_kind.h"
 

@@ -1,4 +1,4 @@
-"""Reads and restores backups. fs/state/backup.h describes their lines."""
+"""Reads and restores backups. fs/state/saving/backup.h describes their lines."""
 
 import re
 

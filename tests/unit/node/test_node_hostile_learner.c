@@ -5,7 +5,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 #include "fs/wire/peer_codec.h"
 #include "tests/lib/learner_scene.h"
 #include "tests/lib/random_below.h"

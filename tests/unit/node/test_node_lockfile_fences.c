@@ -1,7 +1,7 @@
 /* Which lockfiles have a fence, when their jobs are paused and killed, and what becomes of the
  * lockfiles of killed jobs (rule C30). */
 #include "bench_calls.h"
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
 #include "interleavings.h"
 
 enum {

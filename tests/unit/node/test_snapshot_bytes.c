@@ -7,7 +7,7 @@
 
 #include <pb_encode.h>
 
-#include "fs/state/snapshot.h"
+#include "fs/state/saving/snapshot.h"
 #include "tests/lib/node_bench.h"
 #include "tests/lib/tap.h"
 

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/state/backup.h"
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 

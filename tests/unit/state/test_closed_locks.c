@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"
 

@@ -1,9 +1,9 @@
 /* The history of the lock table (rule C26): what it records, what it drops, and its snapshots. */
 #include <string.h>
 
-#include "fs/state/backup.h"
-#include "fs/state/history.h"
-#include "fs/state/inodes.h"
+#include "fs/state/files/inodes.h"
+#include "fs/state/jobs/history.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/table_bench.h"
 #include "tests/lib/tap.h"

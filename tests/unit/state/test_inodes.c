@@ -1,11 +1,11 @@
 /* Ordinary files in the lock table: random commands beside a naive filesystem, and the rules of
- * fs/state/inodes.h that it does not know. SEED=n repeats the random commands. */
+ * fs/state/files/inodes.h that it does not know. SEED=n repeats the random commands. */
 #include <errno.h>
 #include <string.h>
 #include <time.h>
 
 #include "fs/base/memory.h"
-#include "fs/state/backup.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/naive_files.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/span_of.h"

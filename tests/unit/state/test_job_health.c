@@ -1,7 +1,7 @@
 /* When a job is overdue or paused (rule C25). All times count from a Monday's midnight in UTC. */
 #include <stdlib.h>
 
-#include "fs/state/job_health.h"
+#include "fs/state/jobs/job_health.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <time.h>
 
-#include "fs/state/backup.h"
-#include "fs/state/jobs.h"
-#include "fs/state/snapshot.h"
+#include "fs/state/jobs/jobs.h"
+#include "fs/state/saving/backup.h"
+#include "fs/state/saving/snapshot.h"
 #include "fs/wire/format.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"

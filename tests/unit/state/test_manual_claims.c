@@ -5,8 +5,8 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/state/backup.h"
-#include "fs/state/manual_claims.h"
+#include "fs/state/locks/manual_claims.h"
+#include "fs/state/saving/backup.h"
 #include "fs/wire/format.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/span_of.h"

@@ -4,7 +4,7 @@
 #include <time.h>
 
 #include "fs/base/hash.h"
-#include "fs/state/lockfile_holders.h"
+#include "fs/state/files/lockfile_holders.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"
 #include "tests/lib/tap.h"

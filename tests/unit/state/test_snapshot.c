@@ -499,7 +499,7 @@ static void test_largest(void)
     free(table.memory);
 }
 
-/* Unlocks may use room for pieces that a new waiter would not get: see fs/state/pieces.c. */
+/* Unlocks may use room for pieces that a new waiter would not get: see fs/state/locks/pieces.c. */
 static void test_most_holes(void)
 {
     struct table_bench *bench = table_bench_open();

@@ -10,8 +10,8 @@
 #include <time.h>
 
 #include "fs/base/hash.h"
-#include "fs/state/backup.h"
-#include "fs/state/lockfile_holders.h"
+#include "fs/state/files/lockfile_holders.h"
+#include "fs/state/saving/backup.h"
 #include "tests/lib/greedy_user.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"

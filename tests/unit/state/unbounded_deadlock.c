@@ -6,4 +6,4 @@
 
 #define LIMIT_DEADLOCK_STEPS UINT64_MAX
 
-#include "fs/state/deadlock.c" /* NOLINT(bugprone-suspicious-include) */
+#include "fs/state/locks/deadlock.c" /* NOLINT(bugprone-suspicious-include) */

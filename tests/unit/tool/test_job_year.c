@@ -16,7 +16,7 @@
 #include "client-tools/run/schedule_record.h"
 #include "fs/base/exit_codes.h"
 #include "fs/control/control.h"
-#include "fs/state/job_health.h"
+#include "fs/state/jobs/job_health.h"
 #include "fs/wire/format.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/root_rig.h"

@@ -1,0 +1,107 @@
+/* The lock table: which holders of lockfiles are fenced, and what is due for their jobs (rule C30).
+ * lockfile_holders.h has the rules. */
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+/* The holder of a lockfile cannot be told of a loss, so it is given more time than a claim. */
+uint32_t lock_table__lockfile_lifetime_ms(const struct lock_table *table, uint32_t slot)
+{
+    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
+    const struct lock *lock = lock_at(table, lock_table__lock(table, inode->lock));
+    const uint32_t ttl_ms = table->settings.ttl_ms;
+    const struct holder *holder = holder_at(table, dentry_at(table, slot)->holder);
+    const uint32_t ms =
+        (lock->ttl_ms ? lock->ttl_ms : ttl_ms) +
+        (lock->delay_ms > LIMIT_LOCKFILE_GRACE_MS ? lock->delay_ms : LIMIT_LOCKFILE_GRACE_MS);
+    return ms > holder->fence.lifetime_ms ? ms : holder->fence.lifetime_ms;
+}
+
+struct holder_fence lock_table__fence_for(const struct applying *applying, uint32_t dentry)
+{
+    const struct lock_table *table = applying->table;
+    const struct holder_verdict *verdict = &applying->command->file.holder;
+    const struct holder *old = holder_at(table, dentry_at(table, dentry)->holder);
+    const uint64_t lock = inode_of_dentry(table, dentry)->lock;
+    const uint32_t ttl_ms = lock_at(table, lock_table__lock(table, lock))->ttl_ms;
+    const enum fence_mode mode = lock_table_fence_of(table, lock);
+    struct holder_fence fence = {.key = table->next_id,
+                                 .ttl_ms = ttl_ms ? ttl_ms : table->settings.ttl_ms,
+                                 .lifetime_ms = lock_table__lockfile_lifetime_ms(table, dentry),
+                                 .needs_signature = mode != FENCE_ALL};
+    /* The node may miss this signature, and must still find the fate of the fence that it has. */
+    if (old->fence.key && old->state == HOLDER_LIVES)
+        fence = old->fence;
+    else if (mode != FENCE_ALL && (mode != FENCE_ON || !verdict->number))
+        return (struct holder_fence){.key = 0};
+    fence.uid = applying->command->uid;
+    fence.includes_script = verdict->is_for_script;
+    return fence;
+}
+
+bool lock_table__is_fenced(const struct lock_table *table, uint32_t dentry)
+{
+    const struct holder *holder = holder_at(table, dentry_at(table, dentry)->holder);
+    if (!holder->fence.key || holder->state != HOLDER_LIVES ||
+        !dentry_at(table, dentry)->lockfile.session)
+        return false;
+    if (holder->fence.is_broken || lock_table__is_signed(table, dentry))
+        return true;
+    return !holder->fence.needs_signature && !lock_table__is_alias(table, dentry) &&
+           !lock_table__is_data(table, dentry);
+}
+
+uint64_t lock_table_fence_changes(const struct lock_table *table)
+{
+    return table->fence_changes;
+}
+
+uint64_t lock_table_changed_fence(const struct lock_table *table, uint64_t number)
+{
+    return table->changed_fences[number % LIMIT_FENCE_CHANGES];
+}
+
+bool lock_table_walk_fences(const struct lock_table *table, uint32_t *cursor, uint64_t *ret_key)
+{
+    if (*cursor >= table->holders.touched)
+        return false;
+    *ret_key = holder_at(table, ++*cursor)->fence.key;
+    return true;
+}
+
+uint64_t lock_table_fence_of_name(const struct lock_table *table, uint64_t name_id)
+{
+    const struct dentry *name = dentry_at(table, lock_table__dentry_by_id(table, name_id));
+    return holder_at(table, name->holder)->fence.key;
+}
+
+enum holder_fate lock_table_get_fenced(const struct lock_table *table, uint64_t node, uint64_t key,
+                                       struct fenced_holder *ret_holder)
+{
+    const uint32_t slot = lock_table__fenced_holder(table, key);
+    const struct holder *holder = holder_at(table, slot);
+    const struct dentry *name = dentry_at(table, holder->dentry);
+    if (!slot || holder->node != node)
+        return FATE_UNKNOWN;
+    *ret_holder = (struct fenced_holder){.account = holder->payer.account,
+                                         .fence = holder->fence,
+                                         .lock = holder->lock,
+                                         .inode = holder->inode,
+                                         .name_id = name->id,
+                                         .made_by = {name->maker_incarnation, name->maker_seq},
+                                         .processes = {holder->processes[0]}};
+    if (holder->fence.includes_script)
+        memcpy(ret_holder->processes, holder->processes, sizeof holder->processes);
+    if (holder->state == HOLDER_LOST)
+        return FATE_LOST;
+    if (!lock_table__is_fenced(table, holder->dentry))
+        return FATE_FREE;
+    /* A machine cannot renew its lockfiles after its removal, or after a clone has begun a session.
+     */
+    return name->lockfile.session == lock_table__session(table, node) ? FATE_HOLDS : FATE_LOST;
+}
+
+void lock_table_add_name_path(const struct lock_table *table, uint64_t name_id, struct text *path)
+{
+    lock_table__add_path(table, lock_table__dentry_by_id(table, name_id), path);
+}

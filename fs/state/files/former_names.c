@@ -1,0 +1,195 @@
+/*
+ * The lock table: the locks of files that were removed from the root (rule C22).
+ *
+ * Scripts remove a file while others have it open. On a local disk the next script then
+ * creates a new inode, and two scripts hold the same name at once. Here the inode remembers its
+ * *former name*, and the next file of that name, its *heir*, is locked under the same lock number.
+ * Of the inodes that share a lock, the newest is its *bearer*, and the others are *predecessors*.
+ * The lock lasts as long as its bearer. A predecessor is an orphan unless it is locked itself, so a
+ * lock that is never idle does not keep all its files.
+ *
+ * In format 13 only small files remember their names, and the old inode itself is used again.
+ */
+#include <errno.h>
+
+#include "fs/state/lock_table_internal.h"
+
+static bool looks_like_flock_file(const struct inode *inode, struct span name)
+{
+    return !inode->content_len ||
+           (inode->content_len <= LIMIT_LOCKFILE_BYTES &&
+            (inode->was_locked || inode->was_locked_by_reader || lockfile_has_name(name)));
+}
+
+bool lock_table__keeps_former_name(const struct lock_table *table, const struct inode *inode,
+                                   struct span name)
+{
+    if (lock_table_has_format(table, FORMAT_0_10))
+        return inode->lock == LOCK_TABLE_ROOT && inode->links <= 1 &&
+               (inode->type == FILE_PLAIN || inode->inherited_lock);
+    return inode->role == ROLE_FLOCK_FILE && looks_like_flock_file(inode, name);
+}
+
+uint32_t lock_table__gid_of_new_file(const struct applying *applying, const struct inode *directory)
+{
+    const struct permissions above = lock_table__permissions(applying->table, directory);
+    return above.mode & MODE_SETGID ? above.gid : applying->command->gid;
+}
+
+bool lock_table__would_expose(const struct applying *applying, const struct inode *directory,
+                              const struct inode *inode)
+{
+    const struct command *command = applying->command;
+    const uint32_t gid = lock_table__gid_of_new_file(applying, directory);
+    const uint32_t of_old_owner = command->file.mode >> (inode->gid == gid ? 3 : 0);
+    return inode->mode & ~command->file.mode & MODE_OTHERS_READ ||
+           (inode->uid != command->uid && inode->uid != 0 && (of_old_owner & 6) != 6);
+}
+
+uint32_t lock_table__inode_to_reuse(const struct applying *applying, uint32_t directory)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    if (command->type != COMMAND_FILE_CREATE || command->file.type != FILE_PLAIN ||
+        command->file.exclusive)
+        return 0;
+    const uint32_t former = lock_table__former_name(table, directory, command->name);
+    if (!former)
+        return 0;
+    const uint32_t slot = dentry_at(table, former)->inode;
+    const struct inode *inode = inode_at(table, slot);
+    /* A file that has been filled since its unlink is somebody's temporary file. */
+    if (!looks_like_flock_file(inode, command->name))
+        return 0;
+    if (lock_table__locks_of(table, inode))
+        return slot;
+    /* A file that nobody has ever locked may be a temporary one that is still empty. */
+    return inode->was_locked && inode->uid == command->uid &&
+                   !lock_table__would_expose(applying, inode_at(table, directory), inode)
+               ? slot
+               : 0;
+}
+
+/* The inode whose former name is the `name` of the command; 0: there is none. */
+static uint32_t removed_file(const struct applying *applying, uint32_t directory)
+{
+    const struct lock_table *table = applying->table;
+    return dentry_at(table, lock_table__former_name(table, directory, applying->command->name))
+        ->inode;
+}
+
+static void supersede(struct lock_table *table, struct inode *inode)
+{
+    inode->role = ROLE_SUPERSEDED;
+    lock_table__drop_dentry(table, inode->former_name);
+}
+
+void lock_table__pass_lock(struct lock_table *table, uint32_t slot, uint32_t heir)
+{
+    const struct inode *inode = inode_at(table, slot);
+    const enum inode_role role = inode_at(table, heir)->role;
+    lock_table__drop_dentry(table, inode->former_name);
+    lock_table__set_lock_number(table, slot, lock_number_of(inode), ROLE_PREDECESSOR);
+    lock_table__set_lock_number(table, heir, lock_number_of(inode),
+                                role == ROLE_PREDECESSOR ? ROLE_FLOCK_FILE : role);
+}
+
+/* Whether a file with another lock may take the name of a removed file that is still locked. It may
+ * if the removed file had data, since a program must be able to replace those. */
+static bool may_divert(const struct applying *applying, const struct inode *removed)
+{
+    return removed->content_len && !applying->learner;
+}
+
+/* Whether O_EXCL, link or symlink must fail because `lockfs lock` or `lockfs run` holds the name by
+ * an unnamed file. The tool has already checked that there is no lockfile. */
+static bool is_reserved(const struct applying *applying, const struct inode *removed)
+{
+    return removed->awaits_name && command_can_be_undone(applying->command);
+}
+
+/* Whether a file that is linked or renamed cannot inherit. If it is locked, two queues would have
+ * to be joined. If the caller may not read it, a link would let the caller lock it. */
+static bool keeps_own_lock(const struct applying *applying, const struct inode *inode)
+{
+    const struct command *command = applying->command;
+    return lock_table__locks_of(applying->table, inode) ||
+           (command->type == COMMAND_FILE_LINK &&
+            !lock_table__has_right_to_bearer(command, inode_at(applying->table, 0), inode, 4));
+}
+
+int lock_table__take_former_name(struct applying *applying, uint32_t directory, uint32_t heir)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t slot = removed_file(applying, directory);
+    struct inode *removed = inode_at(table, slot);
+    if (!slot)
+        return 0;
+    const bool is_locked = lock_table__locks_of(table, removed);
+    if (is_locked && lock_table_has_format(table, FORMAT_0_10)) {
+        const bool has_own_lock = keeps_own_lock(applying, inode_at(table, heir));
+        const bool diverts = has_own_lock || inode_at(table, heir)->type != FILE_PLAIN;
+        if (!heir || is_reserved(applying, removed) || (diverts && !may_divert(applying, removed)))
+            return -EEXIST;
+        if (!has_own_lock) {
+            lock_table__pass_lock(table, slot, heir);
+            lock_table__relist(table, slot);
+            lock_table__relist(table, heir);
+            return 0;
+        }
+    } else if (is_locked && looks_like_flock_file(removed, applying->command->name)) {
+        return -EEXIST;
+    }
+    supersede(table, removed);
+    return 0;
+}
+
+int lock_table__check_former_name(const struct applying *applying, uint32_t directory)
+{
+    const struct inode *removed = inode_at(applying->table, removed_file(applying, directory));
+    const bool diverts = applying->command->file.type != FILE_PLAIN;
+    if (!lock_table__locks_of(applying->table, removed))
+        return 0;
+    return is_reserved(applying, removed) || (diverts && !may_divert(applying, removed)) ? -EEXIST
+                                                                                         : 0;
+}
+
+void lock_table__inherit(struct applying *applying, uint32_t directory, uint32_t heir)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t slot = removed_file(applying, directory);
+    struct inode *removed = inode_at(table, slot);
+    struct inode *made = inode_at(table, heir);
+    if (!slot)
+        return;
+    if (lock_table__locks_of(table, removed)) {
+        made->awaits_name = made->awaits_name && removed->awaits_name;
+        /* The heir counts in the limit of idle files, even if only its predecessors were locked. */
+        made->was_locked = made->role == ROLE_FLOCK_FILE && removed->role == ROLE_FLOCK_FILE &&
+                           removed->was_locked;
+        lock_table__pass_lock(table, slot, heir);
+        lock_table__relist(table, slot);
+    } else if (made->type == FILE_PLAIN && made->uid == removed->uid &&
+               !(removed->mode & ~made->mode & MODE_OTHERS_READ)) {
+        lock_table__pass_lock(table, slot, heir);
+    } else {
+        supersede(table, removed);
+    }
+}
+
+/* The caller's groups are not known here. The caller is assumed to be in the group of the file that
+ * it has opened, unless that file gives the right to everybody. */
+bool lock_table__has_right_to_bearer(const struct command *command, const struct inode *opened,
+                                     const struct inode *bearer, uint32_t right)
+{
+    const bool is_in_group = opened->id && opened->gid == bearer->gid && !(opened->mode & right);
+    return !command->uid || command->uid == bearer->uid ||
+           bearer->mode >> (is_in_group ? 3 : 0) & right;
+}
+
+bool lock_table_is_unnamed(const struct lock_table *table, uint64_t id)
+{
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    return inode_at(table, lock_table__bearer(table, lock_number_of(inode)))->former_name &&
+           !inode->content_len;
+}

@@ -1,0 +1,282 @@
+/* The lock table: commands that remove a lockfile, because its machine is gone, its job was killed,
+ * or an operator breaks it (rule C21). session/leader_expiry.c decides when a machine has been
+ * silent for long enough. */
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+static void announce_loss(struct applying *applying, uint32_t slot, enum effect_cause cause,
+                          struct span new_name)
+{
+    char path[LIMIT_PATH_BYTES];
+    struct effect effect = lock_table__lockfile_effect(applying->table, slot, cause, path);
+    effect.set_aside = new_name;
+    applying->sink(applying->context, &effect);
+    lock_table__note_lost_lockfile(applying->table, slot,
+                                   lock_table__is_fenced(applying->table, slot));
+}
+
+static void end_lockfile(struct applying *applying, uint32_t slot, enum effect_cause cause)
+{
+    const struct inode *inode = inode_of_dentry(applying->table, slot);
+    announce_loss(applying, slot, cause, (struct span){NULL, 0});
+    for (uint32_t in; (in = inode->dentries.head);) {
+        if (is_revoked_lockfile(applying->table, in))
+            announce_loss(applying, in, cause, (struct span){NULL, 0});
+        lock_table__withdraw_name(applying, in);
+    }
+    lock_table__withdraw_name(applying, slot);
+}
+
+static bool is_free_name(const struct lock_table *table, uint32_t directory, struct span name)
+{
+    return !lock_table__dentry(table, directory, name) &&
+           !lock_table__former_name(table, directory, name) &&
+           !lock_table_find(table, inode_at(table, directory)->id, name);
+}
+
+/* Renames a lockfile to `.lost-NUMBER`. Its inodes get new ids, so that no descriptor that was
+ * opened under the old name can lock them (rule C19). */
+static void set_aside(struct applying *applying, uint32_t slot, enum effect_cause cause)
+{
+    struct lock_table *table = applying->table;
+    const struct dentry *dentry = dentry_at(table, slot);
+    char buffer[SET_ASIDE_NAME_BYTES];
+    struct span name = {buffer, 0};
+    do {
+        struct text text = {.data = buffer, .size = sizeof buffer};
+        text_string(&text, SET_ASIDE_PREFIX);
+        text_number(&text, table->next_id++);
+        name.len = text.len;
+    } while (!is_free_name(table, dentry->directory, name));
+    announce_loss(applying, slot, cause, name);
+    lock_table__make_ordinary(table, slot, CAUSE_UNLINKED);
+    lock_table__forget_maker(table, slot);
+    lock_table__rename_dentry(table, slot, name);
+    lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
+    lock_table__renumber_inode(table, dentry->inode);
+    for (slot = inode_at(table, dentry->inode)->dentries.head; slot;
+         slot = dentry_at(table, slot)->siblings.next)
+        lock_table__renumber_inode(table, dentry_at(table, slot)->inode);
+}
+
+static bool has_half(const struct lock_table *table, uint32_t account, enum table_pool pool)
+{
+    return lock_table_used_by(table, account, pool) > lock_table_capacity(table, pool) / 2;
+}
+
+/* No share limits root (rule C17), whose files would otherwise pile up until the cluster is full.
+ */
+static bool has_room_aside(const struct lock_table *table, uint32_t account)
+{
+    return table->set_aside_count < LIMIT_SET_ASIDE ||
+           (!has_half(table, account, POOL_FILES) && !has_half(table, account, POOL_FILE_BYTES));
+}
+
+/* An unsigned file may be no lock at all, so its bytes are kept. Returns the number of names that
+ * the lockfile had, including those in it. */
+static uint32_t expire(struct applying *applying, uint32_t slot, enum effect_cause cause)
+{
+    struct lock_table *table = applying->table;
+    const struct inode *inode = inode_of_dentry(table, slot);
+    uint32_t names = 1;
+    for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next)
+        names++;
+    const bool is_alias = lock_table__is_alias(table, slot);
+    if (is_revoked_lockfile(table, slot)) {
+        end_lockfile(applying, slot, CAUSE_FORCED);
+    } else if (!lock_table_has_format(table, FORMAT_0_10) || lock_table__is_signed(table, slot) ||
+               (lock_table__has_no_bytes(table, inode) && !is_alias)) {
+        end_lockfile(applying, slot, cause);
+    } else if (is_alias || lock_table__is_data(table, slot) ||
+               !has_room_aside(table, inode->payer.account)) {
+        lock_table__drop_holder(table, dentry_at(table, slot)->holder);
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+    } else {
+        set_aside(applying, slot, cause);
+    }
+    return names;
+}
+
+/* Any other lock would have made the lockfile an ordinary file. */
+static bool is_locked(const struct lock_table *table, const struct inode *inode)
+{
+    return (inode->was_locked_by_reader || inode->inherited_lock) &&
+           lock_table__locks_of(table, inode);
+}
+
+/* A lockfile does not expire while it, a file in it, or its predecessor is locked.
+ * Otherwise another program could lock a new file of that name (rule C19). */
+static bool is_in_use(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = inode->dentries.head;
+    while (slot && !is_locked(table, inode_of_dentry(table, slot)))
+        slot = dentry_at(table, slot)->siblings.next;
+    return slot || is_locked(table, inode);
+}
+
+/* A directory outlasts the lease of each fenced lockfile in it. */
+static uint32_t lifetime_ms(const struct lock_table *table, uint32_t slot)
+{
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (is_in_use(table, inode) && !is_revoked_lockfile(table, slot))
+        return UINT32_MAX;
+    uint32_t ms = lock_table__lockfile_lifetime_ms(table, slot);
+    for (uint32_t in = inode->dentries.head; in; in = dentry_at(table, in)->siblings.next) {
+        const uint32_t inner_ms = holder_at(table, dentry_at(table, in)->holder)->fence.lifetime_ms;
+        ms = inner_ms > ms ? inner_ms : ms;
+    }
+    return ms;
+}
+
+bool lock_table_survey_lockfiles(const struct lock_table *table, struct lockfile_survey *survey)
+{
+    assert(table->sessions.touched <= LIMIT_SESSIONS);
+    if (!survey->cursor)
+        memset(survey->lifetimes_ms, 0, sizeof survey->lifetimes_ms);
+    for (uint32_t steps = 0; survey->cursor < table->dentries.touched; steps++) {
+        if (steps == LIMIT_TIMER_STEPS)
+            return false;
+        const uint32_t session = dentry_at(table, ++survey->cursor)->lockfile.session;
+        if (!session)
+            continue;
+        const uint32_t ms = lifetime_ms(table, survey->cursor);
+        if (!survey->lifetimes_ms[session] || ms < survey->lifetimes_ms[session])
+            survey->lifetimes_ms[session] = ms;
+    }
+    survey->cursor = 0;
+    return true;
+}
+
+int lock_table__expire_lockfiles(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t session =
+        lock_table__session_of(table, command->session.node, command->session.incarnation);
+    if (!session)
+        return -ESTALE;
+    uint32_t names = 0;
+    /* From the newest to the oldest: removing a directory also removes the names in it, which are
+     * newer. */
+    for (uint32_t slot = table->lockfiles.tail, older; slot && names < lock_table_batch(table);
+         slot = older) {
+        older = dentry_at(table, slot)->in_lockfiles.prev;
+        if (dentry_at(table, slot)->lockfile.session == session &&
+            lifetime_ms(table, slot) <= command->session.silent_ms)
+            names += expire(applying, slot, CAUSE_EXPIRED);
+    }
+    return 0;
+}
+
+/* A machine that has been removed from the cluster may still run. One that has rebooted does not.
+ */
+static bool has_job_to_stop(const struct lock_table *table, uint32_t slot)
+{
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    return lock_table__is_fenced(table, slot) &&
+           (lock_table__may_holder_live(table, holder) ||
+            !lock_table__session(table, holder_at(table, holder)->node));
+}
+
+static bool has_living_holder(const struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *name = dentry_at(table, slot);
+    return name->lockfile.session && holder_at(table, name->holder)->state == HOLDER_LIVES;
+}
+
+/* Whether a lockfile is a directory with a name that passes the test. */
+static bool contains(const struct lock_table *table, uint32_t slot,
+                     bool (*test)(const struct lock_table *, uint32_t))
+{
+    uint32_t in =
+        dentry_at(table, slot)->lockfile.session ? inode_of_dentry(table, slot)->dentries.head : 0;
+    while (in && !test(table, in))
+        in = dentry_at(table, in)->siblings.next;
+    return in;
+}
+
+/* The lockfiles in a revoked directory go with it, so their jobs must end too. */
+static void revoke_contents(struct lock_table *table, uint32_t slot)
+{
+    const uint32_t breaker = holder_at(table, dentry_at(table, slot)->holder)->fence.breaker;
+    for (uint32_t in = inode_of_dentry(table, slot)->dentries.head; in;
+         in = dentry_at(table, in)->siblings.next)
+        if (has_job_to_stop(table, in) && !is_revoked_lockfile(table, in))
+            lock_table__set_revoked(table, dentry_at(table, in)->holder, true, breaker);
+}
+
+bool lock_table_is_end_early(const struct lock_table *table, const struct holder_end *end)
+{
+    const uint32_t name = holder_at(table, lock_table__holder(table, end->id))->dentry;
+    if (is_revoked_lockfile(table, name))
+        return contains(table, name, is_revoked_lockfile);
+    return end->how == ENDING_KILLED && contains(table, name, has_living_holder);
+}
+
+void lock_table__holder_ended(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const enum holder_ending how = applying->command->holder_end.how;
+    const uint32_t slot = lock_table__holder(table, applying->command->holder_end.id);
+    struct holder *holder = holder_at(table, slot);
+    const uint32_t name = holder->dentry;
+    if (!slot || holder->node != applying->command->node)
+        return;
+    if (is_revoked_lockfile(table, name))
+        revoke_contents(table, name);
+    if (lock_table_is_end_early(table, &applying->command->holder_end))
+        return;
+    if (is_revoked_lockfile(table, name)) {
+        end_lockfile(applying, name, CAUSE_FORCED);
+    } else if (how == ENDING_STOPPED) { /* the file has become ordinary meanwhile */
+        lock_table__set_revoked(table, slot, false, 0);
+    } else if (how == ENDING_KILLED && dentry_at(table, name)->lockfile.session &&
+               !is_in_use(table, inode_of_dentry(table, name))) {
+        holder->state = HOLDER_ENDED;
+        expire(applying, name, CAUSE_KILLED);
+    } else {
+        lock_table__end_holder(table, slot);
+    }
+}
+
+static void revoke(struct applying *applying, uint32_t slot)
+{
+    char path[LIMIT_PATH_BYTES];
+    struct lock_table *table = applying->table;
+    struct effect effect = lock_table__lockfile_effect(table, slot, CAUSE_NONE, path);
+    effect.type = EFFECT_REVOKED;
+    applying->sink(applying->context, &effect);
+    lock_table__set_revoked(table, dentry_at(table, slot)->holder, true, applying->command->uid);
+    revoke_contents(table, slot);
+}
+
+int lock_table__break_lockfile(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_at(table, lock_table__inode(table, command->inode));
+    const uint32_t slot = lock_table__lockfile_of(table, inode);
+    if (!slot || inode->lock != command->lock)
+        return -ENODATA;
+    if (command->uid != lock_at(table, lock_table__lock(table, inode->lock))->uid &&
+        !lock_table__is_owner(inode->uid, inode->payer.account, command->uid, command->account))
+        return -EPERM;
+    if (!has_job_to_stop(table, slot) && contains(table, slot, has_job_to_stop))
+        return -EBUSY;
+    if (!has_job_to_stop(table, slot) ||
+        (command->file.is_dead && is_revoked_lockfile(table, slot)))
+        end_lockfile(applying, slot, CAUSE_FORCED);
+    else if (!is_revoked_lockfile(table, slot))
+        revoke(applying, slot);
+    return 0;
+}
+
+uint32_t lock_table_revoked_lifetime_ms(const struct lock_table *table, uint64_t inode)
+{
+    const uint32_t slot =
+        lock_table__lockfile_of(table, inode_at(table, lock_table__inode(table, inode)));
+    return is_revoked_lockfile(table, slot) ? lock_table__lockfile_lifetime_ms(table, slot) : 0;
+}

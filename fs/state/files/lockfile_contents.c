@@ -1,0 +1,227 @@
+/* The lock table: what its content says about a lockfile (rule C21). The content of a directory is
+ * that of the files in it; a directory that is a lockfile contains no directories. */
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+static char char_at(struct span text, size_t at)
+{
+    if (at < text.len)
+        return text.data[at];
+    return '\0';
+}
+
+static bool is_digit(char c)
+{
+    return c >= '0' && c <= '9';
+}
+
+static bool is_letter(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z');
+}
+
+static bool has_at(struct span text, size_t at, const char *lower_case)
+{
+    for (; *lower_case; lower_case++, at++) {
+        const char c = char_at(text, at);
+        if ((c >= 'A' && c <= 'Z' ? c - 'A' + 'a' : c) != *lower_case)
+            return false;
+    }
+    return true;
+}
+
+static bool ends_with(struct span name, const char *lower_case)
+{
+    return name.len >= strlen(lower_case) &&
+           has_at(name, name.len - strlen(lower_case), lower_case);
+}
+
+static bool is_one_of(char c, const char *characters)
+{
+    while (*characters && *characters != c)
+        characters++;
+    return *characters != 0;
+}
+
+static size_t skip(struct span text, size_t at, const char *characters)
+{
+    while (is_one_of(char_at(text, at), characters))
+        at++;
+    return at;
+}
+
+static struct span read_text(const struct lock_table *table, const struct inode *inode,
+                             char *buffer, size_t size)
+{
+    return (struct span){buffer, lock_table_read_inode(table, inode->id, 0, buffer, size)};
+}
+
+bool lockfile_has_name(struct span name)
+{
+    static const char uucp[] = "LCK..";
+    return ends_with(name, ".lock") || ends_with(name, ".lck") || ends_with(name, ".pid") ||
+           (name.len >= sizeof uucp - 1 && memcmp(name.data, uucp, sizeof uucp - 1) == 0);
+}
+
+bool lock_table__has_lockfile_name(const struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    char name[LIMIT_NAME_BYTES];
+    chunks_read(&table->chunks, dentry->name, 0, name, dentry->name_len);
+    return lockfile_has_name((struct span){name, dentry->name_len});
+}
+
+/* Signatures */
+
+uint32_t lockfile_first_number(struct span text)
+{
+    uint32_t number = 0;
+    if (text.len > LIMIT_SIGNATURE_BYTES)
+        text.len = LIMIT_SIGNATURE_BYTES;
+    size_t at = skip(text, 0, " \t");
+    for (; is_digit(char_at(text, at)) && number <= LIMIT_PROCESS_NUMBER; at++)
+        number = 10 * number + (uint32_t)(text.data[at] - '0');
+    /* A hash, a version, an address or a date may begin with the number of a process by chance. */
+    const char next = char_at(text, at);
+    if (is_letter(next) || ((next == '.' || next == '-') && is_digit(char_at(text, at + 1))))
+        return 0;
+    return number <= LIMIT_PROCESS_NUMBER ? number : 0;
+}
+
+bool lock_table__has_number(const struct lock_table *table, const struct inode *inode,
+                            uint32_t number)
+{
+    char buffer[LIMIT_SIGNATURE_BYTES];
+    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
+        if (lock_table__has_number(table, inode_of_dentry(table, slot), number))
+            return true;
+    return number &&
+           lockfile_first_number(read_text(table, inode, buffer, sizeof buffer)) == number;
+}
+
+bool lock_table__has_no_bytes(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = inode->dentries.head;
+    while (slot && !inode_of_dentry(table, slot)->content_len)
+        slot = dentry_at(table, slot)->siblings.next;
+    return !slot && !inode->content_len;
+}
+
+bool lock_table__is_signed(const struct lock_table *table, uint32_t slot)
+{
+    const struct inode *inode = inode_of_dentry(table, slot);
+    const uint32_t number = holder_at(table, dentry_at(table, slot)->holder)->number;
+    /* A holder may empty its file in order to write it again. */
+    return number &&
+           (lock_table__has_no_bytes(table, inode) || lock_table__has_number(table, inode, number));
+}
+
+bool lock_table__awaits_number(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = inode->dentries.head;
+    while (slot && inode_of_dentry(table, slot)->content_len)
+        slot = dentry_at(table, slot)->siblings.next;
+    return slot || (!inode->content_len && !inode->dentries.head);
+}
+
+bool lock_table__begins_with_digit(const struct lock_table *table, const struct inode *inode)
+{
+    char buffer[LIMIT_SIGNATURE_BYTES];
+    for (uint32_t slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
+        if (lock_table__begins_with_digit(table, inode_of_dentry(table, slot)))
+            return true;
+    const struct span text = read_text(table, inode, buffer, sizeof buffer);
+    return is_digit(char_at(text, skip(text, 0, " \t")));
+}
+
+/* Data */
+
+/* Some libraries describe the holder in YAML or JSON, with a line such as "pid: 4711". */
+static bool is_document(struct span text)
+{
+    bool has_lines = false;
+    for (size_t at = 0; at < text.len; at++) {
+        if (!text.data[at] || (has_at(text, at, "pid") && (!at || !is_letter(text.data[at - 1])) &&
+                               is_digit(char_at(text, skip(text, at + 3, " \t:=\"'")))))
+            return false;
+        has_lines |= at && text.data[at - 1] == '\n' && text.data[at] != '\n';
+    }
+    return has_lines;
+}
+
+/* Takes the first name off a path, with the slashes behind it. */
+static struct span take_name(struct span *path)
+{
+    const char *slash = memchr(path->data, '/', path->len);
+    const struct span name = {path->data, slash ? (size_t)(slash - path->data) : path->len};
+    const size_t taken = skip(*path, name.len, "/");
+    *path = (struct span){path->data + taken, path->len - taken};
+    return name;
+}
+
+/* Whether a relative path leads to something. Where that is hard to tell, the answer is yes. */
+static bool may_exist(const struct lock_table *table, uint64_t directory, struct span path)
+{
+    for (int depth = 0; directory && path.len && depth < LIMIT_DEPTH; depth++) {
+        const uint32_t slot = lock_table__inode(table, directory);
+        const struct span name = take_name(&path);
+        if (inode_at(table, slot)->type != FILE_DIRECTORY || text_equals(name, ".."))
+            return true;
+        if (text_equals(name, "."))
+            continue;
+        const uint64_t lock = lock_table_find(table, directory, name);
+        directory = lock ? lock : lock_table_look_up(table, directory, name);
+    }
+    return directory;
+}
+
+/* Whether a symbolic link is meant to be followed. One that is a lock has a text with the number of
+ * a process or thread as its target. The table knows neither the mount point nor other filesystems,
+ * so it tries each tail of an absolute path. */
+static bool leads_to_file(const struct lock_table *table, uint64_t directory, struct span target)
+{
+    if (lockfile_has_name(target))
+        return true;
+    if (char_at(target, 0) != '/')
+        return may_exist(table, directory, target);
+    struct span name = take_name(&target);
+    for (int depth = 0; target.len && depth < LIMIT_DEPTH; depth++) {
+        if (may_exist(table, LOCK_TABLE_ROOT, target))
+            return true;
+        name = take_name(&target);
+    }
+    size_t at = 0;
+    while (at < name.len && !is_digit(name.data[at]))
+        at++;
+    return at == name.len;
+}
+
+static bool has_data(const struct lock_table *table, uint32_t slot)
+{
+    const struct inode *inode = inode_of_dentry(table, slot);
+    char buffer[LIMIT_LOCKFILE_BYTES];
+    const struct span text = read_text(table, inode, buffer, sizeof buffer);
+    if (inode->type == FILE_SYMLINK)
+        return leads_to_file(table, inode_at(table, dentry_at(table, slot)->directory)->id, text);
+    for (slot = inode->dentries.head; slot; slot = dentry_at(table, slot)->siblings.next)
+        if (has_data(table, slot))
+            return true;
+    return is_document(text);
+}
+
+bool lock_table__is_data(const struct lock_table *table, uint32_t slot)
+{
+    const bool names_holder =
+        dentry_at(table, slot)->holder
+            ? lock_table__is_signed(table, slot)
+            : lock_table__begins_with_digit(table, inode_of_dentry(table, slot));
+    return !names_holder && has_data(table, slot);
+}
+
+bool lock_table__is_alias(const struct lock_table *table, uint32_t slot)
+{
+    const uint32_t oldest = inode_of_dentry(table, slot)->names.head;
+    return dentry_at(table, slot)->holder && !dentry_at(table, oldest)->lockfile.session &&
+           lock_table__has_lockfile_name(table, oldest) && !lock_table__is_signed(table, slot);
+}

@@ -1,0 +1,378 @@
+/* The lock table: lockfiles, the ordinary names that are removed when their machine is gone (rule
+ * C21). This file decides which names are lockfiles, and from whom they are protected. */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+static const size_t in_lockfiles = offsetof(struct dentry, in_lockfiles);
+
+/* Which names are lockfiles */
+
+void lock_table__put_lockfile(struct lock_table *table, uint32_t slot, const struct lockfile *from)
+{
+    dentry_at(table, slot)->lockfile = *from;
+    list_append(&table->dentries, in_lockfiles, &table->lockfiles, slot);
+    session_at(table, from->session)->lockfiles_count++;
+    table->lockfiles_count++;
+    history__record_lockfile(table, slot, CAUSE_NONE);
+}
+
+void lock_table__make_ordinary(struct lock_table *table, uint32_t slot, enum effect_cause cause)
+{
+    struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    lock_table__note_fence_change(table, holder);
+    if (cause != CAUSE_CONVERTED || !lock_table__may_holder_live(table, holder))
+        lock_table__drop_holder(table, holder);
+    if (!lockfile->session)
+        return;
+    history__record_lockfile(table, slot, cause);
+    list_remove(&table->dentries, in_lockfiles, &table->lockfiles, slot);
+    session_at(table, lockfile->session)->lockfiles_count--;
+    lock_table__note_if_empty(table, session_at(table, lockfile->session));
+    table->lockfiles_count--;
+    *lockfile = (struct lockfile){.session = 0};
+}
+
+bool lock_table__never_expires(const struct inode *inode)
+{
+    return inode->was_locked || inode->content_len > LIMIT_LOCKFILE_BYTES;
+}
+
+void lock_table__review_lockfiles(struct lock_table *table, const struct inode *inode)
+{
+    if (!table->lockfiles_count || !lock_table__never_expires(inode))
+        return;
+    for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+        lock_table__make_ordinary(table, name_above(table, slot), CAUSE_CONVERTED);
+    }
+}
+
+/* Whether a lockfile is a directory with so many names that it is data. */
+static bool has_many_names(const struct lock_table *table, uint32_t slot)
+{
+    uint32_t count = 0;
+    for (slot = inode_of_dentry(table, slot)->dentries.head; slot && count <= LIMIT_LOCKFILE_NAMES;
+         slot = dentry_at(table, slot)->siblings.next)
+        count++;
+    return lock_table__exceeds(table, count, LIMIT_LOCKFILE_NAMES);
+}
+
+/* An unsigned lockfile becomes ordinary when its holder has ended, or when it looks like data. The
+ * content of a directory is judged only at its expiry, since a later file may still sign it. */
+static void convert_if_data(struct lock_table *table, uint32_t slot)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    if (!dentry->lockfile.session || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    if (holder_at(table, dentry->holder)->state == HOLDER_ENDED
+            ? !lock_table__is_signed(table, slot)
+            : inode_of_dentry(table, slot)->type != FILE_DIRECTORY &&
+                  lock_table__is_data(table, slot))
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+}
+
+/* The process that is shown with a lockfile: its signer, or else its maker. */
+static struct process shown_process(const struct command *command)
+{
+    const struct holder_verdict *verdict = &command->file.holder;
+    struct process signer = {.pid = verdict->processes[0].pid};
+    for (size_t i = 0; i < verdict->comm.len && verdict->comm.data[i]; i++)
+        signer.comm[i] = verdict->comm.data[i];
+    return verdict->number ? signer : command->process;
+}
+
+/* A directory keeps its first signature while that is valid. */
+static void sign(struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    struct dentry *dentry = dentry_at(table, slot);
+    const struct holder *holder = holder_at(table, dentry->holder);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (!dentry->holder || !command->file.holder.number || holder->fence.is_broken ||
+        !lock_table__has_number(table, inode, command->file.holder.number) ||
+        (holder->state == HOLDER_LIVES && lock_table__has_number(table, inode, holder->number)))
+        return;
+    lock_table__set_holder(applying, slot, lock_table__fence_for(applying, slot));
+    dentry->lockfile.process = shown_process(command);
+    dentry->lockfile.pid_namespace = command->pid_namespace;
+}
+
+/* A write by another machine makes a lockfile ordinary, or the new content would be removed when
+ * the maker's machine is gone. */
+static void review_content(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t session = dentry_at(table, slot)->lockfile.session;
+    if (!session || !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    lock_table__note_fence_change(table, dentry_at(table, slot)->holder);
+    if (session == applying->session)
+        sign(applying, slot);
+    else
+        lock_table__make_ordinary(table, slot, CAUSE_CONVERTED);
+    convert_if_data(table, slot);
+}
+
+void lock_table__content_changed(struct applying *applying, const struct inode *inode)
+{
+    struct lock_table *table = applying->table;
+    if ((!table->lockfiles_count && !table->holders.used) ||
+        !lock_table_has_format(table, FORMAT_0_10))
+        return;
+    for (uint32_t slot = inode->names.head; slot; slot = dentry_at(table, slot)->in_inode.next) {
+        review_content(applying, slot);
+        review_content(applying, name_above(table, slot));
+        /* Another node has taken the file over, so no late removal by its holder may succeed. */
+        const uint32_t holder = dentry_at(table, slot)->holder;
+        if (holder_at(table, holder)->node != applying->command->node)
+            lock_table__drop_holder(table, holder);
+    }
+}
+
+void lock_table__name_added(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_at(table, dentry_at(table, slot)->inode);
+    const uint32_t above = name_above(table, slot);
+    if (lock_table__never_expires(inode) || inode->type == FILE_DIRECTORY ||
+        dentry_at(table, above)->lockfile.session != applying->session ||
+        has_many_names(table, above))
+        lock_table__make_ordinary(table, above, CAUSE_CONVERTED);
+    review_content(applying, above);
+    if (!applying->session || !command_may_make_lockfile(command) ||
+        lock_table__never_expires(inode))
+        return;
+    const bool has_verdicts = lock_table_has_format(table, FORMAT_0_10);
+    lock_table__put_lockfile(
+        table, slot,
+        &(struct lockfile){.session = applying->session,
+                           .stamp_ms = command->stamp_ms,
+                           .process = has_verdicts ? shown_process(command) : command->process,
+                           .pid_namespace = command->pid_namespace});
+    lock_table__set_holder(applying, slot, lock_table__fence_for(applying, slot));
+    convert_if_data(table, slot);
+}
+
+void lock_table__end_holder(struct lock_table *table, uint32_t slot)
+{
+    struct holder *holder = holder_at(table, slot);
+    if (!dentry_at(table, holder->dentry)->lockfile.session) {
+        lock_table__drop_holder(table, slot);
+        return;
+    }
+    holder->state = HOLDER_ENDED;
+    lock_table__note_fence_change(table, slot);
+    convert_if_data(table, holder->dentry);
+}
+
+void lock_table__note_if_taken(struct applying *applying, uint32_t slot)
+{
+    if (dentry_at(applying->table, slot)->lockfile.session != applying->session)
+        lock_table__note_lost_lockfile(applying->table, slot, false);
+}
+
+/* Protection */
+
+/* Whether a lockfile has the number of a living process, or is so young that one may still be
+ * written. A program on another machine would not find that process, and would remove the lockfile
+ * as stale. If the holder is unknown, any number may be its own. */
+static bool names_process(const struct lock_table *table, uint32_t slot, bool is_young)
+{
+    const struct inode *inode = inode_of_dentry(table, slot);
+    const uint32_t holder = dentry_at(table, slot)->holder;
+    if (holder_at(table, holder)->state == HOLDER_ENDED)
+        return false;
+    if (is_young && lock_table__awaits_number(table, inode))
+        return true;
+    return holder ? lock_table__is_signed(table, slot)
+                  : lock_table__begins_with_digit(table, inode);
+}
+
+static bool is_protected(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
+    if (!lockfile->session || (session_at(table, lockfile->session)->node == command->node &&
+                               lockfile->pid_namespace.pid == command->pid_namespace.pid &&
+                               lockfile->pid_namespace.start == command->pid_namespace.start))
+        return false;
+    /* The two times are of different clocks, so the age may be negative. */
+    const uint64_t age_ms = (uint64_t)command->stamp_ms - (uint64_t)lockfile->stamp_ms;
+    struct inode *inode = inode_of_dentry(table, slot);
+    if (inode->type == FILE_DIRECTORY && inode->unprotected_in == table->commands)
+        return false;
+    if (names_process(table, slot,
+                      age_ms < LIMIT_LOCKFILE_EMPTY_MS || -age_ms < LIMIT_LOCKFILE_EMPTY_MS))
+        return true;
+    inode->unprotected_in = table->commands;
+    return false;
+}
+
+bool lock_table__is_name_protected(const struct applying *applying, uint32_t slot)
+{
+    return is_protected(applying, slot) ||
+           is_protected(applying, name_above(applying->table, slot));
+}
+
+bool lock_table__is_protected(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t slot = table->lockfiles_count ? inode->names.head : 0;
+    while (slot && !lock_table__is_name_protected(applying, slot))
+        slot = dentry_at(table, slot)->in_inode.next;
+    return slot;
+}
+
+static bool is_protected_from_node(const struct applying *applying, uint32_t slot)
+{
+    const uint32_t session = dentry_at(applying->table, slot)->lockfile.session;
+    return session_at(applying->table, session)->node != applying->command->node &&
+           is_protected(applying, slot);
+}
+
+bool lock_table__is_protected_from_node(const struct applying *applying, const struct inode *inode)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t slot = table->lockfiles_count ? inode->names.head : 0;
+    while (slot && !is_protected_from_node(applying, slot) &&
+           !is_protected_from_node(applying, name_above(table, slot)))
+        slot = dentry_at(table, slot)->in_inode.next;
+    return slot;
+}
+
+static bool truncates(const struct command *command)
+{
+    return command->type == COMMAND_FILE_SETATTR
+               ? (command->file.set.attributes & ATTRIBUTE_SIZE) != 0
+               : command->file.truncates;
+}
+
+/* Whether the sender has lost a lockfile, and would change that of the next holder. A protected one
+ * gives EBUSY later instead. But protection allows the truncation of an empty file, which would
+ * renew the lock, so truncation is refused here. */
+static bool is_successor(const struct applying *applying, uint64_t id, struct span name)
+{
+    const struct lock_table *table = applying->table;
+    const struct file_changer sender = {.node = applying->command->node};
+    if (!(lock_table_find_loss(table, &sender, id, name) & LOSS_TO_OTHER_NODE))
+        return false;
+    const uint32_t inode = lock_table__inode(table, id);
+    return truncates(applying->command) ||
+           !(name.len
+                 ? lock_table__is_name_protected(applying, lock_table__dentry(table, inode, name))
+                 : lock_table__is_protected(applying, inode_at(table, inode)));
+}
+
+int lock_table__check_holder(struct applying *applying)
+{
+    const struct command *command = applying->command;
+    const bool makes = command->type == COMMAND_FILE_CREATE || command->type == COMMAND_FILE_LINK;
+    const bool renames = command->type == COMMAND_FILE_RENAME;
+    /* Such a command only opens the file, or fails with EEXIST. */
+    if (makes && (command_can_be_undone(command) || !command->file.truncates) &&
+        lock_table_look_up(applying->table, command->inode, command->name))
+        return 0;
+    if (is_successor(applying, command->inode, command->name) ||
+        (renames && is_successor(applying, command->file.old_directory, command->file.old_name)))
+        return -ESTALE;
+    return lock_table__make_room_for_holder(applying);
+}
+
+void lock_table__pass_lockfiles_on(struct lock_table *table, uint32_t from, uint32_t to)
+{
+    for (uint32_t slot = table->lockfiles.head; slot && session_at(table, from)->lockfiles_count;
+         slot = dentry_at(table, slot)->in_lockfiles.next) {
+        struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
+        if (lockfile->session != from)
+            continue;
+        lockfile->session = to;
+        session_at(table, from)->lockfiles_count--;
+        session_at(table, to)->lockfiles_count++;
+    }
+}
+
+uint32_t lock_table__lockfile_of(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t slot = table->lockfiles_count ? inode->names.head : 0;
+    while (slot && !dentry_at(table, slot)->lockfile.session)
+        slot = dentry_at(table, slot)->in_inode.next;
+    return slot;
+}
+
+bool lock_table__is_held_by(const struct lock_table *table, uint32_t slot, uint32_t session)
+{
+    const struct dentry *dentry = dentry_at(table, slot);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    if (dentry->lockfile.session)
+        return dentry->lockfile.session == session;
+    return dentry->holder &&
+           holder_at(table, dentry->holder)->node == session_at(table, session)->node &&
+           inode->type != FILE_DIRECTORY && !lock_table__never_expires(inode);
+}
+
+uint32_t lock_table__held_name(const struct lock_table *table, uint32_t inode, uint32_t session)
+{
+    uint32_t slot = inode_at(table, inode)->names.head;
+    while (slot && !lock_table__is_held_by(table, slot, session))
+        slot = dentry_at(table, slot)->in_inode.next;
+    if (!slot)
+        slot = inode_at(table, lock_table__parent(table, inode))->names.head;
+    return lock_table__is_held_by(table, slot, session) ? slot : 0;
+}
+
+/* Queries */
+
+bool lock_table_is_lockfile(const struct lock_table *table, uint64_t id)
+{
+    return lock_table__lockfile_of(table, inode_at(table, lock_table__inode(table, id)));
+}
+
+bool lock_table_get_lockfile_maker(const struct lock_table *table, uint64_t id, uint64_t node,
+                                   struct pid_namespace *ret_namespace)
+{
+    const struct inode *inode = inode_at(table, lock_table__inode(table, id));
+    uint32_t slot = lock_table__lockfile_of(table, inode);
+    if (!slot && inode->names.head)
+        slot = name_above(table, inode->names.head);
+    const struct lockfile *lockfile = &dentry_at(table, slot)->lockfile;
+    if (!lockfile->session || session_at(table, lockfile->session)->node != node)
+        return false;
+    *ret_namespace = lockfile->pid_namespace;
+    /* A caller that acted for the namespace of an ended holder would sign in that one's name. */
+    if (holder_at(table, dentry_at(table, slot)->holder)->state == HOLDER_ENDED)
+        *ret_namespace = (struct pid_namespace){.pid = 0};
+    return true;
+}
+
+bool lock_table_next_lockfile(const struct lock_table *table, uint64_t lock, uint64_t after,
+                              struct lockfile_view *ret_view)
+{
+    uint32_t slot = lock_table__dentry_by_id(table, after);
+    if (!dentry_at(table, slot)->lockfile.session)
+        slot = table->lockfiles.head;
+    for (; slot; slot = dentry_at(table, slot)->in_lockfiles.next) {
+        const struct dentry *dentry = dentry_at(table, slot);
+        const struct inode *inode = inode_at(table, dentry->inode);
+        if (dentry->id <= after || (lock && inode->lock != lock))
+            continue;
+        struct text path = {.data = ret_view->path, .size = sizeof ret_view->path};
+        lock_table__add_path(table, slot, &path);
+        ret_view->path_len = path.len;
+        ret_view->id = dentry->id;
+        ret_view->lock = inode->lock;
+        ret_view->node = session_at(table, dentry->lockfile.session)->node;
+        ret_view->uid = inode->uid;
+        ret_view->stamp_ms = dentry->lockfile.stamp_ms;
+        ret_view->process = dentry->lockfile.process;
+        ret_view->is_signed = lock_table__is_signed(table, slot);
+        ret_view->has_ended = holder_at(table, dentry->holder)->state == HOLDER_ENDED;
+        return true;
+    }
+    return false;
+}

@@ -1,0 +1,542 @@
+/* The lock table: commands that create, link, rename and unlink ordinary files. inodes.h has the
+ * rules. */
+#include <errno.h>
+
+#include "fs/state/lock_table_internal.h"
+
+static const size_t in_inode = offsetof(struct dentry, in_inode);
+
+/* The levels of directories that an inode is and contains. */
+static uint32_t height_of(const struct lock_table *table, const struct inode *inode)
+{
+    uint32_t height = 0;
+    if (inode->type != FILE_DIRECTORY)
+        return 0;
+    for (uint32_t slot = inode->subdirectories ? inode->dentries.head : 0; slot;
+         slot = dentry_at(table, slot)->siblings.next) {
+        const uint32_t below =
+            height_of(table, inode_of_dentry(table, slot)); /* LIMIT_DEPTH deep */
+        height = below > height ? below : height;
+    }
+    return height + 1;
+}
+
+static bool is_at_or_below(const struct lock_table *table, uint32_t directory, uint32_t above)
+{
+    while (directory && directory != above)
+        directory = lock_table__parent(table, directory);
+    return directory != 0;
+}
+
+/* Gives an inode the `name` of the command. */
+static void add_name(struct applying *applying, uint32_t directory, uint32_t inode)
+{
+    const struct command *command = applying->command;
+    struct dentry dentry = {
+        .id = applying->table->next_id++, .directory = directory, .inode = inode};
+    if (command_can_be_undone(command)) {
+        dentry.maker_incarnation = command->incarnation;
+        dentry.maker_seq = command->seq;
+    }
+    lock_table__name_added(applying,
+                           lock_table__put_dentry(applying->table, &dentry, command->name));
+    lock_table__touch_inode(inode_at(applying->table, directory), command);
+}
+
+static void count_link(struct applying *applying, uint32_t slot, int change)
+{
+    struct inode *inode = inode_at(applying->table, slot);
+    lock_table__begin_change(applying->table, slot);
+    inode->links += (uint32_t)change;
+    if (change < 0)
+        lock_table__report_name(applying->table, NAME_REMOVED, inode->id);
+    inode->stamp_ms = applying->command->stamp_ms;
+    lock_table__end_change(applying->table, slot);
+}
+
+static void remove_name(struct applying *applying, uint32_t slot, bool is_remembered)
+{
+    struct lock_table *table = applying->table;
+    struct dentry *dentry = dentry_at(table, slot);
+    const uint32_t inode = dentry->inode;
+    lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
+    if (is_remembered) {
+        lock_table__detach_dentry(table, slot);
+        dentry->is_former = true;
+        inode_at(table, inode)->former_name = slot;
+    } else {
+        lock_table__drop_dentry(table, slot);
+    }
+    count_link(applying, inode, -1);
+}
+
+static bool is_for_manual_claim(const struct inode *inode)
+{
+    return inode->role == ROLE_FLOCK_FILE && inode->mode & MODE_STICKY && inode->links == 1 &&
+           !inode->content_len;
+}
+
+/* Whether a claim through the predecessor `opened` may become a manual claim on the bearer. That
+ * would keep the holder of a lockfile from removing it, and no path leads to the lock of a symlink.
+ */
+static bool may_keep_bearer(const struct applying *applying, uint32_t opened,
+                            const struct inode *bearer)
+{
+    const struct lock_table *table = applying->table;
+    return bearer->type == FILE_PLAIN && !lock_table__lockfile_of(table, bearer) &&
+           (is_for_manual_claim(bearer) ||
+            lock_table__has_right_to_bearer(applying->command, inode_at(table, opened), bearer, 2));
+}
+
+bool lock_table__ensure_name(struct applying *applying, uint32_t slot, uint32_t opened)
+{
+    struct lock_table *table = applying->table;
+    const struct inode *inode = inode_at(table, slot);
+    const struct dentry *former = dentry_at(table, inode->former_name);
+    char buffer[LIMIT_NAME_BYTES];
+    const struct span name = {buffer, former->name_len};
+    if (!inode->former_name)
+        return inode->links && (opened == slot || may_keep_bearer(applying, opened, inode));
+    chunks_read(&table->chunks, former->name, 0, buffer, name.len);
+    /* Data that somebody has removed do not come back. */
+    if (!opened || !lock_table__keeps_former_name(table, inode, name) ||
+        lock_table__exceeds(table, inode_at(table, opened)->content_len, 0))
+        return false;
+    const struct dentry dentry = {
+        .id = table->next_id++, .directory = former->directory, .inode = opened};
+    if (opened == slot) {
+        lock_table__drop_dentry(table, inode->former_name);
+    } else {
+        lock_table__pass_lock(table, slot, opened);
+        lock_table__relist(table, slot);
+    }
+    lock_table__put_dentry(table, &dentry, name);
+    lock_table__touch_inode(inode_at(table, dentry.directory), applying->command);
+    inode_at(table, opened)->awaits_name = false;
+    count_link(applying, opened, 1);
+    return true;
+}
+
+void lock_table__unlink_if_sticky(struct applying *applying, uint32_t slot)
+{
+    const struct inode *inode = inode_at(applying->table, slot);
+    if (is_for_manual_claim(inode))
+        remove_name(applying, inode->names.head, true);
+}
+
+void lock_table__renumber_inode(struct lock_table *table, uint32_t inode)
+{
+    /* Locks refer to the id, so a locked inode keeps it. */
+    if (lock_table__locks_of(table, inode_at(table, inode)))
+        return;
+    lock_table__report_name(table, NAME_REMOVED, inode_at(table, inode)->id);
+    lock_table__set_lock_number(table, inode, 0, inode_at(table, inode)->role);
+    index_remove(&table->inodes_by_id, inode_at(table, inode)->by_id.hash, inode);
+    inode_at(table, inode)->id = table->next_id++;
+    index_add(&table->inodes_by_id, hash_number(inode_at(table, inode)->id), inode);
+}
+
+/* The inode gets a new id when it loses the name. Otherwise a process that has opened it could
+ * still lock it, while another one creates the name again and locks the new inode. */
+void lock_table__withdraw_name(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t inode = dentry_at(table, slot)->inode;
+    const struct inode *file = inode_at(table, inode);
+    /* A lock that is in use must pass to the next file of this name (rule C22). */
+    remove_name(applying, slot,
+                lock_table_has_format(table, FORMAT_0_10) && lock_table__locks_of(table, file) &&
+                    lock_table__keeps_former_name(table, file, (struct span){"", 0}));
+    lock_table__renumber_inode(table, inode);
+}
+
+/* Commands. The kernel has checked the caller's rights, but against the inodes that it looked up
+ * earlier. Another node may have put other inodes under these names since, so the rights are
+ * checked again here. */
+
+static int find_directory(const struct applying *applying, uint64_t id, uint32_t *ret_slot)
+{
+    *ret_slot = lock_table__inode(applying->table, id);
+    if (!*ret_slot)
+        return -ENOENT;
+    const struct inode *directory = inode_at(applying->table, *ret_slot);
+    if (directory->type != FILE_DIRECTORY)
+        return -ENOTDIR;
+    return directory->links ? 0 : -ENOENT;
+}
+
+/* The caller's supplementary groups are not known here. */
+static bool may_surely_open(const struct inode *inode, const struct command *command)
+{
+    const uint32_t wanted = command->file.writes ? 6 : 4;
+    const uint32_t rights = command->uid == inode->uid   ? inode->mode >> 6
+                            : command->gid == inode->gid ? inode->mode >> 3
+                                                         : inode->mode >> 3 & inode->mode;
+    return command->uid == 0 || (rights & wanted) == wanted;
+}
+
+static int open_existing(struct applying *applying, uint32_t slot)
+{
+    const struct command *command = applying->command;
+    const struct inode *inode = inode_at(applying->table, slot);
+    if (command->file.exclusive)
+        return -EEXIST;
+    if (inode->type == FILE_DIRECTORY)
+        return -EISDIR;
+    if (inode->type == FILE_SYMLINK || !may_surely_open(inode, command))
+        return -ESTALE;
+    return command->file.truncates ? lock_table__truncate(applying, slot, 0) : 0;
+}
+
+/* Sets the attributes that the command gives to a new file. */
+static void describe_inode(struct applying *applying, struct inode *inode,
+                           const struct inode *directory)
+{
+    const struct command *command = applying->command;
+    const struct permissions above = lock_table__permissions(applying->table, directory);
+    inode->type = (uint8_t)command->file.type;
+    inode->mode = command->file.mode & 07777;
+    inode->uid = command->uid;
+    inode->gid = lock_table__gid_of_new_file(applying, directory);
+    if (inode->type == FILE_DIRECTORY)
+        inode->mode |= above.mode & MODE_SETGID;
+    inode->lock = directory->lock;
+    inode->maker = command->node;
+    inode->payer = lock_table__sender(applying);
+}
+
+/* Makes a new file, or in format 13 reuses the flock file `slot`, which keeps its owner. */
+static uint32_t make_inode(struct applying *applying, uint32_t directory, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const bool is_new = !slot;
+    if (is_new) {
+        slot = lock_table__make_inode(table, table->next_id++);
+    } else {
+        lock_table__drop_dentry(table, inode_at(table, slot)->former_name);
+        lock_table__begin_change(table, slot);
+    }
+    struct inode *inode = inode_at(table, slot);
+    /* These users may still have it open. */
+    const uint32_t readers = inode->mode & MODE_OTHERS_READ;
+    if (is_new || inode->uid == command->uid)
+        describe_inode(applying, inode, inode_at(table, directory));
+    inode->mode |= readers;
+    if (inode->lock == LOCK_TABLE_ROOT && inode->type == FILE_PLAIN && !command->file.exclusive)
+        inode->role = ROLE_FLOCK_FILE;
+    inode->awaits_name = command->file.unnamed && inode->role == ROLE_FLOCK_FILE &&
+                         lock_table_has_format(table, FORMAT_0_10);
+    lock_table__inherit(applying, directory, slot);
+    inode->links = 1;
+    lock_table__touch_inode(inode, command);
+    lock_table__set_size(table, inode, (uint32_t)command->file.data.len);
+    chunks_write(&table->chunks, inode->content, 0, command->file.data);
+    lock_table__end_change(table, slot);
+    return slot;
+}
+
+static int create(struct applying *applying, uint32_t directory, uint32_t *ret_inode)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    const uint32_t existing = lock_table__dentry(table, directory, command->name);
+    if (existing) {
+        *ret_inode = dentry_at(table, existing)->inode;
+        return open_existing(applying, *ret_inode);
+    }
+    if (command->file.type == FILE_DIRECTORY && command->inode == LOCK_TABLE_ROOT)
+        return -EPERM;
+    if (command->file.type == FILE_DIRECTORY && lock_table__depth(table, directory) >= LIMIT_DEPTH)
+        return -ENAMETOOLONG;
+    const bool inherits = lock_table_has_format(table, FORMAT_0_10);
+    const uint32_t former = inherits ? 0 : lock_table__inode_to_reuse(applying, directory);
+    int error = inherits ? lock_table__check_former_name(applying, directory)
+                : former ? 0
+                         : lock_table__take_former_name(applying, directory, 0);
+    if (error)
+        return error;
+    const struct inode *again = inode_at(table, former);
+    /* Another user's old descriptors must not lead to a file that seems private to its maker. */
+    if (former && command->file.writes &&
+        lock_table__would_expose(applying, inode_at(table, directory), again))
+        return -EACCES;
+    if (former && again->uid != command->uid && !may_surely_open(again, command))
+        return -EACCES;
+    if (!former || again->list != INODES_IN_USE) {
+        for (uint32_t idle, left = lock_table_batch(table);
+             left && (idle = lock_table__idle_file_to_remove(applying)); left--)
+            remove_name(applying, idle, true);
+        error = lock_table__check_file_room(applying, 1, (uint32_t)command->file.data.len);
+    }
+    if (error)
+        return error;
+    *ret_inode = make_inode(applying, directory, former);
+    add_name(applying, directory, *ret_inode);
+    struct inode *made = inode_at(table, *ret_inode);
+    if (command->file.unnamed && made->role == ROLE_FLOCK_FILE &&
+        lock_table_has_format(table, FORMAT_0_10)) {
+        /* The file exists only to be locked, and so does its heir. */
+        made->was_locked = true;
+        remove_name(applying, made->names.head, true);
+    }
+    return 0;
+}
+
+static int link_name(struct applying *applying, uint32_t directory, uint32_t *ret_inode)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t slot = lock_table__inode(table, applying->command->file.linked_inode);
+    const struct inode *inode = inode_at(table, slot);
+    if (lock_table__dentry(table, directory, applying->command->name))
+        return -EEXIST;
+    if (!slot || !inode->links)
+        return -ENOENT;
+    if (inode->lock != inode_at(table, directory)->lock)
+        return -EBUSY;
+    if (inode->type == FILE_DIRECTORY)
+        return -EPERM;
+    const uint32_t account = applying->command->account;
+    if (account && account != inode->payer.account && inode->links >= LIMIT_LINKS_BY_OTHERS)
+        return -EDQUOT;
+    /* A restore has no session, and a backup of release 0.9.0 may have more names. */
+    if (applying->session && lock_table__exceeds(table, inode->links + 1, LIMIT_LINKS))
+        return -EMLINK;
+    int error = lock_table__admit_growth(applying, inode_at(table, slot), 1, 0);
+    if (!error)
+        error = lock_table__take_former_name(applying, directory, slot);
+    if (error)
+        return error;
+    inode_at(table, slot)->role = ROLE_NONE;
+    count_link(applying, slot, 1);
+    add_name(applying, directory, slot);
+    *ret_inode = slot;
+    return 0;
+}
+
+/* The rule of the sticky bit. */
+static bool may_remove(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct inode *inode = inode_of_dentry(table, slot);
+    const struct permissions directory =
+        lock_table__permissions(table, inode_at(table, dentry_at(table, slot)->directory));
+    const uint32_t uid = applying->command->uid;
+    return !(directory.mode & MODE_STICKY) || uid == directory.uid ||
+           lock_table__is_owner(inode->uid, inode->payer.account, uid, applying->command->account);
+}
+
+/* Whether a name is another node's lockfile (rule C21), or leads to a manual claim (C27). */
+static bool must_stay(const struct applying *applying, uint32_t slot)
+{
+    return lock_table__is_name_protected(applying, slot) ||
+           lock_table__has_manual_claim(applying->table, inode_of_dentry(applying->table, slot));
+}
+
+static int check_removal(const struct applying *applying, uint32_t slot, bool as_directory)
+{
+    const struct inode *inode = inode_of_dentry(applying->table, slot);
+    if (!may_remove(applying, slot))
+        return -EPERM;
+    if (as_directory != (inode->type == FILE_DIRECTORY))
+        return as_directory ? -ENOTDIR : -EISDIR;
+    if (must_stay(applying, slot))
+        return -EBUSY;
+    return inode->dentries.head ? -ENOTEMPTY : 0;
+}
+
+/* Whether a name is no longer the lockfile that its node has removed, maybe long ago (rule C21). */
+static bool has_changed(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct file_command *file = &applying->command->file;
+    const struct inode *inode = inode_of_dentry(table, slot);
+    return file->name_id != dentry_at(table, slot)->id || lock_table__never_expires(inode) ||
+           (file->content_hash
+                ? file->content_hash != lock_table_content_hash(table, inode->id)
+                : !lock_table__held_name(table, dentry_at(table, slot)->inode, applying->session));
+}
+
+int lock_table__check_unlink(const struct applying *applying, uint32_t slot)
+{
+    const struct lock_table *table = applying->table;
+    const struct file_command *file = &applying->command->file;
+    if (!slot || (file->expected_inode && file->expected_inode != inode_of_dentry(table, slot)->id))
+        return -ENOENT;
+    if (file->name_id && lock_table_has_format(table, FORMAT_0_10) && has_changed(applying, slot))
+        return -EAGAIN;
+    return check_removal(applying, slot, file->type == FILE_DIRECTORY);
+}
+
+static int unlink_name(struct applying *applying, uint32_t directory)
+{
+    const struct command *command = applying->command;
+    const uint32_t slot = lock_table__dentry(applying->table, directory, command->name);
+    const struct inode *inode = inode_of_dentry(applying->table, slot);
+    const int error = lock_table__check_unlink(applying, slot);
+    if (error)
+        return error;
+    lock_table__note_if_taken(applying, slot);
+    remove_name(applying, slot,
+                lock_table__keeps_former_name(applying->table, inode, command->name));
+    return 0;
+}
+
+/* Whether the name `source` can move to a directory, where it replaces `target` (0: nothing). */
+static int check_move(const struct applying *applying, uint32_t source, uint32_t directory,
+                      uint32_t target)
+{
+    const struct lock_table *table = applying->table;
+    const struct dentry *from = dentry_at(table, source);
+    const struct inode *inode = inode_of_dentry(table, source);
+    if (is_at_or_below(table, directory, from->inode))
+        return -EINVAL;
+    if (target && is_at_or_below(table, from->directory, dentry_at(table, target)->inode))
+        return -ENOTEMPTY;
+    if (!may_remove(applying, source))
+        return -EPERM;
+    if (must_stay(applying, source))
+        return -EBUSY;
+    const int error = target ? check_removal(applying, target, inode->type == FILE_DIRECTORY) : 0;
+    const uint32_t depth = lock_table__depth(table, directory);
+    if (!error && depth > lock_table__depth(table, from->directory) &&
+        depth + height_of(table, inode) > LIMIT_DEPTH)
+        return -ENAMETOOLONG;
+    return error;
+}
+
+/* The name keeps its place in the directory, so that a listing under way does not miss it. */
+static void replace(struct applying *applying, uint32_t target, uint32_t inode)
+{
+    struct lock_table *table = applying->table;
+    struct dentry *dentry = dentry_at(table, target);
+    const uint32_t replaced = dentry->inode;
+    lock_table__forget_maker(table, target);
+    lock_table__make_ordinary(table, target, CAUSE_UNLINKED);
+    list_remove(&table->dentries, in_inode, &inode_at(table, replaced)->names, target);
+    dentry->inode = inode;
+    /* An inode's names stay in the order of their ids, in which a snapshot restores them. The
+     * history stores the first one, so it must be the same on every member. */
+    uint32_t before = inode_at(table, inode)->names.tail;
+    while (before && dentry_at(table, before)->id > dentry->id)
+        before = dentry_at(table, before)->in_inode.prev;
+    list_insert(&table->dentries, in_inode, &inode_at(table, inode)->names, before, target);
+    lock_table__touch_inode(inode_at(table, dentry->directory), applying->command);
+    lock_table__name_added(applying, target);
+    count_link(applying, replaced, -1);
+}
+
+static int rename_name(struct applying *applying, uint32_t directory)
+{
+    const struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t from;
+    int error = find_directory(applying, command->file.old_directory, &from);
+    if (error)
+        return error;
+    if (inode_at(table, from)->lock != inode_at(table, directory)->lock)
+        return -EBUSY;
+    const uint32_t source = lock_table__dentry(table, from, command->file.old_name);
+    const uint32_t target = lock_table__dentry(table, directory, command->name);
+    if (!source)
+        return -ENOENT;
+    if (target && command->file.exclusive)
+        return -EEXIST;
+    const uint32_t inode = dentry_at(table, source)->inode;
+    if (target && dentry_at(table, target)->inode == inode)
+        return 0;
+    error = check_move(applying, source, directory, target);
+    if (!error)
+        error = lock_table__take_former_name(applying, directory, inode);
+    if (error)
+        return error;
+    lock_table__touch_inode(inode_at(table, from), command);
+    lock_table__note_if_taken(applying, source);
+    lock_table__note_if_taken(applying, target);
+    lock_table__drop_dentry(applying->table, source);
+    lock_table__report_name(table, NAME_MOVED, inode_at(table, inode)->id);
+    inode_at(table, inode)->stamp_ms = command->stamp_ms;
+    if (target)
+        replace(applying, target, inode);
+    else
+        add_name(applying, directory, inode);
+    return 0;
+}
+
+/* Whether the command removes or moves a name under a lock that has ended since (rule C20). */
+static bool is_fenced(const struct applying *applying)
+{
+    const struct command *command = applying->command;
+    return (command->type == COMMAND_FILE_UNLINK || command->type == COMMAND_FILE_RENAME) &&
+           command->handle &&
+           !lock_table__claim_of(applying->table, applying->session, command->handle, 0);
+}
+
+static int change_name(struct applying *applying, uint32_t *ret_inode)
+{
+    uint32_t directory;
+    const int error = find_directory(applying, applying->command->inode, &directory);
+    if (error)
+        return error;
+    /* Programs lock by these names, and a holder in the old cluster may still run (rule C14). */
+    if (applying->session && applying->table->quarantine_ms &&
+        (command_can_be_undone(applying->command) ||
+         applying->command->type == COMMAND_FILE_RENAME))
+        return -EBUSY;
+    if (is_fenced(applying))
+        return -EAGAIN;
+    if (lock_table_has_format(applying->table, FORMAT_0_10) &&
+        lock_table_takes_from_next_holder(applying->table, applying->command->node,
+                                          applying->command))
+        return -ESTALE;
+    if (lock_table_find(applying->table, applying->command->inode, applying->command->name))
+        return command_can_be_undone(applying->command) ? -EEXIST
+                                                        : -EISDIR; /* a lock in the root */
+    switch (applying->command->type) {
+    case COMMAND_FILE_CREATE:
+        return create(applying, directory, ret_inode);
+    case COMMAND_FILE_LINK:
+        return link_name(applying, directory, ret_inode);
+    case COMMAND_FILE_UNLINK:
+        return unlink_name(applying, directory);
+    default:
+        return rename_name(applying, directory);
+    }
+}
+
+struct command_result lock_table__change_file(struct applying *applying)
+{
+    const enum command_type type = applying->command->type;
+    uint32_t inode = 0;
+    int error = lock_table__check_holder(applying);
+    if (!error)
+        error = type == COMMAND_FILE_WRITE     ? lock_table__write_file(applying)
+                : type == COMMAND_FILE_SETATTR ? lock_table__set_file(applying)
+                                               : change_name(applying, &inode);
+    if (error)
+        return (struct command_result){.error = error};
+    return (struct command_result){.inode = inode ? inode_at(applying->table, inode)->id : 0};
+}
+
+/* Whether somebody else has begun to use a file whose creation is being undone. */
+static bool is_adopted(const struct lock_table *table, const struct inode *inode)
+{
+    /* The lock of a predecessor stays with the name, unless the file has another name. */
+    const bool is_locked = inode->inherited_lock && inode->links == 1
+                               ? inode->claims_count
+                               : lock_table__locks_of(table, inode);
+    return is_locked || inode->dentries.head ||
+           (inode->type == FILE_PLAIN && inode->links == 1 && inode->content_len);
+}
+
+void lock_table__undo_name(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t slot = lock_table__name_to_undo(applying);
+    if (!slot)
+        return;
+    const uint32_t inode = dentry_at(table, slot)->inode;
+    lock_table__forget_maker(table, slot);
+    if (!is_adopted(table, inode_at(table, inode)))
+        lock_table__withdraw_name(applying, slot);
+}

@@ -1,0 +1,121 @@
+/* The lock table: questions of a node about its own lockfiles. See own_lockfiles.h. */
+#include "own_lockfiles.h"
+
+#include <errno.h>
+
+#include "fs/state/lock_table_internal.h"
+
+/* Prepares the checks of a command that is not applied. They must not use what the checks of
+ * another command have cached. */
+static struct applying dry_run(struct lock_table *table, const struct command *command)
+{
+    table->commands++;
+    return (struct applying){
+        .table = table, .command = command, .session = lock_table__session(table, command->node)};
+}
+
+bool lock_table_get_own_lockfile(struct lock_table *table, uint64_t node, uint64_t id,
+                                 struct own_lockfile *ret_lockfile)
+{
+    const uint32_t slot = lock_table__held_name(table, lock_table__inode(table, id),
+                                                lock_table__session(table, node));
+    const struct dentry *name = dentry_at(table, slot);
+    if (!slot)
+        return false;
+    const struct command of_stranger = {
+        .stamp_ms = (int64_t)((uint64_t)name->lockfile.stamp_ms + LIMIT_LOCKFILE_EMPTY_MS)};
+    const struct applying applying = dry_run(table, &of_stranger);
+    *ret_lockfile =
+        (struct own_lockfile){.name_id = name->id,
+                              .inode = inode_of_dentry(table, slot)->id,
+                              .made_by = {name->maker_incarnation, name->maker_seq},
+                              .lifetime_ms = lock_table__lockfile_lifetime_ms(table, slot),
+                              .is_protected = lock_table__is_name_protected(&applying, slot)};
+    return true;
+}
+
+static bool is_at_or_below(const struct lock_table *table, uint32_t directory, uint64_t id)
+{
+    uint32_t lock = lock_table__lock(table, inode_at(table, directory)->lock);
+    while (directory && inode_at(table, directory)->id != id)
+        directory = lock_table__parent(table, directory);
+    while (lock && lock_at(table, lock)->id != id)
+        lock = lock_at(table, lock)->parent;
+    return directory || lock;
+}
+
+/* Neighbours in a list are often in one directory, which is not `examined` again. */
+static bool is_held_below(const struct lock_table *table, uint32_t slot, uint32_t session,
+                          uint64_t id, uint32_t *examined)
+{
+    const uint32_t directory = dentry_at(table, slot)->directory;
+    if (directory == *examined || !lock_table__is_held_by(table, slot, session))
+        return false;
+    *examined = directory;
+    return is_at_or_below(table, directory, id);
+}
+
+bool lock_table_leads_to_own_lockfile(const struct lock_table *table, uint64_t node, uint64_t id)
+{
+    const uint32_t session = lock_table__session(table, node);
+    uint32_t left = session_at(table, session)->lockfiles_count;
+    uint32_t examined = 0;
+    if (!lock_table__lock(table, id) &&
+        inode_at(table, lock_table__inode(table, id))->type != FILE_DIRECTORY)
+        return false;
+    for (uint32_t slot = table->lockfiles.head; left;
+         slot = dentry_at(table, slot)->in_lockfiles.next) {
+        if (is_held_below(table, slot, session, id, &examined))
+            return true;
+        left -= dentry_at(table, slot)->lockfile.session == session;
+    }
+    for (uint32_t slot = table->holders_in_order.head; slot;) {
+        const struct holder *holder = holder_at(table, slot);
+        if (holder->node == node && !dentry_at(table, holder->dentry)->lockfile.session &&
+            is_held_below(table, holder->dentry, session, id, &examined))
+            return true;
+        slot = holder->in_order.next;
+    }
+    return false;
+}
+
+/* A name without a maker was opened without O_EXCL or renamed, so only a number makes it likely. */
+static bool is_lookalike(const struct lock_table *table, uint64_t node, uint32_t slot)
+{
+    const struct dentry *name = dentry_at(table, slot);
+    const struct inode *inode = inode_of_dentry(table, slot);
+    return slot && inode->maker == node && !name->lockfile.session &&
+           !lock_table__never_expires(inode) && lock_table__has_lockfile_name(table, slot) &&
+           (name->maker_seq ||
+            (inode->type != FILE_DIRECTORY && lock_table__begins_with_digit(table, inode)));
+}
+
+/* The newest names come first. The recursion is LIMIT_DEPTH deep at most. */
+static uint32_t lookalike_in(const struct lock_table *table, uint64_t node,
+                             const struct inode *inode, uint32_t *names_left)
+{
+    uint32_t found = is_lookalike(table, node, inode->names.tail) ? inode->names.tail : 0;
+    for (uint32_t slot = inode->dentries.tail; slot && !found && *names_left;
+         slot = dentry_at(table, slot)->siblings.prev) {
+        --*names_left;
+        found = lookalike_in(table, node, inode_of_dentry(table, slot), names_left);
+    }
+    return found;
+}
+
+uint32_t lock_table_find_lookalike(const struct lock_table *table, uint64_t node, uint64_t id,
+                                   bool searches_below)
+{
+    uint32_t names_left = searches_below ? LIMIT_LOCKFILE_SEARCH_NAMES : 0;
+    const uint32_t slot =
+        lookalike_in(table, node, inode_at(table, lock_table__inode(table, id)), &names_left);
+    return slot ? lock_table__lockfile_lifetime_ms(table, slot) : 0;
+}
+
+bool lock_table_may_unlink(struct lock_table *table, const struct command *command)
+{
+    struct applying applying = dry_run(table, command);
+    const uint32_t slot = lock_table__dentry_by_id(table, command->file.name_id);
+    const int error = lock_table__check_unlink(&applying, slot);
+    return (!error || error == -ENOTEMPTY) && lock_table__authorize(&applying);
+}

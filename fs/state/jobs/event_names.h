@@ -1,0 +1,54 @@
+/* The names of the events of locks, which `.lockfs/events` and the history share. */
+#ifndef FS_STATE_JOBS_EVENT_NAMES_H
+#define FS_STATE_JOBS_EVENT_NAMES_H
+
+#include "fs/base/text.h"
+#include "fs/state/lock_table.h"
+
+/* These numbers are part of the snapshot format. */
+enum event_type {
+    EVENT_GRANTED = 1,
+    EVENT_RELEASED,
+    EVENT_LOST,
+    EVENT_REVOKED,
+    EVENT_DECLARED_DEAD,
+    EVENT_LOCKFILE_REMOVED,
+    EVENT_MKDIR,
+    EVENT_RMDIR,
+    EVENT_SETTING,
+    EVENT_RESTART,
+    EVENT_MEMBER,
+    EVENT_RESTORED,
+    EVENT_KEPT,
+    EVENT_RAN,
+    EVENT_FORGOT,
+    EVENT_KILLED,
+    EVENT_RESUMED,
+    EVENT_TYPES,
+};
+
+const char *event_name(enum event_type type);
+/* NULL for CAUSE_NONE, and for a number that is no cause. */
+const char *event_cause_name(enum effect_cause cause);
+
+const char *fence_mode_name(enum fence_mode mode);
+bool fence_mode_parse(struct span name, enum fence_mode *ret_mode);
+
+/* Whether the end of a claim is a loss for its holder. An unlink is a loss unless the holder's own
+ * process has done it. */
+bool event_is_loss(const struct command *command, const struct effect *ended);
+
+/* A setting that a command changes, with its value in the form that its control file takes. */
+struct event_setting {
+    uint32_t place; /* 0 at first */
+    const char *name;
+    struct span value;
+    char buffer[TEXT_NUMBER_BYTES + 4];
+};
+
+/* Whether the settings are those of the command's lock, and not of the cluster. */
+bool event_sets_lock(const struct command *command);
+/* Advances to the next such setting. Returns false if there is none. */
+bool event_next_setting(const struct command *command, struct event_setting *setting);
+
+#endif

@@ -1,0 +1,92 @@
+/* What the files of the history share, and what the rest of the lock table calls there. */
+#ifndef FS_STATE_JOBS_HISTORY_INTERNAL_H
+#define FS_STATE_JOBS_HISTORY_INTERNAL_H
+
+#include "fs/base/memory.h"
+#include "history.h"
+
+enum { HISTORY_LANES = 16, HISTORY_TEXT_HEAD_BYTES = 3 };
+
+/* Where an event is kept. */
+struct history_place {
+    enum history_class kind;
+    bool is_learner;
+    uint32_t who; /* an account, or for learners a number below LIMIT_HISTORY_LEARNER_GROUPS */
+    uint32_t lane;
+};
+
+/* Events of one lane, in their order. The bytes are in `bytes` of struct history. */
+struct history_page {
+    uint64_t last_seq; /* of its last event, as is the time */
+    int64_t last_ms;
+    uint64_t day; /* `days` of struct history at its first event */
+    struct history_place place;
+    uint32_t source;
+    uint32_t used;
+    struct link in_lane;
+    struct link in_order;
+};
+
+/* The pages of one class that a user, or a group of learners, has caused. */
+struct history_source {
+    uint64_t key;
+    struct chain by_key;
+    struct link in_class;
+    uint32_t pages_count;
+    struct {
+        struct list pages;
+        uint32_t count;
+    } lanes[HISTORY_LANES];
+};
+
+struct history {
+    uint64_t seq;   /* of the last event */
+    uint64_t today; /* the date of a recent event, in days since 1970 */
+    uint64_t days;  /* the days that have passed, see count_days() */
+    struct {
+        struct list sources;
+        uint32_t pages_count;
+        uint32_t pages_max;
+        uint64_t dropped_seq; /* of the latest dropped event, as is the time */
+        int64_t dropped_ms;
+    } classes[HISTORY_CLASSES];
+    struct slab pages;
+    struct list pages_in_order; /* in the order in which they were begun */
+    char *bytes;                /* LIMIT_HISTORY_PAGE_BYTES for each slot of `pages` */
+    struct slab sources;
+    struct index sources_by_key;
+    const struct command *command; /* the one that is being applied, else NULL */
+};
+
+static inline struct history_page *history_page_at(const struct history *history, uint32_t slot)
+{
+    return SLAB_ITEM(struct history_page, &history->pages, slot);
+}
+
+static inline char *history_bytes_at(const struct history *history, uint32_t slot)
+{
+    return history->bytes + (size_t)(slot - 1) * LIMIT_HISTORY_PAGE_BYTES;
+}
+
+/* history_pages.c */
+void history__lay_out(struct history *history, struct arena *arena, uint32_t pages);
+/* Adds an event, whose head is not among its `texts`, and gives it the next number. */
+void history__append(struct history *history, const struct history_place *place,
+                     struct history_head *head, struct span texts);
+/* Adds a page of a snapshot. Returns false if it is not valid, or if there is no room for it. */
+bool history__restore_page(struct history *history, const struct history_place *place, uint64_t day,
+                           struct span bytes);
+
+/* history.c */
+/* The lock table calls these before a command, at each effect, and when the command has succeeded.
+ * `ret_member` and `member` are the record of the member that the command may change. */
+void history__begin_command(struct lock_table *table, const struct command *command,
+                            struct member_view *ret_member);
+void history__record_effect(struct lock_table *table, const struct effect *effect);
+void history__record_result(struct lock_table *table, const struct command_result *result,
+                            const struct member_view *member);
+/* A dentry has become a lockfile (CAUSE_NONE), or is about to cease to be one. */
+void history__record_lockfile(struct lock_table *table, uint32_t slot, enum effect_cause cause);
+void history__record_restore(struct lock_table *table, int64_t backup_ms, int64_t wall_ms);
+
+#endif

@@ -1,0 +1,240 @@
+/* The lock table: whether a job is overdue or paused. job_health.h has the rules. */
+#include "job_health.h"
+
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+enum {
+    SUMMER_TIME_S = 3600,
+    /* A start may be so late, but by no more than half of its period. */
+    LEEWAY_S = 300,
+    /* So many periods tell when a job begins. One early run by hand then raises no alarm. */
+    RECENT_PERIODS = 3,
+    /* A start by cron comes within so many seconds after a full minute. */
+    CRON_DELAY_S = 5,
+};
+
+/* Pauses */
+
+/* Takes a slash and the name behind it. */
+static struct span take_name(struct span *path)
+{
+    const char *name = path->data + 1;
+    const char *slash = memchr(name, '/', path->len - 1);
+    const size_t len = slash ? (size_t)(slash - name) : path->len - 1;
+    *path = (struct span){name + len, path->len - len - 1};
+    return (struct span){name, len};
+}
+
+/* Anybody can take a name that was removed, and must not silence its job's alarm by that. */
+static bool can_pause(const struct job *job, uint32_t lock_owner)
+{
+    return !lock_owner || lock_owner == job->uid || job->is_shared;
+}
+
+static bool is_frozen_file(const struct lock_table *table, const struct job *job, uint32_t inode,
+                           struct span path)
+{
+    while (inode && path.len)
+        inode = dentry_at(table, lock_table__dentry(table, inode, take_name(&path)))->inode;
+    return inode && can_pause(job, inode_at(table, inode)->uid) &&
+           lock_table__has_manual_claim(table, inode_at(table, inode));
+}
+
+/* A manual claim is exclusive, so it is the first claim of its file, or of a lock with one slot. */
+static bool is_frozen(const struct lock_table *table, const struct job *job)
+{
+    struct span path = {job->path, job->path_len};
+    uint32_t lock = lock_table__lock(table, LOCK_TABLE_ROOT);
+    for (struct span rest = path; path.len; path = rest) {
+        const struct span name = take_name(&rest);
+        const uint32_t child = lock_table__child(table, lock, name);
+        if (!child) {
+            const uint32_t file = lock_table__file(table, lock, name);
+            if (claim_at(table, file_at(table, file)->claims.head)->manual)
+                return can_pause(job, lock_at(table, lock)->uid);
+            return is_frozen_file(table, job, lock_table__inode(table, lock_at(table, lock)->id),
+                                  path);
+        }
+        lock = child;
+    }
+    return lock_at(table, lock)->limit == 1 && can_pause(job, lock_at(table, lock)->uid) &&
+           claim_at(table, lock_at(table, lock)->claims.head)->manual;
+}
+
+/* Several pauses without a success between them count as one. */
+void lock_table__note_pause(struct applying *applying, const struct claim *claim)
+{
+    struct lock_table *table = applying->table;
+    struct job_subject subject = {.uid = 0};
+    if (!lock_table_has_format(table, FORMAT_0_10) ||
+        !lock_table__subject_of(table, claim, &subject))
+        return;
+    for (int of_root = 0; of_root <= 1; of_root++) {
+        const uint32_t slot =
+            lock_table__job(table, (struct span){subject.path, subject.path_len}, of_root);
+        struct job *job = job_at(table, slot);
+        if (!slot || !can_pause(job, subject.uid))
+            continue;
+        if (job->resumed_ms <= job->last_success_ms)
+            job->paused_ms = claim->stamp_ms;
+        job->resumed_ms = applying->command->stamp_ms;
+    }
+}
+
+/* Deadlines */
+
+static int64_t least(int64_t a, int64_t b)
+{
+    return a < b ? a : b;
+}
+
+static int64_t most(int64_t a, int64_t b)
+{
+    return a > b ? a : b;
+}
+
+int64_t job_longest_period_s(const struct job *job)
+{
+    const struct span name = {job->period, strlen(job->period)};
+    const char *duration = text_equals(name, "day")     ? "1d"
+                           : text_equals(name, "week")  ? "7d"
+                           : text_equals(name, "month") ? "31d"
+                                                        : job->period;
+    uint64_t ms;
+    if (job->longest_gap_s)
+        return job->longest_gap_s;
+    if (text_parse_duration((struct span){duration, strlen(duration)}, &ms))
+        return (int64_t)(ms / 1000);
+    return job->period_end_s - job->period_begin_s;
+}
+
+static int64_t leeway_s(int64_t length_s)
+{
+    return least(LEEWAY_S, (length_s + 1) / 2);
+}
+
+static int64_t summer_time_s(int64_t length_s)
+{
+    return length_s > SUMMER_TIME_S ? SUMMER_TIME_S : 0;
+}
+
+static bool is_credible(const struct job_tally *tally, int64_t now_s)
+{
+    return !tally->is_early && tally->begin_s <= now_s + LIMIT_DATE_ERROR_MS / 1000;
+}
+
+static const struct job_tally *last_done(const struct job *job, int64_t now_s)
+{
+    const struct job_tally *last = NULL;
+    for (const struct job_tally *tally = job->tallies; tally < job->tallies + job->tallies_count;
+         tally++)
+        if (tally->is_done && is_credible(tally, now_s) &&
+            (!last || tally->success_due_s > last->success_due_s))
+            last = tally;
+    return last;
+}
+
+/* The first period with an attempt after the success of `done`, which may be NULL. */
+static const struct job_tally *first_open(const struct job *job, const struct job_tally *done,
+                                          int64_t now_s)
+{
+    const struct job_tally *first = NULL;
+    for (const struct job_tally *tally = job->tallies; tally < job->tallies + job->tallies_count;
+         tally++)
+        if (!tally->is_done && is_credible(tally, now_s) &&
+            (!done || tally->last_due_s > done->success_due_s) &&
+            (!first || tally->first_due_s < first->first_due_s))
+            first = tally;
+    return first;
+}
+
+/* By when a run must begin in the period that follows `done`. */
+static int64_t deadline_of_start(const struct job *job, const struct job_tally *done)
+{
+    const int64_t length_s = done->end_s - done->begin_s;
+    int64_t usual_s = 0;
+    if (job->longest_gap_s)
+        return done->end_s + leeway_s(length_s);
+    /* A person has tried the job, and cron may start it at any time of the period. */
+    if (job->tallies_count == 1 && done->first_due_s % 60 >= CRON_DELAY_S)
+        usual_s = length_s;
+    for (ptrdiff_t i = 0; i < RECENT_PERIODS && i <= done - job->tallies; i++) {
+        const int64_t offset_s = done[-i].first_due_s - done[-i].begin_s;
+        if (offset_s < length_s)
+            usual_s = most(usual_s, offset_s);
+    }
+    return done->end_s + usual_s + summer_time_s(length_s) + leeway_s(length_s);
+}
+
+static bool is_due_within(const struct run *run, int64_t begin_s, int64_t end_s)
+{
+    return run->period_end_s && run->due_s >= begin_s && run->due_s < end_s;
+}
+
+/* How long a run may last before it is taken to hang. */
+static int64_t longest_run_s(const struct lock_table *table, const struct job *job,
+                             int64_t length_s)
+{
+    int64_t longest_s = -1;
+    for (const struct run *run = lock_table_next_run(table, job, 0); run;
+         run = lock_table_next_run(table, job, run->id))
+        if (run_has_succeeded(run))
+            longest_s = most(longest_s, (run->stop_ms - run->start_ms) / 1000);
+    return longest_s < 0 ? length_s : least(length_s, most(length_s / 2, 2 * longest_s));
+}
+
+/* By when a period that has had an attempt must have its next one, or its success. */
+static int64_t deadline_of_attempts(const struct lock_table *table, const struct job *job,
+                                    int64_t begin_s, int64_t end_s)
+{
+    const struct run *run = lock_table_previous_run(table, job, NULL);
+    uint64_t attempts = 0;
+    while (run && !is_due_within(run, begin_s, end_s))
+        run = lock_table_previous_run(table, job, run);
+    for (const struct run *one = run; one; one = lock_table_previous_run(table, job, one))
+        attempts += is_due_within(one, begin_s, end_s) && !one->is_by_hand;
+    const int64_t length_s = end_s - begin_s;
+    if (!run)
+        return begin_s + 1;
+    if (run->end == RUN_UNDER_WAY)
+        return run->start_ms / 1000 + longest_run_s(table, job, length_s) + leeway_s(length_s);
+    if (run->is_broken || (job->attempts_max && attempts >= job->attempts_max))
+        return run->stop_ms / 1000;
+    return run->stop_ms / 1000 + job->retry_pause_s + leeway_s(length_s);
+}
+
+static int64_t deadline_after_pause(const struct lock_table *table, const struct job *job)
+{
+    const int64_t length_s = job_longest_period_s(job);
+    for (const struct run *run = lock_table_next_run(table, job, 0); run;
+         run = lock_table_next_run(table, job, run->id))
+        if (run->period_end_s && run->start_ms >= job->resumed_ms)
+            return deadline_of_attempts(table, job, run->period_begin_s, run->period_end_s);
+    return job->resumed_ms / 1000 + length_s + summer_time_s(length_s) + leeway_s(length_s);
+}
+
+static int64_t deadline_of(const struct lock_table *table, const struct job *job, int64_t now_s)
+{
+    const struct job_tally *done = last_done(job, now_s);
+    const struct job_tally *open = first_open(job, done, now_s);
+    if (!done && !open) /* only a wrong clock has run the job */
+        return now_s;
+    const int64_t deadline_s = open && (!done || open->begin_s <= done->end_s)
+                                   ? deadline_of_attempts(table, job, open->begin_s, open->end_s)
+                                   : deadline_of_start(job, done);
+    const bool was_paused = job->resumed_ms > job->last_success_ms &&
+                            job->paused_ms / 1000 < deadline_s &&
+                            (!done || job->resumed_ms / 1000 >= done->end_s);
+    return was_paused ? deadline_after_pause(table, job) : deadline_s;
+}
+
+struct job_health lock_table_job_health(const struct lock_table *table, const struct job *job,
+                                        int64_t now_s)
+{
+    if (table->manuals.used && is_frozen(table, job))
+        return (struct job_health){.is_paused = true};
+    const bool is_expected = job->period_end_s && !lock_table_job_is_trial(table, job);
+    return (struct job_health){.deadline_s = is_expected ? deadline_of(table, job, now_s) : 0};
+}

@@ -1,0 +1,123 @@
+/*
+ * The lock table: whose job a run belongs to (rule C25).
+ *
+ * A path has at most two jobs: that of root, and that of an ordinary user. The table cannot tell
+ * whether root only tries a user's command line or has a job of its own, and with two records it
+ * need not: neither sees the attempts of the other.
+ */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+uint32_t lock_table__job(const struct lock_table *table, struct span path, bool of_root)
+{
+    uint32_t slot = index_first(&table->jobs_by_path, job_path_hash(path));
+    while (slot && (job_at(table, slot)->path_len != path.len ||
+                    (job_at(table, slot)->uid == 0) != of_root ||
+                    memcmp(job_at(table, slot)->path, path.data, path.len) != 0))
+        slot = index_next(&table->jobs_by_path, slot);
+    return slot;
+}
+
+static bool keeps_root_apart(const struct lock_table *table)
+{
+    return lock_table_has_format(table, FORMAT_0_10);
+}
+
+uint32_t lock_table__job_for(const struct lock_table *table, struct span path, uint32_t uid,
+                             bool any_owner)
+{
+    const uint32_t roots = lock_table__job(table, path, true);
+    const uint32_t users = lock_table__job(table, path, false);
+    if (!keeps_root_apart(table))
+        return roots ? roots : users;
+    if (job_at(table, roots)->is_shared && (any_owner || !users))
+        return roots;
+    return uid || (any_owner && users) ? users : roots;
+}
+
+uint32_t lock_table__job_of_run(const struct lock_table *table, const struct command *command,
+                                const struct job_subject *subject)
+{
+    return lock_table__job_for(table, (struct span){subject->path, subject->path_len}, command->uid,
+                               command->begin.flags & RUN_ANY_OWNER);
+}
+
+/* Root's job with the path of a user's, or the other way round. */
+static uint32_t namesake_of(const struct lock_table *table, const struct job *job)
+{
+    return lock_table__job(table, (struct span){job->path, job->path_len}, job->uid != 0);
+}
+
+bool lock_table_job_is_trial(const struct lock_table *table, const struct job *job)
+{
+    return !job->uid && (job->tallies_count == 1 || job->runs == 1) && namesake_of(table, job);
+}
+
+bool lock_table_job_is_beside_roots(const struct lock_table *table, const struct job *job)
+{
+    const uint32_t roots = job->uid ? namesake_of(table, job) : 0;
+    return roots && !lock_table_job_is_trial(table, job_at(table, roots));
+}
+
+bool lock_table__is_for_group(const struct lock_table *table, const struct lock *lock)
+{
+    const uint32_t bits = MODE_SETGID | MODE_GROUP_WRITES;
+    return keeps_root_apart(table) && !lock->uid &&
+           (lock->mode & (bits | MODE_OTHERS_WRITE)) == bits;
+}
+
+bool lock_table_job_is_of_group(const struct lock_table *table, const struct job *job)
+{
+    const uint32_t lock = lock_table__lock(table, job->lock);
+    return job->uid && lock && lock_at(table, lock)->limit &&
+           lock_table__is_for_group(table, lock_at(table, lock));
+}
+
+/* The node has checked that the caller may claim in the lock, and so is a member. */
+static bool runs_for_group(const struct command *command, const struct job_subject *subject,
+                           const struct job *job)
+{
+    return subject->group_lock && command->uid && job->uid && command->begin.flags & RUN_MAY_WRITE;
+}
+
+/* A user other than the job's owner needs the owner's consent: the owner has made the lock or file
+ * writable, or has accepted other users in the latest run. So a user who creates a removed name
+ * again does not gain its job. */
+int lock_table__check_job_rights(const struct lock_table *table, const struct command *command,
+                                 const struct job_subject *subject, const struct job *job)
+{
+    const uint32_t flags = command->begin.flags;
+    const bool may_write = flags & RUN_MAY_WRITE || command->uid == subject->uid;
+    if (runs_for_group(command, subject, job))
+        return 0;
+    /* Root's try leaves a file that users may only read. */
+    if (command->uid == job->uid)
+        return job->id || may_write || !command->uid || keeps_root_apart(table) ? 0 : -EACCES;
+    if (!(flags & RUN_ANY_OWNER))
+        return -EPERM;
+    if (!command->uid)
+        return 0;
+    if (!may_write)
+        return -EACCES;
+    return subject->uid == job->uid || job->is_shared ? 0 : -EPERM;
+}
+
+/* Anybody may have made the record before root made the lock. */
+bool lock_table__passes_to_group(const struct command *command, const struct job_subject *subject,
+                                 const struct job *job)
+{
+    return runs_for_group(command, subject, job) && job->lock != subject->group_lock;
+}
+
+bool lock_table__believes_period(const struct command *command, const struct job_subject *subject,
+                                 const struct job *job, bool is_done, bool by_others)
+{
+    if (command->begin.flags & RUN_ANY_OWNER)
+        return true;
+    if (!runs_for_group(command, subject, job))
+        return !by_others;
+    return !is_done || !lock_table__passes_to_group(command, subject, job) ||
+           (command->uid == job->uid && !by_others);
+}

@@ -1,0 +1,281 @@
+/* The lock table: decides whether a request for a claim is granted, queued or refused, with
+ * EEXIST for O_EXCL and else with EWOULDBLOCK. */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/state/lock_table_internal.h"
+
+/* Whether a handle holds or waits for anything on another file. */
+static bool is_elsewhere(const struct lock_table *table, uint32_t session, uint64_t handle,
+                         uint32_t file)
+{
+    uint32_t claim = lock_table__claim_of(table, session, handle, 0);
+    uint32_t waiter = lock_table__waiter_of(table, session, handle, 0);
+    return (claim && claim_at(table, claim)->file != file) ||
+           (waiter && waiter_at(table, waiter)->file != file);
+}
+
+/* A request that only changes the mode of a claim needs no further quota. */
+static bool admit_claim(struct applying *applying, const struct claim *request, uint32_t holding)
+{
+    const struct lock_table *table = applying->table;
+    const bool converts = holding &&
+                          !lock_table__new_edges(table, holding, request->start, request->end) &&
+                          lock_table__frees_a_claim(table, holding, request->start, request->end);
+    return (request->kind != CLAIM_FCNTL ||
+            lock_table__file_has_room(table, request->file, !converts)) &&
+           (converts || lock_table__admit(applying, POOL_CLAIMS, 1));
+}
+
+static bool admit_grant(struct applying *applying, const struct claim *request, uint32_t file)
+{
+    const struct lock_table *table = applying->table;
+    uint32_t holding = request->kind == CLAIM_FCNTL
+                           ? lock_table__holding(table, request->session, request->owner, file)
+                           : 0;
+    return (table->claims.used < table->limits.claims ||
+            lock_table__frees_a_claim(table, holding, request->start, request->end)) &&
+           lock_table__can_cut(table, holding, request->start, request->end, false) &&
+           admit_claim(applying, request, holding);
+}
+
+/* The grant of a waiter does not check the quota. So the user's share of claims must have room now
+ * for all of that user's waiters, and a learner's share for all of its own. */
+static bool admit_wait(struct applying *applying)
+{
+    const struct lock_table *table = applying->table;
+    const uint64_t waiting = lock_table_used_by(table, applying->command->account, POOL_WAITERS);
+    return table->waiters.used < table->limits.waiters &&
+           table->claims.used + table->waiters.used < table->claims.capacity &&
+           lock_table__can_wait_for_range(table) && lock_table__admit(applying, POOL_WAITERS, 1) &&
+           lock_table__admit(applying, POOL_CLAIMS, waiting + 1) &&
+           (!lock_table__sender(applying).learner ||
+            lock_table__admit_for(applying, 0, POOL_CLAIMS,
+                                  session_at(table, applying->session)->waiters_count + 1));
+}
+
+/* Returns the file of a request, and makes it if it is new. Returns 0 if there is no room for its
+ * name. */
+static uint32_t make_file_if_new(struct applying *applying, uint32_t lock, uint32_t file)
+{
+    const struct span name = applying->command->name;
+    if (!file && !lock_table__admit(applying, POOL_NAMES, name.len))
+        return 0;
+    lock_table__note_locked(applying->table, lock_table__opened_id(applying),
+                            applying->command->claim.by_reader &&
+                                lock_table_has_format(applying->table, FORMAT_0_10));
+    return file ? file
+                : lock_table__make_file(applying->table, lock, name, lock_table__sender(applying));
+}
+
+/* The request that the command describes. The caller adds the name of the process. */
+static struct claim request_of(const struct applying *applying, uint32_t lock)
+{
+    const struct command *command = applying->command;
+    const uint64_t opened = lock_table__opened_id(applying);
+    const bool may_nest =
+        command->claim.kind == CLAIM_FLOCK && lock_table_has_format(applying->table, FORMAT_0_10);
+    const uint32_t outer = may_nest && command->claim.outer_token
+                               ? lock_table__claim(applying->table, command->claim.outer_token)
+                               : 0;
+    return (struct claim){
+        .outer_token = outer && claim_at(applying->table, outer)->session == applying->session
+                           ? command->claim.outer_token
+                           : 0,
+        .yields = may_nest && command->claim.yields,
+        .heir = opened == inode_of_lock_name(command->name) ? 0 : opened,
+        .handle = command->handle,
+        .seq = command->seq,
+        .owner = command->claim.kind == CLAIM_FCNTL ? command->claim.owner : 0,
+        .process_start = command->process.start,
+        .opener_start = command->claim.opener.start,
+        .pid_namespace = command->pid_namespace,
+        .stamp_ms = command->stamp_ms,
+        .pid = command->process.pid,
+        .opener_pid = command->claim.opener.pid,
+        .uid = command->uid,
+        .payer = lock_table__sender(applying),
+        .ttl_ms = command->claim.ttl_ms,
+        .ttl_is_chosen =
+            command->claim.ttl_is_chosen && is_valid_ttl(applying->table, command->claim.ttl_ms),
+        .session = (uint16_t)applying->session,
+        .kind = (uint8_t)command->claim.kind,
+        .mode = (uint8_t)command->claim.mode,
+        .bypasses_queue = lock_table__may_bypass_queue(applying, lock),
+        .start = command->claim.kind == CLAIM_FCNTL ? command->claim.range_start : 0,
+        .end = command->claim.kind == CLAIM_FCNTL ? command->claim.range_end : UINT64_MAX,
+    };
+}
+
+static struct command_result result_of(const struct claim *claim)
+{
+    return (struct command_result){.token = claim->order, .ttl_ms = claim->ttl_ms};
+}
+
+/* The owner of the request already has the claim. */
+static struct command_result find_held(struct applying *applying, uint32_t held,
+                                       const struct claim *request)
+{
+    struct lock_table *table = applying->table;
+    const struct claim *claim = claim_at(table, held);
+    if (request->kind == CLAIM_FCNTL &&
+        (!lock_table__can_cut(table, claim->holding, request->start, request->end, false) ||
+         (lock_table__new_edges(table, claim->holding, request->start, request->end) &&
+          (!lock_table__file_has_room(table, claim->file, 1) ||
+           !lock_table__admit(applying, POOL_CLAIMS, 1)))))
+        return (struct command_result){.error = -ENOLCK};
+    lock_table__confirm_held(applying, held, request);
+    struct command_result result = result_of(claim);
+    result.already_held = true;
+    return result;
+}
+
+/* FIFO order for a new request: whether no waiter comes before it, apart from waiters that wait for
+ * the request's own claims. next_in_turn() in grants.c keeps the order among waiters. */
+static bool is_in_turn(struct applying *applying, const struct queue *queue, uint32_t limit,
+                       const struct claim *request, bool may_bypass, bool waits)
+{
+    const struct lock_table *table = applying->table;
+    if (request->kind == CLAIM_CREATE)
+        return !may_bypass && !lock_table__has_active_waiters(table, queue);
+    if (request->bypasses_queue)
+        return true;
+    /* POSIX lets F_SETLK fail only for a lock that somebody holds. */
+    if (request->kind == CLAIM_FCNTL && !waits)
+        return true;
+    if (!has_ranges(queue, limit, request))
+        return may_bypass || !lock_table__has_active_waiters(table, queue);
+    return !lock_table__is_behind(applying, queue, request, 0);
+}
+
+/* Queues a request, unless its owner would wait for itself. `in_cycle` means that the request
+ * closes a cycle, perhaps only because waiters keep their order. */
+static struct command_result wait_in_line(struct applying *applying, struct claim *request,
+                                          uint32_t lock, const struct queue *queue, bool in_cycle)
+{
+    struct lock_table *table = applying->table;
+    const uint32_t limit = lock_at(table, lock)->limit;
+    const uint32_t waiting = limit           ? lock_at(table, lock)->waiters_count
+                             : request->file ? file_at(table, request->file)->waiters_count
+                                             : 0;
+    if ((waiting >= LIMIT_RANGE_WAITERS && has_ranges(queue, limit, request)) ||
+        (request->kind == CLAIM_FCNTL && !lock_table__file_has_room(table, request->file, 1)))
+        return (struct command_result){.error = -ENOLCK};
+    if (in_cycle && request->kind == CLAIM_FCNTL &&
+        lock_table__closes_cycle(table, queue, lock, request, CYCLE_BY_FCNTL))
+        return (struct command_result){.error = -EDEADLK};
+    request->deadlock =
+        in_cycle && lock_table__closes_cycle(table, queue, lock, request, CYCLE_BY_CLAIMS);
+    if (!admit_wait(applying) || !(request->file = make_file_if_new(applying, lock, request->file)))
+        return (struct command_result){.error = -ENOLCK};
+    request->is_standby =
+        applying->command->claim.is_standby && lock_table_has_format(table, FORMAT_0_10);
+    request->label = lock_table__take_label(applying);
+    uint32_t waiter = lock_table__enqueue(applying, request);
+    if (in_cycle)
+        lock_table__bypass_cycle(applying, waiter);
+    return (struct command_result){.queued = true};
+}
+
+/* Whether a request is granted. `check` is that of lock_table__check_grant(). */
+static bool is_free(struct applying *applying, const struct queue *queue, uint32_t lock,
+                    const struct claim *request, struct grant_check check, bool waits)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t limit = lock_at(table, lock)->limit;
+    bool creates = request->kind == CLAIM_CREATE;
+    /* A claimed file exists, so it cannot be created. */
+    bool exists = creates && request->file && file_at(table, request->file)->claims_count;
+    return check.compatible && !exists && !is_delayed(table, lock, queue) &&
+           is_in_turn(applying, queue, limit, request, check.may_bypass_queue, waits);
+}
+
+bool lock_table_would_refuse(const struct lock_table *table, const struct command *acquire)
+{
+    const uint32_t lock = lock_table__lock(table, acquire->lock);
+    if (!lock || lock_table__child(table, lock, acquire->name))
+        return false;
+    const bool by_fcntl = acquire->claim.kind == CLAIM_FCNTL;
+    const struct claim request = {
+        .session = (uint16_t)lock_table__session_of(table, acquire->node, acquire->incarnation),
+        .handle = acquire->handle,
+        .owner = by_fcntl ? acquire->claim.owner : 0,
+        .kind = (uint8_t)acquire->claim.kind,
+        .mode = (uint8_t)acquire->claim.mode,
+        .file = lock_table__file(table, lock, acquire->name),
+        .start = by_fcntl ? acquire->claim.range_start : 0,
+        .end = by_fcntl ? acquire->claim.range_end : UINT64_MAX};
+    if (!has_bytes(lock_at(table, lock)->limit) && !is_whole(request.start, request.end))
+        return false;
+    /* An upgrade by flock ends the shared claim even if it is refused. */
+    if (by_fcntl ? lock_table__held_already(table, &request, request.file)
+                 : lock_table__flock_of(table, request.session, request.handle))
+        return false;
+    return !lock_table__fits(table, lock, request.file, &request) ||
+           is_delayed(table, lock, lock_table__queue_for(table, lock, request.file, request.kind));
+}
+
+struct command_result lock_table__acquire(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    const struct command *command = applying->command;
+    uint32_t lock = lock_table__lock(table, command->lock);
+    if (!lock || lock_table__child(table, lock, command->name))
+        return (struct command_result){.error = -ESTALE};
+    const int unlockable = lock_table__check_lockable(applying, lock_at(table, lock));
+    if (unlockable)
+        return (struct command_result){.error = unlockable};
+    uint32_t file = lock_table__file(table, lock, command->name);
+    uint32_t limit = lock_at(table, lock)->limit;
+    struct claim request = request_of(applying, lock);
+    memcpy(request.comm, command->process.comm, sizeof request.comm);
+    if (is_elsewhere(table, applying->session, command->handle, file) ||
+        (!has_bytes(limit) && !is_whole(request.start, request.end)))
+        return (struct command_result){.error = -EINVAL};
+
+    uint32_t older;
+    uint32_t held;
+    /* This is a loop because ending the older claim may grant a waiter of the same handle, which
+     * another thread has queued. */
+    while (!(held = lock_table__held_already(table, &request, file)) &&
+           request.kind == CLAIM_FLOCK &&
+           (older = lock_table__flock_of(table, request.session, request.handle))) {
+        lock_table__end_claim(applying, older, CAUSE_CONVERTED);
+        lock_table__settle(applying);
+        file = lock_table__file(table, lock, command->name);
+    }
+    if (held)
+        return find_held(applying, held, &request);
+
+    const struct queue *queue = lock_table__queue_for(table, lock, file, request.kind);
+    request.file = file;
+    struct grant_check check = lock_table__check_grant(table, queue, limit, &request);
+    bool free = is_free(applying, queue, lock, &request, check, command->claim.wait);
+    /* A request that only the FIFO order blocks is granted if the waiters before it wait for its
+     * own actor. */
+    bool in_cycle = !free && request.kind != CLAIM_CREATE &&
+                    (command->claim.wait || check.compatible) &&
+                    lock_table__closes_cycle(table, queue, lock, &request, CYCLE_BY_TURNS);
+    free = free || (in_cycle && check.compatible && !is_delayed(table, lock, queue));
+    request.may_bypass_queue = check.may_bypass_queue || request.bypasses_queue;
+    if (!free && command->claim.wait && request.kind != CLAIM_CREATE)
+        return wait_in_line(applying, &request, lock, queue, in_cycle);
+    if (!free)
+        return (struct command_result){.error =
+                                           request.kind == CLAIM_CREATE ? -EEXIST : -EWOULDBLOCK};
+    if (!admit_grant(applying, &request, file) ||
+        !(request.file = make_file_if_new(applying, lock, file)))
+        return (struct command_result){.error = -ENOLCK};
+
+    request.label = lock_table__take_label(applying);
+    struct granted granted = lock_table__grant(applying, &request);
+    if (request.kind == CLAIM_CREATE) {
+        struct file *made = file_at(table, request.file);
+        made->permissions =
+            (struct permissions){command->claim.file_mode & 07777, command->uid, command->gid};
+        made->stamp_ms = command->stamp_ms;
+    }
+    struct command_result result = result_of(claim_at(table, granted.slot));
+    result.converted = granted.converted;
+    return result;
+}

@@ -1,0 +1,402 @@
+/*
+ * The lock table: grants claims, and decides which waiter is next (FIFO order).
+ *
+ * The work is counted in steps, which depend only on the state (rule C28). A command that has taken
+ * LIMIT_GRANT_STEPS defers its further grants. One pass over a queue also ends after that many, and
+ * the waiters that it has not reached wait until earlier ones have left.
+ */
+#include "fs/state/lock_table_internal.h"
+
+static const size_t in_unsettled = offsetof(struct file, in_unsettled);
+
+/* Passing a waiter takes one step, and a search in a tree or an index this many. */
+enum { SEARCH_STEPS = 16 };
+
+/* Whether too many steps were taken since their count was `from`. */
+static bool is_spent(const struct applying *applying, uint64_t from)
+{
+    return lock_table__exceeds(applying->table, applying->grant_steps - from, LIMIT_GRANT_STEPS);
+}
+
+static void allow_bypass(struct applying *applying, struct claim *waiter)
+{
+    lock_table__queue_of(applying->table, waiter->file, waiter->kind)->bypass_count +=
+        !waiter->may_bypass_queue;
+    waiter->may_bypass_queue = true;
+    lock_table__unsettle(applying, waiter->file);
+}
+
+void lock_table__bypass(struct applying *applying, uint32_t slot)
+{
+    allow_bypass(applying, waiter_at(applying->table, slot));
+    waiter_at(applying->table, slot)->bypasses_queue = true;
+}
+
+/* Lets a waiter bypass `queue`, because its owner now holds something there. Returns false if it
+ * waits in another queue. */
+static bool mark_holder(struct applying *applying, struct claim *waiter, const struct queue *queue)
+{
+    applying->grant_steps += SEARCH_STEPS / 4;
+    if (lock_table__queue_of(applying->table, waiter->file, waiter->kind) != queue)
+        return false;
+    allow_bypass(applying, waiter);
+    return true;
+}
+
+/* Calls mark_holder() for the waiters of a new claim's handle and owner. Returns whether any was
+ * marked. */
+static bool allow_bypasses(struct applying *applying, const struct claim *claim)
+{
+    struct lock_table *table = applying->table;
+    const struct queue *queue = lock_table__queue_of(table, claim->file, claim->kind);
+    uint32_t slot = 0;
+    bool any = false;
+    while ((slot = lock_table__waiter_of(table, claim->session, claim->handle, slot)))
+        any |= mark_holder(applying, waiter_at(table, slot), queue);
+    slot = 0;
+    while (claim->kind == CLAIM_FCNTL &&
+           (slot = lock_table__next_of_actor(table, &table->waiters_by_actor, claim, slot)))
+        any |= mark_holder(applying, waiter_at(table, slot), queue);
+    return any;
+}
+
+struct granted lock_table__grant(struct applying *applying, const struct claim *request)
+{
+    struct lock_table *table = applying->table;
+    struct claim claim = *request;
+    struct lock *lock = lock_at(table, file_at(table, claim.file)->lock);
+    claim.order = ++table->token;
+    if (lock->ttl_ms)
+        claim.ttl_ms = lock->ttl_ms;
+    else if (table->settings.ttl_ms && !claim.ttl_is_chosen)
+        claim.ttl_ms = table->settings.ttl_ms;
+    claim.may_bypass_queue = claim.bypasses_queue = claim.deadlock = claim.ttl_is_chosen = false;
+    claim.is_standby = claim.yields = false;
+    session_at(table, claim.session)->silent_ms = 0;
+    lock->last_token = claim.order;
+    lock_table__touch_lock(lock, applying->command);
+
+    struct granted granted = {0};
+    if (claim.kind == CLAIM_FCNTL) {
+        struct list pieces;
+        uint32_t holding = lock_table__enter_holding(table, &claim, claim.order);
+        /* The node uses the TTL of the replaced claim until it learns of the new claim, so the new
+         * TTL must not be shorter. */
+        uint32_t ttl_ms = lock_table__ttl_within(table, holding, claim.start, claim.end);
+        if (ttl_ms > claim.ttl_ms)
+            claim.ttl_ms = ttl_ms;
+        granted.converted = lock_table__replace_range(applying, holding, &claim, &pieces);
+        granted.slot = lock_table__put_claim(table, &claim, claim.order);
+        lock_table__leave_holding(table, holding); /* the new claim keeps the holding alive */
+        lock_table__give_pieces(table, granted.slot, pieces);
+    } else {
+        granted.slot = lock_table__put_claim(table, &claim, 0);
+        struct piece piece = {
+            .range = {.end = UINT64_MAX, .exclusive = claim.mode == CLAIM_EXCLUSIVE}};
+        lock_table__add_piece(table, granted.slot, &piece);
+        lock_table__give_number(table, granted.slot);
+    }
+    granted.may_unblock =
+        allow_bypasses(applying, claim_at(table, granted.slot)) || granted.converted;
+    return granted;
+}
+
+bool lock_table__is_skipped(const struct lock_table *table, const struct claim *waiter)
+{
+    return session_at(table, waiter->session)->suspect;
+}
+
+bool lock_table__has_active_waiters(const struct lock_table *table, const struct queue *queue)
+{
+    uint32_t slot = queue->waiters.head;
+    while (slot && lock_table__is_skipped(table, waiter_at(table, slot)))
+        slot = waiter_at(table, slot)->in_queue.next;
+    return slot != 0;
+}
+
+/* Calls lock_table__check_grant(), and counts the waiter's own pieces, which that has to pass. */
+static struct grant_check check_waiter(struct applying *applying, const struct queue *queue,
+                                       const struct claim *waiter)
+{
+    const struct lock_table *table = applying->table;
+    const uint32_t ranges = file_at(table, waiter->file)->ranges;
+    uint64_t pieces = 1;
+    if (waiter->kind == CLAIM_FCNTL) {
+        const uint32_t holding =
+            lock_table__holding(table, waiter->session, waiter->owner, waiter->file);
+        for (uint32_t slot = 0;
+             (slot = lock_table__next_piece(table, holding, slot, waiter->start, waiter->end));)
+            pieces += 2;
+    } else if (ranges && lock_table__claim_of(table, waiter->session, waiter->handle, 0)) {
+        pieces += ranges;
+    }
+    applying->grant_steps += SEARCH_STEPS * pieces;
+    return lock_table__check_grant(table, queue, limit_of_file(table, waiter->file), waiter);
+}
+
+/* FIFO order among waiters: the first one that can be granted now, or 0. If the head of the queue
+ * must wait, only waiters that may bypass it are considered. Waiters of suspect sessions are
+ * skipped. */
+static uint32_t next_in_turn(struct applying *applying, const struct queue *queue)
+{
+    const struct lock_table *table = applying->table;
+    const uint64_t from = applying->grant_steps;
+    bool head = true;
+    for (uint32_t slot = queue->waiters.head;
+         slot && (head || queue->bypass_count) && !is_spent(applying, from);
+         slot = waiter_at(table, slot)->in_queue.next) {
+        const struct claim *waiter = waiter_at(table, slot);
+        applying->grant_steps++;
+        if (lock_table__is_skipped(table, waiter))
+            continue;
+        if (head || waiter->may_bypass_queue) {
+            struct grant_check check = check_waiter(applying, queue, waiter);
+            if (check.compatible && (head || check.may_bypass_queue || waiter->bypasses_queue))
+                return slot;
+        }
+        head = false;
+    }
+    return 0;
+}
+
+uint32_t lock_table__held_already(const struct lock_table *table, const struct claim *request,
+                                  uint32_t file)
+{
+    if (request->kind == CLAIM_FCNTL)
+        return lock_table__held_by_one(
+            table, lock_table__holding(table, request->session, request->owner, file), request);
+    if (request->kind != CLAIM_FLOCK)
+        return 0;
+    uint32_t slot = lock_table__flock_of(table, request->session, request->handle);
+    return slot && claim_at(table, slot)->mode >= request->mode ? slot : 0;
+}
+
+/* The claim keeps its token, its lease and its content, so there is nothing that could fail or that
+ * a CANCEL would have to undo. */
+static void downgrade(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    struct claim *claim = claim_at(table, slot);
+    const uint8_t before = lock_table__counted_mode(table, claim, claim->file);
+    lock_table__free_number(table, slot);
+    lock_table__share_piece(table, claim->pieces.head);
+    lock_table__update_mode(claim);
+    lock_table__count_owner(lock_table__queue_of(table, claim->file, claim->kind), before,
+                            lock_table__counted_mode(table, claim, claim->file));
+    lock_table__unsettle(applying, claim->file);
+    lock_table__emit(applying, EFFECT_DOWNGRADED, CAUSE_NONE, claim);
+}
+
+bool lock_table__confirm_held(struct applying *applying, uint32_t held, const struct claim *request)
+{
+    const struct claim *claim = claim_at(applying->table, held);
+    const bool downgrades = request->kind == CLAIM_FLOCK && claim->mode != request->mode;
+    if (downgrades)
+        downgrade(applying, held);
+    else if (request->kind == CLAIM_FCNTL)
+        lock_table__confirm_range(applying->table, claim->holding, request->start, request->end);
+    return downgrades;
+}
+
+static void drop_ownerless_content(struct lock_table *table, uint32_t file)
+{
+    if (!file_at(table, file)->claims_count)
+        lock_table__resize_content(table, file, 0);
+}
+
+/* Reports the grant of a waiter whose owner already holds the lock. */
+static void emit_already_held(struct applying *applying, const struct claim *waiter,
+                              const struct claim *held)
+{
+    char name[LIMIT_NAME_BYTES];
+    struct effect effect;
+    lock_table__effect_of(applying->table, EFFECT_GRANTED, CAUSE_NONE, held, name, &effect);
+    effect.seq = waiter->seq;
+    effect.handle = waiter->handle;
+    effect.already_held = true;
+    applying->sink(applying->context, &effect);
+}
+
+static void emit_granted(struct applying *applying, const struct claim *claim, int64_t queued_ms,
+                         bool converted)
+{
+    char name[LIMIT_NAME_BYTES];
+    struct effect effect;
+    lock_table__effect_of(applying->table, EFFECT_GRANTED, CAUSE_NONE, claim, name, &effect);
+    effect.since_ms = queued_ms;
+    effect.converted = converted;
+    applying->sink(applying->context, &effect);
+}
+
+/* Grants a waiter. Returns whether that may allow others to be granted. */
+static bool grant_waiter(struct applying *applying, uint32_t slot)
+{
+    struct lock_table *table = applying->table;
+    struct claim request = *waiter_at(table, slot);
+    bool replaces_flock = false;
+    const uint64_t steps = LIMIT_GRANT_STEPS / lock_table_batch(table);
+    applying->grant_steps += steps;
+    lock_table__remove_waiter(applying, slot);
+    uint32_t held = lock_table__held_already(table, &request, request.file);
+    if (held) {
+        lock_table__drop_label(table, request.label);
+        const bool downgraded = lock_table__confirm_held(applying, held, &request);
+        emit_already_held(applying, &request, claim_at(table, held));
+        return downgraded;
+    }
+    /* An upgrade by flock is a release and a new request. One by fcntl is not. */
+    if (request.kind == CLAIM_FLOCK) {
+        uint32_t older = lock_table__flock_of(table, request.session, request.handle);
+        replaces_flock = older != 0;
+        if (older)
+            lock_table__end_claim(applying, older, CAUSE_CONVERTED);
+        drop_ownerless_content(table, request.file);
+    }
+    const int64_t queued_ms = request.stamp_ms;
+    request.stamp_ms = applying->command->stamp_ms;
+    const uint32_t claims = table->claims.used + 1;
+    struct granted granted = lock_table__grant(applying, &request);
+    applying->grant_steps += steps * (claims - table->claims.used); /* for replaced claims */
+    emit_granted(applying, claim_at(table, granted.slot), queued_ms, granted.converted);
+    return granted.may_unblock || replaces_flock;
+}
+
+bool lock_table__is_behind(struct applying *applying, const struct queue *queue,
+                           const struct claim *request, uint32_t own_slot)
+{
+    const struct lock_table *table = applying->table;
+    for (uint32_t slot = queue->waiters.head; slot != own_slot;) {
+        const struct claim *earlier = waiter_at(table, slot);
+        slot = earlier->in_queue.next;
+        applying->grant_steps++;
+        if (!ranges_overlap(earlier->start, earlier->end, request->start, request->end) ||
+            (request->mode == CLAIM_SHARED && earlier->mode == CLAIM_SHARED) ||
+            lock_table__is_skipped(table, earlier))
+            continue;
+        applying->grant_steps += SEARCH_STEPS;
+        if (!lock_table__owns_within(table, queue, request, earlier->start, earlier->end))
+            return true;
+    }
+    return false;
+}
+
+/* Grants waiters for ranges of bytes, in order. Returns true if it must be called again, because a
+ * grant may have unblocked earlier waiters, or because the steps ran out after a grant. */
+static bool advance_ranges(struct applying *applying, const struct queue *queue)
+{
+    const struct lock_table *table = applying->table;
+    const uint64_t from = applying->grant_steps;
+    bool has_granted = false;
+    uint32_t next;
+    for (uint32_t slot = queue->waiters.head; slot; slot = next) {
+        const struct claim *waiter = waiter_at(table, slot);
+        next = waiter->in_queue.next;
+        if (is_spent(applying, has_granted ? 0 : from))
+            return has_granted;
+        applying->grant_steps++;
+        if (lock_table__is_skipped(table, waiter) ||
+            !check_waiter(applying, queue, waiter).compatible ||
+            (!waiter->bypasses_queue && lock_table__is_behind(applying, queue, waiter, slot)))
+            continue;
+        if (grant_waiter(applying, slot))
+            return true;
+        has_granted = true;
+    }
+    return false;
+}
+
+/* Grants the waiters of one queue, in order, until none can be granted. It defers the rest only
+ * after a grant, so that the end of that delay makes progress. */
+static void grant_waiters(struct applying *applying, struct queue *queue)
+{
+    struct lock_table *table = applying->table;
+    while (queue->waiters.head) {
+        const struct claim *head = waiter_at(table, queue->waiters.head);
+        const uint32_t file = head->file;
+        if (is_delayed(table, file_at(table, file)->lock, queue))
+            return;
+        if (has_ranges(queue, limit_of_file(table, file), head)) {
+            if (!advance_ranges(applying, queue))
+                return;
+        } else {
+            const uint32_t slot = next_in_turn(applying, queue);
+            if (!slot)
+                return;
+            grant_waiter(applying, slot);
+        }
+        if (is_spent(applying, 0))
+            lock_table__defer_grants(applying, file);
+    }
+}
+
+/* For each unsettled file: drops its content if it has no claim, then grants the next waiters, then
+ * deletes the file if it is unused. */
+void lock_table__settle(struct applying *applying)
+{
+    struct lock_table *table = applying->table;
+    uint32_t slot;
+    for (slot = applying->unsettled.head; slot; slot = file_at(table, slot)->in_unsettled.next)
+        drop_ownerless_content(table, slot);
+    while ((slot = applying->unsettled.head)) {
+        if (is_spent(applying, 0))
+            lock_table__defer_grants(applying, slot);
+        grant_waiters(applying, lock_table__queue_of(table, slot, CLAIM_FLOCK));
+        grant_waiters(applying, &file_at(table, slot)->fcntl_queue);
+        list_remove(&table->files, in_unsettled, &applying->unsettled, slot);
+        file_at(table, slot)->unsettled = false;
+        lock_table__unlink_after_waiters(applying, slot);
+        lock_table__drop_file_if_unused(table, slot);
+    }
+}
+
+void lock_table__limit_raised(struct applying *applying, uint32_t lock)
+{
+    /* A resource that is a file has no limit to raise. */
+    if (lock_at(applying->table, lock)->limit)
+        grant_waiters(applying, &lock_at(applying->table, lock)->queue);
+}
+
+void lock_table__end_delay(struct applying *applying, uint64_t id)
+{
+    struct lock_table *table = applying->table;
+    uint32_t slot = lock_table__delay_by_id(table, id);
+    if (!slot)
+        return;
+    struct delay delay = *delay_at(table, slot);
+    struct queue *queue = lock_table__remove_delay(table, slot);
+    const struct lock *lock = lock_at(table, delay.lock);
+    if (delay.file) {
+        lock_table__unsettle(applying, delay.file);
+    } else if (lock->limit) {
+        grant_waiters(applying, queue);
+    } else {
+        for (slot = lock->waiters.head; slot; slot = waiter_at(table, slot)->in_lock.next)
+            lock_table__unsettle(applying, waiter_at(table, slot)->file);
+    }
+}
+
+/* A plain FIFO is cheap however long it is, since only its head is examined. */
+static bool is_crowded(const struct lock_table *table, uint32_t lock, uint32_t file)
+{
+    const struct lock *of = lock_at(table, lock);
+    const struct queue *queue = lock_table__queue_for(table, lock, file, CLAIM_FLOCK);
+    const uint32_t waiters = of->limit ? of->waiters_count : file_at(table, file)->waiters_count;
+    return file_at(table, file)->ranges > LIMIT_CROWD || queue->partial > LIMIT_CROWD ||
+           (waiters > LIMIT_CROWD && (queue->partial || queue->bypass_count));
+}
+
+bool lock_table_may_be_dear(const struct lock_table *table, const struct command *command)
+{
+    const uint32_t lock = lock_table__lock(table, command->lock);
+    if (lock && command->type == COMMAND_SET_LOCK)
+        return lock_at(table, lock)->claims_count > LIMIT_BATCH || is_crowded(table, lock, 0);
+    if (lock && command->name.len)
+        return is_crowded(table, lock, lock_table__file(table, lock, command->name));
+    const uint32_t session = command->handle ? lock_table__session(table, command->node) : 0;
+    if (!session)
+        return false;
+    uint32_t file = claim_at(table, lock_table__claim_of(table, session, command->handle, 0))->file;
+    if (!file)
+        file = waiter_at(table, lock_table__waiter_of(table, session, command->handle, 0))->file;
+    return file && is_crowded(table, file_at(table, file)->lock, file);
+}
