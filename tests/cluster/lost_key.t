@@ -5,7 +5,7 @@ says what to do, and keeps its data."""
 import os
 import signal
 
-import lockfs_test as t
+from cluster_test import t
 
 LOCKFS = t.BUILD + "/lockfs"
 ADVICE = "lacks the key"

@@ -6,7 +6,7 @@ import os
 import shutil
 import signal
 
-import lockfs_test as t
+from cluster_test import t
 
 OPTIONS = ("--ttl", "5", "--election-ms", "500", "--snapshot-log-bytes", "1024")
 

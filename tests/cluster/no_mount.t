@@ -10,7 +10,7 @@ import socket
 import subprocess
 import tempfile
 
-import lockfs_test as t
+from cluster_test import t
 
 LOCKFS = t.BUILD + "/lockfs"
 

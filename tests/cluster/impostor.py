@@ -11,7 +11,7 @@ import struct
 import subprocess
 import time
 
-import lockfs_test as t
+from cluster_test import t
 
 JOINING = 2**64 - 1
 REFUSED_REMOVED = 8

@@ -5,7 +5,7 @@ takes itself for the only voter."""
 import os
 import shutil
 
-import lockfs_test as t
+from cluster_test import t
 
 ports = iter(range(7101, 7200))
 

@@ -6,7 +6,7 @@ import os
 import subprocess
 import time
 
-import lockfs_test as t
+from cluster_test import t
 
 CLONE_NEWNS = 0x00020000
 VOTERS = 3

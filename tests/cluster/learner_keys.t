@@ -7,7 +7,7 @@ import threading
 import time
 
 import impostor as i
-import lockfs_test as t
+from cluster_test import t
 
 # All daemons share the processors of one machine with a flood.
 SETTINGS = ("--ttl", "60", "--election-ms", "1500", "--heartbeat-ms", "200")

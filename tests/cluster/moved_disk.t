@@ -4,7 +4,7 @@
 import os
 import shutil
 
-import lockfs_test as t
+from cluster_test import t
 
 
 def vote(observer, *names):

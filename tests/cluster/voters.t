@@ -6,7 +6,7 @@ import socket
 import subprocess
 import sys
 
-import lockfs_test as t
+from cluster_test import t
 
 VOTERS = 3
 LOG_BYTES = 1 << 20

@@ -11,7 +11,7 @@ import signal
 import socket
 import subprocess
 
-import lockfs_test as t
+from cluster_test import t
 
 LOCKFS = t.BUILD + "/lockfs"
 
