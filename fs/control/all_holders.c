@@ -43,7 +43,7 @@ static bool resume(const struct rendering *file, struct lock_view *ret_lock)
 
 bool control__next_of_all_holders(const struct rendering *file, struct text *line)
 {
-    const uint64_t before = requests__work(file->requests);
+    const uint64_t before = view__work(file->requests);
     struct reader *reader = file->reader;
     struct lock_view lock;
     struct rendering of_lock = *file;
@@ -53,7 +53,7 @@ bool control__next_of_all_holders(const struct rendering *file, struct text *lin
          is_open = control__is_open_to(&lock, file->request)) {
         if (!advance(file, is_open, &lock))
             return false;
-        if (!reader->steps || requests__must_pause(file->requests, before)) {
+        if (!reader->steps || view__must_pause(file->requests, before)) {
             reader->pauses = true;
             break;
         }

@@ -35,7 +35,7 @@ static void add_processes(const struct page *page, const struct process_id *ids,
 /* Ends the line of a holder with its fence, or with the reason why it has none. */
 static void add_fence(const struct page *page, uint32_t row, const char *reason)
 {
-    const struct fence *fence = row ? &requests__fence_at(page->requests, row)->fence : NULL;
+    const struct fence *fence = row ? &view__fence_at(page->requests, row)->fence : NULL;
     if (!fence || (page->reader && page->reader != fence->users[FENCE_HOLDER_AT])) {
         control__add_key(page->text, "why");
         text_string(page->text, fence ? "private" : reason);
@@ -64,11 +64,11 @@ static bool add_next_claim(struct page *page)
         return false;
     page->position = claim.token;
     const struct handle *handle =
-        claim.node == requests->step->config.id ? requests__handle(requests, claim.handle) : NULL;
+        claim.node == requests->step->config.id ? view__handle(requests, claim.handle) : NULL;
     if (!handle)
         return true;
     const struct fcntl_record *record =
-        requests__find_fcntl(requests, handle->inode, claim.owner, claim.token);
+        view__find_fcntl(requests, handle->inode, claim.owner, claim.token);
     text_string(page->text, "kind=holder");
     add_number(page, "token", claim.token);
     add_fence(page,
@@ -76,7 +76,7 @@ static bool add_next_claim(struct page *page)
               : claim.token == handle->create_token ? handle->create_fence
               : claim.token == handle->flock_token  ? handle->flock_fence
                                                     : 0,
-              reasons[requests__fence_exemption(requests, handle)]);
+              reasons[view__fence_exemption(requests, handle)]);
     return true;
 }
 
@@ -92,7 +92,7 @@ static bool add_next_lockfile(struct page *page)
     const bool is_here = lockfile.node == requests->step->config.id;
     text_string(page->text, "kind=holder file=");
     text_field(page->text, (struct span){lockfile.path, lockfile.path_len});
-    add_fence(page, is_here ? requests__lockfile_fence(requests, key) : 0,
+    add_fence(page, is_here ? view__lockfile_fence(requests, key) : 0,
               lockfile.has_ended                              ? "ended"
               : key && !is_here                               ? "elsewhere"
               : mode == FENCE_OFF                             ? "off"
@@ -109,12 +109,12 @@ static bool add_next_open_file(struct page *page)
     const struct requests *requests = page->requests;
     if (page->position >= requests->handles.touched)
         return false;
-    const struct handle *handle = requests__handle_at(requests, (uint32_t)++page->position);
+    const struct handle *handle = view__handle_at(requests, (uint32_t)++page->position);
     if (handle->type != HANDLE_FILE || !handle_is_open(handle) ||
         tree_at(&requests->tree, handle->inode)->lock != page->lock ||
         (page->reader && handle->account != requests->step->account))
         return true;
-    const struct fence_open_file file = requests__describe_open_file(requests, handle);
+    const struct fence_open_file file = view__describe_open_file(requests, handle);
     const struct process_id ids[] = {
         [FENCE_OPENER_AT] = file.opener, [FENCE_LOCKER_AT] = file.locker};
     text_string(page->text, "kind=open");

@@ -141,7 +141,7 @@ static void refill(const struct requests *requests, const struct node_request *r
 int control__read_history(struct requests *requests, const struct node_request *request,
                           struct reader *reader)
 {
-    struct text lines = {.data = requests__line_of(requests, reader),
+    struct text lines = {.data = control__line_of(requests, reader),
                          .size = LIMIT_CONTROL_LINE_BYTES};
     if (!reader->started || !request->read.offset) {
         *reader = (struct reader){.started = true,
@@ -160,7 +160,7 @@ int control__read_history(struct requests *requests, const struct node_request *
     reader->line_used += data.len;
     reader->offset += data.len;
     memcpy(requests->data, data.data, data.len);
-    return requests__reply_data(requests, request->slot, (struct span){requests->data, data.len});
+    return view__reply_data(requests, request->slot, (struct span){requests->data, data.len});
 }
 
 int control__write_history(struct requests *requests, const struct node_request *request,
@@ -173,5 +173,5 @@ int control__write_history(struct requests *requests, const struct node_request 
         !text_parse_number(rest, &seq))
         return -EINVAL;
     *reader = (struct reader){.after_seq = seq};
-    return requests__reply_written(requests, request->slot, request->write.data.len);
+    return view__reply_written(requests, request->slot, request->write.data.len);
 }

@@ -1,5 +1,5 @@
 /* What `token`, `holders` and `waiters` show, and what a write to a control file of a lock does.
- * requests__own_token() in view/lost_claims.c finds the token of a holder. */
+ * view__own_token() in view/lost_claims.c finds the token of a holder. */
 #include <errno.h>
 
 #include "control.h"
@@ -12,20 +12,20 @@ bool control__is_own(const struct requests *requests, const struct node_request 
     uint64_t own;
     if (request->op == NODE_OP_WRITE)
         return false;
-    int found = requests__own_token(requests, inode, request, &own);
+    int found = view__own_token(requests, inode, request, &own);
     struct claim_view claim;
     if (found <= 0 || !lock_table_find_token(requests->table, own, &claim))
         return found != 0;
-    const struct handle *holder = requests__handle(requests, claim.handle);
+    const struct handle *holder = view__handle(requests, claim.handle);
     return session_lease_covers(requests->session, claim.ttl_ms) &&
-           !(holder && requests__may_be_releasing(requests, holder));
+           !(holder && view__may_be_releasing(requests, holder));
 }
 
 static bool next_visible_claim(const struct requests *requests, uint64_t lock, uint64_t after,
                                struct claim_view *ret_view)
 {
     while (lock_table_next_claim(requests->table, lock, after, ret_view)) {
-        if (requests__visible_claim(requests, ret_view))
+        if (view__visible_claim(requests, ret_view))
             return true;
         after = ret_view->token;
     }
@@ -55,7 +55,7 @@ static bool add_bystander_token(const struct requests *requests, const struct lo
             return false;
         view.token = 0;
         while (!last && lock_table_prev_claim(requests->table, lock->id, view.token, &view))
-            last = requests__visible_claim(requests, &view) ? view.token : 0;
+            last = view__visible_claim(requests, &view) ? view.token : 0;
         *key = UINT64_MAX;
         if (!last)
             return false;
@@ -198,7 +198,7 @@ int control__write_setting(struct requests *requests, const struct node_request 
         error = parse_setting(requests, handle->control, &lock, request->write.data, &command);
     if (error)
         return error;
-    return requests__submit(requests, request, &command, 0, false);
+    return pending__submit(requests, request, &command, 0, false);
 }
 
 /* An owner can exempt a lock, but cannot have more processes stopped than root allows. */
@@ -211,7 +211,7 @@ int control__write_fence(struct requests *requests, const struct node_request *r
         (command.cluster.fence == FENCE_ALL &&
          session_settings(requests->session).fence != FENCE_ALL))
         return -EINVAL;
-    return requests__submit(requests, request, &command, 0, false);
+    return pending__submit(requests, request, &command, 0, false);
 }
 
 /* Writing a token to `token` asks whether its claim is held. */
@@ -226,16 +226,15 @@ static int check_token(const struct requests *requests, const struct handle *han
     if (!token)
         return -ESTALE;
     bool held = lock_table_get_claim(requests->table, inode->lock, token, &claim) &&
-                (claim.node != requests->step->config.id || requests__has_claim(requests, &claim));
+                (claim.node != requests->step->config.id || view__has_claim(requests, &claim));
     /* A handle or process with two claims uses the larger token, even after that claim has ended.
      */
-    return held || requests__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
+    return held || view__is_token_of_holder(requests, inode->lock, token) ? 0 : -ESTALE;
 }
 
 int control__check_token(struct requests *requests, const struct node_request *request,
                          const struct handle *handle)
 {
     const int error = check_token(requests, handle, request->write.data);
-    return error ? error
-                 : requests__reply_written(requests, request->slot, request->write.data.len);
+    return error ? error : view__reply_written(requests, request->slot, request->write.data.len);
 }

@@ -102,10 +102,10 @@ static void add_path(const struct walk *walk, struct text *text)
 {
     char buffer[LIMIT_PATH_BYTES];
     struct text path = {.data = buffer, .size = sizeof buffer};
-    requests__path_add(walk->requests, walk->top, &path);
+    view__path_add(walk->requests, walk->top, &path);
     const size_t above = path.len;
     path.len = 0;
-    requests__path_add(walk->requests, walk->lock.id, &path);
+    view__path_add(walk->requests, walk->lock.id, &path);
     text_string(text, "/");
     if (path.len > above) /* it ends with a slash */
         text_field(text, (struct span){buffer + above, path.len - above - 1});
@@ -161,9 +161,9 @@ bool control__add_tree_page(const struct requests *requests, const struct node_r
     if (!resume(&walk, name))
         return false;
     /* One step may visit the lockfiles and delays of all locks (rule C28). */
-    const uint64_t before = requests__work(requests);
+    const uint64_t before = view__work(requests);
     for (int steps = 0;
-         walk.lock.id && steps < LIMIT_TREE_PAGE_STEPS && !requests__must_pause(requests, before) &&
+         walk.lock.id && steps < LIMIT_TREE_PAGE_STEPS && !view__must_pause(requests, before) &&
          text->size - text->len > LIMIT_CONTROL_LINE_BYTES + LAST_LINE_BYTES;
          steps++)
         step(&walk, text);

@@ -13,9 +13,9 @@ static bool may_keep(const struct requests *requests, const struct node_request 
                      const struct handle *handle, const struct lock_view *lock)
 {
     struct inode_view file;
-    return requests__may_write(requests, request, handle) ||
-           (requests__file_of_handle(requests, handle, &file) && file.is_for_manual_claim &&
-            requests__may_claim(lock, request));
+    return view__may_write(requests, request, handle) ||
+           (view__file_of_handle(requests, handle, &file) && file.is_for_manual_claim &&
+            view__may_claim(lock, request));
 }
 
 static int check(const struct requests *requests, const struct node_request *request,
@@ -34,7 +34,7 @@ static int check(const struct requests *requests, const struct node_request *req
         return -EOPNOTSUPP;
     if (request->op == NODE_OP_IOC_KEEP && !may_keep(requests, request, handle, &lock))
         return -EACCES;
-    return handle->may_claim || requests__may_claim(&lock, request) ? 0 : -EACCES;
+    return handle->may_claim || view__may_claim(&lock, request) ? 0 : -EACCES;
 }
 
 /* Once its KEEP is proposed, a claim can end and pass to others regardless of this node's lease. So
@@ -49,8 +49,8 @@ static void give_up_flock(struct requests *requests, const struct node_request *
                                  .kind = CLAIM_FLOCK,
                                  .token = handle->flock_token};
     unlock.slot = NODE_NO_SLOT;
-    requests__claim_ended(requests, handle, &ended);
-    requests__lock_file(
+    pending__claim_ended(requests, handle, &ended);
+    pending__lock_file(
         requests, &unlock, handle,
         &(struct lock_request){.kind = CLAIM_FLOCK, .how = NODE_FLOCK_UNLOCK, .end = UINT64_MAX});
 }
@@ -62,7 +62,7 @@ static bool may_use_reserve(const struct requests *requests, uint64_t token)
 {
     uint32_t others = 0;
     for (uint32_t at = requests->pending->forces ? requests->pending->deadlines.head : 0; at;) {
-        const struct request *request = requests__linked(requests, at);
+        const struct request *request = view__linked(requests, at);
         others += request->op == NODE_OP_IOC_GIVE_BACK && request->target_token != token;
         at = request->in_deadlines.next;
     }
@@ -70,11 +70,11 @@ static bool may_use_reserve(const struct requests *requests, uint64_t token)
            (!others || session_has_spare_room(requests->session));
 }
 
-int requests__manual(struct requests *requests, const struct node_request *request)
+int operations__manual(struct requests *requests, const struct node_request *request)
 {
     struct lockfs_manual asked;
     struct handle *handle;
-    int error = requests__take_structure(requests, request, &asked, sizeof asked, &handle);
+    int error = operations__take_structure(requests, request, &asked, sizeof asked, &handle);
     if (error)
         return error;
     const bool keeps = request->op == NODE_OP_IOC_KEEP;
@@ -98,13 +98,13 @@ int requests__manual(struct requests *requests, const struct node_request *reque
         keeps ? NULL : lock_table_manual_for(requests->table, &command);
     const uint64_t token = ending ? ending->token : 0;
     const bool is_release = token && may_use_reserve(requests, token);
-    error = requests__submit(requests, request, &command, 0, is_release);
+    error = pending__submit(requests, request, &command, 0, is_release);
     if (!error) {
-        struct request *submitted = requests__request_at(requests, request->slot);
+        struct request *submitted = view__request_at(requests, request->slot);
         submitted->duration_ms = keeps ? asked.duration_ms : 0;
         submitted->target_token = token;
     } else {
-        requests__reply_error(requests, request->slot, error);
+        view__reply_error(requests, request->slot, error);
     }
     if (keeps && handle->flock_token)
         give_up_flock(requests, request, handle);

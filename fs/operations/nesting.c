@@ -22,7 +22,7 @@ static bool count_claim(const void *context, const struct handle *handle)
     const struct search *search = context;
     struct claim_view claim;
     if ((!search->file || handle->inode == search->file) &&
-        requests__same_process(&handle->opener, search->opener) &&
+        view__same_process(&handle->opener, search->opener) &&
         lock_table_find_token(search->requests->table, handle->token, &claim)) {
         search->found->shared += claim.claim_mode == CLAIM_SHARED;
         search->found->exclusive += claim.claim_mode != CLAIM_SHARED;
@@ -41,7 +41,7 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
     for (size_t i = 0; i < count; i++) {
         const struct search search = {requests, &processes[i], lock.limit ? 0 : handle->inode,
                                       &found};
-        requests__any_claimant_of(requests, lock.id, &processes[i], count_claim, &search);
+        view__any_claimant_of(requests, lock.id, &processes[i], count_claim, &search);
     }
     if (flags & LOCKFS_NESTING_ALONE)
         return found.exclusive || found.shared;
@@ -50,10 +50,10 @@ static bool is_kept_out(const struct requests *requests, const struct handle *ha
            (lock.limit ? lock.limit : 1);
 }
 
-int requests__nesting(struct requests *requests, const struct node_request *request)
+int operations__nesting(struct requests *requests, const struct node_request *request)
 {
     const uint32_t known = LOCKFS_NESTING_SHARED | LOCKFS_NESTING_ALONE | LOCKFS_NESTING_DECLARE;
-    struct handle *handle = requests__handle(requests, request->handle);
+    struct handle *handle = view__handle(requests, request->handle);
     struct lockfs_nesting asked;
     if (!handle || !handle_is_open(handle))
         return -ESTALE;
@@ -74,5 +74,5 @@ int requests__nesting(struct requests *requests, const struct node_request *requ
     }
     return is_kept_out(requests, handle, request->ancestors, count, asked.flags)
                ? -EDEADLK
-               : requests__reply_done(requests, request->slot);
+               : view__reply_done(requests, request->slot);
 }

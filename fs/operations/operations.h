@@ -51,121 +51,122 @@ typedef int operation_on_ordinary(struct requests *requests, const struct node_r
                                   uint64_t id);
 
 /* operations/ordinary_files.c */
-operation_on_ordinary requests__lookup_ordinary;
-operation_on_ordinary requests__getattr_ordinary;
-operation_on_ordinary requests__getxattr_ordinary;
-operation_on_ordinary requests__listxattr_ordinary;
-operation_on_ordinary requests__readlink_ordinary;
-operation_on_ordinary requests__read_ordinary;
-operation_on_ordinary requests__open_ordinary;
-operation_on_ordinary requests__rename_ordinary;
-operation_on_ordinary requests__readdir_ordinary;
-bool requests__is_closed_or_lost(const struct requests *requests, uint64_t number);
+operation_on_ordinary operations__lookup_ordinary;
+operation_on_ordinary operations__getattr_ordinary;
+operation_on_ordinary operations__getxattr_ordinary;
+operation_on_ordinary operations__listxattr_ordinary;
+operation_on_ordinary operations__readlink_ordinary;
+operation_on_ordinary operations__read_ordinary;
+operation_on_ordinary operations__open_ordinary;
+operation_on_ordinary operations__rename_ordinary;
+operation_on_ordinary operations__readdir_ordinary;
+bool operations__is_closed_or_lost(const struct requests *requests, uint64_t number);
 
 /* operations/ordinary_changes.c */
-operation_on_ordinary requests__change_ordinary;
-int requests__break_lockfile(struct requests *requests, const struct node_request *request,
-                             uint64_t lock);
-void requests__ordinary_applied(struct requests *requests, const struct command *command,
-                                const struct command_result *result, struct request *request);
+operation_on_ordinary operations__change_ordinary;
+int operations__break_lockfile(struct requests *requests, const struct node_request *request,
+                               uint64_t lock);
+void operations__ordinary_applied(struct requests *requests, const struct command *command,
+                                  const struct command_result *result, struct request *request);
 
 /* operations/file_operations.c */
-operation_in_lock requests__create;
-operation_in_lock requests__open;
-operation_in_lock requests__read;
-operation_in_lock requests__write;
-operation_in_lock requests__release;
-operation_in_lock requests__flock;
-operation_in_lock requests__setlk;
+operation_in_lock operations__create;
+operation_in_lock operations__open;
+operation_in_lock operations__read;
+operation_in_lock operations__write;
+operation_in_lock operations__release;
+operation_in_lock operations__flock;
+operation_in_lock operations__setlk;
 /* Whether one of these two would fail with EWOULDBLOCK by this node's lock table alone. */
-bool requests__is_futile_try(const struct requests *requests, const struct node_request *request);
-operation_in_lock requests__getlk;
+bool operations__is_futile_try(const struct requests *requests, const struct node_request *request);
+operation_in_lock operations__getlk;
 /* Answers the F_GETLK that a TEST_LOCK describes. */
-int requests__answer_test(struct requests *requests, uint32_t slot, const struct command *test);
-operation_in_lock requests__fsync;
+int operations__answer_test(struct requests *requests, uint32_t slot, const struct command *test);
+operation_in_lock operations__fsync;
 /* LOCKFS_IOC_FORCE, LOCKFS_IOC_REVOKE and LOCKFS_IOC_DEAD. */
-operation_in_lock requests__force;
-operation_in_lock requests__choose_signal;
-operation_in_lock requests__get_token;
-operation_in_lock requests__get_lease;
-operation_in_lock requests__get_slot;
-operation_in_lock requests__choose_ttl;
-operation_in_lock requests__label;
-operation_in_lock requests__stand_by;
+operation_in_lock operations__force;
+operation_in_lock operations__choose_signal;
+operation_in_lock operations__get_token;
+operation_in_lock operations__get_lease;
+operation_in_lock operations__get_slot;
+operation_in_lock operations__choose_ttl;
+operation_in_lock operations__label;
+operation_in_lock operations__stand_by;
 /* Copies the structure of an ioctl, which has `size` bytes, and finds its open file. Fails with
  * ESTALE if the file has lost its claim, and with EOPNOTSUPP for a control file. The caller checks
  * the texts in the structure by text_from_array(). */
-int requests__take_structure(struct requests *requests, const struct node_request *request,
-                             void *ret_structure, size_t size, struct handle **ret_handle);
-operation_in_lock requests__poll;
+int operations__take_structure(struct requests *requests, const struct node_request *request,
+                               void *ret_structure, size_t size, struct handle **ret_handle);
+operation_in_lock operations__poll;
 
 /* operations/stand_ins.c */
 /* Answers an OPENDIR of the lock `inode` whose caller wants to flock it. Returns a negative errno:
  * -ESTALE if a swap begins. */
-int requests__open_to_flock(struct requests *requests, const struct node_request *request,
-                            const struct kernel_inode *inode);
+int operations__open_to_flock(struct requests *requests, const struct node_request *request,
+                              const struct kernel_inode *inode);
 /* Whether a LOOKUP that has found `lock` is answered with the link to its stand-in. */
-bool requests__shows_link(struct requests *requests, const struct node_request *request,
-                          uint64_t lock);
+bool operations__shows_link(struct requests *requests, const struct node_request *request,
+                            uint64_t lock);
 /* Reads that link. Any other inode gets EINVAL. */
-operation_in_lock requests__readlink_to_stand_in;
+operation_in_lock operations__readlink_to_stand_in;
 /* Whether a LOOKUP in `lock` is for its stand-in, and finds it even if it is free. */
-bool requests__shows_stand_in(struct requests *requests, const struct node_request *request,
-                              uint64_t lock);
+bool operations__shows_stand_in(struct requests *requests, const struct node_request *request,
+                                uint64_t lock);
 /* Call this for each request that arrives. It ends a swap that has reached its file. */
-void requests__follow_swap(struct requests *requests, const struct node_request *request);
-void requests__swaps_tick(struct requests *requests);
+void operations__follow_swap(struct requests *requests, const struct node_request *request);
+void operations__swaps_tick(struct requests *requests);
 /* Call this after a takeover, whose duration must not end a swap. */
-void requests__resume_swaps(struct requests *requests);
+void operations__resume_swaps(struct requests *requests);
 
 /* operations/nesting.c */
-operation_in_lock requests__nesting;
+operation_in_lock operations__nesting;
 
 /* operations/runs.c */
-operation_in_lock requests__begin_run;
-operation_in_lock requests__end_run;
+operation_in_lock operations__begin_run;
+operation_in_lock operations__end_run;
 
 /* operations/xattr.c */
-operation_in_lock requests__getxattr;
-operation_in_lock requests__listxattr;
-operation_in_lock requests__get_role; /* LOCKFS_IOC_ROLE */
+operation_in_lock operations__getxattr;
+operation_in_lock operations__listxattr;
+operation_in_lock operations__get_role; /* LOCKFS_IOC_ROLE */
 /* Whether a request is a GETXATTR for a job or for fences. It is answered without a linearizable
  * read, and so may be out of date. Only BEGIN_RUN decides whether a job runs. */
-bool requests__asks_for_records(const struct node_request *request);
+bool operations__asks_for_records(const struct node_request *request);
 /* Whether a request is a GETXATTR for the locks below a lock. Any command may change its answer,
  * and any group of the caller may matter. */
-bool requests__asks_for_tree(const struct node_request *request);
+bool operations__asks_for_tree(const struct node_request *request);
 
 /* operations/manual_claims.c: LOCKFS_IOC_KEEP and LOCKFS_IOC_GIVE_BACK. */
-operation_in_lock requests__manual;
+operation_in_lock operations__manual;
 
 /* operations/name_operations.c */
-operation_in_lock requests__lookup;
-operation_in_lock requests__getattr;
-operation_in_lock requests__setattr;
-operation_in_lock requests__mkdir;
-operation_in_lock requests__rmdir;
-operation_in_lock requests__unlink;
-operation_in_lock requests__rename;
-operation_in_lock requests__make_other;
-operation_in_lock requests__readlink;
-operation_in_lock requests__readdir;
+operation_in_lock operations__lookup;
+operation_in_lock operations__getattr;
+operation_in_lock operations__setattr;
+operation_in_lock operations__mkdir;
+operation_in_lock operations__rmdir;
+operation_in_lock operations__unlink;
+operation_in_lock operations__rename;
+operation_in_lock operations__make_other;
+operation_in_lock operations__readlink;
+operation_in_lock operations__readdir;
 /* Sets entry `at` of the reply to a READDIR. */
-void requests__add_dirent(struct requests *requests, size_t at, struct span name, uint64_t ino,
-                          enum node_file_type type, uint64_t next);
+void operations__add_dirent(struct requests *requests, size_t at, struct span name, uint64_t ino,
+                            enum node_file_type type, uint64_t next);
 /* Entries with this id or a higher one were made after the listing began. */
-uint64_t requests__end_of_list(const struct requests *requests, const struct node_request *request);
-operation_in_lock requests__statfs;
+uint64_t operations__end_of_list(const struct requests *requests,
+                                 const struct node_request *request);
+operation_in_lock operations__statfs;
 
 /* operations/liblockfile.c */
 /* Is called for each request on the ordinary file or directory `id`. */
-void requests__watch_liblockfile(struct requests *requests, const struct node_request *request,
-                                 uint64_t id);
+void operations__watch_liblockfile(struct requests *requests, const struct node_request *request,
+                                   uint64_t id);
 /* The only inode that a process may unlink in a directory; 0: any. */
-uint64_t requests__only_inode_to_unlink(struct requests *requests, const struct process *process,
-                                        uint64_t directory);
+uint64_t operations__only_inode_to_unlink(struct requests *requests, const struct process *process,
+                                          uint64_t directory);
 /* If a program that uses liblockfile cannot remove a lockfile that it takes for stale, it exits and
  * leaves its temporary file behind. This function removes the temporary file. */
-void requests__clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
+void operations__clean_up_for_liblockfile(struct requests *requests, const struct request *refused);
 
 #endif

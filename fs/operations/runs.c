@@ -34,13 +34,13 @@ static bool read_schedule(const struct lockfs_cron_run *asked, struct run_begin 
            !begin->expression.len == !begin->longest_gap_s;
 }
 
-int requests__begin_run(struct requests *requests, const struct node_request *request)
+int operations__begin_run(struct requests *requests, const struct node_request *request)
 {
     struct lockfs_cron_run asked;
     struct handle *handle;
     const bool has_schedule = request->structure.len == sizeof asked;
-    int error = requests__take_structure(requests, request, &asked,
-                                         has_schedule ? sizeof asked : sizeof asked.run, &handle);
+    int error = operations__take_structure(requests, request, &asked,
+                                           has_schedule ? sizeof asked : sizeof asked.run, &handle);
     if (error)
         return error;
     struct command command = {.type = COMMAND_BEGIN_RUN,
@@ -50,28 +50,28 @@ int requests__begin_run(struct requests *requests, const struct node_request *re
     if (!read_begin(&asked.run, &command.begin) ||
         (has_schedule && !read_schedule(&asked, &command.begin)))
         return -EINVAL;
-    if (!requests__handle_holds(handle))
+    if (!view__handle_holds(handle))
         return -ENODATA;
     if (handle->run == handle->token)
         return -EBUSY;
     if (!session_date_allows(requests->session, &command.begin))
         return -ETIME;
-    if (requests__may_write(requests, request, handle))
+    if (view__may_write(requests, request, handle))
         command.begin.flags |= RUN_MAY_WRITE;
-    error = requests__submit(requests, request, &command, handle->number, false);
+    error = pending__submit(requests, request, &command, handle->number, false);
     if (error)
         return error;
-    requests__set_run(requests, handle, command.token);
+    pending__set_run(requests, handle, command.token);
     handle->run_seq = command.seq;
     return 0;
 }
 
-int requests__end_run(struct requests *requests, const struct node_request *request)
+int operations__end_run(struct requests *requests, const struct node_request *request)
 {
     const uint32_t known = UINT8_MAX | LOCKFS_END_SIGNAL | LOCKFS_END_OVERTIME | LOCKFS_END_LOST;
     uint32_t how;
     struct handle *handle;
-    int error = requests__take_structure(requests, request, &how, sizeof how, &handle);
+    int error = operations__take_structure(requests, request, &how, sizeof how, &handle);
     if (error)
         return error;
     if (how & ~known || !handle->run)
@@ -82,6 +82,6 @@ int requests__end_run(struct requests *requests, const struct node_request *requ
         outcome.code = (uint8_t)how;
         outcome.is_overtime = how & LOCKFS_END_OVERTIME;
     }
-    requests__propose_run_end(requests, handle, outcome);
-    return requests__reply_done(requests, request->slot);
+    pending__propose_run_end(requests, handle, outcome);
+    return view__reply_done(requests, request->slot);
 }

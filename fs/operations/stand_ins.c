@@ -65,30 +65,30 @@ static bool has_stand_in(const struct requests *requests, const struct lock_view
 static bool has_submount(struct requests *requests, uint64_t lock, struct span submounts)
 {
     struct text path = {.data = requests->data, .size = NODE_DATA_BYTES};
-    requests__path_add(requests, lock, &path);
+    view__path_add(requests, lock, &path);
     for (size_t at = 0; at < submounts.len; at += strlen(submounts.data + at) + 1)
         if (submounts.len - at > path.len && memcmp(submounts.data + at, path.data, path.len) == 0)
             return true;
     return false;
 }
 
-int requests__open_to_flock(struct requests *requests, const struct node_request *request,
-                            const struct kernel_inode *inode)
+int operations__open_to_flock(struct requests *requests, const struct node_request *request,
+                              const struct kernel_inode *inode)
 {
     struct lock_view lock;
     /* A path such as "." or the top of a bind mount reaches the directory without a lookup. */
     const bool has_failed = find_swap(requests, request->thread, SWAP_SHOWS_LINK) != NULL;
     recent_forget(&requests->operations->swaps, request->thread);
     if (!lock_table_get_lock(requests->table, inode->lock, &lock))
-        return requests__error_of_removed(requests, inode);
+        return view__error_of_removed(requests, inode);
     if (has_failed || !has_stand_in(requests, &lock))
-        return requests__refuse_directory_lock(requests, request, lock.id, (struct span){NULL, 0});
-    if (!requests__may_claim(&lock, request))
+        return view__refuse_directory_lock(requests, request, lock.id, (struct span){NULL, 0});
+    if (!view__may_claim(&lock, request))
         return -EACCES;
     if (has_submount(requests, lock.id, request->open.submounts)) {
         const struct node_notice notice = {.type = NODE_NOTICE_SUBMOUNT,
                                            .process = request->process};
-        requests__notice(requests, &notice, lock.id, (struct span){NULL, 0});
+        view__notice(requests, &notice, lock.id, (struct span){NULL, 0});
         return -EBUSY;
     }
     struct swap *swap = recent_put(&requests->operations->swaps, request->thread);
@@ -98,8 +98,8 @@ int requests__open_to_flock(struct requests *requests, const struct node_request
     return -ESTALE;
 }
 
-bool requests__shows_link(struct requests *requests, const struct node_request *request,
-                          uint64_t lock)
+bool operations__shows_link(struct requests *requests, const struct node_request *request,
+                            uint64_t lock)
 {
     const struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
     struct lock_view view;
@@ -107,7 +107,7 @@ bool requests__shows_link(struct requests *requests, const struct node_request *
            swap->name == name_hash(view.parent, request->name) && has_stand_in(requests, &view);
 }
 
-int requests__readlink_to_stand_in(struct requests *requests, const struct node_request *request)
+int operations__readlink_to_stand_in(struct requests *requests, const struct node_request *request)
 {
     struct text target = {.data = requests->data, .size = NODE_DATA_BYTES};
     struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_LINK);
@@ -123,11 +123,11 @@ int requests__readlink_to_stand_in(struct requests *requests, const struct node_
     }
     text_add(&target, (struct span){lock.name, lock.name_len});
     text_string(&target, "/" NAMES_STAND_IN);
-    return requests__reply_data(requests, request->slot, (struct span){target.data, target.len});
+    return view__reply_data(requests, request->slot, (struct span){target.data, target.len});
 }
 
-bool requests__shows_stand_in(struct requests *requests, const struct node_request *request,
-                              uint64_t lock)
+bool operations__shows_stand_in(struct requests *requests, const struct node_request *request,
+                                uint64_t lock)
 {
     struct swap *swap = find_swap(requests, request->thread, SWAP_SHOWS_FILE);
     /* The kernel looks a name up again if the first answer contradicts its cache. */
@@ -140,7 +140,7 @@ bool requests__shows_stand_in(struct requests *requests, const struct node_reque
     return true;
 }
 
-void requests__follow_swap(struct requests *requests, const struct node_request *request)
+void operations__follow_swap(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode = find_swap(requests, request->thread, SWAP_FOUND)
                                            ? tree_inode(&requests->tree, request->inode)
@@ -156,11 +156,11 @@ static void give_up(struct requests *requests, const struct swap *swap)
                                        .process = swap->process};
     struct lock_view lock;
     if (swap->state == SWAP_FOUND && lock_table_get_lock(requests->table, swap->lock, &lock))
-        requests__notice(requests, &notice, lock.id, (struct span){NULL, 0});
+        view__notice(requests, &notice, lock.id, (struct span){NULL, 0});
     recent_forget(&requests->operations->swaps, swap->recent.key);
 }
 
-void requests__swaps_tick(struct requests *requests)
+void operations__swaps_tick(struct requests *requests)
 {
     struct operations_part *part = requests->operations;
     if (part->swaps_due_ms && part->swaps_due_ms <= requests->step->now_ms) {
@@ -177,7 +177,7 @@ void requests__swaps_tick(struct requests *requests)
     step_arm_timer(requests->step, part->swaps_due_ms);
 }
 
-void requests__resume_swaps(struct requests *requests)
+void operations__resume_swaps(struct requests *requests)
 {
     struct recent_table *swaps = &requests->operations->swaps;
     for (uint32_t at = swaps->in_order.head; at;) {

@@ -125,7 +125,7 @@ static void complete_path(const struct requests *requests, const struct fence *f
     char name[INODE_LOCK_NAME_BYTES];
     char shown[LIMIT_PATH_BYTES];
     struct inode_view file;
-    requests__path_add(requests, fence->lock, path);
+    view__path_add(requests, fence->lock, path);
     if (lock_table_get_inode(requests->table, fence->inode, &file))
         text_add(path, lock_table_shown_name(requests->table,
                                              inode_lock_name(file.lock_number, name), shown));
@@ -173,7 +173,7 @@ static int propose(struct requests *requests, struct fence_note *note)
                    .time_ms = step->wall_ms - (int64_t)(step->now_ms - note->last_ms),
                    .processes = {note->processes.text, strlen(note->processes.text)}}};
     add_place(requests, &note->fence, &(struct text){.data = path, .size = sizeof path}, &command);
-    const int error = requests__propose(requests, &command, false);
+    const int error = pending__propose(requests, &command, false);
     if (!error) {
         note->incarnation = command.incarnation;
         note->seq = command.seq;
@@ -200,13 +200,12 @@ static bool is_under_way(const struct requests *requests, const struct fence_not
            note->seq > session_applied_seq(requests->session);
 }
 
-void requests__fence_notes_tick(struct requests *requests)
+void pending__fence_notes_tick(struct requests *requests)
 {
     struct fence_notes *notes = &requests->pending->fence_notes;
     uint32_t slot = notes->due.head;
     forget_old_pauses(requests);
-    if (!slot || !requests__may_show_table(requests) ||
-        is_under_way(requests, note_at(notes, slot)))
+    if (!slot || !view__may_show_table(requests) || is_under_way(requests, note_at(notes, slot)))
         return;
     if (notes->retry_ms <= requests->step->now_ms) {
         notes->retry_ms = requests->step->now_ms + LIMIT_FENCE_NOTE_RETRY_MS;
@@ -221,8 +220,8 @@ void requests__fence_notes_tick(struct requests *requests)
     step_arm_timer(requests->step, notes->retry_ms);
 }
 
-void requests__fence_note_applied(struct requests *requests, const struct command *command,
-                                  int error)
+void pending__fence_note_applied(struct requests *requests, const struct command *command,
+                                 int error)
 {
     struct fence_notes *notes = &requests->pending->fence_notes;
     uint32_t slot = notes->due.head;
@@ -240,7 +239,7 @@ void requests__fence_note_applied(struct requests *requests, const struct comman
     }
 }
 
-bool requests__wait_for_fence_notes(struct requests *requests)
+bool pending__wait_for_fence_notes(struct requests *requests)
 {
     const struct fence_notes *notes = &requests->pending->fence_notes;
     if (!notes->due.tail)

@@ -12,11 +12,11 @@
  * The fencer is late if it could not run either, as when the machine has slept. */
 static uint64_t grace_of_job_ms(struct requests *requests, uint32_t row)
 {
-    struct fence_record *record = requests__fence_at(requests, row);
+    struct fence_record *record = view__fence_at(requests, row);
     if (record->job >= JOB_BEING_KILLED)
         return 0;
     if (record->job == JOB_RUNS || record->heard_ms != session_heard_ms(requests->session)) {
-        requests__set_job_state(requests, row, JOB_BEING_PAUSED);
+        view__set_job_state(requests, row, JOB_BEING_PAUSED);
         record->grace_until_ms = requests->step->now_ms + LIMIT_FENCE_REPORT_MS;
     }
     return record->job == JOB_NOT_FOUND ? 0 : record->grace_until_ms;
@@ -27,7 +27,7 @@ static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
     uint64_t until_ms = UINT64_MAX;
-    for (const uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));) {
+    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
         const uint64_t of_job_ms = grace_of_job_ms(requests, *row);
         until_ms = of_job_ms < until_ms ? of_job_ms : until_ms;
     }
@@ -37,7 +37,7 @@ static uint64_t grace_until_ms(struct requests *requests, struct handle *handle)
 /* When a handle loses its claims, unless only its lease decides that: UINT64_MAX. */
 static uint64_t deadline_ms(struct requests *requests, struct handle *handle)
 {
-    if (requests__is_in_doubt(requests, handle))
+    if (view__is_in_doubt(requests, handle))
         return handle->withheld_until_ms ? 0 : grace_until_ms(requests, handle);
     return handle->withheld_until_ms ? handle->withheld_until_ms : UINT64_MAX;
 }
@@ -47,7 +47,7 @@ static void note_held(struct requests *requests, struct handle *handle)
     const uint64_t due_ms = deadline_ms(requests, handle);
     if (due_ms != UINT64_MAX)
         session_review_claims_at(requests->session, due_ms);
-    if (requests__is_in_doubt(requests, handle))
+    if (view__is_in_doubt(requests, handle))
         session_note_ttl(requests->session, handle->ttl_ms);
     else
         session_note_held(requests->session, handle->ttl_ms);
@@ -55,7 +55,7 @@ static void note_held(struct requests *requests, struct handle *handle)
 
 static bool has_fence(const struct requests *requests, struct handle *handle)
 {
-    return requests__next_fence_of(requests, handle, &(struct fence_walk){0});
+    return view__next_fence_of(requests, handle, &(struct fence_walk){0});
 }
 
 static void withhold(struct requests *requests, struct handle *handle, uint64_t for_ms)
@@ -67,35 +67,35 @@ static void withhold(struct requests *requests, struct handle *handle, uint64_t 
 static enum fence_cause cause_of_taking(const struct requests *requests,
                                         const struct handle *handle)
 {
-    return requests__losses_of(requests, handle).revoked ? FENCE_LOCK_BROKEN : FENCE_DAEMON_STOPS;
+    return view__losses_of(requests, handle).revoked ? FENCE_LOCK_BROKEN : FENCE_DAEMON_STOPS;
 }
 
-void requests__take_claims(struct requests *requests, struct handle *handle,
-                           enum node_notice_type why)
+void pending__take_claims(struct requests *requests, struct handle *handle,
+                          enum node_notice_type why)
 {
     const bool is_fenced = has_fence(requests, handle);
     const uint64_t left_ms = is_fenced ? session_lease_left_ms(requests->session, handle->ttl_ms)
-                                       : requests__promised_ms(requests, handle);
+                                       : pending__promised_ms(requests, handle);
     if (handle->withheld_until_ms)
         return;
     if (!is_fenced && !left_ms) {
-        requests__handle_lose(requests, handle, why);
+        pending__handle_lose(requests, handle, why);
         return;
     }
     const bool guard_ends_job = is_fenced && handle->guards_command && left_ms;
     if (!guard_ends_job)
-        requests__kill_jobs_of(requests, handle, cause_of_taking(requests, handle));
-    requests__announce_loss(requests, handle, why);
+        view__kill_jobs_of(requests, handle, cause_of_taking(requests, handle));
+    pending__announce_loss(requests, handle, why);
     withhold(requests, handle, guard_ends_job ? LIMIT_FENCE_GUARD_MS : left_ms);
 }
 
-void requests__withhold_replacement(struct requests *requests, struct handle *handle)
+void pending__withhold_replacement(struct requests *requests, struct handle *handle)
 {
-    const bool is_killing = requests__kill_jobs_of(requests, handle, FENCE_LOCK_LOST);
+    const bool is_killing = view__kill_jobs_of(requests, handle, FENCE_LOCK_LOST);
     if (!handle->withheld_until_ms)
         withhold(requests, handle,
                  is_killing ? session_lease_left_ms(requests->session, handle->ttl_ms)
-                            : requests__promised_ms(requests, handle));
+                            : pending__promised_ms(requests, handle));
 }
 
 /* A guard that has not ended its command in time may be stopped, so the fencer takes over. */
@@ -103,7 +103,7 @@ static void overrule_guard(struct requests *requests, struct handle *handle)
 {
     if (!handle->guards_command || !handle->withheld_until_ms ||
         handle->withheld_until_ms > requests->step->now_ms ||
-        !requests__kill_jobs_of(requests, handle, cause_of_taking(requests, handle)))
+        !view__kill_jobs_of(requests, handle, cause_of_taking(requests, handle)))
         return;
     handle->guards_command = false;
     withhold(requests, handle, session_lease_left_ms(requests->session, handle->ttl_ms));
@@ -114,12 +114,12 @@ uint32_t requests_lose_uncovered(struct requests *requests)
     uint32_t holding = 0;
     session_forget_held(requests->session);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = requests__handle_at(requests, slot);
-        if (handle->type != HANDLE_FILE || !requests__handle_holds(handle))
+        struct handle *handle = view__handle_at(requests, slot);
+        if (handle->type != HANDLE_FILE || !view__handle_holds(handle))
             continue;
         overrule_guard(requests, handle);
         if (deadline_ms(requests, handle) <= requests->step->now_ms) {
-            requests__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+            pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
         } else {
             holding++;
             note_held(requests, handle);
@@ -133,25 +133,25 @@ void requests_note_ttls(struct requests *requests)
     struct lock_view lock;
     session_forget_ttls(requests->session);
     for (uint32_t slot = 1; slot <= requests->handles.touched; slot++) {
-        struct handle *handle = requests__handle_at(requests, slot);
+        struct handle *handle = view__handle_at(requests, slot);
         if (handle->type != HANDLE_FILE)
             continue;
-        if (requests__handle_holds(handle))
+        if (view__handle_holds(handle))
             note_held(requests, handle);
-        if ((handle->commands || requests__waits_in_table(requests, handle)) &&
+        if ((handle->commands || view__waits_in_table(requests, handle)) &&
             lock_table_get_lock(requests->table, tree_at(&requests->tree, handle->inode)->lock,
                                 &lock))
             session_note_ttl(requests->session, lock.ttl_ms ? lock.ttl_ms : handle->chosen_ttl_ms);
     }
 }
 
-int requests__confirm_claims(struct requests *requests, struct handle *handle)
+int pending__confirm_claims(struct requests *requests, struct handle *handle)
 {
-    if (!requests__is_in_doubt(requests, handle))
+    if (!view__is_in_doubt(requests, handle))
         return 0;
     if (handle->guards_command)
         return -EINPROGRESS;
-    requests__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+    pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     return -ESTALE;
 }
 
@@ -160,10 +160,10 @@ int requests__confirm_claims(struct requests *requests, struct handle *handle)
 /* The fencer ends the grace, so this deadline matters only if the fencer has failed. */
 static void job_paused(struct requests *requests, const struct fence_report *report)
 {
-    struct fence_record *record = requests__fence_at(requests, report->row);
+    struct fence_record *record = view__fence_at(requests, report->row);
     if (record->job >= JOB_BEING_KILLED || report->heard_ms != session_heard_ms(requests->session))
         return;
-    requests__set_job_state(requests, report->row, report->count ? JOB_PAUSED : JOB_NOT_FOUND);
+    view__set_job_state(requests, report->row, report->count ? JOB_PAUSED : JOB_NOT_FOUND);
     record->grace_until_ms = requests->step->now_ms + record->fence.margin_ms +
                              LIMIT_FENCE_GRACE_MS + LIMIT_FENCE_REPORT_MS;
     if (!report->count)
@@ -173,28 +173,28 @@ static void job_paused(struct requests *requests, const struct fence_report *rep
 /* A process that was promised the lease may be one that the fencer has spared. */
 static void job_killed(struct requests *requests, const struct fence_report *report)
 {
-    const struct fence_record *record = requests__fence_at(requests, report->row);
-    requests__set_job_state(requests, report->row, JOB_KILLED);
+    const struct fence_record *record = view__fence_at(requests, report->row);
+    view__set_job_state(requests, report->row, JOB_KILLED);
     if (record->fence.kind == FENCE_LOCKFILE && record->uses)
-        requests__lockfile_job_killed(requests, record->fence.handle);
+        pending__lockfile_job_killed(requests, record->fence.handle);
     if (record->fence.kind == FENCE_LOCKFILE || !record->uses)
         return;
-    struct handle *handle = requests__handle(requests, record->fence.handle);
-    const bool is_killing = requests__kill_jobs_of(requests, handle, report->fence.cause);
+    struct handle *handle = view__handle(requests, record->fence.handle);
+    const bool is_killing = view__kill_jobs_of(requests, handle, report->fence.cause);
     const bool is_command = record->fence.kind == FENCE_COMMAND && report->count;
-    if (is_killing || (requests__promised_ms(requests, handle) && !is_command))
-        requests__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+    if (is_killing || (pending__promised_ms(requests, handle) && !is_command))
+        pending__take_claims(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
     else
-        requests__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
+        pending__handle_lose(requests, handle, NODE_NOTICE_LEASE_RAN_OUT);
 }
 
 void requests_fenced(struct requests *requests, const struct fence_report *report)
 {
     if (report->outcome == FENCE_KILLED)
-        requests__note_killed(requests, report);
+        pending__note_killed(requests, report);
     if (!report->row || report->row > requests->fences.records.touched)
         return;
-    const struct fence_record *record = requests__fence_at(requests, report->row);
+    const struct fence_record *record = view__fence_at(requests, report->row);
     if (!record->fence.id || record->fence.id != report->fence.id || record->job == JOB_KILLED)
         return;
     if (report->outcome == FENCE_PAUSED)

@@ -102,7 +102,7 @@ static void watch_new_holders(struct requests *requests)
     }
 }
 
-void requests__holder_ended(struct requests *requests, const struct process *process)
+void pending__holder_ended(struct requests *requests, const struct process *process)
 {
     struct holder_watches *watches = &requests->pending->holder_watches;
     const uint64_t hash = process_hash(process->pid, process->start);
@@ -131,7 +131,7 @@ void requests_add_killed(struct requests *requests, struct process_id process)
     recent_put(&requests->pending->killed_processes, process_hash(process.pid, process.start));
 }
 
-void requests__note_killed(struct requests *requests, const struct fence_report *report)
+void pending__note_killed(struct requests *requests, const struct fence_report *report)
 {
     struct pending_part *pending = requests->pending;
     for (uint32_t i = 0; i < report->named && i < LIMIT_FENCE_NAMED; i++)
@@ -169,9 +169,9 @@ static bool may_kill_be_unreported(const struct requests *requests)
 static bool may_report(const struct requests *requests, const struct holder_view *holder,
                        enum holder_ending how)
 {
-    const uint32_t row = requests__lockfile_fence(requests, holder->fence_key);
+    const uint32_t row = view__lockfile_fence(requests, holder->fence_key);
     if (how == ENDING_STOPPED)
-        return !row || requests__fence_at(requests, row)->job == JOB_KILLED;
+        return !row || view__fence_at(requests, row)->job == JOB_KILLED;
     return !is_kept_open(requests, holder) &&
            (how == ENDING_KILLED || !holder->has_lockfile || !may_kill_be_unreported(requests));
 }
@@ -196,34 +196,34 @@ static void report_ends(struct requests *requests)
                                  .holder_end = {holder.id, ending_of(requests, &holder)}};
         if (may_report(requests, &holder, report.holder_end.how) &&
             !lock_table_is_end_early(requests->table, &report.holder_end) &&
-            !requests__propose(requests, &report, false))
+            !pending__propose(requests, &report, false))
             watches->report_seq = report.seq;
     }
 }
 
-bool requests__is_reporting_holders(const struct requests *requests)
+bool pending__is_reporting_holders(const struct requests *requests)
 {
     return requests->pending->holder_watches.report_seq > session_applied_seq(requests->session);
 }
 
-void requests__holders_tick(struct requests *requests)
+void pending__holders_tick(struct requests *requests)
 {
     const struct holder_watches *watches = &requests->pending->holder_watches;
-    if (!requests__may_show_table(requests))
+    if (!view__may_show_table(requests))
         return;
     continue_due_watches(requests);
     watch_new_holders(requests);
     /* Reports wait for deferred removals. A report may make a lockfile ordinary, and a later daemon
      * continues only the removals of lockfiles. */
-    if (!watches->ended.head || requests__is_reporting_holders(requests) ||
-        requests->pending->removals.used || requests__are_fences_behind(requests))
+    if (!watches->ended.head || pending__is_reporting_holders(requests) ||
+        requests->pending->removals.used || pending__are_fences_behind(requests))
         return;
     if (watches->report_ms <= requests->step->now_ms)
         report_ends(requests);
     step_arm_timer(requests->step, watches->report_ms);
 }
 
-void requests__watch_holders_anew(struct requests *requests)
+void pending__watch_holders_anew(struct requests *requests)
 {
     struct holder_watches *watches = &requests->pending->holder_watches;
     for (uint32_t slot = 1; slot <= watches->slots.used; slot++)

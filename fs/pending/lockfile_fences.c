@@ -11,8 +11,8 @@
 static bool is_given_up(const struct requests *requests, const struct fenced_holder *holder)
 {
     return recent_has(&requests->fences.given_up, holder->fence.key) ||
-           requests__is_removed(requests, holder->name_id) ||
-           requests__undoes(requests, &holder->made_by);
+           pending__is_removed(requests, holder->name_id) ||
+           pending__undoes(requests, &holder->made_by);
 }
 
 static struct fence fence_of(const struct requests *requests, const struct fenced_holder *holder)
@@ -31,7 +31,7 @@ static struct fence fence_of(const struct requests *requests, const struct fence
         .users = {[FENCE_HOLDER_AT] = holder->fence.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     memcpy(fence.processes, holder->processes, sizeof fence.processes);
-    requests__path_add(requests, holder->lock, &path);
+    view__path_add(requests, holder->lock, &path);
     lock_table_add_name_path(requests->table, holder->name_id, &path);
     return fence;
 }
@@ -54,10 +54,10 @@ static bool awaits_renewal(struct requests *requests)
 static void kill_holder(struct requests *requests, uint32_t row, const struct fenced_holder *holder,
                         enum fence_cause cause)
 {
-    struct fence_record *record = requests__fence_at(requests, row);
+    struct fence_record *record = view__fence_at(requests, row);
     if (record->job < JOB_BEING_KILLED)
         record->fence.users[FENCE_FILE_OWNER_AT] = holder->fence.breaker;
-    requests__kill_job(requests, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
+    view__kill_job(requests, row, holder->fence.is_broken ? FENCE_LOCK_BROKEN : cause);
 }
 
 /* `row` is 0 if the holder uses no fence yet. */
@@ -67,9 +67,9 @@ static void keep_fence(struct requests *requests, uint32_t row, const struct fen
     if (!row && !must_end && awaits_renewal(requests))
         return;
     const struct fence wanted = fence_of(requests, holder);
-    if (!row && !(row = requests__use_fence(requests, &wanted)))
+    if (!row && !(row = view__use_fence(requests, &wanted)))
         return;
-    requests__pass_fence_on(requests, row, &wanted);
+    view__pass_fence_on(requests, row, &wanted);
     if (must_end)
         kill_holder(requests, row, holder, FENCE_DAEMON_STOPS);
 }
@@ -80,7 +80,7 @@ static void review(struct requests *requests, uint64_t key)
     struct fenced_holder holder = {.fence.key = key};
     enum holder_fate fate =
         lock_table_get_fenced(requests->table, requests->step->config.id, key, &holder);
-    uint32_t row = requests__lockfile_fence(requests, key);
+    uint32_t row = view__lockfile_fence(requests, key);
     if (fate == FATE_UNKNOWN)
         fate = requests->pending->lockfile_fences.is_new_member ? FATE_LOST : FATE_FREE;
     if (fate != FATE_FREE && is_given_up(requests, &holder))
@@ -91,7 +91,7 @@ static void review(struct requests *requests, uint64_t key)
     }
     if (fate == FATE_LOST && row)
         kill_holder(requests, row, &holder, FENCE_LOCK_LOST);
-    requests__leave_fence(requests, &row);
+    view__leave_fence(requests, &row);
 }
 
 /* Sweeps */
@@ -102,7 +102,7 @@ static bool sweep_one(struct requests *requests)
     struct lockfile_fences *fences = &requests->pending->lockfile_fences;
     uint64_t key = 0;
     if (fences->row < requests->fences.records.touched) {
-        const struct fence *fence = &requests__fence_at(requests, ++fences->row)->fence;
+        const struct fence *fence = &view__fence_at(requests, ++fences->row)->fence;
         key = fence->id && fence->kind == FENCE_LOCKFILE ? fence->handle : 0;
     } else {
         fences->is_new_member = false; /* all inherited fences are reviewed */
@@ -132,12 +132,12 @@ static void sweep(struct requests *requests)
     }
 }
 
-void requests__sweep_lockfile_fences(struct requests *requests)
+void pending__sweep_lockfile_fences(struct requests *requests)
 {
     requests->pending->lockfile_fences.follows_changes = false;
 }
 
-bool requests__are_fences_behind(const struct requests *requests)
+bool pending__are_fences_behind(const struct requests *requests)
 {
     const struct lockfile_fences *fences = &requests->pending->lockfile_fences;
     return requests->step->config.has_fencer && (fences->sweeps || !fences->follows_changes);
@@ -153,7 +153,7 @@ static void check_postponed(struct requests *requests)
         fences->has_postponed = fences->follows_changes = false;
 }
 
-int64_t requests__follow_lockfiles(struct requests *requests)
+int64_t pending__follow_lockfiles(struct requests *requests)
 {
     struct lockfile_fences *fences = &requests->pending->lockfile_fences;
     const int64_t heard_ms = session_heard_ms(requests->session);
@@ -169,7 +169,7 @@ int64_t requests__follow_lockfiles(struct requests *requests)
     sweep(requests);
     if (fences->has_postponed)
         step_arm_timer(requests->step, fences->awaits_until_ms);
-    if (requests__are_fences_behind(requests))
+    if (pending__are_fences_behind(requests))
         step_arm_timer(requests->step, requests->step->now_ms + 1);
     else
         fences->reviewed_ms = heard_ms;
@@ -179,8 +179,7 @@ int64_t requests__follow_lockfiles(struct requests *requests)
 
 /* What the lock table does not know */
 
-void requests__note_signature(struct requests *requests, const struct command *command,
-                              bool is_told)
+void pending__note_signature(struct requests *requests, const struct command *command, bool is_told)
 {
     struct holder_view holder;
     if (!command->file.holder.number ||
@@ -189,13 +188,13 @@ void requests__note_signature(struct requests *requests, const struct command *c
         return;
     if (is_told)
         recent_forget(&requests->fences.given_up, holder.fence_key);
-    else if (!requests__lockfile_fence(requests, holder.fence_key))
-        requests__give_up_fence(requests, holder.fence_key);
+    else if (!view__lockfile_fence(requests, holder.fence_key))
+        view__give_up_fence(requests, holder.fence_key);
 }
 
-void requests__lockfile_job_killed(struct requests *requests, uint64_t key)
+void pending__lockfile_job_killed(struct requests *requests, uint64_t key)
 {
-    if (!requests__are_fences_behind(requests))
+    if (!pending__are_fences_behind(requests))
         review(requests, key);
 }
 
@@ -203,7 +202,7 @@ void requests__lockfile_job_killed(struct requests *requests, uint64_t key)
 
 static bool is_of_running_job(const struct requests *requests, uint32_t row)
 {
-    const struct fence_record *record = requests__fence_at(requests, row);
+    const struct fence_record *record = view__fence_at(requests, row);
     return record->fence.id && record->uses && record->fence.kind == FENCE_LOCKFILE &&
            record->job != JOB_KILLED;
 }
@@ -217,7 +216,7 @@ void requests_end_lockfile_jobs(struct requests *requests)
     /* The daemon may end with this step, so the fences that exist wait for no sweep. */
     for (uint32_t row = 1; row <= requests->fences.records.touched; row++)
         if (is_of_running_job(requests, row))
-            requests__kill_job(requests, row, FENCE_DAEMON_STOPS);
+            view__kill_job(requests, row, FENCE_DAEMON_STOPS);
 }
 
 uint32_t requests_count_lockfile_jobs(const struct requests *requests, uint32_t most)

@@ -22,7 +22,7 @@ static void note(struct requests *requests, struct handle *handle, const struct 
     handle->promised_to = promised_to;
     const struct node_action action = {
         .type = NODE_ACTION_PROMISE,
-        .promise = {handle->number, requests__handle_slot(requests, handle),
+        .promise = {handle->number, view__handle_slot(requests, handle),
                     is_only_asker ? *asker : (struct process){0}, handle->opener}};
     step_emit(requests->step, &action);
 }
@@ -31,9 +31,9 @@ static void note_for_requests_of(struct requests *requests, const struct handle 
                                  uint64_t owner)
 {
     const struct request *request = NULL;
-    while ((request = requests__next_of_owner(requests, holder->inode, owner, request)))
-        if (requests__may_become_claim(request))
-            note(requests, requests__handle(requests, request->handle), &request->process,
+    while ((request = pending__next_of_owner(requests, holder->inode, owner, request)))
+        if (pending__may_become_claim(request))
+            note(requests, view__handle(requests, request->handle), &request->process,
                  holder->promised_until_ms);
 }
 
@@ -41,7 +41,7 @@ static void note_for_requests_of(struct requests *requests, const struct handle 
 static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
 {
     const struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
-    while ((slot = requests__next_fcntl(requests, record->inode, record->owner, slot))) {
+    while ((slot = view__next_fcntl(requests, record->inode, record->owner, slot))) {
         const struct fcntl_record *other = slab_at(&requests->fcntl_records, slot);
         if (other->handle == record->handle)
             return false;
@@ -49,8 +49,8 @@ static bool is_last_of_owner(const struct requests *requests, uint32_t slot)
     return true;
 }
 
-void requests__promise_lease(struct requests *requests, struct handle *handle,
-                             const struct process *asker)
+void pending__promise_lease(struct requests *requests, struct handle *handle,
+                            const struct process *asker)
 {
     note(requests, handle, asker,
          requests->step->now_ms + session_lease_left_ms(requests->session, handle->ttl_ms));
@@ -64,8 +64,8 @@ void requests__promise_lease(struct requests *requests, struct handle *handle,
     }
 }
 
-void requests__pass_promise_on(struct requests *requests, struct handle *handle,
-                               const struct command *acquire)
+void pending__pass_promise_on(struct requests *requests, struct handle *handle,
+                              const struct command *acquire)
 {
     struct claim_view claim;
     uint64_t last;
@@ -73,7 +73,7 @@ void requests__pass_promise_on(struct requests *requests, struct handle *handle,
              requests->table, requests->step->config.id, acquire->claim.owner, acquire->lock,
              acquire->name, start, acquire->claim.range_end, &claim, &last);
          start = last + 1) {
-        const struct handle *holder = requests__handle(requests, claim.handle);
+        const struct handle *holder = view__handle(requests, claim.handle);
         if (holder && holder != handle && holder->promised_to)
             note(requests, handle, &acquire->process, holder->promised_until_ms);
         if (last >= acquire->claim.range_end)
@@ -81,7 +81,7 @@ void requests__pass_promise_on(struct requests *requests, struct handle *handle,
     }
 }
 
-uint64_t requests__promised_ms(const struct requests *requests, const struct handle *handle)
+uint64_t pending__promised_ms(const struct requests *requests, const struct handle *handle)
 {
     const uint64_t now_ms = requests->step->now_ms;
     /* A server of release 0.9.0 has not noted the end. */

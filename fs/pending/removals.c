@@ -36,7 +36,7 @@ static uint32_t find_name(const struct requests *requests, const struct command 
     return find(requests, lock_table_name_id(requests->table, command->inode, command->name));
 }
 
-bool requests__is_removed(const struct requests *requests, uint64_t name_id)
+bool pending__is_removed(const struct requests *requests, uint64_t name_id)
 {
     const uint32_t slot = requests->pending->removals.used ? find(requests, name_id) : 0;
     struct dentry_view name;
@@ -45,8 +45,8 @@ bool requests__is_removed(const struct requests *requests, uint64_t name_id)
            name.inode == removal_at(requests, slot)->what.inode;
 }
 
-bool requests__get_own_lockfile(const struct requests *requests, uint64_t id,
-                                struct own_lockfile *ret_lockfile)
+bool pending__get_own_lockfile(const struct requests *requests, uint64_t id,
+                               struct own_lockfile *ret_lockfile)
 {
     return lock_table_has_format(requests->table, FORMAT_0_10) &&
            !session_state_is_wrong(requests->session) &&
@@ -54,16 +54,16 @@ bool requests__get_own_lockfile(const struct requests *requests, uint64_t id,
                                        ret_lockfile);
 }
 
-bool requests__may_have_changed(const struct requests *requests, uint64_t id)
+bool pending__may_have_changed(const struct requests *requests, uint64_t id)
 {
     return recent_has(&requests->pending->changed_lockfiles, id);
 }
 
-void requests__pin_unlink(struct requests *requests, struct command *command)
+void pending__pin_unlink(struct requests *requests, struct command *command)
 {
     const uint64_t id = lock_table_look_up(requests->table, command->inode, command->name);
     struct own_lockfile lockfile;
-    if (command->handle || !requests__get_own_lockfile(requests, id, &lockfile) ||
+    if (command->handle || !pending__get_own_lockfile(requests, id, &lockfile) ||
         (command->file.expected_inode && command->file.expected_inode != id))
         return;
     command->node = requests->step->config.id;
@@ -71,7 +71,7 @@ void requests__pin_unlink(struct requests *requests, struct command *command)
     command->file.expected_inode = id;
     command->file.name_id = lock_table_name_id(requests->table, command->inode, command->name);
     command->file.content_hash =
-        requests__may_have_changed(requests, id) ? 0 : lock_table_content_hash(requests->table, id);
+        pending__may_have_changed(requests, id) ? 0 : lock_table_content_hash(requests->table, id);
 }
 
 /* Records */
@@ -86,7 +86,7 @@ static bool remember(struct requests *requests, const struct node_removal *what)
     index_add(&pending->removals_by_name, hash_number(what->name_id), slot);
     list_append(&pending->removals, in_order, &pending->removals_in_order, slot);
     quota_take(&pending->removal_shares, what->account, 1);
-    requests__give_up_fence(requests, lock_table_fence_of_name(requests->table, what->name_id));
+    view__give_up_fence(requests, lock_table_fence_of_name(requests->table, what->name_id));
     return true;
 }
 
@@ -137,20 +137,20 @@ static void propose(struct requests *requests, uint32_t slot)
                               .file.expected_inode = what->inode,
                               .file.name_id = what->name_id,
                               .file.content_hash = what->content_hash};
-    if (requests__propose(requests, &command, false))
+    if (pending__propose(requests, &command, false))
         retry_later(requests);
     else
         removal_at(requests, slot)->seq = command.seq;
 }
 
-void requests__repeat_removal_of(struct requests *requests, const struct command *command)
+void pending__repeat_removal_of(struct requests *requests, const struct command *command)
 {
     const uint32_t slot = find_name(requests, command);
     if (slot && !removal_at(requests, slot)->seq)
         propose(requests, slot);
 }
 
-void requests__repeat_removals(struct requests *requests, bool is_new_session)
+void pending__repeat_removals(struct requests *requests, bool is_new_session)
 {
     requests->pending->removals_due_ms = 0;
     for (uint32_t slot = requests->pending->removals_in_order.head, next; slot; slot = next) {
@@ -183,7 +183,7 @@ static void unlink_applied(struct requests *requests, const struct command *comm
     }
 }
 
-void requests__removals_applied(struct requests *requests, const struct command *command, int error)
+void pending__removals_applied(struct requests *requests, const struct command *command, int error)
 {
     if (!requests->pending->removals.used)
         return;
@@ -206,20 +206,20 @@ static void inherit(struct requests *requests)
     requests->pending->has_inherited_removals = true;
     for (size_t i = 0; i < config->removals_count; i++)
         if (!find(requests, config->removals[i].name_id) &&
-            requests__get_own_lockfile(requests, config->removals[i].inode, &lockfile))
+            pending__get_own_lockfile(requests, config->removals[i].inode, &lockfile))
             remember(requests, &config->removals[i]);
     forget_notes_if_done(requests);
-    requests__repeat_removals(requests, false);
+    pending__repeat_removals(requests, false);
 }
 
-void requests__removals_tick(struct requests *requests)
+void pending__removals_tick(struct requests *requests)
 {
     const struct pending_part *pending = requests->pending;
     if (requests->step->config.removals_count && !pending->has_inherited_removals &&
         session_has_begun(requests->session))
         inherit(requests);
     if (pending->removals_due_ms && pending->removals_due_ms <= requests->step->now_ms)
-        requests__repeat_removals(requests, false);
+        pending__repeat_removals(requests, false);
     step_arm_timer(requests->step, pending->removals_due_ms);
 }
 
@@ -229,7 +229,7 @@ static bool is_emptied(const struct requests *requests, uint64_t directory)
 {
     struct dentry_view name = {.id = 0};
     while (lock_table_next_dentry(requests->table, directory, name.id, &name))
-        if (!requests__is_removed(requests, name.id))
+        if (!pending__is_removed(requests, name.id))
             return false;
     return true;
 }
@@ -263,7 +263,7 @@ static bool defer(struct requests *requests, const struct command *command, uint
     return true;
 }
 
-bool requests__defer_removal(struct requests *requests, const struct command *command, int error)
+bool pending__defer_removal(struct requests *requests, const struct command *command, int error)
 {
     return (error == -ETIMEDOUT || lacks_room(error)) && defer(requests, command, 0);
 }
@@ -286,7 +286,7 @@ static uint64_t inode_changed_by(const struct requests *requests, const struct c
     }
 }
 
-void requests__abandon_change(struct requests *requests, struct request *request)
+void pending__abandon_change(struct requests *requests, struct request *request)
 {
     struct own_lockfile lockfile;
     struct command command;
@@ -297,6 +297,6 @@ void requests__abandon_change(struct requests *requests, struct request *request
     const uint64_t id = inode_changed_by(requests, &command);
     if (defer(requests, &command, command.seq))
         request->kind = KIND_UNLOCK;
-    else if (requests__get_own_lockfile(requests, id, &lockfile))
+    else if (pending__get_own_lockfile(requests, id, &lockfile))
         recent_put(&requests->pending->changed_lockfiles, id);
 }

@@ -4,26 +4,26 @@
 
 #include "pending.h"
 
-void requests__set_run(struct requests *requests, struct handle *handle, uint64_t token)
+void pending__set_run(struct requests *requests, struct handle *handle, uint64_t token)
 {
     session_count_requests(requests->session, handle->account, (token != 0) - (handle->run != 0));
     handle->run = token;
 }
 
 /* An end is not urgent, since it travels with the unlock that follows it. */
-void requests__propose_run_end(struct requests *requests, struct handle *handle,
-                               struct run_outcome outcome)
+void pending__propose_run_end(struct requests *requests, struct handle *handle,
+                              struct run_outcome outcome)
 {
     struct command command = {.type = COMMAND_END_RUN, .token = handle->run, .outcome = outcome};
     if (!handle->run)
         return;
     command.outcome.begin_seq = handle->run_seq;
-    requests__set_run(requests, handle, 0);
-    if (requests__propose_when(requests, &command, true, false))
+    pending__set_run(requests, handle, 0);
+    if (pending__propose_when(requests, &command, true, false))
         step_fail(requests->step, "no room in the log for the end of a run");
 }
 
-void requests__remember_run_ends(struct requests *requests)
+void pending__remember_run_ends(struct requests *requests)
 {
     struct command command;
     requests->pending->run_ends_count = 0;
@@ -41,12 +41,12 @@ void requests__remember_run_ends(struct requests *requests)
 }
 
 /* There is room for these commands, since they fitted into the outbox of the last session. */
-void requests__repeat_run_ends(struct requests *requests)
+void pending__repeat_run_ends(struct requests *requests)
 {
     for (uint32_t i = 0; i < requests->pending->run_ends_count; i++) {
         struct command command = {.type = COMMAND_END_RUN,
                                   .token = requests->pending->run_ends[i].token,
                                   .outcome = requests->pending->run_ends[i].outcome};
-        requests__propose(requests, &command, true);
+        pending__propose(requests, &command, true);
     }
 }

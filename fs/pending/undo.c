@@ -3,7 +3,7 @@
 
 static const size_t undo_links = offsetof(struct undo, links);
 
-void requests__forget_undo(struct requests *requests, uint32_t slot)
+void pending__forget_undo(struct requests *requests, uint32_t slot)
 {
     list_remove(&requests->pending->undos, undo_links, &requests->pending->undos_in_order, slot);
     slab_give(&requests->pending->undos, slot);
@@ -15,8 +15,8 @@ static void propose_undo(struct requests *requests, uint32_t slot)
     const struct undo *undo = slab_at(&requests->pending->undos, slot);
     struct command command = {
         .type = COMMAND_FILE_UNDO, .undo.incarnation = undo->incarnation, .undo.seq = undo->seq};
-    if (requests__propose(requests, &command, true))
-        requests__forget_undo(requests, slot);
+    if (pending__propose(requests, &command, true))
+        pending__forget_undo(requests, slot);
 }
 
 /* Returns 0 if there is nothing to undo, or no room. */
@@ -34,14 +34,14 @@ static uint32_t remember_undo(struct requests *requests, struct request *request
     return slot;
 }
 
-void requests__undo(struct requests *requests, struct request *request)
+void pending__undo(struct requests *requests, struct request *request)
 {
     const uint32_t undo = remember_undo(requests, request);
     if (undo)
         propose_undo(requests, undo);
 }
 
-bool requests__undoes_link_to(const struct requests *requests, uint64_t id)
+bool pending__undoes_link_to(const struct requests *requests, uint64_t id)
 {
     for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
         const struct undo *undo = slab_at(&requests->pending->undos, slot);
@@ -52,7 +52,7 @@ bool requests__undoes_link_to(const struct requests *requests, uint64_t id)
     return false;
 }
 
-bool requests__undoes(const struct requests *requests, const struct undo_command *made_by)
+bool pending__undoes(const struct requests *requests, const struct undo_command *made_by)
 {
     for (uint32_t slot = requests->pending->undos_in_order.head; slot;) {
         const struct undo *undo = slab_at(&requests->pending->undos, slot);
@@ -63,17 +63,17 @@ bool requests__undoes(const struct requests *requests, const struct undo_command
     return false;
 }
 
-void requests__remember_undos(struct requests *requests)
+void pending__remember_undos(struct requests *requests)
 {
     for (uint32_t at = requests->pending->deadlines.head; at;) {
-        struct request *request = requests__linked(requests, at);
+        struct request *request = view__linked(requests, at);
         remember_undo(requests, request);
-        requests__abandon_change(requests, request);
+        pending__abandon_change(requests, request);
         at = request->in_deadlines.next;
     }
 }
 
-void requests__repeat_undos(struct requests *requests)
+void pending__repeat_undos(struct requests *requests)
 {
     uint32_t next;
     for (uint32_t slot = requests->pending->undos_in_order.head; slot; slot = next) {

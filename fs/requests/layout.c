@@ -42,8 +42,8 @@ static void lay_out_view(struct requests *requests, struct arena *arena,
                  offsetof(struct process_token, by_process));
     index_layout(&requests->tokens_given_back, arena, &requests->process_tokens,
                  offsetof(struct process_token, by_token));
-    requests__quota_layout(requests, arena, limits);
-    requests__announcements_layout(&requests->announcements, arena, limits);
+    view__quota_layout(requests, arena, limits);
+    view__announcements_layout(&requests->announcements, arena, limits);
     index_layout_shared(&requests->claimants_by_opener, arena, &requests->handles,
                         offsetof(struct handle, by_opener));
     index_layout_shared(&requests->claimants_by_locker, arena, &requests->handles,

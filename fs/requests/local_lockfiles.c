@@ -19,11 +19,11 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
     const struct kernel_inode *known = tree_inode(&requests->tree, request->inode);
     const uint64_t id = known && !known->parent && !tree_control(request->inode)
                             ? known->lock
-                            : requests__ordinary_inode(requests, request->inode);
+                            : view__ordinary_inode(requests, request->inode);
     if (request->op != NODE_OP_LOOKUP)
         return id;
     if (request->name.len > LIMIT_NAME_BYTES ||
-        requests__is_removed(requests, lock_table_name_id(requests->table, id, request->name)))
+        pending__is_removed(requests, lock_table_name_id(requests->table, id, request->name)))
         return 0;
     const uint64_t lock = lock_table_find(requests->table, id, request->name);
     return lock ? lock : lock_table_look_up(requests->table, id, request->name);
@@ -32,10 +32,10 @@ static uint64_t subject_of(const struct requests *requests, const struct node_re
 static enum shown shown_of(const struct requests *requests, const struct own_lockfile *lockfile,
                            uint64_t id)
 {
-    if (requests__undoes(requests, &lockfile->made_by))
+    if (pending__undoes(requests, &lockfile->made_by))
         return SHOWN_NOTHING;
-    return lockfile->is_protected && !requests__is_removed(requests, lockfile->name_id) &&
-                   !requests__may_have_changed(requests, id) &&
+    return lockfile->is_protected && !pending__is_removed(requests, lockfile->name_id) &&
+                   !pending__may_have_changed(requests, id) &&
                    session_was_heard_within(requests->session, lockfile->lifetime_ms)
                ? SHOWN_ALL
                : SHOWN_NAME;
@@ -47,12 +47,12 @@ static void reply_masked(struct requests *requests, const struct node_request *r
 {
     struct node_reply reply = {.slot = request->slot, .type = NODE_REPLY_ATTR};
     struct node_attr *attr = &reply.attr;
-    requests__ordinary_attr(requests, id, attr);
+    view__ordinary_attr(requests, id, attr);
     attr->ino = MASKED_INO | (attr->type == NODE_DIRECTORY ? id : ++requests->reads->masked);
     attr->nlink = 1;
     attr->set_mtime_ns = 0;
     attr->mtime_ms = attr->ctime_ms = requests->step->own_wall_ms;
-    requests__reply(requests, &reply);
+    view__reply(requests, &reply);
 }
 
 static bool outlasts_timeout(const struct requests *requests, uint32_t lifetime_ms)
@@ -85,7 +85,7 @@ bool requests__serve_own_lockfile(struct requests *requests, const struct target
     const uint64_t id = subject_of(requests, request);
     struct own_lockfile lockfile;
     bool is_served;
-    if (requests__get_own_lockfile(requests, id, &lockfile)) {
+    if (pending__get_own_lockfile(requests, id, &lockfile)) {
         const enum shown shown = shown_of(requests, &lockfile, id);
         /* A name within a directory may identify the holder, so stat(2) does not confirm it. */
         if (shown == SHOWN_NAME && op == NODE_OP_GETATTR && id == lockfile.inode) {
@@ -108,7 +108,7 @@ bool requests__serve_own_lockfile(struct requests *requests, const struct target
 static bool has_links(const struct requests *requests, uint64_t id)
 {
     struct node_attr attr = {.nlink = 0};
-    requests__ordinary_attr(requests, id, &attr);
+    view__ordinary_attr(requests, id, &attr);
     return attr.type != NODE_DIRECTORY && attr.nlink > 1;
 }
 
@@ -120,7 +120,7 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
     const enum node_op op = request->op;
     struct own_lockfile lockfile;
     bool waits;
-    if (requests__get_own_lockfile(requests, id, &lockfile)) {
+    if (pending__get_own_lockfile(requests, id, &lockfile)) {
         /* Others may break an unprotected lockfile by its age, so its holder must learn at once
          * that a renewal has failed. */
         waits = (op == NODE_OP_SETATTR && lockfile.is_protected) ||
@@ -134,11 +134,11 @@ static uint32_t lifetime_at_stake(struct requests *requests, const struct node_r
         if (lookalike_ms)
             return lookalike_ms;
         /* This may be the second lookup of a rename. */
-        waits = requests__get_own_lockfile(requests, requests__last_looked_up(requests, request),
-                                           &lockfile) &&
+        waits = pending__get_own_lockfile(requests, view__last_looked_up(requests, request),
+                                          &lockfile) &&
                 !is_on_path(requests, id);
     }
-    return waits && !requests__is_removed(requests, lockfile.name_id)
+    return waits && !pending__is_removed(requests, lockfile.name_id)
                ? lockfile.lifetime_ms + requests__lockfile_grace_ms(requests, &lockfile)
                : 0;
 }
@@ -149,7 +149,7 @@ bool requests__waits_on(struct requests *requests, const struct node_request *re
                         uint64_t waited_ms)
 {
     const uint64_t total_ms = waited_ms + requests->step->config.op_timeout_ms;
-    const uint32_t kernel_ms = requests__wait_max_ms(requests);
+    const uint32_t kernel_ms = view__wait_max_ms(requests);
     return total_ms < LIMIT_LOCKFILE_WAIT_MS && (!kernel_ms || total_ms <= kernel_ms) &&
            outlasts_timeout(requests, lifetime_at_stake(requests, request));
 }

@@ -48,22 +48,21 @@ static bool is_about_locks_in_root(const struct requests *requests,
 
 static bool is_ordinary_name(const struct requests *requests, const struct node_request *request)
 {
-    return requests__ordinary_inode(requests, request->inode) &&
-           !requests__is_control_name(requests, request->inode, request->name) &&
+    return view__ordinary_inode(requests, request->inode) &&
+           !view__is_control_name(requests, request->inode, request->name) &&
            !is_about_locks_in_root(requests, request);
 }
 
 /* The mode and the owner of a top directory are those of its lock. */
 static bool is_ordinary_setattr(const struct requests *requests, const struct node_request *request)
 {
-    return request->inode & TREE_ORDINARY || (!requests__attributes_of(request->setattr.valid) &&
-                                              requests__ordinary_inode(requests, request->inode));
+    return request->inode & TREE_ORDINARY || (!view__attributes_of(request->setattr.valid) &&
+                                              view__ordinary_inode(requests, request->inode));
 }
 
 static bool is_ordinary_link(const struct requests *requests, const struct node_request *request)
 {
-    return request->link.inode & TREE_ORDINARY ||
-           requests__ordinary_inode(requests, request->inode);
+    return request->link.inode & TREE_ORDINARY || view__ordinary_inode(requests, request->inode);
 }
 
 /* Which requests need a linearizable read (rule C12) */
@@ -87,10 +86,10 @@ static bool never(const struct requests *requests, const struct node_request *re
 static bool is_surely_own(const struct requests *requests, const struct claim_view *claim)
 {
     const struct handle *handle =
-        claim->node == requests->step->config.id ? requests__handle(requests, claim->handle) : NULL;
-    return handle && !handle->commands && !requests__may_be_releasing(requests, handle) &&
+        claim->node == requests->step->config.id ? view__handle(requests, claim->handle) : NULL;
+    return handle && !handle->commands && !view__may_be_releasing(requests, handle) &&
            requests->pending->last_unlink_seq <= session_applied_seq(requests->session) &&
-           requests__has_claim(requests, claim) &&
+           view__has_claim(requests, claim) &&
            session_lease_covers(requests->session, claim->ttl_ms);
 }
 
@@ -106,7 +105,7 @@ static bool is_own_file(const struct requests *requests, uint64_t lock, struct s
 
 static bool is_own_inode(const struct requests *requests, uint64_t number)
 {
-    const struct kernel_inode *inode = requests__name_inode(requests, number);
+    const struct kernel_inode *inode = view__name_inode(requests, number);
     if (!inode || !inode->parent)
         return false;
     const struct copied_name copy = tree_name(&requests->tree, inode);
@@ -122,13 +121,13 @@ static bool is_own_name(const struct requests *requests, const struct node_reque
 
 static bool handle_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = requests__handle(requests, request->handle);
+    const struct handle *handle = view__handle(requests, request->handle);
     if (!handle || !handle_is_open(handle) || handle_is_stale(handle))
         return false;
     if (handle->type == HANDLE_FILE)
         return request->op == NODE_OP_READ &&
-               (requests__may_be_releasing(requests, handle) ||
-                (!requests__handle_holds(handle) && !is_own_inode(requests, request->inode)));
+               (view__may_be_releasing(requests, handle) ||
+                (!view__handle_holds(handle) && !is_own_inode(requests, request->inode)));
     if (handle->type != HANDLE_CONTROL || names_is_of_lockfs(handle->control))
         return false;
     if (handle->control == CONTROL_TOKEN)
@@ -138,7 +137,7 @@ static bool handle_needs_read(const struct requests *requests, const struct node
 
 static bool begins_to_read(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = requests__handle(requests, request->handle);
+    const struct handle *handle = view__handle(requests, request->handle);
     const struct reader *reader = slab_at(&requests->readers, handle ? handle->reader : 0);
     return !request->read.offset || !reader->started;
 }
@@ -147,7 +146,7 @@ static bool lookup_needs_read(const struct requests *requests, const struct node
 {
     struct lock_view lock;
     /* A node of release 0.9.0 may just have made a file `.fence`. */
-    if (!requests__is_control_name(requests, request->inode, request->name) ||
+    if (!view__is_control_name(requests, request->inode, request->name) ||
         names_control(NAMES_LOCK, request->name) == CONTROL_FENCE)
         return !is_own_name(requests, request);
     /* Each lock has its control files, but a lock that was removed may have been made again. */
@@ -168,12 +167,12 @@ static bool getattr_needs_read(const struct requests *requests, const struct nod
         return false;
     return tree_inode(&requests->tree, request->inode)->parent
                ? !is_own_inode(requests, request->inode)
-               : !requests__lock_attr_valid_ms(requests);
+               : !view__lock_attr_valid_ms(requests);
 }
 
 static bool unlink_needs_read(const struct requests *requests, const struct node_request *request)
 {
-    return !requests__is_control_name(requests, request->inode, request->name) &&
+    return !view__is_control_name(requests, request->inode, request->name) &&
            !is_own_name(requests, request);
 }
 
@@ -185,14 +184,13 @@ static bool write_needs_read(const struct requests *requests, const struct node_
 
 static bool is_being_unlinked(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = requests__handle(requests, request->handle);
-    return handle &&
-           requests__may_be_releasing(requests, requests__holding_handle(requests, handle));
+    const struct handle *handle = view__handle(requests, request->handle);
+    return handle && view__may_be_releasing(requests, view__holding_handle(requests, handle));
 }
 
 static bool is_readable(const struct requests *requests, const struct node_request *request)
 {
-    return !requests__is_closed_or_lost(requests, request->handle);
+    return !operations__is_closed_or_lost(requests, request->handle);
 }
 
 /* A symbolic link never changes, so it is as fresh as the LOOKUP before. But without a majority
@@ -208,8 +206,7 @@ uint32_t requests__lockfile_grace_ms(const struct requests *requests,
                                      const struct own_lockfile *lockfile)
 {
     const uint64_t key = lock_table_fence_of_name(requests->table, lockfile->name_id);
-    return lockfile->is_protected && requests__lockfile_fence(requests, key) ? LIMIT_FENCE_GRACE_MS
-                                                                             : 0;
+    return lockfile->is_protected && view__lockfile_fence(requests, key) ? LIMIT_FENCE_GRACE_MS : 0;
 }
 
 /* A touch of this node's lockfile may wait for a majority as a read does, since a command would
@@ -218,8 +215,8 @@ static bool if_renewal_may_wait(const struct requests *requests, const struct no
 {
     struct own_lockfile lockfile;
     return !(request->setattr.valid & NODE_SET_SIZE) &&
-           requests__get_own_lockfile(requests, requests__ordinary_inode(requests, request->inode),
-                                      &lockfile) &&
+           pending__get_own_lockfile(requests, view__ordinary_inode(requests, request->inode),
+                                     &lockfile) &&
            (session_is_stalled(requests->session) ||
             requests__lockfile_grace_ms(requests, &lockfile));
 }
@@ -227,94 +224,95 @@ static bool if_renewal_may_wait(const struct requests *requests, const struct no
 static bool unless_for_records(const struct requests *requests, const struct node_request *request)
 {
     (void)requests;
-    return !requests__asks_for_records(request);
+    return !operations__asks_for_records(request);
 }
 
 static const struct operation operations[] = {
-    [NODE_OP_LOOKUP] = {.in_lock = {requests__lookup, lookup_needs_read},
-                        .ordinary = {is_ordinary_name, requests__lookup_ordinary, always}},
-    [NODE_OP_GETATTR] = {.in_lock = {requests__getattr, getattr_needs_read},
-                         .ordinary = {is_ordinary_inode, requests__getattr_ordinary,
+    [NODE_OP_LOOKUP] = {.in_lock = {operations__lookup, lookup_needs_read},
+                        .ordinary = {is_ordinary_name, operations__lookup_ordinary, always}},
+    [NODE_OP_GETATTR] = {.in_lock = {operations__getattr, getattr_needs_read},
+                         .ordinary = {is_ordinary_inode, operations__getattr_ordinary,
                                       unless_stale_will_do},
                          .caller = CALLER_GROUPS},
-    [NODE_OP_SETATTR] = {.in_lock = {requests__setattr, never},
-                         .ordinary = {is_ordinary_setattr, requests__change_ordinary,
+    [NODE_OP_SETATTR] = {.in_lock = {operations__setattr, never},
+                         .ordinary = {is_ordinary_setattr, operations__change_ordinary,
                                       if_renewal_may_wait},
                          .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_MKDIR] = {.in_lock = {requests__mkdir, never},
-                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_MKDIR] = {.in_lock = {operations__mkdir, never},
+                       .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},
-    [NODE_OP_RMDIR] = {.in_lock = {requests__rmdir, never},
-                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_RMDIR] = {.in_lock = {operations__rmdir, never},
+                       .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},
-    [NODE_OP_UNLINK] = {.in_lock = {requests__unlink, unlink_needs_read},
-                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_UNLINK] = {.in_lock = {operations__unlink, unlink_needs_read},
+                        .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                         .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_RENAME] = {.in_lock = {requests__rename, never},
-                        .ordinary = {is_ordinary_name, requests__rename_ordinary, never},
+    [NODE_OP_RENAME] = {.in_lock = {operations__rename, never},
+                        .ordinary = {is_ordinary_name, operations__rename_ordinary, never},
                         .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_LINK] = {.in_lock = {requests__make_other, never},
-                      .ordinary = {is_ordinary_link, requests__change_ordinary, never},
+    [NODE_OP_LINK] = {.in_lock = {operations__make_other, never},
+                      .ordinary = {is_ordinary_link, operations__change_ordinary, never},
                       .caller = CALLER_NAMESPACE},
-    [NODE_OP_SYMLINK] = {.in_lock = {requests__make_other, never},
-                         .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_SYMLINK] = {.in_lock = {operations__make_other, never},
+                         .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                          .caller = CALLER_NAMESPACE},
-    [NODE_OP_READLINK] = {.in_lock = {requests__readlink, never},
-                          .ordinary = {is_ordinary_inode, requests__readlink_ordinary, if_stalled}},
-    [NODE_OP_MKNOD] = {.in_lock = {requests__make_other, never},
-                       .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_READLINK] = {.in_lock = {operations__readlink, never},
+                          .ordinary = {is_ordinary_inode, operations__readlink_ordinary,
+                                       if_stalled}},
+    [NODE_OP_MKNOD] = {.in_lock = {operations__make_other, never},
+                       .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                        .caller = CALLER_NAMESPACE},
-    [NODE_OP_CREATE] = {.in_lock = {requests__create, never},
-                        .ordinary = {is_ordinary_name, requests__change_ordinary, never},
+    [NODE_OP_CREATE] = {.in_lock = {operations__create, never},
+                        .ordinary = {is_ordinary_name, operations__change_ordinary, never},
                         .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_OPEN] = {.in_lock = {requests__open, never},
-                      .ordinary = {is_ordinary_inode, requests__open_ordinary, never},
+    [NODE_OP_OPEN] = {.in_lock = {operations__open, never},
+                      .ordinary = {is_ordinary_inode, operations__open_ordinary, never},
                       .caller = CALLER_GROUPS | CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_READ] = {.in_lock = {requests__read, handle_needs_read},
-                      .ordinary = {is_ordinary_inode, requests__read_ordinary, is_readable},
+    [NODE_OP_READ] = {.in_lock = {operations__read, handle_needs_read},
+                      .ordinary = {is_ordinary_inode, operations__read_ordinary, is_readable},
                       .caller = CALLER_GROUPS | CALLER_ANCESTORS},
-    [NODE_OP_WRITE] = {.in_lock = {requests__write, write_needs_read},
-                       .ordinary = {is_ordinary_inode, requests__change_ordinary, never},
+    [NODE_OP_WRITE] = {.in_lock = {operations__write, write_needs_read},
+                       .ordinary = {is_ordinary_inode, operations__change_ordinary, never},
                        .caller = CALLER_ANCESTORS | CALLER_NAMESPACE},
-    [NODE_OP_FLUSH] = {.in_lock = {requests__flush, never}},
-    [NODE_OP_FSYNC] = {.in_lock = {requests__fsync, never}},
-    [NODE_OP_RELEASE] = {.in_lock = {requests__release, never}},
-    [NODE_OP_OPENDIR] = {.in_lock = {requests__open, never},
-                         .ordinary = {is_ordinary_inode, requests__open_ordinary, never},
+    [NODE_OP_FLUSH] = {.in_lock = {pending__flush, never}},
+    [NODE_OP_FSYNC] = {.in_lock = {operations__fsync, never}},
+    [NODE_OP_RELEASE] = {.in_lock = {operations__release, never}},
+    [NODE_OP_OPENDIR] = {.in_lock = {operations__open, never},
+                         .ordinary = {is_ordinary_inode, operations__open_ordinary, never},
                          .caller = CALLER_GROUPS},
-    [NODE_OP_READDIR] = {.in_lock = {requests__readdir, always},
-                         .ordinary = {is_ordinary_name, requests__readdir_ordinary, always}},
-    [NODE_OP_RELEASEDIR] = {.in_lock = {requests__release, never}},
-    [NODE_OP_GETXATTR] = {.in_lock = {requests__getxattr, unless_for_records},
-                          .ordinary = {is_ordinary_inode, requests__getxattr_ordinary,
+    [NODE_OP_READDIR] = {.in_lock = {operations__readdir, always},
+                         .ordinary = {is_ordinary_name, operations__readdir_ordinary, always}},
+    [NODE_OP_RELEASEDIR] = {.in_lock = {operations__release, never}},
+    [NODE_OP_GETXATTR] = {.in_lock = {operations__getxattr, unless_for_records},
+                          .ordinary = {is_ordinary_inode, operations__getxattr_ordinary,
                                        unless_for_records},
                           .caller = CALLER_GROUPS},
-    [NODE_OP_LISTXATTR] = {.in_lock = {requests__listxattr, always},
-                           .ordinary = {is_ordinary_inode, requests__listxattr_ordinary, never},
+    [NODE_OP_LISTXATTR] = {.in_lock = {operations__listxattr, always},
+                           .ordinary = {is_ordinary_inode, operations__listxattr_ordinary, never},
                            .caller = CALLER_GROUPS},
-    [NODE_OP_STATFS] = {.in_lock = {requests__statfs, never}},
-    [NODE_OP_FLOCK] = {.in_lock = {requests__flock, requests__is_futile_try},
+    [NODE_OP_STATFS] = {.in_lock = {operations__statfs, never}},
+    [NODE_OP_FLOCK] = {.in_lock = {operations__flock, operations__is_futile_try},
                        .caller = CALLER_GROUPS | CALLER_ANCESTORS},
-    [NODE_OP_SETLK] = {.in_lock = {requests__setlk, requests__is_futile_try},
+    [NODE_OP_SETLK] = {.in_lock = {operations__setlk, operations__is_futile_try},
                        .caller = CALLER_GROUPS | CALLER_ANCESTORS},
-    [NODE_OP_GETLK] = {.in_lock = {requests__getlk, always}},
-    [NODE_OP_IOC_TOKEN] = {.in_lock = {requests__get_token, is_being_unlinked}},
-    [NODE_OP_IOC_SLOT] = {.in_lock = {requests__get_slot, never}},
-    [NODE_OP_IOC_LEASE] = {.in_lock = {requests__get_lease, is_being_unlinked}},
-    [NODE_OP_IOC_ON_LOSS] = {.in_lock = {requests__choose_signal, never}},
-    [NODE_OP_IOC_FORCE] = {.in_lock = {requests__force, always}},
-    [NODE_OP_IOC_REVOKE] = {.in_lock = {requests__force, always}},
-    [NODE_OP_IOC_DEAD] = {.in_lock = {requests__force, always}},
-    [NODE_OP_IOC_LABEL] = {.in_lock = {requests__label, never}},
-    [NODE_OP_IOC_TTL] = {.in_lock = {requests__choose_ttl, never}, .caller = CALLER_GROUPS},
-    [NODE_OP_IOC_NESTING] = {.in_lock = {requests__nesting, never}, .caller = CALLER_ANCESTORS},
-    [NODE_OP_IOC_BEGIN_RUN] = {.in_lock = {requests__begin_run, never}, .caller = CALLER_GROUPS},
-    [NODE_OP_IOC_END_RUN] = {.in_lock = {requests__end_run, never}},
-    [NODE_OP_IOC_KEEP] = {.in_lock = {requests__manual, never}, .caller = CALLER_GROUPS},
-    [NODE_OP_IOC_GIVE_BACK] = {.in_lock = {requests__manual, never}},
-    [NODE_OP_POLL] = {.in_lock = {requests__poll, never}},
-    [NODE_OP_IOC_STANDBY] = {.in_lock = {requests__stand_by, never}},
-    [NODE_OP_IOC_ROLE] = {.in_lock = {requests__get_role, never}},
+    [NODE_OP_GETLK] = {.in_lock = {operations__getlk, always}},
+    [NODE_OP_IOC_TOKEN] = {.in_lock = {operations__get_token, is_being_unlinked}},
+    [NODE_OP_IOC_SLOT] = {.in_lock = {operations__get_slot, never}},
+    [NODE_OP_IOC_LEASE] = {.in_lock = {operations__get_lease, is_being_unlinked}},
+    [NODE_OP_IOC_ON_LOSS] = {.in_lock = {operations__choose_signal, never}},
+    [NODE_OP_IOC_FORCE] = {.in_lock = {operations__force, always}},
+    [NODE_OP_IOC_REVOKE] = {.in_lock = {operations__force, always}},
+    [NODE_OP_IOC_DEAD] = {.in_lock = {operations__force, always}},
+    [NODE_OP_IOC_LABEL] = {.in_lock = {operations__label, never}},
+    [NODE_OP_IOC_TTL] = {.in_lock = {operations__choose_ttl, never}, .caller = CALLER_GROUPS},
+    [NODE_OP_IOC_NESTING] = {.in_lock = {operations__nesting, never}, .caller = CALLER_ANCESTORS},
+    [NODE_OP_IOC_BEGIN_RUN] = {.in_lock = {operations__begin_run, never}, .caller = CALLER_GROUPS},
+    [NODE_OP_IOC_END_RUN] = {.in_lock = {operations__end_run, never}},
+    [NODE_OP_IOC_KEEP] = {.in_lock = {operations__manual, never}, .caller = CALLER_GROUPS},
+    [NODE_OP_IOC_GIVE_BACK] = {.in_lock = {operations__manual, never}},
+    [NODE_OP_POLL] = {.in_lock = {operations__poll, never}},
+    [NODE_OP_IOC_STANDBY] = {.in_lock = {operations__stand_by, never}},
+    [NODE_OP_IOC_ROLE] = {.in_lock = {operations__get_role, never}},
 };
 
 static const struct operation *operation_of(enum node_op op)
@@ -338,7 +336,7 @@ void requests__find_target(const struct requests *requests, const struct node_re
         ret_target->type = TARGET_ORDINARY;
         return;
     }
-    ret_target->error = requests__find_names(requests, request, &ret_target->named);
+    ret_target->error = view__find_names(requests, request, &ret_target->named);
     const uint64_t inode = ret_target->named.inode;
     if (ret_target->error || !tree_inode(&requests->tree, inode))
         ret_target->type = TARGET_GONE;
@@ -355,11 +353,10 @@ bool requests__needs_read(const struct requests *requests, const struct target *
     case TARGET_ORDINARY:
         return operation->ordinary.needs_read(requests, target->request);
     case TARGET_LOCKFS:
-        if (requests__reads_all_holders(target->request))
+        if (view__reads_all_holders(target->request))
             return target->request->op == NODE_OP_READ;
         /* After the first bytes, the table has all that was committed before the file was read. */
-        return requests__reads_records(target->request) &&
-               begins_to_read(requests, target->request);
+        return view__reads_records(target->request) && begins_to_read(requests, target->request);
     case TARGET_GONE:
         break;
     }
@@ -368,17 +365,17 @@ bool requests__needs_read(const struct requests *requests, const struct target *
 
 static int serve_ordinary(struct requests *requests, const struct node_request *request)
 {
-    const uint64_t id = requests__ordinary_inode(requests, request->inode);
+    const uint64_t id = view__ordinary_inode(requests, request->inode);
     if (request->name.len > LIMIT_NAME_BYTES)
         return -ENAMETOOLONG;
-    requests__watch_liblockfile(requests, request, id);
+    operations__watch_liblockfile(requests, request, id);
     return operation_of(request->op)->ordinary.serve(requests, request, id);
 }
 
 bool requests__serve(struct requests *requests, const struct target *target)
 {
     const struct node_request *request = target->request;
-    int error = requests__forget_cached_name(requests, request) ? -ESTALE : target->error;
+    int error = view__forget_cached_name(requests, request) ? -ESTALE : target->error;
     requests_serve_for(requests, request->account);
     requests->caller = request->process;
     if (target->type == TARGET_ORDINARY)
@@ -386,9 +383,9 @@ bool requests__serve(struct requests *requests, const struct target *target)
     else if (!error)
         error = operation_of(request->op)->in_lock.serve(requests, &target->named);
     assert(error <= 0);
-    if (error == -EINPROGRESS && requests__reads_all_holders(request))
+    if (error == -EINPROGRESS && view__reads_all_holders(request))
         return false;
     if (error)
-        requests__reply_error(requests, request->slot, error);
+        view__reply_error(requests, request->slot, error);
     return true;
 }

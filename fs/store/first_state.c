@@ -43,11 +43,12 @@ static int write_log(const char *directory, uint64_t index, uint64_t term, char 
 int first_state_store(const char *directory, const struct node *node, uint64_t index, uint64_t term,
                       char *message, size_t size)
 {
-    static struct snapshot__output output;
-    const struct snapshot__path path = snapshot__path(directory, index, SNAPSHOT__RECEIVED);
+    static struct snapshot_file__output output;
+    const struct snapshot_file__path path =
+        snapshot_file__path(directory, index, SNAPSHOT__RECEIVED);
     int error = write_log(directory, index, term, message, size);
     if (!error)
-        error = snapshot__write(&output, &disk_real, path.text, node, index, term);
+        error = snapshot_file__write(&output, &disk_real, path.text, node, index, term);
     if (!error)
         error = disk_real.sync_directory(disk_real.context, directory);
     if (error)

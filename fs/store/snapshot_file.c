@@ -33,7 +33,7 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
                          struct node *node, const struct snapshot_handler *handler, void *context,
                          struct snapshot_writer **ret_writer)
 {
-    if (strlen(directory) + SNAPSHOT__NAME_BYTES > sizeof((struct snapshot__path *)0)->text)
+    if (strlen(directory) + SNAPSHOT__NAME_BYTES > sizeof((struct snapshot_file__path *)0)->text)
         return -ENAMETOOLONG;
     struct snapshot_writer *writer = calloc(1, sizeof *writer);
     if (!writer)
@@ -48,7 +48,7 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     writer->last = *last;
     writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
     writer->sending_file = writer->receiving.file = -1;
-    writer->storing = snapshot__new_storing(writer);
+    writer->storing = snapshot_file__new_storing(writer);
     if (!writer->directory || !writer->storing) {
         snapshot_writer_close(writer);
         return -ENOMEM;
@@ -58,7 +58,8 @@ int snapshot_writer_open(uv_loop_t *loop, const struct disk *disk, const char *d
     if (!writer->options.ahead_bytes)
         writer->options.ahead_bytes = LIMIT_SNAPSHOT_AHEAD_BYTES;
     writer->needed_bytes = node_snapshot_bytes(node);
-    writer->reserve_bytes = snapshot__reserve(disk, directory, 0, snapshot__wanted_reserve(writer));
+    writer->reserve_bytes =
+        snapshot_file__reserve(disk, directory, 0, snapshot_file__wanted_reserve(writer));
     *ret_writer = writer;
     return 0;
 }
@@ -80,7 +81,7 @@ static bool is_due(const struct snapshot_writer *writer, const struct node *node
     uint64_t enough = writer->options.log_bytes;
 
     if (writer->options.old_ms && since > LIMIT_SNAPSHOT_OLD_LOG_BYTES &&
-        (!writer->last_ms || snapshot__now_ms() >= writer->last_ms + writer->options.old_ms))
+        (!writer->last_ms || snapshot_file__now_ms() >= writer->last_ms + writer->options.old_ms))
         enough = LIMIT_SNAPSHOT_OLD_LOG_BYTES;
     /* The history is bounded, and must not lengthen the log that a takeover has to read. */
     const uint64_t history = node_history_bytes(node);
@@ -104,9 +105,9 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
     /* A node that receives this snapshot needs time for the log that follows it, so the snapshot's
      * age counts from the end of the transfer. */
     if (node_is_sending_snapshot(node))
-        writer->last_ms = snapshot__now_ms();
+        writer->last_ms = snapshot_file__now_ms();
     if (is_due(writer, node, written_bytes, short_of_room) &&
-        snapshot__now_ms() >= writer->retry_at_ms) {
+        snapshot_file__now_ms() >= writer->retry_at_ms) {
         node_get_applied(node, &writer->current.index, &writer->current.term);
         if (writer->current.index > writer->last.index) {
             writer->current_written_bytes = written_bytes;
@@ -115,11 +116,11 @@ void snapshot_writer_consider(struct snapshot_writer *writer, const struct node 
             return;
         }
     }
-    if (snapshot__is_reserve_excessive(writer)) {
-        writer->reserve_bytes = snapshot__wanted_reserve(writer);
-        snapshot__finish(writer, SNAPSHOT__RESERVE_ONLY);
-    } else if (snapshot__is_reserve_short(writer)) {
-        snapshot__finish(writer, SNAPSHOT__RESERVE_ONLY);
+    if (snapshot_file__is_reserve_excessive(writer)) {
+        writer->reserve_bytes = snapshot_file__wanted_reserve(writer);
+        snapshot_file__finish(writer, SNAPSHOT__RESERVE_ONLY);
+    } else if (snapshot_file__is_reserve_short(writer)) {
+        snapshot_file__finish(writer, SNAPSHOT__RESERVE_ONLY);
     }
 }
 
@@ -140,7 +141,7 @@ __attribute__((format(printf, 2, 3))) static void give_up(struct snapshot_writer
     va_start(arguments, format);
     vsnprintf(writer->why, sizeof writer->why, format, arguments);
     va_end(arguments);
-    snapshot__finish(writer, SNAPSHOT__GIVE_UP);
+    snapshot_file__finish(writer, SNAPSHOT__GIVE_UP);
 }
 
 static int watch(struct snapshot_writer *writer, pid_t pid);
@@ -149,18 +150,19 @@ static int watch(struct snapshot_writer *writer, pid_t pid);
 static int write_current(struct snapshot_writer *writer, const struct node *node, const char *path)
 {
     const struct disk *disk = writer->disk;
-    struct snapshot__path reserve = snapshot__reserve_path(writer->directory);
+    struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
 
     int error = disk->rename(disk->context, reserve.text, path);
     if (error && error != -ENOENT)
         return error;
-    return snapshot__write(&writer->output, disk, path, node, writer->current.index,
-                           writer->current.term);
+    return snapshot_file__write(&writer->output, disk, path, node, writer->current.index,
+                                writer->current.term);
 }
 
 static void begin(struct snapshot_writer *writer, const struct node *node)
 {
-    struct snapshot__path path = snapshot__path(writer->directory, writer->current.index, ".new");
+    struct snapshot_file__path path =
+        snapshot_file__path(writer->directory, writer->current.index, ".new");
 
     writer->stage = SNAPSHOT__WRITING;
     if (writer->options.in_process) {
@@ -168,7 +170,7 @@ static void begin(struct snapshot_writer *writer, const struct node *node)
         if (error)
             give_up(writer, "%s: %s", path.text, strerror(-error));
         else
-            snapshot__finish_written(writer);
+            snapshot_file__finish_written(writer);
         return;
     }
     const pid_t pid = child_fork(writer->options.fork ? writer->options.fork : fork, -1);
@@ -185,7 +187,7 @@ static void on_child_end(uv_poll_t *poll, int status, int events);
 
 static int watch(struct snapshot_writer *writer, pid_t pid)
 {
-    struct snapshot__child *child = calloc(1, sizeof *child);
+    struct snapshot_file__child *child = calloc(1, sizeof *child);
     int error = child ? 0 : -ENOMEM;
     int pidfd = -1;
 
@@ -213,14 +215,14 @@ static int watch(struct snapshot_writer *writer, pid_t pid)
 
 static void free_child(uv_handle_t *handle)
 {
-    struct snapshot__child *child = handle->data;
+    struct snapshot_file__child *child = handle->data;
     close(child->pidfd);
     free(child);
 }
 
 static void on_child_end(uv_poll_t *poll, int status, int events)
 {
-    struct snapshot__child *child = poll->data;
+    struct snapshot_file__child *child = poll->data;
     struct snapshot_writer *writer = child->writer;
     int code = 0;
     (void)status;
@@ -232,7 +234,8 @@ static void on_child_end(uv_poll_t *poll, int status, int events)
     bool known = pid == child->pid;
     writer->child = NULL;
     uv_close((uv_handle_t *)poll, free_child);
-    struct snapshot__path path = snapshot__path(writer->directory, writer->current.index, ".new");
+    struct snapshot_file__path path =
+        snapshot_file__path(writer->directory, writer->current.index, ".new");
     if (!known)
         give_up(writer, "it is unknown how the process that wrote it ended");
     else if (WIFSIGNALED(code))
@@ -240,7 +243,7 @@ static void on_child_end(uv_poll_t *poll, int status, int events)
     else if (WEXITSTATUS(code))
         give_up(writer, "%s: %s", path.text, strerror(WEXITSTATUS(code)));
     else
-        snapshot__finish_written(writer);
+        snapshot_file__finish_written(writer);
 }
 
 void snapshot_writer_close(struct snapshot_writer *writer)
@@ -251,9 +254,9 @@ void snapshot_writer_close(struct snapshot_writer *writer)
         kill(writer->child->pid, SIGKILL);
         waitpid(writer->child->pid, NULL, 0);
         uv_close((uv_handle_t *)&writer->child->poll, free_child);
-        struct snapshot__path path =
-            snapshot__path(writer->directory, writer->current.index, ".new");
-        struct snapshot__path reserve = snapshot__reserve_path(writer->directory);
+        struct snapshot_file__path path =
+            snapshot_file__path(writer->directory, writer->current.index, ".new");
+        struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
         writer->disk->rename(writer->disk->context, path.text, reserve.text);
     }
     if (writer->finishing) {
@@ -261,8 +264,8 @@ void snapshot_writer_close(struct snapshot_writer *writer)
             uv_sem_wait(&writer->finishing->ended);
         writer->finishing->writer = NULL; /* its callback frees it */
     }
-    snapshot__close_receiving(writer);
-    snapshot__close_sending(writer);
+    snapshot_file__close_receiving(writer);
+    snapshot_file__close_sending(writer);
     free(writer->directory);
     free(writer);
 }

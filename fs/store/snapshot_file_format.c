@@ -26,23 +26,25 @@ static_assert((int)SNAPSHOT__FRAME_BYTES == (int)LIMIT_SNAPSHOT_FRAME_BYTES &&
                       (int)LIMIT_SNAPSHOT_ENDS_BYTES,
               "what node_snapshot_bytes() counts");
 
-struct snapshot__path snapshot__path(const char *directory, uint64_t index, const char *suffix)
+struct snapshot_file__path snapshot_file__path(const char *directory, uint64_t index,
+                                               const char *suffix)
 {
-    struct snapshot__path path;
+    struct snapshot_file__path path;
     int len = snprintf(path.text, sizeof path.text, "%s/snapshot-%016" PRIu64 "%s", directory,
                        index, suffix);
     assert(len > 0 && (size_t)len < sizeof path.text);
     return path;
 }
 
-struct snapshot__path snapshot__info_path(const char *directory, const struct snapshot_info *info)
+struct snapshot_file__path snapshot_file__info_path(const char *directory,
+                                                    const struct snapshot_info *info)
 {
-    return snapshot__path(directory, info->index, info->received ? SNAPSHOT__RECEIVED : "");
+    return snapshot_file__path(directory, info->index, info->received ? SNAPSHOT__RECEIVED : "");
 }
 
 /* Writing */
 
-static int flush(struct snapshot__output *output)
+static int flush(struct snapshot_file__output *output)
 {
     const struct disk *disk = output->disk;
     int error = 0;
@@ -60,7 +62,7 @@ static int flush(struct snapshot__output *output)
 }
 
 /* Returns room for `bytes` in the buffer, flushing it if necessary. Returns NULL if that fails. */
-static char *reserve(struct snapshot__output *output, size_t bytes, int *ret_error)
+static char *reserve(struct snapshot_file__output *output, size_t bytes, int *ret_error)
 {
     *ret_error = 0;
     if (output->used + bytes > sizeof output->buffer)
@@ -68,7 +70,7 @@ static char *reserve(struct snapshot__output *output, size_t bytes, int *ret_err
     return *ret_error ? NULL : output->buffer + output->used;
 }
 
-static void put_header(struct snapshot__output *output, uint64_t index, uint64_t term)
+static void put_header(struct snapshot_file__output *output, uint64_t index, uint64_t term)
 {
     char *header = output->buffer;
     memset(header, 0, SNAPSHOT__HEADER_BYTES);
@@ -82,7 +84,7 @@ static void put_header(struct snapshot__output *output, uint64_t index, uint64_t
 }
 
 /* Writes the frame header before the `payload` bytes that are already in the buffer. */
-static void put_frame(struct snapshot__output *output, uint32_t length, size_t payload)
+static void put_frame(struct snapshot_file__output *output, uint32_t length, size_t payload)
 {
     char *frame = output->buffer + output->used;
     put32(frame + 4, length);
@@ -91,7 +93,7 @@ static void put_frame(struct snapshot__output *output, uint32_t length, size_t p
     output->used += SNAPSHOT__FRAME_BYTES + payload;
 }
 
-static int put_records(struct snapshot__output *output, const struct node *node)
+static int put_records(struct snapshot_file__output *output, const struct node *node)
 {
     struct node_cursor cursor = {0};
     int error;
@@ -111,8 +113,8 @@ static int put_records(struct snapshot__output *output, const struct node *node)
     return 0;
 }
 
-int snapshot__write(struct snapshot__output *output, const struct disk *disk, const char *path,
-                    const struct node *node, uint64_t index, uint64_t term)
+int snapshot_file__write(struct snapshot_file__output *output, const struct disk *disk,
+                         const char *path, const struct node *node, uint64_t index, uint64_t term)
 {
     output->disk = disk;
     output->offset = output->synced = output->count = 0;
@@ -235,7 +237,7 @@ static int read_frame(struct input *input, uint32_t *ret_length, struct span *re
     return 0;
 }
 
-static int read_records(struct input *input, snapshot__visitor *visitor, void *context)
+static int read_records(struct input *input, snapshot_file__visitor *visitor, void *context)
 {
     struct span payload;
     uint32_t length = 0;
@@ -256,9 +258,9 @@ static int read_records(struct input *input, snapshot__visitor *visitor, void *c
     return 0;
 }
 
-int snapshot__read(const struct disk *disk, const char *path, uint64_t index,
-                   snapshot__visitor *visitor, void *context, struct snapshot_info *ret_info,
-                   char *message, size_t message_size)
+int snapshot_file__read(const struct disk *disk, const char *path, uint64_t index,
+                        snapshot_file__visitor *visitor, void *context,
+                        struct snapshot_info *ret_info, char *message, size_t message_size)
 {
     struct snapshot_info info;
     struct input *input = malloc(sizeof *input);

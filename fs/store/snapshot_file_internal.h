@@ -49,14 +49,16 @@ enum {
 #define SNAPSHOT__RECEIVED   ".received"
 #define SNAPSHOT__UNFINISHED ".new"
 
-struct snapshot__path {
+struct snapshot_file__path {
     char text[4096];
 };
-struct snapshot__path snapshot__path(const char *directory, uint64_t index, const char *suffix);
-struct snapshot__path snapshot__info_path(const char *directory, const struct snapshot_info *info);
+struct snapshot_file__path snapshot_file__path(const char *directory, uint64_t index,
+                                               const char *suffix);
+struct snapshot_file__path snapshot_file__info_path(const char *directory,
+                                                    const struct snapshot_info *info);
 
 /* The file to which a snapshot is written. Its buffer gathers records into large writes. */
-struct snapshot__output {
+struct snapshot_file__output {
     const struct disk *disk;
     int file;
     uint64_t offset; /* of the buffer in the file */
@@ -69,32 +71,32 @@ struct snapshot__output {
 
 /* Writes and syncs a whole snapshot of `node` as `path`, reusing the space of an existing file. It
  * is safe in a child of fork() if the functions of `disk` are. */
-int snapshot__write(struct snapshot__output *output, const struct disk *disk, const char *path,
-                    const struct node *node, uint64_t index, uint64_t term);
+int snapshot_file__write(struct snapshot_file__output *output, const struct disk *disk,
+                         const char *path, const struct node *node, uint64_t index, uint64_t term);
 
-struct snapshot__path snapshot__reserve_path(const char *directory);
+struct snapshot_file__path snapshot_file__reserve_path(const char *directory);
 
 /* Grows the reserve from `there` to `wanted` bytes, as far as the disk has room, or cuts it to
  * that size. Returns its size. */
-uint64_t snapshot__reserve(const struct disk *disk, const char *directory, uint64_t there,
-                           uint64_t wanted);
+uint64_t snapshot_file__reserve(const struct disk *disk, const char *directory, uint64_t there,
+                                uint64_t wanted);
 
 /* Receives one record. Returns false if it is invalid, which means that the file is damaged. */
-typedef bool snapshot__visitor(void *context, struct span record);
+typedef bool snapshot_file__visitor(void *context, struct span record);
 
 /* Reads and checks all of a file, which should be the snapshot `index`. 0 or a negative errno. */
-int snapshot__read(const struct disk *disk, const char *path, uint64_t index,
-                   snapshot__visitor *visitor, void *context, struct snapshot_info *ret_info,
-                   char *message, size_t message_size);
+int snapshot_file__read(const struct disk *disk, const char *path, uint64_t index,
+                        snapshot_file__visitor *visitor, void *context,
+                        struct snapshot_info *ret_info, char *message, size_t message_size);
 
-enum snapshot__stage {
+enum snapshot_file__stage {
     SNAPSHOT__IDLE,
     SNAPSHOT__WRITING, /* the child is writing, or its file waits to be renamed */
-    SNAPSHOT__ON_POOL, /* see enum snapshot__work */
+    SNAPSHOT__ON_POOL, /* see enum snapshot_file__work */
 };
 
 /* What the pool does with the child's file. In every case it then refills the reserve. */
-enum snapshot__work {
+enum snapshot_file__work {
     SNAPSHOT__RENAME_WRITTEN,
     SNAPSHOT__GIVE_UP,
     SNAPSHOT__OVERTAKEN, /* discard it, because a received snapshot covers as much */
@@ -102,11 +104,11 @@ enum snapshot__work {
 };
 
 /* The pool's job for a snapshot written here. It outlives a writer that is closed meanwhile. */
-struct snapshot__finishing {
+struct snapshot_file__finishing {
     uv_work_t request;
     uv_sem_t ended;
     struct snapshot_writer *writer; /* NULL: closed */
-    enum snapshot__work work;
+    enum snapshot_file__work work;
     int error;
     uint64_t bytes;
     uint64_t reserve_there;
@@ -114,7 +116,7 @@ struct snapshot__finishing {
 };
 
 /* The child, as the loop sees it. Freed when its handle is closed. */
-struct snapshot__child {
+struct snapshot_file__child {
     uv_poll_t poll;
     int pidfd;
     pid_t pid;
@@ -122,7 +124,7 @@ struct snapshot__child {
 };
 
 /* What the pool does with a received snapshot. */
-enum snapshot__step {
+enum snapshot_file__step {
     SNAPSHOT__NOTHING,
     SNAPSHOT__SYNC_PART,
     SNAPSHOT__CHECK, /* restore and sync */
@@ -132,13 +134,13 @@ enum snapshot__step {
 };
 
 /* The pool's job for a received snapshot. It outlives a writer that is closed meanwhile. */
-struct snapshot__storing {
+struct snapshot_file__storing {
     uv_work_t request;
     uv_sem_t ended;
     struct snapshot_writer *writer; /* NULL: closed */
-    enum snapshot__step step;
+    enum snapshot_file__step step;
     int error;
-    struct snapshot__path path; /* of the unfinished file */
+    struct snapshot_file__path path; /* of the unfinished file */
     struct snapshot_info info;
     struct node_restoring restoring;
     struct raft_member members[RAFT_MEMBERS_MAX];
@@ -147,7 +149,7 @@ struct snapshot__storing {
 };
 
 /* The snapshot that is being received from a leader. */
-struct snapshot__receiving {
+struct snapshot_file__receiving {
     uint64_t index; /* 0: nothing */
     uint64_t term;
     uint64_t offset; /* of the next chunk */
@@ -177,18 +179,18 @@ struct snapshot_writer {
     uint64_t written_bytes;      /* the latest wal_written_bytes() */
     int sending_file;            /* descriptor of `last`, or -1 */
 
-    enum snapshot__stage stage;
+    enum snapshot_file__stage stage;
     struct snapshot_info current;
     uint64_t current_written_bytes;
     uint64_t current_work; /* node_applied_work() when `current` was begun */
     uint64_t last_work;    /* the same for the last snapshot that this node has written */
-    struct snapshot__child *child;
-    struct snapshot__finishing *finishing;
+    struct snapshot_file__child *child;
+    struct snapshot_file__finishing *finishing;
     bool rename_waits; /* renaming waits until a received snapshot is renamed */
     char why[256];     /* why writing has failed */
 
-    struct snapshot__receiving receiving;
-    struct snapshot__storing *storing;
+    struct snapshot_file__receiving receiving;
+    struct snapshot_file__storing *storing;
 
     uint64_t retry_at_ms;
     uint64_t retry_ms;
@@ -197,10 +199,10 @@ struct snapshot_writer {
     uint64_t reserve_bytes; /* still counted while the child writes into the reserve */
     uint64_t reserve_retry_at_ms;
 
-    struct snapshot__output output; /* large, and untouched until the first snapshot */
+    struct snapshot_file__output output; /* large, and untouched until the first snapshot */
 };
 
-static inline uint64_t snapshot__now_ms(void)
+static inline uint64_t snapshot_file__now_ms(void)
 {
     return uv_hrtime() / 1000000;
 }
@@ -208,51 +210,51 @@ static inline uint64_t snapshot__now_ms(void)
 /* snapshot_file_jobs.c: on the loop. */
 
 /* Records a new latest snapshot. `written_bytes` is wal_written_bytes() from when it was begun. */
-void snapshot__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
-                        uint64_t written_bytes);
+void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
+                             uint64_t written_bytes);
 /* Renames the file that the child has completed, at once or after the rename of a received
  * snapshot. */
-void snapshot__finish_written(struct snapshot_writer *writer);
+void snapshot_file__finish_written(struct snapshot_writer *writer);
 /* Starts the next step for the snapshot being received, unless it has to wait. */
-void snapshot__continue_receiving(struct snapshot_writer *writer);
-bool snapshot__is_renaming_received(const struct snapshot_writer *writer);
+void snapshot_file__continue_receiving(struct snapshot_writer *writer);
+bool snapshot_file__is_renaming_received(const struct snapshot_writer *writer);
 /* Starts the pool's job for the snapshot that was written here, or for the reserve alone. */
-void snapshot__finish(struct snapshot_writer *writer, enum snapshot__work work);
+void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__work work);
 
 /* snapshot_file_receive.c: a snapshot from a leader. */
 
-struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer);
-void snapshot__close_receiving(struct snapshot_writer *writer);
+struct snapshot_file__storing *snapshot_file__new_storing(struct snapshot_writer *writer);
+void snapshot_file__close_receiving(struct snapshot_writer *writer);
 /* snapshot_receive_chunk(), without starting the next step. */
-void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
-                           uint64_t offset, const char *data, size_t len, bool done);
-struct snapshot__path snapshot__unfinished_path(const struct snapshot_writer *writer);
+void snapshot_file__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                                uint64_t offset, const char *data, size_t len, bool done);
+struct snapshot_file__path snapshot_file__unfinished_path(const struct snapshot_writer *writer);
 /* Marks the snapshot to be refused. Only the first reason is kept. */
-__attribute__((format(printf, 2, 3))) void snapshot__reject(struct snapshot_writer *writer,
-                                                            const char *format, ...);
-void snapshot__free_storing(struct snapshot__storing *storing);
-void snapshot__store_on_pool(uv_work_t *request);
+__attribute__((format(printf, 2, 3))) void snapshot_file__reject(struct snapshot_writer *writer,
+                                                                 const char *format, ...);
+void snapshot_file__free_storing(struct snapshot_file__storing *storing);
+void snapshot_file__store_on_pool(uv_work_t *request);
 
 /* snapshot_file_name.c: on the pool. */
 
 /* Durably renames the unfinished file to be the newest snapshot, and removes the previous one.
  * Blocks. Must not run for a written and a received snapshot at the same time. */
-int snapshot__rename(const struct snapshot_writer *writer, const char *unfinished,
-                     const char *path);
-void snapshot__finish_on_pool(uv_work_t *request);
+int snapshot_file__rename(const struct snapshot_writer *writer, const char *unfinished,
+                          const char *path);
+void snapshot_file__finish_on_pool(uv_work_t *request);
 
 /* snapshot_file_send.c: a snapshot for another node. */
 
-void snapshot__close_sending(struct snapshot_writer *writer);
+void snapshot_file__close_sending(struct snapshot_writer *writer);
 
 /* snapshot_file_reserve.c: the size of the reserve. */
 
-uint64_t snapshot__wanted_reserve(const struct snapshot_writer *writer);
+uint64_t snapshot_file__wanted_reserve(const struct snapshot_writer *writer);
 /* The reserve is refilled when a quarter of its margin is used. That is rare enough, and leaves
  * room for the state to grow while a snapshot is written. */
-bool snapshot__is_reserve_short(const struct snapshot_writer *writer);
+bool snapshot_file__is_reserve_short(const struct snapshot_writer *writer);
 /* A node that catches up reserves the most that each unapplied entry could add, which can be many
  * times its state. That room must be given back, since other files need the disk too. */
-bool snapshot__is_reserve_excessive(const struct snapshot_writer *writer);
+bool snapshot_file__is_reserve_excessive(const struct snapshot_writer *writer);
 
 #endif

@@ -12,17 +12,17 @@
 
 #include "snapshot_file_internal.h"
 
-void snapshot__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
-                        uint64_t written_bytes)
+void snapshot_file__set_last(struct snapshot_writer *writer, const struct snapshot_info *info,
+                             uint64_t written_bytes)
 {
-    snapshot__close_sending(writer);
+    snapshot_file__close_sending(writer);
     writer->last = *info;
-    writer->last_ms = snapshot__now_ms();
+    writer->last_ms = snapshot_file__now_ms();
     writer->last_written_bytes = written_bytes;
     writer->last_work = writer->current_work;
 }
 
-bool snapshot__is_renaming_received(const struct snapshot_writer *writer)
+bool snapshot_file__is_renaming_received(const struct snapshot_writer *writer)
 {
     return writer->storing->step == SNAPSHOT__RENAME_RECEIVED;
 }
@@ -31,18 +31,18 @@ bool snapshot__is_renaming_received(const struct snapshot_writer *writer)
 
 static void finished(uv_work_t *request, int status);
 
-void snapshot__finish(struct snapshot_writer *writer, enum snapshot__work work)
+void snapshot_file__finish(struct snapshot_writer *writer, enum snapshot_file__work work)
 {
-    struct snapshot__finishing *finishing = calloc(1, sizeof *finishing);
+    struct snapshot_file__finishing *finishing = calloc(1, sizeof *finishing);
 
     if (!finishing || uv_sem_init(&finishing->ended, 0)) {
         free(finishing);
-        writer->reserve_retry_at_ms = snapshot__now_ms() + SNAPSHOT__RETRY_MS_MIN;
+        writer->reserve_retry_at_ms = snapshot_file__now_ms() + SNAPSHOT__RETRY_MS_MIN;
         if (work == SNAPSHOT__RESERVE_ONLY)
             return;
         /* The file stays until the next start, with the room of the reserve. */
         writer->stage = SNAPSHOT__IDLE;
-        writer->retry_at_ms = snapshot__now_ms() + SNAPSHOT__RETRY_MS_MAX;
+        writer->retry_at_ms = snapshot_file__now_ms() + SNAPSHOT__RETRY_MS_MAX;
         writer->reserve_bytes = 0;
         return;
     }
@@ -50,25 +50,26 @@ void snapshot__finish(struct snapshot_writer *writer, enum snapshot__work work)
     finishing->writer = writer;
     finishing->work = work;
     finishing->reserve_there = work == SNAPSHOT__RESERVE_ONLY ? writer->reserve_bytes : 0;
-    finishing->reserve_wanted = snapshot__wanted_reserve(writer);
+    finishing->reserve_wanted = snapshot_file__wanted_reserve(writer);
     writer->finishing = finishing;
     writer->stage = SNAPSHOT__ON_POOL;
     int error =
-        uv_queue_work(writer->loop, &finishing->request, snapshot__finish_on_pool, finished);
+        uv_queue_work(writer->loop, &finishing->request, snapshot_file__finish_on_pool, finished);
     assert(!error);
 }
 
 /* The file is discarded if a snapshot that was received meanwhile covers as much. */
-void snapshot__finish_written(struct snapshot_writer *writer)
+void snapshot_file__finish_written(struct snapshot_writer *writer)
 {
-    writer->rename_waits = snapshot__is_renaming_received(writer);
+    writer->rename_waits = snapshot_file__is_renaming_received(writer);
     if (writer->rename_waits)
         return;
-    snapshot__finish(writer, writer->current.index > writer->last.index ? SNAPSHOT__RENAME_WRITTEN
-                                                                        : SNAPSHOT__OVERTAKEN);
+    snapshot_file__finish(writer, writer->current.index > writer->last.index
+                                      ? SNAPSHOT__RENAME_WRITTEN
+                                      : SNAPSHOT__OVERTAKEN);
 }
 
-static void free_finishing(struct snapshot__finishing *finishing)
+static void free_finishing(struct snapshot_file__finishing *finishing)
 {
     uv_sem_destroy(&finishing->ended);
     free(finishing);
@@ -76,7 +77,7 @@ static void free_finishing(struct snapshot__finishing *finishing)
 
 static void finished(uv_work_t *request, int status)
 {
-    struct snapshot__finishing *finishing = request->data;
+    struct snapshot_file__finishing *finishing = request->data;
     struct snapshot_writer *writer = finishing->writer;
 
     if (!writer) {
@@ -90,7 +91,7 @@ static void finished(uv_work_t *request, int status)
     writer->stage = SNAPSHOT__IDLE;
     writer->reserve_bytes = finishing->reserve_there;
     writer->reserve_retry_at_ms = finishing->reserve_there < finishing->reserve_wanted
-                                      ? snapshot__now_ms() + SNAPSHOT__RETRY_MS_MIN
+                                      ? snapshot_file__now_ms() + SNAPSHOT__RETRY_MS_MIN
                                       : 0;
     if (finishing->work == SNAPSHOT__RESERVE_ONLY || finishing->work == SNAPSHOT__OVERTAKEN) {
         free_finishing(finishing);
@@ -101,16 +102,16 @@ static void finished(uv_work_t *request, int status)
                  writer->directory, strerror(-finishing->error));
     bool failed = finishing->error || finishing->work == SNAPSHOT__GIVE_UP;
     if (failed) {
-        writer->retry_at_ms = snapshot__now_ms() + writer->retry_ms;
+        writer->retry_at_ms = snapshot_file__now_ms() + writer->retry_ms;
         writer->retry_ms = writer->retry_ms * 2 < SNAPSHOT__RETRY_MS_MAX ? writer->retry_ms * 2
                                                                          : SNAPSHOT__RETRY_MS_MAX;
     } else {
         writer->retry_ms = SNAPSHOT__RETRY_MS_MIN;
         writer->current.bytes = finishing->bytes;
-        snapshot__set_last(writer, &writer->current, writer->current_written_bytes);
+        snapshot_file__set_last(writer, &writer->current, writer->current_written_bytes);
     }
     free_finishing(finishing);
-    snapshot__continue_receiving(writer);
+    snapshot_file__continue_receiving(writer);
     if (failed)
         writer->handler->failed(writer->context, writer->why);
     else
@@ -121,20 +122,21 @@ static void finished(uv_work_t *request, int status)
 
 static void stored(uv_work_t *request, int status);
 
-static void submit(struct snapshot_writer *writer, enum snapshot__step step)
+static void submit(struct snapshot_writer *writer, enum snapshot_file__step step)
 {
-    struct snapshot__storing *storing = writer->storing;
+    struct snapshot_file__storing *storing = writer->storing;
 
     storing->step = step;
     storing->error = 0;
-    storing->path = snapshot__unfinished_path(writer);
-    int error = uv_queue_work(writer->loop, &storing->request, snapshot__store_on_pool, stored);
+    storing->path = snapshot_file__unfinished_path(writer);
+    int error =
+        uv_queue_work(writer->loop, &storing->request, snapshot_file__store_on_pool, stored);
     assert(!error);
 }
 
-void snapshot__continue_receiving(struct snapshot_writer *writer)
+void snapshot_file__continue_receiving(struct snapshot_writer *writer)
 {
-    struct snapshot__receiving *receiving = &writer->receiving;
+    struct snapshot_file__receiving *receiving = &writer->receiving;
     const bool names_own = writer->finishing && writer->finishing->work == SNAPSHOT__RENAME_WRITTEN;
 
     if (writer->storing->step != SNAPSHOT__NOTHING)
@@ -149,9 +151,9 @@ void snapshot__continue_receiving(struct snapshot_writer *writer)
     if (!receiving->rejected && receiving->progress == SNAPSHOT__CHECKED && names_own)
         return; /* wait for that rename, to see which snapshot is newer */
     if (receiving->index <= writer->last.index)
-        snapshot__reject(writer,
-                         "snapshot %" PRIu64 " was received, and snapshot %" PRIu64 " is there",
-                         receiving->index, writer->last.index);
+        snapshot_file__reject(
+            writer, "snapshot %" PRIu64 " was received, and snapshot %" PRIu64 " is there",
+            receiving->index, writer->last.index);
     if (receiving->rejected)
         submit(writer, SNAPSHOT__REMOVE);
     else
@@ -161,15 +163,15 @@ void snapshot__continue_receiving(struct snapshot_writer *writer)
 
 static void named(struct snapshot_writer *writer)
 {
-    struct snapshot__storing *storing = writer->storing;
+    struct snapshot_file__storing *storing = writer->storing;
     struct snapshot_info info = storing->info;
 
     info.received = true;
-    snapshot__set_last(writer, &info, writer->written_bytes);
+    snapshot_file__set_last(writer, &info, writer->written_bytes);
     writer->disk->close(writer->disk->context, writer->receiving.file);
-    writer->receiving = (struct snapshot__receiving){.file = -1};
+    writer->receiving = (struct snapshot_file__receiving){.file = -1};
     if (writer->rename_waits)
-        snapshot__finish_written(writer);
+        snapshot_file__finish_written(writer);
     writer->handler->received(writer->context, &info, storing->members, storing->members_count);
     submit(writer, SNAPSHOT__FORGET);
 }
@@ -179,18 +181,18 @@ static void refused(struct snapshot_writer *writer)
     char why[sizeof writer->receiving.why];
 
     memcpy(why, writer->receiving.why, sizeof why);
-    writer->receiving = (struct snapshot__receiving){.file = -1};
+    writer->receiving = (struct snapshot_file__receiving){.file = -1};
     writer->handler->refused(writer->context, why);
 }
 
 static void stored(uv_work_t *request, int status)
 {
-    struct snapshot__storing *storing = request->data;
+    struct snapshot_file__storing *storing = request->data;
     struct snapshot_writer *writer = storing->writer;
-    const enum snapshot__step step = storing->step;
+    const enum snapshot_file__step step = storing->step;
 
     if (!writer) {
-        snapshot__free_storing(storing);
+        snapshot_file__free_storing(storing);
         return;
     }
     assert(status == 0); /* only snapshot_writer_close() cancels */
@@ -203,13 +205,13 @@ static void stored(uv_work_t *request, int status)
         break;
     case SNAPSHOT__SYNC_PART:
         if (storing->error)
-            snapshot__reject(writer, "%s: it cannot be synced: %s", storing->path.text,
-                             strerror(-storing->error));
+            snapshot_file__reject(writer, "%s: it cannot be synced: %s", storing->path.text,
+                                  strerror(-storing->error));
         break;
     case SNAPSHOT__CHECK:
         assert(writer->receiving.progress == SNAPSHOT__WHOLE);
         if (storing->error)
-            snapshot__reject(writer, "%s", storing->message);
+            snapshot_file__reject(writer, "%s", storing->message);
         else
             writer->receiving.progress = SNAPSHOT__CHECKED;
         break;
@@ -218,21 +220,21 @@ static void stored(uv_work_t *request, int status)
             named(writer);
             return;
         }
-        snapshot__reject(writer, "%s: a received snapshot cannot get its name: %s",
-                         writer->directory, strerror(-storing->error));
+        snapshot_file__reject(writer, "%s: a received snapshot cannot get its name: %s",
+                              writer->directory, strerror(-storing->error));
         if (writer->rename_waits)
-            snapshot__finish_written(writer);
+            snapshot_file__finish_written(writer);
         break;
     case SNAPSHOT__REMOVE:
         refused(writer);
         return;
     }
-    snapshot__continue_receiving(writer);
+    snapshot_file__continue_receiving(writer);
 }
 
 void snapshot_receive_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
                             uint64_t offset, const char *data, size_t len, bool done)
 {
-    snapshot__write_chunk(writer, index, term, offset, data, len, done);
-    snapshot__continue_receiving(writer);
+    snapshot_file__write_chunk(writer, index, term, offset, data, len, done);
+    snapshot_file__continue_receiving(writer);
 }

@@ -91,8 +91,9 @@ static int remove_others(const struct disk *disk, const char *directory,
 {
     for (size_t i = 0; i < listing->others_count; i++) {
         const struct found *other = &listing->others[i];
-        struct snapshot__path path = snapshot__path(directory, other->index, suffixes[other->kind]);
-        struct snapshot__path reserve = snapshot__reserve_path(directory);
+        struct snapshot_file__path path =
+            snapshot_file__path(directory, other->index, suffixes[other->kind]);
+        struct snapshot_file__path reserve = snapshot_file__reserve_path(directory);
         int error = other->kind == OWN_UNFINISHED
                         ? disk->rename(disk->context, path.text, reserve.text)
                         : disk->unlink(disk->context, path.text);
@@ -124,8 +125,8 @@ static int restore(const struct disk *disk, const char *path, uint64_t index, st
     struct restoration restoration = {.node = node};
     struct snapshot_info info;
 
-    int error =
-        snapshot__read(disk, path, index, take_record, &restoration, &info, message, message_size);
+    int error = snapshot_file__read(disk, path, index, take_record, &restoration, &info, message,
+                                    message_size);
     if (error)
         return error;
     if (!node_is_restored(node, &restoration.restoring)) {
@@ -150,8 +151,8 @@ int snapshot_load(const struct disk *disk, const char *directory, struct node *n
     if (!error)
         error = listing.error;
     if (!error && listing.newest.index) {
-        struct snapshot__path path =
-            snapshot__path(directory, listing.newest.index, suffixes[listing.newest.kind]);
+        struct snapshot_file__path path =
+            snapshot_file__path(directory, listing.newest.index, suffixes[listing.newest.kind]);
         error = restore(disk, path.text, listing.newest.index, node, &info, message, message_size);
         info.received = listing.newest.kind == RECEIVED;
     }

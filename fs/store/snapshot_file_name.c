@@ -14,10 +14,11 @@ static int size_of(const struct disk *disk, const char *path, uint64_t *ret_byte
     return error;
 }
 
-int snapshot__rename(const struct snapshot_writer *writer, const char *unfinished, const char *path)
+int snapshot_file__rename(const struct snapshot_writer *writer, const char *unfinished,
+                          const char *path)
 {
     const struct disk *disk = writer->disk;
-    struct snapshot__path older = snapshot__info_path(writer->directory, &writer->last);
+    struct snapshot_file__path older = snapshot_file__info_path(writer->directory, &writer->last);
 
     int error = disk->rename(disk->context, unfinished, path);
     if (!error)
@@ -31,34 +32,35 @@ int snapshot__rename(const struct snapshot_writer *writer, const char *unfinishe
     return error;
 }
 
-static void finish_current(struct snapshot__finishing *finishing)
+static void finish_current(struct snapshot_file__finishing *finishing)
 {
     const struct snapshot_writer *writer = finishing->writer;
     const struct disk *disk = writer->disk;
-    struct snapshot__path reserve = snapshot__reserve_path(writer->directory);
-    struct snapshot__path unfinished =
-        snapshot__path(writer->directory, writer->current.index, ".new");
-    struct snapshot__path path = snapshot__path(writer->directory, writer->current.index, "");
+    struct snapshot_file__path reserve = snapshot_file__reserve_path(writer->directory);
+    struct snapshot_file__path unfinished =
+        snapshot_file__path(writer->directory, writer->current.index, ".new");
+    struct snapshot_file__path path =
+        snapshot_file__path(writer->directory, writer->current.index, "");
     int error = 0;
 
     if (finishing->work == SNAPSHOT__RENAME_WRITTEN) {
         error = size_of(disk, unfinished.text, &finishing->bytes);
         if (!error)
-            error = snapshot__rename(writer, unfinished.text, path.text);
+            error = snapshot_file__rename(writer, unfinished.text, path.text);
     }
     if (error || finishing->work != SNAPSHOT__RENAME_WRITTEN)
         disk->rename(disk->context, unfinished.text, reserve.text);
     finishing->error = error;
 }
 
-void snapshot__finish_on_pool(uv_work_t *request)
+void snapshot_file__finish_on_pool(uv_work_t *request)
 {
-    struct snapshot__finishing *finishing = request->data;
+    struct snapshot_file__finishing *finishing = request->data;
     const struct snapshot_writer *writer = finishing->writer;
 
     if (finishing->work != SNAPSHOT__RESERVE_ONLY)
         finish_current(finishing);
-    finishing->reserve_there = snapshot__reserve(
+    finishing->reserve_there = snapshot_file__reserve(
         writer->disk, writer->directory, finishing->reserve_there, finishing->reserve_wanted);
     uv_sem_post(&finishing->ended);
 }

@@ -14,9 +14,9 @@
 #include "fs/os/lazy_memory.h"
 #include "snapshot_file_internal.h"
 
-struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer)
+struct snapshot_file__storing *snapshot_file__new_storing(struct snapshot_writer *writer)
 {
-    struct snapshot__storing *storing = calloc(1, sizeof *storing);
+    struct snapshot_file__storing *storing = calloc(1, sizeof *storing);
 
     if (!storing)
         return NULL;
@@ -29,22 +29,22 @@ struct snapshot__storing *snapshot__new_storing(struct snapshot_writer *writer)
     return storing;
 }
 
-void snapshot__free_storing(struct snapshot__storing *storing)
+void snapshot_file__free_storing(struct snapshot_file__storing *storing)
 {
     uv_sem_destroy(&storing->ended);
     free(storing);
 }
 
-struct snapshot__path snapshot__unfinished_path(const struct snapshot_writer *writer)
+struct snapshot_file__path snapshot_file__unfinished_path(const struct snapshot_writer *writer)
 {
-    return snapshot__path(writer->directory, writer->receiving.index,
-                          SNAPSHOT__RECEIVED SNAPSHOT__UNFINISHED);
+    return snapshot_file__path(writer->directory, writer->receiving.index,
+                               SNAPSHOT__RECEIVED SNAPSHOT__UNFINISHED);
 }
 
-__attribute__((format(printf, 2, 3))) void snapshot__reject(struct snapshot_writer *writer,
-                                                            const char *format, ...)
+__attribute__((format(printf, 2, 3))) void snapshot_file__reject(struct snapshot_writer *writer,
+                                                                 const char *format, ...)
 {
-    struct snapshot__receiving *receiving = &writer->receiving;
+    struct snapshot_file__receiving *receiving = &writer->receiving;
     va_list arguments;
 
     if (receiving->rejected)
@@ -58,36 +58,36 @@ __attribute__((format(printf, 2, 3))) void snapshot__reject(struct snapshot_writ
 /* Discards the chunks that have arrived so far. */
 static void abandon(struct snapshot_writer *writer)
 {
-    struct snapshot__receiving *receiving = &writer->receiving;
+    struct snapshot_file__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
 
     if (receiving->file >= 0) {
         disk->close(disk->context, receiving->file);
-        disk->unlink(disk->context, snapshot__unfinished_path(writer).text);
+        disk->unlink(disk->context, snapshot_file__unfinished_path(writer).text);
     }
-    *receiving = (struct snapshot__receiving){.file = -1};
+    *receiving = (struct snapshot_file__receiving){.file = -1};
 }
 
 static void begin(struct snapshot_writer *writer, uint64_t index, uint64_t term)
 {
-    struct snapshot__receiving *receiving = &writer->receiving;
+    struct snapshot_file__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
 
     abandon(writer);
     receiving->index = index;
     receiving->term = term;
-    struct snapshot__path path = snapshot__unfinished_path(writer);
+    struct snapshot_file__path path = snapshot_file__unfinished_path(writer);
     disk->unlink(disk->context, path.text); /* a leftover of an earlier failure */
     receiving->file = disk->open(disk->context, path.text, O_RDWR | O_CREAT | O_EXCL);
     if (receiving->file < 0)
-        snapshot__reject(writer, "%s: it cannot be made: %s", path.text,
-                         strerror(-receiving->file));
+        snapshot_file__reject(writer, "%s: it cannot be made: %s", path.text,
+                              strerror(-receiving->file));
 }
 
-void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
-                           uint64_t offset, const char *data, size_t len, bool done)
+void snapshot_file__write_chunk(struct snapshot_writer *writer, uint64_t index, uint64_t term,
+                                uint64_t offset, const char *data, size_t len, bool done)
 {
-    struct snapshot__receiving *receiving = &writer->receiving;
+    struct snapshot_file__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
 
     assert(index && term && receiving->progress == SNAPSHOT__PARTIAL);
@@ -97,8 +97,9 @@ void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint6
     if (!receiving->rejected && len) {
         int error = disk->write(disk->context, receiving->file, data, len, offset);
         if (error)
-            snapshot__reject(writer, "%s, byte %" PRIu64 ": it cannot be written: %s",
-                             snapshot__unfinished_path(writer).text, offset, strerror(-error));
+            snapshot_file__reject(writer, "%s, byte %" PRIu64 ": it cannot be written: %s",
+                                  snapshot_file__unfinished_path(writer).text, offset,
+                                  strerror(-error));
     }
     receiving->offset += len;
     receiving->progress = done ? SNAPSHOT__WHOLE : SNAPSHOT__PARTIAL;
@@ -108,7 +109,7 @@ void snapshot__write_chunk(struct snapshot_writer *writer, uint64_t index, uint6
 
 static bool take_record(void *context, struct span record)
 {
-    struct snapshot__storing *storing = context;
+    struct snapshot_file__storing *storing = context;
 
     if (!node_restore(storing->writer->node, &storing->restoring, record))
         return false;
@@ -116,7 +117,7 @@ static bool take_record(void *context, struct span record)
            node_read_members(record, storing->members, &storing->members_count);
 }
 
-__attribute__((format(printf, 3, 4))) static int complain(struct snapshot__storing *storing,
+__attribute__((format(printf, 3, 4))) static int complain(struct snapshot_file__storing *storing,
                                                           int error, const char *format, ...)
 {
     va_list arguments;
@@ -126,19 +127,19 @@ __attribute__((format(printf, 3, 4))) static int complain(struct snapshot__stori
     return error;
 }
 
-static int check(struct snapshot__storing *storing)
+static int check(struct snapshot_file__storing *storing)
 {
     const struct snapshot_writer *writer = storing->writer;
-    const struct snapshot__receiving *receiving = &writer->receiving;
+    const struct snapshot_file__receiving *receiving = &writer->receiving;
     const struct disk *disk = writer->disk;
-    struct snapshot__path path = snapshot__unfinished_path(writer);
+    struct snapshot_file__path path = snapshot_file__unfinished_path(writer);
 
     storing->members_count = 0;
     storing->restoring = (struct node_restoring){0};
     storing->members_count = 0;
     node_begin_restore(writer->node);
-    int error = snapshot__read(disk, path.text, receiving->index, take_record, storing,
-                               &storing->info, storing->message, sizeof storing->message);
+    int error = snapshot_file__read(disk, path.text, receiving->index, take_record, storing,
+                                    &storing->info, storing->message, sizeof storing->message);
     if (error == -ENOMEM)
         return complain(storing, error, "%s: out of memory", path.text);
     if (error)
@@ -157,7 +158,7 @@ static int check(struct snapshot__storing *storing)
 }
 
 /* Syncs through a descriptor of its own, because the loop may close the other one meanwhile. */
-static int sync_part(const struct snapshot__storing *storing)
+static int sync_part(const struct snapshot_file__storing *storing)
 {
     const struct disk *disk = storing->writer->disk;
     int file = disk->open(disk->context, storing->path.text, O_RDWR);
@@ -176,11 +177,11 @@ static void forget_restored(struct node *node)
     lazy_memory_forget(memory, bytes);
 }
 
-void snapshot__store_on_pool(uv_work_t *request)
+void snapshot_file__store_on_pool(uv_work_t *request)
 {
-    struct snapshot__storing *storing = request->data;
+    struct snapshot_file__storing *storing = request->data;
     const struct snapshot_writer *writer = storing->writer;
-    struct snapshot__path path;
+    struct snapshot_file__path path;
 
     switch (storing->step) {
     case SNAPSHOT__NOTHING:
@@ -192,8 +193,8 @@ void snapshot__store_on_pool(uv_work_t *request)
         storing->error = check(storing);
         break;
     case SNAPSHOT__RENAME_RECEIVED:
-        path = snapshot__path(writer->directory, writer->receiving.index, SNAPSHOT__RECEIVED);
-        storing->error = snapshot__rename(writer, storing->path.text, path.text);
+        path = snapshot_file__path(writer->directory, writer->receiving.index, SNAPSHOT__RECEIVED);
+        storing->error = snapshot_file__rename(writer, storing->path.text, path.text);
         break;
     case SNAPSHOT__REMOVE:
         if (writer->receiving.file >= 0)
@@ -208,9 +209,9 @@ void snapshot__store_on_pool(uv_work_t *request)
     uv_sem_post(&storing->ended);
 }
 
-void snapshot__close_receiving(struct snapshot_writer *writer)
+void snapshot_file__close_receiving(struct snapshot_writer *writer)
 {
-    struct snapshot__storing *storing = writer->storing;
+    struct snapshot_file__storing *storing = writer->storing;
 
     if (storing && storing->step != SNAPSHOT__NOTHING) {
         if (uv_cancel((uv_req_t *)&storing->request) != 0) {
@@ -220,7 +221,7 @@ void snapshot__close_receiving(struct snapshot_writer *writer)
         }
         storing->writer = NULL; /* its callback frees it */
     } else if (storing) {
-        snapshot__free_storing(storing);
+        snapshot_file__free_storing(storing);
     }
     writer->storing = NULL;
     abandon(writer);

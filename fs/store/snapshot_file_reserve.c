@@ -10,18 +10,18 @@
 /* The reserve grows in steps, which are halved when the disk refuses one. */
 enum { STEP_BYTES_MAX = 4 << 20, STEP_BYTES_MIN = 64 << 10 };
 
-struct snapshot__path snapshot__reserve_path(const char *directory)
+struct snapshot_file__path snapshot_file__reserve_path(const char *directory)
 {
-    struct snapshot__path path;
+    struct snapshot_file__path path;
     int len = snprintf(path.text, sizeof path.text, "%s/reserve", directory);
     assert(len > 0 && (size_t)len < sizeof path.text);
     return path;
 }
 
-uint64_t snapshot__reserve(const struct disk *disk, const char *directory, uint64_t there,
-                           uint64_t wanted)
+uint64_t snapshot_file__reserve(const struct disk *disk, const char *directory, uint64_t there,
+                                uint64_t wanted)
 {
-    struct snapshot__path path = snapshot__reserve_path(directory);
+    struct snapshot_file__path path = snapshot_file__reserve_path(directory);
     uint64_t step = STEP_BYTES_MAX;
 
     int file = disk->open(disk->context, path.text, O_RDWR | O_CREAT);
@@ -46,18 +46,18 @@ static uint64_t ahead_of(const struct snapshot_writer *writer)
     return writer->needed_bytes / 8 + writer->options.ahead_bytes;
 }
 
-uint64_t snapshot__wanted_reserve(const struct snapshot_writer *writer)
+uint64_t snapshot_file__wanted_reserve(const struct snapshot_writer *writer)
 {
     return writer->needed_bytes + ahead_of(writer);
 }
 
-bool snapshot__is_reserve_short(const struct snapshot_writer *writer)
+bool snapshot_file__is_reserve_short(const struct snapshot_writer *writer)
 {
     return writer->reserve_bytes < writer->needed_bytes + ahead_of(writer) / 4 * 3 &&
-           snapshot__now_ms() >= writer->reserve_retry_at_ms;
+           snapshot_file__now_ms() >= writer->reserve_retry_at_ms;
 }
 
-bool snapshot__is_reserve_excessive(const struct snapshot_writer *writer)
+bool snapshot_file__is_reserve_excessive(const struct snapshot_writer *writer)
 {
-    return writer->reserve_bytes > snapshot__wanted_reserve(writer) + 4 * ahead_of(writer);
+    return writer->reserve_bytes > snapshot_file__wanted_reserve(writer) + 4 * ahead_of(writer);
 }

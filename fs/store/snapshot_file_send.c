@@ -4,7 +4,7 @@
 
 #include "snapshot_file_internal.h"
 
-void snapshot__close_sending(struct snapshot_writer *writer)
+void snapshot_file__close_sending(struct snapshot_writer *writer)
 {
     if (writer->sending_file >= 0)
         writer->disk->close(writer->disk->context, writer->sending_file);
@@ -15,7 +15,7 @@ void snapshot__close_sending(struct snapshot_writer *writer)
  * that. */
 static int open_last(struct snapshot_writer *writer)
 {
-    struct snapshot__path path = snapshot__info_path(writer->directory, &writer->last);
+    struct snapshot_file__path path = snapshot_file__info_path(writer->directory, &writer->last);
 
     if (writer->sending_file < 0)
         writer->sending_file = writer->disk->open(writer->disk->context, path.text, O_RDONLY);

@@ -13,8 +13,8 @@
 
 static const size_t in_list = offsetof(struct watchable, in_list);
 
-void requests__announcements_layout(struct announcements *all, struct arena *arena,
-                                    const struct node_limits *limits)
+void view__announcements_layout(struct announcements *all, struct arena *arena,
+                                const struct node_limits *limits)
 {
     slab_layout(&all->files, arena, sizeof(struct watchable),
                 limits->inodes < LIMIT_WATCHABLE_FILES ? limits->inodes : LIMIT_WATCHABLE_FILES);
@@ -77,7 +77,7 @@ static struct watchable *note_found(struct requests *requests, uint64_t number)
     return slot ? file_at(requests, slot) : NULL;
 }
 
-void requests__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms)
+void view__note_found(struct requests *requests, uint32_t inode, uint32_t cached_ms)
 {
     struct watchable *file = note_found(requests, tree_number(inode, CONTROL_NONE));
     if (!file)
@@ -86,8 +86,8 @@ void requests__note_found(struct requests *requests, uint32_t inode, uint32_t ca
     file->cached_until_ms = requests->step->now_ms + cached_ms;
 }
 
-void requests__note_found_ordinary(struct requests *requests, const struct node_request *request,
-                                   const struct node_reply *reply)
+void view__note_found_ordinary(struct requests *requests, const struct node_request *request,
+                               const struct node_reply *reply)
 {
     struct watchable *file = note_found(requests, reply->inode);
     if (!file)
@@ -96,10 +96,10 @@ void requests__note_found_ordinary(struct requests *requests, const struct node_
     file->size = (uint32_t)reply->attr.size;
     file->lookups++;
     file->name_id = lock_table_name_id(
-        requests->table, requests__ordinary_inode(requests, request->inode), request->name);
+        requests->table, view__ordinary_inode(requests, request->inode), request->name);
 }
 
-void requests__note_forgotten(struct requests *requests, uint64_t number, uint64_t count)
+void view__note_forgotten(struct requests *requests, uint64_t number, uint64_t count)
 {
     struct announcements *all = &requests->announcements;
     if (tree_is_control(number))
@@ -137,7 +137,7 @@ static void note_change_in_tree(struct requests *requests, uint32_t inode)
         note_change(requests, find(requests, tree_number(inode, CONTROL_NONE)), ANNOUNCE_NOTHING);
 }
 
-void requests__note_claim_gone(struct requests *requests, const struct effect *effect)
+void view__note_claim_gone(struct requests *requests, const struct effect *effect)
 {
     const uint32_t name = requests->announcements.files.used
                               ? tree_find_name(&requests->tree, effect->lock, effect->name)
@@ -148,8 +148,8 @@ void requests__note_claim_gone(struct requests *requests, const struct effect *e
     note_change_in_tree(requests, tree_find_file(&requests->tree, name, 0));
 }
 
-void requests__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
-                              bool kernel_knows)
+void view__note_name_gone(struct requests *requests, enum name_change change, uint64_t id,
+                          bool kernel_knows)
 {
     if (change == NAME_OF_LOCK_REMOVED) {
         note_change_in_tree(requests, tree_find_lock(&requests->tree, id));
@@ -166,14 +166,14 @@ void requests__note_name_gone(struct requests *requests, enum name_change change
 }
 
 /* Some kernels hold IN_DELETE_SELF back while the file is open under its old name. */
-void requests__note_closed(struct requests *requests, uint64_t number)
+void view__note_closed(struct requests *requests, uint64_t number)
 {
     const uint32_t slot = find(requests, number);
     if (slot && file_at(requests, slot)->state == WATCHABLE_ANNOUNCED)
         set_state(requests, slot, WATCHABLE_DUE);
 }
 
-void requests__check_all_watchable(struct requests *requests)
+void view__check_all_watchable(struct requests *requests)
 {
     requests->announcements.unchecked = requests->announcements.files.touched;
 }
@@ -206,7 +206,7 @@ static bool is_removed(const struct requests *requests, uint64_t number)
         return false; /* the reply for which the record was made has failed */
     if (!inode->is_file)
         return !lock_table_get_lock(requests->table, inode->lock, &lock);
-    return !requests__find_file(requests, inode->parent, &file) ||
+    return !view__find_file(requests, inode->parent, &file) ||
            (inode->claim && inode->claim != file.create_token);
 }
 
@@ -246,7 +246,7 @@ static uint64_t next_announcement_ms(const struct requests *requests)
     return all->sent_count < LIMIT_ANNOUNCEMENTS ? first_due_ms(requests, &all->due) : UINT64_MAX;
 }
 
-void requests__announcements_tick(struct requests *requests)
+void view__announcements_tick(struct requests *requests)
 {
     struct announcements *all = &requests->announcements;
     const uint64_t now_ms = requests->step->now_ms;
@@ -271,8 +271,8 @@ void requests__announcements_tick(struct requests *requests)
 }
 
 /* A file that has changed since it was sent makes room for other announcements. */
-struct watchable *requests__find_announced(struct requests *requests, uint64_t number,
-                                           enum announcement_kind kind)
+struct watchable *view__find_announced(struct requests *requests, uint64_t number,
+                                       enum announcement_kind kind)
 {
     const uint32_t slot = find(requests, number);
     if (!slot || file_at(requests, slot)->state != WATCHABLE_SENT)
@@ -283,7 +283,7 @@ struct watchable *requests__find_announced(struct requests *requests, uint64_t n
     return NULL;
 }
 
-void requests__end_announcement(struct requests *requests, const struct watchable *file)
+void view__end_announcement(struct requests *requests, const struct watchable *file)
 {
     set_state(requests, find(requests, file->number),
               is_removed(requests, file->number) ? WATCHABLE_ANNOUNCED : WATCHABLE_IDLE);

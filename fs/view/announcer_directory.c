@@ -35,7 +35,7 @@ static int reply_file(struct requests *requests, uint32_t slot, struct watchable
                       enum announcement_kind kind)
 {
     struct node_reply reply = {.slot = slot, .type = NODE_REPLY_ENTRY, .inode = file->number};
-    if (requests__attr(requests, file->number, &reply.attr))
+    if (view__attr(requests, file->number, &reply.attr))
         reply.attr = (struct node_attr){
             .ino = tree_ordinary_id(file->number), .type = file->type, .size = file->size};
     if (kind == ANNOUNCE_REMOVAL)
@@ -46,18 +46,18 @@ static int reply_file(struct requests *requests, uint32_t slot, struct watchable
         file->lookups++;
     else
         tree_at(&requests->tree, tree_slot(file->number))->lookups++;
-    return requests__reply(requests, &reply);
+    return view__reply(requests, &reply);
 }
 
 static int look_up(struct requests *requests, const struct node_request *request)
 {
     const enum announcement_kind kind = (enum announcement_kind)request->name.data[0];
-    struct watchable *file = requests__find_announced(
+    struct watchable *file = view__find_announced(
         requests, number_in(request->name), kind == ANNOUNCE_DONE ? ANNOUNCE_DIRECTORY : kind);
     if (file && kind != ANNOUNCE_DONE)
         return reply_file(requests, request->slot, file, kind);
     if (file)
-        requests__end_announcement(requests, file);
+        view__end_announcement(requests, file);
     return -ENOENT;
 }
 
@@ -66,16 +66,16 @@ static int confirm(struct requests *requests, const struct node_request *request
                    enum announcement_kind kind)
 {
     const uint64_t number = kind == ANNOUNCE_LINKS ? request->link.inode : number_in(request->name);
-    struct watchable *file = requests__find_announced(requests, number, kind);
+    struct watchable *file = view__find_announced(requests, number, kind);
     if (!file)
         return -ENOENT;
-    requests__end_announcement(requests, file);
+    view__end_announcement(requests, file);
     if (kind == ANNOUNCE_LINKS)
         return reply_file(requests, request->slot, file, kind);
     if (kind == ANNOUNCE_REMOVAL)
         step_emit(requests->step,
                   &(struct node_action){.type = NODE_ACTION_PRUNE, .pruned = number});
-    return requests__reply_done(requests, request->slot);
+    return view__reply_done(requests, request->slot);
 }
 
 static int serve_in_directory(struct requests *requests, const struct node_request *request)
@@ -83,7 +83,7 @@ static int serve_in_directory(struct requests *requests, const struct node_reque
     const struct node_reply attr = directory_reply(requests, request->slot, NODE_REPLY_ATTR);
     switch (request->op) {
     case NODE_OP_GETATTR:
-        return requests__reply(requests, &attr);
+        return view__reply(requests, &attr);
     case NODE_OP_LOOKUP:
         return look_up(requests, request);
     case NODE_OP_UNLINK:
@@ -98,18 +98,18 @@ static int serve_in_directory(struct requests *requests, const struct node_reque
     }
 }
 
-bool requests__serve_announcer(struct requests *requests, const struct node_request *request)
+bool view__serve_announcer(struct requests *requests, const struct node_request *request)
 {
     if (request->op == NODE_OP_LOOKUP && request->inode == tree_number(TREE_ROOT, CONTROL_LOCKFS) &&
         text_equals(request->name, ANNOUNCER_DIRECTORY)) {
         const struct node_reply entry = directory_reply(requests, request->slot, NODE_REPLY_ENTRY);
-        requests__reply(requests, &entry);
+        view__reply(requests, &entry);
         return true;
     }
     if (request->inode != DIRECTORY_NUMBER)
         return false;
     const int error = serve_in_directory(requests, request);
     if (error)
-        requests__reply_error(requests, request->slot, error);
+        view__reply_error(requests, request->slot, error);
     return true;
 }

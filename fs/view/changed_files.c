@@ -51,15 +51,15 @@ static void add_changed(const struct lock_table *table, struct changed_files *fi
     file->is_database = is_database;
 }
 
-struct changed_files requests__changed_files(const struct requests *requests,
-                                             const struct node_request *request)
+struct changed_files view__changed_files(const struct requests *requests,
+                                         const struct node_request *request)
 {
-    const uint64_t id = requests__ordinary_inode(requests, request->inode);
+    const uint64_t id = view__ordinary_inode(requests, request->inode);
     const struct lock_table *table = requests->table;
     const enum node_op op = request->op;
     struct changed_files files = {.count = 0};
     if (op == NODE_OP_RENAME) {
-        const uint64_t to = requests__ordinary_inode(requests, request->rename.inode);
+        const uint64_t to = view__ordinary_inode(requests, request->rename.inode);
         add_changed(table, &files, lock_table_look_up(table, to, request->rename.name), false);
     }
     if (op == NODE_OP_RENAME || op == NODE_OP_UNLINK ||

@@ -10,11 +10,11 @@ static struct process_id id_of(const struct process *process)
 static uint64_t ino_of(const struct handle *handle, uint64_t lock, struct span name)
 {
     const uint64_t id = handle->heir ? handle->heir : inode_of_lock_name(name);
-    return id ? id : requests__file_ino(lock, name);
+    return id ? id : view__file_ino(lock, name);
 }
 
-struct fence_open_file requests__describe_open_file(const struct requests *requests,
-                                                    const struct handle *handle)
+struct fence_open_file view__describe_open_file(const struct requests *requests,
+                                                const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     const struct copied_name copy = tree_name(&requests->tree, inode);
@@ -23,19 +23,19 @@ struct fence_open_file requests__describe_open_file(const struct requests *reque
                                     id_of(&handle->opener), id_of(&handle->locker)};
 }
 
-void requests__publish_open_file(struct requests *requests, const struct handle *handle)
+void view__publish_open_file(struct requests *requests, const struct handle *handle)
 {
     if (handle->type != HANDLE_FILE || !requests->step->config.has_fencer)
         return;
     struct node_action action = {.type = NODE_ACTION_OPEN_FILE,
                                  .open_file.row = (uint32_t)handle->number};
     if (handle_is_open(handle))
-        action.open_file.file = requests__describe_open_file(requests, handle);
+        action.open_file.file = view__describe_open_file(requests, handle);
     step_emit(requests->step, &action);
 }
 
-enum fence_exemption requests__fence_exemption(const struct requests *requests,
-                                               const struct handle *handle)
+enum fence_exemption view__fence_exemption(const struct requests *requests,
+                                           const struct handle *handle)
 {
     if (!requests->step->config.has_fencer)
         return EXEMPT_NO_FENCER;
@@ -52,13 +52,12 @@ static uint32_t lease_ms_of(const struct requests *requests, const struct handle
     return (uint32_t)session_lease_ms(requests->session, handle->ttl_ms);
 }
 
-uint32_t requests__fence_claim(struct requests *requests, const struct handle *handle,
-                               uint64_t token)
+uint32_t view__fence_claim(struct requests *requests, const struct handle *handle, uint64_t token)
 {
     struct claim_view claim;
     struct lock_view lock;
     char shown[LIMIT_PATH_BYTES];
-    if (requests__fence_exemption(requests, handle) ||
+    if (view__fence_exemption(requests, handle) ||
         !lock_table_find_token(requests->table, token, &claim) ||
         !lock_table_get_lock(requests->table, claim.lock, &lock))
         return 0;
@@ -78,13 +77,13 @@ uint32_t requests__fence_claim(struct requests *requests, const struct handle *h
         .users = {[FENCE_HOLDER_AT] = claim.uid, [FENCE_LOCK_OWNER_AT] = lock.uid}};
     struct text path = {.data = fence.path, .size = sizeof fence.path - 1};
     fence.margin_ms = fence.lease_ms / LIMIT_FENCE_MARGIN_PARTS;
-    requests__path_add(requests, claim.lock, &path);
+    view__path_add(requests, claim.lock, &path);
     text_add(&path, lock_table_shown_name(requests->table, name, shown));
-    return requests__use_fence(requests, &fence);
+    return view__use_fence(requests, &fence);
 }
 
-uint32_t *requests__next_fence_of(const struct requests *requests, struct handle *handle,
-                                  struct fence_walk *walk)
+uint32_t *view__next_fence_of(const struct requests *requests, struct handle *handle,
+                              struct fence_walk *walk)
 {
     for (;;) {
         uint32_t *row;
@@ -103,43 +102,42 @@ uint32_t *requests__next_fence_of(const struct requests *requests, struct handle
     }
 }
 
-void requests__shorten_fences_of(struct requests *requests, struct handle *handle)
+void view__shorten_fences_of(struct requests *requests, struct handle *handle)
 {
     const uint32_t lease_ms = lease_ms_of(requests, handle);
     struct fence_walk walk = {0};
-    for (const uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));)
-        requests__shorten_fence(requests, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
+    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
+        view__shorten_fence(requests, *row, lease_ms, lease_ms / LIMIT_FENCE_MARGIN_PARTS);
 }
 
-void requests__leave_fences_of(struct requests *requests, struct handle *handle)
+void view__leave_fences_of(struct requests *requests, struct handle *handle)
 {
     struct fence_walk walk = {0};
-    for (uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));)
-        requests__leave_fence(requests, row);
+    for (uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));)
+        view__leave_fence(requests, row);
 }
 
-void requests__fence_anew(struct requests *requests, struct handle *handle)
+void view__fence_anew(struct requests *requests, struct handle *handle)
 {
-    requests__leave_fences_of(requests, handle);
-    handle->create_fence = requests__fence_claim(requests, handle, handle->create_token);
+    view__leave_fences_of(requests, handle);
+    handle->create_fence = view__fence_claim(requests, handle, handle->create_token);
     if (!handle->unlocks_pending)
-        handle->flock_fence = requests__fence_claim(requests, handle, handle->flock_token);
+        handle->flock_fence = view__fence_claim(requests, handle, handle->flock_token);
     for (uint32_t slot = handle->fcntl.head; slot;) {
         struct fcntl_record *record = slab_at(&requests->fcntl_records, slot);
         if (record->unlock_seq <= session_applied_seq(requests->session))
-            record->fence = requests__fence_claim(requests, handle, record->token);
+            record->fence = view__fence_claim(requests, handle, record->token);
         slot = record->in_handle.next;
     }
 }
 
-bool requests__kill_jobs_of(struct requests *requests, struct handle *handle,
-                            enum fence_cause cause)
+bool view__kill_jobs_of(struct requests *requests, struct handle *handle, enum fence_cause cause)
 {
     struct fence_walk walk = {0};
     bool is_killing = false;
-    for (const uint32_t *row; (row = requests__next_fence_of(requests, handle, &walk));) {
-        requests__kill_job(requests, *row, cause);
-        is_killing |= requests__fence_at(requests, *row)->job == JOB_BEING_KILLED;
+    for (const uint32_t *row; (row = view__next_fence_of(requests, handle, &walk));) {
+        view__kill_job(requests, *row, cause);
+        is_killing |= view__fence_at(requests, *row)->job == JOB_BEING_KILLED;
     }
     return is_killing;
 }

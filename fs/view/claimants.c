@@ -2,8 +2,8 @@
  * Finds the handles of a process that hold a claim or have lost one, and the tokens that the
  * process had. Such a handle is called a claimant.
  *
- * Code that changes the claims of a handle calls requests__handle_role() before the change and
- * requests__handle_changed() after it. That keeps the indexes of this file up to date.
+ * Code that changes the claims of a handle calls view__handle_role() before the change and
+ * view__handle_changed() after it. That keeps the indexes of this file up to date.
  */
 #include <assert.h>
 
@@ -11,7 +11,7 @@
 
 static bool is_claimant(const struct handle *handle)
 {
-    return requests__handle_holds(handle) || handle_is_stale(handle);
+    return view__handle_holds(handle) || handle_is_stale(handle);
 }
 
 /* Processes and their tokens */
@@ -33,8 +33,8 @@ static uint32_t process_slot(const struct requests *requests, uint64_t lock,
     return 0;
 }
 
-uint64_t requests__token_given_back(const struct requests *requests, uint64_t lock,
-                                    const struct process *process)
+uint64_t view__token_given_back(const struct requests *requests, uint64_t lock,
+                                const struct process *process)
 {
     uint32_t slot = process_slot(requests, lock, process);
     const struct process_token *record = slot ? slab_at(&requests->process_tokens, slot) : NULL;
@@ -89,7 +89,7 @@ static void process_loses_handle(struct requests *requests, const struct handle 
 
 static bool has_other_locker(const struct handle *handle)
 {
-    return !requests__same_process(&handle->locker, &handle->opener);
+    return !view__same_process(&handle->locker, &handle->opener);
 }
 
 /* Handles that hold a claim or have lost one */
@@ -112,7 +112,7 @@ static void list_locker(struct requests *requests, struct handle *handle)
     if (handle->has_locker)
         index_add(&requests->claimants_by_locker,
                   process_hash(lock_of(requests, handle), &handle->locker),
-                  requests__handle_slot(requests, handle));
+                  view__handle_slot(requests, handle));
 }
 
 /* Uses the hash with which the handle was added, because its name or process may have changed
@@ -126,7 +126,7 @@ static void unlist_locker(struct requests *requests, struct handle *handle)
 {
     if (handle->has_locker)
         unlist(&requests->claimants_by_locker, &handle->by_locker,
-               requests__handle_slot(requests, handle));
+               view__handle_slot(requests, handle));
     handle->has_locker = false;
 }
 
@@ -136,8 +136,8 @@ static const struct handle *first_of_opener(const struct requests *requests, uin
                                             const struct process *process, uint32_t *slot)
 {
     for (; *slot; *slot = index_next(&requests->claimants_by_opener, *slot)) {
-        const struct handle *handle = requests__handle_at(requests, *slot);
-        if (lock_of(requests, handle) == lock && requests__same_process(&handle->opener, process))
+        const struct handle *handle = view__handle_at(requests, *slot);
+        if (lock_of(requests, handle) == lock && view__same_process(&handle->opener, process))
             return handle;
     }
     return NULL;
@@ -146,7 +146,7 @@ static const struct handle *first_of_opener(const struct requests *requests, uin
 /* A handle without a token is not listed, because no query needs it. */
 static void list_claimant(struct requests *requests, struct handle *handle)
 {
-    const uint32_t slot = requests__handle_slot(requests, handle);
+    const uint32_t slot = view__handle_slot(requests, handle);
     const uint64_t lock = lock_of(requests, handle);
     if (!handle->token)
         return;
@@ -164,7 +164,7 @@ static void list_claimant(struct requests *requests, struct handle *handle)
 
 static void unlist_claimant(struct requests *requests, struct handle *handle, uint64_t token)
 {
-    const uint32_t slot = requests__handle_slot(requests, handle);
+    const uint32_t slot = view__handle_slot(requests, handle);
     if (!token)
         return;
     unlist(&requests->claimants_by_opener, &handle->by_opener, slot);
@@ -179,8 +179,8 @@ static const struct handle *newer(const struct handle *a, const struct handle *b
     return !a || b->token > a->token ? b : a;
 }
 
-uint64_t requests__token_of(const struct requests *requests, uint64_t lock,
-                            const struct process *process, bool *ret_lost)
+uint64_t view__token_of(const struct requests *requests, uint64_t lock,
+                        const struct process *process, bool *ret_lost)
 {
     const uint64_t hash = process_hash(lock, process);
     uint32_t slot = index_first(&requests->claimants_by_opener, hash);
@@ -192,26 +192,26 @@ uint64_t requests__token_of(const struct requests *requests, uint64_t lock,
         best = newer(best, other);
     slot = index_first(&requests->claimants_by_locker, hash);
     for (; slot; slot = index_next(&requests->claimants_by_locker, slot)) {
-        const struct handle *handle = requests__handle_at(requests, slot);
-        if (lock_of(requests, handle) == lock && requests__same_process(&handle->locker, process))
+        const struct handle *handle = view__handle_at(requests, slot);
+        if (lock_of(requests, handle) == lock && view__same_process(&handle->locker, process))
             best = newer(best, handle);
     }
     *ret_lost = best && handle_is_stale(best);
     return best ? best->token : 0;
 }
 
-bool requests__any_claimant_of(const struct requests *requests, uint64_t lock,
-                               const struct process *process, handle_filter *counts,
-                               const void *context)
+bool view__any_claimant_of(const struct requests *requests, uint64_t lock,
+                           const struct process *process, handle_filter *counts,
+                           const void *context)
 {
     const struct index *const indexes[] = {&requests->claimants_by_opener,
                                            &requests->claimants_by_locker};
     for (size_t i = 0; i < sizeof indexes / sizeof(const struct index *); i++) {
         uint32_t slot = index_first(indexes[i], process_hash(lock, process));
         for (; slot; slot = index_next(indexes[i], slot)) {
-            const struct handle *handle = requests__handle_at(requests, slot);
+            const struct handle *handle = view__handle_at(requests, slot);
             if (lock_of(requests, handle) == lock &&
-                requests__same_process(i ? &handle->locker : &handle->opener, process) &&
+                view__same_process(i ? &handle->locker : &handle->opener, process) &&
                 counts(context, handle))
                 return true;
         }
@@ -219,11 +219,11 @@ bool requests__any_claimant_of(const struct requests *requests, uint64_t lock,
     return false;
 }
 
-bool requests__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token)
+bool view__is_token_of_holder(const struct requests *requests, uint64_t lock, uint64_t token)
 {
     uint32_t slot = index_first(&requests->claimants_by_token, hash_number(token));
     for (; slot; slot = index_next(&requests->claimants_by_token, slot)) {
-        const struct handle *handle = requests__handle_at(requests, slot);
+        const struct handle *handle = view__handle_at(requests, slot);
         if (handle->token == token && lock_of(requests, handle) == lock && !handle_is_stale(handle))
             return true;
     }
@@ -236,47 +236,47 @@ bool requests__is_token_of_holder(const struct requests *requests, uint64_t lock
     return false;
 }
 
-uint32_t requests__next_lost_on(const struct requests *requests, uint32_t name, uint32_t slot)
+uint32_t view__next_lost_on(const struct requests *requests, uint32_t name, uint32_t slot)
 {
     slot = slot ? index_next(&requests->lost_handles, slot)
                 : index_first(&requests->lost_handles, hash_number(name));
-    while (slot && requests__handle_at(requests, slot)->inode != name)
+    while (slot && view__handle_at(requests, slot)->inode != name)
         slot = index_next(&requests->lost_handles, slot);
     return slot;
 }
 
-void requests__handle_set_locker(struct requests *requests, struct handle *handle,
-                                 const struct process *process)
+void view__handle_set_locker(struct requests *requests, struct handle *handle,
+                             const struct process *process)
 {
-    if (requests__same_process(&handle->locker, process))
+    if (view__same_process(&handle->locker, process))
         return;
-    bool holds = requests__handle_holds(handle);
+    bool holds = view__handle_holds(handle);
     if (holds && has_other_locker(handle))
         process_loses_handle(requests, handle, &handle->locker, 0);
     unlist_locker(requests, handle);
     handle->locker = *process;
-    requests__publish_open_file(requests, handle);
+    view__publish_open_file(requests, handle);
     if (is_claimant(handle) && handle->token)
         list_locker(requests, handle);
     if (holds && has_other_locker(handle))
         process_gains_handle(requests, handle, process);
 }
 
-struct handle_role requests__handle_role(const struct handle *handle)
+struct handle_role view__handle_role(const struct handle *handle)
 {
     return (struct handle_role){
         .token = handle->token,
         .claimant = is_claimant(handle),
-        .holds = requests__handle_holds(handle),
+        .holds = view__handle_holds(handle),
         .lost = handle_is_lost(handle),
     };
 }
 
-void requests__handle_changed(struct requests *requests, struct handle *handle,
-                              struct handle_role before)
+void view__handle_changed(struct requests *requests, struct handle *handle,
+                          struct handle_role before)
 {
-    struct handle_role after = requests__handle_role(handle);
-    const uint32_t slot = requests__handle_slot(requests, handle);
+    struct handle_role after = view__handle_role(handle);
+    const uint32_t slot = view__handle_slot(requests, handle);
     uint64_t given_back = handle_is_stale(handle) ? 0 : handle->token;
     if (!after.claimant)
         handle->token = 0;
@@ -290,8 +290,8 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
         index_add(&requests->lost_handles, hash_number(handle->inode), slot);
         if (handle->path)
             index_add(&requests->lost_by_path, handle->path, slot);
-        requests__note_loser(requests, handle, &handle->opener);
-        requests__note_loser(requests, handle, &handle->locker);
+        view__note_loser(requests, handle, &handle->opener);
+        view__note_loser(requests, handle, &handle->locker);
     }
     if (!after.lost && before.lost) {
         assert(lock_inode_of(requests, handle)->lost);
@@ -301,9 +301,9 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
             unlist(&requests->lost_by_path, &handle->by_path, slot);
     }
     if (before.claimant != after.claimant || renumbered)
-        requests__save_holders(requests, handle);
+        view__save_holders(requests, handle);
     if (handle->on_loss_signal)
-        requests__emit_on_loss(requests, handle);
+        view__emit_on_loss(requests, handle);
     if (after.holds && !before.holds) {
         process_gains_handle(requests, handle, &handle->opener);
         if (has_other_locker(handle))
@@ -317,13 +317,13 @@ void requests__handle_changed(struct requests *requests, struct handle *handle,
     }
 }
 
-void requests__emit_on_loss(struct requests *requests, const struct handle *handle)
+void view__emit_on_loss(struct requests *requests, const struct handle *handle)
 {
-    const bool may_lose = requests__handle_holds(handle) && !handle_is_lost(handle);
+    const bool may_lose = view__handle_holds(handle) && !handle_is_lost(handle);
     const struct node_action action = {
         .type = NODE_ACTION_ON_LOSS,
         .signal = {handle->on_loss, may_lose ? handle->on_loss_signal : 0,
-                   requests__handle_slot(requests, handle),
+                   view__handle_slot(requests, handle),
                    session_lease_ms(requests->session, handle->ttl_ms), handle->on_loss_sender}};
     step_emit(requests->step, &action);
 }

@@ -16,7 +16,7 @@ static uint64_t key_of(uint64_t lock, struct span name, const struct process *pr
     return hash_bytes(seed, name.data, name.len);
 }
 
-void requests__note_closed_claim(struct requests *requests, const struct handle *handle)
+void view__note_closed_claim(struct requests *requests, const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (handle->path || !(handle->create_token || handle_is_lost(handle)) || !handle->opener.pid)
@@ -25,15 +25,14 @@ void requests__note_closed_claim(struct requests *requests, const struct handle 
     recent_put(&requests->closed_claims, key_of(inode->lock, span_of_name(&copy), &handle->opener));
 }
 
-bool requests__unlinks_closed_claim(const struct requests *requests,
-                                    const struct node_request *request, uint64_t lock,
-                                    const struct file_view *present)
+bool view__unlinks_closed_claim(const struct requests *requests, const struct node_request *request,
+                                uint64_t lock, const struct file_view *present)
 {
     size_t holder = SIZE_MAX;
     if (present && present->create_node == requests->step->config.id)
-        holder = requests__generations_to(request, &present->process);
+        holder = view__generations_to(request, &present->process);
     const struct process *ancestor;
-    for (size_t i = 0; i < holder && (ancestor = requests__ancestor(request, i)); i++)
+    for (size_t i = 0; i < holder && (ancestor = view__ancestor(request, i)); i++)
         if (recent_has(&requests->closed_claims, key_of(lock, request->name, ancestor)))
             return true;
     return false;

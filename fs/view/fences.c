@@ -32,7 +32,7 @@ static uint64_t key_of(const struct fence *fence)
 static void publish(struct requests *requests, uint32_t row)
 {
     const struct node_action action = {.type = NODE_ACTION_FENCE,
-                                       .fence = {row, &requests__fence_at(requests, row)->fence}};
+                                       .fence = {row, &view__fence_at(requests, row)->fence}};
     step_emit(requests->step, &action);
 }
 
@@ -43,21 +43,21 @@ static bool is_unused(const struct fence_record *record)
 
 static void list_if_unused(struct requests *requests, uint32_t row)
 {
-    if (is_unused(requests__fence_at(requests, row)))
+    if (is_unused(view__fence_at(requests, row)))
         list_append(&requests->fences.records, in_unused, &requests->fences.unused, row);
 }
 
 static void unlist_if_unused(struct requests *requests, uint32_t row)
 {
-    if (is_unused(requests__fence_at(requests, row)))
+    if (is_unused(view__fence_at(requests, row)))
         list_remove(&requests->fences.records, in_unused, &requests->fences.unused, row);
 }
 
-uint32_t requests__find_fence(const struct requests *requests, const struct fence *like)
+uint32_t view__find_fence(const struct requests *requests, const struct fence *like)
 {
     uint32_t row = index_first(&requests->fences.by_key, key_of(like));
     for (; row; row = index_next(&requests->fences.by_key, row)) {
-        const struct fence *fence = &requests__fence_at(requests, row)->fence;
+        const struct fence *fence = &view__fence_at(requests, row)->fence;
         if (fence->handle == like->handle && fence->kind == like->kind &&
             is_same_process(locker_of(fence), locker_of(like)))
             return row;
@@ -70,27 +70,27 @@ static uint32_t add(struct requests *requests, const struct fence *fence)
     const uint32_t row = slab_take(&requests->fences.records);
     if (!row)
         return 0;
-    requests__fence_at(requests, row)->fence = *fence;
-    requests__fence_at(requests, row)->uses = 1;
+    view__fence_at(requests, row)->fence = *fence;
+    view__fence_at(requests, row)->uses = 1;
     index_add(&requests->fences.by_key, key_of(fence), row);
     return row;
 }
 
 static void publish_as_new(struct requests *requests, uint32_t row)
 {
-    struct fence *fence = &requests__fence_at(requests, row)->fence;
+    struct fence *fence = &view__fence_at(requests, row)->fence;
     while (!fence->id)
         fence->id = requests->step->config.incarnation + ++requests->fences.made;
     publish(requests, row);
 }
 
-uint32_t requests__use_fence(struct requests *requests, const struct fence *wanted)
+uint32_t view__use_fence(struct requests *requests, const struct fence *wanted)
 {
-    uint32_t row = requests__find_fence(requests, wanted);
+    uint32_t row = view__find_fence(requests, wanted);
     if (row) {
         unlist_if_unused(requests, row);
-        requests__fence_at(requests, row)->uses++;
-        requests__shorten_fence(requests, row, wanted->lease_ms, wanted->margin_ms);
+        view__fence_at(requests, row)->uses++;
+        view__shorten_fence(requests, row, wanted->lease_ms, wanted->margin_ms);
         return row;
     }
     row = add(requests, wanted);
@@ -99,13 +99,13 @@ uint32_t requests__use_fence(struct requests *requests, const struct fence *want
     return row;
 }
 
-void requests__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
+void view__note_closer(struct requests *requests, uint64_t handle, uint32_t pid)
 {
     const struct fence like = {
         .kind = FENCE_LOCKER, .handle = handle, .processes[FENCE_LOCKER_AT].pid = pid};
     uint32_t row = index_first(&requests->fences.by_key, key_of(&like));
     for (; row; row = index_next(&requests->fences.by_key, row)) {
-        struct fence_record *record = requests__fence_at(requests, row);
+        struct fence_record *record = view__fence_at(requests, row);
         struct fence *fence = &record->fence;
         if (fence->handle != handle || fence->kind != FENCE_LOCKER || locker_of(fence).pid != pid ||
             !record->uses || fence->cause)
@@ -115,25 +115,25 @@ void requests__note_closer(struct requests *requests, uint64_t handle, uint32_t 
     }
 }
 
-uint32_t requests__lockfile_fence(const struct requests *requests, uint64_t key)
+uint32_t view__lockfile_fence(const struct requests *requests, uint64_t key)
 {
     const uint32_t row =
-        requests__find_fence(requests, &(struct fence){.kind = FENCE_LOCKFILE, .handle = key});
-    return row && requests__fence_at(requests, row)->uses ? row : 0;
+        view__find_fence(requests, &(struct fence){.kind = FENCE_LOCKFILE, .handle = key});
+    return row && view__fence_at(requests, row)->uses ? row : 0;
 }
 
 void requests_add_fence(struct requests *requests, const struct fence *fence)
 {
-    if (!fence->id || fence->kind != FENCE_LOCKFILE || requests__find_fence(requests, fence))
+    if (!fence->id || fence->kind != FENCE_LOCKFILE || view__find_fence(requests, fence))
         return;
     const uint32_t row = add(requests, fence);
     if (row && fence->cause)
-        requests__set_job_state(requests, row, JOB_BEING_KILLED);
+        view__set_job_state(requests, row, JOB_BEING_KILLED);
 }
 
-void requests__pass_fence_on(struct requests *requests, uint32_t row, const struct fence *wanted)
+void view__pass_fence_on(struct requests *requests, uint32_t row, const struct fence *wanted)
 {
-    struct fence_record *record = requests__fence_at(requests, row);
+    struct fence_record *record = view__fence_at(requests, row);
     size_t same = 0;
     for (size_t i = 0; i < LIMIT_HOLDER_PROCESSES; i++)
         same += is_same_process(record->fence.processes[i], wanted->processes[i]);
@@ -144,18 +144,18 @@ void requests__pass_fence_on(struct requests *requests, uint32_t row, const stru
     publish_as_new(requests, row);
 }
 
-void requests__give_up_fence(struct requests *requests, uint64_t key)
+void view__give_up_fence(struct requests *requests, uint64_t key)
 {
-    uint32_t row = requests__lockfile_fence(requests, key);
+    uint32_t row = view__lockfile_fence(requests, key);
     if (key)
         recent_put(&requests->fences.given_up, key);
-    requests__leave_fence(requests, &row);
+    view__leave_fence(requests, &row);
 }
 
-void requests__shorten_fence(struct requests *requests, uint32_t row, uint32_t lease_ms,
-                             uint32_t margin_ms)
+void view__shorten_fence(struct requests *requests, uint32_t row, uint32_t lease_ms,
+                         uint32_t margin_ms)
 {
-    struct fence *fence = &requests__fence_at(requests, row)->fence;
+    struct fence *fence = &view__fence_at(requests, row)->fence;
     if (lease_ms >= fence->lease_ms)
         return;
     fence->lease_ms = lease_ms;
@@ -163,11 +163,11 @@ void requests__shorten_fence(struct requests *requests, uint32_t row, uint32_t l
     publish(requests, row);
 }
 
-void requests__leave_fence(struct requests *requests, uint32_t *row)
+void view__leave_fence(struct requests *requests, uint32_t *row)
 {
     if (!*row)
         return;
-    struct fence_record *record = requests__fence_at(requests, *row);
+    struct fence_record *record = view__fence_at(requests, *row);
     assert(record->uses);
     record->uses--;
     list_if_unused(requests, *row);
@@ -175,9 +175,9 @@ void requests__leave_fence(struct requests *requests, uint32_t *row)
     session_review_claims(requests->session);
 }
 
-void requests__set_job_state(struct requests *requests, uint32_t row, enum job_state state)
+void view__set_job_state(struct requests *requests, uint32_t row, enum job_state state)
 {
-    struct fence_record *record = requests__fence_at(requests, row);
+    struct fence_record *record = view__fence_at(requests, row);
     assert(record->job < JOB_BEING_KILLED || (state == JOB_KILLED && record->job != JOB_KILLED));
     unlist_if_unused(requests, row);
     requests->fences.killing -= record->job == JOB_BEING_KILLED;
@@ -187,9 +187,9 @@ void requests__set_job_state(struct requests *requests, uint32_t row, enum job_s
     list_if_unused(requests, row);
 }
 
-void requests__kill_job(struct requests *requests, uint32_t row, enum fence_cause cause)
+void view__kill_job(struct requests *requests, uint32_t row, enum fence_cause cause)
 {
-    struct fence_record *record = requests__fence_at(requests, row);
+    struct fence_record *record = view__fence_at(requests, row);
     struct lock_view lock;
     if (record->job >= JOB_BEING_KILLED)
         return;
@@ -197,15 +197,15 @@ void requests__kill_job(struct requests *requests, uint32_t row, enum fence_caus
     if (lock_table_get_lock(requests->table, record->fence.lock, &lock) && lock.uid)
         record->fence.users[FENCE_LOCK_OWNER_AT] = lock.uid;
     record->fence.cause = cause;
-    requests__set_job_state(requests, row, JOB_BEING_KILLED);
+    view__set_job_state(requests, row, JOB_BEING_KILLED);
     publish(requests, row);
 }
 
-void requests__publish_fences(struct requests *requests, int64_t heard_ms)
+void view__publish_fences(struct requests *requests, int64_t heard_ms)
 {
     struct fences *fences = &requests->fences;
     for (uint32_t row; (row = fences->unused.head);) {
-        struct fence_record *record = requests__fence_at(requests, row);
+        struct fence_record *record = view__fence_at(requests, row);
         list_remove(&fences->records, in_unused, &fences->unused, row);
         index_remove(&fences->by_key, key_of(&record->fence), row);
         record->fence.id = 0;
@@ -219,9 +219,9 @@ void requests__publish_fences(struct requests *requests, int64_t heard_ms)
               &(struct node_action){.type = NODE_ACTION_FENCE_LEASE, .heard_ms = heard_ms});
 }
 
-void requests__repeat_fences(struct requests *requests)
+void view__repeat_fences(struct requests *requests)
 {
     for (uint32_t row = 1; row <= requests->fences.records.touched; row++)
-        if (requests__fence_at(requests, row)->fence.id)
+        if (view__fence_at(requests, row)->fence.id)
             publish(requests, row);
 }

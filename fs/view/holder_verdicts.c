@@ -12,7 +12,7 @@ static uint64_t destination_of(const struct requests *requests, const struct nod
 {
     const bool renames = request->op == NODE_OP_RENAME;
     *ret_name = renames ? request->rename.name : request->name;
-    return requests__ordinary_inode(requests, renames ? request->rename.inode : request->inode);
+    return view__ordinary_inode(requests, renames ? request->rename.inode : request->inode);
 }
 
 static bool makes_lockfile(const struct node_request *request)
@@ -25,11 +25,11 @@ static bool makes_lockfile(const struct node_request *request)
 static uint32_t number_after(const struct requests *requests, const struct node_request *request)
 {
     char text[LIMIT_SIGNATURE_BYTES] = {0};
-    uint64_t id = requests__ordinary_inode(requests, request->inode);
+    uint64_t id = view__ordinary_inode(requests, request->inode);
     if (request->op == NODE_OP_SYMLINK)
         return lockfile_first_number(request->symlink.target);
     if (request->op == NODE_OP_LINK)
-        id = requests__ordinary_inode(requests, request->link.inode);
+        id = view__ordinary_inode(requests, request->link.inode);
     if (request->op == NODE_OP_RENAME)
         id = lock_table_look_up(requests->table, id, request->name);
     const size_t len = lock_table_read_inode(requests->table, id, 0, text, sizeof text);
@@ -41,8 +41,8 @@ static uint32_t number_after(const struct requests *requests, const struct node_
     return lockfile_first_number((struct span){text, sizeof text});
 }
 
-bool requests__needs_lineage(const struct requests *requests, const struct node_request *request,
-                             uint32_t *ret_number)
+bool view__needs_lineage(const struct requests *requests, const struct node_request *request,
+                         uint32_t *ret_number)
 {
     struct holder_view holder = {.number = 0};
     struct pid_namespace makers;
@@ -121,15 +121,15 @@ static bool is_signature(const struct lineage *lineage, const struct process_id 
         return true;
     for (size_t i = 0; lineage->number != 1 && i < lineage->count; i++) {
         const struct process *ancestor = &lineage->ancestors[i].process;
-        if (requests__same_process(ancestor, &named->process) ||
+        if (view__same_process(ancestor, &named->process) ||
             (ancestor->pid == named->parent && process_is_among(ancestor, presumed)))
             return true;
     }
     return false;
 }
 
-struct holder_verdict requests__judge_holder(const struct requests *requests,
-                                             const struct node_request *request)
+struct holder_verdict view__judge_holder(const struct requests *requests,
+                                         const struct node_request *request)
 {
     const struct lineage *lineage = request->lineage;
     struct holder_verdict verdict = {.number = 0};
@@ -151,8 +151,8 @@ struct holder_verdict requests__judge_holder(const struct requests *requests,
                                    .comm = {signer->comm, strlen(signer->comm)}};
 }
 
-unsigned requests__find_lockfile_loss(const struct requests *requests,
-                                      const struct node_request *request)
+unsigned view__find_lockfile_loss(const struct requests *requests,
+                                  const struct node_request *request)
 {
     const struct file_changer caller = {requests->step->config.id, request->ancestors,
                                         request->ancestors_count};
@@ -167,6 +167,6 @@ unsigned requests__find_lockfile_loss(const struct requests *requests,
     if (op != NODE_OP_RENAME)
         return losses;
     return losses | lock_table_find_loss(requests->table, &caller,
-                                         requests__ordinary_inode(requests, request->inode),
+                                         view__ordinary_inode(requests, request->inode),
                                          request->name);
 }

@@ -11,12 +11,12 @@
  */
 #include "view.h"
 
-uint64_t requests__hash_name(struct span name)
+uint64_t view__hash_name(struct span name)
 {
     return hash_bytes(0, name.data, name.len);
 }
 
-uint64_t requests__path_hash(const struct requests *requests, uint64_t lock, struct span name)
+uint64_t view__path_hash(const struct requests *requests, uint64_t lock, struct span name)
 {
     char buffer[LIMIT_PATH_BYTES];
     if (!inode_of_lock_name(name))
@@ -49,7 +49,7 @@ static uint32_t next_of(const struct requests *requests, uint32_t pid, uint64_t 
     return slot;
 }
 
-bool requests__is_loser(const struct requests *requests, const struct process *process)
+bool view__is_loser(const struct requests *requests, const struct process *process)
 {
     return next_of(requests, process->pid, process->start, 0);
 }
@@ -62,8 +62,8 @@ static bool covers(const struct lock_loser *loser, uint64_t file)
     return false;
 }
 
-bool requests__has_lost_file(const struct requests *requests, const struct process *process,
-                             uint64_t file)
+bool view__has_lost_file(const struct requests *requests, const struct process *process,
+                         uint64_t file)
 {
     for (uint32_t slot = 0; (slot = next_of(requests, process->pid, process->start, slot));)
         if (covers(loser_at(requests, slot), file))
@@ -71,7 +71,7 @@ bool requests__has_lost_file(const struct requests *requests, const struct proce
     return false;
 }
 
-bool requests__has_unrecorded_losers(const struct requests *requests, uint32_t account)
+bool view__has_unrecorded_losers(const struct requests *requests, uint32_t account)
 {
     return next_of(requests, LOSER_WHOLE_USER, account, 0) ||
            requests->losers.used == requests->losers.capacity;
@@ -124,7 +124,7 @@ static uint32_t record(struct requests *requests, const struct lock_loser *loss,
         return make_record(requests, loss->pid, loss->start, account, file);
     if (chosen)
         add_file(loser_at(requests, chosen), file);
-    else if (!requests__has_unrecorded_losers(requests, account))
+    else if (!view__has_unrecorded_losers(requests, account))
         chosen = make_record(requests, LOSER_WHOLE_USER, account, account, LOSER_ALL_FILES);
     return chosen;
 }
@@ -161,14 +161,14 @@ static void save_and_watch(struct requests *requests, uint32_t slot)
                                         .watch = {.pid = loser->pid, .start = loser->start}});
 }
 
-void requests__resume_losers(struct requests *requests)
+void view__resume_losers(struct requests *requests)
 {
     for (uint32_t slot = 1; slot <= requests->losers.touched; slot++)
         if (loser_at(requests, slot)->pid)
             save_and_watch(requests, slot);
 }
 
-void requests__forget_loser(struct requests *requests, const struct process *process)
+void view__forget_loser(struct requests *requests, const struct process *process)
 {
     for (uint32_t slot; (slot = next_of(requests, process->pid, process->start, 0));) {
         quota_give(&requests->loser_shares, loser_at(requests, slot)->account, 1);
@@ -188,17 +188,17 @@ static struct lock_loser loss_of(const struct requests *requests, const struct h
     const struct span name = span_of_name(&copy);
     struct lock_loser loss = {process->pid, handle->account, process->start, {handle->path}, 0};
     struct inode_view file = {.id = 0};
-    add_file(&loss, requests__hash_name(name));
-    add_file(&loss, requests__path_hash(requests, inode->lock, name));
+    add_file(&loss, view__hash_name(name));
+    add_file(&loss, view__path_hash(requests, inode->lock, name));
     /* The kernel does not tell by which of several names a file was opened. */
-    if (requests__file_of_handle(requests, handle, &file) && file.links > 1)
+    if (view__file_of_handle(requests, handle, &file) && file.links > 1)
         add_file(&loss, LOSER_ALL_FILES);
-    loss.open_inode = requests__same_process(process, &handle->opener) ? file.id : 0;
+    loss.open_inode = view__same_process(process, &handle->opener) ? file.id : 0;
     return loss;
 }
 
-void requests__note_loser(struct requests *requests, const struct handle *handle,
-                          const struct process *process)
+void view__note_loser(struct requests *requests, const struct handle *handle,
+                      const struct process *process)
 {
     if (!handle->path || !process->pid)
         return;
@@ -210,16 +210,16 @@ void requests__note_loser(struct requests *requests, const struct handle *handle
     }
 }
 
-void requests__save_holders(struct requests *requests, const struct handle *handle)
+void view__save_holders(struct requests *requests, const struct handle *handle)
 {
-    const uint32_t slot = requests__handle_slot(requests, handle);
+    const uint32_t slot = view__handle_slot(requests, handle);
     struct lock_loser opener = {0};
     struct lock_loser locker = {0};
     if (!handle->path)
         return;
-    if (requests__handle_holds(handle) || handle_is_lost(handle)) {
+    if (view__handle_holds(handle) || handle_is_lost(handle)) {
         opener = loss_of(requests, handle, &handle->opener);
-        if (!requests__same_process(&handle->locker, &handle->opener))
+        if (!view__same_process(&handle->locker, &handle->opener))
             locker = loss_of(requests, handle, &handle->locker);
     }
     save(requests, ROW_OPENER, slot, opener);

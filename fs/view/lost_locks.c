@@ -23,8 +23,8 @@ static size_t min_of(size_t a, size_t b)
  * SIZE_MAX if none of them is the caller or its ancestor. */
 static size_t generations_to_user(const struct node_request *request, const struct handle *handle)
 {
-    return min_of(requests__generations_to(request, &handle->opener),
-                  requests__generations_to(request, &handle->locker));
+    return min_of(view__generations_to(request, &handle->opener),
+                  view__generations_to(request, &handle->locker));
 }
 
 /* Stands in for the number of generations if the caller is no descendant of the opener, but has the
@@ -56,27 +56,27 @@ static struct loser nearest_loser(const struct requests *requests,
     if (!requests->lost_handles.count)
         return nearest;
     const uint32_t inode = tree_find_name(&requests->tree, lock, name);
-    for (uint32_t slot = 0; inode && (slot = requests__next_lost_on(requests, inode, slot));) {
-        const struct handle *handle = requests__handle_at(requests, slot);
+    for (uint32_t slot = 0; inode && (slot = view__next_lost_on(requests, inode, slot));) {
+        const struct handle *handle = view__handle_at(requests, slot);
         if (!handle->created) /* lost_claims.c has the rules for a claim by creating */
             consider(&nearest, request, handle);
     }
-    const uint64_t path = requests__path_hash(requests, lock, name);
+    const uint64_t path = view__path_hash(requests, lock, name);
     for (uint32_t slot = path ? index_first(&requests->lost_by_path, path) : 0; slot;
          slot = index_next(&requests->lost_by_path, slot)) {
-        const struct handle *handle = requests__handle_at(requests, slot);
+        const struct handle *handle = view__handle_at(requests, slot);
         if (handle->path == path)
             consider(&nearest, request, handle);
     }
     return nearest;
 }
 
-bool requests__may_inherit_loss(const struct requests *requests, const struct node_request *request,
-                                struct process *ret_opener)
+bool view__may_inherit_loss(const struct requests *requests, const struct node_request *request,
+                            struct process *ret_opener)
 {
     if (request->op != NODE_OP_UNLINK && request->op != NODE_OP_RENAME)
         return false;
-    const struct changed_files changed = requests__changed_files(requests, request);
+    const struct changed_files changed = view__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++) {
         const struct loser loser =
@@ -89,9 +89,9 @@ bool requests__may_inherit_loss(const struct requests *requests, const struct no
     return false;
 }
 
-const struct handle *requests__nearest_holder(const struct requests *requests,
-                                              const struct node_request *request, uint64_t lock,
-                                              struct span name)
+const struct handle *view__nearest_holder(const struct requests *requests,
+                                          const struct node_request *request, uint64_t lock,
+                                          struct span name)
 {
     const struct handle *nearest = NULL;
     size_t generations = SIZE_MAX;
@@ -100,7 +100,7 @@ const struct handle *requests__nearest_holder(const struct requests *requests,
     while (generations &&
            lock_table_prev_selected(requests->table, lock, name, own, claim.token, &claim)) {
         const struct handle *handle =
-            requests__has_claim(requests, &claim) ? requests__handle(requests, claim.handle) : NULL;
+            view__has_claim(requests, &claim) ? view__handle(requests, claim.handle) : NULL;
         if (handle && generations_to_user(request, handle) < generations) {
             nearest = handle;
             generations = generations_to_user(request, handle);
@@ -109,53 +109,51 @@ const struct handle *requests__nearest_holder(const struct requests *requests,
     return nearest;
 }
 
-bool requests__has_lost_lock(const struct requests *requests, const struct node_request *request,
-                             uint64_t lock, struct span name)
+bool view__has_lost_lock(const struct requests *requests, const struct node_request *request,
+                         uint64_t lock, struct span name)
 {
     const size_t loser = nearest_loser(requests, request, lock, name).generations;
     if (loser == SIZE_MAX || (loser == maybe_heir && !request->holder_ended))
         return false;
-    const struct handle *holder = requests__nearest_holder(requests, request, lock, name);
+    const struct handle *holder = view__nearest_holder(requests, request, lock, name);
     return !holder || loser <= generations_to_user(request, holder);
 }
 
-bool requests__has_not_locked_again(const struct requests *requests,
-                                    const struct node_request *request, uint64_t lock,
-                                    struct span name)
+bool view__has_not_locked_again(const struct requests *requests, const struct node_request *request,
+                                uint64_t lock, struct span name)
 {
-    if (!lost_processes_next_on(requests->lost, lock, requests__hash_name(name), &request->process,
-                                0))
+    if (!lost_processes_next_on(requests->lost, lock, view__hash_name(name), &request->process, 0))
         return false;
-    const struct handle *holder = requests__nearest_holder(requests, request, lock, name);
+    const struct handle *holder = view__nearest_holder(requests, request, lock, name);
     return !holder || generations_to_user(request, holder) != 0;
 }
 
-bool requests__may_have_losers(const struct requests *requests)
+bool view__may_have_losers(const struct requests *requests)
 {
     return requests->lost_handles.count || lost_processes_last_slot(requests->lost);
 }
 
-bool requests__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
-                                const struct handle *handle)
+bool view__has_lost_lock_of(const struct requests *requests, const struct node_request *request,
+                            const struct handle *handle)
 {
     const struct kernel_inode *inode = tree_at(&requests->tree, handle->inode);
     if (!requests->lost_handles.count || handle->type != HANDLE_FILE)
         return false;
     const struct copied_name copy = tree_name(&requests->tree, inode);
-    return requests__has_lost_lock(requests, request, inode->lock, span_of_name(&copy));
+    return view__has_lost_lock(requests, request, inode->lock, span_of_name(&copy));
 }
 
-bool requests__shares_loss(const struct requests *requests, const struct handle *handle)
+bool view__shares_loss(const struct requests *requests, const struct handle *handle)
 {
-    return !requests__handle_holds(handle) &&
-           requests__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
-                                      handle);
+    return !view__handle_holds(handle) &&
+           view__has_lost_lock_of(requests, &(struct node_request){.process = handle->opener},
+                                  handle);
 }
 
 /* Anybody can send a descriptor to a service of another user, which must not become a loser. */
-bool requests__closes_lost_lock(const struct requests *requests, const struct node_request *request)
+bool view__closes_lost_lock(const struct requests *requests, const struct node_request *request)
 {
-    const struct handle *handle = requests__handle(requests, request->handle);
+    const struct handle *handle = view__handle(requests, request->handle);
     return handle && handle->path && handle_is_lost(handle) &&
            (!handle->account || handle->account == request->account);
 }
@@ -166,14 +164,14 @@ bool requests__closes_lost_lock(const struct requests *requests, const struct no
 static uint64_t top_of(const struct requests *requests, const struct node_request *request)
 {
     struct inode_view directory = {.lock = 0};
-    lock_table_get_inode(requests->table, requests__ordinary_inode(requests, request->inode),
+    lock_table_get_inode(requests->table, view__ordinary_inode(requests, request->inode),
                          &directory);
     return directory.lock;
 }
 
 static bool moves_directory(const struct requests *requests, const struct node_request *request)
 {
-    const uint64_t directory = requests__ordinary_inode(requests, request->inode);
+    const uint64_t directory = view__ordinary_inode(requests, request->inode);
     struct inode_view moved;
     return request->op == NODE_OP_RENAME &&
            lock_table_get_inode(requests->table,
@@ -182,19 +180,18 @@ static bool moves_directory(const struct requests *requests, const struct node_r
            moved.type == FILE_DIRECTORY;
 }
 
-bool requests__may_move_lost_file(const struct requests *requests,
-                                  const struct node_request *request)
+bool view__may_move_lost_file(const struct requests *requests, const struct node_request *request)
 {
     const uint64_t top = top_of(requests, request);
     return top && (requests->losers.used || lost_processes_next_in(requests->lost, top, 0) ||
                    moves_directory(requests, request));
 }
 
-/* What requests__path_hash() returns for a file of this name. There need not be one yet. */
+/* What view__path_hash() returns for a file of this name. There need not be one yet. */
 static uint64_t hash_of_path(const struct requests *requests, uint64_t top, uint64_t inode,
                              struct span name)
 {
-    const uint64_t directory = requests__ordinary_inode(requests, inode);
+    const uint64_t directory = view__ordinary_inode(requests, inode);
     char lock_name[INODE_LOCK_NAME_BYTES];
     char buffer[LIMIT_PATH_BYTES];
     struct text path = {.data = buffer, .size = sizeof buffer};
@@ -216,7 +213,7 @@ static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
     for (int i = 0; (slot = lost_processes_next_of(requests->lost, process, slot)); i++) {
         const struct lost_process *lost = lost_processes_at(requests->lost, slot);
         if (i == LIMIT_LOSSES_COMPARED ||
-            (lost->lock == top && !requests__has_lost_file(requests, process, lost->name)))
+            (lost->lock == top && !view__has_lost_file(requests, process, lost->name)))
             return true;
     }
     return false;
@@ -227,17 +224,17 @@ static bool has_unsaved_loss(const struct requests *requests, uint64_t top,
 static bool moves_file_of(const struct requests *requests, const struct node_request *request,
                           uint64_t top, const struct process *loser)
 {
-    const struct changed_files changed = requests__changed_files(requests, request);
+    const struct changed_files changed = view__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++)
-        if (requests__has_lost_file(requests, loser,
-                                    requests__hash_name((struct span){file->name, file->name_len})))
+        if (view__has_lost_file(requests, loser,
+                                view__hash_name((struct span){file->name, file->name_len})))
             return true;
     return moves_directory(requests, request) ||
-           requests__has_lost_file(requests, loser,
-                                   hash_of_path(requests, top, request->inode, request->name)) ||
+           view__has_lost_file(requests, loser,
+                               hash_of_path(requests, top, request->inode, request->name)) ||
            (request->op == NODE_OP_RENAME &&
-            requests__has_lost_file(
+            view__has_lost_file(
                 requests, loser,
                 hash_of_path(requests, top, request->rename.inode, request->rename.name)));
 }
@@ -248,13 +245,12 @@ static size_t generations_to_loser(const struct requests *requests,
 {
     const uint64_t top = top_of(requests, request);
     const struct process *ancestor;
-    for (size_t i = 0; (ancestor = requests__ancestor(request, i)); i++) {
+    for (size_t i = 0; (ancestor = view__ancestor(request, i)); i++) {
         if (has_unsaved_loss(requests, top, ancestor) ||
-            (requests__is_loser(requests, ancestor) &&
-             moves_file_of(requests, request, top, ancestor)))
+            (view__is_loser(requests, ancestor) && moves_file_of(requests, request, top, ancestor)))
             return i;
     }
-    return requests__has_unrecorded_losers(requests, request->account) ? maybe_heir : SIZE_MAX;
+    return view__has_unrecorded_losers(requests, request->account) ? maybe_heir : SIZE_MAX;
 }
 
 struct found_holder {
@@ -264,7 +260,7 @@ struct found_holder {
 static bool take_if_holding(const void *context, const struct handle *handle)
 {
     const struct found_holder *found = context;
-    *found->handle = requests__handle_holds(handle) ? handle : NULL;
+    *found->handle = view__handle_holds(handle) ? handle : NULL;
     return *found->handle != NULL;
 }
 
@@ -273,22 +269,22 @@ static bool take_if_holding(const void *context, const struct handle *handle)
 static const struct handle *holder_of_moved(const struct requests *requests,
                                             const struct node_request *request)
 {
-    const struct changed_files changed = requests__changed_files(requests, request);
+    const struct changed_files changed = view__changed_files(requests, request);
     const struct handle *holder = NULL;
     const struct process *ancestor;
     for (const struct changed_file *file = changed.files;
          !holder && file < changed.files + changed.count; file++)
-        holder = requests__nearest_holder(requests, request, file->lock,
-                                          (struct span){file->name, file->name_len});
+        holder = view__nearest_holder(requests, request, file->lock,
+                                      (struct span){file->name, file->name_len});
     if (moves_directory(requests, request))
-        for (size_t i = 0; !holder && (ancestor = requests__ancestor(request, i)); i++)
-            requests__any_claimant_of(requests, top_of(requests, request), ancestor,
-                                      take_if_holding, &(struct found_holder){&holder});
+        for (size_t i = 0; !holder && (ancestor = view__ancestor(request, i)); i++)
+            view__any_claimant_of(requests, top_of(requests, request), ancestor, take_if_holding,
+                                  &(struct found_holder){&holder});
     return holder;
 }
 
-void requests__fence_move(const struct requests *requests, const struct node_request *request,
-                          struct command *command)
+void view__fence_move(const struct requests *requests, const struct node_request *request,
+                      struct command *command)
 {
     const size_t loser = generations_to_loser(requests, request);
     const struct handle *holder = holder_of_moved(requests, request);
@@ -301,6 +297,6 @@ void requests__fence_move(const struct requests *requests, const struct node_req
     }
     if (loser == SIZE_MAX)
         return;
-    command->file.loser_pid = requests__ancestor(request, generations)->pid;
-    command->file.loser_start = requests__ancestor(request, generations)->start;
+    command->file.loser_pid = view__ancestor(request, generations)->pid;
+    command->file.loser_start = view__ancestor(request, generations)->start;
 }

@@ -19,11 +19,11 @@ static uint64_t key_of(const struct node_request *request, uint64_t id)
     return request->thread ? request->thread : id | TREE_ORDINARY;
 }
 
-uint64_t requests__note_lookup(struct requests *requests, const struct node_request *request,
-                               uint64_t id)
+uint64_t view__note_lookup(struct requests *requests, const struct node_request *request,
+                           uint64_t id)
 {
     struct lookup_row *row = recent_put(&requests->lookup_rows, key_of(request, id));
-    const uint64_t name = hash_bytes(requests__ordinary_inode(requests, request->inode),
+    const uint64_t name = hash_bytes(view__ordinary_inode(requests, request->inode),
                                      request->name.data, request->name.len);
     /* The kernel looks a name up twice if the first answer contradicts its cache. */
     if (name != row->last_name)
@@ -34,7 +34,7 @@ uint64_t requests__note_lookup(struct requests *requests, const struct node_requ
     return row->last_number;
 }
 
-uint64_t requests__last_looked_up(struct requests *requests, const struct node_request *request)
+uint64_t view__last_looked_up(struct requests *requests, const struct node_request *request)
 {
     if (!recent_has(&requests->lookup_rows, request->thread))
         return 0;
@@ -42,13 +42,13 @@ uint64_t requests__last_looked_up(struct requests *requests, const struct node_r
     return tree_ordinary_id(row->last_number);
 }
 
-void requests__end_lookup_row(struct requests *requests, const struct node_request *request)
+void view__end_lookup_row(struct requests *requests, const struct node_request *request)
 {
     uint64_t renamed = 0;
     if (request->op == NODE_OP_LOOKUP)
         return;
     if (request->op == NODE_OP_RENAME && !request->thread)
-        renamed = lock_table_look_up(
-            requests->table, requests__ordinary_inode(requests, request->inode), request->name);
+        renamed = lock_table_look_up(requests->table,
+                                     view__ordinary_inode(requests, request->inode), request->name);
     recent_forget(&requests->lookup_rows, key_of(request, renamed));
 }

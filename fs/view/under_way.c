@@ -93,7 +93,7 @@ static bool mark(struct requests *requests, const struct command *command, uint6
     }
 }
 
-bool requests__mark_up_to(struct requests *requests, uint64_t index)
+bool view__mark_up_to(struct requests *requests, uint64_t index)
 {
     struct under_way *under_way = &requests->under_way;
     const uint64_t term = raft_get_term(replica_raft(requests->replica));
@@ -112,7 +112,7 @@ bool requests__mark_up_to(struct requests *requests, uint64_t index)
 
 /* Asking */
 
-bool requests__lock_may_change(const struct requests *requests, const struct lock_view *lock)
+bool view__lock_may_change(const struct requests *requests, const struct lock_view *lock)
 {
     /* A request for one lock can let a waiter for another one go first: see state/locks/deadlock.c.
      */
@@ -120,19 +120,19 @@ bool requests__lock_may_change(const struct requests *requests, const struct loc
            (lock->waiters_count && is_unapplied(requests, requests->under_way.marked));
 }
 
-bool requests__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
+bool view__name_may_change(const struct requests *requests, uint64_t lock, struct span name)
 {
     /* The release of another name in the lock may grant this name to a waiter. */
     return is_marked(requests, place_of(SUBJECT_NAME, lock, name)) ||
            lock_table_is_waited_for(requests->table, lock, name);
 }
 
-bool requests__files_may_change(const struct requests *requests)
+bool view__files_may_change(const struct requests *requests)
 {
     return is_unapplied(requests, requests->under_way.files);
 }
 
-bool requests__inode_may_change(const struct requests *requests, uint64_t id)
+bool view__inode_may_change(const struct requests *requests, uint64_t id)
 {
     return is_unapplied(requests, requests->under_way.names) ||
            is_marked(requests, place_of_inode(id));

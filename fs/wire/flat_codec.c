@@ -11,14 +11,14 @@ size_t flat_encode_delimited(const struct flat_message *type, const void *messag
     assert(len < 1 << 14);
     if (len >= 0x80)
         memmove(buffer + 2, buffer + 1, len);
-    return (size_t)(flat__put_varint(buffer, len) - buffer) + len;
+    return (size_t)(flat_codec__put_varint(buffer, len) - buffer) + len;
 }
 
 bool flat_decode_delimited(const struct flat_message *type, const char **cursor, const char *end,
                            void *message)
 {
     uint64_t len;
-    if (!flat__take_varint(cursor, end, &len) || len > (size_t)(end - *cursor) ||
+    if (!flat_codec__take_varint(cursor, end, &len) || len > (size_t)(end - *cursor) ||
         !type->decode(*cursor, len, message))
         return false;
     *cursor += len;

@@ -56,10 +56,10 @@ bool flat_decode_delimited(const struct flat_message *type, const char **cursor,
     static bool name##_decode(const char *bytes, size_t len, void *fields)                         \
     {                                                                                              \
         type(*message) = fields;                                                                   \
-        struct flat__field field;                                                                  \
+        struct flat_codec__field field;                                                            \
         name##_clear(message);                                                                     \
         for (const char *const end = bytes + len; bytes < end;) {                                  \
-            bool fits = flat__take_field(&bytes, end, &field);                                     \
+            bool fits = flat_codec__take_field(&bytes, end, &field);                               \
             switch (fits ? field.number : 0) {                                                     \
                 type##_FIELDLIST(FLAT__TAKE, message);                                             \
             default: /* a field that only later versions know */                                   \
@@ -75,7 +75,7 @@ bool flat_decode_delimited(const struct flat_message *type, const char **cursor,
 
 /* The rest of this file is for FLAT_MESSAGE() alone. */
 
-enum flat__wire { FLAT__VARINT = 0, FLAT__FIXED64 = 1, FLAT__BYTES = 2, FLAT__FIXED32 = 5 };
+enum flat_codec__wire { FLAT__VARINT = 0, FLAT__FIXED64 = 1, FLAT__BYTES = 2, FLAT__FIXED32 = 5 };
 
 /* For each type of field: how it is written, and its largest value or length. */
 #define FLAT__WIRE_SINGULAR_BOOL    FLAT__VARINT
@@ -104,12 +104,14 @@ enum flat__wire { FLAT__VARINT = 0, FLAT__FIXED64 = 1, FLAT__BYTES = 2, FLAT__FI
 #define FLAT__CLEAR(message, allocation, rule, type, name, number)                                 \
     FLAT__VALUE_##type((message)->name) = 0;
 #define FLAT__PUT(message, allocation, rule, type, name, number)                                   \
-    at = flat__put_field(at, number, FLAT__WIRE_##rule##_##type,                                   \
-                         FLAT__VALUE_##type((message)->name), FLAT__DATA_##type((message)->name));
+    at = flat_codec__put_field(at, number, FLAT__WIRE_##rule##_##type,                             \
+                               FLAT__VALUE_##type((message)->name),                                \
+                               FLAT__DATA_##type((message)->name));
 #define FLAT__TAKE(message, allocation, rule, type, name, number)                                  \
     case number:                                                                                   \
-        fits = flat__accept(&field, FLAT__WIRE_##rule##_##type, FLAT__MAX_##type((message)->name), \
-                            FLAT__DATA_##type((message)->name));                                   \
+        fits = flat_codec__accept(&field, FLAT__WIRE_##rule##_##type,                              \
+                                  FLAT__MAX_##type((message)->name),                               \
+                                  FLAT__DATA_##type((message)->name));                             \
         FLAT__VALUE_##type((message)->name) =                                                      \
             (__typeof__(FLAT__VALUE_##type((message)->name)))field.value;                          \
         break;
@@ -117,7 +119,7 @@ enum flat__wire { FLAT__VARINT = 0, FLAT__FIXED64 = 1, FLAT__BYTES = 2, FLAT__FI
 /* Most arguments of these functions are constants, so inlining removes most of their code. */
 #define FLAT__INLINE static inline __attribute__((always_inline))
 
-FLAT__INLINE char *flat__put_varint(char *at, uint64_t number)
+FLAT__INLINE char *flat_codec__put_varint(char *at, uint64_t number)
 {
     while (number >= 0x80) {
         *at++ = (char)(number | 0x80);
@@ -128,17 +130,17 @@ FLAT__INLINE char *flat__put_varint(char *at, uint64_t number)
 }
 
 /* Writes nothing for a field that is 0 or empty. */
-FLAT__INLINE char *flat__put_field(char *at, uint32_t number, enum flat__wire wire, uint64_t value,
-                                   const void *data)
+FLAT__INLINE char *flat_codec__put_field(char *at, uint32_t number, enum flat_codec__wire wire,
+                                         uint64_t value, const void *data)
 {
     if (!value)
         return at;
-    at = flat__put_varint(at, number << 3 | wire);
+    at = flat_codec__put_varint(at, number << 3 | wire);
     if (wire == FLAT__FIXED64) {
         memcpy(at, &value, sizeof value);
         return at + sizeof value;
     }
-    at = flat__put_varint(at, value);
+    at = flat_codec__put_varint(at, value);
     if (wire != FLAT__BYTES)
         return at;
     memcpy(at, data, value);
@@ -146,7 +148,8 @@ FLAT__INLINE char *flat__put_field(char *at, uint32_t number, enum flat__wire wi
 }
 
 /* Refuses a number that is longer than necessary, so that each value has one encoding. */
-FLAT__INLINE bool flat__take_varint(const char **cursor, const char *end, uint64_t *ret_number)
+FLAT__INLINE bool flat_codec__take_varint(const char **cursor, const char *end,
+                                          uint64_t *ret_number)
 {
     /* Most tags and numbers are one byte. */
     if (*cursor < end && !(**cursor & 0x80)) {
@@ -165,24 +168,24 @@ FLAT__INLINE bool flat__take_varint(const char **cursor, const char *end, uint64
     return false;
 }
 
-struct flat__field {
+struct flat_codec__field {
     uint32_t number;
     unsigned wire;
     uint64_t value; /* or the length of `data` */
     const char *data;
 };
 
-FLAT__INLINE bool flat__take_field(const char **cursor, const char *end,
-                                   struct flat__field *ret_field)
+FLAT__INLINE bool flat_codec__take_field(const char **cursor, const char *end,
+                                         struct flat_codec__field *ret_field)
 {
     uint64_t tag;
     uint64_t value = 0;
-    if (!flat__take_varint(cursor, end, &tag) || tag > UINT32_MAX || tag >> 3 == 0)
+    if (!flat_codec__take_varint(cursor, end, &tag) || tag > UINT32_MAX || tag >> 3 == 0)
         return false;
     const unsigned wire = tag & 7;
     size_t len = 0;
     if (wire == FLAT__VARINT || wire == FLAT__BYTES) {
-        if (!flat__take_varint(cursor, end, &value))
+        if (!flat_codec__take_varint(cursor, end, &value))
             return false;
         if (wire == FLAT__BYTES && value > (size_t)(end - *cursor))
             return false;
@@ -194,14 +197,14 @@ FLAT__INLINE bool flat__take_field(const char **cursor, const char *end,
     } else {
         return false;
     }
-    *ret_field = (struct flat__field){(uint32_t)(tag >> 3), wire, value, *cursor};
+    *ret_field = (struct flat_codec__field){(uint32_t)(tag >> 3), wire, value, *cursor};
     *cursor += len;
     return true;
 }
 
 /* Returns whether a member can hold the field, and if so copies its bytes. */
-FLAT__INLINE bool flat__accept(const struct flat__field *field, enum flat__wire wire, uint64_t max,
-                               void *ret_data)
+FLAT__INLINE bool flat_codec__accept(const struct flat_codec__field *field,
+                                     enum flat_codec__wire wire, uint64_t max, void *ret_data)
 {
     if (field->wire != wire || field->value > max)
         return false;

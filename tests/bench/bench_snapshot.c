@@ -126,7 +126,7 @@ static void set_version(const char *path, uint32_t version)
 
 int main(int argc, char **argv)
 {
-    static struct snapshot__output output;
+    static struct snapshot_file__output output;
     if (argc < 5) {
         fprintf(stderr, "Usage: bench_snapshot CLAIMS VERSION TERM DIRECTORY...\n");
         return 2;
@@ -135,8 +135,9 @@ int main(int argc, char **argv)
     const uint64_t term = strtoull(argv[3], NULL, 10);
     const struct node *node = node_with(make_table((uint32_t)strtoul(argv[1], NULL, 10)));
     for (int i = 4; i < argc; i++) {
-        const struct snapshot__path path = snapshot__path(argv[i], INDEX, SNAPSHOT__RECEIVED);
-        int error = snapshot__write(&output, &disk_real, path.text, node, INDEX, term);
+        const struct snapshot_file__path path =
+            snapshot_file__path(argv[i], INDEX, SNAPSHOT__RECEIVED);
+        int error = snapshot_file__write(&output, &disk_real, path.text, node, INDEX, term);
         if (error) {
             fprintf(stderr, "bench_snapshot: %s: %s\n", path.text, strerror(-error));
             return 1;

@@ -206,8 +206,8 @@ void fuzz_snapshot(const uint8_t *data, size_t size)
     memcpy(only.bytes + sizeof header, data, size);
     node_begin_restore(follower);
     message[0] = '\0';
-    const int error = snapshot__read(&disk, only.name, 1, take_record, &restoring, &info, message,
-                                     sizeof message);
+    const int error = snapshot_file__read(&disk, only.name, 1, take_record, &restoring, &info,
+                                          message, sizeof message);
     assert(!error || message[0]);
     if (!error && node_is_restored(follower, &restoring) &&
         hash_bytes(0, data, size) % STARTS_WITH_ONE_OF == 0)

@@ -23,9 +23,9 @@ bool node_inspect_keeps_entries(const struct node *node)
 
 uint64_t node_inspect_held_ms(const struct node *node, uint64_t handle)
 {
-    const struct handle *held = requests__handle(node->requests, handle);
+    const struct handle *held = view__handle(node->requests, handle);
 
-    if (held == NULL || !requests__handle_holds(held))
+    if (held == NULL || !view__handle_holds(held))
         return 0;
     return session_lease_left_ms(node->session, held->ttl_ms);
 }
@@ -52,7 +52,7 @@ uint32_t node_inspect_files(const struct node *node)
     uint32_t count = 0;
 
     for (uint32_t slot = 1; slot <= node->requests->handles.touched; slot++) {
-        const struct handle *handle = requests__handle_at(node->requests, slot);
+        const struct handle *handle = view__handle_at(node->requests, slot);
         count += handle->type == HANDLE_FILE;
     }
     for (uint32_t slot = 1; slot <= node->requests->tree.inodes.touched; slot++) {
@@ -66,7 +66,7 @@ uint32_t node_inspect_files(const struct node *node)
 
 bool node_inspect_adds_up(const struct node *node)
 {
-    return requests__quotas_are_sound(node->requests);
+    return view__quotas_are_sound(node->requests);
 }
 
 bool node_inspect_was_paused(const struct node *node)
@@ -142,8 +142,7 @@ uint64_t node_inspect_file_of(const struct node *node, uint64_t handle, char *bu
                               struct span *ret_name)
 {
     const struct tree *tree = &node->requests->tree;
-    const struct kernel_inode *inode =
-        tree_at(tree, requests__handle(node->requests, handle)->inode);
+    const struct kernel_inode *inode = tree_at(tree, view__handle(node->requests, handle)->inode);
 
     const struct copied_name copy = tree_name(tree, inode);
     *ret_name = (struct span){memcpy(buffer, copy.bytes, copy.len), copy.len};

@@ -69,7 +69,7 @@ void random_node_step(struct random_node *run, struct node_event event)
     if (event.type == NODE_EVENT_REQUEST)
         event.request.account = event.request.process.pid % USERS; /* 0 is root */
     bench_step(run->bench, &event);
-    if (!requests__quotas_are_sound(run->bench->node->requests))
+    if (!view__quotas_are_sound(run->bench->node->requests))
         random_node_fail(run, "what users have does not add up to what there is");
     run->stepped();
 }

@@ -101,11 +101,11 @@ static void take_reply(void *context, const struct node_action *action)
     inquiry->found = reply->inode;
 }
 
-/* The whole of requests__getlk() might propose a command. */
+/* The whole of operations__getlk() might propose a command. */
 static void test_lock(struct requests *requests, const struct node_request *request)
 {
     const struct kernel_inode *inode =
-        tree_at(&requests->tree, requests__handle(requests, request->handle)->inode);
+        tree_at(&requests->tree, view__handle(requests, request->handle)->inode);
     const struct copied_name name = tree_name(&requests->tree, inode);
     const struct command test = {.lock = inode->lock,
                                  .name = span_of_name(&name),
@@ -113,7 +113,7 @@ static void test_lock(struct requests *requests, const struct node_request *requ
                                  .claim.mode = CLAIM_EXCLUSIVE,
                                  .claim.range_end = UINT64_MAX};
 
-    requests__answer_test(requests, request->slot, &test);
+    operations__answer_test(requests, request->slot, &test);
 }
 
 static struct answer serve_from(struct inquiry *inquiry, struct lock_table *table,
@@ -174,7 +174,7 @@ static bool is_missed_by_footprints(struct inquiry *inquiry, const struct target
     for (uint32_t i = 0; i < keys.count; i++) {
         const enum key_state state = inquiry->test_key(inquiry->context, keys.items[i]);
         if (state == KEY_AWAITED || (state == KEY_OF_OWN_COMMAND &&
-                                     (!requests__may_show_table(&inquiry->copy) ||
+                                     (!view__may_show_table(&inquiry->copy) ||
                                       session_may_be_changing(inquiry->copy.session, &keys))))
             return false;
     }
@@ -193,7 +193,7 @@ static void show_as_borrower(const struct inquiry *inquiry, struct node_attr *at
 
     if (attr->type == NODE_DIRECTORY &&
         lock_table_get_lock(inquiry->copy.table, attr->ino, &lock) &&
-        requests__counts_as_busy(&inquiry->copy, &lock)) {
+        view__counts_as_busy(&inquiry->copy, &lock)) {
         attr->ctime_ms = present_ms;
         attr->nlink = 1;
     }
@@ -228,7 +228,7 @@ static void ask(struct inquiry *inquiry, const char *question, struct node_reque
     request.ancestors = &bystander;
     request.ancestors_count = 1;
     requests__find_target(requests, &request, &target);
-    if (requests__is_fresh(requests) || requests__is_unaffected(requests, &target))
+    if (view__is_fresh(requests) || requests__is_unaffected(requests, &target))
         compare(inquiry, question, &request, GROUND_LEASE);
     else if (!requests__needs_read(requests, &target))
         compare(inquiry, question, &request,
@@ -293,7 +293,7 @@ static void ask_about_claimed_name(struct inquiry *inquiry, uint32_t lock, struc
 {
     struct tree *tree = &inquiry->copy.tree;
     const uint32_t name = tree_make_name(tree, lock, text);
-    const uint32_t file = pin(tree, requests__make_file_inode(&inquiry->copy, name));
+    const uint32_t file = pin(tree, view__make_file_inode(&inquiry->copy, name));
 
     ask_about_file(inquiry, file, name);
     ask(inquiry, "listxattr", (struct node_request){.op = NODE_OP_LISTXATTR, .inode = file});

@@ -128,7 +128,7 @@ static uint32_t unseen_claims(uint64_t lock, const char *name)
     for (uint64_t after = 0; lock_table_next_claim(run.bench->node->table, lock, after, &view);
          after = view.token)
         count += (!name || strcmp(view.name, name) == 0) &&
-                 !requests__visible_claim(run.bench->node->requests, &view);
+                 !view__visible_claim(run.bench->node->requests, &view);
     return count;
 }
 
@@ -141,7 +141,7 @@ static void check_inode(uint32_t slot)
     memcpy(buffer, copy.bytes, copy.len);
     uint32_t unseen = unseen_claims(inode->lock, inode->parent ? buffer : NULL);
     if (unseen &&
-        !requests__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
+        !view__may_hide(node->requests, inode->lock, (struct span){buffer, strlen(buffer)}))
         fail("%u claims on '%s' are hidden, and the node knows of none", unseen, buffer);
 }
 
@@ -150,7 +150,7 @@ static void check_counts(void)
     const struct node *node = run.bench->node;
     uint32_t open = 0, claims = 0, hidden = 0, slot;
     for (uint32_t i = 1; i <= node->requests->handles.touched; i++) {
-        const struct handle *handle = requests__handle_at(node->requests, i);
+        const struct handle *handle = view__handle_at(node->requests, i);
         if (!handle->type)
             continue;
         open += handle_is_open(handle);

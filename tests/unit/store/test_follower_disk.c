@@ -439,11 +439,11 @@ static void send_append(struct follower *follower)
 /* The state is always the same one: here it is the log that counts. */
 static void make_snapshot(struct follower *follower, uint64_t index)
 {
-    static struct snapshot__output output;
+    static struct snapshot_file__output output;
     struct powerless_disk *disk = powerless_disk_new(1);
-    struct snapshot__path path = snapshot__path("/leader", index, "");
-    int error = snapshot__write(&output, powerless_disk_calls(disk), path.text, bench->node, index,
-                                follower->leader.terms[index]);
+    struct snapshot_file__path path = snapshot_file__path("/leader", index, "");
+    int error = snapshot_file__write(&output, powerless_disk_calls(disk), path.text, bench->node,
+                                     index, follower->leader.terms[index]);
     follower->sending_len = (size_t)powerless_disk_used(disk);
     bool read = powerless_disk_peek(disk, path.text, 0, follower->sending, follower->sending_len);
     assert(!error && read);

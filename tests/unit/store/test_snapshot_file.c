@@ -82,11 +82,11 @@ static int load(const struct disk *disk, const char *directory, struct snapshot_
 
 static uint64_t write_one(const struct disk *disk, const struct node *node, const char *suffix)
 {
-    static struct snapshot__output output;
+    static struct snapshot_file__output output;
     uint64_t index, term;
     node_get_applied(node, &index, &term);
-    struct snapshot__path path = snapshot__path(DIRECTORY, index, suffix);
-    int error = snapshot__write(&output, disk, path.text, node, index, term);
+    struct snapshot_file__path path = snapshot_file__path(DIRECTORY, index, suffix);
+    int error = snapshot_file__write(&output, disk, path.text, node, index, term);
     tap_equal(error, 0, "snapshot %" PRIu64 "%s is written", index, suffix);
     return index;
 }
@@ -151,9 +151,9 @@ static void test_names(void)
 
     tap_ok(load(calls, DIRECTORY, &info, &digest) == 0 && info.index == newer,
            "the newer of two snapshots is loaded: %s", message);
-    struct snapshot__path path = snapshot__path(DIRECTORY, older, "");
+    struct snapshot_file__path path = snapshot_file__path(DIRECTORY, older, "");
     tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "the older snapshot is removed");
-    path = snapshot__path(DIRECTORY, unfinished, ".new");
+    path = snapshot_file__path(DIRECTORY, unfinished, ".new");
     tap_ok(!powerless_disk_peek(disk, path.text, 0, &byte, 0), "an unfinished snapshot is removed");
     tap_ok(powerless_disk_peek(disk, DIRECTORY "/snapshot-x", 0, &byte, 0),
            "a file that is none of ours stays");
@@ -171,7 +171,7 @@ static void test_damage(void)
     unsigned char bytes[16384];
 
     uint64_t index = write_one(calls, bench->node, "");
-    struct snapshot__path path = snapshot__path(DIRECTORY, index, "");
+    struct snapshot_file__path path = snapshot_file__path(DIRECTORY, index, "");
     load(calls, DIRECTORY, &info, &digest);
     size_t size = (size_t)info.bytes;
     tap_ok(size > 400 && size < sizeof bytes &&
