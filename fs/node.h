@@ -82,11 +82,11 @@ bool node_next_lost_process(const struct node *node, uint32_t *cursor, struct pr
 
 /* Calls `note` for each process that has lost a claim, or loses one when this daemon ends. It may
  * name one twice, and a pid may be 0. */
-void node_list_losers(const struct node *node, node_note_loser *note, void *context);
+void node_list_lost_processes(const struct node *node, node_note_lost_process *note, void *context);
 /* Passes one of these processes to the node of the next daemon, before NODE_EVENT_START. */
-void node_add_loser(struct node *node, const struct node_loser *loser);
-/* The same for a process of NODE_ACTION_SAVE_LOSER. */
-void node_add_lock_loser(struct node *node, const struct lock_loser *loser);
+void node_add_lost_process(struct node *node, const struct node_lost_process *loser);
+/* The same for a process of NODE_ACTION_SAVE_LOST_HOLDER. */
+void node_add_lost_holder(struct node *node, const struct lost_holder *loser);
 /* The same for a FENCE_LOCKFILE of the last daemon of this boot. START publishes it with its old
  * id, in any row. It is compared with the lock table before the first NODE_ACTION_FENCE_LEASE. */
 void node_add_fence(struct node *node, const struct fence *fence);

@@ -20,11 +20,11 @@ enum { BATCH_ROWS = 128, PAUSE_MS = 5 };
 
 struct row {
     uint64_t boot; /* a hash of the id of the boot */
-    struct lock_loser loser;
+    struct lost_holder loser;
 };
 
 struct entry {
-    struct lock_loser loser;
+    struct lost_holder loser;
     bool is_queued;
     uint32_t next; /* in the queue */
 };
@@ -62,7 +62,7 @@ static void warn_once(struct lockers *lockers, int error)
 
 static bool make_room(struct lockers *lockers, uint32_t row)
 {
-    assert(row < LIMIT_LOSER_ROWS);
+    assert(row < LIMIT_LOST_HOLDER_ROWS);
     if (row < lockers->capacity)
         return true;
     const size_t capacity = (size_t)row + row / 4 + BATCH_ROWS;
@@ -156,45 +156,46 @@ int lockers_open(uv_loop_t *loop, int directory, struct lockers **ret_lockers)
  * service locks its pidfile and then forks. */
 struct ended_openers {
     struct node *node;
-    struct lock_loser *rows;
+    struct lost_holder *rows;
     size_t count;
 };
 
 static int compare_inodes(const void *one, const void *other)
 {
-    const uint64_t a = ((const struct lock_loser *)one)->open_inode;
-    const uint64_t b = ((const struct lock_loser *)other)->open_inode;
+    const uint64_t a = ((const struct lost_holder *)one)->open_inode;
+    const uint64_t b = ((const struct lost_holder *)other)->open_inode;
     return (a > b) - (a < b);
 }
 
-/* Makes a process a loser if it has the file of an ended opener open. A file of another filesystem
- * may have the same inode number, and its process then becomes a loser needlessly. */
+/* Makes a process a lost holder if it has the file of an ended opener open. A file of another
+ * filesystem may have the same inode number, and its process then becomes a lost holder needlessly.
+ */
 static void add_if_heir(void *context, const struct process *process,
                         const struct process_file *file)
 {
     const struct ended_openers *ended = context;
-    const struct lock_loser *opener =
-        bsearch(&(struct lock_loser){.open_inode = file->inode}, ended->rows, ended->count,
+    const struct lost_holder *opener =
+        bsearch(&(struct lost_holder){.open_inode = file->inode}, ended->rows, ended->count,
                 sizeof *opener, compare_inodes);
     if (!opener || process->pid == 1)
         return;
-    struct lock_loser heir = *opener;
+    struct lost_holder heir = *opener;
     heir.pid = process->pid;
     heir.start = process->start;
-    node_add_lock_loser(ended->node, &heir);
+    node_add_lost_holder(ended->node, &heir);
 }
 
 static void load_row(struct lockers *lockers, struct ended_openers *ended,
-                     const struct lock_loser *loser)
+                     const struct lost_holder *loser)
 {
-    if (loser->pid == LOSER_WHOLE_USER || process_alive(loser->pid, loser->start)) {
-        node_add_lock_loser(ended->node, loser);
+    if (loser->pid == LOST_HOLDER_WHOLE_USER || process_alive(loser->pid, loser->start)) {
+        node_add_lost_holder(ended->node, loser);
         return;
     }
     if (!loser->open_inode)
         return;
     if (ended->count % BATCH_ROWS == 0) {
-        struct lock_loser *rows =
+        struct lost_holder *rows =
             reallocarray(ended->rows, ended->count + BATCH_ROWS, sizeof *rows);
         if (!rows) {
             warn_once(lockers, ENOMEM);
@@ -213,8 +214,9 @@ void lockers_load(struct lockers *lockers, struct node *node)
     uint32_t row = 0;
     if (file < 0)
         return;
-    for (ssize_t len; row < LIMIT_LOSER_ROWS && (len = read(file, rows, sizeof rows)) > 0;) {
-        for (size_t i = 0; i < (size_t)len / sizeof *rows && row < LIMIT_LOSER_ROWS; i++, row++) {
+    for (ssize_t len; row < LIMIT_LOST_HOLDER_ROWS && (len = read(file, rows, sizeof rows)) > 0;) {
+        for (size_t i = 0; i < (size_t)len / sizeof *rows && row < LIMIT_LOST_HOLDER_ROWS;
+             i++, row++) {
             if (rows[i].loser.pid && make_room(lockers, row))
                 enqueue(lockers, row);
             if (node && rows[i].loser.pid && rows[i].boot == lockers->boot)
@@ -229,7 +231,7 @@ void lockers_load(struct lockers *lockers, struct node *node)
     free(ended.rows);
 }
 
-void lockers_note(struct lockers *lockers, uint32_t row, const struct lock_loser *loser)
+void lockers_note(struct lockers *lockers, uint32_t row, const struct lost_holder *loser)
 {
     if (!make_room(lockers, row) || memcmp(&lockers->entries[row].loser, loser, sizeof *loser) == 0)
         return;

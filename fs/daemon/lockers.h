@@ -1,7 +1,7 @@
 /*
  * The file `lockers` of the data directory lists the processes that hold a lock on an ordinary
- * file, or have lost one. For the next daemon all of them are losers (rule C20). It could not learn
- * them from the log, which a leader's snapshot may replace before it is applied.
+ * file, or have lost one. For the next daemon all of them are lost holders (rule C20). It could not
+ * learn them from the log, which a leader's snapshot may replace before it is applied.
  *
  * A thread writes the file, so that a disk that hangs does not stop the loop. The file is never
  * synced, because no process outlives a reboot.
@@ -23,8 +23,8 @@ int lockers_open(uv_loop_t *loop, int directory, struct lockers **ret_lockers);
  * clears the rows that were not noted again. */
 void lockers_load(struct lockers *lockers, struct node *node);
 
-/* Carries out NODE_ACTION_SAVE_LOSER in memory. */
-void lockers_note(struct lockers *lockers, uint32_t row, const struct lock_loser *loser);
+/* Carries out NODE_ACTION_SAVE_LOST_HOLDER in memory. */
+void lockers_note(struct lockers *lockers, uint32_t row, const struct lost_holder *loser);
 
 /* The first begins to write what has changed, and the second finishes that. NULL is allowed. */
 void lockers_write(struct lockers *lockers);

@@ -121,8 +121,9 @@ static void carry_out(void *context, const struct node_action *action)
     case NODE_ACTION_PROMISE:
         note_promise(daemon, action);
         break;
-    case NODE_ACTION_SAVE_LOSER:
-        lockers_note(daemon->lockers, action->save_loser.row, &action->save_loser.loser);
+    case NODE_ACTION_SAVE_LOST_HOLDER:
+        lockers_note(daemon->lockers, action->save_lost_holder.row,
+                     &action->save_lost_holder.loser);
         break;
     case NODE_ACTION_FORGET_PROMISES:
         promises_forget(daemon->data_dir.directory);

@@ -28,7 +28,7 @@ static FILE *open_file(int directory, int flags, const char *mode)
     return file;
 }
 
-static void write_record(void *file, const struct node_loser *loser)
+static void write_record(void *file, const struct node_lost_process *loser)
 {
     const struct record record = {loser->lock, loser->name, loser->token, loser->process.pid,
                                   loser->process.start};
@@ -48,7 +48,7 @@ int losers_save(int directory, const struct node *node)
     if (!file)
         return -errno;
     fwrite(boot_id, sizeof boot_id, 1, file);
-    node_list_losers(node, write_record, file);
+    node_list_lost_processes(node, write_record, file);
     const bool has_failed = ferror(file);
     return fclose(file) != 0 || has_failed ? -errno : 0;
 }
@@ -71,10 +71,11 @@ void losers_load(int directory, struct node *node)
         return;
     const bool counts = is_of_this_boot(file);
     while (counts && fread(&record, sizeof record, 1, file) == 1) {
-        struct node_loser loser = {.lock = record.lock, .name = record.name, .token = record.token};
+        struct node_lost_process loser = {
+            .lock = record.lock, .name = record.name, .token = record.token};
         if (process_identify((uint32_t)record.pid, &loser.process) == 0 &&
             loser.process.start == record.start)
-            node_add_loser(node, &loser);
+            node_add_lost_process(node, &loser);
     }
     fclose(file);
 }

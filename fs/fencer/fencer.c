@@ -278,7 +278,7 @@ static void read_table(struct fencer *self)
 static void check_company(struct fencer *self)
 {
     const struct fence_table *table = self->table;
-    const uint64_t patience_ms =
+    const uint64_t timeout_ms =
         table->is_stored && !table->ended ? LIMIT_TAKEOVER_MS : LIMIT_FENCER_SILENCE_MS;
 
     if (process_alive(table->server.pid, table->server.start) ||
@@ -287,7 +287,7 @@ static void check_company(struct fencer *self)
         self->company = ATTENDED;
     } else if (self->company == SUPERSEDED || fence_file_is_superseded(table)) {
         self->company = SUPERSEDED;
-    } else if (self->now_ms - self->attended_ms > patience_ms) {
+    } else if (self->now_ms - self->attended_ms > timeout_ms) {
         self->company = DESERTED;
     }
     self->ended = table->ended;

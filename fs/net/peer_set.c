@@ -56,7 +56,7 @@ uint32_t peer__timeout_ms(const struct peers *peers)
 {
     const uint32_t twice =
         2 * (peers->id == PEER_JOINING ? LIMIT_PEER_JOIN_MS : peers->election_ms);
-    return twice > LIMIT_PEER_PATIENCE_MS ? twice : LIMIT_PEER_PATIENCE_MS;
+    return twice > LIMIT_PEER_TIMEOUT_MS ? twice : LIMIT_PEER_TIMEOUT_MS;
 }
 
 void peer__end_turn(struct peers *peers)

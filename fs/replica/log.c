@@ -90,8 +90,9 @@ void replica__keep_entry(struct replica *replica, uint64_t index, const struct r
     chunks_write(&replica->pending_chunks, pending->chunks, 0, data);
 }
 
-/* A leader keeps its latest entries for the nodes that get them later (raft/thrift.c), as long as
- * they take little of the memory. Reading them back from the disk would cost more than it saves. */
+/* A leader keeps its latest entries for the nodes that get them later (raft/thrifty_replication.c),
+ * as long as they take little of the memory. Reading them back from the disk would cost more than
+ * it saves. */
 static bool keeps_for_others(const struct replica *replica)
 {
     return pending_count(replica) <= 2 * RAFT_APPEND_ENTRIES_MAX &&

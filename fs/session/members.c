@@ -88,7 +88,7 @@ static size_t list_members(const struct session *session, struct member *ret_mem
             .id = id,
             .wanted = has_record ? wanted_by(session, &record) : MEMBER_UNKNOWN,
             .succeeds = has_record && record.replaces,
-            .role = configured[count].voter ? MEMBER_VOTER : MEMBER_LEARNER,
+            .role = configured[count].voter ? MEMBER_VOTER : MEMBER_NONVOTER,
             .ready = is_ready(session, &configured[count]),
             .leads = id == session->step->config.id,
             .zone =
@@ -270,7 +270,7 @@ static bool is_unsettled(const struct session *session, const struct member *mem
     struct member_view record;
     for (size_t i = 0; i < count; i++)
         unsettled =
-            unsettled || members[i].role == MEMBER_LEARNER ||
+            unsettled || members[i].role == MEMBER_NONVOTER ||
             (lock_table_get_member(session->table, members[i].id, &record) && record.leaves);
     return unsettled || count % 2 == 0 || changes_once_caught_up(members, count, MEMBER_VOTER);
 }
@@ -284,7 +284,7 @@ static bool vote_could_move(const struct session *session, const struct member *
         if (members[i].role == MEMBER_VOTER &&
             lock_table_get_member(session->table, members[i].id, &record) && record.leaves)
             return true;
-    return changes_once_caught_up(members, count, MEMBER_LEARNER);
+    return changes_once_caught_up(members, count, MEMBER_NONVOTER);
 }
 
 /* A quiet learner answers too seldom to count as ready, so one that a change needs is not quiet. */
@@ -293,7 +293,7 @@ static void choose_quiet(struct session *session, const struct member *members, 
     const bool seeks = vote_could_move(session, members, count);
     struct member_view record;
     for (size_t i = 0; i < count; i++) {
-        if (members[i].role != MEMBER_LEARNER)
+        if (members[i].role != MEMBER_NONVOTER)
             continue;
         /* A member that stops is waiting for the commit of its demotion. */
         const bool is_needed = (seeks && members[i].wanted == MEMBER_STAYS) ||

@@ -18,8 +18,8 @@ enum member_wanted {
 };
 
 enum member_role {
-    MEMBER_ABSENT, /* from the configuration */
-    MEMBER_LEARNER,
+    MEMBER_ABSENT,   /* from the configuration */
+    MEMBER_NONVOTER, /* a learner or a spare */
     MEMBER_VOTER,
 };
 

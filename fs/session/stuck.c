@@ -9,7 +9,7 @@
 
 static_assert((int)LIMIT_STUCK_MEMBERS >= (int)RAFT_VOTERS_MAX, "every voter can be named");
 
-static uint64_t patience_ms(const struct session *session)
+static uint64_t timeout_ms(const struct session *session)
 {
     const uint64_t ms = LIMIT_STUCK_ELECTIONS * (uint64_t)step_election_ms(session->step);
     return ms > LIMIT_STUCK_MS ? ms : LIMIT_STUCK_MS;
@@ -49,7 +49,7 @@ void session_note_stuck(struct session *session, uint64_t from, const struct stu
     else if (!stuck->count || is_first_hand(session, now_ms) || !session_trusts(session, from))
         return;
     session->stuck.members = *stuck;
-    session->stuck.until_ms = now_ms + patience_ms(session);
+    session->stuck.until_ms = now_ms + timeout_ms(session);
 }
 
 /* A new leader counts anew, so it keeps the verdict of the last one until the member catches up. */
@@ -57,9 +57,9 @@ static bool stores_nothing(const struct session *session, uint64_t id)
 {
     const struct raft *raft = replica_raft(session->replica);
     const uint64_t now_ms = session->step->now_ms;
-    if (now_ms < session->leader.leads_ms + patience_ms(session))
+    if (now_ms < session->leader.leads_ms + timeout_ms(session))
         return session_is_stuck(session, id) && !raft_has_caught_up(raft, id);
-    return raft_get_standstill_ms(raft, id, now_ms) >= patience_ms(session);
+    return raft_get_standstill_ms(raft, id, now_ms) >= timeout_ms(session);
 }
 
 /* This needs no timer of its own, since a leader with other members sends heartbeats. */

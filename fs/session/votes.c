@@ -37,7 +37,7 @@ static bool yields(const struct member *member)
 
 static bool may_promote(const struct member *member)
 {
-    return member->role == MEMBER_LEARNER && member->ready && member->wanted == MEMBER_STAYS;
+    return member->role == MEMBER_NONVOTER && member->ready && member->wanted == MEMBER_STAYS;
 }
 
 static bool keeps_vote(const struct member *member)
@@ -168,7 +168,7 @@ static struct choice choose(const struct census *census, const struct member *me
         const bool is_wanted = member->wanted != MEMBER_UNKNOWN && member->wanted != MEMBER_LEAVES;
         if (member->role == MEMBER_VOTER)
             consider_voter(census, member, &choice);
-        else if (member->role == MEMBER_LEARNER && member->wanted == MEMBER_LEAVES)
+        else if (member->role == MEMBER_NONVOTER && member->wanted == MEMBER_LEAVES)
             choice.unused = choice.unused ? choice.unused : member;
         else if (member->role == MEMBER_ABSENT && is_wanted)
             choice.added = choice.added ? choice.added : member;

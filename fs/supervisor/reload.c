@@ -34,7 +34,7 @@ static int accept_signals_of(pid_t daemon)
 
 enum exit_code reload_ask(pid_t daemon)
 {
-    const struct timespec patience = {.tv_sec = 2 * LIMIT_TAKEOVER_MS / 1000};
+    const struct timespec timeout = {.tv_sec = 2 * LIMIT_TAKEOVER_MS / 1000};
     struct process process;
     sigset_t signals;
     siginfo_t answer;
@@ -49,7 +49,7 @@ enum exit_code reload_ask(pid_t daemon)
     sigprocmask(SIG_BLOCK, &signals, NULL);
     if (accept_signals_of(daemon) < 0 ||
         sigqueue(daemon, SIGUSR2, (union sigval){.sival_int = getpid()}) < 0 ||
-        sigtimedwait(&signals, &answer, &patience) < 0) {
+        sigtimedwait(&signals, &answer, &timeout) < 0) {
         const int error = errno;
         report_answer("--reload: process %d: %s", (int)daemon,
                       error == EAGAIN ? "no answer, see its log" : strerror(error));

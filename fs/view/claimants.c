@@ -290,8 +290,8 @@ void view__handle_changed(struct requests *requests, struct handle *handle,
         index_add(&requests->lost_handles, hash_number(handle->inode), slot);
         if (handle->path)
             index_add(&requests->lost_by_path, handle->path, slot);
-        view__note_loser(requests, handle, &handle->opener);
-        view__note_loser(requests, handle, &handle->locker);
+        view__note_lost_holder(requests, handle, &handle->opener);
+        view__note_lost_holder(requests, handle, &handle->locker);
     }
     if (!after.lost && before.lost) {
         assert(lock_inode_of(requests, handle)->lost);

@@ -18,10 +18,11 @@ void requests_refused(struct requests *requests, enum node_resource what, uint32
 /* fs/node.h describes these. */
 bool requests_next_lost_process(const struct requests *requests, uint32_t *cursor,
                                 struct process *ret_process);
-void requests_list_losers(const struct requests *requests, node_note_loser *note, void *context);
+void requests_list_lost_processes(const struct requests *requests, node_note_lost_process *note,
+                                  void *context);
 void requests_add_fence(struct requests *requests, const struct fence *fence);
-void requests_add_loser(struct requests *requests, const struct node_loser *loser);
-void requests_add_lock_loser(struct requests *requests, const struct lock_loser *loser);
+void requests_add_lost_process(struct requests *requests, const struct node_lost_process *loser);
+void requests_add_lost_holder(struct requests *requests, const struct lost_holder *loser);
 bool requests_lost_process(const struct requests *requests, uint64_t inode,
                            struct process *ret_process);
 

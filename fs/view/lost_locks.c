@@ -9,8 +9,8 @@
  * If the opener has ended, the daemon cannot know which process has inherited the descriptor. Then
  * no process of that user may remove or move the file, unless it holds a lock on it.
  *
- * After the close, its unlinks and renames name it as a loser, and the lock table refuses them
- * under another holder.
+ * After the close, its unlinks and renames name it as a lost holder, and the lock table refuses
+ * them under another holder.
  */
 #include "view.h"
 
@@ -48,9 +48,9 @@ static void consider(struct loser *nearest, const struct node_request *request,
         *nearest = (struct loser){handle, generations};
 }
 
-static struct loser nearest_loser(const struct requests *requests,
-                                  const struct node_request *request, uint64_t lock,
-                                  struct span name)
+static struct loser nearest_lost_holder(const struct requests *requests,
+                                        const struct node_request *request, uint64_t lock,
+                                        struct span name)
 {
     struct loser nearest = {NULL, SIZE_MAX};
     if (!requests->lost_handles.count)
@@ -79,8 +79,8 @@ bool view__may_inherit_loss(const struct requests *requests, const struct node_r
     const struct changed_files changed = view__changed_files(requests, request);
     for (const struct changed_file *file = changed.files; file < changed.files + changed.count;
          file++) {
-        const struct loser loser =
-            nearest_loser(requests, request, file->lock, (struct span){file->name, file->name_len});
+        const struct loser loser = nearest_lost_holder(requests, request, file->lock,
+                                                       (struct span){file->name, file->name_len});
         if (loser.generations == maybe_heir) {
             *ret_opener = loser.handle->opener;
             return true;
@@ -112,7 +112,7 @@ const struct handle *view__nearest_holder(const struct requests *requests,
 bool view__has_lost_lock(const struct requests *requests, const struct node_request *request,
                          uint64_t lock, struct span name)
 {
-    const size_t loser = nearest_loser(requests, request, lock, name).generations;
+    const size_t loser = nearest_lost_holder(requests, request, lock, name).generations;
     if (loser == SIZE_MAX || (loser == maybe_heir && !request->holder_ended))
         return false;
     const struct handle *holder = view__nearest_holder(requests, request, lock, name);
@@ -128,7 +128,7 @@ bool view__has_not_locked_again(const struct requests *requests, const struct no
     return !holder || generations_to_user(request, holder) != 0;
 }
 
-bool view__may_have_losers(const struct requests *requests)
+bool view__may_have_lost_holders(const struct requests *requests)
 {
     return requests->lost_handles.count || lost_processes_last_slot(requests->lost);
 }
@@ -150,7 +150,8 @@ bool view__shares_loss(const struct requests *requests, const struct handle *han
                                   handle);
 }
 
-/* Anybody can send a descriptor to a service of another user, which must not become a loser. */
+/* Anybody can send a descriptor to a service of another user, which must not become a lost holder.
+ */
 bool view__closes_lost_lock(const struct requests *requests, const struct node_request *request)
 {
     const struct handle *handle = view__handle(requests, request->handle);
@@ -240,17 +241,18 @@ static bool moves_file_of(const struct requests *requests, const struct node_req
 }
 
 /* Returns SIZE_MAX if neither the caller nor an ancestor has lost what the request moves. */
-static size_t generations_to_loser(const struct requests *requests,
-                                   const struct node_request *request)
+static size_t generations_to_lost_holder(const struct requests *requests,
+                                         const struct node_request *request)
 {
     const uint64_t top = top_of(requests, request);
     const struct process *ancestor;
     for (size_t i = 0; (ancestor = view__ancestor(request, i)); i++) {
         if (has_unsaved_loss(requests, top, ancestor) ||
-            (view__is_loser(requests, ancestor) && moves_file_of(requests, request, top, ancestor)))
+            (view__is_lost_holder(requests, ancestor) &&
+             moves_file_of(requests, request, top, ancestor)))
             return i;
     }
-    return view__has_unrecorded_losers(requests, request->account) ? maybe_heir : SIZE_MAX;
+    return view__has_unrecorded_lost_holders(requests, request->account) ? maybe_heir : SIZE_MAX;
 }
 
 struct found_holder {
@@ -286,11 +288,11 @@ static const struct handle *holder_of_moved(const struct requests *requests,
 void view__fence_move(const struct requests *requests, const struct node_request *request,
                       struct command *command)
 {
-    const size_t loser = generations_to_loser(requests, request);
+    const size_t loser = generations_to_lost_holder(requests, request);
     const struct handle *holder = holder_of_moved(requests, request);
     size_t generations = loser == maybe_heir ? 0 : loser;
-    /* A holder that is an ancestor of the loser is the next holder. Only a lock of the loser or of
-     * its descendants counts as the caller's own. */
+    /* A holder that is an ancestor of the lost holder is the next holder. Only a lock of the lost
+     * holder or of its descendants counts as the caller's own. */
     if (holder && generations_to_user(request, holder) <= loser) {
         command->handle = holder->number;
         generations = generations_to_user(request, holder);

@@ -11,8 +11,8 @@ import cluster_test as c
 import lockfs_test as t
 
 OP_TIMEOUT_S = 1
-# LIMIT_PEER_PATIENCE_MS, and a cut that is much shorter.
-PATIENCE_S, BLINK_S = 1, 0.25
+# LIMIT_PEER_TIMEOUT_MS, and a cut that is much shorter.
+TIMEOUT_S, BLINK_S = 1, 0.25
 
 
 class Holder:
@@ -216,7 +216,7 @@ def blinks(cluster):
         cluster.isolate(alone)
         time.sleep(BLINK_S)
         cluster.heal()
-        in_time = time.monotonic() - began < PATIENCE_S / 2
+        in_time = time.monotonic() - began < TIMEOUT_S / 2
         got, took = c.acquires_within(a, alone.unlimited("y"), c.FAILOVER_S)
         t.ok(isinstance(got, int), "a node grants locks again after a brief cut, in %.2f s" % took)
         a.close(got)

@@ -46,7 +46,7 @@ static const struct node_reply *ask(struct scene *scene, uint32_t at, struct nod
     if (node_needs_of(nodes_at(scene->nodes, at)->node, &request).lineage)
         request.lineage = &lineage;
     const uint32_t slot = nodes_ask(scene->nodes, at, request, PID);
-    return nodes_wait(scene->nodes, at, slot, NODES_PATIENCE_MS) == 0
+    return nodes_wait(scene->nodes, at, slot, NODES_TIMEOUT_MS) == 0
                ? nodes_reply(scene->nodes, at, slot)
                : NULL;
 }

@@ -25,7 +25,7 @@ enum {
     NODES_ELECTION_MS = 500,
     NODES_HEARTBEAT_MS = 100,
     NODES_OP_TIMEOUT_MS = 5000,
-    NODES_PATIENCE_MS = 4000, /* how long the blocking calls below wait */
+    NODES_TIMEOUT_MS = 4000, /* how long the blocking calls below wait */
 };
 
 /* Kinds of messages, as a set of bits. */
@@ -304,7 +304,7 @@ void nodes_reconnect(struct nodes *nodes, uint32_t one, uint32_t other);
 void nodes_connect(struct nodes *nodes, uint32_t one, uint32_t other);
 
 /* node_cluster_calls.c: requests. The nodes_ask functions return a slot without waiting. The
- * others run the cluster for up to NODES_PATIENCE_MS, and return 0, a negative errno, or
+ * others run the cluster for up to NODES_TIMEOUT_MS, and return 0, a negative errno, or
  * -EINPROGRESS if there is no reply yet. */
 uint32_t nodes_ask(struct nodes *nodes, uint32_t at, struct node_request request, uint32_t pid);
 int nodes_answer(const struct nodes *nodes, uint32_t at, uint32_t slot);

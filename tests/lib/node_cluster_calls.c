@@ -119,11 +119,11 @@ uint32_t nodes_ask_fcntl(struct nodes *nodes, const struct nodes_file *file, enu
     return nodes_ask(nodes, file->at, request, pid);
 }
 
-/* With patience */
+/* Calls that wait for their reply */
 
 static int wait_for(struct nodes *nodes, uint32_t at, uint32_t slot)
 {
-    return nodes_wait(nodes, at, slot, NODES_PATIENCE_MS);
+    return nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS);
 }
 
 int nodes_mkdir(struct nodes *nodes, uint32_t at, const char *name)

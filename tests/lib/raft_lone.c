@@ -172,7 +172,7 @@ struct lone *lone_new(const struct raft_member *members, size_t count)
 
     config.members = members;
     config.members_count = count;
-    config.thrift_ms = LONE_THRIFT_MS;
+    config.thrifty_delay_ms = LONE_THRIFTY_DELAY_MS;
     config.seed = 1;
     return new_with(&config);
 }

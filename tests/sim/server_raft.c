@@ -187,7 +187,7 @@ static void start(struct server *server, uint64_t now_ms)
         .members_count = members_count,
         .election_ms = sim->plan.election_ms,
         .heartbeat_ms = sim->plan.heartbeat_ms,
-        .thrift_ms = sim->plan.heartbeat_ms / 10,
+        .thrifty_delay_ms = sim->plan.heartbeat_ms / 10,
         .chunk_bytes = sim->plan.chunk_bytes,
         .max_drift_permille = sim->plan.max_drift_permille,
         .seed = rng_next(&sim->rng),

@@ -21,7 +21,7 @@ DIAGNOSIS = ("kubectl get pods -A -o wide; kubectl get events -A --field-selecto
              "for app in voter learner; do " + K + "logs --prefix --tail 15 -l app=lockfs-$app; done; "
              "kubectl logs --prefix -c service -l app=leader; " + MEMBERS)
 # Kubernetes waits ever longer before it starts a container again.
-PATIENCE_S = 180
+TIMEOUT_S = 180
 PATCH_CRONJOB = """kubectl patch cronjob report -p '{"spec": {%s}}'"""
 LOCKS = "/run/lockfs/locks"
 
@@ -36,7 +36,7 @@ class Scene:
         self.began = time.time()
 
     def soon(self, script, name):
-        return self.control.soon(script, name, PATIENCE_S)
+        return self.control.soon(script, name, TIMEOUT_S)
 
     def check_members(self, name):
         """Each node has its learner once, so those of earlier pods have left."""

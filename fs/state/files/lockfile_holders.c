@@ -47,8 +47,8 @@ static uint64_t loss_hash(const struct lock_table *table, uint64_t node, uint64_
     return hash_number(secret_hash(table, path) + node);
 }
 
-static uint32_t next_loser(const struct lock_table *table, uint64_t node, uint64_t path,
-                           uint32_t slot)
+static uint32_t next_lost_holder(const struct lock_table *table, uint64_t node, uint64_t path,
+                                 uint32_t slot)
 {
     const struct index *index = &table->losers_by_path;
     slot = slot ? index_next(index, slot) : index_first(index, loss_hash(table, node, path));
@@ -133,8 +133,8 @@ static int check_room(struct applying *applying)
     return lock_table__admit(applying, POOL_HOLDERS, 1) ? 0 : -EDQUOT;
 }
 
-/* Only its record tells a node that it must kill a paused loser. A machine that has been removed
- * may join again, so its records go only where that helps. */
+/* Only its record tells a node that it must kill a paused lost holder. A machine that has been
+ * removed may join again, so its records go only where that helps. */
 static bool gives_way(const struct lock_table *table, const struct holder *holder, uint64_t sender,
                       int error)
 {
@@ -168,10 +168,10 @@ int lock_table__make_room_for_holder(struct applying *applying)
 static void forget_losses(struct lock_table *table, const struct holder *holder)
 {
     const struct process_id *process = &holder->processes[0];
-    for (uint32_t slot = next_loser(table, holder->node, holder->path, 0), next; slot;
+    for (uint32_t slot = next_lost_holder(table, holder->node, holder->path, 0), next; slot;
          slot = next) {
         const struct process_id *loser = &holder_at(table, slot)->processes[0];
-        next = next_loser(table, holder->node, holder->path, slot);
+        next = next_lost_holder(table, holder->node, holder->path, slot);
         if (loser->pid == process->pid && loser->start == process->start)
             lock_table__drop_holder(table, slot);
     }
@@ -300,7 +300,7 @@ uint64_t lock_table_next_holder(const struct lock_table *table, uint64_t after)
 /* The successors of lost lockfiles */
 
 /* The node on which the holder of a name may still run; 0: none. A name without such a holder is
- * stale, so even a loser may remove it. */
+ * stale, so even a lost holder may remove it. */
 static uint64_t node_at_work(const struct lock_table *table, const struct dentry *dentry)
 {
     const struct holder *holder = holder_at(table, dentry->holder);
@@ -331,7 +331,7 @@ static enum lockfile_loss loss_of_name(const struct lock_table *table,
         return loss;
     const uint64_t path = path_of(table, slot);
     const size_t to_holder = generations_to(caller, holder_at(table, dentry->holder));
-    for (uint32_t loser = 0; (loser = next_loser(table, caller->node, path, loser));) {
+    for (uint32_t loser = 0; (loser = next_lost_holder(table, caller->node, path, loser));) {
         if (node != caller->node)
             return LOSS_TO_OTHER_NODE;
         if (generations_to(caller, holder_at(table, loser)) < to_holder)
@@ -355,7 +355,8 @@ unsigned lock_table_find_loss(const struct lock_table *table, const struct file_
 {
     const uint32_t subject = table->losers_by_path.count ? lock_table__inode(table, inode) : 0;
     const uint32_t named = subject && name.len ? lock_table__dentry(table, subject, name) : 0;
-    /* The losers of a directory may be many, so they are not visited again for each name in it. */
+    /* The lost holders of a directory may be many, so they are not visited again for each name in
+     * it. */
     uint32_t visited[LIMIT_LINKS];
     size_t count = 0;
     unsigned losses = LOSS_NONE;

@@ -7,8 +7,8 @@
  * or if it was made under the format of release 0.9.0.
  *
  * A record outlasts a lockfile that has become ordinary or was lost, for as long as its holder
- * lives. That keeps a loser from changing the file of the next holder. Such records give way to new
- * lockfiles of the same user, unless a member may still have to kill the holder.
+ * lives. That keeps a lost holder from changing the file of the next holder. Such records give way
+ * to new lockfiles of the same user, unless a member may still have to kill the holder.
  *
  * A holder is *fenced* (rule C30) by the setting at the time at which it made or signed its
  * lockfile. A break only *revokes* such a lockfile, which ends when its node confirms that, or by
@@ -110,7 +110,7 @@ enum lockfile_loss {
     LOSS_TO_OTHER_NODE = 1, /* no process of the caller's node may change the file */
     /* With these two, the name is held on the caller's own node again. */
     LOSS_OF_OTHER_PROCESS = 2,
-    LOSS_OF_CALLER = 4, /* the loser is a nearer ancestor of the caller than the holder is */
+    LOSS_OF_CALLER = 4, /* the lost holder is a nearer ancestor of the caller than the holder is */
 };
 
 /* A process that changes ordinary files. `ancestors` begins with itself, and may be empty. */

@@ -25,7 +25,7 @@ enum {
     SLOTS = 32,
     WAITS = SLOTS - SLOTS / 16, /* what waits leaves some room */
     FILE_INODE = 2,
-    PATIENCE_S = 60,
+    TIMEOUT_S = 60,
     USER = 1000,
     OF_USER = WAITS / 2, /* one greedy user gets as many as are left over */
     LOST_ENDED = 5,      /* processes that lost a claim and have ended */
@@ -207,7 +207,7 @@ static void fill_slots(const struct world *world)
     int fd = open(world->file, O_RDWR);
     int other = open(world->file, O_RDWR);
     pthread_t thread;
-    alarm(PATIENCE_S);
+    alarm(TIMEOUT_S);
     for (int i = 0; i < WAITS; i++)
         pthread_create(&thread, NULL, wait_for_lock, &fd);
     while (stat_size(fd) != WAITS)
@@ -230,7 +230,7 @@ static void fill_slots(const struct world *world)
 static void unlock_afterwards(const struct world *world)
 {
     int fd = open(world->file, O_RDWR);
-    alarm(PATIENCE_S);
+    alarm(TIMEOUT_S);
     world->shared->error_afterwards = fd < 0 ? errno : error_of(flock(fd, LOCK_UN));
     _exit(0);
 }
@@ -268,7 +268,7 @@ static void fill_share(const struct world *world)
     int fd = open(world->file, O_RDWR);
     int of_root = open(world->file, O_RDWR);
     pthread_t thread;
-    alarm(PATIENCE_S);
+    alarm(TIMEOUT_S);
     shared->waiting = 0;
     /* Of this thread alone: to the kernel it is another user from now on. */
     if (syscall(SYS_setresuid, USER, USER, 0) != 0)
@@ -303,7 +303,7 @@ static void read_token(const struct world *world)
 {
     char byte;
     int fd = open(world->file, O_RDONLY);
-    alarm(PATIENCE_S);
+    alarm(TIMEOUT_S);
     world->shared->error_of_read = error_of((int)pread(fd, &byte, 1, 0));
     _exit(0);
 }
@@ -325,7 +325,7 @@ static void test_lost_processes(struct world *world)
 
 static void make_directory(const struct world *world)
 {
-    alarm(PATIENCE_S);
+    alarm(TIMEOUT_S);
     world->shared->error_of_mkdir = error_of(mkdir(world->directory, 0700));
     _exit(0);
 }

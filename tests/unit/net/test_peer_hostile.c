@@ -252,9 +252,9 @@ static void test_silent(void)
     int half = connect_anew();
     rig_write(half, frame, rig_frame_hello(frame, 2, 1) - 1);
     tap_ok(rig_until(rig_counts(&node).silent == 2), "a connection without a hello is closed");
-    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_PATIENCE_MS - 50 &&
-               rig_now_ms() - start_ms < 5 * LIMIT_PEER_PATIENCE_MS,
-           "a silent connection is closed after the patience: %u ms",
+    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_TIMEOUT_MS - 50 &&
+               rig_now_ms() - start_ms < 5 * LIMIT_PEER_TIMEOUT_MS,
+           "a silent connection is closed after its timeout: %u ms",
            (unsigned)(rig_now_ms() - start_ms));
     close(half);
     expect_end(silent, "silent");
@@ -482,8 +482,8 @@ static void test_bad_answers(void)
     file = accept_hello(&hello);
     const uint64_t start_ms = rig_now_ms();
     expect_end(file, "no answer");
-    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_PATIENCE_MS - 50 &&
-               rig_now_ms() - start_ms < 5 * LIMIT_PEER_PATIENCE_MS,
+    tap_ok(rig_now_ms() - start_ms >= LIMIT_PEER_TIMEOUT_MS - 50 &&
+               rig_now_ms() - start_ms < 5 * LIMIT_PEER_TIMEOUT_MS,
            "a hello without an answer is given up after %u ms",
            (unsigned)(rig_now_ms() - start_ms));
 

@@ -587,7 +587,7 @@ static void test_dribble(void)
         for (const uint64_t next_ms = rig_now_ms() + 20; rig_now_ms() < next_ms;)
             rig_turn();
     }
-    tap_ok(rig_now_ms() - start_ms < 3 * LIMIT_PEER_PATIENCE_MS && rig_counts(&node).silent == 1,
+    tap_ok(rig_now_ms() - start_ms < 3 * LIMIT_PEER_TIMEOUT_MS && rig_counts(&node).silent == 1,
            "a connection that sends single bytes is closed after %u ms",
            (unsigned)(rig_now_ms() - start_ms));
     free(hello.data);

@@ -55,7 +55,7 @@ static inline void rows_hold(struct nodes *nodes, uint32_t at, const char *name,
                              enum claim_kind kind, uint32_t pid, struct nodes_file *ret_file)
 {
     const uint32_t slot = rows_ask_claim(nodes, at, name, kind, false, pid, ret_file);
-    if (nodes_wait(nodes, at, slot, NODES_PATIENCE_MS))
+    if (nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS))
         tap_ok(false, "server %u gets a claim of kind %d on %s", (unsigned)at, (int)kind, name);
     else if (kind == CLAIM_CREATE)
         nodes_file_of(nodes, at, slot, ret_file);

@@ -95,7 +95,7 @@ static void row_24_ghost_of_timeout(void)
     nodes_hold(nodes, N, 0, NODES_COMMANDS);
     tap_equal(nodes_elect(nodes, A), B, "B is elected after the crash of A");
     tap_equal(nodes_claims(nodes, B, "l", N), 1, "the new leader commits the acquire");
-    /* The node sees nothing of that before its caller's patience ends. */
+    /* The node sees nothing of that before its caller gives up. */
     nodes_hold(nodes, B, N, NODES_ENTRIES);
     nodes_run_until(nodes, is_timed_out, &slot, NODES_OP_TIMEOUT_MS + 100);
     int error = nodes_answer(nodes, N, slot);

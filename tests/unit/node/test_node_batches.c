@@ -84,7 +84,7 @@ static void test_leader_dies(void)
     ask(&callers, 2);
     nodes_crash(callers.nodes, A, true);
     rows_let_disks_go(callers.nodes);
-    tap_equal(granted(&callers, NODES_PATIENCE_MS), FILES, "the next leader gets both batches");
+    tap_equal(granted(&callers, NODES_TIMEOUT_MS), FILES, "the next leader gets both batches");
     nodes_close(callers.nodes);
 }
 

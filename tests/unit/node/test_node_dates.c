@@ -42,7 +42,7 @@ static int run(struct nodes *nodes, uint32_t at)
                                          .handle = file.handle,
                                          .structure = {(const char *)&asked, sizeof asked}};
     const int error =
-        nodes_wait(nodes, at, nodes_ask(nodes, at, request, CALLER), NODES_PATIENCE_MS);
+        nodes_wait(nodes, at, nodes_ask(nodes, at, request, CALLER), NODES_TIMEOUT_MS);
     nodes_flock(nodes, &file, NODE_FLOCK_UNLOCK, false, CALLER);
     return error;
 }

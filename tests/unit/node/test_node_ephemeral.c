@@ -144,7 +144,7 @@ static void test_lockfile(void)
     nodes_set(nodes, A, "l", ".release", "never");
     nodes_run(nodes, NODES_ELECTION_MS);
     const uint32_t slot = nodes_ask_create(nodes, N, nodes_lock(nodes, N, "l"), "j.lock", true, 7);
-    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
               "an ephemeral member makes a lockfile");
     tap_ok(stop(nodes, NODE_EVENT_DRAIN), "the daemon with a lockfile stops");
     nodes_crash(nodes, N, false);

@@ -195,7 +195,7 @@ static void test_callers_try_again(uint32_t at)
             slots[i] =
                 nodes_ask_create(nodes, at, NODE_ROOT_INODE, (char[]){(char)('a' + i), 0}, true, 7);
         for (int i = 0; i < CALLERS; i++)
-            refused += nodes_wait(nodes, at, slots[i], NODES_PATIENCE_MS) == -ENOSPC;
+            refused += nodes_wait(nodes, at, slots[i], NODES_TIMEOUT_MS) == -ENOSPC;
     }
     tap_equal(refused, CALLERS * ROUNDS, "callers on %u are refused again and again", (unsigned)at);
     tap_ok(nodes_logged(nodes, A, COMMAND_REFUSED, 0) <= CALLERS,

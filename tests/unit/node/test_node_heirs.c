@@ -13,7 +13,7 @@ static struct nodes_file open_file(const char *name, uint32_t pid)
 {
     struct nodes_file file;
     const uint32_t slot = nodes_ask_create(nodes, AT, ROOT_INODE, name, false, pid);
-    nodes_wait(nodes, AT, slot, NODES_PATIENCE_MS);
+    nodes_wait(nodes, AT, slot, NODES_TIMEOUT_MS);
     nodes_file_of(nodes, AT, slot, &file);
     return file;
 }
@@ -22,7 +22,7 @@ static void remove_file(const char *name)
 {
     const struct node_request request = {
         .op = NODE_OP_UNLINK, .inode = ROOT_INODE, .name = span_of(name)};
-    nodes_wait(nodes, AT, nodes_ask(nodes, AT, request, PID), NODES_PATIENCE_MS);
+    nodes_wait(nodes, AT, nodes_ask(nodes, AT, request, PID), NODES_TIMEOUT_MS);
 }
 
 static int lock(const char *name, uint32_t pid)

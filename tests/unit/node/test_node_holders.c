@@ -36,7 +36,7 @@ static int call(enum node_op op, uint32_t script)
     request.ancestors = ancestors;
     request.ancestors_count = needs.ancestors ? 2 : 0;
     const uint32_t slot = nodes_ask(nodes, N, request, ancestors[0].pid);
-    const int error = nodes_wait(nodes, N, slot, NODES_PATIENCE_MS);
+    const int error = nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS);
     if (!error && op == NODE_OP_MKDIR)
         lockfile = nodes_reply(nodes, N, slot)->attr.ino;
     return error;
@@ -186,7 +186,7 @@ static int call_in_container(enum node_op op, uint32_t pid, uint32_t oldest,
     if (needs.makers.pid < oldest)
         request.ended_namespace = needs.makers;
     const uint32_t slot = nodes_ask(nodes, N, request, pid);
-    const int error = nodes_wait(nodes, N, slot, NODES_PATIENCE_MS);
+    const int error = nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS);
     const struct node_reply *reply = nodes_reply(nodes, N, slot);
     if (op == NODE_OP_CREATE)
         *file = (struct nodes_file){N, reply->inode, reply->handle};

@@ -314,7 +314,7 @@ static void test_awaited_flock_file(void)
     give(flock_of_file("", "/job"));
     const uint32_t slot =
         nodes_ask_create(scene.nodes, SCENE_WAITER, NODE_ROOT_INODE, "job", false, 7);
-    nodes_wait(scene.nodes, SCENE_WAITER, slot, NODES_PATIENCE_MS);
+    nodes_wait(scene.nodes, SCENE_WAITER, slot, NODES_TIMEOUT_MS);
     const struct node_reply *reply = nodes_reply(scene.nodes, SCENE_WAITER, slot);
     const struct nodes_file file = {SCENE_WAITER, reply->inode, reply->handle};
     nodes_ask_flock(scene.nodes, &file, NODE_FLOCK_EXCLUSIVE, true, 7);

@@ -20,7 +20,7 @@ static uint32_t ask_begin(struct nodes *nodes, const struct nodes_file *file)
 
 static int begin_run(struct nodes *nodes, const struct nodes_file *file)
 {
-    return nodes_wait(nodes, file->at, ask_begin(nodes, file), NODES_PATIENCE_MS);
+    return nodes_wait(nodes, file->at, ask_begin(nodes, file), NODES_TIMEOUT_MS);
 }
 
 /* The answer must come at once. */
@@ -164,7 +164,7 @@ static void test_takeover(void)
     rows_hold(nodes, N, "x", CLAIM_FLOCK, CALLER, &file);
     const uint32_t slot = ask_begin(nodes, &file);
     nodes_take_over(nodes, N, 100);
-    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0, "a beginning outlasts a takeover");
+    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0, "a beginning outlasts a takeover");
     nodes_take_over(nodes, N, 100);
     tap_equal(succeed(nodes, &file), 0, "the next server knows the run");
     nodes_take_over(nodes, N, 100);

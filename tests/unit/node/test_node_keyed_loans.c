@@ -16,7 +16,7 @@ static uint32_t ask(uint32_t at, enum node_op op, uint64_t inode, const char *na
 
 static int wait_for(uint32_t at, uint32_t slot)
 {
-    return nodes_wait(nodes, at, slot, NODES_PATIENCE_MS);
+    return nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS);
 }
 
 /* The answer of the far node if it needs no time, else -EINPROGRESS. */

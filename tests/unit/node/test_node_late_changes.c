@@ -18,7 +18,7 @@ static struct node_attr attr_at(struct nodes *nodes, uint32_t at, uint64_t inode
 {
     const struct node_request request = {.op = NODE_OP_GETATTR, .inode = inode};
     const uint32_t slot = nodes_ask(nodes, at, request, CALLER);
-    if (nodes_wait(nodes, at, slot, NODES_PATIENCE_MS))
+    if (nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS))
         return (struct node_attr){.nlink = 0};
     return nodes_reply(nodes, at, slot)->attr;
 }

@@ -62,7 +62,7 @@ static void test_cut_off(uint32_t at)
     nodes_cut(nodes, at);
     const uint64_t begin_ms = nodes->true_ms;
     const uint32_t claim = nodes_ask_create(nodes, A, nodes_lock(nodes, A, "l"), "f", true, HOLDER);
-    tap_equal(nodes_wait(nodes, A, claim, NODES_PATIENCE_MS), 0, "%u is cut off, and A claims",
+    tap_equal(nodes_wait(nodes, A, claim, NODES_TIMEOUT_MS), 0, "%u is cut off, and A claims",
               (unsigned)at);
     tap_equal(nodes->true_ms - begin_ms, 300, "the claim waits for the end of the loan");
     tap_equal(lookup_at_once(nodes, at, lock, "f"), -EINPROGRESS,
@@ -176,7 +176,7 @@ struct scene {
 static uint64_t inode_of(struct nodes *nodes, uint64_t parent, const char *name)
 {
     const uint32_t slot = nodes_ask_lookup(nodes, N, parent, name);
-    return nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
+    return nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
 }
 
 static struct scene begin_scene(const char *limit)
@@ -267,7 +267,7 @@ static void test_tree_under_way(void)
                                       .gid = 1000,
                                       .groups = &group,
                                       .groups_count = 1};
-    tap_equal(nodes_wait(nodes, A, nodes_ask(nodes, A, share, HOLDER), NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, A, nodes_ask(nodes, A, share, HOLDER), NODES_TIMEOUT_MS), 0,
               "a lock is given to a group");
     nodes_lock(nodes, N, "other");
     keep_commits_from_borrower(&scene);
@@ -277,7 +277,7 @@ static void test_tree_under_way(void)
     tap_equal(nodes_answer(nodes, N, slot), -EINPROGRESS,
               "a page of the root's tree waits for that grant");
     nodes_let_go_all(nodes);
-    nodes_wait(nodes, N, slot, NODES_PATIENCE_MS);
+    nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS);
     const char *text = nodes_at(nodes, N)->slots[slot].text;
     tap_ok(text && strstr(text, " free "), "the page then shows the grant");
     tap_ok(text && strstr(text, "lock /other limited"),

@@ -9,7 +9,7 @@ enum {
     HOLDER = 7,
     OPERATOR = 9,
     LIFETIME_MS = NODES_TTL_MS + LIMIT_LOCKFILE_GRACE_MS,
-    PATIENCE_MS = 3 * NODES_OP_TIMEOUT_MS,
+    TIMEOUT_MS = 3 * NODES_OP_TIMEOUT_MS,
     SETTLE_MS = 3000
 };
 
@@ -34,7 +34,7 @@ static int call_as(const char *comm, struct node_request request)
                                     .may_signal = needs.number == HOLDER};
     request.lineage = needs.lineage ? &lineage : NULL;
     const uint32_t slot = nodes_ask(nodes, N, request, HOLDER);
-    const int error = nodes_wait(nodes, N, slot, PATIENCE_MS);
+    const int error = nodes_wait(nodes, N, slot, TIMEOUT_MS);
     const struct node_reply *reply = nodes_reply(nodes, N, slot);
     if (!error && node_makes_new_name(&request)) {
         file = (struct nodes_file){N, reply->inode, reply->handle};
@@ -317,7 +317,7 @@ static void test_many_changes(void)
     for (int i = 0; i < 2 * LIMIT_FENCE_CHANGES; i++) {
         request.op = i % 2 ? NODE_OP_RMDIR : NODE_OP_MKDIR;
         const uint32_t slot = nodes_ask(nodes, A, request, OPERATOR);
-        if (!nodes_wait(nodes, A, slot, PATIENCE_MS) && request.op == NODE_OP_MKDIR)
+        if (!nodes_wait(nodes, A, slot, TIMEOUT_MS) && request.op == NODE_OP_MKDIR)
             nodes_event(nodes, A,
                         &(struct node_event){.type = NODE_EVENT_FORGET,
                                              .forget = {nodes_reply(nodes, A, slot)->inode, 1}});
@@ -328,11 +328,11 @@ static void test_many_changes(void)
 static uint32_t ask_break(uint32_t at, enum node_op op)
 {
     uint32_t slot = nodes_ask_lookup(nodes, at, nodes_lock(nodes, at, "l"), "holders");
-    nodes_wait(nodes, at, slot, PATIENCE_MS);
+    nodes_wait(nodes, at, slot, TIMEOUT_MS);
     struct node_request request = {.op = NODE_OP_OPEN,
                                    .inode = nodes_reply(nodes, at, slot)->inode};
     slot = nodes_ask(nodes, at, request, OPERATOR);
-    nodes_wait(nodes, at, slot, PATIENCE_MS);
+    nodes_wait(nodes, at, slot, TIMEOUT_MS);
     request.op = op;
     request.handle = nodes_reply(nodes, at, slot)->handle;
     request.force.token = lockfile | NODE_LOCKFILE;
@@ -341,7 +341,7 @@ static uint32_t ask_break(uint32_t at, enum node_op op)
 
 static int break_by(enum node_op op)
 {
-    return nodes_wait(nodes, A, ask_break(A, op), PATIENCE_MS);
+    return nodes_wait(nodes, A, ask_break(A, op), TIMEOUT_MS);
 }
 
 static void test_break(void (*event)(void), const char *what)

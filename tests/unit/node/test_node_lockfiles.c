@@ -20,7 +20,7 @@ static int ask(struct nodes *nodes, uint32_t at, struct node_request request, ui
     if (!request.pid_namespace.pid)
         request.pid_namespace = (struct pid_namespace){MACHINE, 10};
     const uint32_t slot = nodes_ask(nodes, at, request, pid);
-    const int error = nodes_wait(nodes, at, slot, NODES_PATIENCE_MS);
+    const int error = nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS);
     if (ret_reply)
         *ret_reply = nodes_reply(nodes, at, slot);
     return error;

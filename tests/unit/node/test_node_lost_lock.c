@@ -63,7 +63,7 @@ static void test_unlocked_meanwhile(void)
     struct nodes *nodes = open_holding(FORMAT, &file);
     const uint64_t directory = nodes_lock(nodes, HOLDER, "d");
     nodes_ask_flock(nodes, &file, NODE_FLOCK_UNLOCK, false, PID);
-    tap_equal(nodes_wait(nodes, HOLDER, ask_unlink(nodes, directory), NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, HOLDER, ask_unlink(nodes, directory), NODES_TIMEOUT_MS), 0,
               "an unlink succeeds behind the unlock of another thread");
     tap_equal(nodes_lookup(nodes, HOLDER, directory, "f"), -ENOENT,
               "the unlink behind the unlock removes the file");
@@ -82,7 +82,7 @@ static struct nodes_file hold(struct nodes *nodes, uint32_t at, const char *name
 
 static void force(struct nodes *nodes, const struct nodes_file *file)
 {
-    nodes_wait(nodes, file->at, nodes_ask_force(nodes, file, 0), NODES_PATIENCE_MS);
+    nodes_wait(nodes, file->at, nodes_ask_force(nodes, file, 0), NODES_TIMEOUT_MS);
 }
 
 static void lose_and_close(struct nodes *nodes, struct nodes_file file)
@@ -101,7 +101,7 @@ static struct nodes *open_after_loss(uint32_t format)
 
 static int call(struct nodes *nodes, struct node_request request, uint32_t pid)
 {
-    return nodes_wait(nodes, HOLDER, nodes_ask(nodes, HOLDER, request, pid), NODES_PATIENCE_MS);
+    return nodes_wait(nodes, HOLDER, nodes_ask(nodes, HOLDER, request, pid), NODES_TIMEOUT_MS);
 }
 
 static struct node_request renaming(struct nodes *nodes, const char *from, const char *to)
@@ -166,7 +166,7 @@ static void test_granted_meanwhile(void)
     const uint32_t unlinks = ask_unlink(nodes, directory);
     hold(nodes, LEADER, "f", NODE_FLOCK_EXCLUSIVE, NEXT);
     nodes_let_go_all(nodes);
-    tap_equal(nodes_wait(nodes, HOLDER, unlinks, NODES_PATIENCE_MS), -ESTALE,
+    tap_equal(nodes_wait(nodes, HOLDER, unlinks, NODES_TIMEOUT_MS), -ESTALE,
               "a loser's unlink fails if the file is made and locked while it is under way");
     nodes_close(nodes);
 }
@@ -194,7 +194,7 @@ static uint64_t make_directory(struct nodes *nodes, const char *name)
     const struct node_request request = {
         .op = NODE_OP_MKDIR, .inode = nodes_lock(nodes, HOLDER, "d"), .name = {name, strlen(name)}};
     const uint32_t slot = nodes_ask(nodes, HOLDER, request, PID);
-    nodes_wait(nodes, HOLDER, slot, NODES_PATIENCE_MS);
+    nodes_wait(nodes, HOLDER, slot, NODES_TIMEOUT_MS);
     return nodes_reply(nodes, HOLDER, slot)->inode;
 }
 
@@ -253,7 +253,7 @@ static void test_closed_meanwhile(void)
     tap_equal(nodes_wait(nodes, HOLDER, unlocks, 1000), 0, "an unlock ends before a later rename");
     nodes_release(nodes, &file);
     nodes_let_go_all(nodes);
-    tap_equal(nodes_wait(nodes, HOLDER, slot, NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, HOLDER, slot, NODES_TIMEOUT_MS), 0,
               "a directory is renamed while another thread unlocks and closes a file");
 
     nodes_set(nodes, LEADER, "d", ".ttl", "5");
@@ -273,7 +273,7 @@ static void test_closed_meanwhile(void)
 
 static void test_many_files(void)
 {
-    enum { FILES = LIMIT_RECORDS_OF_LOSER * LIMIT_LOST_FILES / 2 };
+    enum { FILES = LIMIT_RECORDS_OF_LOST_HOLDER * LIMIT_LOST_FILES / 2 };
     struct nodes *nodes = open_after_loss(FORMAT);
     char name[16];
     int refused = 0;
@@ -306,9 +306,9 @@ static void test_flood(void)
     struct nodes_file file;
     struct nodes *nodes = open_holding(FORMAT, &file);
     struct node_request flush = {.op = NODE_OP_FLUSH, .inode = file.inode, .handle = file.handle};
-    for (uint32_t i = 0; i < 2 * LIMIT_LOCK_LOSERS; i++)
-        node_add_lock_loser(nodes_at(nodes, HOLDER)->node,
-                            &(struct lock_loser){100 + i, GREEDY, 1, {1}, 0});
+    for (uint32_t i = 0; i < 2 * LIMIT_LOST_HOLDERS; i++)
+        node_add_lost_holder(nodes_at(nodes, HOLDER)->node,
+                             &(struct lost_holder){100 + i, GREEDY, 1, {1}, 0});
     force(nodes, &file);
     call(nodes, flush, 50);
     nodes_release(nodes, &file);

@@ -139,9 +139,9 @@ static void test_many_ends_on_full_disks(void)
     const uint32_t again = ask(nodes, &files[1], NODE_OP_IOC_GIVE_BACK, 0);
     nodes_let_go_all(nodes);
     for (size_t i = 0; i < 3; i++)
-        tap_equal(nodes_wait(nodes, C, slots[i], NODES_PATIENCE_MS), 0,
+        tap_equal(nodes_wait(nodes, C, slots[i], NODES_TIMEOUT_MS), 0,
                   "full disks take GIVE_BACK %zu of three at once", i + 1);
-    tap_ok(nodes_wait(nodes, C, again, NODES_PATIENCE_MS) < 0 &&
+    tap_ok(nodes_wait(nodes, C, again, NODES_TIMEOUT_MS) < 0 &&
                nodes_logged(nodes, A, COMMAND_GIVE_BACK, 0) == 3,
            "a second GIVE_BACK of one claim gets no room");
     nodes_close(nodes);
@@ -180,9 +180,8 @@ static void test_revoked(void)
     const uint32_t keep = ask(nodes, &file, NODE_OP_IOC_KEEP, 0);
     nodes_run(nodes, 50);
     nodes_let_go_all(nodes);
-    tap_equal(nodes_wait(nodes, N, keep, NODES_PATIENCE_MS), -ESTALE,
-              "a revoked claim is not kept");
-    tap_ok(nodes_wait(nodes, A, force, NODES_PATIENCE_MS) == 0 && !nodes_claims(nodes, A, "l", 0),
+    tap_equal(nodes_wait(nodes, N, keep, NODES_TIMEOUT_MS), -ESTALE, "a revoked claim is not kept");
+    tap_ok(nodes_wait(nodes, A, force, NODES_TIMEOUT_MS) == 0 && !nodes_claims(nodes, A, "l", 0),
            "the FORCE ends the claim that was not kept");
     nodes_close(nodes);
 }

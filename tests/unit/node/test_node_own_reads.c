@@ -30,7 +30,7 @@ enum { CALLS = sizeof calls / sizeof *calls };
 static uint64_t find(struct nodes *nodes, uint64_t lock, const char *name)
 {
     const uint32_t slot = nodes_ask_lookup(nodes, N, lock, name);
-    return nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
+    return nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS) ? 0 : nodes_reply(nodes, N, slot)->inode;
 }
 
 static void prepare(struct nodes *nodes, const struct nodes_file *file,

@@ -194,7 +194,7 @@ static struct nodes *begin_file(const char *setting, enum claim_kind kind)
                kind == CLAIM_FLOCK
                    ? nodes_ask_flock(nodes, &held, NODE_FLOCK_SHARED, false, HOLDER)
                    : nodes_ask_fcntl(nodes, &held, NODE_FLOCK_SHARED, false, HOLDER, HOLDER),
-               NODES_PATIENCE_MS);
+               NODES_TIMEOUT_MS);
     rows_renew(nodes, N, A);
     nodes_cut(nodes, N);
     return nodes;

@@ -24,7 +24,7 @@ struct questions {
 static struct node_reply ask(struct nodes *nodes, uint32_t at, struct node_request request)
 {
     const uint32_t slot = nodes_ask(nodes, at, request, READER);
-    const int error = nodes_wait(nodes, at, slot, NODES_PATIENCE_MS);
+    const int error = nodes_wait(nodes, at, slot, NODES_TIMEOUT_MS);
     if (!error)
         return *nodes_reply(nodes, at, slot);
     tap_equal(error, 0, "operation %d on server %u prepares the test", (int)request.op,
@@ -208,7 +208,7 @@ static void test_reads(const char *who, uint32_t at, uint32_t missed)
         tap_equal(nodes_answer(nodes, at, it->slot), -EINPROGRESS, "%s waits on %s", it->what, who);
     nodes_let_go_all(nodes);
     for (struct question *it = questions.items; it < questions.items + questions.count; it++) {
-        const int error = nodes_wait(nodes, at, it->slot, NODES_PATIENCE_MS);
+        const int error = nodes_wait(nodes, at, it->slot, NODES_TIMEOUT_MS);
         tap_ok(!error || error == -ENOENT || error == -ENODATA || error == it->refusal,
                "%s is answered when %s has caught up (%d)", it->what, who, error);
     }

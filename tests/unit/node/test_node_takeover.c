@@ -140,7 +140,7 @@ static void test_processes(void)
     tap_equal(server->watched_pid, 7,
               "the next server watches a process that waits for an fcntl lock");
     nodes_process_ended(nodes, N, 5);
-    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
               "a waiter of the last server gets the lock of a process that has ended");
     nodes_close(nodes);
 }
@@ -158,7 +158,7 @@ static void test_old_read_index(void)
     nodes_run(nodes, 2 * NODES_HEARTBEAT_MS);
     nodes_give(nodes, old);
     nodes_let_go_all(nodes);
-    tap_ok(old && nodes_wait(nodes, N, slot, NODES_PATIENCE_MS) == 0,
+    tap_ok(old && nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS) == 0,
            "the leader's answer to the last server serves no later read");
     nodes_free(old);
     nodes_close(nodes);
@@ -173,7 +173,7 @@ static void test_command_under_way(const char *what, uint32_t lost)
     nodes_run(nodes, 20);
     nodes_let_go_all(nodes);
     nodes_take_over(nodes, N, 0);
-    tap_equal(nodes_wait(nodes, N, slot, NODES_PATIENCE_MS), 0,
+    tap_equal(nodes_wait(nodes, N, slot, NODES_TIMEOUT_MS), 0,
               "the next server answers an acquire that %s", what);
     tap_equal(nodes_logged(nodes, A, COMMAND_ACQUIRE, N), 1, "an acquire that %s is logged once",
               what);

@@ -25,7 +25,7 @@ static uint32_t ask_try(const struct scene *scene)
 
 static int finish(const struct scene *scene, uint32_t slot)
 {
-    return nodes_wait(scene->nodes, scene->tried.at, slot, NODES_PATIENCE_MS);
+    return nodes_wait(scene->nodes, scene->tried.at, slot, NODES_TIMEOUT_MS);
 }
 
 static int try_as(const struct scene *scene, enum node_flock how)
@@ -36,7 +36,7 @@ static int try_as(const struct scene *scene, enum node_flock how)
 static int change_held(const struct scene *scene, enum node_flock how)
 {
     return nodes_wait(scene->nodes, scene->held.at, ask(scene, &scene->held, how, HOLDER),
-                      NODES_PATIENCE_MS);
+                      NODES_TIMEOUT_MS);
 }
 
 static uint32_t acquires(const struct scene *scene)
@@ -154,7 +154,7 @@ static int try_bytes(const struct scene *scene, const struct nodes_file *file, u
                                          .handle = file->handle,
                                          .fcntl = {NODE_FLOCK_EXCLUSIVE, false, pid, start, end}};
     return nodes_wait(scene->nodes, file->at, nodes_ask(scene->nodes, file->at, request, pid),
-                      NODES_PATIENCE_MS);
+                      NODES_TIMEOUT_MS);
 }
 
 static void test_bytes(void)

@@ -30,7 +30,7 @@
 #include "fs/proc/finder.h"
 #include "tests/lib/tap.h"
 
-enum { HOLDER, OTHER, ROWS, USER = 4001, STRANGER = 4002, PATIENCE_MS = 30000 };
+enum { HOLDER, OTHER, ROWS, USER = 4001, STRANGER = 4002, TIMEOUT_MS = 30000 };
 
 static struct {
     struct process_id ids[128];
@@ -67,7 +67,7 @@ static struct process_id own_id(void)
 
 static void await(const atomic_bool *flag)
 {
-    for (const uint64_t end_ms = clock_ms() + PATIENCE_MS; !*flag; usleep(500))
+    for (const uint64_t end_ms = clock_ms() + TIMEOUT_MS; !*flag; usleep(500))
         must(clock_ms() < end_ms);
 }
 
@@ -412,7 +412,7 @@ static int run_round(void)
 
 static enum finder_state ask(int job, enum fence_verdict verdict)
 {
-    const uint64_t end_ms = clock_ms() + PATIENCE_MS;
+    const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
 
     jobs[job].verdict = verdict;
     while (run_round() >= 0 && verdict != FENCE_RUN && !jobs[job].state && clock_ms() < end_ms)
@@ -438,7 +438,7 @@ static int condition_of(uint32_t pid)
 
 static bool comes_to(int name, int condition)
 {
-    const uint64_t end_ms = clock_ms() + PATIENCE_MS;
+    const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
 
     while (condition_of(shared->ids[name].pid) != condition)
         if (clock_ms() > end_ms || (run_round() < 0 && condition != '-'))
@@ -628,7 +628,7 @@ static void counts_signals(void)
 static void test_signals(void)
 {
     enum { SENT = 3000 };
-    const uint64_t end_ms = clock_ms() + PATIENCE_MS;
+    const uint64_t end_ms = clock_ms() + TIMEOUT_MS;
     struct proc_status status = {.state = 0};
 
     set_scene(counts_signals);

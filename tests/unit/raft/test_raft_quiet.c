@@ -47,7 +47,7 @@ static struct lone *quiet_leader(void)
     for (int i = 0; i < 3; i++)
         exchange(lone, true);
     set_quiet(lone, LEARNER, true);
-    lone->now_ms += LONE_THRIFT_MS;
+    lone->now_ms += LONE_THRIFTY_DELAY_MS;
     return lone;
 }
 

@@ -29,11 +29,11 @@ static bool apply(struct member *members, const struct raft_change *change)
     const enum member_role before = member->role;
     switch (change->type) {
     case RAFT_CHANGE_ADD_LEARNER:
-        member->role = MEMBER_LEARNER;
+        member->role = MEMBER_NONVOTER;
         return before == MEMBER_ABSENT;
     case RAFT_CHANGE_PROMOTE:
         member->role = MEMBER_VOTER;
-        return before == MEMBER_LEARNER && member->ready;
+        return before == MEMBER_NONVOTER && member->ready;
     case RAFT_CHANGE_REMOVE:
         member->role = MEMBER_ABSENT;
         return before != MEMBER_ABSENT && member->wanted == MEMBER_LEAVES;
@@ -51,10 +51,10 @@ static const char *fault(const struct member *members)
         const struct member *member = &members[i];
         staying += member->role == MEMBER_VOTER && member->wanted != MEMBER_LEAVES;
         waiting +=
-            member->role == MEMBER_LEARNER && member->wanted == MEMBER_STAYS && member->ready;
+            member->role == MEMBER_NONVOTER && member->wanted == MEMBER_STAYS && member->ready;
         if (member->role == MEMBER_ABSENT && member->wanted == MEMBER_STAYS)
             return "a member was not added";
-        if (member->role == MEMBER_LEARNER && member->wanted == MEMBER_LEAVES)
+        if (member->role == MEMBER_NONVOTER && member->wanted == MEMBER_LEAVES)
             return "a learner was not removed";
         if (member->role != MEMBER_VOTER || member->wanted != MEMBER_LEAVES)
             continue;
@@ -138,7 +138,7 @@ static void expect(const char *story, struct member members[MEMBERS], const char
     }
 #define LEARNER(n)                                                                                 \
     {                                                                                              \
-        n, MEMBER_STAYS, MEMBER_LEARNER, true, false, false, 0                                     \
+        n, MEMBER_STAYS, MEMBER_NONVOTER, true, false, false, 0                                    \
     }
 #define NEW(n)                                                                                     \
     {                                                                                              \
@@ -181,7 +181,7 @@ int main(void)
                              VOTER(2),
                              {3, MEMBER_LEAVES, MEMBER_VOTER, false, false, false, 0},
                              LEARNER(4),
-                             {5, MEMBER_STAYS, MEMBER_LEARNER, true, true, false, 0}},
+                             {5, MEMBER_STAYS, MEMBER_NONVOTER, true, true, false, 0}},
            "r3p5");
     expect("a member that was invited as a learner gets no vote",
            (struct member[]){VOTER(1),

@@ -21,7 +21,7 @@ static struct member member_of(char letter, uint64_t zone)
 {
     const bool votes = letter < 'a';
     const char kind = (char)(letter | ' ');
-    return (struct member){.role = votes ? MEMBER_VOTER : MEMBER_LEARNER,
+    return (struct member){.role = votes ? MEMBER_VOTER : MEMBER_NONVOTER,
                            .wanted = kind == 's' || kind == 't' ? MEMBER_STOPS
                                      : kind == 'a'              ? MEMBER_IS_AWAY
                                      : kind == 'l'              ? MEMBER_LEAVES
@@ -81,14 +81,14 @@ static const char *apply(struct cluster *cluster, const struct raft_change *chan
     struct member *member = &cluster->members[change->id - 1];
     const bool promotes = change->type == RAFT_CHANGE_PROMOTE;
     if (promotes &&
-        (member->role != MEMBER_LEARNER || !member->ready || member->wanted != MEMBER_STAYS))
+        (member->role != MEMBER_NONVOTER || !member->ready || member->wanted != MEMBER_STAYS))
         return "a member gets a vote that is no spare, or is not ready";
     if (change->type == RAFT_CHANGE_DEMOTE && member->role != MEMBER_VOTER)
         return "a member loses a vote that it does not have";
     if (member->leads && !elect(cluster, member))
         return "the leader loses its vote, and nobody else can lead";
     member->role = promotes                             ? MEMBER_VOTER
-                   : change->type == RAFT_CHANGE_DEMOTE ? MEMBER_LEARNER
+                   : change->type == RAFT_CHANGE_DEMOTE ? MEMBER_NONVOTER
                                                         : MEMBER_ABSENT;
     const struct tally tally = count(cluster);
     if (tally.voters > RAFT_VOTERS_MAX)

@@ -1,11 +1,11 @@
 /*
  * A busy leader sends new entries at once only to the servers that it needs: those that completed
  * the last majority, and those where a caller waits. The others are spared: they get one message in
- * `thrift_ms`, and so write to their disks once for many entries. This is the "thrifty" mode of
- * Moraru, Andersen and Kaminsky, "There is more consensus in egalitarian parliaments" (2013).
+ * `thrifty_delay_ms`, and so write to their disks once for many entries. This is the "thrifty" mode
+ * of Moraru, Andersen and Kaminsky, "There is more consensus in egalitarian parliaments" (2013).
  *
  * Raft allows any delay of messages, so safety does not depend on this file. If a needed server
- * stalls, a spared one completes the majority `thrift_ms` later, and is needed from then on.
+ * stalls, a spared one completes the majority `thrifty_delay_ms` later, and is needed from then on.
  */
 #include "internal.h"
 
@@ -25,7 +25,7 @@ bool raft__is_spared(const struct raft *raft, const struct raft__peer *peer)
            can_wait(raft, peer);
 }
 
-uint64_t raft__thrift_deadline_ms(const struct raft *raft)
+uint64_t raft__thrifty_deadline_ms(const struct raft *raft)
 {
     uint64_t deadline_ms = UINT64_MAX;
 

@@ -1,4 +1,4 @@
-/* Which servers a busy leader spares, and what ends that: raft/thrift.c. */
+/* Which servers a busy leader spares, and what ends that: raft/thrifty_replication.c. */
 #include "tests/lib/raft_lone.h"
 #include "tests/lib/tap.h"
 
@@ -42,7 +42,7 @@ static struct lone *busy_leader(void)
 static void test_stalled_server(void)
 {
     struct lone *lone = busy_leader();
-    const uint64_t due_ms = lone->now_ms + LONE_THRIFT_MS;
+    const uint64_t due_ms = lone->now_ms + LONE_THRIFTY_DELAY_MS;
     propose(lone, 1);
     propose(lone, 1);
     tap_ok(entries_to(lone, NEEDED) == 1 && !entries_to(lone, SPARED) && !entries_to(lone, LEARNER),
@@ -69,7 +69,7 @@ static void test_exceptions(void)
         uint32_t pause_ms;
         uint32_t count;
     } cases[] = {
-        {"after a pause", {.type = RAFT_EVENT_TICK}, LONE_THRIFT_MS, 1},
+        {"after a pause", {.type = RAFT_EVENT_TICK}, LONE_THRIFTY_DELAY_MS, 1},
         {"while a caller waits there", {.type = RAFT_EVENT_TELL, .tell = {.to = SPARED}}, 0, 1},
         {"when it is to lead", {.type = RAFT_EVENT_TRANSFER, .transfer = {SPARED}}, 0, 1},
         {"if they fill a message", {.type = RAFT_EVENT_TICK}, 0, RAFT_APPEND_ENTRIES_MAX},

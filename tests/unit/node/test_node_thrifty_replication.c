@@ -1,8 +1,8 @@
-/* A node that the leader spares (raft/thrift.c) gets its entries later, and suffers nothing else.
- * The leader never needs N, which has no vote. */
+/* A node that the leader spares (raft/thrifty_replication.c) gets its entries later, and suffers
+ * nothing else. The leader never needs N, which has no vote. */
 #include "interleavings.h"
 
-enum { THRIFT_MS = NODES_HEARTBEAT_MS / 10 };
+enum { THRIFTY_DELAY_MS = NODES_HEARTBEAT_MS / 10 };
 
 static uint64_t last_of(const struct nodes *nodes, uint32_t at)
 {
@@ -37,7 +37,7 @@ static void test_sent_from_memory(void)
     const uint64_t next = last_of(nodes, N) + 1;
     tap_ok(node_copy_entry(leader, next, buffer, &len, &term, &type),
            "the leader keeps withheld entries in memory");
-    nodes_run(nodes, THRIFT_MS);
+    nodes_run(nodes, THRIFTY_DELAY_MS);
     tap_equal(last_of(nodes, N), last_of(nodes, A), "the leader's timer sends withheld entries");
     nodes_lead(nodes, B);
     tap_ok(!node_copy_entry(leader, next, buffer, &len, &term, &type),
