@@ -10,7 +10,7 @@
 
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/subcommands.h"
 
 static const struct option_row option_rows[] = {

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/fields.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/subcommands.h"
 
 /* A node that starts has its connections, a leader and a session after this time. */

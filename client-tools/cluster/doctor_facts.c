@@ -30,7 +30,7 @@
 #include "client-tools/base/mount_table.h"
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/mount_path.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"

@@ -2,7 +2,7 @@
 #ifndef CLUSTER_DATE_H
 #define CLUSTER_DATE_H
 
-#include "place.h"
+#include "lock_path.h"
 
 /* By how much this machine's clock is ahead; 0 if the mount does not tell. */
 int64_t cluster_date_ahead_ms(const char *mount);

@@ -7,7 +7,7 @@
 #define MANUAL_H
 
 #include "fs/lockfs.h"
-#include "place.h"
+#include "lock_path.h"
 
 /* What others see as the command, until the claim is a manual one. */
 #define MANUAL_COMMAND "lockfs lock"

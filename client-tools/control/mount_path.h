@@ -4,7 +4,7 @@
 #define MOUNT_PATH_H
 
 #include "client-tools/base/mount_table.h"
-#include "place.h"
+#include "lock_path.h"
 
 struct mount_path {
     char mount[PATH_MAX]; /* shows the whole tree */

@@ -8,7 +8,7 @@
 #include "client-tools/base/fields.h"
 #include "fs/base/json.h"
 #include "fs/base/limits.h"
-#include "place.h"
+#include "lock_path.h"
 
 enum column {
     COLUMN_TOKEN, /* "-" for a waiter */

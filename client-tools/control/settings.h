@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "place.h"
+#include "lock_path.h"
 
 /* Their names, without the dot, in the order in which they are set and shown. Every lock has the
  * first SETTINGS_COUNT, also under release 0.9.0. */

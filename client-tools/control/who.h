@@ -2,7 +2,7 @@
 #ifndef WHO_H
 #define WHO_H
 
-#include "place.h"
+#include "lock_path.h"
 
 /* On a terminal, a waiter prints who holds the lock after TELL_FIRST_MS, and then every
  * TELL_AGAIN_MS. */

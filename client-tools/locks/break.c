@@ -10,7 +10,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"

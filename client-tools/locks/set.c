@@ -3,7 +3,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
 

@@ -4,7 +4,7 @@
 #include <sys/ioctl.h>
 #include <unistd.h>
 
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/subcommands.h"
 #include "fs/lockfs.h"
 

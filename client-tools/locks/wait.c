@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "client-tools/control/nesting.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "client-tools/subcommands.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/base/zone.h"
+#include "client-tools/base/time_zone.h"
 #include "client-tools/control/cluster_date.h"
 #include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"

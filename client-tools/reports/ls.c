@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "client-tools/control/lock_tree.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/json.h"

@@ -7,7 +7,7 @@
 
 #include "client-tools/base/table.h"
 #include "client-tools/control/control_file.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"

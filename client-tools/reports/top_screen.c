@@ -15,7 +15,7 @@
 #include "client-tools/control/control_file.h"
 #include "client-tools/control/lock_tree.h"
 #include "client-tools/control/mount_path.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
 #include "top.h"

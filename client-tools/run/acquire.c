@@ -17,7 +17,7 @@
 #include "client-tools/base/display.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
-#include "patience.h"
+#include "timeouts.h"
 
 static const char no_answer[] = "no answer: " NO_ANSWER_CAUSES " (lockfs doctor tells)";
 static const char busy[] = "not reached in time: lockfsd answers, but other calls were ahead";

@@ -5,7 +5,7 @@
 #ifndef ACQUIRE_H
 #define ACQUIRE_H
 
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "job_start.h"
 #include "keeper.h"
 #include "run_options.h"

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "keeper.h"
-#include "left.h"
+#include "leftover_processes.h"
 #include "signals.h"
 
 /* The checker sleeps for TICK_MS at a time. A sleep that lasts PAUSE_MS longer was a pause. */

@@ -4,7 +4,7 @@
  *
  * The checker is started after the command, so a fencer pauses both together (rule C30). The
  * checker notices that by its clock, and does not count a failure during a pause. It adopts and
- * kills what a check leaves behind, and the functions of left.h pass over it.
+ * kills what a check leaves behind, and the functions of leftover_processes.h pass over it.
  */
 #ifndef HEALTH_CHECK_H
 #define HEALTH_CHECK_H

@@ -19,12 +19,12 @@
 #include <unistd.h>
 
 #include "acquire.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/subcommands.h"
 #include "health_check.h"
 #include "input.h"
 #include "keeper.h"
-#include "left.h"
+#include "leftover_processes.h"
 #include "run_options.h"
 #include "signals.h"
 #include "standby.h"

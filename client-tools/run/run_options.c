@@ -5,7 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/base/zone.h"
+#include "client-tools/base/time_zone.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"

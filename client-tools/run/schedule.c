@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/fields.h"
-#include "client-tools/base/zone.h"
+#include "client-tools/base/time_zone.h"
 #include "client-tools/control/cluster_date.h"
 #include "client-tools/control/rows.h"
 #include "fs/base/hash.h"

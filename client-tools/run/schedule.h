@@ -8,7 +8,7 @@
 #define SCHEDULE_H
 
 #include "client-tools/base/period.h"
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 #include "fs/lockfs.h"
 #include "once_per.h"
 

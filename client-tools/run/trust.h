@@ -8,7 +8,7 @@
 #ifndef TRUST_H
 #define TRUST_H
 
-#include "client-tools/control/place.h"
+#include "client-tools/control/lock_path.h"
 
 enum trust {
     TRUST_OWN,

@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client-tools/base/zone.h"
+#include "client-tools/base/time_zone.h"
 #include "client-tools/run/schedule_record.h"
 #include "fs/base/exit_codes.h"
 #include "fs/control/control.h"

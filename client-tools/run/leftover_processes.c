@@ -1,5 +1,5 @@
-/* The processes that a command leaves. See left.h. */
-#include "left.h"
+/* The processes that a command leaves. See leftover_processes.h. */
+#include "leftover_processes.h"
 
 #include <errno.h>
 #include <signal.h>

@@ -6,8 +6,8 @@
  * late call is given up only if the node does not answer a probe either. The probe is a request
  * that needs a leader, and for which the kernel locks no directory.
  */
-#ifndef PATIENCE_H
-#define PATIENCE_H
+#ifndef TIMEOUTS_H
+#define TIMEOUTS_H
 
 #include <stdbool.h>
 #include <stdint.h>

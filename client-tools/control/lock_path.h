@@ -1,6 +1,6 @@
 /* Where a lock is: what a path of the command line means. */
-#ifndef PLACE_H
-#define PLACE_H
+#ifndef LOCK_PATH_H
+#define LOCK_PATH_H
 
 #include "client-tools/base/tool.h"
 #include "node_status.h"

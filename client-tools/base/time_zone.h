@@ -4,8 +4,8 @@
  * The C library silently treats an unknown zone as UTC. Two machines would then
  * disagree on the day, and both run its job. So a zone is used only after it was checked.
  */
-#ifndef ZONE_H
-#define ZONE_H
+#ifndef TIME_ZONE_H
+#define TIME_ZONE_H
 
 #include <stdbool.h>
 #include <stddef.h>

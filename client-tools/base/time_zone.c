@@ -1,5 +1,5 @@
-/* Time zones for the periods of jobs. See zone.h. */
-#include "zone.h"
+/* Time zones for the periods of jobs. See time_zone.h. */
+#include "time_zone.h"
 
 #include <errno.h>
 #include <limits.h>

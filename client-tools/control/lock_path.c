@@ -1,5 +1,5 @@
-/* Where a lock is: what a path of the command line means. See place.h. */
-#include "place.h"
+/* Where a lock is: what a path of the command line means. See lock_path.h. */
+#include "lock_path.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
-/* How long `lockfs run` waits for a call on the mount. See patience.h. */
-#include "patience.h"
+/* How long `lockfs run` waits for a call on the mount. See timeouts.h. */
+#include "timeouts.h"
 
 #include <signal.h>
 #include <stdio.h>

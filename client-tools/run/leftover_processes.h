@@ -1,7 +1,7 @@
 /* Finds the processes that a command leaves behind: descendants that still run after it has ended,
  * including those that have detached themselves, as daemons do. */
-#ifndef LEFT_H
-#define LEFT_H
+#ifndef LEFTOVER_PROCESSES_H
+#define LEFTOVER_PROCESSES_H
 
 #include <stddef.h>
 #include <sys/types.h>

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "client-tools/base/tool.h"
-#include "client-tools/base/zone.h"
+#include "client-tools/base/time_zone.h"
 #include "tests/lib/tap.h"
 
 #define BERLIN      "/usr/share/zoneinfo/Europe/Berlin"
