@@ -51,7 +51,7 @@ int main(int argc, char *argv[])
     char name[32];
 
     if (argc < 2) {
-        tell("a command is missing");
+        print_message("a command is missing");
         return usage_error("lockfs");
     }
     if (strcmp(argv[1], "--help") == 0 || strcmp(argv[1], "-h") == 0)
@@ -73,6 +73,6 @@ int main(int argc, char *argv[])
             return commands[i].main(argc - 1, argv + 1);
         }
     }
-    tell("unknown %s '%s'", argv[1][0] == '-' ? "option" : "command", argv[1]);
+    print_message("unknown %s '%s'", argv[1][0] == '-' ? "option" : "command", argv[1]);
     return usage_error("lockfs");
 }

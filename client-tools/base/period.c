@@ -261,7 +261,7 @@ time_t period_due(const struct period *period, time_t now)
                : now;
 }
 
-bool period_ignores_zone(const struct period *period)
+bool period_ignores_time_zone(const struct period *period)
 {
     /* All zones differ by multiples of a quarter of an hour. */
     return period->seconds != 0 && HOUR_S / 4 % period->seconds == 0;
@@ -276,7 +276,8 @@ time_t period_longest_s(const struct period *period)
 
 time_t period_latest_end(const struct period *period, time_t now)
 {
-    return now + EARLY_S + period_longest_s(period) + (period_ignores_zone(period) ? 0 : HOUR_S);
+    return now + EARLY_S + period_longest_s(period) +
+           (period_ignores_time_zone(period) ? 0 : HOUR_S);
 }
 
 time_t period_now(void)

@@ -55,7 +55,7 @@ struct interval period_around(const struct period *period, time_t at);
  * little ahead of the machine on which it starts the job. */
 time_t period_due(const struct period *period, time_t now);
 /* Whether the period is the same in all time zones. */
-bool period_ignores_zone(const struct period *period);
+bool period_ignores_time_zone(const struct period *period);
 
 /* How long a period can last, apart from summer time. */
 time_t period_longest_s(const struct period *period);

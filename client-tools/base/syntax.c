@@ -39,7 +39,7 @@ bool option_take_path(const char *option, const char *value, void *target)
 
 bool option_refuse(const char *option, const char *value, const char *why)
 {
-    tell("%s: '%.80s' %s", option, value, why);
+    print_message("%s: '%.80s' %s", option, value, why);
     return false;
 }
 
@@ -159,9 +159,9 @@ int syntax_parse(const struct syntax *syntax, int argc, char *argv[], void *targ
             return usage_error(argv[0]);
     }
     if (syntax->argument != NULL && optind + 1 < argc)
-        tell("one %s at a time", syntax->argument);
+        print_message("one %s at a time", syntax->argument);
     else if (syntax->argument != NULL && optind == argc && !syntax->argument_is_optional)
-        tell("the %s is missing", syntax->argument);
+        print_message("the %s is missing", syntax->argument);
     else
         return -1;
     return usage_error(argv[0]);

@@ -19,9 +19,10 @@ struct zone_file {
 
 /* UTC needs no file. Its file may even mislead: a container's /etc/localtime is a link to it, so
  * the host's zone is mounted over it. */
-static bool is_utc(const char *zone)
+static bool is_utc(const char *time_zone)
 {
-    return strcmp(zone, "UTC") == 0 || strcmp(zone, "Etc/UTC") == 0 || strcmp(zone, "UTC0") == 0;
+    return strcmp(time_zone, "UTC") == 0 || strcmp(time_zone, "Etc/UTC") == 0 ||
+           strcmp(time_zone, "UTC0") == 0;
 }
 
 static bool matches(const char *pattern, const char *text)
@@ -40,10 +41,10 @@ static bool matches(const char *pattern, const char *text)
 #define CHANGE       ",(J?[0-9]+|M[0-9]+\\.[1-5]\\.[0-6])(/" OFFSET ")?"
 
 /* A rule that names a summer time must give its dates, or else each machine would guess. */
-static bool is_rule(const char *zone)
+static bool is_rule(const char *time_zone)
 {
     return matches("^" ABBREVIATION OFFSET "(" ABBREVIATION "(" OFFSET ")?" CHANGE CHANGE ")?$",
-                   zone);
+                   time_zone);
 }
 
 static bool read_zone_file(const char *path, struct zone_file *ret_file)
@@ -54,7 +55,7 @@ static bool read_zone_file(const char *path, struct zone_file *ret_file)
     return ret_file->length > HEADER_BYTES && memcmp(ret_file->bytes, "TZif", 4) == 0;
 }
 
-static bool read_named(const char *zone, struct zone_file *ret_file)
+static bool read_named(const char *time_zone, struct zone_file *ret_file)
 {
     const char *directory = getenv("TZDIR");
     char path[PATH_MAX];
@@ -62,31 +63,32 @@ static bool read_named(const char *zone, struct zone_file *ret_file)
     if (directory == NULL || directory[0] == '\0')
         directory = "/usr/share/zoneinfo";
     /* These would be another zone on each machine. */
-    if (zone[0] == '/' || strchr(zone, '.') != NULL || strcmp(zone, "localtime") == 0)
+    if (time_zone[0] == '/' || strchr(time_zone, '.') != NULL ||
+        strcmp(time_zone, "localtime") == 0)
         return false;
-    return snprintf(path, sizeof path, "%s/%s", directory, zone) < (int)sizeof path &&
+    return snprintf(path, sizeof path, "%s/%s", directory, time_zone) < (int)sizeof path &&
            read_zone_file(path, ret_file);
 }
 
-bool zone_is_known_name(const char *zone)
+bool time_zone_is_known_name(const char *time_zone)
 {
     struct zone_file file;
 
-    return is_utc(zone) || read_named(zone, &file);
+    return is_utc(time_zone) || read_named(time_zone, &file);
 }
 
-bool zone_use(const char *zone)
+bool time_zone_use(const char *time_zone)
 {
-    if ((!zone_is_known_name(zone) && !is_rule(zone)) ||
-        setenv("TZ", is_utc(zone) ? "UTC0" : zone, 1) != 0)
+    if ((!time_zone_is_known_name(time_zone) && !is_rule(time_zone)) ||
+        setenv("TZ", is_utc(time_zone) ? "UTC0" : time_zone, 1) != 0)
         return false;
     tzset();
     return true;
 }
 
-static bool copy_zone(const char *zone, char *ret_zone, size_t size)
+static bool copy_zone(const char *time_zone, char *ret_time_zone, size_t size)
 {
-    return snprintf(ret_zone, size, "%s", is_utc(zone) ? "UTC" : zone) < (int)size;
+    return snprintf(ret_time_zone, size, "%s", is_utc(time_zone) ? "UTC" : time_zone) < (int)size;
 }
 
 /* Returns what follows the directory of zones in a path, or NULL. */
@@ -101,7 +103,7 @@ static const char *name_in(const char *path)
 
 /* A copy of a zone file does not contain its name. The file `timezone` has it, unless that is out
  * of date. Otherwise the last line of the copy serves, which is the present rule of the zone. */
-static bool zone_of_copy(const char *etc, const char *path, char *ret_zone, size_t size)
+static bool zone_of_copy(const char *etc, const char *path, char *ret_time_zone, size_t size)
 {
     struct zone_file copy;
     struct zone_file named;
@@ -115,14 +117,14 @@ static bool zone_of_copy(const char *etc, const char *path, char *ret_zone, size
         name[strcspn(name, "\n")] = '\0';
         if (!is_utc(name) && read_named(name, &named) && named.length == copy.length &&
             memcmp(named.bytes, copy.bytes, (size_t)copy.length) == 0)
-            return copy_zone(name, ret_zone, size);
+            return copy_zone(name, ret_time_zone, size);
     }
     copy.bytes[copy.length - 1] = '\0';
     const char *newline = memrchr(copy.bytes, '\n', (size_t)copy.length);
-    return newline != NULL && is_rule(newline + 1) && copy_zone(newline + 1, ret_zone, size);
+    return newline != NULL && is_rule(newline + 1) && copy_zone(newline + 1, ret_time_zone, size);
 }
 
-bool zone_of_machine(const char *etc, char *ret_zone, size_t size)
+bool time_zone_of_machine(const char *etc, char *ret_time_zone, size_t size)
 {
     const char *variable = getenv("TZ");
     char path[PATH_MAX];
@@ -131,15 +133,15 @@ bool zone_of_machine(const char *etc, char *ret_zone, size_t size)
     if (variable != NULL && variable[0] == ':')
         variable++;
     if (variable != NULL && variable[0] != '/')
-        return copy_zone(variable[0] != '\0' ? variable : "UTC", ret_zone, size);
+        return copy_zone(variable[0] != '\0' ? variable : "UTC", ret_time_zone, size);
     snprintf(path, sizeof path, "%s%s", variable != NULL ? variable : etc,
              variable != NULL ? "" : "/localtime");
     if (readlink(path, target, sizeof target - 1) < 0 && errno == ENOENT && variable == NULL)
-        return copy_zone("UTC", ret_zone, size);
+        return copy_zone("UTC", ret_time_zone, size);
     const char *name = name_in(path) != NULL ? name_in(path) : name_in(target);
     if (name != NULL && !is_utc(name))
-        return copy_zone(name, ret_zone, size);
+        return copy_zone(name, ret_time_zone, size);
     /* The file of UTC may be another zone (see is_utc), which cron and date then follow. */
-    return zone_of_copy(etc, path, ret_zone, size) ||
-           (name != NULL && copy_zone(name, ret_zone, size));
+    return zone_of_copy(etc, path, ret_time_zone, size) ||
+           (name != NULL && copy_zone(name, ret_time_zone, size));
 }

@@ -38,13 +38,13 @@ int fail_by_errno(struct failure *ret_failure, const char *path, int error)
     return ret_failure->code;
 }
 
-int failure_tell(const struct failure *failure)
+int failure_print(const struct failure *failure)
 {
-    tell("%s", failure->text);
+    print_message("%s", failure->text);
     return failure->code;
 }
 
-void tell(const char *format, ...)
+void print_message(const char *format, ...)
 {
     char text[sizeof((struct failure *)NULL)->text + PATH_MAX];
     va_list args;
@@ -168,7 +168,7 @@ static void *wait_for_answers(void *context)
     } while (atomic_exchange(&progressed, false));
     if (atomic_load(&answered))
         return NULL;
-    tell("lockfsd does not answer");
+    print_message("lockfsd does not answer");
     _exit(EXIT_UNAVAILABLE);
 }
 
@@ -201,7 +201,7 @@ int finish_output(void)
 {
     if (fflush(stdout) == 0 && !ferror(stdout))
         return 0;
-    tell("cannot write the output: %s", strerror(errno));
+    print_message("cannot write the output: %s", strerror(errno));
     return EXIT_SYSTEM;
 }
 
@@ -215,7 +215,7 @@ bool parse_duration(const char *option, const char *text, int64_t *ret_ms)
     uint64_t ms;
 
     if (!text_parse_duration((struct span){text, strlen(text)}, &ms)) {
-        tell(
+        print_message(
             "%s: '%s' is not a duration: give one number and its unit, such as 500ms, 10s, 90m, 2h "
             "or 7d",
             option, text);
@@ -231,13 +231,15 @@ bool parse_text(const char *option, const char *text, char *ret_text, size_t siz
     const size_t length = strlen(text);
 
     if (length >= size) {
-        tell("%s: the text has %zu bytes, and at most %zu are allowed", option, length, size - 1);
+        print_message("%s: the text has %zu bytes, and at most %zu are allowed", option, length,
+                      size - 1);
         return false;
     }
     if (!text_is_plain((struct span){text, length})) {
-        tell("%s: the text must be one line of UTF-8, without tabs, escapes or other control "
-             "characters",
-             option);
+        print_message(
+            "%s: the text must be one line of UTF-8, without tabs, escapes or other control "
+            "characters",
+            option);
         return false;
     }
     memcpy(ret_text, text, length + 1);

@@ -25,8 +25,8 @@ __attribute__((format(printf, 3, 4))) int fail(struct failure *ret_failure, int 
 /* Fills in the failure for the errno of a call on `path`, and returns its exit code. */
 int fail_by_errno(struct failure *ret_failure, const char *path, int error);
 /* Prints the message on stderr after "lockfs: ", and returns the exit code. */
-int failure_tell(const struct failure *failure);
-__attribute__((format(printf, 1, 2))) void tell(const char *format, ...);
+int failure_print(const struct failure *failure);
+__attribute__((format(printf, 1, 2))) void print_message(const char *format, ...);
 
 /* The errno for a control file that lies outside the mounted part of its lockfs. */
 #define PART_ONLY_ERROR EREMOTE

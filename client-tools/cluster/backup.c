@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "client-tools/control/control_file.h"
-#include "client-tools/control/mount_path.h"
 #include "client-tools/control/lock_path.h"
+#include "client-tools/control/mount_path.h"
 #include "client-tools/subcommands.h"
 
 static const struct option_row option_rows[] = {
@@ -41,7 +41,7 @@ int backup_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (mount_path_choose(mount, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     return save(mount, argv[optind]);
 }
 
@@ -155,7 +155,8 @@ static void note_saved(const char *mount)
 
     const int error = write_file(path.text, "backup saved\n");
     if (error != 0)
-        tell("the backup is saved, but the cluster has not noted that: %s", explain(-error));
+        print_message("the backup is saved, but the cluster has not noted that: %s",
+                      explain(-error));
 }
 
 static int save(const char *mount, const char *file)
@@ -166,7 +167,8 @@ static int save(const char *mount, const char *file)
 
     /* Renaming a file to /dev/stdout or /dev/null would break the machine. */
     if (strcmp(file, "-") != 0 && lstat(file, &status) == 0 && !S_ISREG(status.st_mode)) {
-        tell("%s: this is not a regular file, and is not replaced; '-' is standard output", file);
+        print_message("%s: this is not a regular file, and is not replaced; '-' is standard output",
+                      file);
         return EXIT_SYSTEM;
     }
     const int behind = catch_up(mount);
@@ -174,15 +176,15 @@ static int save(const char *mount, const char *file)
     have_answers();
     if (length < 0) {
         if (length == -ESTALE) {
-            tell("lockfsd was restarted meanwhile, or has dropped this backup: try again");
+            print_message("lockfsd was restarted meanwhile, or has dropped this backup: try again");
             return EXIT_UNAVAILABLE;
         }
-        tell("%s: %s", path.text, explain((int)-length));
+        print_message("%s: %s", path.text, explain((int)-length));
         return exit_code_of((int)-length);
     }
     int error = 0;
     if (!is_whole(text, (size_t)length)) {
-        tell("%s: it ends too early, and nothing was saved", path.text);
+        print_message("%s: it ends too early, and nothing was saved", path.text);
         free(text);
         return EXIT_UNAVAILABLE;
     }
@@ -195,6 +197,6 @@ static int save(const char *mount, const char *file)
         note_saved(mount);
         return 0;
     }
-    tell("%s: cannot write the backup: %s", file, strerror(-error));
+    print_message("%s: cannot write the backup: %s", file, strerror(-error));
     return EXIT_SYSTEM;
 }

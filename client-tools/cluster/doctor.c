@@ -58,7 +58,8 @@ static bool examine(const char *path, struct verdicts *ret_verdicts)
     doctor_judge(facts, ret_verdicts);
     if (!ret_verdicts->may_be_transient)
         return true;
-    tell("a node may be starting, or an election under way; checking again in %d s", SETTLE_S);
+    print_message("a node may be starting, or an election under way; checking again in %d s",
+                  SETTLE_S);
     sleep(SETTLE_S);
     facts = doctor_gather(path);
     if (facts == NULL)
@@ -78,13 +79,13 @@ int doctor_main(int argc, char *argv[])
         return code;
     const char *path = argv[optind];
     if (path != NULL && (path[0] == '\0' || optind + 1 < argc)) {
-        tell("give one path, or none");
+        print_message("give one path, or none");
         return usage_error(argv[0]);
     }
-    if (path == NULL && place_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
-        return failure_tell(&failure);
+    if (path == NULL && lock_path_find_mount(mount, sizeof mount, &failure) == EXIT_USAGE)
+        return failure_print(&failure);
     if (!examine(path, &verdicts)) {
-        tell("this machine is short of memory or processes");
+        print_message("this machine is short of memory or processes");
         return EXIT_SYSTEM;
     }
     for (size_t i = 0; i < verdicts.count; i++)

@@ -29,8 +29,8 @@
 #include "client-tools/base/fields.h"
 #include "client-tools/base/mount_table.h"
 #include "client-tools/control/control_file.h"
-#include "client-tools/control/mount_path.h"
 #include "client-tools/control/lock_path.h"
+#include "client-tools/control/mount_path.h"
 #include "client-tools/control/rows.h"
 #include "doctor.h"
 #include "fs/base/defaults.h"
@@ -347,7 +347,7 @@ static void choose_mount(struct facts *facts, size_t row)
 
     (void)row;
     if (mount->point[0] == '\0' &&
-        place_find_mount(mount->point, PATH_MAX, &failure) == EXIT_USAGE) {
+        lock_path_find_mount(mount->point, PATH_MAX, &failure) == EXIT_USAGE) {
         mount->point[0] = '\0';
         return;
     }
@@ -427,11 +427,11 @@ static void note_if_ended(struct facts *facts, const char *lock, const struct ro
 
 static void read_holders(struct facts *facts, const char *lock)
 {
-    struct place place = {.file = ""};
+    struct lock_path lock_path = {.file = ""};
     struct rows holders;
 
-    if (snprintf(place.directory, PATH_MAX, "%s%s", facts->mount.point, lock) >= PATH_MAX ||
-        rows_read(&place, "holders", &holders) != 0)
+    if (snprintf(lock_path.directory, PATH_MAX, "%s%s", facts->mount.point, lock) >= PATH_MAX ||
+        rows_read(&lock_path, "holders", &holders) != 0)
         return;
     for (size_t i = 0; i < holders.count; i++)
         note_if_ended(facts, lock, &holders.rows[i]);

@@ -223,7 +223,7 @@ _Noreturn static void become(const char *const argv[], int input, int64_t timeou
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent &&
         dup2(input, STDIN_FILENO) >= 0 && setitimer(ITIMER_REAL, &timer, NULL) == 0)
         execvp(argv[0], arguments);
-    tell("%s: %s", argv[0], strerror(errno));
+    print_message("%s: %s", argv[0], strerror(errno));
     _exit(EXIT_CANNOT_EXECUTE);
 }
 
@@ -241,7 +241,7 @@ static int run_program(const char *const argv[], const char *input, int64_t time
     if (child == 0)
         become(argv, ends[0], timeout_ms, parent);
     if (child < 0)
-        tell("%s: %s", argv[0], strerror(errno));
+        print_message("%s: %s", argv[0], strerror(errno));
     close(ends[0]);
     close(ends[1]);
     if (child < 0 || waitpid(child, &status, 0) < 0)

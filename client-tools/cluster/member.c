@@ -89,7 +89,7 @@ int member_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (mount_path_choose(options.mount, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     if (options.action != NULL && options.action->finish == await_removal)
         prepare_removal(&options);
     if (options.only != NULL && !add_only(&options))
@@ -165,7 +165,7 @@ static bool add_word(struct options *options, const char *word)
 
     if (*word == '\0' || strpbrk(word, " \t\n") != NULL ||
         used + strlen(word) + 1 >= sizeof options->line) {
-        tell("'%s' is not one word, or is too long", word);
+        print_message("'%s' is not one word, or is too long", word);
         return false;
     }
     stpcpy(stpcpy(options->line + used, word), " ");
@@ -178,7 +178,7 @@ static bool set_action(struct options *options, char *words[], int count)
         if (strcmp(words[0], actions[i].verb) == 0)
             options->action = &actions[i];
     if (options->action == NULL) {
-        tell("unknown action '%s'", words[0]);
+        print_message("unknown action '%s'", words[0]);
         return false;
     }
     if (options->action->arguments == SEVERAL
@@ -187,7 +187,7 @@ static bool set_action(struct options *options, char *words[], int count)
         static const char *const needs[] = {"no argument", "the name of one member",
                                             "the name of one member, and its address",
                                             "the names of one or more members"};
-        tell("%s needs %s", words[0], needs[options->action->arguments]);
+        print_message("%s needs %s", words[0], needs[options->action->arguments]);
         return false;
     }
     options->names = words + 1;
@@ -203,8 +203,8 @@ static bool set_only(struct options *options, const char *path)
     options->only = path;
     if (path[0] == '/' && strlen(path) <= LIMIT_ONLY_BYTES && strpbrk(path, " \t\n") == NULL)
         return true;
-    tell("--only: '%s' is not a path such as /ci, without blanks and of at most %d bytes", path,
-         LIMIT_ONLY_BYTES);
+    print_message("--only: '%s' is not a path such as /ci, without blanks and of at most %d bytes",
+                  path, LIMIT_ONLY_BYTES);
     return false;
 }
 
@@ -220,7 +220,7 @@ static bool add_only(struct options *options)
     if (path[0] == '/' && !goes_up && mount_path_find(options->mount, path, &found, &failure) == 0)
         path = found.path;
     if (path[strspn(path, "/")] == '\0') {
-        tell("--only: '%s' is the whole tree, and would confine nothing", options->only);
+        print_message("--only: '%s' is the whole tree, and would confine nothing", options->only);
         return false;
     }
     return add_word(options, "only") && add_word(options, path);
@@ -234,7 +234,7 @@ static bool set_option(struct options *options, const struct option_row *row, co
 
     snprintf(option, sizeof option, "--%s", row->name);
     if (strstr(options->action != NULL ? options->action->options : "--json", option) == NULL) {
-        tell("%s is for another action", option);
+        print_message("%s is for another action", option);
         return false;
     }
     if (strcmp(option, "--only") == 0)
@@ -276,7 +276,7 @@ static int parse(int argc, char *argv[], struct options *options)
             return usage_error(argv[0]);
     if (options->action != NULL && options->action->arguments == ANY &&
         options->all == (options->name != NULL)) {
-        tell("revoke needs either --all, or IDs that 'lockfs member invitations' lists");
+        print_message("revoke needs either --all, or IDs that 'lockfs member invitations' lists");
         return usage_error(argv[0]);
     }
     return -1;
@@ -284,9 +284,9 @@ static int parse(int argc, char *argv[], struct options *options)
 
 /* The list */
 
-static int tell_error(const struct options *options, int error)
+static int print_error(const struct options *options, int error)
 {
-    tell("%s/.lockfs/members: %s", options->mount, explain(-error));
+    print_message("%s/.lockfs/members: %s", options->mount, explain(-error));
     return exit_code_of(-error);
 }
 
@@ -452,7 +452,7 @@ static int show(const struct options *options)
     const int error = member_list_read(options->mount, &members);
 
     if (error != 0)
-        return tell_error(options, error);
+        return print_error(options, error);
     have_answers();
     if (options->as_json) {
         struct json json = json_to_stdout();
@@ -504,27 +504,29 @@ static int change(const struct options *options)
 
     have_answers();
     if (strncmp(answer, "error ", strlen("error ")) == 0) {
-        tell("%s", answer + strlen("error "));
+        print_message("%s", answer + strlen("error "));
         return error == EINVAL                ? EXIT_USAGE
                : error == 0 || error == EBUSY ? EXIT_UNAVAILABLE
                                               : exit_code_of(error);
     }
     if (error == ENOSPC && options->action->finish == print_invitation) {
-        tell("the disk is full, or %d invitations are open: --uses makes one for many machines, "
-             "and 'lockfs member revoke' makes room",
-             LIMIT_INVITATIONS);
+        print_message(
+            "the disk is full, or %d invitations are open: --uses makes one for many machines, "
+            "and 'lockfs member revoke' makes room",
+            LIMIT_INVITATIONS);
         return EXIT_UNAVAILABLE;
     }
     if (error == ENOENT && answer[0] && options->action->finish == print_revoked) {
-        tell("there is no invitation %s: 'lockfs member invitations' lists them", options->name);
+        print_message("there is no invitation %s: 'lockfs member invitations' lists them",
+                      options->name);
         return exit_code_of(error);
     }
     if (error == EACCES || error == EPERM) {
-        tell("only root may change the members");
+        print_message("only root may change the members");
         return EXIT_NO_PERMISSION;
     }
     if (error != 0) {
-        tell("%s/.lockfs/members: %s", options->mount, explain_change(error));
+        print_message("%s/.lockfs/members: %s", options->mount, explain_change(error));
         return exit_code_of(error);
     }
     return options->action->finish != NULL
@@ -662,7 +664,8 @@ static int revoke_each(struct options *options)
     for (char **word = options->names; *word != NULL; word++) {
         uint64_t id = id_of(*word);
         if (id == 0 && (!parse_number(*word, &id) || id == 0)) {
-            tell("'%s' is no ID of an invitation: 'lockfs member invitations' lists them", *word);
+            print_message("'%s' is no ID of an invitation: 'lockfs member invitations' lists them",
+                          *word);
             code = EXIT_USAGE;
             continue;
         }
@@ -693,9 +696,10 @@ static void name_claims(const struct options *options, const char *name, uint64_
     struct listed_claim claim;
     int named = 0;
 
-    tell("%s takes no new claims, and leaves when it has none left; --force does not wait. It has "
-         "%" PRIu64 ":",
-         name, count);
+    print_message(
+        "%s takes no new claims, and leaves when it has none left; --force does not wait. It has "
+        "%" PRIu64 ":",
+        name, count);
     if (control_file_read(options->mount, "locks", &text) != 0)
         return;
     for (char *rest = text; named < CLAIMS_NAMED && listed_claim_take(&rest, &claim, NULL);) {
@@ -779,11 +783,12 @@ static int await_removal(const struct options *options, const char *answer)
     }
     free(members.text);
     if (error != 0 && !has_ended)
-        return tell_error(options, error);
+        return print_error(options, error);
     if (error == 0 && progress.leaving != NULL) {
-        tell("%s is still there: it leaves as soon as more than half of the voters that stay are "
-             "connected",
-             progress.leaving);
+        print_message(
+            "%s is still there: it leaves as soon as more than half of the voters that stay are "
+            "connected",
+            progress.leaving);
         return EXIT_UNAVAILABLE;
     }
     if (options->removes_key)
@@ -840,6 +845,6 @@ static int await_leader(const struct options *options, const char *answer)
     }
     free(members.text);
     if (!leads)
-        tell("%s does not lead: it must be up, and have caught up", options->name);
+        print_message("%s does not lead: it must be up, and have caught up", options->name);
     return leads ? 0 : EXIT_UNAVAILABLE;
 }

@@ -92,9 +92,9 @@ static int parse(int argc, char *argv[], bool joins, struct options *options)
     if (argc - optind <= (joins && !options->file ? 1 : 0))
         return -1;
     if (joins)
-        tell("only one invitation may be given");
+        print_message("only one invitation may be given");
     else
-        tell("unexpected argument '%s'", argv[optind]);
+        print_message("unexpected argument '%s'", argv[optind]);
     return usage_error(argv[0]);
 }
 
@@ -134,7 +134,8 @@ static void warn_if_unguarded(const struct local_daemon *daemon)
 
     if (statfs(daemon->mount, &filesystem) == 0 && filesystem.f_type != FUSE_SUPER_MAGIC &&
         access(daemon->mount, W_OK) == 0)
-        tell("%s is a plain directory: locks in it exclude no other machine", daemon->mount);
+        print_message("%s is a plain directory: locks in it exclude no other machine",
+                      daemon->mount);
 }
 
 int init_main(int argc, char *argv[])
@@ -149,18 +150,19 @@ int init_main(int argc, char *argv[])
     if (!options.mount)
         await_turn();
     if (local_daemon_find(options.mount, &daemon, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     have_answers();
     if (daemon.state == DAEMON_SERVES) {
-        tell("this machine belongs to a cluster already: 'lockfs member' shows it");
+        print_message("this machine belongs to a cluster already: 'lockfs member' shows it");
         return EXIT_UNAVAILABLE;
     }
     if (local_daemon_prepare(&daemon, "init", "", 0) != 0)
         return EXIT_UNAVAILABLE;
     if ((daemon.state == DAEMON_ABSENT && !local_daemon_start(&daemon)) ||
         !reaches_leader(&daemon, LEADER_MS)) {
-        tell("this machine has its cluster, but lockfsd does not serve %s: its log says why",
-             daemon.mount);
+        print_message(
+            "this machine has its cluster, but lockfsd does not serve %s: its log says why",
+            daemon.mount);
         warn_if_unguarded(&daemon);
         return EXIT_UNAVAILABLE;
     }
@@ -211,7 +213,7 @@ static int read_invitation(const char *path, char ret_text[PATH_MAX])
     if (file)
         fclose(file);
     if (error)
-        tell("%s: %s", path, strerror(error));
+        print_message("%s: %s", path, strerror(error));
     return error ? EXIT_UNAVAILABLE : 0;
 }
 
@@ -243,7 +245,8 @@ static int take_invitation(char *argument, const char *file, char ret_text[PATH_
     strcpy(ret_text, configured.invitation);
     if (ret_text[0])
         return 0;
-    tell("one invitation is needed: 'lockfs member add' prints it on a machine of the cluster");
+    print_message(
+        "one invitation is needed: 'lockfs member add' prints it on a machine of the cluster");
     return EXIT_USAGE;
 }
 
@@ -266,14 +269,15 @@ static int stay(struct local_daemon *daemon, const char *invitation)
         return -1;
     }
     if (status.state == NODE_UNREAD) {
-        tell("this machine has the data of a member, but lockfsd does not serve %s: its log says "
-             "why",
-             daemon->mount);
+        print_message(
+            "this machine has the data of a member, but lockfsd does not serve %s: its log says "
+            "why",
+            daemon->mount);
         warn_if_unguarded(daemon);
         return EXIT_UNAVAILABLE;
     }
     if (!has_leader)
-        tell("no leader can be reached at present: see 'lockfs member'");
+        print_message("no leader can be reached at present: see 'lockfs member'");
     printf("This machine is a member of that cluster already.\n");
     return finish_output();
 }
@@ -284,10 +288,10 @@ static bool leave_cluster(const struct local_daemon *daemon, const char *invitat
     const char *why = daemon->state == DAEMON_SERVES ? why_it_stays(daemon, lacks_key) : NULL;
 
     if (why)
-        tell("%s", why);
+        print_message("%s", why);
     if (!why && local_daemon_prepare(daemon, "leave", invitation, 0) == 0)
         return true;
-    tell("the invitation was not used, and this machine stays as it was");
+    print_message("the invitation was not used, and this machine stays as it was");
     return false;
 }
 
@@ -299,12 +303,14 @@ static bool is_admitted(const struct local_daemon *daemon, const char *invitatio
     const int status = local_daemon_prepare(daemon, "join", invitation, timeout_ms + 1);
 
     if (status == EXIT_SIGNAL_BASE + SIGALRM)
-        tell("the cluster has not admitted this machine in time. Run 'lockfs doctor' on the "
-             "machine that made the invitation, and let TCP through to the address at the "
-             "invitation's beginning");
+        print_message(
+            "the cluster has not admitted this machine in time. Run 'lockfs doctor' on the "
+            "machine that made the invitation, and let TCP through to the address at the "
+            "invitation's beginning");
     if (status != 0)
-        tell("this machine has not joined. It grants no locks until 'lockfs join' or 'lockfs init' "
-             "succeeds");
+        print_message(
+            "this machine has not joined. It grants no locks until 'lockfs join' or 'lockfs init' "
+            "succeeds");
     return status == 0;
 }
 
@@ -316,15 +322,17 @@ static int join(const struct local_daemon *daemon, const char *invitation, bool 
         return EXIT_UNAVAILABLE;
     if (daemon->state != DAEMON_WAITS &&
         !(local_daemon_stop(daemon) && local_daemon_start(daemon))) {
-        tell("this machine has not joined, since lockfsd cannot be started anew: its log says why");
+        print_message(
+            "this machine has not joined, since lockfsd cannot be started anew: its log says why");
         warn_if_unguarded(daemon);
         return EXIT_UNAVAILABLE;
     }
     if (!is_admitted(daemon, invitation, timeout_ms))
         return EXIT_UNAVAILABLE;
     if (!reaches_leader(daemon, LEADER_MS)) {
-        tell("this machine was admitted, but has not heard from a leader yet. The members must be "
-             "able to connect to it: the log of lockfsd tells more");
+        print_message(
+            "this machine was admitted, but has not heard from a leader yet. The members must be "
+            "able to connect to it: the log of lockfsd tells more");
         return EXIT_UNAVAILABLE;
     }
     printf("This machine has joined, and grants locks in %s. 'lockfs member' shows the cluster.\n",
@@ -355,7 +363,8 @@ static int join_without_mount(const struct local_daemon *daemon, const char *inv
     if (daemon->is_service || !takes_data(daemon, NOTICE_MS))
         local_daemon_start(daemon);
     if (!takes_data(daemon, MEMBER_MS)) {
-        tell("this machine has the data of a member, but lockfsd does not run: its log says why");
+        print_message(
+            "this machine has the data of a member, but lockfsd does not run: its log says why");
         return EXIT_UNAVAILABLE;
     }
     printf("This machine %s, and mounts nothing.\n"
@@ -380,7 +389,7 @@ int join_main(int argc, char *argv[])
     if (!options.mount)
         await_turn();
     if (local_daemon_find(options.mount, &daemon, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     if (!daemon.mount[0])
         return join_without_mount(&daemon, invitation, options.timeout_ms);
     const int standing = local_daemon_prepare(&daemon, "check", invitation, 0);

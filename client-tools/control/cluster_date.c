@@ -17,20 +17,21 @@ int64_t cluster_date_ahead_ms(const char *mount)
     return status.date_ahead_ms;
 }
 
-bool cluster_date_may_be_unknown(const struct place *place)
+bool cluster_date_may_be_unknown(const struct lock_path *lock_path)
 {
     struct node_status status;
 
-    return place_read_status(place, &status) != 0 || status.date == NODE_DATE_UNKNOWN;
+    return lock_path_read_status(lock_path, &status) != 0 || status.date == NODE_DATE_UNKNOWN;
 }
 
-bool cluster_date_check(const struct place *place, const char *path, struct failure *ret_failure)
+bool cluster_date_check(const struct lock_path *lock_path, const char *path,
+                        struct failure *ret_failure)
 {
     const int64_t end_ms = now_ms() + 3 * LIMIT_PING_MS / 2;
     struct node_status status;
 
     do {
-        place_read_status(place, &status);
+        lock_path_read_status(lock_path, &status);
         if (status.date == NODE_DATE_RIGHT || status.date == NODE_DATE_NOT_COMPARED)
             return true;
         nanosleep(&(struct timespec){.tv_nsec = POLL_MS * 1000000L}, NULL);

@@ -20,10 +20,10 @@
 /* Returned within this file instead of EXIT_UNAVAILABLE if a directory has no `.limit`. */
 enum { NO_SETTINGS = -1 };
 
-static int split_file(const char *path, struct place *place, struct failure *ret_failure);
-static int split(const char *path, struct place *place, struct failure *ret_failure);
-static bool step_up(struct place *place);
-static int read_limit(const char *path, struct place *place, struct failure *ret_failure);
+static int split_file(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
+static int split(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
+static bool step_up(struct lock_path *lock_path);
+static int read_limit(const char *path, struct lock_path *lock_path, struct failure *ret_failure);
 
 static bool is_lockfs_root(const char *directory)
 {
@@ -37,26 +37,27 @@ static bool may_have_lock_above(int code)
     return code == NO_SETTINGS || code == EXIT_UNAVAILABLE;
 }
 
-static int find_directly(const char *path, struct place *ret_place, struct failure *ret_failure)
+static int find_directly(const char *path, struct lock_path *ret_lock_path,
+                         struct failure *ret_failure)
 {
-    struct place place = {.unlimited = false};
-    int code = split(path, &place, ret_failure);
+    struct lock_path lock_path = {.unlimited = false};
+    int code = split(path, &lock_path, ret_failure);
 
     if (code == 0)
-        code = read_limit(path, &place, ret_failure);
+        code = read_limit(path, &lock_path, ret_failure);
     /* A directory without settings may be an ordinary one. Its lock is above it, and knows what is
      * in it by paths. */
     struct failure failure;
     int above = code;
-    while (may_have_lock_above(above) && step_up(&place))
-        above = read_limit(path, &place, &failure);
+    while (may_have_lock_above(above) && step_up(&lock_path))
+        above = read_limit(path, &lock_path, &failure);
     /* Such a directory may have gone meanwhile. Its name is then the lock. */
-    if (above == EXIT_NO_LOCK && split_file(path, &place, &failure) == 0)
-        above = read_limit(path, &place, &failure);
-    if (above == 0 && place.unlimited && !place_is_reserved(&place))
+    if (above == EXIT_NO_LOCK && split_file(path, &lock_path, &failure) == 0)
+        above = read_limit(path, &lock_path, &failure);
+    if (above == 0 && lock_path.unlimited && !lock_path_is_reserved(&lock_path))
         code = 0;
     if (code == 0)
-        *ret_place = place;
+        *ret_lock_path = lock_path;
     return code;
 }
 
@@ -74,69 +75,70 @@ static bool is_in_ordinary_part(const char *path)
            lstat(location.point, &status) == 0;
 }
 
-int place_find(const char *path, struct place *ret_place, struct failure *ret_failure)
+int lock_path_find(const char *path, struct lock_path *ret_lock_path, struct failure *ret_failure)
 {
-    struct place place = {.unlimited = true, .route = ROUTE_IN_PART};
+    struct lock_path lock_path = {.unlimited = true, .route = ROUTE_IN_PART};
     struct failure failure;
     char real[PATH_MAX];
     char whole[PATH_MAX];
-    const int code = find_directly(path, ret_place, ret_failure);
+    const int code = find_directly(path, ret_lock_path, ret_failure);
 
     /* Other failures are not tried again, since each may have waited for a majority. */
     if (code != NO_SETTINGS)
         return code;
-    if (split(path, &place, &failure) != 0 || !place_join(&place, place.file, real, sizeof real) ||
+    if (split(path, &lock_path, &failure) != 0 ||
+        !lock_path_join(&lock_path, lock_path.file, real, sizeof real) ||
         !is_in_ordinary_part(real))
         return ret_failure->code;
     if (path_in_whole(real, whole)) {
-        if (find_directly(whole, &place, ret_failure) != 0)
+        if (find_directly(whole, &lock_path, ret_failure) != 0)
             return ret_failure->code;
-        place.route = ROUTE_BY_WHOLE;
-    } else if (!is_in_ordinary_part(place.directory)) {
+        lock_path.route = ROUTE_BY_WHOLE;
+    } else if (!is_in_ordinary_part(lock_path.directory)) {
         /* Only its directory could show that the file still has the name which others lock. */
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: only this file of a lockfs is mounted here: mount its directory", path);
     }
-    *ret_place = place;
+    *ret_lock_path = lock_path;
     return 0;
 }
 
-/* Whether the name of a place is on a lockfs, at any depth. */
-static bool is_on_lockfs(const char *path, struct place place)
+/* Whether the name of a lock path is on a lockfs, at any depth. */
+static bool is_on_lockfs(const char *path, struct lock_path lock_path)
 {
     struct failure failure;
     struct location location;
 
-    if (location_find(place.directory, &location))
+    if (location_find(lock_path.directory, &location))
         return true;
     /* A chroot may have no /proc. */
-    int code = read_limit(path, &place, &failure);
-    while (may_have_lock_above(code) && step_up(&place))
-        code = read_limit(path, &place, &failure);
+    int code = read_limit(path, &lock_path, &failure);
+    while (may_have_lock_above(code) && step_up(&lock_path))
+        code = read_limit(path, &lock_path, &failure);
     return code == 0;
 }
 
-/* Turns the place of a directory into that of its name in the parent directory. */
-static bool step_up(struct place *place)
+/* Turns the lock path of a directory into that of its name in the parent directory. */
+static bool step_up(struct lock_path *lock_path)
 {
-    char *slash = strrchr(place->directory, '/');
-    char file[sizeof place->file];
+    char *slash = strrchr(lock_path->directory, '/');
+    char file[sizeof lock_path->file];
     struct statfs filesystem;
 
-    if (slash == NULL || slash == place->directory ||
-        (statfs(place->directory, &filesystem) == 0 ? filesystem.f_type != FUSE_SUPER_MAGIC
-                                                    : errno != ENOENT) ||
-        snprintf(file, sizeof file, "%s%s%s", slash + 1, place->file[0] != '\0' ? "/" : "",
-                 place->file) >= (int)sizeof file)
+    if (slash == NULL || slash == lock_path->directory ||
+        (statfs(lock_path->directory, &filesystem) == 0 ? filesystem.f_type != FUSE_SUPER_MAGIC
+                                                        : errno != ENOENT) ||
+        snprintf(file, sizeof file, "%s%s%s", slash + 1, lock_path->file[0] != '\0' ? "/" : "",
+                 lock_path->file) >= (int)sizeof file)
         return false;
-    strcpy(place->file, file);
+    strcpy(lock_path->file, file);
     *slash = '\0';
     return true;
 }
 
 /* Splits a path into directory and file. Only the directory is resolved, because the file need
  * not exist. */
-static int split_file(const char *path, struct place *place, struct failure *ret_failure)
+static int split_file(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
 {
     char directory[PATH_MAX];
     const char *slash = strrchr(path, '/');
@@ -145,7 +147,7 @@ static int split_file(const char *path, struct place *place, struct failure *ret
 
     if (name[0] == '\0')
         return fail_by_errno(ret_failure, path, ENOENT);
-    if (length >= sizeof directory || strlen(name) >= sizeof place->file)
+    if (length >= sizeof directory || strlen(name) >= sizeof lock_path->file)
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     memcpy(directory, path, length);
     directory[length] = '\0';
@@ -153,13 +155,13 @@ static int split_file(const char *path, struct place *place, struct failure *ret
         strcpy(directory, "/");
     else if (slash == NULL)
         strcpy(directory, ".");
-    if (realpath(directory, place->directory) == NULL)
+    if (realpath(directory, lock_path->directory) == NULL)
         return fail_by_errno(ret_failure, directory, errno);
-    strcpy(place->file, name);
+    strcpy(lock_path->file, name);
     return 0;
 }
 
-static int split(const char *path, struct place *place, struct failure *ret_failure)
+static int split(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
 {
     struct stat status;
     struct failure failure;
@@ -169,32 +171,33 @@ static int split(const char *path, struct place *place, struct failure *ret_fail
     int error = stat_by_lookup(AT_FDCWD, path, &status) == 0 ? 0 : errno;
     const bool is_link = error == 0 && S_ISLNK(status.st_mode);
     /* On a lockfs a symbolic link may be a lockfile, and is not followed. */
-    if (is_link && split_file(path, place, &failure) == 0 && is_on_lockfs(path, *place))
+    if (is_link && split_file(path, lock_path, &failure) == 0 && is_on_lockfs(path, *lock_path))
         return 0;
-    place->file[0] = '\0';
+    lock_path->file[0] = '\0';
     if (is_link || (error == 0 && S_ISDIR(status.st_mode)))
         error = stat(path, &status) == 0 ? 0 : errno;
-    place->was_looked_up = error == 0 || error == ENOENT;
+    lock_path->was_looked_up = error == 0 || error == ENOENT;
     if (error == ENOTCONN || error == ECONNABORTED)
         return fail_by_errno(ret_failure, path, error);
     if (error == 0 && S_ISDIR(status.st_mode))
-        return realpath(path, place->directory) != NULL ? 0
-                                                        : fail_by_errno(ret_failure, path, errno);
+        return realpath(path, lock_path->directory) != NULL
+                   ? 0
+                   : fail_by_errno(ret_failure, path, errno);
     /* Other links to files are refused, because their target would exist only while it is held. */
     if (is_link)
         return fail(ret_failure, EXIT_NO_LOCK, "%s: is a symbolic link; name the lockfile itself",
                     path);
-    return split_file(path, place, ret_failure);
+    return split_file(path, lock_path, ret_failure);
 }
 
 /* Whether its directory is `.lockfs` of a lockfs. */
-static bool is_of_node(const struct place *place)
+static bool is_of_node(const struct lock_path *lock_path)
 {
     char limit_path[PATH_MAX];
-    const char *slash = strrchr(place->directory, '/');
+    const char *slash = strrchr(lock_path->directory, '/');
 
     return slash != NULL && strcmp(slash, "/.lockfs") == 0 &&
-           place_join(place, "../.limit", limit_path, sizeof limit_path) &&
+           lock_path_join(lock_path, "../.limit", limit_path, sizeof limit_path) &&
            access(limit_path, F_OK) == 0;
 }
 
@@ -204,7 +207,7 @@ static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
     char mount[PATH_MAX] = "";
 
     if (strchr(path, '/') == NULL && path[0] != '.')
-        place_find_mount(mount, sizeof mount, ret_failure);
+        lock_path_find_mount(mount, sizeof mount, ret_failure);
     if (mount[0] != '\0')
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: this is not on a lockfs: give the whole path, such as %s/%s", path, mount,
@@ -213,14 +216,14 @@ static int fail_as_elsewhere(const char *path, struct failure *ret_failure)
                 path);
 }
 
-static int read_limit(const char *path, struct place *place, struct failure *ret_failure)
+static int read_limit(const char *path, struct lock_path *lock_path, struct failure *ret_failure)
 {
     char limit_path[PATH_MAX];
     char limit[32] = "";
     struct statfs filesystem;
     uint64_t number;
 
-    if (statfs(place->directory, &filesystem) != 0)
+    if (statfs(lock_path->directory, &filesystem) != 0)
         return fail_by_errno(ret_failure, path, errno);
     if (filesystem.f_type != FUSE_SUPER_MAGIC) {
         fail_as_elsewhere(path, ret_failure);
@@ -229,18 +232,18 @@ static int read_limit(const char *path, struct place *place, struct failure *ret
     }
     /* The settings of the root are fixed, and each read may cost a round trip. If the lookup has
      * failed, the read below tells why. */
-    place->is_in_root =
-        place->was_looked_up && place->file[0] != '\0' && is_lockfs_root(place->directory);
-    if (place->is_in_root) {
-        place->unlimited = true;
+    lock_path->is_in_root = lock_path->was_looked_up && lock_path->file[0] != '\0' &&
+                            is_lockfs_root(lock_path->directory);
+    if (lock_path->is_in_root) {
+        lock_path->unlimited = true;
         return 0;
     }
-    if (!place_join(place, ".limit", limit_path, sizeof limit_path))
+    if (!lock_path_join(lock_path, ".limit", limit_path, sizeof limit_path))
         return fail_by_errno(ret_failure, path, ENAMETOOLONG);
     int fd = open(limit_path, O_RDONLY | O_CLOEXEC | O_NOCTTY);
     if (fd < 0 && errno == EACCES)
         return 0; /* claiming needs no read permission, and checks for a lockfs itself */
-    if (fd < 0 && errno == ENOENT && is_of_node(place))
+    if (fd < 0 && errno == ENOENT && is_of_node(lock_path))
         return fail(ret_failure, EXIT_NO_LOCK,
                     "%s: no lock: .lockfs tells of the node and the cluster, see lockfs(5)", path);
     if (fd < 0 && errno == ENOENT) {
@@ -258,35 +261,37 @@ static int read_limit(const char *path, struct place *place, struct failure *ret
         return fail_by_errno(ret_failure, path, ENOTTY);
     if (length < 0)
         return fail_by_errno(ret_failure, path, error);
-    place->unlimited = strncmp(limit, "unlimited", strlen("unlimited")) == 0;
+    lock_path->unlimited = strncmp(limit, "unlimited", strlen("unlimited")) == 0;
     return 0;
 }
 
-bool place_is_reserved(const struct place *place)
+bool lock_path_is_reserved(const struct lock_path *lock_path)
 {
     static const char *const names[] = {"token",    "last",   "holders", "waiters", ".limit",
                                         ".release", ".delay", ".ttl",    ".lockfs"};
 
-    if (place->file[0] == '.' && !place->unlimited)
+    if (lock_path->file[0] == '.' && !lock_path->unlimited)
         return true;
     for (size_t i = 0; i < sizeof names / sizeof *names; i++) {
-        if (strcmp(place->file, names[i]) == 0)
+        if (strcmp(lock_path->file, names[i]) == 0)
             return true;
     }
     return false;
 }
 
-int place_refuse_reserved(const char *path, const struct place *place, struct failure *ret_failure)
+int lock_path_refuse_reserved(const char *path, const struct lock_path *lock_path,
+                              struct failure *ret_failure)
 {
-    if (place->file[0] == '\0' || !place_is_reserved(place))
+    if (lock_path->file[0] == '\0' || !lock_path_is_reserved(lock_path))
         return 0;
     return fail(ret_failure, EXIT_NO_LOCK, "%s: the name '%s' is reserved, see lockfs(5)", path,
-                place->file);
+                lock_path->file);
 }
 
-int place_refuse_many(const char *path, const struct place *place, struct failure *ret_failure)
+int lock_path_refuse_many(const char *path, const struct lock_path *lock_path,
+                          struct failure *ret_failure)
 {
-    if (place->file[0] != '\0' || !place->unlimited)
+    if (lock_path->file[0] != '\0' || !lock_path->unlimited)
         return 0;
     return fail(ret_failure, EXIT_NO_LOCK,
                 "%s: each file in it is a lock of its own; name one, which need not exist", path);
@@ -309,7 +314,7 @@ static size_t count_daemons(const struct mount_table *table, bool skips_stale, c
     return count;
 }
 
-int place_find_mount(char *ret_path, size_t size, struct failure *ret_failure)
+int lock_path_find_mount(char *ret_path, size_t size, struct failure *ret_failure)
 {
     struct mount_table table;
     struct location location;
@@ -335,20 +340,22 @@ int place_find_mount(char *ret_path, size_t size, struct failure *ret_failure)
     return 0;
 }
 
-bool place_join(const struct place *place, const char *name, char *ret_path, size_t size)
+bool lock_path_join(const struct lock_path *lock_path, const char *name, char *ret_path,
+                    size_t size)
 {
-    bool is_root = strcmp(place->directory, "/") == 0;
-    int length = snprintf(ret_path, size, "%s/%s", is_root ? "" : place->directory, name);
+    bool is_root = strcmp(lock_path->directory, "/") == 0;
+    int length = snprintf(ret_path, size, "%s/%s", is_root ? "" : lock_path->directory, name);
 
     return length >= 0 && (size_t)length < size;
 }
 
-int place_read_status(const struct place *place, struct node_status *ret_status)
+int lock_path_read_status(const struct lock_path *lock_path, struct node_status *ret_status)
 {
     struct location location;
     char above[PATH_MAX];
 
-    strcpy(above, location_find(place->directory, &location) ? location.whole : place->directory);
+    strcpy(above,
+           location_find(lock_path->directory, &location) ? location.whole : lock_path->directory);
     if (above[0] == '\0') {
         node_status_parse("", ret_status);
         return -PART_ONLY_ERROR;
@@ -363,16 +370,16 @@ int place_read_status(const struct place *place, struct node_status *ret_status)
     }
 }
 
-struct presence place_presence(const struct place *place)
+struct presence lock_path_presence(const struct lock_path *lock_path)
 {
     struct presence presence = {.type = NULL};
     char path[PATH_MAX];
     char attribute[sizeof "user.lockfs.maker." + NAME_MAX];
     struct stat status;
 
-    if (place->file[0] == '\0')
+    if (lock_path->file[0] == '\0')
         return (struct presence){.type = "directory", .is_directory = true};
-    if (!place_join(place, place->file, path, sizeof path) || lstat(path, &status) != 0)
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path) || lstat(path, &status) != 0)
         return presence;
     presence.is_directory = S_ISDIR(status.st_mode);
     presence.type = presence.is_directory     ? "directory"
@@ -387,12 +394,12 @@ struct presence place_presence(const struct place *place)
     return presence;
 }
 
-const char *place_advice(const struct place *place, bool may_break)
+const char *lock_path_advice(const struct lock_path *lock_path, bool may_break)
 {
     char path[PATH_MAX];
     struct stat status;
 
-    if (!place_join(place, place->file, path, sizeof path) || lstat(path, &status) != 0)
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path) || lstat(path, &status) != 0)
         return NULL;
     if (strncmp(strrchr(path, '/') + 1, SET_ASIDE_PREFIX, strlen(SET_ASIDE_PREFIX)) == 0)
         return "it is a lost machine's lockfile, set aside since it may be data; lockfs log has "

@@ -20,7 +20,7 @@ bool manual_parse_text(const char *option, const char *text, char *ret_text, siz
 {
     if (text[strspn(text, " ")] != '\0')
         return parse_text(option, text, ret_text, size);
-    tell("%s: the text is empty", option);
+    print_message("%s: the text is empty", option);
     return false;
 }
 
@@ -50,13 +50,13 @@ struct machine {
 
 /* A new member has only its number for a moment. This waits for its name, since a later unlock
  * would not match a holder that has the number. Returns 0 or a positive errno. */
-static int read_machine(const struct place *place, struct machine *ret_machine)
+static int read_machine(const struct lock_path *lock_path, struct machine *ret_machine)
 {
     const int64_t end_ms = now_ms() + NAME_MS;
     struct node_status status;
 
     for (;;) {
-        const int error = place_read_status(place, &status);
+        const int error = lock_path_read_status(lock_path, &status);
         if (error != 0)
             return -error;
         strcpy(ret_machine->name, status.node);
@@ -95,11 +95,11 @@ static bool set_holder(struct lockfs_manual *claim, const char *name, const char
 
 /* If the caller has taken the lock on this machine under an earlier name or tag, the claim gets
  * that holder. `own_name` is USER@NODE. Returns 0 or a positive errno. */
-static int resume_holder(struct lockfs_manual *claim, const struct place *place,
+static int resume_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                          const char *own_name, const char *tags)
 {
     struct rows holders;
-    const int error = -rows_read_holders(place, &holders);
+    const int error = -rows_read_holders(lock_path, &holders);
 
     if (error != 0)
         return error == EACCES ? 0 : error;
@@ -116,7 +116,7 @@ static int resume_holder(struct lockfs_manual *claim, const struct place *place,
     return 0;
 }
 
-int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
+int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                        struct failure *ret_failure)
 {
     struct machine machine;
@@ -124,24 +124,25 @@ int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
 
     if (claim->holder[0] != '\0')
         return 0;
-    int error = read_machine(place, &machine);
+    int error = read_machine(lock_path, &machine);
     if (error != 0)
         return fail(ret_failure, EXIT_UNAVAILABLE, "%s: the name of this node cannot be read: %s",
-                    place->directory, explain(error));
+                    lock_path->directory, explain(error));
     snprintf(name, sizeof name, "%s@%s", user_name(geteuid()), machine.name);
     if (!set_holder(claim, name, machine.tags))
         return fail(ret_failure, EXIT_USAGE, "the names of user and node are long: use --holder");
-    error = resume_holder(claim, place, name, machine.tags);
+    error = resume_holder(claim, lock_path, name, machine.tags);
     if (error != 0)
-        return fail(ret_failure, exit_code_of(error), "%s: %s", place->directory, explain(error));
+        return fail(ret_failure, exit_code_of(error), "%s: %s", lock_path->directory,
+                    explain(error));
     return 0;
 }
 
-void manual_name_file(const struct lockfs_manual *claim, struct place *place)
+void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path)
 {
-    struct text name = {.data = place->file, .size = sizeof place->file - 1};
+    struct text name = {.data = lock_path->file, .size = sizeof lock_path->file - 1};
 
-    if (place->file[0] != '\0' || place->unlimited)
+    if (lock_path->file[0] != '\0' || lock_path->unlimited)
         return;
     text_string(&name, "manual.");
     text_number(&name, geteuid());
@@ -152,7 +153,7 @@ void manual_name_file(const struct lockfs_manual *claim, struct place *place)
         else
             text_add(&name, (struct span){c, 1});
     }
-    place->file[name.len] = '\0';
+    lock_path->file[name.len] = '\0';
 }
 
 int manual_keep(int fd, struct lockfs_manual *claim)
@@ -161,11 +162,11 @@ int manual_keep(int fd, struct lockfs_manual *claim)
 }
 
 /* Also true if the caller may not read `holders`. */
-static bool may_be_held(const struct place *place, const char *holder)
+static bool may_be_held(const struct lock_path *lock_path, const char *holder)
 {
     struct rows holders;
     bool found = false;
-    const int error = rows_read_holders(place, &holders);
+    const int error = rows_read_holders(lock_path, &holders);
 
     if (error != 0)
         return error == -EACCES;
@@ -176,13 +177,13 @@ static bool may_be_held(const struct place *place, const char *holder)
     return found;
 }
 
-int manual_renew(const struct place *place, struct lockfs_manual *claim)
+int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim)
 {
     char path[PATH_MAX];
 
-    if (!may_be_held(place, claim->holder))
+    if (!may_be_held(lock_path, claim->holder))
         return ENODATA;
-    if (!place_join(place, place->file, path, sizeof path))
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
         return ENAMETOOLONG;
     const int fd = open(path, O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW);
     if (fd < 0)
@@ -192,12 +193,12 @@ int manual_renew(const struct place *place, struct lockfs_manual *claim)
     return error;
 }
 
-bool manual_is_under_way(const struct place *place)
+bool manual_is_under_way(const struct lock_path *lock_path)
 {
     struct rows holders;
     bool found = false;
 
-    if (rows_read_holders(place, &holders) != 0)
+    if (rows_read_holders(lock_path, &holders) != 0)
         return false;
     for (size_t i = 0; i < holders.count && !found; i++) {
         const struct row *row = &holders.rows[i];

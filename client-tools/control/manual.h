@@ -19,19 +19,20 @@ const char *manual_explain(int error);
 
 /* Gives the claim the holder USER@NODE#TAG if it has none. The name of a node is not enough, since
  * it passes to another machine when the node leaves. Returns 0 or an exit code. */
-int manual_name_holder(struct lockfs_manual *claim, const struct place *place,
+int manual_name_holder(struct lockfs_manual *claim, const struct lock_path *lock_path,
                        struct failure *ret_failure);
-/* If the place is the directory of a lock, names the file of this user and holder in it. Two
+/* If the lock path is the directory of a lock, names the file of this user and holder in it. Two
  * requests of one holder thus lock the same file, and never occupy two slots. */
-void manual_name_file(const struct lockfs_manual *claim, struct place *place);
+void manual_name_file(const struct lockfs_manual *claim, struct lock_path *lock_path);
 
 /* LOCKFS_IOC_KEEP. On a descriptor that holds nothing it only renews, or returns ENODATA. */
 int manual_keep(int fd, struct lockfs_manual *claim);
-/* Renews the claim if its holder has one at the place, which names a file. Else returns ENODATA.
- * It is for polling: unlike manual_keep(), it adds nothing to the log while there is none. */
-int manual_renew(const struct place *place, struct lockfs_manual *claim);
+/* Renews the claim if its holder has one at the lock path, which names a file. Else returns
+ * ENODATA. It is for polling: unlike manual_keep(), it adds nothing to the log while there is none.
+ */
+int manual_renew(const struct lock_path *lock_path, struct lockfs_manual *claim);
 /* Whether another `lockfs lock` of this user has the lock by flock(2), and is about to make its
  * claim a manual one. */
-bool manual_is_under_way(const struct place *place);
+bool manual_is_under_way(const struct lock_path *lock_path);
 
 #endif

@@ -57,7 +57,7 @@ int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure)
 {
     struct location location;
 
-    if (mount[0] == '\0' && place_find_mount(mount, PATH_MAX, ret_failure) != 0)
+    if (mount[0] == '\0' && lock_path_find_mount(mount, PATH_MAX, ret_failure) != 0)
         return ret_failure->code;
     /* The caller's attempt to read there tells best what is wrong. */
     if (!mount_path_follow(mount, &location))

@@ -23,7 +23,7 @@ bool mount_path_follow(const char *name, struct location *ret_location);
 int mount_path_choose(char mount[PATH_MAX], struct failure *ret_failure);
 
 /* A name that does not lead into a lockfs is relative to the mount point, and NULL means its root.
- * The mount point is `mount`, or that of place_find_mount() if `mount` is NULL. Returns 0 or an
+ * The mount point is `mount`, or that of lock_path_find_mount() if `mount` is NULL. Returns 0 or an
  * exit code. */
 int mount_path_find(const char *mount, const char *name, struct mount_path *ret_found,
                     struct failure *ret_failure);

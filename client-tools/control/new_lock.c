@@ -34,19 +34,19 @@ static int find_group(const char *name, gid_t *ret_group, struct failure *ret_fa
 static void remove_again(const char *path)
 {
     struct failure ignored;
-    struct place place;
+    struct lock_path lock_path;
     int error = rmdir(path) == 0 ? 0 : errno;
 
-    if (error == EBUSY && place_find(path, &place, &ignored) == 0 &&
-        setting_write(&place, "release", "close", true, &ignored) == 0)
+    if (error == EBUSY && lock_path_find(path, &lock_path, &ignored) == 0 &&
+        setting_write(&lock_path, "release", "close", true, &ignored) == 0)
         error = rmdir(path) == 0 ? 0 : errno;
     if (error != 0)
-        tell("%s: cannot be removed again: %s", path, explain(error));
+        print_message("%s: cannot be removed again: %s", path, explain(error));
 }
 
 int lock_create(const struct new_lock *options, struct failure *ret_failure)
 {
-    struct place place;
+    struct lock_path lock_path;
     char path[PATH_MAX];
     size_t length = strlen(options->lock);
     gid_t group = 0;
@@ -60,11 +60,11 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", options->lock, explain(ENAMETOOLONG));
     memcpy(path, options->lock, length);
     path[length] = '\0';
-    if (place_find(path, &place, ret_failure) != 0)
+    if (lock_path_find(path, &lock_path, ret_failure) != 0)
         return ret_failure->code;
     /* flock(1) and `lockfs run` leave their file behind. If another process locks it before the
      * unlink, the name stays, and mkdir fails (rule C22). */
-    if (place.file[0] != '\0' && file_has_role(path, -1, "idle"))
+    if (lock_path.file[0] != '\0' && file_has_role(path, -1, "idle"))
         unlink(path);
     /* With --mode or --group, only the owner has access until all settings are written. */
     if (mkdir(path, options->has_mode        ? options->mode & 0700
@@ -82,21 +82,22 @@ int lock_create(const struct new_lock *options, struct failure *ret_failure)
 
 static int set_all(const struct new_lock *options, gid_t group, struct failure *ret_failure)
 {
-    struct place place;
-    int code = place_find(options->lock, &place, ret_failure);
+    struct lock_path lock_path;
+    int code = lock_path_find(options->lock, &lock_path, ret_failure);
 
-    if (code == 0 && place.file[0] != '\0')
+    if (code == 0 && lock_path.file[0] != '\0')
         code = fail(ret_failure, EXIT_NO_LOCK, "%s: a directory for files has no locks in it",
                     options->lock);
     for (size_t i = 0; code == 0 && i < SETTINGS_KNOWN; i++) {
         if (options->settings[i] != NULL)
-            code =
-                setting_write(&place, settings_names[i], options->settings[i], true, ret_failure);
+            code = setting_write(&lock_path, settings_names[i], options->settings[i], true,
+                                 ret_failure);
     }
-    if (code == 0 && options->has_mode && chmod(place.directory, options->mode) != 0)
+    if (code == 0 && options->has_mode && chmod(lock_path.directory, options->mode) != 0)
         code = fail(ret_failure, exit_code_of(errno), "--mode: %s", explain(errno));
     if (code == 0 && options->group != NULL &&
-        (chown(place.directory, 0, group) != 0 || chmod(place.directory, MODE_OF_GROUP) != 0))
+        (chown(lock_path.directory, 0, group) != 0 ||
+         chmod(lock_path.directory, MODE_OF_GROUP) != 0))
         code = fail(ret_failure, exit_code_of(errno), "--group: %s", explain(errno));
     return code;
 }
@@ -105,14 +106,14 @@ struct lock_summary lock_summarize(const char *path)
 {
     struct lock_summary summary = {""};
     struct failure failure;
-    struct place place;
+    struct lock_path lock_path;
     struct stat status;
     char values[SETTINGS_COUNT][32];
 
-    if (place_find(path, &place, &failure) != 0)
+    if (lock_path_find(path, &lock_path, &failure) != 0)
         return summary;
     for (size_t i = 0; i < SETTINGS_COUNT; i++)
-        if (setting_read(&place, settings_names[i], values[i], sizeof values[i]) != 0)
+        if (setting_read(&lock_path, settings_names[i], values[i], sizeof values[i]) != 0)
             return summary;
     if (lstat(path, &status) == 0)
         snprintf(summary.text, sizeof summary.text, "%llu %o %u %u %lld.%ld %s %s %s %s",
@@ -122,10 +123,10 @@ struct lock_summary lock_summarize(const char *path)
     return summary;
 }
 
-bool lock_is_gone(const struct place *place)
+bool lock_is_gone(const struct lock_path *lock_path)
 {
     const int error = errno;
-    const bool is_gone = access(place->directory, F_OK) != 0 && errno == ENOENT;
+    const bool is_gone = access(lock_path->directory, F_OK) != 0 && errno == ENOENT;
 
     errno = error;
     return is_gone;

@@ -82,17 +82,18 @@ bool record_lines_next(struct record_lines *lines, struct fields *ret_fields)
     return false;
 }
 
-int record_lines_tell(const struct record_lines *lines, const char *file)
+int record_lines_print(const struct record_lines *lines, const char *file)
 {
     if (lines->unknown > 0)
-        tell(".lockfs/%s: left out %zu line%s of a kind that this version does not know", file,
-             lines->unknown, text_plural(lines->unknown));
+        print_message(".lockfs/%s: left out %zu line%s of a kind that this version does not know",
+                      file, lines->unknown, text_plural(lines->unknown));
     if (lines->damaged > 0)
-        tell(".lockfs/%s: left out %zu damaged line%s, beginning with line %zu", file,
-             lines->damaged, text_plural(lines->damaged), lines->first_damaged);
+        print_message(".lockfs/%s: left out %zu damaged line%s, beginning with line %zu", file,
+                      lines->damaged, text_plural(lines->damaged), lines->first_damaged);
     if (lines->is_stale)
-        tell("no majority answers, so this may be out of date: it is what this node knew %s ago",
-             display_duration(lines->stale_ms).text);
+        print_message(
+            "no majority answers, so this may be out of date: it is what this node knew %s ago",
+            display_duration(lines->stale_ms).text);
     if (lines->is_stale)
         return EXIT_UNAVAILABLE;
     return lines->damaged > 0 ? EXIT_DAMAGED : 0;
@@ -141,9 +142,9 @@ int record_file_read(const char *mount, const char *name, const char *request, c
 int record_file_fail(const char *mount, const char *name, int error)
 {
     if (error == -ENOENT || error == -ENOTDIR) {
-        tell("%s: there is no .lockfs/%s: is lockfsd running there?", mount, name);
+        print_message("%s: there is no .lockfs/%s: is lockfsd running there?", mount, name);
         return EXIT_UNAVAILABLE;
     }
-    tell("%s/.lockfs/%s: %s", mount, name, explain(-error));
+    print_message("%s/.lockfs/%s: %s", mount, name, explain(-error));
     return exit_code_of(-error);
 }

@@ -26,7 +26,7 @@ struct record_lines {
 /* Gives the next line of a known kind, and counts those that it skips. Returns false at the end. */
 bool record_lines_next(struct record_lines *lines, struct fields *ret_fields);
 /* Prints on stderr what was skipped in `file`, and whether it is stale. Returns the exit code. */
-int record_lines_tell(const struct record_lines *lines, const char *file);
+int record_lines_print(const struct record_lines *lines, const char *file);
 
 /* The number under `key`, or `absent`. It is small enough to be added and multiplied by 1000. */
 int64_t record_number(const struct fields *fields, const char *key, int64_t absent);

@@ -21,29 +21,29 @@ const char *const column_names[COLUMN_COUNT] = {"token", "mode",    "node", "pid
 
 static bool row_parse(char *line, struct row *ret_row);
 
-static bool stat_name(const struct place *place, const char *name, struct stat *ret_status)
+static bool stat_name(const struct lock_path *lock_path, const char *name, struct stat *ret_status)
 {
     char path[PATH_MAX];
 
-    return place_join(place, name, path, sizeof path) && lstat(path, ret_status) == 0;
+    return lock_path_join(lock_path, name, path, sizeof path) && lstat(path, ret_status) == 0;
 }
 
-/* A row has only one of the names of an ordinary file. `own` is the status of the place's file,
+/* A row has only one of the names of an ordinary file. `own` is the status of the lock path's file,
  * which is looked up when it is first needed: until then it has no links. */
-static bool is_of_link(const struct row *row, const struct place *place, struct stat *own)
+static bool is_of_link(const struct row *row, const struct lock_path *lock_path, struct stat *own)
 {
     char name[ROW_FILE_BYTES];
     struct stat other;
 
-    if (!own->st_nlink && !(place->unlimited && stat_name(place, place->file, own)))
+    if (!own->st_nlink && !(lock_path->unlimited && stat_name(lock_path, lock_path->file, own)))
         own->st_nlink = 1;
     if (own->st_nlink < 2)
         return false;
     row_decode_file(row, name);
-    return stat_name(place, name, &other) && other.st_ino == own->st_ino;
+    return stat_name(lock_path, name, &other) && other.st_ino == own->st_ino;
 }
 
-int rows_parse(const struct place *place, char *text, struct rows *ret_rows)
+int rows_parse(const struct lock_path *lock_path, char *text, struct rows *ret_rows)
 {
     struct rows rows = {.text = NULL};
     struct stat own = {.st_nlink = 0};
@@ -61,7 +61,7 @@ int rows_parse(const struct place *place, char *text, struct rows *ret_rows)
             continue;
         if (!row_parse(line, row))
             *row = (struct row){.note = line};
-        else if (!row_is_of(row, place) && !is_of_link(row, place, &own))
+        else if (!row_is_of(row, lock_path) && !is_of_link(row, lock_path, &own))
             continue;
         rows.count++;
     }
@@ -70,16 +70,16 @@ int rows_parse(const struct place *place, char *text, struct rows *ret_rows)
 }
 
 /* In the root, `holders` is a link to the holders of all locks. Its own are in `.lockfs`. */
-static ssize_t read_own_file(const struct place *place, const char *name, char **ret_text)
+static ssize_t read_own_file(const struct lock_path *lock_path, const char *name, char **ret_text)
 {
     const int flags = O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NONBLOCK | O_NOFOLLOW;
     char path[PATH_MAX];
 
-    if (!place_join(place, name, path, sizeof path))
+    if (!lock_path_join(lock_path, name, path, sizeof path))
         return -ENAMETOOLONG;
     int fd = open(path, flags);
     if (fd < 0 && errno == ELOOP)
-        fd = open(control_file_path(place->directory, name).text, flags);
+        fd = open(control_file_path(lock_path->directory, name).text, flags);
     if (fd < 0)
         return -errno;
     const ssize_t length = read_to_end(fd, ret_text);
@@ -87,16 +87,16 @@ static ssize_t read_own_file(const struct place *place, const char *name, char *
     return length;
 }
 
-int rows_read(const struct place *place, const char *name, struct rows *ret_rows)
+int rows_read(const struct lock_path *lock_path, const char *name, struct rows *ret_rows)
 {
     char *text;
 
-    if (place->route == ROUTE_IN_PART)
+    if (lock_path->route == ROUTE_IN_PART)
         return -PART_ONLY_ERROR;
-    const ssize_t length = read_own_file(place, name, &text);
+    const ssize_t length = read_own_file(lock_path, name, &text);
     if (length < 0)
         return (int)length;
-    const int error = rows_parse(place, text, ret_rows);
+    const int error = rows_parse(lock_path, text, ret_rows);
     if (error != 0)
         free(text);
     else
@@ -104,9 +104,9 @@ int rows_read(const struct place *place, const char *name, struct rows *ret_rows
     return error;
 }
 
-int rows_read_holders(const struct place *place, struct rows *ret_rows)
+int rows_read_holders(const struct lock_path *lock_path, struct rows *ret_rows)
 {
-    struct place lock = *place;
+    struct lock_path lock = *lock_path;
 
     if (!lock.unlimited)
         lock.file[0] = '\0';
@@ -237,12 +237,12 @@ bool row_is_of_user(const struct row *row, uid_t uid)
     return row->kind != ROW_NOTE && row->uid == uid;
 }
 
-bool row_is_of(const struct row *row, const struct place *place)
+bool row_is_of(const struct row *row, const struct lock_path *lock_path)
 {
     char name[ROW_FILE_BYTES];
 
     /* A delay that names no file covers the whole lock. */
-    return place->file[0] == '\0' || strcmp(row_decode_file(row, name), place->file) == 0 ||
+    return lock_path->file[0] == '\0' || strcmp(row_decode_file(row, name), lock_path->file) == 0 ||
            (row->kind == ROW_DELAY && strcmp(name, "-") == 0);
 }
 
@@ -278,12 +278,12 @@ bool row_has_ended(const struct row *row, struct own_node *own)
     return own->last_ended;
 }
 
-void own_node_read(struct own_node *own, const struct place *place)
+void own_node_read(struct own_node *own, const struct lock_path *lock_path)
 {
     struct node_status status;
 
     *own = (struct own_node){.name = ""};
-    if (place_read_status(place, &status) == 0)
+    if (lock_path_read_status(lock_path, &status) == 0)
         own_node_init(own, &status);
 }
 
@@ -295,17 +295,17 @@ void rows_mark_ended(struct rows *holders, struct own_node *own)
     }
 }
 
-void rows_find_ended(const struct place *place, struct rows *holders)
+void rows_find_ended(const struct lock_path *lock_path, struct rows *holders)
 {
     struct own_node own;
 
     if (holders->count == 0)
         return;
-    own_node_read(&own, place);
+    own_node_read(&own, lock_path);
     rows_mark_ended(holders, &own);
 }
 
-void row_find_openers(const struct place *place, struct row *row)
+void row_find_openers(const struct lock_path *lock_path, struct row *row)
 {
     char path[PATH_MAX];
     char file[ROW_FILE_BYTES];
@@ -314,7 +314,7 @@ void row_find_openers(const struct place *place, struct row *row)
         return;
     row->openers = calloc(OPENERS_MAX, sizeof *row->openers);
     row_decode_file(row, file);
-    if (row->openers != NULL && place_join(place, file, path, sizeof path))
+    if (row->openers != NULL && lock_path_join(lock_path, file, path, sizeof path))
         row->openers_count = openers_find(path, row->openers);
 }
 

@@ -71,14 +71,14 @@ struct rows {
     size_t count;
 };
 
-/* Reads the control file `name`, "holders" or "waiters". If the place names a file, only its rows
- * are kept. Returns 0 or a negative errno. */
-int rows_read(const struct place *place, const char *name, struct rows *ret_rows);
+/* Reads the control file `name`, "holders" or "waiters". If the lock path names a file, only its
+ * rows are kept. Returns 0 or a negative errno. */
+int rows_read(const struct lock_path *lock_path, const char *name, struct rows *ret_rows);
 /* The same for the text of such a file, which it changes, and which must outlast the rows. */
-int rows_parse(const struct place *place, char *text, struct rows *ret_rows);
-/* Reads the holders that keep others out of the place. Where the limit is a number, those are the
- * claims on any file of the lock. */
-int rows_read_holders(const struct place *place, struct rows *ret_rows);
+int rows_parse(const struct lock_path *lock_path, char *text, struct rows *ret_rows);
+/* Reads the holders that keep others out of the lock path. Where the limit is a number, those are
+ * the claims on any file of the lock. */
+int rows_read_holders(const struct lock_path *lock_path, struct rows *ret_rows);
 void rows_free(struct rows *rows);
 bool row_is_lockfile(const struct row *row);
 bool row_is_manual(const struct row *row);
@@ -89,8 +89,8 @@ const struct row *rows_find_manual(const struct rows *holders);
 const struct row *rows_find_lasting(const struct rows *holders);
 bool row_has_holder(const struct row *row, const char *holder);
 bool row_is_of_user(const struct row *row, uid_t uid);
-/* Whether a row of the place's directory concerns the place. */
-bool row_is_of(const struct row *row, const struct place *place);
+/* Whether a row of the lock path's directory concerns the lock path. */
+bool row_is_of(const struct row *row, const struct lock_path *lock_path);
 
 /* The node whose pids are valid in this process. The latest lookup is cached, since one process may
  * hold many locks. */
@@ -101,18 +101,18 @@ struct own_node {
 };
 
 void own_node_init(struct own_node *own, const struct node_status *status);
-/* The same with the status of the place's mount. */
-void own_node_read(struct own_node *own, const struct place *place);
+/* The same with the status of the lock path's mount. */
+void own_node_read(struct own_node *own, const struct lock_path *lock_path);
 /* Whether the process of a holder is known to have ended. For a lockfile the daemon reports that,
  * on every machine. */
 bool row_has_ended(const struct row *row, struct own_node *own);
 /* Sets `ended` in each holder whose process is known to have ended. */
 void rows_mark_ended(struct rows *holders, struct own_node *own);
-/* The same for the holders of one place. */
-void rows_find_ended(const struct place *place, struct rows *holders);
+/* The same for the holders of one lock path. */
+void rows_find_ended(const struct lock_path *lock_path, struct rows *holders);
 /* Finds the processes that keep the claim of such a holder alive through an inherited descriptor.
  * It reads all descriptors of the machine. */
-void row_find_openers(const struct place *place, struct row *row);
+void row_find_openers(const struct lock_path *lock_path, struct row *row);
 
 /* A line of `.lockfs/locks`. */
 struct listed_claim {

@@ -36,19 +36,21 @@ static bool is_former_release(const char *value)
            strcmp(value, "touch") == 0;
 }
 
-static bool path_of(const struct place *place, const char *name, char *ret_path, size_t size)
+static bool path_of(const struct lock_path *lock_path, const char *name, char *ret_path,
+                    size_t size)
 {
     char file[32];
 
     snprintf(file, sizeof file, ".%s", name);
-    return place_join(place, file, ret_path, size);
+    return lock_path_join(lock_path, file, ret_path, size);
 }
 
-static bool is_root(const struct place *place)
+static bool is_root(const struct lock_path *lock_path)
 {
     char path[PATH_MAX];
 
-    return place_join(place, ".lockfs/status", path, sizeof path) && access(path, F_OK) == 0;
+    return lock_path_join(lock_path, ".lockfs/status", path, sizeof path) &&
+           access(path, F_OK) == 0;
 }
 
 /* Release 0.9.0 has let users take the name `.fence`. */
@@ -59,17 +61,18 @@ static bool is_hidden(const char *path)
     return lstat(path, &status) == 0 && (status.st_ino & NAMES_CONTROL_INO) != NAMES_CONTROL_INO;
 }
 
-int setting_write(const struct place *place, const char *name, const char *value, bool is_new,
-                  struct failure *ret_failure)
+int setting_write(const struct lock_path *lock_path, const char *name, const char *value,
+                  bool is_new, struct failure *ret_failure)
 {
     char path[PATH_MAX];
     char text[64];
 
-    if (place->route == ROUTE_IN_PART)
-        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", place->directory,
+    if (lock_path->route == ROUTE_IN_PART)
+        return fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", lock_path->directory,
                     explain(PART_ONLY_ERROR));
-    if (!path_of(place, name, path, sizeof path))
-        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", place->directory, explain(ENAMETOOLONG));
+    if (!path_of(lock_path, name, path, sizeof path))
+        return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", lock_path->directory,
+                    explain(ENAMETOOLONG));
     const bool is_fence = strcmp(name, "fence") == 0;
     if (is_fence && is_hidden(path))
         return fail(ret_failure, EXIT_NO_LOCK,
@@ -77,7 +80,7 @@ int setting_write(const struct place *place, const char *name, const char *value
     int length = snprintf(text, sizeof text, "%s\n", value);
     int error = length < (int)sizeof text ? write_file(path, text) : -EINVAL;
     if (is_fence &&
-        (error == -EOPNOTSUPP || (error == -ENOENT && access(place->directory, F_OK) == 0)))
+        (error == -EOPNOTSUPP || (error == -ENOENT && access(lock_path->directory, F_OK) == 0)))
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "fence=%s: all machines must be upgraded first: see 'lockfs member'", value);
     if (error == -EINVAL && strcmp(name, "release") == 0 && is_former_release(value))
@@ -87,32 +90,32 @@ int setting_write(const struct place *place, const char *name, const char *value
                     value);
     if (error == -EINVAL)
         return fail(ret_failure, EXIT_USAGE, "%s=%s: refused by %s: %s%s", name, value,
-                    place->directory, values_of(name),
+                    lock_path->directory, values_of(name),
                     strcmp(name, "limit") == 0 && !is_new
                         ? "; not below what is held, and while anything is held or waited for "
                           "not between a number and unlimited"
                         : "");
     /* A caller without write permission fails at the open. So EPERM here means the root directory,
      * or that this node is a learner. */
-    if (error == -EPERM && strcmp(name, "limit") == 0 && is_root(place))
+    if (error == -EPERM && strcmp(name, "limit") == 0 && is_root(lock_path))
         return fail(
             ret_failure, EXIT_NO_PERMISSION,
             "limit=%s: %s is the root, whose limit is fixed; that of a lock below it is not "
             "(lockfs create makes one)",
-            value, place->directory);
+            value, lock_path->directory);
     if (error != 0)
         return fail(ret_failure, exit_code_of(-error), "%s=%s: %s: %s", name, value,
-                    place->directory, explain_change(-error));
+                    lock_path->directory, explain_change(-error));
     return 0;
 }
 
-int setting_read(const struct place *place, const char *name, char *buffer, size_t size)
+int setting_read(const struct lock_path *lock_path, const char *name, char *buffer, size_t size)
 {
     char path[PATH_MAX];
 
-    if (place->route == ROUTE_IN_PART)
+    if (lock_path->route == ROUTE_IN_PART)
         return -PART_ONLY_ERROR;
-    if (!path_of(place, name, path, sizeof path))
+    if (!path_of(lock_path, name, path, sizeof path))
         return -ENAMETOOLONG;
     ssize_t length = read_file(path, buffer, size);
     if (length < 0)
@@ -121,10 +124,10 @@ int setting_read(const struct place *place, const char *name, char *buffer, size
     return 0;
 }
 
-bool setting_keeps_files(const struct place *place)
+bool setting_keeps_files(const struct lock_path *lock_path)
 {
     char release[32];
 
-    return setting_read(place, "release", release, sizeof release) == 0 &&
+    return setting_read(lock_path, "release", release, sizeof release) == 0 &&
            strcmp(release, "never") == 0;
 }

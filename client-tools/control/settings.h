@@ -15,11 +15,11 @@ extern const char *const settings_names[SETTINGS_KNOWN];
 
 /* Writes a setting. `is_new` says that the lock was just created, which only affects the error
  * message. Returns 0 or an exit code. */
-int setting_write(const struct place *place, const char *name, const char *value, bool is_new,
-                  struct failure *ret_failure);
+int setting_write(const struct lock_path *lock_path, const char *name, const char *value,
+                  bool is_new, struct failure *ret_failure);
 /* Reads one into `buffer`, without its newline. Returns 0 or a negative errno. */
-int setting_read(const struct place *place, const char *name, char *buffer, size_t size);
-/* Whether the directory of the place is known to have ordinary files, as the root has. */
-bool setting_keeps_files(const struct place *place);
+int setting_read(const struct lock_path *lock_path, const char *name, char *buffer, size_t size);
+/* Whether the directory of the lock path is known to have ordinary files, as the root has. */
+bool setting_keeps_files(const struct lock_path *lock_path);
 
 #endif

@@ -11,17 +11,17 @@
 #include "rows.h"
 
 /* Returns why the node grants no locks, or NULL if no reason is known. */
-static const char *find_problem(const struct place *place)
+static const char *find_problem(const struct lock_path *lock_path)
 {
     struct node_status status;
 
-    place_read_status(place, &status);
+    lock_path_read_status(lock_path, &status);
     return explain_state(status.state);
 }
 
-static int find_holders(const struct place *place, char *ret_text, size_t size)
+static int find_holders(const struct lock_path *lock_path, char *ret_text, size_t size)
 {
-    struct place lock = *place;
+    struct lock_path lock = *lock_path;
     struct rows holders;
     struct rows waiters;
 
@@ -35,7 +35,7 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
         rows_find_ended(&lock, &holders);
         struct presence presence = {.type = NULL};
         if (holders.count == 0)
-            presence = place_presence(&lock);
+            presence = lock_path_presence(&lock);
         rows_describe(&holders, &waiters, &presence, ret_text, size);
         /* Searching all descriptors of a busy machine takes longer than `run` waits for this
          * process. */
@@ -48,57 +48,58 @@ static int find_holders(const struct place *place, char *ret_text, size_t size)
     return error;
 }
 
-void who_describe(const struct place *place, char *ret_text, size_t size)
+void who_describe(const struct lock_path *lock_path, char *ret_text, size_t size)
 {
-    const char *problem = find_problem(place);
-    const int error = problem == NULL ? find_holders(place, ret_text, size) : 0;
+    const char *problem = find_problem(lock_path);
+    const int error = problem == NULL ? find_holders(lock_path, ret_text, size) : 0;
 
     if (problem != NULL || error != 0)
         snprintf(ret_text, size, "%s", problem != NULL ? problem : explain(-error));
 }
 
-bool who_print_lasting(const char *words, const struct place *place)
+bool who_print_lasting(const char *words, const struct lock_path *lock_path)
 {
     const struct rows none = {.text = NULL};
     const struct presence presence = {.type = NULL};
     char text[ROWS_WORDS_BYTES];
     struct rows holders;
 
-    if (rows_read_holders(place, &holders) != 0)
+    if (rows_read_holders(lock_path, &holders) != 0)
         return false;
     const bool found = rows_find_lasting(&holders) != NULL;
     if (found) {
         rows_describe(&holders, &none, &presence, text, sizeof text);
-        tell("%s: %s", words, text);
+        print_message("%s: %s", words, text);
     }
     rows_free(&holders);
     return found;
 }
 
-int who_print(const char *words, const struct place *place, enum who_detail detail)
+int who_print(const char *words, const struct lock_path *lock_path, enum who_detail detail)
 {
     char text[ROWS_WORDS_BYTES];
-    const char *problem = find_problem(place);
+    const char *problem = find_problem(lock_path);
 
     if (problem != NULL) {
-        tell("%s: %s", words, problem);
+        print_message("%s: %s", words, problem);
         return EXIT_UNAVAILABLE;
     }
     if (detail != WHO_ALL) {
-        while (!who_print_lasting(words, place) && detail == WHO_LASTING_LATER)
-            sleep(TELL_AGAIN_MS / 1000);
+        while (!who_print_lasting(words, lock_path) && detail == WHO_LASTING_LATER)
+            sleep(REPORT_AGAIN_MS / 1000);
         return EXIT_NOT_ACQUIRED;
     }
-    int error = find_holders(place, text, sizeof text);
+    int error = find_holders(lock_path, text, sizeof text);
     if (error != 0) {
-        tell("%s: %s", words, explain(-error));
+        print_message("%s: %s", words, explain(-error));
         return exit_code_of(-error);
     }
-    tell("%s: %s", words, text);
+    print_message("%s: %s", words, text);
     return EXIT_NOT_ACQUIRED;
 }
 
-pid_t who_tell(const char *words, const struct place *place, enum who_detail detail)
+pid_t who_print_in_child(const char *words, const struct lock_path *lock_path,
+                         enum who_detail detail)
 {
     sigset_t none;
     pid_t parent = getpid();
@@ -111,5 +112,5 @@ pid_t who_tell(const char *words, const struct place *place, enum who_detail det
         _exit(EXIT_SYSTEM);
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL);
-    _exit(who_print(words, place, detail));
+    _exit(who_print(words, lock_path, detail));
 }

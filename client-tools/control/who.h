@@ -4,17 +4,17 @@
 
 #include "lock_path.h"
 
-/* On a terminal, a waiter prints who holds the lock after TELL_FIRST_MS, and then every
- * TELL_AGAIN_MS. */
-#define TELL_FIRST_MS 1000
-#define TELL_AGAIN_MS 60000
+/* On a terminal, a waiter prints who holds the lock after REPORT_FIRST_MS, and then every
+ * REPORT_AGAIN_MS. */
+#define REPORT_FIRST_MS 1000
+#define REPORT_AGAIN_MS 60000
 
 /* Without a terminal, only obstacles that may last for days are printed: a manual claim, a lockfile
  * whose holder has ended, or a node that grants no locks. */
 enum who_detail {
     WHO_ALL,
     WHO_LASTING,
-    WHO_LASTING_LATER, /* also checks every TELL_AGAIN_MS, until there is such a holder */
+    WHO_LASTING_LATER, /* also checks every REPORT_AGAIN_MS, until there is such a holder */
 };
 
 /*
@@ -22,12 +22,13 @@ enum who_detail {
  * process can be killed if the mount hangs. It normally exits with EXIT_NOT_ACQUIRED. If the node
  * can grant no locks at all, it prints why and exits with EXIT_UNAVAILABLE. Returns its pid, or -1.
  */
-pid_t who_tell(const char *words, const struct place *place, enum who_detail detail);
+pid_t who_print_in_child(const char *words, const struct lock_path *lock_path,
+                         enum who_detail detail);
 /* The same in this process. Returns the exit status. */
-int who_print(const char *words, const struct place *place, enum who_detail detail);
+int who_print(const char *words, const struct lock_path *lock_path, enum who_detail detail);
 /* Writes what who_print() would say of all holders. */
-void who_describe(const struct place *place, char *ret_text, size_t size);
+void who_describe(const struct lock_path *lock_path, char *ret_text, size_t size);
 /* Prints the holders only if rows_find_lasting() finds one. Returns whether it has. */
-bool who_print_lasting(const char *words, const struct place *place);
+bool who_print_lasting(const char *words, const struct lock_path *lock_path);
 
 #endif

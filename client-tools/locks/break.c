@@ -66,7 +66,7 @@ enum {
     /* How long a holder's machine has to confirm a revocation before --dead applies to it. */
     CONFIRM_MS = 1000,
     /* After this time the user is told what the command waits for. */
-    TELL_MS = 2000,
+    REPORT_MS = 2000,
     /* Without --timeout the command waits for a TTL and a delay of up to WAIT_MS_MAX. It always
      * adds SLACK_MS, for a machine that is merely slow. */
     WAIT_MS_MAX = 60 * 1000,
@@ -78,7 +78,7 @@ enum {
  * on an ordinary file may have no name. */
 struct breaking {
     const struct options *options;
-    struct place place;
+    struct lock_path lock_path;
     int holders;
     uint64_t *tokens; /* in ascending order, as `holders` lists them */
     size_t count;
@@ -95,7 +95,7 @@ static int parse(int argc, char *argv[], struct options *options);
 static int revoke_claims(struct breaking *breaking);
 static int end_as_dead(struct breaking *breaking);
 static int wait_for_end(struct breaking *breaking);
-static int tell_error(const struct breaking *breaking, int error);
+static int print_error(const struct breaking *breaking, int error);
 
 int release_main(int argc, char *argv[])
 {
@@ -116,14 +116,14 @@ static int take_away(int argc, char *argv[], bool force)
 
     if (code >= 0)
         return code;
-    if (place_find(options.path, &breaking.place, &failure) != 0 ||
-        place_refuse_reserved(options.path, &breaking.place, &failure) != 0 ||
-        place_refuse_many(options.path, &breaking.place, &failure) != 0)
-        return failure_tell(&failure);
+    if (lock_path_find(options.path, &breaking.lock_path, &failure) != 0 ||
+        lock_path_refuse_reserved(options.path, &breaking.lock_path, &failure) != 0 ||
+        lock_path_refuse_many(options.path, &breaking.lock_path, &failure) != 0)
+        return failure_print(&failure);
     int error = revoke_claims(&breaking);
     if (error == 0 && options.dead)
         error = end_as_dead(&breaking);
-    code = error == 0 ? wait_for_end(&breaking) : tell_error(&breaking, error);
+    code = error == 0 ? wait_for_end(&breaking) : print_error(&breaking, error);
     if (breaking.holders >= 0)
         close(breaking.holders);
     free(breaking.tokens);
@@ -131,26 +131,28 @@ static int take_away(int argc, char *argv[], bool force)
 }
 
 /* Prints the message for a negative errno, and returns the exit code. */
-static int tell_error(const struct breaking *breaking, int error)
+static int print_error(const struct breaking *breaking, int error)
 {
     const struct options *options = breaking->options;
 
-    /* The place is known to be on a lockfs, so ENOTTY means that the daemon lacks an ioctl. */
+    /* The lock path is known to be on a lockfs, so ENOTTY means that the daemon lacks an ioctl. */
     if (error == -ENOTTY)
         error = -EOPNOTSUPP;
     if (error == -ENODATA && options->token != 0)
-        tell("%s: no holder with the token %" PRIu64, options->path, options->token);
+        print_message("%s: no holder with the token %" PRIu64, options->path, options->token);
     else if (error == -ENODATA && breaking->is_delayed)
-        tell("%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
-             options->path);
+        print_message(
+            "%s: nothing is held; nobody gets it before its delay is over, which nothing shortens",
+            options->path);
     else if (error == -ENODATA && breaking->advice != NULL)
-        tell("%s: nothing is held, and %s", options->path, breaking->advice);
+        print_message("%s: nothing is held, and %s", options->path, breaking->advice);
     else if (error == -EBUSY)
-        tell("%s: a lockfile in it is held; break that first", options->path);
+        print_message("%s: a lockfile in it is held; break that first", options->path);
     else if (error == -EPERM && options->dead)
-        tell("%s: only root on a voter or a spare may declare a machine dead", options->path);
+        print_message("%s: only root on a voter or a spare may declare a machine dead",
+                      options->path);
     else
-        tell("%s: %s", options->path, explain_change(-error));
+        print_message("%s: %s", options->path, explain_change(-error));
     return exit_code_of(-error);
 }
 
@@ -162,7 +164,7 @@ static int parse(int argc, char *argv[], struct options *options)
     if (code >= 0)
         return code;
     if (!options->force) {
-        tell("a lock is released by its holder: to take it away, use 'lockfs break'");
+        print_message("a lock is released by its holder: to take it away, use 'lockfs break'");
         return usage_error(argv[0]);
     }
     options->path = argv[optind];
@@ -191,7 +193,7 @@ static int find_inode(const struct breaking *breaking, uint64_t *ret_inode)
     char path[PATH_MAX];
     struct stat status;
 
-    if (!place_join(&breaking->place, breaking->place.file, path, sizeof path))
+    if (!lock_path_join(&breaking->lock_path, breaking->lock_path.file, path, sizeof path))
         return -ENAMETOOLONG;
     if (lstat(path, &status) != 0)
         return errno == ENOENT ? -ENODATA : -errno;
@@ -217,16 +219,16 @@ static int remove_file(struct breaking *breaking, __u64 kind)
             return error;
     }
     error = ioctl(breaking->holders, LOCKFS_IOC_FORCE, &argument) == 0 ? 0 : -errno;
-    if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->place))
-        breaking->advice = place_advice(&breaking->place, false);
+    if (error != 0 && kind == LOCKFS_IDLE_FILE && setting_keeps_files(&breaking->lock_path))
+        breaking->advice = lock_path_advice(&breaking->lock_path, false);
     if (error == 0 && kind == LOCKFS_IDLE_FILE)
-        tell("%s: nothing was held; removed the empty file", breaking->options->path);
+        print_message("%s: nothing was held; removed the empty file", breaking->options->path);
     return error;
 }
 
 /* On a terminal, prints whose claim was revoked. A manual claim is always printed, since its holder
  * has no process that would notice. */
-static void tell_revoked(const struct breaking *breaking, const struct row *row)
+static void print_revoked(const struct breaking *breaking, const struct row *row)
 {
     char words[ROWS_WORDS_BYTES];
     struct text text = {words, sizeof words, 0};
@@ -235,7 +237,7 @@ static void tell_revoked(const struct breaking *breaking, const struct row *row)
         return;
     row_describe(row, &text);
     row_describe_reason(row, &text);
-    tell("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
+    print_message("%s: revoked the claim of %.*s", breaking->options->path, (int)text.len, words);
 }
 
 /* Returns 0 or a negative errno; -ENODATA if nothing was held. */
@@ -246,9 +248,9 @@ static int revoke_claims(struct breaking *breaking)
     struct rows rows;
     bool has_lockfile = false;
 
-    if (!place_join(&breaking->place, "holders", path, sizeof path))
+    if (!lock_path_join(&breaking->lock_path, "holders", path, sizeof path))
         return -ENAMETOOLONG;
-    int error = rows_read(&breaking->place, "holders", &rows);
+    int error = rows_read(&breaking->lock_path, "holders", &rows);
     if (error != 0)
         return error;
     breaking->tokens = calloc(rows.count + 1, sizeof *breaking->tokens);
@@ -265,7 +267,7 @@ static int revoke_claims(struct breaking *breaking)
         error = revoke_claim(breaking, token);
         if (error == 0) {
             breaking->tokens[breaking->count++] = token;
-            tell_revoked(breaking, &rows.rows[i]);
+            print_revoked(breaking, &rows.rows[i]);
         } else if (error == -ENODATA) {
             error = 0;
         }
@@ -273,7 +275,7 @@ static int revoke_claims(struct breaking *breaking)
     rows_free(&rows);
     if (error == 0 && has_lockfile && only == 0)
         return remove_file(breaking, LOCKFS_LOCKFILE);
-    if (error == 0 && breaking->count == 0 && only == 0 && breaking->place.file[0] != '\0')
+    if (error == 0 && breaking->count == 0 && only == 0 && breaking->lock_path.file[0] != '\0')
         return remove_file(breaking, LOCKFS_IDLE_FILE);
     return error == 0 && breaking->count == 0 ? -ENODATA : error;
 }
@@ -291,14 +293,14 @@ static bool is_revoked_lockfile(const struct breaking *breaking, const struct ro
 {
     uint64_t inode = breaking->lockfile;
 
-    return inode != 0 && row_is_lockfile(row) && row_is_of(row, &breaking->place) &&
+    return inode != 0 && row_is_lockfile(row) && row_is_of(row, &breaking->lock_path) &&
            find_inode(breaking, &inode) != -ENODATA && inode == breaking->lockfile;
 }
 
 /* Finds out whether a revoked claim or a delay is left. Returns 0 or a negative errno. */
 static int look(struct breaking *breaking)
 {
-    struct place lock = breaking->place;
+    struct lock_path lock = breaking->lock_path;
     struct rows rows;
 
     lock.file[0] = '\0'; /* a locked file may have been renamed */
@@ -310,7 +312,7 @@ static int look(struct breaking *breaking)
     for (size_t i = 0; i < rows.count; i++) {
         const struct row *row = &rows.rows[i];
         const uint64_t token = row->token;
-        if (row->kind == ROW_DELAY && row_is_of(row, &breaking->place))
+        if (row->kind == ROW_DELAY && row_is_of(row, &breaking->lock_path))
             breaking->is_delayed = true;
         if (is_revoked_lockfile(breaking, row) || bsearch(&token, breaking->tokens, breaking->count,
                                                           sizeof token, compare_tokens) != NULL) {
@@ -368,13 +370,13 @@ static uint64_t longest_wait_ms(const struct breaking *breaking)
 
     /* The lifetime of a lockfile includes the delay. */
     if (breaking->lockfile != 0 ||
-        setting_read(&breaking->place, "delay", text, sizeof text) != 0 ||
+        setting_read(&breaking->lock_path, "delay", text, sizeof text) != 0 ||
         !text_parse_duration((struct span){text, strlen(text)}, &delay_ms))
         delay_ms = 0;
     return (breaking->is_delayed && breaking->node[0] == '\0' ? 0 : breaking->ttl_ms) + delay_ms;
 }
 
-static void tell_how_long(const struct breaking *breaking)
+static void print_how_long(const struct breaking *breaking)
 {
     const uint64_t s = (longest_wait_ms(breaking) + 999) / 1000;
     const uint64_t minutes = (s + 59) / 60;
@@ -387,13 +389,13 @@ static void tell_how_long(const struct breaking *breaking)
     else
         snprintf(duration, sizeof duration, "%" PRIu64 " h", minutes / 60);
     if (breaking->node[0] != '\0')
-        tell(
+        print_message(
             "%s: not free for up to %s: the holder on %s (%s) has not confirmed its loss; if it is "
             "surely dead, root can use --dead",
             breaking->options->path, duration, breaking->node, breaking->holder);
     else
-        tell("%s: not free for up to %s: nobody gets it before its delay is over",
-             breaking->options->path, duration);
+        print_message("%s: not free for up to %s: nobody gets it before its delay is over",
+                      breaking->options->path, duration);
 }
 
 /* Returns the exit code. */
@@ -401,13 +403,13 @@ static int wait_for_end(struct breaking *breaking)
 {
     const int64_t start_ms = now_ms();
     int64_t wait_ms = breaking->options->wait_ms;
-    int error =
-        wait_until(breaking, start_ms + (wait_ms >= 0 && wait_ms < TELL_MS ? wait_ms : TELL_MS));
+    int error = wait_until(breaking,
+                           start_ms + (wait_ms >= 0 && wait_ms < REPORT_MS ? wait_ms : REPORT_MS));
 
     have_answers();
     const bool has_told = error == -EBUSY;
     if (has_told)
-        tell_how_long(breaking);
+        print_how_long(breaking);
     if (error == -EBUSY || error == -ETIMEDOUT) {
         const uint64_t longest_ms = longest_wait_ms(breaking);
         if (wait_ms < 0)
@@ -415,10 +417,10 @@ static int wait_for_end(struct breaking *breaking)
         error = wait_until(breaking, start_ms + wait_ms);
     }
     if (error == -EBUSY && !has_told)
-        tell_how_long(breaking);
+        print_how_long(breaking);
     if (error == -EBUSY)
         return EXIT_NOT_ACQUIRED;
     if (error == 0 && has_told)
-        tell("%s: the wait is over, and the lock is broken", breaking->options->path);
-    return error == 0 ? 0 : tell_error(breaking, error);
+        print_message("%s: the wait is over, and the lock is broken", breaking->options->path);
+    return error == 0 ? 0 : print_error(breaking, error);
 }

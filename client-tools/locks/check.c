@@ -18,10 +18,10 @@ const struct syntax check_syntax = {
 /* Checks that the token belongs to a claim on this very file. In an unlimited directory `token`
  * accepts those of all files. A token never moves to another file, so the two checks cannot race.
  * Returns 0, -ESTALE if there is no such claim, or another negative errno. */
-static int find_claim(const struct place *place, uint64_t token)
+static int find_claim(const struct lock_path *lock_path, uint64_t token)
 {
     struct rows rows;
-    int error = rows_read(place, "holders", &rows);
+    int error = rows_read(lock_path, "holders", &rows);
 
     if (error != 0)
         return error;
@@ -36,7 +36,7 @@ static int find_claim(const struct place *place, uint64_t token)
 int check_main(int argc, char *argv[])
 {
     struct failure failure = {.code = 0};
-    struct place place;
+    struct lock_path lock_path;
     char path[PATH_MAX];
     uint64_t token;
     const int code = syntax_parse(&check_syntax, argc, argv, NULL);
@@ -44,28 +44,30 @@ int check_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (optind + 2 != argc) {
-        tell(optind + 2 > argc ? "the lock or the token is missing" : "too many arguments");
+        print_message(optind + 2 > argc ? "the lock or the token is missing"
+                                        : "too many arguments");
         return usage_error(argv[0]);
     }
     const char *number = argv[optind + 1];
     if (!parse_number(number, &token)) {
-        tell("'%s' is not a token", number);
+        print_message("'%s' is not a token", number);
         return usage_error(argv[0]);
     }
-    if (place_find(argv[optind], &place, &failure) != 0 ||
-        place_refuse_reserved(argv[optind], &place, &failure) != 0)
-        return failure_tell(&failure);
-    if (!place_join(&place, "token", path, sizeof path)) {
-        tell("%s: %s", argv[optind], explain(ENAMETOOLONG));
+    if (lock_path_find(argv[optind], &lock_path, &failure) != 0 ||
+        lock_path_refuse_reserved(argv[optind], &lock_path, &failure) != 0)
+        return failure_print(&failure);
+    if (!lock_path_join(&lock_path, "token", path, sizeof path)) {
+        print_message("%s: %s", argv[optind], explain(ENAMETOOLONG));
         return EXIT_NO_LOCK;
     }
-    int error = place.file[0] != '\0' && place.unlimited ? find_claim(&place, token) : 0;
+    int error =
+        lock_path.file[0] != '\0' && lock_path.unlimited ? find_claim(&lock_path, token) : 0;
     if (error == 0)
-        error = place.route == ROUTE_IN_PART ? -PART_ONLY_ERROR : write_file(path, number);
+        error = lock_path.route == ROUTE_IN_PART ? -PART_ONLY_ERROR : write_file(path, number);
     if (error == -ESTALE)
         return EXIT_NOT_HELD;
     if (error != 0) {
-        tell("%s: %s", path, explain(-error));
+        print_message("%s: %s", path, explain(-error));
         return exit_code_of(-error);
     }
     return 0;

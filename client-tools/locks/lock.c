@@ -36,11 +36,12 @@ static bool take_duration(const char *option, const char *value, void *target)
     if (!parse_duration(option, value, &ms))
         return false;
     if (ms == 0) {
-        tell("--for: '%s' is no time; without --for it is held until 'lockfs unlock'", value);
+        print_message("--for: '%s' is no time; without --for it is held until 'lockfs unlock'",
+                      value);
         return false;
     }
     if (strpbrk(value, "smhd") == NULL) {
-        tell("--for: '%s' needs a unit, such as 90s, 30m, 8h or 2d", value);
+        print_message("--for: '%s' needs a unit, such as 90s, 30m, 8h or 2d", value);
         return false;
     }
     claim->duration_ms = (uint64_t)ms;
@@ -101,7 +102,7 @@ static int parse(int argc, char *argv[], struct options *options, struct lockfs_
         : claim->reason[0] == '\0' ? "--reason is missing: tell those who are kept out why"
                                    : run_options_clash(options);
     if (problem != NULL) {
-        tell("%s", problem);
+        print_message("%s", problem);
         return usage_error(argv[0]);
     }
     options->lock = argv[optind];
@@ -130,8 +131,9 @@ int lock_main(int argc, char *argv[])
     printf("%" PRIu64 "\n", acquisition.token);
     code = finish_output();
     if (code != 0 || isatty(STDERR_FILENO))
-        tell("%s: %s; 'lockfs unlock' gives it back%s", options->lock,
-             acquisition.renewed ? "was yours already, and has the new reason and time" : "locked",
-             claim.holder[0] != '\0' ? ", with the same --holder" : "");
+        print_message("%s: %s; 'lockfs unlock' gives it back%s", options->lock,
+                      acquisition.renewed ? "was yours already, and has the new reason and time"
+                                          : "locked",
+                      claim.holder[0] != '\0' ? ", with the same --holder" : "");
     return code;
 }

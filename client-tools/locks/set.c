@@ -39,13 +39,13 @@ static bool is_setting(const char *name)
 int set_main(int argc, char *argv[])
 {
     struct failure failure = {.code = 0};
-    struct place place;
+    struct lock_path lock_path;
     const int code = syntax_parse(&set_syntax, argc, argv, NULL);
 
     if (code >= 0)
         return code;
     if (optind + 2 > argc) {
-        tell("the lock or a setting is missing");
+        print_message("the lock or a setting is missing");
         return usage_error(argv[0]);
     }
     const char *lock = argv[optind++];
@@ -53,24 +53,24 @@ int set_main(int argc, char *argv[])
     for (int i = optind; i < argc; i++) {
         char *equals = strchr(argv[i], '=');
         if (equals == NULL || equals[1] == '\0') {
-            tell("'%s' is not of the form NAME=VALUE", argv[i]);
+            print_message("'%s' is not of the form NAME=VALUE", argv[i]);
             return usage_error(argv[0]);
         }
         *equals = '\0';
         if (!is_setting(argv[i])) {
-            tell("there is no setting '%s'", argv[i]);
+            print_message("there is no setting '%s'", argv[i]);
             return usage_error(argv[0]);
         }
     }
-    if (place_find(lock, &place, &failure) != 0)
-        return failure_tell(&failure);
-    if (place.file[0] != '\0') {
-        tell("%s: settings belong to a lock that is a directory", lock);
+    if (lock_path_find(lock, &lock_path, &failure) != 0)
+        return failure_print(&failure);
+    if (lock_path.file[0] != '\0') {
+        print_message("%s: settings belong to a lock that is a directory", lock);
         return EXIT_NO_LOCK;
     }
     for (int i = optind; i < argc; i++) {
-        if (setting_write(&place, argv[i], argv[i] + strlen(argv[i]) + 1, false, &failure) != 0)
-            return failure_tell(&failure);
+        if (setting_write(&lock_path, argv[i], argv[i] + strlen(argv[i]) + 1, false, &failure) != 0)
+            return failure_print(&failure);
     }
     return 0;
 }

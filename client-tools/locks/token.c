@@ -27,30 +27,31 @@ int token_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (!parse_number(argv[optind], &fd) || fd > INT_MAX) {
-        tell("'%s' is not the number of a descriptor", argv[optind]);
+        print_message("'%s' is not the number of a descriptor", argv[optind]);
         return usage_error(argv[0]);
     }
     if (ioctl((int)fd, LOCKFS_IOC_TOKEN, &token) != 0) {
         int error = errno;
         if (error == EBADF) {
-            tell("descriptor %s is not open", argv[optind]);
+            print_message("descriptor %s is not open", argv[optind]);
             return EXIT_USAGE;
         }
         if (error == ENODATA && file_has_role(NULL, (int)fd, "lockfile")) {
-            tell("descriptor %s is of a lockfile, which has no token: use flock, or a "
-                 "lock that mkdir has made",
-                 argv[optind]);
+            print_message("descriptor %s is of a lockfile, which has no token: use flock, or a "
+                          "lock that mkdir has made",
+                          argv[optind]);
             return EXIT_NO_LOCK;
         }
         if (error == EINVAL || error == ENOSYS)
             error = ENOTTY; /* the error of other filesystems and devices */
         if (error == ENOTCONN || error == ECONNABORTED) {
-            tell("descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
-                 "is lost",
-                 argv[optind]);
+            print_message(
+                "descriptor %s is of a lockfsd that has ended, or was restarted since: its claim "
+                "is lost",
+                argv[optind]);
             return EXIT_LOST;
         }
-        tell("descriptor %s: %s", argv[optind], explain(error));
+        print_message("descriptor %s: %s", argv[optind], explain(error));
         return exit_code_of(error);
     }
     printf("%llu\n", (unsigned long long)token);

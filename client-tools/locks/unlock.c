@@ -36,12 +36,12 @@ const struct syntax unlock_syntax = {
     .argument = "lock",
 };
 
-/* Returns 0 or a positive errno. The place names a file, which is opened with `flags`. */
-static int give_back(const struct place *place, struct lockfs_manual claim, int flags)
+/* Returns 0 or a positive errno. The lock path names a file, which is opened with `flags`. */
+static int give_back(const struct lock_path *lock_path, struct lockfs_manual claim, int flags)
 {
     char path[PATH_MAX];
 
-    if (!place_join(place, place->file, path, sizeof path))
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
         return ENAMETOOLONG;
     const int fd = open(path, flags | O_RDONLY | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
     if (fd < 0)
@@ -52,26 +52,27 @@ static int give_back(const struct place *place, struct lockfs_manual claim, int 
 }
 
 /* The same for a claim that `holders` shows, whatever its user and its file. */
-static int give_back_row(struct place place, const struct row *row, struct lockfs_manual claim)
+static int give_back_row(struct lock_path lock_path, const struct row *row,
+                         struct lockfs_manual claim)
 {
     char file[ROW_FILE_BYTES];
 
     row_decode_file(row, file);
     if (row->token == 0 ||
-        snprintf(place.file, sizeof place.file, "%s", file) >= (int)sizeof place.file)
+        snprintf(lock_path.file, sizeof lock_path.file, "%s", file) >= (int)sizeof lock_path.file)
         return EINVAL;
     claim.token = row_is_of_user(row, geteuid()) ? 0 : row->token;
-    return give_back(&place, claim, 0);
+    return give_back(&lock_path, claim, 0);
 }
 
-static int tell_error(const char *path, int error)
+static int print_error(const char *path, int error)
 {
-    tell("%s: %s", path, manual_explain(error));
+    print_message("%s: %s", path, manual_explain(error));
     return exit_code_of(error);
 }
 
 /* Prints who holds the lock instead of the caller, and what would end that claim. */
-static int tell_of_others(const char *path, const char *holder, const struct rows *holders)
+static int warn_of_others(const char *path, const char *holder, const struct rows *holders)
 {
     const struct rows none = {.text = NULL};
     const struct presence presence = {.type = NULL};
@@ -80,20 +81,20 @@ static int tell_of_others(const char *path, const char *holder, const struct row
 
     if (holders->count == 0) {
         /* After a mistyped name the lock that was meant is still held. */
-        tell("%s: nothing to unlock: it is free%s", path,
-             faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0
-                 ? ""
-                 : ", and there is no such file ('lockfs ls' tells what is held)");
+        print_message("%s: nothing to unlock: it is free%s", path,
+                      faccessat(AT_FDCWD, path, F_OK, AT_SYMLINK_NOFOLLOW) == 0
+                          ? ""
+                          : ", and there is no such file ('lockfs ls' tells what is held)");
         return EXIT_NOT_HELD;
     }
     rows_describe(holders, &none, &presence, text, sizeof text);
-    tell("%s: nothing to unlock for the holder '%s' of the user %s: it is %s", path, holder,
-         user_name(geteuid()), text);
+    print_message("%s: nothing to unlock for the holder '%s' of the user %s: it is %s", path,
+                  holder, user_name(geteuid()), text);
     if (row != NULL && (geteuid() == 0 || row_is_of_user(row, geteuid())))
-        tell("to unlock that claim, add --holder '%s', or use 'lockfs break'",
-             strpbrk(row->holder, "'\\") == NULL ? row->holder : "ITS HOLDER");
+        print_message("to unlock that claim, add --holder '%s', or use 'lockfs break'",
+                      strpbrk(row->holder, "'\\") == NULL ? row->holder : "ITS HOLDER");
     else
-        tell("the owner of the lock, and root, can take it away by 'lockfs break'");
+        print_message("the owner of the lock, and root, can take it away by 'lockfs break'");
     return EXIT_NOT_ACQUIRED;
 }
 
@@ -117,32 +118,32 @@ static const struct row *find_claim(const struct rows *holders, const char *hold
     return of_any_user && count == 1 ? found : NULL;
 }
 
-static int unlock(const char *path, const struct place *place, const struct lockfs_manual *claim,
-                  bool of_any_user)
+static int unlock(const char *path, const struct lock_path *lock_path,
+                  const struct lockfs_manual *claim, bool of_any_user)
 {
-    struct place named = *place;
+    struct lock_path named = *lock_path;
     struct rows holders;
 
     /* The request is made even if no claim is visible, so that it follows a `lockfs lock` that has
      * timed out. A name in a lock with a limit ends with its descriptor. */
     manual_name_file(claim, &named);
-    int error = give_back(&named, *claim, place->unlimited ? 0 : O_CREAT);
+    int error = give_back(&named, *claim, lock_path->unlimited ? 0 : O_CREAT);
     /* `holders` is read only now, since claiming needs no read permission. A full disk takes
      * only the end of a claim that this node knows of. */
     if (error != ENODATA && error != ENOSPC && error != EACCES)
-        return error == 0 ? 0 : tell_error(path, error);
-    error = -rows_read_holders(place, &holders);
+        return error == 0 ? 0 : print_error(path, error);
+    error = -rows_read_holders(lock_path, &holders);
     if (error != 0)
-        return tell_error(path, error);
+        return print_error(path, error);
     const struct row *row = find_claim(&holders, claim->holder, of_any_user);
     int code = 0;
     if (row == NULL) {
-        code = tell_of_others(path, claim->holder, &holders);
-    } else if ((error = give_back_row(*place, row, *claim)) == ENODATA) {
-        tell("%s: nothing to unlock: the claim has just ended", path);
+        code = warn_of_others(path, claim->holder, &holders);
+    } else if ((error = give_back_row(*lock_path, row, *claim)) == ENODATA) {
+        print_message("%s: nothing to unlock: the claim has just ended", path);
         code = EXIT_NOT_HELD;
     } else if (error != 0) {
-        code = tell_error(path, error);
+        code = print_error(path, error);
     }
     rows_free(&holders);
     return code;
@@ -152,17 +153,17 @@ int unlock_main(int argc, char *argv[])
 {
     struct lockfs_manual claim = {.token = 0};
     struct failure failure = {.code = 0};
-    struct place place;
+    struct lock_path lock_path;
     const int code = syntax_parse(&unlock_syntax, argc, argv, &claim);
 
     if (code >= 0)
         return code;
     const char *path = argv[optind];
     const bool of_any_user = geteuid() == 0 && claim.holder[0] != '\0';
-    if (place_find(path, &place, &failure) != 0 ||
-        place_refuse_reserved(path, &place, &failure) != 0 ||
-        place_refuse_many(path, &place, &failure) != 0 ||
-        manual_name_holder(&claim, &place, &failure) != 0)
-        return failure_tell(&failure);
-    return unlock(path, &place, &claim, of_any_user);
+    if (lock_path_find(path, &lock_path, &failure) != 0 ||
+        lock_path_refuse_reserved(path, &lock_path, &failure) != 0 ||
+        lock_path_refuse_many(path, &lock_path, &failure) != 0 ||
+        manual_name_holder(&claim, &lock_path, &failure) != 0)
+        return failure_print(&failure);
+    return unlock(path, &lock_path, &claim, of_any_user);
 }

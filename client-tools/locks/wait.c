@@ -5,8 +5,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client-tools/control/nesting.h"
 #include "client-tools/control/lock_path.h"
+#include "client-tools/control/nesting.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/control/who.h"
 #include "client-tools/subcommands.h"
@@ -46,10 +46,10 @@ static void ask_for(const char *path)
 }
 
 /* Returns how many claims and delays there are, or a negative errno. */
-static int count_holders(const struct place *place)
+static int count_holders(const struct lock_path *lock_path)
 {
     struct rows rows;
-    int error = rows_read(place, "holders", &rows);
+    int error = rows_read(lock_path, "holders", &rows);
 
     if (error != 0)
         return error;
@@ -59,11 +59,13 @@ static int count_holders(const struct place *place)
 }
 
 /* The file is open only for the check, since some files last as long as they are open. */
-static enum nesting_verdict check_nesting(const struct place *place, struct nesting *nesting)
+static enum nesting_verdict check_nesting(const struct lock_path *lock_path,
+                                          struct nesting *nesting)
 {
     char path[PATH_MAX];
 
-    if (!place_join(place, place->file[0] ? place->file : "holders", path, sizeof path) ||
+    if (!lock_path_join(lock_path, lock_path->file[0] ? lock_path->file : "holders", path,
+                        sizeof path) ||
         (nesting->fd = open(path, O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_CLOEXEC)) < 0)
         return NESTING_NONE;
     const enum nesting_verdict verdict = nesting_check(nesting);
@@ -71,46 +73,46 @@ static enum nesting_verdict check_nesting(const struct place *place, struct nest
     return verdict;
 }
 
-static int wait_until_free(const char *path, const struct place *place, int64_t end_ms)
+static int wait_until_free(const char *path, const struct lock_path *lock_path, int64_t end_ms)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
-    int64_t tell_ms = now_ms() + TELL_FIRST_MS;
+    int64_t report_ms = now_ms() + REPORT_FIRST_MS;
     struct nesting nesting = {.flags = LOCKFS_NESTING_ALONE, .process = getpid()};
     enum nesting_verdict verdict = NESTING_BEHIND;
 
     for (;;) {
-        int count = count_holders(place);
-        if (count > 0 && place->file[0]) {
+        int count = count_holders(lock_path);
+        if (count > 0 && lock_path->file[0]) {
             ask_for(path);
-            count = count_holders(place);
+            count = count_holders(lock_path);
         }
         have_answers();
         int64_t left_ms = end_ms - now_ms();
         /* Like flock(2), it keeps waiting while no majority answers. */
         if (count < 0 && (count != -ETIMEDOUT || left_ms <= 0)) {
-            tell("%s: %s", path, explain(-count));
+            print_message("%s: %s", path, explain(-count));
             return exit_code_of(-count);
         }
         if (count == 0)
             return 0;
         if (left_ms <= 0) {
-            who_print_lasting(path, place);
+            who_print_lasting(path, lock_path);
             return EXIT_NOT_ACQUIRED;
         }
         if (verdict == NESTING_BEHIND && pause_ms >= NESTING_CHECK_MS)
-            verdict = check_nesting(place, &nesting);
+            verdict = check_nesting(lock_path, &nesting);
         if (verdict == NESTING_ENDLESS) {
-            tell("%s: " NESTING_HELD, path);
+            print_message("%s: " NESTING_HELD, path);
             return end_ms == INT64_MAX ? EXIT_USAGE : EXIT_NOT_ACQUIRED;
         }
-        if (now_ms() >= tell_ms) {
+        if (now_ms() >= report_ms) {
             char words[PATH_MAX + 32];
             snprintf(words, sizeof words, "waiting for %s", path);
-            tell_ms = now_ms() + TELL_AGAIN_MS;
+            report_ms = now_ms() + REPORT_AGAIN_MS;
             if (isatty(STDERR_FILENO))
-                who_print(words, place, WHO_ALL);
-            else if (count > 0 && who_print_lasting(words, place))
-                tell_ms = INT64_MAX;
+                who_print(words, lock_path, WHO_ALL);
+            else if (count > 0 && who_print_lasting(words, lock_path))
+                report_ms = INT64_MAX;
         }
         pause_ms = pause_ms < left_ms ? pause_ms : left_ms;
         const struct timespec pause = {.tv_sec = pause_ms / 1000,
@@ -123,16 +125,16 @@ static int wait_until_free(const char *path, const struct place *place, int64_t 
 int wait_main(int argc, char *argv[])
 {
     struct failure failure = {.code = 0};
-    struct place place;
+    struct lock_path lock_path;
     int64_t timeout_ms = -1;
     const int code = syntax_parse(&wait_syntax, argc, argv, &timeout_ms);
 
     if (code >= 0)
         return code;
     const int64_t end_ms = timeout_ms < 0 ? INT64_MAX : now_ms() + timeout_ms;
-    if (place_find(argv[optind], &place, &failure) != 0 ||
-        place_refuse_reserved(argv[optind], &place, &failure) != 0 ||
-        place_refuse_many(argv[optind], &place, &failure) != 0)
-        return failure_tell(&failure);
-    return wait_until_free(argv[optind], &place, end_ms);
+    if (lock_path_find(argv[optind], &lock_path, &failure) != 0 ||
+        lock_path_refuse_reserved(argv[optind], &lock_path, &failure) != 0 ||
+        lock_path_refuse_many(argv[optind], &lock_path, &failure) != 0)
+        return failure_print(&failure);
+    return wait_until_free(argv[optind], &lock_path, end_ms);
 }

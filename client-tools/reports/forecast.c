@@ -47,7 +47,7 @@ static void set_reason(struct forecast *forecast, const char *why)
     forecast->text = reasons[i].text;
 }
 
-char *forecast_read(const struct place *place)
+char *forecast_read(const struct lock_path *lock_path)
 {
     char name[64] = NAMES_XATTR_FENCES "a0";
     char *text = NULL;
@@ -55,7 +55,7 @@ char *forecast_read(const struct place *place)
     for (size_t len = 0;;) {
         char *grown = realloc(text, len + XATTR_SIZE_MAX + 1);
         const ssize_t got =
-            grown != NULL ? getxattr(place->directory, name, grown + len, XATTR_SIZE_MAX) : -1;
+            grown != NULL ? getxattr(lock_path->directory, name, grown + len, XATTR_SIZE_MAX) : -1;
         if (got <= 0) {
             free(grown != NULL ? grown : text);
             return NULL;
@@ -158,13 +158,13 @@ static void take_result(const struct finder_job *job, struct forecast *forecast)
         set_reason(forecast, spared[job->why_spared]);
 }
 
-static void find_jobs(const struct place *place, const struct search *search)
+static void find_jobs(const struct lock_path *lock_path, const struct search *search)
 {
     struct finder *finder = search->job_count > 0 ? finder_new() : NULL;
     struct statx directory;
 
     if (finder != NULL &&
-        statx(AT_FDCWD, place->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
+        statx(AT_FDCWD, lock_path->directory, AT_STATX_DONT_SYNC, 0, &directory) == 0) {
         const struct finder_mount mount = {
             makedev(directory.stx_dev_major, directory.stx_dev_minor), search->files,
             search->file_count, search->daemon_is_root && search->daemon_lacks_kill};
@@ -180,8 +180,8 @@ static void find_jobs(const struct place *place, const struct search *search)
     finder_free(finder);
 }
 
-void forecast_make(const struct place *place, char *fences, const struct node_status *status,
-                   struct rows *holders)
+void forecast_make(const struct lock_path *lock_path, char *fences,
+                   const struct node_status *status, struct rows *holders)
 {
     struct own_node own;
     struct fields line;
@@ -211,7 +211,7 @@ void forecast_make(const struct place *place, char *fences, const struct node_st
     while (fences != NULL && search.jobs != NULL && search.files != NULL)
         if (fields_parse(strsep(&fences, "\n"), &line))
             take_line(&search, &line);
-    find_jobs(place, &search);
+    find_jobs(lock_path, &search);
     free(search.jobs);
     free(search.files);
 }

@@ -5,13 +5,13 @@
 
 #include "client-tools/control/rows.h"
 
-/* Returns the fences of the place's lock as text, which the caller frees. NULL: the daemon does not
- * tell, as that of release 0.9.0. */
-char *forecast_read(const struct place *place);
+/* Returns the fences of the lock path's lock as text, which the caller frees. NULL: the daemon does
+ * not tell, as that of release 0.9.0. */
+char *forecast_read(const struct lock_path *lock_path);
 /* Sets `forecast` in the holders. `fences` may be NULL, and is taken apart.
  * This reads /proc, and does not wait for the mount. */
-void forecast_make(const struct place *place, char *fences, const struct node_status *status,
-                   struct rows *holders);
+void forecast_make(const struct lock_path *lock_path, char *fences,
+                   const struct node_status *status, struct rows *holders);
 void forecast_print(const struct forecast *forecast);
 
 #endif

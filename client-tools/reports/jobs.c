@@ -48,8 +48,8 @@ const struct syntax jobs_syntax = {
 
 static int no_such_job(const struct mount_path *where)
 {
-    tell("%s%s: no such job is recorded; 'lockfs jobs' lists those that you may see", where->mount,
-         where->path);
+    print_message("%s%s: no such job is recorded; 'lockfs jobs' lists those that you may see",
+                  where->mount, where->path);
     return EXIT_NO_LOCK;
 }
 
@@ -75,7 +75,7 @@ static int forget(const struct mount_path *where)
         why = "the job is running, and is not forgotten; 'lockfs break' ends a run";
     else if (error == EACCES || (error == EPERM && geteuid() != 0))
         why = "only the owner of the job, and root, may forget it";
-    tell("%s%s: %s", where->mount, where->path, why);
+    print_message("%s%s: %s", where->mount, where->path, why);
     return exit_code_of(error);
 }
 
@@ -101,12 +101,12 @@ static void show_all(const struct jobs *jobs, int64_t now, bool as_json)
 /* It also makes the time zone of the job that of this process. */
 static void make_strip(const struct job *job, int64_t now, struct strip *ret_strip)
 {
-    const char *zone = fields_text(&job->line, "zone", NULL);
+    const char *time_zone = fields_text(&job->line, "zone", NULL);
     struct period period;
     bool has_period = period_parse(fields_text(&job->line, "period", ""), &period);
 
-    if (zone != NULL && !zone_use(zone)) {
-        tell("this machine does not know the time zone of the job (is tzdata installed?)");
+    if (time_zone != NULL && !time_zone_use(time_zone)) {
+        print_message("this machine does not know the time zone of the job (is tzdata installed?)");
         has_period = false;
     }
     job_strip(job, has_period ? &period : NULL, now, ret_strip);
@@ -141,7 +141,7 @@ static void show_one(const struct job *job, int64_t now, bool as_json)
 static int exit_code_of_state(enum job_state state)
 {
     if (state == JOB_UNKNOWN) {
-        tell("lockfsd on this machine does not tell whether a job is overdue: upgrade it");
+        print_message("lockfsd on this machine does not tell whether a job is overdue: upgrade it");
         return EXIT_UNAVAILABLE;
     }
     return state == JOB_OVERDUE || state == JOB_FAILED ? EXIT_UNWELL : 0;
@@ -177,7 +177,7 @@ static int show(const struct mount_path *where, const struct options *options)
     }
     code = code != 0 ? code : finish_output();
     /* A job that seems to be missing may be in the lines that are. */
-    const int flaw = record_lines_tell(&jobs.lines, "jobs");
+    const int flaw = record_lines_print(&jobs.lines, "jobs");
     jobs_free(&jobs);
     free(text);
     code = code != 0 ? code : verdict;
@@ -198,10 +198,10 @@ int jobs_main(int argc, char *argv[])
                           : options.as_json ? "--forget prints no JSON"
                                             : NULL;
     if (problem != NULL) {
-        tell("%s", problem);
+        print_message("%s", problem);
         return usage_error(argv[0]);
     }
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     return options.forgets ? forget(&where) : show(&where, &options);
 }

@@ -71,14 +71,14 @@ static int fetch(const char *mount, uint64_t after, char **ret_text,
     return *ret_text != NULL ? 0 : -ENOMEM;
 }
 
-static void tell_reach(const struct log_reading *reading, int64_t since_ms)
+static void print_reach(const struct log_reading *reading, int64_t since_ms)
 {
     if (reading->plain_ms > 0 && reading->plain_ms > since_ms)
-        tell("the history has all grants and releases only since %s",
-             display_time(DISPLAY_SECOND, reading->plain_ms).text);
+        print_message("the history has all grants and releases only since %s",
+                      display_time(DISPLAY_SECOND, reading->plain_ms).text);
     if (reading->notable_ms > 0 && reading->notable_ms > since_ms)
-        tell("the history has all losses, breaks and changes only since %s",
-             display_time(DISPLAY_SECOND, reading->notable_ms).text);
+        print_message("the history has all losses, breaks and changes only since %s",
+                      display_time(DISPLAY_SECOND, reading->notable_ms).text);
 }
 
 /* Waits for the next reading. Returns false if nobody reads the output any more. */
@@ -130,8 +130,8 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
     /* A node without a majority may merely be behind. */
     const bool is_usable = continues || !ret_reading->lines.is_stale;
     if (!continues && is_usable && is_another(ret_reading, last, *origin_ms)) {
-        tell("%s has another history now, as after a restore; it follows from its beginning",
-             mount);
+        print_message(
+            "%s has another history now, as after a restore; it follows from its beginning", mount);
         reader->seq = 0;
         reader->time_ms = 0;
         *origin_ms = origin_of(ret_reading);
@@ -144,11 +144,11 @@ static int read_news(const char *mount, struct log_reader *reader, struct log_re
 }
 
 /* The first two arguments are the times of the latest dropped event, before and now. */
-static void tell_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
+static void print_missed(int64_t before_ms, int64_t dropped_ms, int64_t known_ms)
 {
     if (dropped_ms > before_ms && dropped_ms > known_ms)
-        tell("the history has dropped events up to %s before they were read",
-             display_time(DISPLAY_SECOND, dropped_ms).text);
+        print_message("the history has dropped events up to %s before they were read",
+                      display_time(DISPLAY_SECOND, dropped_ms).text);
 }
 
 static int follow(const char *mount, struct log_reader *reader, struct log_reading last)
@@ -167,19 +167,20 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
         code = finish_output();
         if (error != 0) {
             if (state != GONE)
-                tell("%s: %s; waiting", mount, explain(error == -ENOENT ? ENOTCONN : -error));
+                print_message("%s: %s; waiting", mount,
+                              explain(error == -ENOENT ? ENOTCONN : -error));
             state = GONE;
         } else if (next.lines.is_stale) {
             if (state != STALE)
-                record_lines_tell(&next.lines, "history");
+                record_lines_print(&next.lines, "history");
             state = STALE;
         } else {
             if (state != CURRENT)
-                tell("the history is up to date again");
+                print_message("the history is up to date again");
             if (next.last_seq != last.last_seq)
-                record_lines_tell(&next.lines, "history");
-            tell_missed(last.plain_ms, next.plain_ms, known_ms);
-            tell_missed(last.notable_ms, next.notable_ms, known_ms);
+                record_lines_print(&next.lines, "history");
+            print_missed(last.plain_ms, next.plain_ms, known_ms);
+            print_missed(last.notable_ms, next.notable_ms, known_ms);
             state = CURRENT;
             asked_ms = now;
             last = next;
@@ -189,18 +190,19 @@ static int follow(const char *mount, struct log_reader *reader, struct log_readi
 }
 
 /* Says why nothing was shown, and returns the exit code. */
-static int tell_nothing(const struct mount_path *where, const struct log_reader *reader)
+static int print_nothing(const struct mount_path *where, const struct log_reader *reader)
 {
     char path[2 * PATH_MAX];
     struct stat status;
 
     snprintf(path, sizeof path, "%s%s", where->mount, where->path[1] != '\0' ? where->path : "");
     if (reader->matches == 0 && lstat(path, &status) != 0 && errno == ENOENT) {
-        tell("%s: there is no such lock, and the history has nothing of it", path);
+        print_message("%s: there is no such lock, and the history has nothing of it", path);
         return EXIT_NO_LOCK;
     }
-    tell("%s: the history has nothing%s%s", path, reader->matches > 0 ? " of that time" : "",
-         geteuid() == 0 ? "" : " that you may see");
+    print_message("%s: the history has nothing%s%s", path,
+                  reader->matches > 0 ? " of that time" : "",
+                  geteuid() == 0 ? "" : " that you may see");
     return 0;
 }
 
@@ -217,10 +219,10 @@ static int show(const struct mount_path *where, struct log_reader *reader, bool 
     int code = finish_output();
     if (code != 0)
         return code;
-    tell_reach(&reading, reader->since_ms);
-    code = record_lines_tell(&reading.lines, "history");
+    print_reach(&reading, reader->since_ms);
+    code = record_lines_print(&reading.lines, "history");
     if (code == 0 && reader->shown == 0 && !follows)
-        code = tell_nothing(where, reader);
+        code = print_nothing(where, reader);
     return follows ? follow(where->mount, reader, reading) : code;
 }
 
@@ -236,15 +238,16 @@ int log_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (options.since != NULL && !log_parse_since(options.since, wall_ms(), &reader.since_ms)) {
-        tell("--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
-             "2026-10-25 or '2026-10-25 02:30'");
+        print_message(
+            "--since takes a duration such as 30m or 1d, or a time such as yesterday, 03:00, "
+            "2026-10-25 or '2026-10-25 02:30'");
         return usage_error(argv[0]);
     }
     json.indents = false;
     reader.json = options.as_json ? &json : NULL;
     reader.adds_words = options.for_web;
     if (mount_path_find(options.mount, argv[optind], &where, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     if (options.since != NULL) /* events have the cluster's date */
         log_parse_since(options.since, wall_ms() - cluster_date_ahead_ms(where.mount),
                         &reader.since_ms);

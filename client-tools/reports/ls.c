@@ -7,8 +7,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client-tools/control/lock_tree.h"
 #include "client-tools/control/lock_path.h"
+#include "client-tools/control/lock_tree.h"
 #include "client-tools/control/rows.h"
 #include "client-tools/subcommands.h"
 #include "fs/base/json.h"
@@ -39,32 +39,32 @@ struct listing {
     int code; /* of the last lock that could not be read */
 };
 
-static void list(struct listing *listing, const struct place *place);
+static void list(struct listing *listing, const struct lock_path *lock_path);
 
 int ls_main(int argc, char *argv[])
 {
     struct listing listing = {.json = json_to_stdout()};
     struct failure failure = {.code = 0};
-    struct place place;
+    struct lock_path lock_path;
     char mount[PATH_MAX];
     int code = syntax_parse(&ls_syntax, argc, argv, &listing.as_json);
 
     if (code >= 0)
         return code;
-    if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
-        return failure_tell(&failure);
+    if (optind == argc && lock_path_find_mount(mount, sizeof mount, &failure) != 0)
+        return failure_print(&failure);
     const char *path = optind < argc ? argv[optind] : mount;
     /* A file need not exist, but a mistyped mount point must be reported. */
-    const bool is_found = place_find(path, &place, &failure) == 0;
+    const bool is_found = lock_path_find(path, &lock_path, &failure) == 0;
     if (!is_found && access(path, F_OK) != 0 && errno == ENOENT) {
-        tell("%s: there is no such file or directory", path);
+        print_message("%s: there is no such file or directory", path);
         return failure.code;
     }
-    if (!is_found || place_refuse_reserved(path, &place, &failure) != 0)
-        return failure_tell(&failure);
+    if (!is_found || lock_path_refuse_reserved(path, &lock_path, &failure) != 0)
+        return failure_print(&failure);
     if (listing.as_json)
         json_open(&listing.json, NULL, '[');
-    list(&listing, &place);
+    list(&listing, &lock_path);
     if (listing.as_json)
         json_close(&listing.json, ']');
     code = finish_output();
@@ -73,14 +73,14 @@ int ls_main(int argc, char *argv[])
 
 static void print_lock(struct listing *listing, const char *path, const struct rows *holders,
                        const struct rows *waiters, const struct presence *presence);
-static size_t print_files(struct listing *listing, const struct place *place,
+static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
                           const struct rows *holders, const struct rows *waiters);
 
 static void list_below(struct listing *listing, const char *directory);
 
-static void tell_of_error(struct listing *listing, const char *path, int error)
+static void warn_of_error(struct listing *listing, const char *path, int error)
 {
-    tell("%s: %s", path, explain(error));
+    print_message("%s: %s", path, explain(error));
     listing->code = exit_code_of(error);
 }
 
@@ -90,44 +90,46 @@ static bool may_read(const char *directory)
 }
 
 /* Prints a lock, or each held file of an unlimited directory. */
-static void print_place(struct listing *listing, const char *path, const struct place *place,
-                        const struct rows *holders, const struct rows *waiters,
-                        const struct presence *presence)
+static void print_lock_path(struct listing *listing, const char *path,
+                            const struct lock_path *lock_path, const struct rows *holders,
+                            const struct rows *waiters, const struct presence *presence)
 {
     const struct rows none = {.text = NULL};
 
-    if (!place->unlimited || !presence->is_directory)
+    if (!lock_path->unlimited || !presence->is_directory)
         print_lock(listing, path, holders, waiters, presence);
-    else if (print_files(listing, place, holders, waiters) == 0 && place->file[0] != '\0')
+    else if (print_files(listing, lock_path, holders, waiters) == 0 && lock_path->file[0] != '\0')
         print_lock(listing, path, &none, &none, presence);
 }
 
-/* Lists a place and then its subdirectories. It takes many requests for each. */
-static void list_by_control_files(struct listing *listing, const struct place *place)
+/* Lists a lock path and then its subdirectories. It takes many requests for each. */
+static void list_by_control_files(struct listing *listing, const struct lock_path *lock_path)
 {
     struct rows holders = {.text = NULL};
     struct rows waiters = {.text = NULL};
-    struct place lock = *place;
+    struct lock_path lock = *lock_path;
     char path[PATH_MAX];
-    const struct presence presence = place_presence(place);
-    bool is_file = place->file[0] != '\0';
+    const struct presence presence = lock_path_presence(lock_path);
+    bool is_file = lock_path->file[0] != '\0';
 
     if (!is_file)
-        strcpy(path, place->directory);
+        strcpy(path, lock_path->directory);
     if (presence.is_directory)
         lock.file[0] = '\0'; /* the rows of what is in an ordinary directory are wanted, too */
-    int error = is_file && !place_join(place, place->file, path, sizeof path) ? -ENAMETOOLONG : 0;
+    int error = is_file && !lock_path_join(lock_path, lock_path->file, path, sizeof path)
+                    ? -ENAMETOOLONG
+                    : 0;
     if (error == 0)
         error = rows_read(&lock, "holders", &holders);
     if (error == 0)
         error = rows_read(&lock, "waiters", &waiters);
     if (error == 0)
-        rows_find_ended(place, &holders);
+        rows_find_ended(lock_path, &holders);
     have_answers();
     if (error != 0)
-        tell_of_error(listing, path, -error);
+        warn_of_error(listing, path, -error);
     else
-        print_place(listing, path, place, &holders, &waiters, &presence);
+        print_lock_path(listing, path, lock_path, &holders, &waiters, &presence);
     rows_free(&holders);
     rows_free(&waiters);
     /* One message is enough for a lock that may not be read. */
@@ -139,28 +141,28 @@ static void list_by_control_files(struct listing *listing, const struct place *p
 static void list_directory(struct listing *listing, const char *path)
 {
     struct failure failure = {.code = 0};
-    struct place place;
-    const int code = place_find(path, &place, &failure);
+    struct lock_path lock_path;
+    const int code = lock_path_find(path, &lock_path, &failure);
 
-    if (code == 0 && place.file[0] == '\0')
-        list(listing, &place);
+    if (code == 0 && lock_path.file[0] == '\0')
+        list(listing, &lock_path);
     else if (code != 0 && code != EXIT_NO_LOCK)
-        listing->code = failure_tell(&failure);
+        listing->code = failure_print(&failure);
 }
 
-static void list_shown(struct listing *listing, const struct place *place,
+static void list_shown(struct listing *listing, const struct lock_path *lock_path,
                        const struct tree_lock *lock, struct own_node *own)
 {
-    const struct presence presence = place_presence(place);
+    const struct presence presence = lock_path_presence(lock_path);
     struct rows holders = {.text = NULL};
     struct rows waiters = {.text = NULL};
 
-    if (rows_parse(place, lock->holders, &holders) == 0 &&
-        rows_parse(place, lock->waiters, &waiters) == 0) {
+    if (rows_parse(lock_path, lock->holders, &holders) == 0 &&
+        rows_parse(lock_path, lock->waiters, &waiters) == 0) {
         rows_mark_ended(&holders, own);
-        print_place(listing, place->directory, place, &holders, &waiters, &presence);
+        print_lock_path(listing, lock_path->directory, lock_path, &holders, &waiters, &presence);
     } else {
-        tell_of_error(listing, place->directory, ENOMEM);
+        warn_of_error(listing, lock_path->directory, ENOMEM);
     }
     rows_free(&holders);
     rows_free(&waiters);
@@ -168,7 +170,7 @@ static void list_shown(struct listing *listing, const struct place *place,
 
 /* The kernel may allow more than the daemon, which knows no capabilities. So it is asked about a
  * closed lock, unless it has just refused one with the same owner, group and mode. */
-static void list_tree(struct listing *listing, const struct place *top,
+static void list_tree(struct listing *listing, const struct lock_path *top,
                       const struct lock_tree *tree)
 {
     const char *above = strcmp(top->directory, "/") == 0 ? "" : top->directory;
@@ -178,33 +180,33 @@ static void list_tree(struct listing *listing, const struct place *top,
     own_node_read(&own, top);
     have_answers();
     for (const struct tree_lock *lock = tree->locks; lock < tree->locks + tree->count; lock++) {
-        struct place place = {.unlimited = lock->is_unlimited};
+        struct lock_path lock_path = {.unlimited = lock->is_unlimited};
         if (lock > tree->locks && strcmp(lock->path, lock[-1].path) == 0)
             continue; /* it was removed and made again between two pages */
-        if (snprintf(place.directory, sizeof place.directory, "%s%s",
+        if (snprintf(lock_path.directory, sizeof lock_path.directory, "%s%s",
                      lock->path[0] != '\0' ? above : top->directory,
-                     lock->path) >= (int)sizeof place.directory)
+                     lock->path) >= (int)sizeof lock_path.directory)
             continue; /* no lock is so deep */
         if (lock->closed == NULL) {
-            list_shown(listing, &place, lock, &own);
-        } else if (strcmp(lock->closed, refused) == 0 || !may_read(place.directory)) {
+            list_shown(listing, &lock_path, lock, &own);
+        } else if (strcmp(lock->closed, refused) == 0 || !may_read(lock_path.directory)) {
             refused = lock->closed;
-            tell_of_error(listing, place.directory, EACCES);
+            warn_of_error(listing, lock_path.directory, EACCES);
         } else {
-            list_directory(listing, place.directory);
+            list_directory(listing, lock_path.directory);
         }
     }
 }
 
-static void list(struct listing *listing, const struct place *place)
+static void list(struct listing *listing, const struct lock_path *lock_path)
 {
     struct lock_tree tree;
 
-    if (place->file[0] != '\0' || !lock_tree_read(place->directory, &tree)) {
-        list_by_control_files(listing, place);
+    if (lock_path->file[0] != '\0' || !lock_tree_read(lock_path->directory, &tree)) {
+        list_by_control_files(listing, lock_path);
         return;
     }
-    list_tree(listing, place, &tree);
+    list_tree(listing, lock_path, &tree);
     lock_tree_free(&tree);
 }
 
@@ -225,7 +227,7 @@ static void list_below(struct listing *listing, const char *directory)
     int count = scandir(directory, &entries, is_directory, compare_entries);
 
     if (count < 0 && errno != ENOENT)
-        tell_of_error(listing, directory, errno);
+        warn_of_error(listing, directory, errno);
     for (int i = 0; i < count; i++) {
         char path[PATH_MAX];
         int length = snprintf(path, sizeof path, "%s/%s", directory, entries[i]->d_name);
@@ -273,11 +275,11 @@ static struct rows split_off(struct rows *rows, const char *file)
     return found;
 }
 
-/* Prints the files at and below the place that have rows, and returns how many. */
-static size_t print_files(struct listing *listing, const struct place *place,
+/* Prints the files at and below the lock path that have rows, and returns how many. */
+static size_t print_files(struct listing *listing, const struct lock_path *lock_path,
                           const struct rows *holders, const struct rows *waiters)
 {
-    const size_t length = strlen(place->file);
+    const size_t length = strlen(lock_path->file);
     size_t count = 0;
     struct rows holders_left = *holders;
     struct rows waiters_left = *waiters;
@@ -294,15 +296,15 @@ static size_t print_files(struct listing *listing, const struct place *place,
         char path[PATH_MAX];
         snprintf(name, sizeof name, "%s", file);
         field_decode(name);
-        if ((length > 0 && (strncmp(name, place->file, length) != 0 ||
+        if ((length > 0 && (strncmp(name, lock_path->file, length) != 0 ||
                             (name[length] != '\0' && name[length] != '/'))) ||
-            !place_join(place, name, path, sizeof path))
+            !lock_path_join(lock_path, name, path, sizeof path))
             continue;
         struct presence presence = {.type = NULL};
-        struct place named = *place;
+        struct lock_path named = *lock_path;
         if (file_holders.count == 0 &&
             snprintf(named.file, sizeof named.file, "%s", name) < (int)sizeof named.file)
-            presence = place_presence(&named);
+            presence = lock_path_presence(&named);
         print_lock(listing, path, &file_holders, &file_waiters, &presence);
         count++;
     }

@@ -48,15 +48,16 @@ int status_main(int argc, char *argv[])
 
     if (code >= 0)
         return code;
-    if (optind == argc && place_find_mount(mount, sizeof mount, &failure) != 0)
-        return failure_tell(&failure);
+    if (optind == argc && lock_path_find_mount(mount, sizeof mount, &failure) != 0)
+        return failure_print(&failure);
     const char *given = optind < argc ? argv[optind] : mount;
     char *text = NULL;
     const int error = control_file_read(given, "status", &text);
     if (error == -ENOLCK) {
-        tell("%s: too many control files are open: this user has his share of them, or lockfsd has "
-             "reached a limit",
-             given);
+        print_message(
+            "%s: too many control files are open: this user has his share of them, or lockfsd has "
+            "reached a limit",
+            given);
         return EXIT_UNAVAILABLE;
     }
     if (error == 0) {
@@ -69,10 +70,10 @@ int status_main(int argc, char *argv[])
         free(text);
         if (status.state != NODE_NO_CLUSTER)
             return code;
-        tell(NO_CLUSTER_REASON);
+        print_message(NO_CLUSTER_REASON);
         return EXIT_UNAVAILABLE;
     }
-    return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_tell(&failure);
+    return show_lock(given, as_json, &failure) == 0 ? finish_output() : failure_print(&failure);
 }
 
 /* The file has a line "KEY VALUE" for each thing. Without a summary, JSON is printed. */
@@ -118,29 +119,30 @@ struct lock {
     struct rows waiters;
 };
 
-static int read_lock(const struct place *place, struct lock *lock, struct failure *ret_failure);
+static int read_lock(const struct lock_path *lock_path, struct lock *lock,
+                     struct failure *ret_failure);
 static void print_lock(const struct lock *lock);
 static void print_lock_json(const struct lock *lock);
 
 static int show_lock(const char *path, bool as_json, struct failure *ret_failure)
 {
     struct lock lock = {.last = ""};
-    struct place place;
-    int code = place_find(path, &place, ret_failure);
+    struct lock_path lock_path;
+    int code = lock_path_find(path, &lock_path, ret_failure);
 
     if (code == 0)
-        code = place_refuse_reserved(path, &place, ret_failure);
+        code = lock_path_refuse_reserved(path, &lock_path, ret_failure);
     if (code == 0)
-        code = read_lock(&place, &lock, ret_failure);
+        code = read_lock(&lock_path, &lock, ret_failure);
     struct node_status status = {.state = NODE_UNREAD};
-    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&place) : NULL;
+    char *fences = code == 0 && lock.holders.count > 0 ? forecast_read(&lock_path) : NULL;
     if (fences != NULL)
-        place_read_status(&place, &status);
+        lock_path_read_status(&lock_path, &status);
     have_answers();
-    forecast_make(&place, fences, &status, &lock.holders);
+    forecast_make(&lock_path, fences, &status, &lock.holders);
     free(fences);
     for (size_t i = 0; i < lock.holders.count; i++)
-        row_find_openers(&place, &lock.holders.rows[i]);
+        row_find_openers(&lock_path, &lock.holders.rows[i]);
     if (code == 0 && as_json)
         print_lock_json(&lock);
     else if (code == 0)
@@ -150,41 +152,43 @@ static int show_lock(const char *path, bool as_json, struct failure *ret_failure
     return code;
 }
 
-static int read_lock(const struct place *place, struct lock *lock, struct failure *ret_failure)
+static int read_lock(const struct lock_path *lock_path, struct lock *lock,
+                     struct failure *ret_failure)
 {
     char path[PATH_MAX];
     int error = 0;
-    bool is_own_lock = place->file[0] != '\0' && place->unlimited;
+    bool is_own_lock = lock_path->file[0] != '\0' && lock_path->unlimited;
 
-    if (place->file[0] == '\0')
-        strcpy(lock->path, place->directory);
-    else if (!place_join(place, place->file, lock->path, sizeof lock->path))
+    if (lock_path->file[0] == '\0')
+        strcpy(lock->path, lock_path->directory);
+    else if (!lock_path_join(lock_path, lock_path->file, lock->path, sizeof lock->path))
         error = -ENAMETOOLONG;
     for (size_t i = 0; i < SETTINGS_COUNT && error == 0; i++)
-        error = setting_read(place, settings_names[i], lock->settings[i], sizeof lock->settings[i]);
+        error =
+            setting_read(lock_path, settings_names[i], lock->settings[i], sizeof lock->settings[i]);
     if (is_own_lock)
         lock->settings[0][0] = '\0';
-    if (error == 0 && !is_own_lock && place_join(place, "last", path, sizeof path)) {
+    if (error == 0 && !is_own_lock && lock_path_join(lock_path, "last", path, sizeof path)) {
         ssize_t length = read_file(path, lock->last, sizeof lock->last);
         lock->last[strcspn(lock->last, "\n")] = '\0';
         error = length < 0 ? (int)length : 0;
     }
     if (error == 0)
-        error = rows_read(place, "holders", &lock->holders);
+        error = rows_read(lock_path, "holders", &lock->holders);
     if (error == 0)
-        error = rows_read(place, "waiters", &lock->waiters);
+        error = rows_read(lock_path, "waiters", &lock->waiters);
     if (error == 0)
-        rows_find_ended(place, &lock->holders);
+        rows_find_ended(lock_path, &lock->holders);
     if (error != 0)
         return fail(ret_failure, exit_code_of(-error), "%s: %s", lock->path, explain(-error));
-    lock->presence = place_presence(place);
-    if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(place))
-        lock->advice = place_advice(place, true);
+    lock->presence = lock_path_presence(lock_path);
+    if (is_own_lock && lock->holders.count == 0 && setting_keeps_files(lock_path))
+        lock->advice = lock_path_advice(lock_path, true);
     /* The token comes from `holders`, because `token` answers differently for each caller. Of
      * shared claims the last one is shown. */
     for (size_t i = 0; i < lock->holders.count; i++) {
         const struct row *row = &lock->holders.rows[i];
-        bool single = place->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
+        bool single = lock_path->file[0] != '\0' || strcmp(lock->settings[0], "1") == 0;
         if (single && row->token != 0)
             snprintf(lock->token, sizeof lock->token, "%s", row->columns[COLUMN_TOKEN]);
     }

@@ -13,9 +13,9 @@
 #include <unistd.h>
 
 #include "client-tools/control/control_file.h"
+#include "client-tools/control/lock_path.h"
 #include "client-tools/control/lock_tree.h"
 #include "client-tools/control/mount_path.h"
-#include "client-tools/control/lock_path.h"
 #include "client-tools/control/settings.h"
 #include "client-tools/subcommands.h"
 #include "top.h"
@@ -197,7 +197,7 @@ static bool is_unlimited(void *context, const char *lock)
 {
     enum { ASKED_SINGLY = 8 };
     struct unlimited *cache = context;
-    struct place place = {.file = ""};
+    struct lock_path lock_path = {.file = ""};
     char name[PATH_MAX];
     char limit[32];
 
@@ -214,9 +214,9 @@ static bool is_unlimited(void *context, const char *lock)
     const struct tree_lock *listed = lock_tree_find(&cache->tree, name);
     if (listed != NULL && listed->closed == NULL)
         return listed->is_unlimited;
-    if (snprintf(place.directory, sizeof place.directory, "%s%s", cache->mount, name) >=
-            (int)sizeof place.directory ||
-        setting_read(&place, "limit", limit, sizeof limit) != 0)
+    if (snprintf(lock_path.directory, sizeof lock_path.directory, "%s%s", cache->mount, name) >=
+            (int)sizeof lock_path.directory ||
+        setting_read(&lock_path, "limit", limit, sizeof limit) != 0)
         return false;
     bool result = strcmp(limit, "unlimited") == 0;
     char *copy = cache->count < UNLIMITED_MAX ? strdup(lock) : NULL;
@@ -350,7 +350,7 @@ static int run_screen(struct reader *reader, struct top *top, struct top_texts *
     int error = start_reader(reader);
 
     if (error != 0) {
-        tell("cannot make a process: %s", strerror(error));
+        print_message("cannot make a process: %s", strerror(error));
         return EXIT_SYSTEM;
     }
     /* Curses shows UTF-8 only in such a locale, and the user's may not be installed. */
@@ -401,7 +401,7 @@ static int print_once(struct top *top)
     struct top_line *lines = calloc(max, sizeof *lines);
 
     if (lines == NULL) {
-        tell("%s", strerror(ENOMEM));
+        print_message("%s", strerror(ENOMEM));
         return EXIT_SYSTEM;
     }
     size_t count = top_draw(top, &view, NULL, TOP_WIDTH_MAX, 0, lines, max);
@@ -424,18 +424,19 @@ int top_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (optind != argc) {
-        tell("it takes no path; --mount names a lockfs");
+        print_message("it takes no path; --mount names a lockfs");
         return usage_error(argv[0]);
     }
     if (mount_path_choose(mount, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     int error = read_texts(mount, &texts);
     if (error != 0) {
-        tell("%s: %s", mount,
-             error == -ENOENT   ? "this is not on a lockfs"
-             : error == -EACCES ? "you may not read it, or its lockfsd is of version 0.9.0, which "
-                                  "shows this only to root"
-                                : explain(-error));
+        print_message("%s: %s", mount,
+                      error == -ENOENT ? "this is not on a lockfs"
+                      : error == -EACCES
+                          ? "you may not read it, or its lockfsd is of version 0.9.0, which "
+                            "shows this only to root"
+                          : explain(-error));
         return error == -ENOENT ? EXIT_UNAVAILABLE : exit_code_of(-error);
     }
     have_answers();
@@ -443,7 +444,7 @@ int top_main(int argc, char *argv[])
     reader.mount = mount;
     reader.read_ms = now_ms();
     if (!top_read(&top, &texts, is_unlimited, &unlimited, NULL, 0)) {
-        tell("%s", strerror(ENOMEM));
+        print_message("%s", strerror(ENOMEM));
         return EXIT_SYSTEM;
     }
     find_ended(&top);

@@ -41,7 +41,7 @@ static int execute_server(const struct options *options)
     char server[2 * PATH_MAX];
 
     if (realpath("/proc/self/exe", tool) == NULL) {
-        tell("/proc/self/exe: %s", strerror(errno));
+        print_message("/proc/self/exe: %s", strerror(errno));
         return EXIT_SYSTEM;
     }
     errno = ENOENT;
@@ -50,7 +50,7 @@ static int execute_server(const struct options *options)
                  places[i]);
         execl(server, "lockfs-web", tool, options->mount, options->listen, (char *)NULL);
     }
-    tell("cannot start the server of the page, %s: %s", server, strerror(errno));
+    print_message("cannot start the server of the page, %s: %s", server, strerror(errno));
     return EXIT_UNAVAILABLE;
 }
 
@@ -64,13 +64,13 @@ int web_main(int argc, char *argv[])
     if (code >= 0)
         return code;
     if (optind < argc) {
-        tell("unexpected argument '%s'; --mount names the mount", argv[optind]);
+        print_message("unexpected argument '%s'; --mount names the mount", argv[optind]);
         return usage_error(argv[0]);
     }
     if (mount_path_choose(options.mount, &failure) != 0)
-        return failure_tell(&failure);
+        return failure_print(&failure);
     if (!mount_path_follow(options.mount, &location)) {
-        tell("%s: no lockfs is mounted there", options.mount);
+        print_message("%s: no lockfs is mounted there", options.mount);
         return EXIT_UNAVAILABLE;
     }
     return execute_server(&options);

@@ -29,20 +29,21 @@ static const char busy[] = "not reached in time: lockfsd answers, but other call
  * responsive node. */
 #define IN_LINE_MS (5 * 60 * 1000)
 /* How long the node may be silent when a caller asks who holds the lock, after its --timeout. */
-#define TELL_MS 2000
+#define REPORT_MS 2000
 /* How often a waiter checks whether its period is over, since the wall clock may leap. */
 #define PERIOD_POLL_MS 1000
 /* How often a job that was started early checks whether its period has begun. */
 #define EARLY_POLL_MS 50
 
 static void stop_keeper(struct acquisition *acquisition);
-static void stop_teller(struct acquisition *acquisition);
+static void stop_reporter(struct acquisition *acquisition);
 
-static int tell_of_doubt(const struct acquisition *acquisition)
+static int warn_of_doubt(const struct acquisition *acquisition)
 {
-    tell("%s: the lock may have been taken all the same: repeat this command, or use 'lockfs "
-         "unlock'",
-         acquisition->options.lock);
+    print_message(
+        "%s: the lock may have been taken all the same: repeat this command, or use 'lockfs "
+        "unlock'",
+        acquisition->options.lock);
     return EXIT_UNAVAILABLE;
 }
 
@@ -74,7 +75,7 @@ static void obey_signals(struct acquisition *acquisition)
         if (signal_ends(number) && !(acquisition->options.standby && signal_reloads(number))) {
             stop_keeper(acquisition);
             if (acquisition->may_hold)
-                tell_of_doubt(acquisition);
+                warn_of_doubt(acquisition);
             remove_new_lock(acquisition);
             end_by_signal(number);
         }
@@ -88,23 +89,23 @@ static const char *awaited_path(const struct acquisition *acquisition)
     return number == 0 ? acquisition->options.lock : acquisition->options.also.paths[number - 1];
 }
 
-static const struct place *awaited_place(const struct acquisition *acquisition)
+static const struct lock_path *awaited_lock_path(const struct acquisition *acquisition)
 {
     const size_t number = acquisition->awaited;
 
-    return number == 0 ? &acquisition->place : &acquisition->also.places[number - 1];
+    return number == 0 ? &acquisition->lock_path : &acquisition->also.lock_paths[number - 1];
 }
 
 /* Prints who holds the lock that this process waits for. Unless `verbose`, it is called once. */
-static void tell_of_waiting(struct acquisition *acquisition, bool verbose)
+static void warn_of_waiting(struct acquisition *acquisition, bool verbose)
 {
     char words[PATH_MAX + 32];
 
-    stop_teller(acquisition);
+    stop_reporter(acquisition);
     snprintf(words, sizeof words, "waiting for %s", awaited_path(acquisition));
-    acquisition->teller =
-        who_tell(words, awaited_place(acquisition), verbose ? WHO_ALL : WHO_LASTING_LATER);
-    acquisition->tell_ms = verbose ? now_ms() + TELL_AGAIN_MS : INT64_MAX;
+    acquisition->reporter = who_print_in_child(words, awaited_lock_path(acquisition),
+                                               verbose ? WHO_ALL : WHO_LASTING_LATER);
+    acquisition->report_ms = verbose ? now_ms() + REPORT_AGAIN_MS : INT64_MAX;
 }
 
 /* Sleeps until a message or a signal comes, or until `end_ms` or until it is time to print the
@@ -116,9 +117,10 @@ static void await_news(struct acquisition *acquisition, int64_t end_ms)
         {.fd = acquisition->signals->fd, .events = POLLIN},
     };
 
-    if (now_ms() >= acquisition->tell_ms)
-        tell_of_waiting(acquisition, acquisition->options.verbose);
-    poll(waits, 2, timeout_until(end_ms < acquisition->tell_ms ? end_ms : acquisition->tell_ms));
+    if (now_ms() >= acquisition->report_ms)
+        warn_of_waiting(acquisition, acquisition->options.verbose);
+    poll(waits, 2,
+         timeout_until(end_ms < acquisition->report_ms ? end_ms : acquisition->report_ms));
 }
 
 static bool is_period_over(const struct acquisition *acquisition)
@@ -146,33 +148,33 @@ static bool next_message(struct acquisition *acquisition, int64_t end_ms,
     }
 }
 
-static int fail_for_lateness(const struct acquisition *acquisition, enum patience_verdict verdict,
+static int fail_for_lateness(const struct acquisition *acquisition, enum timeouts_verdict verdict,
                              struct failure *ret_failure)
 {
     fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", acquisition->options.lock,
-         verdict == PATIENCE_BUSY ? busy : no_answer);
+         verdict == TIMEOUTS_BUSY ? busy : no_answer);
     ret_failure->error = ETIMEDOUT;
     return ret_failure->code;
 }
 
 /* Like next_message(), for a message that waits for the daemon but not for a lock. Returns 0 or an
  * exit code. */
-static int next_answer(struct acquisition *acquisition, struct patience *patience,
+static int next_answer(struct acquisition *acquisition, struct timeouts *timeouts,
                        struct keeper_message *ret_message, struct failure *ret_failure)
 {
-    enum patience_verdict verdict = PATIENCE_LASTS;
+    enum timeouts_verdict verdict = TIMEOUTS_NOT_REACHED;
     int64_t next_ms = 0;
     int got;
 
-    patience_renew(patience);
+    timeouts_renew(timeouts);
     for (;;) {
         obey_signals(acquisition);
         got = keeper_receive(&acquisition->keeper, ret_message);
-        if (got != 0 || (verdict = patience_check(patience, &next_ms)) != PATIENCE_LASTS)
+        if (got != 0 || (verdict = timeouts_check(timeouts, &next_ms)) != TIMEOUTS_NOT_REACHED)
             break;
         await_news(acquisition, next_ms);
     }
-    patience_end(patience);
+    timeouts_end(timeouts);
     return got > 0 ? 0 : fail_for_lateness(acquisition, verdict, ret_failure);
 }
 
@@ -194,7 +196,7 @@ static void sleep_as_decided(struct acquisition *acquisition)
 }
 
 /* Says why a job sleeps, unless it has said the same before. */
-static void tell_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
+static void warn_of_sleep(struct acquisition *acquisition, enum once_per_reason before,
                           const struct failure *failure)
 {
     const struct decision *decision = &acquisition->job->decision;
@@ -203,16 +205,16 @@ static void tell_of_sleep(struct acquisition *acquisition, enum once_per_reason 
     if (decision->reason == before)
         return;
     if (verbose && decision->reason == REASON_OUTAGE)
-        tell("%s; it is tried again", failure->text);
+        print_message("%s; it is tried again", failure->text);
     else if (verbose && decision->reason == REASON_PAUSE)
-        tell("%s: attempt %u of %u begins in %s, here unless another machine takes it",
-             acquisition->options.lock, acquisition->job->state.attempt,
-             acquisition->job->state.rules.attempts,
-             display_duration(decision->sleep_ms + 500).text);
+        print_message("%s: attempt %u of %u begins in %s, here unless another machine takes it",
+                      acquisition->options.lock, acquisition->job->state.attempt,
+                      acquisition->job->state.rules.attempts,
+                      display_duration(decision->sleep_ms + 500).text);
     /* A lockfile stays for ever if its holder has ended. */
     else if (decision->reason != REASON_NONE &&
              (verbose || acquisition->job->report.facts.holder == HOLDER_LOCKFILE))
-        tell_of_waiting(acquisition, verbose);
+        warn_of_waiting(acquisition, verbose);
 }
 
 /* Like acquire_or_retry(), for a job with a period. It follows the steps in once_per.h. */
@@ -232,7 +234,7 @@ static int acquire_for_job(struct acquisition *acquisition)
             return code;
         stop_keeper(acquisition);
         if (acquisition->miss == MISS_ENDLESS) {
-            failure_tell(&failure);
+            failure_print(&failure);
             return code == EXIT_NOT_ACQUIRED ? EXIT_NOT_DONE : code;
         }
         const bool has_timed_out =
@@ -248,7 +250,7 @@ static int acquire_for_job(struct acquisition *acquisition)
         }
         if (job->decision.action == ACTION_GIVE_UP)
             return job_start_give_up(job, options, awaited_path(acquisition), &failure);
-        tell_of_sleep(acquisition, slept_for, &failure);
+        warn_of_sleep(acquisition, slept_for, &failure);
         slept_for = job->decision.reason;
         sleep_as_decided(acquisition);
     }
@@ -261,7 +263,7 @@ static bool proceeds(struct acquisition *acquisition, enum once_per_event event,
     if (acquisition->job == NULL)
         return true;
     acquisition->job->report = message->job;
-    job_start_check_zone(acquisition->job, &acquisition->options);
+    job_start_check_time_zone(acquisition->job, &acquisition->options);
     if (job_start_decides(acquisition->job, event, ACTION_PROCEED))
         return true;
     acquisition->miss = MISS_DECIDED;
@@ -275,7 +277,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
 
     if (acquisition->job != NULL) {
         const int code = acquire_for_job(acquisition);
-        stop_teller(acquisition);
+        stop_reporter(acquisition);
         if (code >= 0)
             remove_new_lock(acquisition);
         return code;
@@ -290,7 +292,7 @@ static int acquire_with_retries(struct acquisition *acquisition)
             code == EXIT_UNAVAILABLE || code == EXIT_NOT_ACQUIRED ? options->retry_ms : 0;
         const int64_t next_ms = now_ms() + pause_ms;
         if (code < 0) {
-            stop_teller(acquisition);
+            stop_reporter(acquisition);
             return code;
         }
         stop_keeper(acquisition);
@@ -303,18 +305,18 @@ static int acquire_with_retries(struct acquisition *acquisition)
             continue;
         }
         if (pause_ms == 0 || next_ms >= acquisition->end_ms) {
-            stop_teller(acquisition);
+            stop_reporter(acquisition);
             code = give_up(acquisition, &failure);
             remove_new_lock(acquisition);
             return code;
         }
         if (options->verbose && strcmp(told, failure.text) != 0)
-            tell("%s; it is tried again", failure.text);
+            print_message("%s; it is tried again", failure.text);
         strcpy(told, failure.text);
         /* A lockfile has the name, and stays for ever if its holder has ended. */
         if (code == EXIT_NOT_ACQUIRED && acquisition->miss == MISS_FAILED &&
-            acquisition->teller == 0)
-            tell_of_waiting(acquisition, false);
+            acquisition->reporter == 0)
+            warn_of_waiting(acquisition, false);
         while (now_ms() < next_ms) {
             signals_await(acquisition->signals, next_ms);
             obey_signals(acquisition);
@@ -338,18 +340,18 @@ int acquire_or_retry(struct acquisition *acquisition)
     return code;
 }
 
-static struct patience patience_to_acquire(const struct acquisition *acquisition)
+static struct timeouts timeouts_to_acquire(const struct acquisition *acquisition)
 {
     const struct options *options = &acquisition->options;
 
     if (options->wait_ms == WAIT_NOT)
-        return patience_begin(options->lock, ANSWER_MS, now_ms() + IN_LINE_MS);
+        return timeouts_begin(options->lock, ANSWER_MS, now_ms() + IN_LINE_MS);
     if (options->wait_ms == WAIT_FOREVER)
-        return patience_begin(options->lock, ANSWER_MS, INT64_MAX);
+        return timeouts_begin(options->lock, ANSWER_MS, INT64_MAX);
     const int64_t limit_ms = options->wait_ms > ANSWER_MS_MIN ? options->wait_ms : ANSWER_MS_MIN;
     const int64_t silence_ms = limit_ms < ANSWER_MS ? limit_ms : ANSWER_MS;
     const int64_t least_ms = now_ms() + silence_ms;
-    return patience_begin(options->lock, silence_ms,
+    return timeouts_begin(options->lock, silence_ms,
                           acquisition->end_ms > least_ms ? acquisition->end_ms : least_ms);
 }
 
@@ -375,14 +377,14 @@ static int take_miss(struct acquisition *acquisition, const struct keeper_messag
 static int begin(struct acquisition *acquisition, struct keeper_message *ret_message,
                  struct failure *ret_failure)
 {
-    struct patience patience = patience_begin(acquisition->options.lock, ANSWER_MS, INT64_MAX);
+    struct timeouts timeouts = timeouts_begin(acquisition->options.lock, ANSWER_MS, INT64_MAX);
 
     if (!proceeds(acquisition, ONCE_PER_GRANTED, ret_message) ||
         !keeper_begin(&acquisition->keeper))
-        return fail_for_lateness(acquisition, PATIENCE_NO_ANSWER, ret_failure);
+        return fail_for_lateness(acquisition, TIMEOUTS_NO_ANSWER, ret_failure);
     const bool may_have_held = acquisition->may_hold;
     acquisition->may_hold = acquisition->options.manual != NULL;
-    const int code = next_answer(acquisition, &patience, ret_message, ret_failure);
+    const int code = next_answer(acquisition, &timeouts, ret_message, ret_failure);
     if (code == 0 && ret_message->news != KEEPER_UNSURE)
         acquisition->may_hold = may_have_held;
     return code;
@@ -408,15 +410,15 @@ static bool await_period(struct acquisition *acquisition, time_t begin)
 
 static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure);
 
-/* Opens the next lock of --also, which the keeper has found at `place`, and passes it on. Returns
- * false after a failure. */
-static bool pass_also(struct acquisition *acquisition, const struct place *place,
+/* Opens the next lock of --also, which the keeper has found at `lock_path`, and passes it on.
+ * Returns false after a failure. */
+static bool pass_also(struct acquisition *acquisition, const struct lock_path *lock_path,
                       struct failure *ret_failure)
 {
-    struct acquisition other = {.place = *place};
+    struct acquisition other = {.lock_path = *lock_path};
     int fd = -1;
 
-    acquisition->also.places[acquisition->awaited++] = *place;
+    acquisition->also.lock_paths[acquisition->awaited++] = *lock_path;
     other.options.lock = awaited_path(acquisition);
     if (open_claim(&other, &fd, ret_failure) != 0)
         return false;
@@ -445,21 +447,21 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         .grace_ms = options->grace_ms,
         .ttl_ms = (uint32_t)options->ttl_ms,
     };
-    struct patience patience = patience_to_acquire(acquisition);
+    struct timeouts timeouts = timeouts_to_acquire(acquisition);
     struct keeper_message message;
     int fd = -1;
 
-    acquisition->tell_ms = INT64_MAX;
+    acquisition->report_ms = INT64_MAX;
     acquisition->miss = MISS_FAILED;
     acquisition->awaited = 0;
     int error = keeper_start(&acquisition->keeper, &request);
     if (error != 0)
         return fail(ret_failure, EXIT_SYSTEM, "cannot make a process: %s", strerror(-error));
-    fail_for_lateness(acquisition, PATIENCE_NO_ANSWER, ret_failure);
+    fail_for_lateness(acquisition, TIMEOUTS_NO_ANSWER, ret_failure);
 
-    if (next_answer(acquisition, &patience, &message, ret_failure) != 0)
+    if (next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
         return ret_failure->code;
-    acquisition->place = message.place;
+    acquisition->lock_path = message.lock_path;
     if (message.new_lock.text[0] != '\0')
         acquisition->new_lock = message.new_lock;
     if (message.news != KEEPER_FOUND)
@@ -468,7 +470,7 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
         return ret_failure->code;
     acquisition->period_end = message.job.facts.period.end;
     if (await_period(acquisition, message.job.facts.period.begin))
-        patience = patience_to_acquire(acquisition);
+        timeouts = timeouts_to_acquire(acquisition);
     /* This process opens the file, and not the keeper, so that COMMAND descends from the opener and
      * reads its own token from `token` (rule A4). The mount has just answered, so a hang is
      * unlikely. */
@@ -477,27 +479,28 @@ static int acquire(struct acquisition *acquisition, struct failure *ret_failure)
     ioctl(fd, LOCKFS_IOC_LABEL, &options->label); /* if this fails, locking fails too */
     bool sent = keeper_lock(&acquisition->keeper, fd);
     close(fd);
-    if (!sent || next_answer(acquisition, &patience, &message, ret_failure) != 0)
+    if (!sent || next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
         return ret_failure->code;
     while (message.news == KEEPER_FOUND) {
-        if (!pass_also(acquisition, &message.place, ret_failure) ||
-            next_answer(acquisition, &patience, &message, ret_failure) != 0)
+        if (!pass_also(acquisition, &message.lock_path, ret_failure) ||
+            next_answer(acquisition, &timeouts, &message, ret_failure) != 0)
             return ret_failure->code;
     }
     while (message.news == KEEPER_WAITS) {
         acquisition->awaited = message.lock;
         if (message.failure.code != 0)
-            failure_tell(&message.failure);
+            failure_print(&message.failure);
         if (options->wait_ms > 0)
             fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: not acquired in time",
                  awaited_path(acquisition));
         if (options->verbose || (options->wait_ms != WAIT_NOT && acquisition->job == NULL))
-            acquisition->tell_ms = now_ms() + TELL_FIRST_MS;
+            acquisition->report_ms = now_ms() + REPORT_FIRST_MS;
         bool came = options->wait_ms == WAIT_NOT
-                        ? next_answer(acquisition, &patience, &message, ret_failure) == 0
+                        ? next_answer(acquisition, &timeouts, &message, ret_failure) == 0
                         : next_message(acquisition, acquisition->end_ms, &message);
-        stop_teller(acquisition);
-        acquisition->tell_ms = INT64_MAX; /* a later teller would count as a process of COMMAND */
+        stop_reporter(acquisition);
+        acquisition->report_ms =
+            INT64_MAX; /* a later reporter would count as a process of COMMAND */
         if (!came)
             return ret_failure->code;
     }
@@ -541,7 +544,7 @@ static int open_or_create(const char *path, bool may_exist, mode_t mode)
 }
 
 /* Whether a name that could not be opened is a lockfile, or was one that has gone since. */
-static bool was_lockfile(const struct place *place, const char *path, int error)
+static bool was_lockfile(const struct lock_path *lock_path, const char *path, int error)
 {
     struct rows holders = {.text = NULL};
     struct stat before;
@@ -549,7 +552,7 @@ static bool was_lockfile(const struct place *place, const char *path, int error)
 
     if (lstat(path, &before) != 0 || (error != EACCES && S_ISREG(before.st_mode)))
         return error != EACCES;
-    const bool is_listed = rows_read(place, "holders", &holders) == 0 && holders.count > 0 &&
+    const bool is_listed = rows_read(lock_path, "holders", &holders) == 0 && holders.count > 0 &&
                            row_is_lockfile(holders.rows);
     rows_free(&holders);
     return is_listed || lstat(path, &after) != 0 || after.st_ino != before.st_ino;
@@ -560,7 +563,7 @@ static int fail_to_open(const struct acquisition *acquisition, const char *path,
 {
     if (error != EACCES && error != EISDIR && error != ELOOP)
         return fail_by_errno(ret_failure, path, error);
-    if (was_lockfile(&acquisition->place, path, error))
+    if (was_lockfile(&acquisition->lock_path, path, error))
         return fail(ret_failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
     if (error != EACCES)
         return fail(ret_failure, EXIT_NO_LOCK, "%s: this %s cannot be locked: name a file", path,
@@ -574,75 +577,76 @@ static int fail_to_open(const struct acquisition *acquisition, const char *path,
 
 static int open_claim(struct acquisition *acquisition, int *ret_fd, struct failure *ret_failure)
 {
-    struct place *place = &acquisition->place;
+    struct lock_path *lock_path = &acquisition->lock_path;
     char path[PATH_MAX];
     char host[HOST_NAME_MAX + 1] = "host";
 
-    if (place->file[0] != '\0' && acquisition->options.name != NULL)
+    if (lock_path->file[0] != '\0' && acquisition->options.name != NULL)
         return fail(ret_failure, EXIT_USAGE, "--name is for a lock that is a directory, not for %s",
                     acquisition->options.lock);
-    if (place->file[0] != '\0') {
+    if (lock_path->file[0] != '\0') {
         strcpy(host, "");
     } else if (acquisition->options.name != NULL) {
-        strcpy(place->file, acquisition->options.name);
+        strcpy(lock_path->file, acquisition->options.name);
     } else {
         gethostname(host, sizeof host - 1);
         for (char *c = host; *c != '\0'; c++)
             *c = *c == '/' ? '_' : *c;
-        snprintf(place->file, sizeof place->file, "%s.%d", host[0] == '.' ? "host" : host,
+        snprintf(lock_path->file, sizeof lock_path->file, "%s.%d", host[0] == '.' ? "host" : host,
                  (int)getpid());
     }
-    if (place_is_reserved(place))
+    if (lock_path_is_reserved(lock_path))
         return fail(ret_failure, acquisition->options.name != NULL ? EXIT_USAGE : EXIT_NO_LOCK,
                     "%s: the name '%s' is reserved, see lockfs(5)", acquisition->options.lock,
-                    place->file);
-    if (!place_join(place, place->file, path, sizeof path))
+                    lock_path->file);
+    if (!lock_path_join(lock_path, lock_path->file, path, sizeof path))
         return fail(ret_failure, EXIT_NO_LOCK, "%s: %s", acquisition->options.lock,
                     explain(ENAMETOOLONG));
     /* The sticky bit lets a new file go with its manual claim (rule C27). */
-    const bool is_sticky = place->unlimited && acquisition->options.manual != NULL;
-    *ret_fd = open_or_create(path, place->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
+    const bool is_sticky = lock_path->unlimited && acquisition->options.manual != NULL;
+    *ret_fd = open_or_create(path, lock_path->unlimited, is_sticky ? S_ISVTX | 0666 : 0666);
     if (*ret_fd < 0 && (errno == ENOENT || errno == ESTALE) && acquisition->options.slots != 0 &&
-        lock_is_gone(place))
+        lock_is_gone(lock_path))
         acquisition->miss = MISS_OUTDATED;
     return *ret_fd >= 0 ? 0 : fail_to_open(acquisition, path, errno, ret_failure);
 }
 
-/* Waits for the process of who_tell(), and returns its exit status. If it does not exit in time,
- * prints that and returns an exit code for that. */
-static int teller_ended(struct acquisition *acquisition)
+/* Waits for the process of who_print_in_child(), and returns its exit status. If it does not exit
+ * in time, prints that and returns an exit code for that. */
+static int reporter_ended(struct acquisition *acquisition)
 {
-    const int64_t silence_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : TELL_MS;
+    const int64_t silence_ms = acquisition->options.wait_ms == WAIT_NOT ? ANSWER_MS : REPORT_MS;
     const int64_t limit_ms = acquisition->options.wait_ms == WAIT_NOT ? IN_LINE_MS : ANSWER_MS;
-    struct patience patience =
-        patience_begin(acquisition->options.lock, silence_ms, now_ms() + limit_ms);
-    enum patience_verdict verdict = PATIENCE_LASTS;
+    struct timeouts timeouts =
+        timeouts_begin(acquisition->options.lock, silence_ms, now_ms() + limit_ms);
+    enum timeouts_verdict verdict = TIMEOUTS_NOT_REACHED;
     struct failure failure;
     int64_t next_ms = 0;
     int status = 0;
 
     for (;;) {
         obey_signals(acquisition);
-        if (waitpid(acquisition->teller, &status, WNOHANG) != 0 ||
-            (verdict = patience_check(&patience, &next_ms)) != PATIENCE_LASTS)
+        if (waitpid(acquisition->reporter, &status, WNOHANG) != 0 ||
+            (verdict = timeouts_check(&timeouts, &next_ms)) != TIMEOUTS_NOT_REACHED)
             break;
         signals_await(acquisition->signals, next_ms);
     }
-    patience_end(&patience);
-    if (verdict == PATIENCE_LASTS)
-        acquisition->teller = 0;
-    if (verdict == PATIENCE_LASTS && WIFEXITED(status))
+    timeouts_end(&timeouts);
+    if (verdict == TIMEOUTS_NOT_REACHED)
+        acquisition->reporter = 0;
+    if (verdict == TIMEOUTS_NOT_REACHED && WIFEXITED(status))
         return WEXITSTATUS(status);
     fail_for_lateness(acquisition, verdict, &failure);
-    return failure_tell(&failure);
+    return failure_print(&failure);
 }
 
-/* Returns the exit status of who_tell(). */
-static int tell_who(struct acquisition *acquisition, enum who_detail detail)
+/* Returns the exit status of who_print_in_child(). */
+static int print_who(struct acquisition *acquisition, enum who_detail detail)
 {
-    acquisition->teller = who_tell(awaited_path(acquisition), awaited_place(acquisition), detail);
-    const int code = acquisition->teller > 0 ? teller_ended(acquisition) : EXIT_NOT_ACQUIRED;
-    stop_teller(acquisition);
+    acquisition->reporter =
+        who_print_in_child(awaited_path(acquisition), awaited_lock_path(acquisition), detail);
+    const int code = acquisition->reporter > 0 ? reporter_ended(acquisition) : EXIT_NOT_ACQUIRED;
+    stop_reporter(acquisition);
     return code;
 }
 
@@ -657,22 +661,22 @@ static int give_up(struct acquisition *acquisition, const struct failure *failur
     const struct options *options = &acquisition->options;
 
     if (acquisition->may_hold) {
-        failure_tell(failure);
-        return tell_of_doubt(acquisition);
+        failure_print(failure);
+        return warn_of_doubt(acquisition);
     }
     if (acquisition->miss == MISS_ENDLESS) {
-        failure_tell(failure);
+        failure_print(failure);
         return options->wait_ms == WAIT_FOREVER ? failure->code : options->held_code;
     }
     /* Another user's file may exist only because of that user's manual claim. A wait without a
      * timeout is refused by a lockfile, whose holder may have ended. */
-    if (awaited_place(acquisition)->unlimited &&
+    if (awaited_lock_path(acquisition)->unlimited &&
         (failure->code == EXIT_NO_PERMISSION ||
          (failure->code == EXIT_NOT_ACQUIRED && options->wait_ms == WAIT_FOREVER)))
-        tell_who(acquisition, WHO_LASTING);
+        print_who(acquisition, WHO_LASTING);
     if (failure->code != EXIT_NOT_ACQUIRED || options->wait_ms == WAIT_FOREVER)
-        return failure_tell(failure);
-    const int code = tell_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
+        return failure_print(failure);
+    const int code = print_who(acquisition, options->verbose ? WHO_ALL : WHO_LASTING);
     return code == EXIT_NOT_ACQUIRED ? options->held_code : code;
 }
 
@@ -688,11 +692,11 @@ static void stop_keeper(struct acquisition *acquisition)
     acquisition->keeper.pid = 0;
 }
 
-static void stop_teller(struct acquisition *acquisition)
+static void stop_reporter(struct acquisition *acquisition)
 {
-    if (acquisition->teller <= 0)
+    if (acquisition->reporter <= 0)
         return;
-    kill(acquisition->teller, SIGKILL);
-    waitpid(acquisition->teller, NULL, WNOHANG); /* it may hang in the mount */
-    acquisition->teller = 0;
+    kill(acquisition->reporter, SIGKILL);
+    waitpid(acquisition->reporter, NULL, WNOHANG); /* it may hang in the mount */
+    acquisition->reporter = 0;
 }

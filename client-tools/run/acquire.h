@@ -21,7 +21,7 @@ enum miss {
 
 /* The locks of --also, in the order of the command line. */
 struct also_claims {
-    struct place places[KEEPER_ALSO_MAX];
+    struct lock_path lock_paths[KEEPER_ALSO_MAX];
     uint64_t tokens[KEEPER_ALSO_MAX];
 };
 
@@ -32,14 +32,14 @@ struct acquisition {
     struct job_start *job; /* NULL without a period */
 
     struct keeper keeper;
-    struct place place;
+    struct lock_path lock_path;
     uint64_t token;
     uint32_t slot;
     int64_t lease_ms;
     struct also_claims also;
 
-    pid_t teller;                 /* the process that prints who holds the lock; 0: none */
-    int64_t tell_ms;              /* when the holders are printed next */
+    pid_t reporter;               /* the process that prints who holds the lock; 0: none */
+    int64_t report_ms;            /* when the holders are printed next */
     int64_t end_ms;               /* deadline for acquiring the lock */
     time_t period_end;            /* on the wall clock; 0: there is no period */
     struct lock_summary new_lock; /* see struct keeper_message */

@@ -38,7 +38,7 @@ static void start_checker(struct health_check *check)
     if (pid == 0)
         keep_checking(check->request, parent);
     check->checker = MAX(pid, 0);
-    left_pass_over(check->checker);
+    leftovers_pass_over(check->checker);
 }
 
 struct health_check health_check_begin(const struct health_request *request)
@@ -57,7 +57,7 @@ bool health_check_finds_sick(struct health_check *check)
 
     if (check->checker != 0 && waitpid(check->checker, &status, WNOHANG) > 0) {
         check->checker = 0;
-        left_pass_over(0);
+        leftovers_pass_over(0);
         if (check->state == HEALTH_CHECKED && WIFEXITED(status) && WEXITSTATUS(status) != 0) {
             check->state = HEALTH_SICK;
             check->status = WEXITSTATUS(status);
@@ -108,8 +108,8 @@ static void end_check(struct checker *checker)
     kill(-checker->check, SIGKILL);
     waitpid(checker->check, NULL, WNOHANG); /* without children, /proc need not be searched */
     checker->check = 0;
-    while (left_count(0, 0, NULL, 0) > 0 && now_ms() < end_ms) {
-        left_signal(0, 0, SIGKILL);
+    while (leftovers_count(0, 0, NULL, 0) > 0 && now_ms() < end_ms) {
+        leftovers_signal(0, 0, SIGKILL);
         await_child(now_ms() + KILLED_POLL_MS);
     }
 }
@@ -180,8 +180,8 @@ static void detach(pid_t parent)
     if (getppid() != parent)
         _exit(0);
     setsid();
-    left_adopt();
-    left_pass_over(0);
+    leftovers_adopt();
+    leftovers_pass_over(0);
     dup2(nowhere, STDIN_FILENO);
     dup2(nowhere, STDOUT_FILENO);
     close_range(3, ~0U, 0);

@@ -37,12 +37,13 @@ bool job_start_decides(struct job_start *job, enum once_per_event event,
     return job->decision.action == action;
 }
 
-void job_start_check_zone(const struct job_start *job, const struct options *options)
+void job_start_check_time_zone(const struct job_start *job, const struct options *options)
 {
-    if (job->report.is_due_in_other_zone && job->state.period.end == 0)
-        tell("%s: '%s' is due now in this machine's time zone, but not in the job's, so this start "
-             "counts for %s. Give all machines one zone, and name it by --time-zone",
-             options->lock, options->schedule.period.expression, job->report.period_words);
+    if (job->report.is_due_in_other_time_zone && job->state.period.end == 0)
+        print_message(
+            "%s: '%s' is due now in this machine's time zone, but not in the job's, so this start "
+            "counts for %s. Give all machines one zone, and name it by --time-zone",
+            options->lock, options->schedule.period.expression, job->report.period_words);
 }
 
 bool job_start_may_queue(const struct job_start *job)
@@ -76,10 +77,11 @@ void job_start_note_failure(struct job_start *job, const struct options *options
 
     job->status = is_ambiguous ? EXIT_NOT_DONE : status;
     if (is_ambiguous)
-        tell("%s: the command has failed with status %d, which is reported as %d", options->lock,
-             status, job->status);
+        print_message("%s: the command has failed with status %d, which is reported as %d",
+                      options->lock, status, job->status);
     else if (options->verbose)
-        tell("%s: attempt %u has failed with status %d", options->lock, job->state.attempt, status);
+        print_message("%s: attempt %u has failed with status %d", options->lock, job->state.attempt,
+                      status);
 }
 
 static bool export_number(const char *name, int64_t number)
@@ -100,75 +102,83 @@ bool job_start_export(const struct job_start *job)
                             : unsetenv("LOCKFS_LAST_SUCCESS") == 0);
 }
 
-static void tell_of_other_job(const char *path, const struct job_report *job,
+static void warn_of_other_job(const char *path, const struct job_report *job,
                               enum once_per_reason reason)
 {
     const bool is_done = job->facts.record.is_done;
     const char *outcome = is_done ? "has succeeded in this period" : "is running";
 
     if (reason == REASON_OTHER_LENGTH)
-        tell("%s: not run: what runs once per %s %s; if that is another job, give each a lock of "
-             "its own",
-             path, job->recorded_length, outcome);
+        print_message(
+            "%s: not run: what runs once per %s %s; if that is another job, give each a lock of "
+            "its own",
+            path, job->recorded_length, outcome);
     else
-        tell("%s: not run: a command with other arguments or another name%s%s%s %s. Give each job "
-             "a lock of its own%s; if both are one job, give them the same --label",
-             path, job->done_by[0] != '\0' ? ", '" : "", job->done_by,
-             job->done_by[0] != '\0' ? "'," : "", outcome,
-             job->shares_directory ? " (all names in this directory are one lock)" : "");
+        print_message(
+            "%s: not run: a command with other arguments or another name%s%s%s %s. Give each job "
+            "a lock of its own%s; if both are one job, give them the same --label",
+            path, job->done_by[0] != '\0' ? ", '" : "", job->done_by,
+            job->done_by[0] != '\0' ? "'," : "", outcome,
+            job->shares_directory ? " (all names in this directory are one lock)" : "");
 }
 
-static void tell_why_not(const char *path, const struct job_report *job,
-                         const struct once_per *start, enum once_per_reason reason)
+static void print_why_not(const char *path, const struct job_report *job,
+                          const struct once_per *start, enum once_per_reason reason)
 {
     const char *period = job->period_words;
 
     switch (reason) {
     case REASON_DONE:
-        tell("%s: done already for %s", path, period);
+        print_message("%s: done already for %s", path, period);
         break;
     case REASON_RUNNING:
-        tell("%s: the job is running elsewhere", path);
+        print_message("%s: the job is running elsewhere", path);
         break;
     case REASON_SUPERSEDED:
-        tell("%s: %s is over, and the job has been started for a later one", path, period);
+        print_message("%s: %s is over, and the job has been started for a later one", path, period);
         break;
     case REASON_FROZEN:
-        tell("%s: not run: the job is paused by 'lockfs lock'", path);
+        print_message("%s: not run: the job is paused by 'lockfs lock'", path);
         break;
     case REASON_OTHER_JOB:
     case REASON_OTHER_LENGTH:
-        tell_of_other_job(path, job, reason);
+        warn_of_other_job(path, job, reason);
         break;
     case REASON_DONE_EARLY:
-        tell("%s: not run: %s is recorded as done, but a clock was wrong, so that run may have "
-             "come too early ('lockfs jobs' shows its machine, and --forget lets the job run "
-             "again)",
-             path, period);
+        print_message(
+            "%s: not run: %s is recorded as done, but a clock was wrong, so that run may have "
+            "come too early ('lockfs jobs' shows its machine, and --forget lets the job run "
+            "again)",
+            path, period);
         break;
     case REASON_USED_UP:
-        tell("%s: not run: the attempts for %s are used up (--attempts %u), and none has succeeded "
-             "('lockfs jobs' tells how they ended; " BY_HAND_ADVICE ")",
-             path, period, start->rules.attempts);
+        print_message(
+            "%s: not run: the attempts for %s are used up (--attempts %u), and none has succeeded "
+            "('lockfs jobs' tells how they ended; " BY_HAND_ADVICE ")",
+            path, period, start->rules.attempts);
         break;
     case REASON_BROKEN:
-        tell("%s: not run: the run for %s was ended by 'lockfs break' (" BY_HAND_ADVICE ")", path,
-             period);
+        print_message("%s: not run: the run for %s was ended by 'lockfs break' (" BY_HAND_ADVICE
+                      ")",
+                      path, period);
         break;
     case REASON_PAUSE:
-        tell("%s: not run: an attempt has failed less than %s ago (--pause), and this start may "
-             "not wait so long",
-             path, display_duration(once_per_pause_ms(start->rules.pause_ms, start->period)).text);
+        print_message(
+            "%s: not run: an attempt has failed less than %s ago (--pause), and this start may "
+            "not wait so long",
+            path, display_duration(once_per_pause_ms(start->rules.pause_ms, start->period)).text);
         break;
     case REASON_HELD:
-        tell("%s: not run: the lock is held, but not by a run of this job ('lockfs status' tells "
-             "who has it)",
-             path);
+        print_message(
+            "%s: not run: the lock is held, but not by a run of this job ('lockfs status' tells "
+            "who has it)",
+            path);
         break;
     case REASON_TOO_LATE:
-        tell("%s: not run: %s was over before the lock was free or the cluster answered ('lockfs "
-             "status' tells who has the lock)",
-             path, period);
+        print_message(
+            "%s: not run: %s was over before the lock was free or the cluster answered ('lockfs "
+            "status' tells who has the lock)",
+            path, period);
         break;
     case REASON_NONE:
     case REASON_OUTAGE:
@@ -184,10 +194,10 @@ int job_start_give_up(const struct job_start *job, const struct options *options
         decision->reason == REASON_HELD || decision->reason == REASON_FROZEN;
 
     if (decision->reason == REASON_OUTAGE && (!decision->is_silent || options->verbose))
-        failure_tell(failure);
+        failure_print(failure);
     else if (!decision->is_silent || options->verbose)
-        tell_why_not(is_about_holder ? path : options->lock, &job->report, &job->state,
-                     decision->reason);
+        print_why_not(is_about_holder ? path : options->lock, &job->report, &job->state,
+                      decision->reason);
     if (decision->status == STATUS_OF_ATTEMPT)
         return job->status;
     const bool is_replaced =

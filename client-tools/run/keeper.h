@@ -47,7 +47,7 @@ struct also_locks {
  * KEEPER_DONE, USED_UP, FAILED, ENDLESS, REPLACED, RENEWED and UNSURE are the last before the
  * keeper exits. */
 enum keeper_news {
-    KEEPER_FOUND = 1,  /* `place`, `job`: now call keeper_lock(); once for each lock */
+    KEEPER_FOUND = 1,  /* `lock_path`, `job`: now call keeper_lock(); once for each lock */
     KEEPER_WAITS,      /* `lock`, and any `failure` to print: the keeper requests it */
     KEEPER_HOLDS,      /* `job`, for a recorded run or a manual claim: now call keeper_begin() */
     KEEPER_GRANTED,    /* tokens, `lease_ms`: now start CMD, and call keeper_watch() */
@@ -72,7 +72,7 @@ struct keeper_message {
     int64_t lease_ms;
     struct job_report job;
     struct failure failure;
-    struct place place;
+    struct lock_path lock_path;
     struct lock_summary new_lock; /* in the first message, if the keeper has made the directory */
 };
 

@@ -31,23 +31,23 @@
 
 /* Outside the root a new ordinary file has its name at once, and removing it again could give two
  * holders. So a request that is bound to fail is refused before it makes one. */
-static int refuse_early(const struct keeper_request *request, const struct place *place,
+static int refuse_early(const struct keeper_request *request, const struct lock_path *lock_path,
                         struct failure *ret_failure)
 {
     char text[PATH_MAX];
     struct node_status status;
 
-    if (!place->unlimited || place->is_in_root)
+    if (!lock_path->unlimited || lock_path->is_in_root)
         return 0;
     if (request->manual != NULL) {
-        const bool has_files = setting_keeps_files(place);
-        const bool is_root =
-            place_join(place, ".lockfs/status", text, sizeof text) && access(text, F_OK) == 0;
+        const bool has_files = setting_keeps_files(lock_path);
+        const bool is_root = lock_path_join(lock_path, ".lockfs/status", text, sizeof text) &&
+                             access(text, F_OK) == 0;
         return has_files && !is_root ? fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path,
                                             manual_explain(EOPNOTSUPP))
                                      : 0;
     }
-    place_read_status(place, &status);
+    lock_path_read_status(lock_path, &status);
     if (status.state == NODE_DRAINING ||
         (status.state == NODE_QUARANTINED && (request->flock_operation & LOCK_NB) != 0)) {
         fail(ret_failure, EXIT_UNAVAILABLE, "%s: %s", request->path, explain_state(status.state));
@@ -60,7 +60,7 @@ static int refuse_early(const struct keeper_request *request, const struct place
 /* How long to wait for another process that has just created the lock to set its limit. */
 #define SET_LIMIT_MS 2000
 
-static int check_slots(const struct keeper_request *request, const struct place *place,
+static int check_slots(const struct keeper_request *request, const struct lock_path *lock_path,
                        struct failure *ret_failure)
 {
     const struct timespec pause = {.tv_nsec = 20 * 1000000};
@@ -69,7 +69,7 @@ static int check_slots(const struct keeper_request *request, const struct place 
     char limit[32];
 
     for (;;) {
-        int error = setting_read(place, "limit", limit, sizeof limit);
+        int error = setting_read(lock_path, "limit", limit, sizeof limit);
         if (error != 0)
             return fail_by_errno(ret_failure, request->path, -error);
         if (parse_number(limit, &number) && number == request->slots)
@@ -103,14 +103,14 @@ static enum trust trust_of(const struct keeper_request *request)
 static int find_trusted(struct watch *watch, const struct keeper_request *request,
                         struct failure *ret_failure)
 {
-    int code = place_find(request->path, &watch->place, ret_failure);
+    int code = lock_path_find(request->path, &watch->lock_path, ret_failure);
 
     if (code == 0)
         code = make_absolute(request->path, watch->path, sizeof watch->path, ret_failure);
     if (code != 0 || request->any_owner)
         return code;
     /* With --slots a file is not what will be locked, so only the way to it matters. */
-    struct place checked = watch->place;
+    struct lock_path checked = watch->lock_path;
     checked.unlimited = checked.unlimited && request->slots == 0;
     return trust_check(request->slots == 0 ? trust_of(request) : TRUST_OWN, watch->path, &checked,
                        -1, ret_failure);
@@ -119,13 +119,13 @@ static int find_trusted(struct watch *watch, const struct keeper_request *reques
 static int find_lock(struct watch *watch, const struct keeper_request *request,
                      struct failure *ret_failure)
 {
-    const struct place *place = &watch->place;
+    const struct lock_path *lock_path = &watch->lock_path;
     char limit[24];
     int code = find_trusted(watch, request, ret_failure);
 
     if (code != 0 || request->slots == 0)
         return code;
-    if (place->file[0] != '\0') {
+    if (lock_path->file[0] != '\0') {
         snprintf(limit, sizeof limit, "%llu", (unsigned long long)request->slots);
         /* A new lock has one slot. Setting that again would cost a commit. */
         const struct new_lock lock = {.lock = request->path,
@@ -137,31 +137,31 @@ static int find_lock(struct watch *watch, const struct keeper_request *request,
             watch->new_lock = lock_summarize(request->path);
         code = find_trusted(watch, request, ret_failure);
     }
-    if (code == 0 && (place->file[0] != '\0' || place->unlimited))
+    if (code == 0 && (lock_path->file[0] != '\0' || lock_path->unlimited))
         code = fail(ret_failure, EXIT_NO_LOCK,
                     "%s: --slots needs a lock that is a directory of its own%s", request->path,
-                    place->file[0] != '\0' ? ", but a file has this name" : "");
-    return code != 0 ? code : check_slots(request, place, ret_failure);
+                    lock_path->file[0] != '\0' ? ", but a file has this name" : "");
+    return code != 0 ? code : check_slots(request, lock_path, ret_failure);
 }
 
 /* Returns 0 if the setting cannot be read. */
-static uint64_t ttl_of_lock(const struct place *place)
+static uint64_t ttl_of_lock(const struct lock_path *lock_path)
 {
     uint64_t ttl_ms;
     char text[32];
 
-    return setting_read(place, "ttl", text, sizeof text) == 0 &&
+    return setting_read(lock_path, "ttl", text, sizeof text) == 0 &&
                    text_parse_duration((struct span){text, strlen(text)}, &ttl_ms)
                ? ttl_ms
                : 0;
 }
 
 /* If the TTL cannot be read, or is shortened later, term_time_ms() shortens the grace. */
-static bool grace_fits(const struct keeper_request *request, const struct place *place)
+static bool grace_fits(const struct keeper_request *request, const struct lock_path *lock_path)
 {
     if (request->grace_ms <= 0)
         return request->grace_ms == 0;
-    const uint64_t ttl_ms = request->ttl_ms != 0 ? request->ttl_ms : ttl_of_lock(place);
+    const uint64_t ttl_ms = request->ttl_ms != 0 ? request->ttl_ms : ttl_of_lock(lock_path);
     return ttl_ms == 0 || request->grace_ms <= (int64_t)ttl_ms / KEEPER_GRACE_PARTS;
 }
 
@@ -194,7 +194,8 @@ void keeper__give_name(const struct watch *watch)
 {
     char path[PATH_MAX];
 
-    if (!is_unnamed(watch) || !place_join(&watch->place, watch->place.file, path, sizeof path))
+    if (!is_unnamed(watch) ||
+        !lock_path_join(&watch->lock_path, watch->lock_path.file, path, sizeof path))
         return;
     const int fd = open(path, O_RDONLY | O_CREAT | O_CLOEXEC | O_NOCTTY | O_NOFOLLOW, 0666);
     if (fd >= 0)
@@ -222,11 +223,11 @@ static void check_name(const struct watch *watch)
     struct stat named;
     struct stat opened;
 
-    if (!watch->place.unlimited || is_unnamed(watch) ||
-        !place_join(&watch->place, watch->place.file, path, sizeof path))
+    if (!watch->lock_path.unlimited || is_unnamed(watch) ||
+        !lock_path_join(&watch->lock_path, watch->lock_path.file, path, sizeof path))
         return;
     /* Elsewhere the kernel may have cached the name, so that a lookup would prove nothing. */
-    const bool are_found = watch->place.is_in_root
+    const bool are_found = watch->lock_path.is_in_root
                                ? stat_by_lookup(AT_FDCWD, path, &named) == 0 &&
                                      stat_by_lookup(watch->lock, "", &opened) == 0
                                : lstat(path, &named) == 0 && fstat(watch->lock, &opened) == 0;
@@ -242,10 +243,11 @@ static void check_name(const struct watch *watch)
 _Noreturn void keeper__fail_to_lock(const struct watch *watch, const char *path, int error)
 {
     /* Another caller has made the directory, has failed, and has removed it again. */
-    if ((error == ESTALE || error == ENOENT) && watch->makes_lock && lock_is_gone(&watch->place))
+    if ((error == ESTALE || error == ENOENT) && watch->makes_lock &&
+        lock_is_gone(&watch->lock_path))
         keeper__begin_again(watch);
     if (error == ESTALE &&
-        (watch->place.route == ROUTE_IN_PART || setting_keeps_files(&watch->place)))
+        (watch->lock_path.route == ROUTE_IN_PART || setting_keeps_files(&watch->lock_path)))
         check_name(watch);
     fail_to_acquire(watch, path, error);
 }
@@ -266,7 +268,7 @@ static void check_role(const struct watch *watch, const char *path)
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
-    if (!watch->place.unlimited || !is_lockfile(watch->lock))
+    if (!watch->lock_path.unlimited || !is_lockfile(watch->lock))
         return;
     fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " KEEPER_HELD_BY_LOCKFILE, path);
     schedule_report(&watch->schedule, LOCK_REFUSED, &message.job, &message.failure);
@@ -291,7 +293,7 @@ static void choose_ttl(const struct watch *watch, const struct keeper_request *r
     else if (errno == EPERM)
         fail(&message.failure, EXIT_NO_PERMISSION,
              "%s: --ttl cannot replace the TTL that is set for %s ('lockfs set' changes it)",
-             request->path, watch->place.directory);
+             request->path, watch->lock_path.directory);
     else
         keeper__fail_to_lock(watch, request->path, errno == ENOTTY ? EOPNOTSUPP : errno);
     send_news(watch->socket, &message);
@@ -312,7 +314,7 @@ static void check_trust(const struct watch *watch, const struct keeper_request *
 {
     struct keeper_message message = {.news = KEEPER_FAILED};
 
-    if (request->any_owner || trust_check(trust_of(request), watch->path, &watch->place,
+    if (request->any_owner || trust_check(trust_of(request), watch->path, &watch->lock_path,
                                           watch->lock, &message.failure) == 0)
         return;
     send_news(watch->socket, &message);
@@ -326,7 +328,7 @@ uint32_t keeper__slot_of_claim(const struct watch *watch, const struct keeper_re
     uint32_t slot = 0;
 
     /* ENOTTY: lockfsd has version 0.9.0. */
-    if (!watch->place.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0 &&
+    if (!watch->lock_path.unlimited && ioctl(watch->lock, LOCKFS_IOC_SLOT, &slot) != 0 &&
         errno != ENOTTY)
         fail_to_acquire(watch, request->path, errno);
     if (request->slots == 0 || slot <= request->slots)
@@ -434,10 +436,10 @@ static int name_manual(struct watch *watch, const struct keeper_request *request
                        struct failure *ret_failure)
 {
     watch->manual = *request->manual;
-    watch->manual_place = watch->place;
-    if (manual_name_holder(&watch->manual, &watch->place, ret_failure) != 0)
+    watch->manual_lock_path = watch->lock_path;
+    if (manual_name_holder(&watch->manual, &watch->lock_path, ret_failure) != 0)
         return ret_failure->code;
-    manual_name_file(&watch->manual, &watch->manual_place);
+    manual_name_file(&watch->manual, &watch->manual_lock_path);
     return 0;
 }
 
@@ -472,7 +474,7 @@ static void *await_same_holder(void *context)
     for (int64_t ms = POLL_MS_MIN;; ms = 2 * ms < POLL_MS_MAX ? 2 * ms : POLL_MS_MAX) {
         pause_for(ms);
         pthread_mutex_lock(&deciding);
-        const int error = manual_renew(&watch->manual_place, &claim);
+        const int error = manual_renew(&watch->manual_lock_path, &claim);
         if (error == 0 || error == EPERM)
             end_after_keep(watch, KEEPER_RENEWED, error, claim.token);
         pthread_mutex_unlock(&deciding);
@@ -510,7 +512,7 @@ static void try_manual(const struct watch *watch, const struct keeper_request *r
     while (!lock_file(watch, request)) {
         /* Another `lockfs lock` of the same holder may be turning its flock into a manual claim.
          * Checking for the flock first, and then for the manual claim, cannot miss both. */
-        const bool is_under_way = manual_is_under_way(&watch->place);
+        const bool is_under_way = manual_is_under_way(&watch->lock_path);
         renew_manual(watch);
         if (!is_under_way || now_ms() >= end_ms)
             fail_to_acquire(watch, request->path, EWOULDBLOCK);
@@ -582,19 +584,19 @@ void keeper__find(struct watch *watch, const struct keeper_request *request)
     watch->schedule = (struct schedule){.request = request->schedule,
                                         .path = request->path,
                                         .command = request->command,
-                                        .place = &watch->place,
+                                        .lock_path = &watch->lock_path,
                                         .any_owner = request->any_owner};
     if (find_lock(watch, request, &message.failure) != 0 ||
-        place_refuse_many(request->path, &watch->place, &message.failure) != 0 ||
-        refuse_early(request, &watch->place, &message.failure) != 0 ||
+        lock_path_refuse_many(request->path, &watch->lock_path, &message.failure) != 0 ||
+        refuse_early(request, &watch->lock_path, &message.failure) != 0 ||
         (request->manual != NULL && name_manual(watch, request, &message.failure) != 0) ||
         schedule_plan(&watch->schedule, &message.job, &message.failure) != 0)
         message.news = KEEPER_FAILED;
     else
-        watch->grace_fits = grace_fits(request, &watch->place);
+        watch->grace_fits = grace_fits(request, &watch->lock_path);
     message.new_lock = watch->new_lock;
     const bool is_named = request->manual != NULL && message.news != KEEPER_FAILED;
-    message.place = is_named ? watch->manual_place : watch->place;
+    message.lock_path = is_named ? watch->manual_lock_path : watch->lock_path;
     send_news(watch->socket, &message);
     if (message.news == KEEPER_FAILED)
         _exit(EXIT_SYSTEM);

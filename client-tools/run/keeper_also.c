@@ -94,20 +94,21 @@ void keeper__find_all(struct watch *watch, const struct keeper_request *request)
 
 static void identify(struct member *member)
 {
-    const struct place *place = &member->watch->place;
-    const char *slash = strrchr(place->file, '/');
+    const struct lock_path *lock_path = &member->watch->lock_path;
+    const char *slash = strrchr(lock_path->file, '/');
     char path[2 * PATH_MAX];
     struct stat directory;
     struct stat file = {.st_ino = 0};
 
-    snprintf(path, sizeof path, "%s/%.*s", place->directory,
-             slash != NULL ? (int)(slash - place->file) : 0, place->file);
-    if (stat(path, &directory) != 0 || (place->unlimited && fstat(member->watch->lock, &file) != 0))
+    snprintf(path, sizeof path, "%s/%.*s", lock_path->directory,
+             slash != NULL ? (int)(slash - lock_path->file) : 0, lock_path->file);
+    if (stat(path, &directory) != 0 ||
+        (lock_path->unlimited && fstat(member->watch->lock, &file) != 0))
         keeper__fail_to_lock(member->watch, member->request.path, errno);
-    const char *name = slash != NULL ? slash + 1 : place->file;
+    const char *name = slash != NULL ? slash + 1 : lock_path->file;
     member->identity = (struct identity){.device = directory.st_dev,
                                          .directory = directory.st_ino,
-                                         .name = place->unlimited ? name : "",
+                                         .name = lock_path->unlimited ? name : "",
                                          .file = file.st_ino,
                                          .has_links = file.st_nlink > 1};
 }
@@ -146,7 +147,7 @@ static _Noreturn void refuse(const struct member *a, const struct member *b, con
  * a pool could wait for each other. */
 static const struct member *find_same(const struct member *member)
 {
-    const struct place *place = &member->watch->place;
+    const struct lock_path *lock_path = &member->watch->lock_path;
     char limit[32];
 
     if (member->identity.device != members->identity.device)
@@ -154,8 +155,8 @@ static const struct member *find_same(const struct member *member)
     for (const struct member *earlier = members; earlier < member; earlier++) {
         if (earlier->same != NULL || !is_same(&earlier->identity, &member->identity))
             continue;
-        if (!place->unlimited &&
-            (setting_read(place, "limit", limit, sizeof limit) != 0 || strcmp(limit, "1") != 0))
+        if (!lock_path->unlimited &&
+            (setting_read(lock_path, "limit", limit, sizeof limit) != 0 || strcmp(limit, "1") != 0))
             refuse(earlier, member, "are one lock, of which a run takes only one slot");
         return earlier;
     }

@@ -55,9 +55,9 @@ struct watch {
     size_t also_count;
     int also[KEEPER_ALSO_MAX]; /* the other locks, once all are held */
     char path[PATH_MAX];       /* that of the request, made absolute */
-    struct place place;
-    struct order release;      /* has no type if `run` has died */
-    struct place manual_place; /* `place` with the file of the manual claim */
+    struct lock_path lock_path;
+    struct order release;              /* has no type if `run` has died */
+    struct lock_path manual_lock_path; /* `lock_path` with the file of the manual claim */
     struct lock_summary new_lock;
     bool may_pause;  /* lockfsd has accepted LOCKFS_ON_LOSS_PAUSE */
     bool grace_fits; /* see KEEPER_GRACE_PARTS; false without --grace */

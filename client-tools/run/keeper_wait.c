@@ -13,8 +13,8 @@
 #include "signals.h"
 
 /* A script that ends by starting its successor in the background is gone before this is said. */
-#define TELL_AFTER_CHECKS 10
-#define NESTING_WAITS     "waiting for a caller of this command to release it"
+#define REPORT_AFTER_CHECKS 10
+#define NESTING_WAITS       "waiting for a caller of this command to release it"
 
 struct wait {
     const struct watch *watch;
@@ -68,7 +68,7 @@ static int64_t check_nesting(struct wait *wait)
         send_news(wait->watch->socket, &message);
         _exit(EXIT_SYSTEM);
     }
-    if (verdict == NESTING_BEHIND && ++wait->checks == TELL_AFTER_CHECKS) {
+    if (verdict == NESTING_BEHIND && ++wait->checks == REPORT_AFTER_CHECKS) {
         fail(&message.failure, EXIT_NOT_ACQUIRED, "%s: " NESTING_WAITS, wait->path);
         send_news(wait->watch->socket, &message);
     }

@@ -17,19 +17,19 @@ struct listed {
     bool ours;
 };
 
-void left_adopt(void)
+void leftovers_adopt(void)
 {
     prctl(PR_SET_CHILD_SUBREAPER, 1);
 }
 
 static pid_t passed_over;
 
-void left_pass_over(pid_t child)
+void leftovers_pass_over(pid_t child)
 {
     passed_over = child;
 }
 
-void left_reap(pid_t command, pid_t keeper)
+void leftovers_reap(pid_t command, pid_t keeper)
 {
     siginfo_t info = {.si_pid = 0};
 
@@ -126,22 +126,22 @@ static size_t visit(pid_t command, pid_t keeper, int number, pid_t spared, char 
     return found;
 }
 
-size_t left_count(pid_t command, pid_t keeper, char *ret_name, size_t size)
+size_t leftovers_count(pid_t command, pid_t keeper, char *ret_name, size_t size)
 {
     return visit(command, keeper, 0, -1, ret_name, size);
 }
 
-void left_signal(pid_t command, pid_t keeper, int number)
+void leftovers_signal(pid_t command, pid_t keeper, int number)
 {
     visit(command, keeper, number, -1, NULL, 0);
 }
 
-void left_signal_outside_group(pid_t command, pid_t keeper, int number)
+void leftovers_signal_outside_group(pid_t command, pid_t keeper, int number)
 {
     visit(command, keeper, number, command, NULL, 0);
 }
 
-void left_signal_children(pid_t command, pid_t keeper, int number)
+void leftovers_signal_children(pid_t command, pid_t keeper, int number)
 {
     struct listed *processes;
     const size_t count = list(&processes);
@@ -155,8 +155,8 @@ void left_signal_children(pid_t command, pid_t keeper, int number)
     free(processes);
 }
 
-void left_signal_with_group(pid_t command, pid_t keeper, int number)
+void leftovers_signal_with_group(pid_t command, pid_t keeper, int number)
 {
     kill(-command, number);
-    left_signal_outside_group(command, keeper, number);
+    leftovers_signal_outside_group(command, keeper, number);
 }

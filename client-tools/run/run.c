@@ -60,7 +60,7 @@ struct run {
     struct job_start *job; /* NULL without a period */
     struct keeper keeper;
     struct terminal terminal;
-    struct place place;
+    struct lock_path lock_path;
     uint64_t token;
     uint32_t slot;
     int64_t lease_ms;
@@ -85,7 +85,7 @@ static void wait_for_child(struct run *run);
 static void end_rest_of_service(struct run *run);
 static void wait_for_left(struct run *run);
 static void wait_for_release(struct run *run);
-static void tell_of_left(const struct run *run);
+static void warn_of_leftovers(const struct run *run);
 static int exit_status(struct run *run);
 
 static int run_command(struct run *run);
@@ -114,7 +114,7 @@ int run_main(int argc, char *argv[])
 static int run_command(struct run *run)
 {
     terminal_open(&run->terminal);
-    left_adopt();
+    leftovers_adopt();
     const int code = start_child(run);
     if (code != 0)
         return code; /* the keeper sees our end, and releases */
@@ -127,8 +127,8 @@ static int run_command(struct run *run)
     health_check_end(&run->check);
     wait_for_release(run);
     if (run->lost) /* the loss may have become known only now */
-        left_signal(run->child, run->keeper.pid, SIGKILL);
-    tell_of_left(run);
+        leftovers_signal(run->child, run->keeper.pid, SIGKILL);
+    warn_of_leftovers(run);
     return exit_status(run);
 }
 
@@ -149,15 +149,15 @@ static bool is_worth_repeating(const struct run *run, int status)
 static bool prepare_repeat(struct run *run, const struct input *input)
 {
     const int64_t end_ms = now_ms() + ANSWER_MS;
-    const char *obstacle = left_count(run->child, run->keeper.pid, NULL, 0) > 0
+    const char *obstacle = leftovers_count(run->child, run->keeper.pid, NULL, 0) > 0
                                ? "processes of the failed attempt still run"
                            : !input_rewind(input) ? "its standard input cannot be read twice"
                                                   : NULL;
     int number;
 
     if (obstacle != NULL) {
-        tell("%s: the command is not run again on this machine, because %s", run->options.lock,
-             obstacle);
+        print_message("%s: the command is not run again on this machine, because %s",
+                      run->options.lock, obstacle);
         return false;
     }
     /* In an outage the keeper may still be releasing the lock. */
@@ -189,7 +189,7 @@ static int run_job(const struct run *fresh)
         if (code >= 0)
             return code;
         if (!job_start_export(&job)) {
-            tell("cannot make a process: %s", strerror(errno));
+            print_message("cannot make a process: %s", strerror(errno));
             return EXIT_SYSTEM;
         }
         const struct input input = input_mark();
@@ -212,7 +212,7 @@ static int acquire(struct run *run)
     const int code = acquire_or_retry(&acquisition);
 
     run->keeper = acquisition.keeper;
-    run->place = acquisition.place;
+    run->lock_path = acquisition.lock_path;
     run->token = acquisition.token;
     run->slot = acquisition.slot;
     run->also = acquisition.also;
@@ -228,14 +228,15 @@ static int export_slot(const struct run *run)
     char number[16];
 
     if (run->slot == 0 && run->options.slots != 0 && !run->options.shared && run->options.verbose)
-        tell("%s: LOCKFS_SLOT is not set: a machine runs lockfs 0.9.0, or all numbers are taken",
-             run->options.lock);
+        print_message(
+            "%s: LOCKFS_SLOT is not set: a machine runs lockfs 0.9.0, or all numbers are taken",
+            run->options.lock);
     snprintf(number, sizeof number, "%u", run->slot);
     return run->slot != 0 ? setenv("LOCKFS_SLOT", number, 1) : unsetenv("LOCKFS_SLOT");
 }
 
-/* Sets LOCKFS_TOKEN and LOCKFS_LOCK with this suffix, or removes them if `place` is NULL. */
-static bool export_lock(const char *suffix, const struct place *place, uint64_t token)
+/* Sets LOCKFS_TOKEN and LOCKFS_LOCK with this suffix, or removes them if `lock_path` is NULL. */
+static bool export_lock(const char *suffix, const struct lock_path *lock_path, uint64_t token)
 {
     char token_name[48];
     char lock_name[48];
@@ -244,11 +245,12 @@ static bool export_lock(const char *suffix, const struct place *place, uint64_t 
 
     snprintf(token_name, sizeof token_name, "LOCKFS_TOKEN%s", suffix);
     snprintf(lock_name, sizeof lock_name, "LOCKFS_LOCK%s", suffix);
-    if (place == NULL)
+    if (lock_path == NULL)
         return unsetenv(token_name) == 0 && unsetenv(lock_name) == 0;
     snprintf(number, sizeof number, "%llu", (unsigned long long)token);
-    strcpy(path, place->directory);
-    return (!place->unlimited || place_join(place, place->file, path, sizeof path)) &&
+    strcpy(path, lock_path->directory);
+    return (!lock_path->unlimited ||
+            lock_path_join(lock_path, lock_path->file, path, sizeof path)) &&
            setenv(token_name, number, 1) == 0 && setenv(lock_name, path, 1) == 0;
 }
 
@@ -259,11 +261,11 @@ static bool export_locks(const struct run *run)
 
     for (size_t i = 0; i < KEEPER_ALSO_MAX; i++) {
         snprintf(suffix, sizeof suffix, "_%zu", i + 1);
-        if (!export_lock(suffix, i < run->options.also.count ? &run->also.places[i] : NULL,
+        if (!export_lock(suffix, i < run->options.also.count ? &run->also.lock_paths[i] : NULL,
                          run->also.tokens[i]))
             return false;
     }
-    return export_lock("", &run->place, run->token);
+    return export_lock("", &run->lock_path, run->token);
 }
 
 static int start_child(struct run *run)
@@ -273,7 +275,7 @@ static int start_child(struct run *run)
 
     if (!export_locks(run) || export_slot(run) != 0 || pipe2(go, O_CLOEXEC) != 0 ||
         (run->child = fork()) < 0) {
-        tell("cannot make a process: %s", strerror(errno));
+        print_message("cannot make a process: %s", strerror(errno));
         return EXIT_SYSTEM;
     }
     if (run->child == 0) {
@@ -308,8 +310,8 @@ static _Noreturn void execute(const struct run *run, pid_t parent, int go)
     execvp(command[0], command);
     int error = errno;
     const bool may_be_lock = command[1] != NULL && strcmp(command[1], "--") == 0;
-    tell("%s: %s%s", command[0], strerror(error),
-         may_be_lock ? " (it was taken for the command; a second lock needs --also)" : "");
+    print_message("%s: %s%s", command[0], strerror(error),
+                  may_be_lock ? " (it was taken for the command; a second lock needs --also)" : "");
     _exit(error == ENOENT ? EXIT_NO_COMMAND : EXIT_CANNOT_EXECUTE);
 }
 
@@ -332,8 +334,8 @@ static void begin_grace(struct run *run)
 /* Ends the command and all that it has started, while the lock is still held. */
 static void terminate(struct run *run, enum fault fault)
 {
-    left_signal_with_group(run->child, run->keeper.pid, SIGTERM);
-    left_signal_with_group(run->child, run->keeper.pid, SIGCONT);
+    leftovers_signal_with_group(run->child, run->keeper.pid, SIGTERM);
+    leftovers_signal_with_group(run->child, run->keeper.pid, SIGCONT);
     run->fault = fault;
     run->overtime_ms = INT64_MAX;
     begin_grace(run);
@@ -367,7 +369,7 @@ static bool supervise(struct run *run)
         return false;
     if (run->ending == ENDING_KILLED)
         return true;
-    left_signal_with_group(run->child, run->keeper.pid, SIGKILL);
+    leftovers_signal_with_group(run->child, run->keeper.pid, SIGKILL);
     run->ending = ENDING_KILLED;
     run->ending_ms = now_ms() + KILLED_MS;
     return false;
@@ -401,7 +403,7 @@ static void wait_for_child(struct run *run)
             {.fd = run->keeper.socket, .events = POLLIN},
         };
         if (supervise(run) || now_ms() >= end_ms) {
-            tell("process %d was killed, and has not ended yet", (int)run->child);
+            print_message("process %d was killed, and has not ended yet", (int)run->child);
             run->status = SIGKILL;
             break;
         }
@@ -422,7 +424,7 @@ static void pass_signals_on(struct run *run)
 
     while ((number = signals_take(&run->signals)) != 0) {
         if (number == SIGCHLD) {
-            left_reap(run->child, run->keeper.pid);
+            leftovers_reap(run->child, run->keeper.pid);
             continue;
         }
         if (number == SIGCONT)
@@ -439,7 +441,7 @@ static void take_news(struct run *run, int64_t *end_ms)
 
     while ((got = keeper_receive(&run->keeper, &message)) > 0) {
         if (message.news == KEEPER_LOST) {
-            tell("%s: %s", run->options.lock, message.failure.text);
+            print_message("%s: %s", run->options.lock, message.failure.text);
             run->lost = true;
         } else if (message.news == KEEPER_KILLED) {
             run->killed = true;
@@ -449,7 +451,7 @@ static void take_news(struct run *run, int64_t *end_ms)
     if (got < 0 && !run->killed) {
         /* Nobody watches the lease any more. */
         kill(-run->child, SIGKILL);
-        tell("the process that kept the lock has been ended; the command is killed");
+        print_message("the process that kept the lock has been ended; the command is killed");
         run->lost = true;
         run->killed = true;
         *end_ms = now_ms() + KILLED_MS;
@@ -498,7 +500,7 @@ static void wait_for_left(struct run *run)
     int64_t end_ms = run->killed ? now_ms() + KILLED_MS : INT64_MAX;
     bool terminated = false;
 
-    while (now_ms() < end_ms && left_count(run->child, run->keeper.pid, NULL, 0) > 0 &&
+    while (now_ms() < end_ms && leftovers_count(run->child, run->keeper.pid, NULL, 0) > 0 &&
            !supervise(run)) {
         struct pollfd waits[] = {
             {.fd = run->signals.fd, .events = POLLIN},
@@ -507,10 +509,10 @@ static void wait_for_left(struct run *run)
         };
         int number;
         if (run->lost && !terminated)
-            left_signal_outside_group(run->child, run->keeper.pid, SIGTERM);
+            leftovers_signal_outside_group(run->child, run->keeper.pid, SIGTERM);
         terminated = run->lost;
         if (run->killed || run->ending == ENDING_KILLED)
-            left_signal(run->child, run->keeper.pid, SIGKILL);
+            leftovers_signal(run->child, run->keeper.pid, SIGKILL);
         /* This process adopts orphans, so the last one to end causes a SIGCHLD. Polling is needed
          * only to signal processes that were forked meanwhile. */
         const bool is_ending = run->lost || run->killed || run->ending != ENDING_NOT;
@@ -519,11 +521,11 @@ static void wait_for_left(struct run *run)
         while ((number = signals_take(&run->signals)) != 0) {
             sigaddset(&run->passed, number);
             if (is_for_main_process(run, number)) {
-                left_signal_children(run->child, run->keeper.pid, number);
+                leftovers_signal_children(run->child, run->keeper.pid, number);
                 continue;
             }
             if (number != SIGCHLD)
-                left_signal(run->child, run->keeper.pid, number);
+                leftovers_signal(run->child, run->keeper.pid, number);
             /* Work that was cut short is no success, although COMMAND has exited with 0. */
             if (run->status == 0 && signal_terminates(number))
                 run->status = number;
@@ -533,17 +535,18 @@ static void wait_for_left(struct run *run)
     }
 }
 
-static void tell_of_left(const struct run *run)
+static void warn_of_leftovers(const struct run *run)
 {
     const struct timespec pause = {.tv_nsec = 10 * 1000000};
     int64_t end_ms = now_ms() + LEFT_MS;
     char name[64];
     size_t count;
 
-    while ((count = left_count(run->child, run->keeper.pid, name, sizeof name)) > 0) {
+    while ((count = leftovers_count(run->child, run->keeper.pid, name, sizeof name)) > 0) {
         if (now_ms() >= end_ms) {
-            tell("left %zu process%s running without the lock, such as %s%s", count,
-                 count == 1 ? "" : "es", name, run->lost ? "" : "; --wait-all keeps it for them");
+            print_message("left %zu process%s running without the lock, such as %s%s", count,
+                          count == 1 ? "" : "es", name,
+                          run->lost ? "" : "; --wait-all keeps it for them");
             return;
         }
         nanosleep(&pause, NULL);
@@ -571,17 +574,18 @@ static void wait_for_release(struct run *run)
     keeper_release(&run->keeper, end_of(run));
     bool ended = keeper_ended(&run->keeper, end_ms);
     if (!run->lost && !ended)
-        tell("lockfsd does not answer: the lock may be held for a while");
+        print_message("lockfsd does not answer: the lock may be held for a while");
     bool is_in_doubt = !ended && run->options.schedule.has_period && end_of(run) == 0;
     while (keeper_receive(&run->keeper, &message) > 0) {
         is_in_doubt = is_in_doubt || message.news == KEEPER_UNRECORDED;
         if (message.news == KEEPER_LOST && !run->lost)
-            tell("%s: %s", run->options.lock, message.failure.text);
+            print_message("%s: %s", run->options.lock, message.failure.text);
         run->lost = run->lost || message.news == KEEPER_LOST;
     }
     if (is_in_doubt && !run->lost)
-        tell("%s: the success may not be recorded, so another machine may run the command again",
-             run->options.lock);
+        print_message(
+            "%s: the success may not be recorded, so another machine may run the command again",
+            run->options.lock);
     waitpid(run->child, NULL, WNOHANG);
 }
 
@@ -597,22 +601,24 @@ static bool has_obeyed_signal(const struct run *run)
            (sigismember(&run->passed, number) == 1 || sigismember(&pending, number) == 1);
 }
 
-static int tell_of_fault(const struct run *run)
+static int warn_of_fault(const struct run *run)
 {
     const char *how = run->ending == ENDING_KILLED ? "killed" : "ended";
     char last[64];
 
     if (run->fault == FAULT_OVERTIME) {
-        tell("%s: the command was %s, because --max-time had passed", run->options.lock, how);
+        print_message("%s: the command was %s, because --max-time had passed", run->options.lock,
+                      how);
         return EXIT_OVERTIME;
     }
     if (run->check.status == EXIT_OVERTIME)
         snprintf(last, sizeof last, "took too long");
     else
         snprintf(last, sizeof last, "had the status %d", run->check.status);
-    tell("%s: the command was %s and the lock given up, because --check failed %d times in a row; "
-         "the last check %s",
-         run->options.lock, how, HEALTH_FAILURES, last);
+    print_message(
+        "%s: the command was %s and the lock given up, because --check failed %d times in a row; "
+        "the last check %s",
+        run->options.lock, how, HEALTH_FAILURES, last);
     return EXIT_SICK;
 }
 
@@ -625,7 +631,7 @@ static int exit_status(struct run *run)
         return EXIT_LOST;
     /* The message comes last, since a full pipe for stderr must not keep the command alive. */
     if (run->fault != FAULT_NONE) {
-        const int code = tell_of_fault(run);
+        const int code = warn_of_fault(run);
         terminal_close(&run->terminal);
         return code;
     }

@@ -21,7 +21,7 @@ static bool parse_at_least(const char *option, const char *value, int64_t least_
     if (!parse_duration(option, value, ret_ms))
         return false;
     if (*ret_ms < least_ms)
-        tell("%s: '%s' is shorter than %lldms", option, value, (long long)least_ms);
+        print_message("%s: '%s' is shorter than %lldms", option, value, (long long)least_ms);
     return *ret_ms >= least_ms;
 }
 
@@ -78,8 +78,9 @@ static bool take_time_zone(const char *option, const char *value, void *target)
 {
     struct schedule_request *schedule = &((struct options *)target)->schedule;
 
-    schedule->zone = value;
-    return (strlen(value) < sizeof((struct lockfs_run *)NULL)->zone && zone_is_known_name(value)) ||
+    schedule->time_zone = value;
+    return (strlen(value) < sizeof((struct lockfs_run *)NULL)->zone &&
+            time_zone_is_known_name(value)) ||
            option_refuse(option, value,
                          "is not UTC or a name in /usr/share/zoneinfo, such as Europe/Berlin (is "
                          "tzdata installed?)");
@@ -161,7 +162,7 @@ static bool take_also(const char *option, const char *value, void *target)
     struct also_locks *also = &((struct options *)target)->also;
 
     if (also->count == KEEPER_ALSO_MAX) {
-        tell("%s may be given %d times at most", option, KEEPER_ALSO_MAX);
+        print_message("%s may be given %d times at most", option, KEEPER_ALSO_MAX);
         return false;
     }
     also->paths[also->count++] = value;
@@ -268,7 +269,7 @@ const char *run_options_clash(const struct options *options)
     if (options->retry_ms > 0 && options->wait_ms == WAIT_NOT)
         return "--retry-every and --try do not go together: try --timeout";
     if (!options->schedule.has_period &&
-        (options->schedule.attempts > 0 || options->schedule.zone != NULL ||
+        (options->schedule.attempts > 0 || options->schedule.time_zone != NULL ||
          options->schedule.pause_ms != PAUSE_NOT_GIVEN))
         return "--attempts, --pause and --time-zone are for --once-per, which is missing";
     if (options->schedule.has_period && (options->slots > 1 || options->shared))
@@ -320,7 +321,7 @@ static void warn_of_missing_quotes(const struct options *options, int words_left
 
     if (seconds > 0 && seconds < 60 && words_left > CRONTAB_FIELDS - 2 &&
         options->lock[strspn(options->lock, "0123456789*,-/")] == '\0')
-        tell("the fields of a crontab need quotes, as in --once-per '0 3 * * 1-5'");
+        print_message("the fields of a crontab need quotes, as in --once-per '0 3 * * 1-5'");
 }
 
 static bool is_shell_option(const char *word)
@@ -350,7 +351,7 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
             true;
     const char *clash = run_options_clash(&options);
     if (clash != NULL) {
-        tell("%s", clash);
+        print_message("%s", clash);
         return usage_error(argv[0]);
     }
     if (options.schedule.attempts == 0)
@@ -358,7 +359,7 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
     complete_service(&options);
     options.schedule.started = period_now();
     if (is_lock_missing(argc, argv)) {
-        tell("the lock is missing");
+        print_message("the lock is missing");
         return usage_error(argv[0]);
     }
     options.lock = argv[optind++];
@@ -373,11 +374,12 @@ int run_options_parse(int argc, char *argv[], struct options *ret_options)
     } else if (optind < argc && strcmp(argv[optind], "--") == 0) {
         optind++;
     } else if (optind < argc && argv[optind][0] == '-') {
-        tell("options stand before the lock, and '--' before the command: '%s'", argv[optind]);
+        print_message("options stand before the lock, and '--' before the command: '%s'",
+                      argv[optind]);
         return usage_error(argv[0]);
     }
     if (optind == argc) {
-        tell("the command is missing");
+        print_message("the command is missing");
         return usage_error(argv[0]);
     }
     options.command = argv + optind;

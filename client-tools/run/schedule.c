@@ -20,7 +20,7 @@
 
 /* What the cluster remembers of a job. All is zero if it has none that the caller may see. */
 struct record {
-    char zone[sizeof((struct lockfs_run *)NULL)->zone];
+    char time_zone[sizeof((struct lockfs_run *)NULL)->zone];
     char period[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
     struct job_record job;
@@ -45,7 +45,8 @@ static bool parse_record(char *line, struct record *ret_record)
 
     if (!fields_parse(line, &fields) || !fields_number(&fields, "uid", &uid))
         return false;
-    snprintf(ret_record->zone, sizeof ret_record->zone, "%s", fields_text(&fields, "zone", ""));
+    snprintf(ret_record->time_zone, sizeof ret_record->time_zone, "%s",
+             fields_text(&fields, "zone", ""));
     snprintf(ret_record->period, sizeof ret_record->period, "%s",
              fields_text(&fields, "period", ""));
     snprintf(ret_record->done_by, sizeof ret_record->done_by, "%s",
@@ -84,14 +85,14 @@ bool schedule_parse_record(char *line, struct job_record *ret_record)
 /* Returns 0 or a positive errno. */
 static int read_record(const struct schedule *schedule, struct record *ret_record)
 {
-    const struct place *place = schedule->place;
+    const struct lock_path *lock_path = schedule->lock_path;
     char path[PATH_MAX];
     char attribute[sizeof NAMES_XATTR_JOB + NAME_MAX];
     char line[8192];
 
     *ret_record = (struct record){.is_own = false};
     /* A lock is asked itself, since its parent is out of reach where only the lock is mounted. */
-    if (!place_join(place, place->unlimited ? place->file : ".", path, sizeof path))
+    if (!lock_path_join(lock_path, lock_path->unlimited ? lock_path->file : ".", path, sizeof path))
         return ENAMETOOLONG;
     char *name = strrchr(path, '/') + 1;
     snprintf(attribute, sizeof attribute, "%s%s",
@@ -112,26 +113,27 @@ static int read_record(const struct schedule *schedule, struct record *ret_recor
 }
 
 /* Returns 0 or an exit code. */
-static int choose_zone(struct schedule *schedule, const struct record *record,
-                       struct failure *ret_failure)
+static int choose_time_zone(struct schedule *schedule, const struct record *record,
+                            struct failure *ret_failure)
 {
     const struct schedule_request *request = schedule->request;
-    const bool is_remembered = request->zone == NULL && record->zone[0] != '\0';
-    char *zone = schedule->run.zone;
+    const bool is_remembered = request->time_zone == NULL && record->time_zone[0] != '\0';
+    char *time_zone = schedule->run.zone;
 
-    if (request->zone != NULL || is_remembered)
-        snprintf(zone, sizeof record->zone, "%s", is_remembered ? record->zone : request->zone);
-    else if (!zone_of_machine("/etc", zone, sizeof record->zone))
+    if (request->time_zone != NULL || is_remembered)
+        snprintf(time_zone, sizeof record->time_zone, "%s",
+                 is_remembered ? record->time_zone : request->time_zone);
+    else if (!time_zone_of_machine("/etc", time_zone, sizeof record->time_zone))
         return fail(ret_failure, EXIT_UNAVAILABLE,
                     "%s: neither TZ nor /etc/localtime tells the time zone: give --time-zone",
                     schedule->path);
-    if (zone_use(zone) ||
-        (is_remembered && period_ignores_zone(&schedule->period) && zone_use("UTC")))
+    if (time_zone_use(time_zone) ||
+        (is_remembered && period_ignores_time_zone(&schedule->period) && time_zone_use("UTC")))
         return 0;
     return fail(ret_failure, EXIT_UNAVAILABLE,
                 "%s: the time zone of %s is '%s', which is not known here: install tzdata, or give "
                 "--time-zone on all machines",
-                schedule->path, is_remembered ? "the job" : "this machine", zone);
+                schedule->path, is_remembered ? "the job" : "this machine", time_zone);
 }
 
 static bool has_just_become_due(const struct schedule *schedule)
@@ -144,15 +146,15 @@ static bool has_just_become_due(const struct schedule *schedule)
 
 /* Whether cron seems to have read the expression in another zone than the job's. It follows
  * /etc/localtime, even if the crontab sets TZ. */
-static bool is_due_in_other_zone(const struct schedule *schedule)
+static bool is_due_in_other_time_zone(const struct schedule *schedule)
 {
-    if (!period_has_expression(&schedule->period) || schedule->request->zone != NULL ||
+    if (!period_has_expression(&schedule->period) || schedule->request->time_zone != NULL ||
         schedule->request->is_by_hand || has_just_become_due(schedule))
         return false;
     unsetenv("TZ");
     tzset();
     const bool is_due = has_just_become_due(schedule);
-    zone_use(schedule->run.zone);
+    time_zone_use(schedule->run.zone);
     return is_due;
 }
 
@@ -180,7 +182,7 @@ static uint32_t identity_of(const struct schedule *schedule)
 
     if (argument == NULL)
         return 1 + (uint32_t)(mix(0, schedule->command) % most);
-    uint64_t digest = mix(0, schedule->place->unlimited ? "" : schedule->place->file);
+    uint64_t digest = mix(0, schedule->lock_path->unlimited ? "" : schedule->lock_path->file);
     while (*argument != NULL)
         digest = mix(digest, *argument++);
     return 1 + (uint32_t)(digest % most);
@@ -196,7 +198,7 @@ static enum job_holder find_holder(const struct schedule *schedule)
     enum job_holder holder = HOLDER_UNKNOWN;
     struct rows holders;
 
-    if (rows_read_holders(schedule->place, &holders) != 0)
+    if (rows_read_holders(schedule->lock_path, &holders) != 0)
         return holder;
     if (rows_find_manual(&holders) != NULL)
         holder = HOLDER_MANUAL;
@@ -210,7 +212,7 @@ static enum job_holder find_holder(const struct schedule *schedule)
 
 static bool namesake_waits(const struct schedule *schedule)
 {
-    struct place lock = *schedule->place;
+    struct lock_path lock = *schedule->lock_path;
     struct rows waiters;
     bool waits = false;
 
@@ -263,7 +265,7 @@ static void report_record(const struct schedule *schedule, enum lock_state lock,
     snprintf(job->period_words, sizeof job->period_words, "%s", period_words(schedule));
     snprintf(job->recorded_length, sizeof job->recorded_length, "%s", record->period);
     snprintf(job->done_by, sizeof job->done_by, "%s", record->done_by);
-    job->shares_directory = !schedule->place->unlimited && schedule->place->file[0] != '\0';
+    job->shares_directory = !schedule->lock_path->unlimited && schedule->lock_path->file[0] != '\0';
 }
 
 static bool is_over(const struct schedule *schedule)
@@ -323,10 +325,10 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
 
     *run = (struct lockfs_run){.due = request->started,
                                .flags = (schedule->any_owner ? LOCKFS_RUN_ANY_OWNER : 0) |
-                                        (request->zone != NULL ? LOCKFS_RUN_SETS_ZONE : 0)};
+                                        (request->time_zone != NULL ? LOCKFS_RUN_SETS_ZONE : 0)};
     if (!request->has_period)
         return 0;
-    if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
+    if (!cluster_date_check(schedule->lock_path, schedule->path, ret_failure))
         return ret_failure->code;
     if (load_record(schedule, &record, ret_failure) != 0 ||
         refuse_users_job(schedule, &record, ret_failure) != 0)
@@ -337,7 +339,7 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
                     "%s: you have no job with a period under this lock: run it as the user whose "
                     "crontab has it, and give its --once-per if it has never run",
                     schedule->path);
-    if (choose_zone(schedule, &record, ret_failure) != 0)
+    if (choose_time_zone(schedule, &record, ret_failure) != 0)
         return ret_failure->code;
     run->due = period_due(&schedule->period, request->started);
     const struct interval period = period_around(&schedule->period, (time_t)run->due);
@@ -358,7 +360,7 @@ int schedule_plan(struct schedule *schedule, struct job_report *ret_job,
         report_record(schedule, LOCK_NOT_REQUESTED, &record, ret_job);
     else if (schedule_report(schedule, LOCK_NOT_REQUESTED, ret_job, ret_failure) != 0)
         return ret_failure->code;
-    ret_job->is_due_in_other_zone = is_due_in_other_zone(schedule);
+    ret_job->is_due_in_other_time_zone = is_due_in_other_time_zone(schedule);
     return 0;
 }
 
@@ -372,7 +374,7 @@ static void explain_refusal(const struct schedule *schedule, int error, struct f
              "%s: not run: the voters do not confirm the date, or the cluster no longer knows "
              "whether %s was done; is this machine's clock right?",
              path, period_words(schedule));
-        if (cluster_date_may_be_unknown(schedule->place))
+        if (cluster_date_may_be_unknown(schedule->lock_path))
             ret_failure->error = ETIMEDOUT;
         break;
     case EXDEV:
@@ -450,7 +452,7 @@ static int ask_until_date_is_known(const struct schedule *schedule, int fd)
     int error;
 
     while ((error = ask_to_begin(schedule, fd)) == ETIME && now_ms() < end_ms &&
-           cluster_date_may_be_unknown(schedule->place))
+           cluster_date_may_be_unknown(schedule->lock_path))
         usleep(PAUSE_MS * 1000);
     return error;
 }
@@ -460,7 +462,7 @@ enum schedule_verdict schedule_begin(struct schedule *schedule, int fd, struct f
     int error = ask_until_date_is_known(schedule, fd);
 
     if (error == ETIME) {
-        if (!cluster_date_check(schedule->place, schedule->path, ret_failure))
+        if (!cluster_date_check(schedule->lock_path, schedule->path, ret_failure))
             return SCHEDULE_REFUSED;
         error = ask_to_begin(schedule, fd);
     }

@@ -20,17 +20,17 @@ struct schedule_request {
     bool is_beside_job; /* the lock is one of --also, and the main lock has a period */
     struct period period;
     uint32_t attempts;
-    int64_t pause_ms; /* or PAUSE_NOT_GIVEN */
-    char **arguments; /* what tells this job from others; NULL: the label */
-    const char *zone; /* NULL: the one that the job remembers, else that of the machine */
-    time_t started;   /* when `lockfs run` was started */
+    int64_t pause_ms;      /* or PAUSE_NOT_GIVEN */
+    char **arguments;      /* what tells this job from others; NULL: the label */
+    const char *time_zone; /* NULL: the one that the job remembers, else that of the machine */
+    time_t started;        /* when `lockfs run` was started */
 };
 
 struct schedule {
     const struct schedule_request *request;
     const char *path;    /* for messages */
     const char *command; /* as in the label */
-    const struct place *place;
+    const struct lock_path *lock_path;
     bool any_owner;
     /* schedule_plan() fills these in. */
     struct period period;
@@ -43,8 +43,9 @@ struct job_report {
     char period_words[80];  /* such as "the period from 2026-12-23 00:00:00 CET" */
     char recorded_length[LIMIT_EXPRESSION_BYTES + 1];
     char done_by[sizeof((struct lockfs_label *)NULL)->command]; /* empty if it is not known */
-    bool shares_directory;     /* the path names a file in a lock that is a directory */
-    bool is_due_in_other_zone; /* this machine's, and not the job's; only from schedule_plan() */
+    bool shares_directory;          /* the path names a file in a lock that is a directory */
+    bool is_due_in_other_time_zone; /* this machine's, and not the job's; only from schedule_plan()
+                                     */
 };
 
 enum schedule_verdict {

@@ -39,7 +39,7 @@ void signals_catch(struct signals *ret_signals)
     sigprocmask(SIG_BLOCK, &blocked, &ret_signals->mask_before);
     ret_signals->fd = signalfd(-1, &caught, SFD_CLOEXEC | SFD_NONBLOCK);
     if (ret_signals->fd < 0) {
-        tell("signalfd: %s", strerror(errno));
+        print_message("signalfd: %s", strerror(errno));
         exit(EXIT_SYSTEM);
     }
 }

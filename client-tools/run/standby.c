@@ -54,10 +54,10 @@ static const char *watchdog_us(pid_t run)
 static void describe(const char *lock, char *ret_text, size_t size)
 {
     struct failure failure;
-    struct place place;
+    struct lock_path lock_path;
 
-    if (place_find(lock, &place, &failure) == 0)
-        who_describe(&place, ret_text, size);
+    if (lock_path_find(lock, &lock_path, &failure) == 0)
+        who_describe(&lock_path, ret_text, size);
     else
         snprintf(ret_text, size, "%.*s", (int)size - 1, failure.text);
 }
@@ -79,7 +79,7 @@ static _Noreturn void report(const struct options *options, pid_t run)
     for (bool is_first = true; is_first || getenv("NOTIFY_SOCKET") != NULL; is_first = false) {
         describe(options->lock, text, sizeof text);
         if (is_first && !options->verbose)
-            tell("%s: standby, %s", options->lock, text);
+            print_message("%s: standby, %s", options->lock, text);
         notify("STATUS=standby, %s", text);
         sleep(REPORT_EVERY_S);
     }

@@ -53,54 +53,54 @@ static pid_t start_probe(const char *path)
     _exit(getppid() == parent && node_answers(path) ? 0 : EXIT_UNAVAILABLE);
 }
 
-struct patience patience_begin(const char *path, int64_t silence_ms, int64_t end_ms)
+struct timeouts timeouts_begin(const char *path, int64_t silence_ms, int64_t end_ms)
 {
-    return (struct patience){
+    return (struct timeouts){
         .path = path, .silence_ms = silence_ms, .end_ms = end_ms, .answered_ms = now_ms()};
 }
 
-void patience_renew(struct patience *patience)
+void timeouts_renew(struct timeouts *timeouts)
 {
-    patience->answered_ms = now_ms();
+    timeouts->answered_ms = now_ms();
 }
 
-static int64_t next_probe_ms(const struct patience *patience)
+static int64_t next_probe_ms(const struct timeouts *timeouts)
 {
     const int64_t last_ms =
-        patience->answered_ms > patience->probed_ms ? patience->answered_ms : patience->probed_ms;
+        timeouts->answered_ms > timeouts->probed_ms ? timeouts->answered_ms : timeouts->probed_ms;
 
-    return patience->probe != 0 ? INT64_MAX : last_ms + patience->silence_ms / PROBE_PARTS;
+    return timeouts->probe != 0 ? INT64_MAX : last_ms + timeouts->silence_ms / PROBE_PARTS;
 }
 
-enum patience_verdict patience_check(struct patience *patience, int64_t *ret_next_ms)
+enum timeouts_verdict timeouts_check(struct timeouts *timeouts, int64_t *ret_next_ms)
 {
     const int64_t time_ms = now_ms();
     int status;
 
-    if (patience->probe != 0 && waitpid(patience->probe, &status, WNOHANG) > 0) {
-        patience->probe = 0;
+    if (timeouts->probe != 0 && waitpid(timeouts->probe, &status, WNOHANG) > 0) {
+        timeouts->probe = 0;
         if (status == 0)
-            patience->answered_ms = time_ms;
+            timeouts->answered_ms = time_ms;
     }
-    const int64_t silent_ms = patience->answered_ms + patience->silence_ms;
+    const int64_t silent_ms = timeouts->answered_ms + timeouts->silence_ms;
     if (time_ms >= silent_ms)
-        return PATIENCE_NO_ANSWER;
-    if (time_ms >= patience->end_ms)
-        return silent_ms - time_ms > patience->silence_ms / PROBE_PARTS ? PATIENCE_BUSY
-                                                                        : PATIENCE_NO_ANSWER;
-    if (time_ms >= next_probe_ms(patience)) {
-        patience->probed_ms = time_ms;
-        patience->probe = start_probe(patience->path);
+        return TIMEOUTS_NO_ANSWER;
+    if (time_ms >= timeouts->end_ms)
+        return silent_ms - time_ms > timeouts->silence_ms / PROBE_PARTS ? TIMEOUTS_BUSY
+                                                                        : TIMEOUTS_NO_ANSWER;
+    if (time_ms >= next_probe_ms(timeouts)) {
+        timeouts->probed_ms = time_ms;
+        timeouts->probe = start_probe(timeouts->path);
     }
-    *ret_next_ms = MIN(next_probe_ms(patience), MIN(silent_ms, patience->end_ms));
-    return PATIENCE_LASTS;
+    *ret_next_ms = MIN(next_probe_ms(timeouts), MIN(silent_ms, timeouts->end_ms));
+    return TIMEOUTS_NOT_REACHED;
 }
 
-void patience_end(struct patience *patience)
+void timeouts_end(struct timeouts *timeouts)
 {
-    if (patience->probe == 0)
+    if (timeouts->probe == 0)
         return;
-    kill(patience->probe, SIGKILL);
-    waitpid(patience->probe, NULL, WNOHANG); /* it may hang in the mount */
-    patience->probe = 0;
+    kill(timeouts->probe, SIGKILL);
+    waitpid(timeouts->probe, NULL, WNOHANG); /* it may hang in the mount */
+    timeouts->probe = 0;
 }

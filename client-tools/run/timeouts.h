@@ -13,7 +13,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct patience {
+struct timeouts {
     const char *path; /* any path in the mount that is probed */
     int64_t silence_ms;
     int64_t end_ms;
@@ -22,18 +22,18 @@ struct patience {
     pid_t probe;         /* 0: none is under way */
 };
 
-enum patience_verdict {
-    PATIENCE_LASTS,
-    PATIENCE_NO_ANSWER, /* the node has answered nothing for `silence_ms`, or for most of it */
-    PATIENCE_BUSY,      /* `end_ms` has come, and the node has answered not long ago */
+enum timeouts_verdict {
+    TIMEOUTS_NOT_REACHED,
+    TIMEOUTS_NO_ANSWER, /* the node has answered nothing for `silence_ms`, or for most of it */
+    TIMEOUTS_BUSY,      /* `end_ms` has come, and the node has answered not long ago */
 };
 
-struct patience patience_begin(const char *path, int64_t silence_ms, int64_t end_ms);
+struct timeouts timeouts_begin(const char *path, int64_t silence_ms, int64_t end_ms);
 /* Notes that the node has answered a call. */
-void patience_renew(struct patience *patience);
-/* Starts a probe if one is due. While the patience lasts, the caller calls again at `ret_next_ms`,
- * or after a SIGCHLD. */
-enum patience_verdict patience_check(struct patience *patience, int64_t *ret_next_ms);
-void patience_end(struct patience *patience);
+void timeouts_renew(struct timeouts *timeouts);
+/* Starts a probe if one is due. Until a timeout is reached, the caller calls again at
+ * `ret_next_ms`, or after a SIGCHLD. */
+enum timeouts_verdict timeouts_check(struct timeouts *timeouts, int64_t *ret_next_ms);
+void timeouts_end(struct timeouts *timeouts);
 
 #endif

@@ -104,20 +104,20 @@ static int step(struct walk *walk, struct failure *ret_failure)
 }
 
 /* Checks the way to the lock's directory, or to the directory of its file. */
-static int check_way(struct walk *walk, const char *path, const struct place *place,
+static int check_way(struct walk *walk, const char *path, const struct lock_path *lock_path,
                      struct failure *ret_failure)
 {
     struct stat root;
     struct stat lock;
 
-    if (stat("/", &root) != 0 || stat_by_lookup(AT_FDCWD, place->directory, &lock) != 0)
+    if (stat("/", &root) != 0 || stat_by_lookup(AT_FDCWD, lock_path->directory, &lock) != 0)
         return fail_at(path, errno, ret_failure);
     *walk =
         (struct walk){.trust = walk->trust, .device = lock.st_dev, .administrator = root.st_uid};
-    walk->root = place->is_in_root ? place->directory : NULL;
+    walk->root = lock_path->is_in_root ? lock_path->directory : NULL;
     if (snprintf(walk->rest, sizeof walk->rest, "%s", path) >= (int)sizeof walk->rest)
         return fail_at(path, ENAMETOOLONG, ret_failure);
-    if (place->file[0] != '\0')
+    if (lock_path->file[0] != '\0')
         *strrchr(walk->rest, '/') = '\0';
     while (walk->rest[0] != '\0')
         if (step(walk, ret_failure) != 0)
@@ -133,28 +133,30 @@ static int fail_as_replaced(const char *path, struct failure *ret_failure)
 
 /* In the root, the caller's check of the name has just fetched the owner of a file that is held,
  * unless that file was made without a name. */
-static int stat_file(const char *file, const struct place *place, int held, struct stat *ret_status)
+static int stat_file(const char *file, const struct lock_path *lock_path, int held,
+                     struct stat *ret_status)
 {
     if (held < 0)
         return stat_by_lookup(AT_FDCWD, file, ret_status);
-    return place->is_in_root ? stat_by_lookup(held, "", ret_status) : fstat(held, ret_status);
+    return lock_path->is_in_root ? stat_by_lookup(held, "", ret_status) : fstat(held, ret_status);
 }
 
 /* Only an ordinary file is checked. Any other file is a claim, whose owner merely holds the lock.
  */
-static int check_file(const struct walk *walk, const char *file, const struct place *place,
+static int check_file(const struct walk *walk, const char *file, const struct lock_path *lock_path,
                       int held, struct failure *ret_failure)
 {
     struct stat status;
     char release[16];
 
-    if (!place->is_in_root && place->route != ROUTE_IN_PART && strchr(place->file, '/') == NULL) {
-        const bool is_known = setting_read(place, "release", release, sizeof release) == 0;
+    if (!lock_path->is_in_root && lock_path->route != ROUTE_IN_PART &&
+        strchr(lock_path->file, '/') == NULL) {
+        const bool is_known = setting_read(lock_path, "release", release, sizeof release) == 0;
         /* Without the right to read the setting, the owner decides once no other claim is left. */
         if (is_known ? strcmp(release, "never") != 0 : held < 0)
             return 0;
     }
-    if (stat_file(file, place, held, &status) != 0)
+    if (stat_file(file, lock_path, held, &status) != 0)
         return held < 0 && errno == ENOENT ? 0 : fail_at(file, errno, ret_failure);
     if (is_trusted(walk, status.st_uid))
         return 0;
@@ -166,62 +168,62 @@ static int check_file(const struct walk *walk, const char *file, const struct pl
 
 /* The way of `path` has ended in a bind mount. This checks the other way, by which the file is
  * locked. */
-static int check_way_in_whole(struct walk *walk, const char *path, const struct place *place,
-                              struct failure *ret_failure)
+static int check_way_in_whole(struct walk *walk, const char *path,
+                              const struct lock_path *lock_path, struct failure *ret_failure)
 {
     char bound[2 * PATH_MAX];
     char whole[PATH_MAX];
 
     snprintf(bound, sizeof bound, "%s%s", walk->done, strrchr(path, '/'));
-    return path_in_whole(bound, whole) ? check_way(walk, whole, place, ret_failure)
+    return path_in_whole(bound, whole) ? check_way(walk, whole, lock_path, ret_failure)
                                        : fail_as_replaced(path, ret_failure);
 }
 
 /* One of several slots is no freeze, and the lock's owner may have added the others for that
  * reason.
  */
-static int check_single_slot(const struct walk *walk, const struct place *place,
+static int check_single_slot(const struct walk *walk, const struct lock_path *lock_path,
                              struct failure *ret_failure)
 {
     struct stat status;
     char limit[32];
 
-    if (place->unlimited)
+    if (lock_path->unlimited)
         return 0;
-    if (stat(place->directory, &status) != 0)
-        return fail_at(place->directory, errno, ret_failure);
+    if (stat(lock_path->directory, &status) != 0)
+        return fail_at(lock_path->directory, errno, ret_failure);
     if (is_trusted(walk, status.st_uid))
         return 0;
-    const int error = -setting_read(place, "limit", limit, sizeof limit);
+    const int error = -setting_read(lock_path, "limit", limit, sizeof limit);
     if (error != 0)
-        return fail_at(place->directory, error, ret_failure);
+        return fail_at(lock_path->directory, error, ret_failure);
     if (strcmp(limit, "1") == 0)
         return 0;
     return fail(ret_failure, EXIT_NO_PERMISSION,
                 "%s belongs to the user %s, and has %s slots: set its limit to 1 to freeze it, or "
                 "take one slot by --any-owner",
-                place->directory, user_name(status.st_uid), limit);
+                lock_path->directory, user_name(status.st_uid), limit);
 }
 
-int trust_check(enum trust trust, const char *path, const struct place *place, int held,
+int trust_check(enum trust trust, const char *path, const struct lock_path *lock_path, int held,
                 struct failure *ret_failure)
 {
     struct walk walk = {.trust = trust};
     char locked[PATH_MAX];
 
-    if (check_way(&walk, path, place, ret_failure) != 0 ||
-        (place->route == ROUTE_BY_WHOLE &&
-         check_way_in_whole(&walk, path, place, ret_failure) != 0))
+    if (check_way(&walk, path, lock_path, ret_failure) != 0 ||
+        (lock_path->route == ROUTE_BY_WHOLE &&
+         check_way_in_whole(&walk, path, lock_path, ret_failure) != 0))
         return ret_failure->code;
-    if (!place_join(place, place->file, locked, sizeof locked))
+    if (!lock_path_join(lock_path, lock_path->file, locked, sizeof locked))
         return fail_at(path, ENAMETOOLONG, ret_failure);
     /* The way that was checked must be the one that led to the lock. */
     const size_t length = (size_t)(strrchr(locked, '/') - locked);
     if (held >= 0 && (strlen(walk.done) != length || memcmp(walk.done, locked, length) != 0))
         return fail_as_replaced(path, ret_failure);
     if (trust == TRUST_TO_FREEZE)
-        return check_single_slot(&walk, place, ret_failure);
-    return place->file[0] != '\0' && place->unlimited
-               ? check_file(&walk, locked, place, held, ret_failure)
+        return check_single_slot(&walk, lock_path, ret_failure);
+    return lock_path->file[0] != '\0' && lock_path->unlimited
+               ? check_file(&walk, locked, lock_path, held, ret_failure)
                : 0;
 }

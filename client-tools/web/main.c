@@ -27,7 +27,7 @@ static int announce(int listener, const char *secret)
     if (getsockname(listener, (struct sockaddr *)&bound, &len) != 0 ||
         getnameinfo((struct sockaddr *)&bound, len, address.host, sizeof address.host, port,
                     sizeof port, NI_NUMERICHOST | NI_NUMERICSERV) != 0) {
-        tell("cannot find out where the page is served");
+        print_message("cannot find out where the page is served");
         return EXIT_SYSTEM;
     }
     address.port = (uint16_t)strtoul(port, NULL, 10);
@@ -36,9 +36,10 @@ static int announce(int listener, const char *secret)
         gethostname(address.host, sizeof address.host - 1);
     peer_address_format(&address, text);
     if (!is_loopback)
-        tell("nothing is encrypted: whoever can watch the network can read the page");
+        print_message("nothing is encrypted: whoever can watch the network can read the page");
     else if (getenv("SSH_CONNECTION") != NULL)
-        tell("to open the page on your own machine, connect with: ssh -L %s:%s ...", port, text);
+        print_message("to open the page on your own machine, connect with: ssh -L %s:%s ...", port,
+                      text);
     printf("http://%s/%s/\n", text, secret);
     return finish_output();
 }
@@ -65,7 +66,7 @@ static int serve(struct http *http, struct sources *sources, int children)
         const unsigned sources_ms = (unsigned)sources_prepare_poll(sources, &polls[2]);
         if (poll(polls, sizeof polls / sizeof *polls, (int)MIN(http_ms, sources_ms)) < 0 &&
             errno != EINTR) {
-            tell("cannot wait for requests: %s", strerror(errno));
+            print_message("cannot wait for requests: %s", strerror(errno));
             return EXIT_SYSTEM;
         }
         while (read(children, &ended, sizeof ended) > 0)
@@ -82,20 +83,20 @@ int main(int argc, char *argv[])
     char message[600];
 
     if (argc != 4) {
-        tell("this program is a part of 'lockfs web'");
+        print_message("this program is a part of 'lockfs web'");
         return usage_error("lockfs web");
     }
     const int listener =
         listener_open(argv[3], WEB_CONNECTIONS, "the page", message, sizeof message);
     if (listener < 0) {
-        tell("%s", message);
+        print_message("%s", message);
         return listener == -EINVAL ? usage_error("lockfs web") : EXIT_UNAVAILABLE;
     }
     sources_init(&sources, argv[1], argv[2]);
     const int children = watch_children();
     /* A working directory in the mount would keep that busy. */
     if (children < 0 || chdir("/") != 0 || !http_start(&http, listener, &sources)) {
-        tell("cannot start the server of the page: %s", strerror(errno));
+        print_message("cannot start the server of the page: %s", strerror(errno));
         return EXIT_SYSTEM;
     }
     const int code = announce(listener, http.secret);

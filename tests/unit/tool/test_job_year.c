@@ -841,7 +841,7 @@ int main(void)
     const uint64_t years = years_text ? strtoull(years_text, NULL, 10) : 1;
     const unsigned *reasons = seen.reasons;
 
-    if (!tap_ok(zone_use(ZONE), "the time zone is installed"))
+    if (!tap_ok(time_zone_use(ZONE), "the time zone is installed"))
         return tap_done();
     tap_note("SEED=%" PRIu64 " YEARS=%" PRIu64, seed, years);
     for (uint64_t year = 0; year < years; year++) {

@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client-tools/base/tool.h"
 #include "client-tools/base/time_zone.h"
+#include "client-tools/base/tool.h"
 #include "tests/lib/tap.h"
 
 #define BERLIN      "/usr/share/zoneinfo/Europe/Berlin"
@@ -19,7 +19,7 @@ static void machine_is_in(const char *wanted, const char *label)
 {
     char zone[64] = "";
 
-    if (!zone_of_machine(etc, zone, sizeof zone))
+    if (!time_zone_of_machine(etc, zone, sizeof zone))
         strcpy(zone, "none");
     tap_ok(strcmp(zone, wanted) == 0, "%s: the machine is in %s", label, zone);
 }
@@ -110,11 +110,11 @@ int main(void)
         machine_is_in(variables[i][1], variables[i][0]);
     }
     for (size_t i = 0; i < sizeof wrong / sizeof *wrong; i++)
-        tap_ok(!zone_use(wrong[i]), "wrong zone %zu is refused", i);
-    tap_ok(zone_use("Europe/Berlin"), "a zone name is accepted");
+        tap_ok(!time_zone_use(wrong[i]), "wrong zone %zu is refused", i);
+    tap_ok(time_zone_use("Europe/Berlin"), "a zone name is accepted");
     setenv("TZDIR", etc, 1);
-    tap_ok(!zone_use("Europe/Berlin"), "without zone files a name is refused");
-    tap_ok(zone_use("UTC") && zone_use(BERLIN_RULE) && zone_use("<+0545>-5:45"),
+    tap_ok(!time_zone_use("Europe/Berlin"), "without zone files a name is refused");
+    tap_ok(time_zone_use("UTC") && time_zone_use(BERLIN_RULE) && time_zone_use("<+0545>-5:45"),
            "UTC and rules need no zone files");
     rmdir(etc);
     return tap_done();
