@@ -284,8 +284,8 @@ fuzz:
 		$(fuzz_options) -max_len=$(or $(BYTES),$(fuzz_bytes_$(part)),512) -artifact_prefix=build/fuzz/$(part)- \
 		build/fuzz/found/$(part) tests/fuzz/$(part)
 
-build/fuzz/fuzz: $(call objects,$(wildcard $(patsubst %,tests/lib/%.c,*fuzz node_bench node_cluster* node_inspect forger learner_scene \
-	greedy_user root_rig table_bench))) $(core)
+build/fuzz/fuzz: $(call objects,$(wildcard $(patsubst %,tests/lib/%.c,*fuzz node_fixture node_cluster* node_inspect forger learner_scene \
+	greedy_user root_rig table_fixture))) $(core)
 	$(call say,LINK,$@)
 	$(Q)$(link) -fsanitize=fuzzer $(fuzz_ldflags) -o $@ $^ $(LIBS)
 

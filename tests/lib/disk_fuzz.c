@@ -14,7 +14,7 @@
 #include "fs/store/wal_internal.h"
 #include "fs/wire/command_codec.h"
 #include "fuzz.h"
-#include "node_bench.h"
+#include "node_fixture.h"
 
 enum { INPUT_BYTES_MAX = 32 << 10, ZEROS_BYTES = 128 };
 
@@ -151,9 +151,9 @@ static struct node *make_node(void)
     static const struct raft_member members[] = {{1, true}, {2, true}, {3, true}};
     static const struct node_config config = {
         .id = 1, .incarnation = 1, .ttl_ms = 10000, .members = members, .members_count = 3};
-    limits = bench_limits;
+    limits = fixture_limits;
     limits.table.results = 64;
-    return node_init(bench_memory(node_size(&limits)), &limits, &config);
+    return node_init(fixture_memory(node_size(&limits)), &limits, &config);
 }
 
 static void start(struct node *node)

@@ -21,7 +21,7 @@
 #include "fs/lockfs.h"
 #include "fs/mount/fuse_edge.h"
 #include "fuzz.h"
-#include "node_bench.h"
+#include "node_fixture.h"
 
 enum { RECORDS = 1024, INODES = 32, FILES = 16, PENDING = 16, READ_BYTES = 8192 };
 
@@ -55,7 +55,7 @@ struct request {
 };
 
 static struct kernel {
-    struct bench *bench;
+    struct fixture *fixture;
     struct fuse_edge *edge;
     uv_loop_t loop;
     int ends[2]; /* of the kernel, and of the daemon */
@@ -86,19 +86,19 @@ static void on_reply(const struct node_reply *reply)
     fuse_edge_reply(kernel.edge, reply);
 }
 
-static void on_event(void *bench, struct node_event *event)
+static void on_event(void *fixture, struct node_event *event)
 {
-    bench_step(bench, event);
+    fixture_step(fixture, event);
 }
 
-static void on_turn_end(void *bench)
+static void on_turn_end(void *fixture)
 {
-    assert(!((struct bench *)bench)->failed);
+    assert(!((struct fixture *)fixture)->failed);
 }
 
-static struct node_needs on_needs(void *bench, const struct node_request *request)
+static struct node_needs on_needs(void *fixture, const struct node_request *request)
 {
-    const struct node_needs needs = node_needs_of(((struct bench *)bench)->node, request);
+    const struct node_needs needs = node_needs_of(((struct fixture *)fixture)->node, request);
     return (struct node_needs){.pid_namespace = needs.pid_namespace, .makers = needs.makers};
 }
 
@@ -406,11 +406,11 @@ static void play(const struct record *record)
     const uint32_t opcode = record->opcode % (FUSE_RENAME2 + 1);
     const uint64_t interrupted = kernel.pending[record->target % PENDING].unique;
     if (opcode == PASS_TIME) {
-        kernel.bench->now_ms += (uint64_t)record->first * record->second;
-        bench_step(kernel.bench, &(struct node_event){.type = NODE_EVENT_TIMER});
+        kernel.fixture->now_ms += (uint64_t)record->first * record->second;
+        fixture_step(kernel.fixture, &(struct node_event){.type = NODE_EVENT_TIMER});
     } else if (opcode == HOLD_DISK) {
-        kernel.bench->auto_persist = record->flags % 4 != 1;
-        bench_persist(kernel.bench);
+        kernel.fixture->auto_persist = record->flags % 4 != 1;
+        fixture_persist(kernel.fixture);
     } else if (opcode == FUSE_INTERRUPT && interrupted) {
         begin(&request, opcode, 0);
         ADD(&request, fuse_interrupt_in, .unique = interrupted);
@@ -429,15 +429,15 @@ static void start(void)
     static const struct fuse_edge_handler handler = {
         .event = on_event, .turn_end = on_turn_end, .needs = on_needs};
     const struct fuse_edge_options options = {.mount_point = "/usr", /* nothing is mounted there */
-                                              .requests_max = bench_limits.requests,
-                                              .handle_slots = node_handle_slots(&bench_limits)};
+                                              .requests_max = fixture_limits.requests,
+                                              .handle_slots = node_handle_slots(&fixture_limits)};
     struct request request;
     char message[256];
-    kernel = (struct kernel){.bench = bench_open(&bench_limits),
+    kernel = (struct kernel){.fixture = fixture_open(&fixture_limits),
                              .inodes = {{.inode = FUSE_ROOT_ID, .type = S_IFDIR}}};
-    kernel.bench->creates_default_directory = true;
-    bench_restart(kernel.bench, &bench_limits);
-    kernel.bench->on_reply = on_reply;
+    kernel.fixture->creates_default_directory = true;
+    fixture_restart(kernel.fixture, &fixture_limits);
+    kernel.fixture->on_reply = on_reply;
     int error = uv_loop_init(&kernel.loop) ||
                 socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_NONBLOCK, 0, kernel.ends);
     assert(!error);
@@ -445,7 +445,7 @@ static void start(void)
     ADD(&request, fuse_init_in, .major = 7, .minor = 36,
         .flags = FUSE_POSIX_LOCKS | FUSE_FLOCK_LOCKS | FUSE_ATOMIC_O_TRUNC);
     send_request(&request);
-    error = fuse_edge_mount(&kernel.edge, &kernel.loop, &options, &handler, kernel.bench, message,
+    error = fuse_edge_mount(&kernel.edge, &kernel.loop, &options, &handler, kernel.fixture, message,
                             sizeof message);
     assert(!error);
 }
@@ -456,8 +456,8 @@ static void stop(void)
     uv_run(&kernel.loop, UV_RUN_DEFAULT);
     uv_loop_close(&kernel.loop);
     close(kernel.ends[0]);
-    bench_close(kernel.bench);
-    kernel.bench = NULL;
+    fixture_close(kernel.fixture);
+    kernel.fixture = NULL;
 }
 
 static struct record *open_history(void)
@@ -481,7 +481,7 @@ void fuzz_fuse(const uint8_t *data, size_t size)
         history = open_history();
     while (size) {
         const size_t len = size < sizeof *history ? size : sizeof *history;
-        if (!kernel.bench) {
+        if (!kernel.fixture) {
             memset(history, 0, RECORDS * sizeof *history);
             start();
         }

@@ -11,7 +11,7 @@ void greedy_begin(uint32_t format)
     struct lock_table_limits limits = lock_table_limits_default;
     limits.secret = 0x5ec2e7d1ce5a17ed; /* the user does not know it */
     root_begin(&limits);
-    root.skips_snapshots = root.bench->drops_effects = true;
+    root.skips_snapshots = root.fixture->drops_effects = true;
     root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = format});
     root_submit((struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 1});
     root_add_learner(GREEDY_LEARNER, "");
@@ -32,16 +32,16 @@ const char *greedy_path(const char *format, ...)
 static int64_t submit(enum command_type type, const struct greedy_request *request)
 {
     struct command command =
-        table_bench_acquire((uint64_t)request->lock, greedy_path("%u", request->file),
-                            request->handle, request->owner ? CLAIM_FCNTL : CLAIM_FLOCK,
-                            request->is_shared ? CLAIM_SHARED : CLAIM_EXCLUSIVE, request->waits);
+        table_fixture_acquire((uint64_t)request->lock, greedy_path("%u", request->file),
+                              request->handle, request->owner ? CLAIM_FCNTL : CLAIM_FLOCK,
+                              request->is_shared ? CLAIM_SHARED : CLAIM_EXCLUSIVE, request->waits);
     command.type = type;
     command.claim.owner = request->owner;
     command.claim.range_start = request->bytes ? request->start : 0;
     command.claim.range_end = command.claim.range_start + request->bytes - 1;
     command.uid = command.gid = command.account = root.user;
     command.process.pid = (uint32_t)request->handle;
-    const struct command_result result = table_bench_submit(root.bench, root.node, command);
+    const struct command_result result = table_fixture_submit(root.fixture, root.node, command);
     return result.error ? result.error : (int64_t)result.token;
 }
 
@@ -87,13 +87,13 @@ void greedy_suspect(uint64_t node, bool is_suspect)
 {
     root_submit((struct command){.type = is_suspect ? COMMAND_SUSPECT : COMMAND_SOUND,
                                  .session.node = node,
-                                 .session.incarnation = root.bench->incarnations[node]});
+                                 .session.incarnation = root.fixture->incarnations[node]});
 }
 
 uint32_t greedy_end_delays(void)
 {
     uint32_t count = 0;
-    for (struct delay_view delay; lock_table_next_delay(root.bench->table, 0, &delay); count++)
+    for (struct delay_view delay; lock_table_next_delay(root.fixture->table, 0, &delay); count++)
         root_submit((struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
     return count;
 }

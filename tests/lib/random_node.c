@@ -68,42 +68,42 @@ void random_node_step(struct random_node *run, struct node_event event)
 {
     if (event.type == NODE_EVENT_REQUEST)
         event.request.account = event.request.process.pid % USERS; /* 0 is root */
-    bench_step(run->bench, &event);
-    if (!view__quotas_are_sound(run->bench->node->requests))
+    fixture_step(run->fixture, &event);
+    if (!view__quotas_are_sound(run->fixture->node->requests))
         random_node_fail(run, "what users have does not add up to what there is");
     run->stepped();
 }
 
 uint64_t random_node_unwritten(const struct random_node *run)
 {
-    return run->bench->write - run->bench->durable;
+    return run->fixture->write - run->fixture->durable;
 }
 
 void random_node_persist(struct random_node *run, uint64_t count)
 {
-    struct bench *bench = run->bench;
-    bench->durable += count;
-    bench->entries_durable = bench->entries_count - (size_t)(bench->write - bench->durable);
+    struct fixture *fixture = run->fixture;
+    fixture->durable += count;
+    fixture->entries_durable = fixture->entries_count - (size_t)(fixture->write - fixture->durable);
     random_node_step(
-        run, (struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {bench->durable}});
+        run, (struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {fixture->durable}});
     run->collect();
 }
 
 void random_node_let_time_pass(struct random_node *run, uint32_t ms)
 {
-    struct bench *bench = run->bench;
-    bench->now_ms += ms;
-    bench->wall_ms += ms;
-    if (bench->timer_at_ms && bench->now_ms >= bench->timer_at_ms)
+    struct fixture *fixture = run->fixture;
+    fixture->now_ms += ms;
+    fixture->wall_ms += ms;
+    if (fixture->timer_at_ms && fixture->now_ms >= fixture->timer_at_ms)
         random_node_step(run, (struct node_event){.type = NODE_EVENT_TIMER});
     run->collect();
 }
 
 void random_node_interrupt(struct random_node *run, bool (*is_used)(uint32_t slot))
 {
-    uint32_t slot = 1 + random_node_below(run, BENCH_SLOTS - 1);
+    uint32_t slot = 1 + random_node_below(run, FIXTURE_SLOTS - 1);
     for (int tries = 0; tries < 8 && !is_used(slot); tries++)
-        slot = 1 + random_node_below(run, BENCH_SLOTS - 1);
+        slot = 1 + random_node_below(run, FIXTURE_SLOTS - 1);
     random_node_step(
         run, (struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = slot}});
     run->collect();
@@ -111,7 +111,7 @@ void random_node_interrupt(struct random_node *run, bool (*is_used)(uint32_t slo
 
 void random_node_check_quiet(const struct random_node *run, uint32_t inodes)
 {
-    const struct node *node = run->bench->node;
+    const struct node *node = run->fixture->node;
     struct lock_table_counts counts;
     lock_table_get_counts(node->table, &counts);
     if (counts.claims || counts.waiters || counts.contents_bytes)

@@ -8,10 +8,10 @@
 #define TESTS_RANDOM_NODE_H
 
 #include "fs/node.h"
-#include "node_bench.h"
+#include "node_fixture.h"
 
 struct random_node {
-    struct bench *bench;
+    struct fixture *fixture;
     uint64_t seed;
     uint64_t steps_max;
     uint64_t step_number;
@@ -39,7 +39,7 @@ void random_node_step(struct random_node *run, struct node_event event);
 void random_node_persist(struct random_node *run, uint64_t count);
 uint64_t random_node_unwritten(const struct random_node *run);
 void random_node_let_time_pass(struct random_node *run, uint32_t ms);
-/* Interrupts one of the slots 1 to BENCH_SLOTS - 1, preferably one that is in use. */
+/* Interrupts one of the slots 1 to FIXTURE_SLOTS - 1, preferably one that is in use. */
 void random_node_interrupt(struct random_node *run, bool (*is_used)(uint32_t slot));
 /* Checks that the node keeps nothing but `inodes` inodes, after all callers have closed their
  * files. */

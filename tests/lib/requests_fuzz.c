@@ -9,7 +9,7 @@
 
 #include "fs/lockfs.h"
 #include "fuzz.h"
-#include "node_bench.h"
+#include "node_fixture.h"
 
 enum { SLOTS = 16, HANDLES = 16, TEXT_BYTES = 512 };
 
@@ -32,7 +32,7 @@ struct asked {
 };
 
 struct run {
-    struct bench *bench;
+    struct fixture *fixture;
     struct input input;
     struct open_file files[HANDLES];
     struct asked asked[SLOTS];
@@ -75,9 +75,9 @@ static struct span next_name(struct run *run, uint32_t slot)
 static uint64_t next_inode(struct run *run)
 {
     const uint64_t first = next(&run->input);
-    for (uint64_t i = 0; i < BENCH_INODES; i++)
-        if (run->bench->known[(first + i) % BENCH_INODES])
-            return (first + i) % BENCH_INODES;
+    for (uint64_t i = 0; i < FIXTURE_INODES; i++)
+        if (run->fixture->known[(first + i) % FIXTURE_INODES])
+            return (first + i) % FIXTURE_INODES;
     return NODE_ROOT_INODE;
 }
 
@@ -135,7 +135,7 @@ static void collect(struct run *run)
 {
     for (uint32_t slot = 0; slot < SLOTS; slot++) {
         struct asked *asked = &run->asked[slot];
-        const struct node_reply *reply = asked->waits ? bench_reply(run->bench, slot) : NULL;
+        const struct node_reply *reply = asked->waits ? fixture_reply(run->fixture, slot) : NULL;
         if (!reply)
             continue;
         asked->waits = false;
@@ -146,7 +146,7 @@ static void collect(struct run *run)
         while (at < HANDLES && run->files[at].handle)
             at++;
         if (at == HANDLES)
-            bench_release(run->bench, inode, reply->handle);
+            fixture_release(run->fixture, inode, reply->handle);
         else
             run->files[at] = (struct open_file){reply->handle, inode, asked->op == NODE_OP_OPENDIR};
     }
@@ -236,7 +236,7 @@ static void ask(struct run *run, enum node_op op)
 {
     struct node_request request = {.op = op, .mode = 0644};
     struct open_file *file = NULL;
-    uint32_t slot = 1; /* bench_release() uses the first */
+    uint32_t slot = 1; /* fixture_release() uses the first */
     while (slot < SLOTS && run->asked[slot].waits)
         slot++;
     if (slot == SLOTS || (is_on_handle(op) && !(file = next_file(run, op))))
@@ -253,7 +253,7 @@ static void ask(struct run *run, enum node_op op)
     fill_in(run, slot, &request);
     const uint32_t pid = 100 + next(&run->input) % 4;
     run->asked[slot] = (struct asked){true, op, request.inode, request.handle};
-    bench_request(run->bench, request, slot, pid);
+    fixture_request(run->fixture, request, slot, pid);
 }
 
 /* What is no request. */
@@ -263,8 +263,8 @@ static void happen(struct run *run, uint8_t what)
     struct node_event event = {.type = NODE_EVENT_TIMER};
     switch (what % 4) {
     case 0:
-        run->bench->now_ms += (uint64_t)number * 100;
-        run->bench->wall_ms += (int64_t)number * 100;
+        run->fixture->now_ms += (uint64_t)number * 100;
+        run->fixture->wall_ms += (int64_t)number * 100;
         break;
     case 1:
         event.type = NODE_EVENT_INTERRUPT;
@@ -276,21 +276,21 @@ static void happen(struct run *run, uint8_t what)
         event.process_ended.start = 10 * (uint64_t)event.process_ended.pid;
         break;
     default:
-        run->bench->auto_persist = number % 2;
-        bench_persist(run->bench);
+        run->fixture->auto_persist = number % 2;
+        fixture_persist(run->fixture);
         return;
     }
-    bench_step(run->bench, &event);
+    fixture_step(run->fixture, &event);
 }
 
 void fuzz_requests(const uint8_t *data, size_t size)
 {
-    struct run run = {.bench = bench_open(&bench_limits), .input = {data, size}};
+    struct run run = {.fixture = fixture_open(&fixture_limits), .input = {data, size}};
     if (size % 2) { /* the root holds files, as in a daemon; otherwise it takes claims */
-        run.bench->creates_default_directory = true;
-        bench_restart(run.bench, &bench_limits);
+        run.fixture->creates_default_directory = true;
+        fixture_restart(run.fixture, &fixture_limits);
     }
-    while (run.input.size && !run.bench->failed) {
+    while (run.input.size && !run.fixture->failed) {
         const uint8_t what = next(&run.input);
         if (what % 64 >= NODE_OP_LOOKUP && what % 64 <= NODE_OP_IOC_ROLE)
             ask(&run, what % 64);
@@ -298,6 +298,6 @@ void fuzz_requests(const uint8_t *data, size_t size)
             happen(&run, what);
         collect(&run);
     }
-    assert(!run.bench->failed);
-    bench_close(run.bench);
+    assert(!run.fixture->failed);
+    fixture_close(run.fixture);
 }

@@ -12,14 +12,14 @@ unsigned root_wrong_snapshots;
 static void start_nodes(void)
 {
     for (uint64_t node = 1; node <= ROOT_NODES; node++)
-        table_bench_start(root.bench, node, (uint8_t)node);
+        table_fixture_start(root.fixture, node, (uint8_t)node);
 }
 
 void root_begin(const struct lock_table_limits *limits)
 {
     root_end();
     root = (struct root_rig){
-        .bench = table_bench_open_with(limits), .node = 1, .pid = 42, .now_ms = 1000000};
+        .fixture = table_fixture_open_with(limits), .node = 1, .pid = 42, .now_ms = 1000000};
     root_submit((struct command){.type = COMMAND_SETTINGS, .cluster.ttl_ms = ROOT_TTL_MS});
     root_submit((struct command){
         .type = COMMAND_CREATE_DEFAULT_DIRECTORY, .name = span_of("files"), .mkdir.mode = 01777});
@@ -29,23 +29,23 @@ void root_begin(const struct lock_table_limits *limits)
 
 void root_end(void)
 {
-    if (root.bench)
-        table_bench_close(root.bench);
-    root.bench = NULL;
+    if (root.fixture)
+        table_fixture_close(root.fixture);
+    root.fixture = NULL;
 }
 
 bool root_restore_backup(void)
 {
     static char buffer[LIMIT_CONTROL_LINE_BYTES];
-    struct table_bench *copy = table_bench_open_with(&root.bench->limits);
+    struct table_fixture *copy = table_fixture_open_with(&root.fixture->limits);
     struct backup_cursor cursor = {0};
     struct backup_restoring restoring = {0};
     struct text line = {.data = buffer, .size = sizeof buffer};
-    while (backup_save(root.bench->table, &cursor, root.now_ms, &line) &&
+    while (backup_save(root.fixture->table, &cursor, root.now_ms, &line) &&
            backup_restore(copy->table, &restoring, (struct span){buffer, line.len}))
         line.len = 0;
-    table_bench_close(root.bench);
-    root.bench = copy;
+    table_fixture_close(root.fixture);
+    root.fixture = copy;
     start_nodes();
     return restoring.is_whole && !restoring.left_out;
 }
@@ -55,7 +55,7 @@ static uint64_t saved_bytes(void)
     static char record[LIMIT_SNAPSHOT_RECORD_BYTES];
     struct lock_table_cursor cursor = {0};
     uint64_t bytes = 0;
-    for (size_t len; (len = lock_table_save(root.bench->table, &cursor, record));)
+    for (size_t len; (len = lock_table_save(root.fixture->table, &cursor, record));)
         bytes += len + LIMIT_SNAPSHOT_FRAME_BYTES;
     return bytes;
 }
@@ -77,11 +77,11 @@ int64_t root_submit(struct command command)
     command.process = (struct process){.pid = root.pid, .comm = "program"};
     command.pid_namespace = root.pid_namespace;
     command.stamp_ms = root.now_ms;
-    const struct command_result result =
-        table_bench_submit(root.bench, command_is_leaders(command.type) ? 0 : root.node, command);
+    const struct command_result result = table_fixture_submit(
+        root.fixture, command_is_leaders(command.type) ? 0 : root.node, command);
     if (!root.skips_snapshots)
-        root_wrong_snapshots += saved_bytes() > lock_table_snapshot_bytes(root.bench->table) ||
-                                !table_bench_restore(root.bench);
+        root_wrong_snapshots += saved_bytes() > lock_table_snapshot_bytes(root.fixture->table) ||
+                                !table_fixture_restore(root.fixture);
     return result.error ? result.error : (int64_t)(result.lock | result.token);
 }
 
@@ -99,8 +99,8 @@ void root_add_learner(uint64_t id, const char *only)
 
 static uint64_t find_in(uint64_t directory, struct span name)
 {
-    const uint64_t lock = lock_table_find(root.bench->table, directory, name);
-    return lock ? lock : lock_table_look_up(root.bench->table, directory, name);
+    const uint64_t lock = lock_table_find(root.fixture->table, directory, name);
+    return lock ? lock : lock_table_look_up(root.fixture->table, directory, name);
 }
 
 struct command root_naming(enum command_type type, const char *path)
@@ -196,8 +196,8 @@ int64_t root_lock(int64_t inode, uint64_t handle, enum claim_kind kind, bool wai
 {
     char buffer[INODE_LOCK_NAME_BYTES];
     const uint64_t lock = root_stat(inode).lock;
-    struct command command = table_bench_acquire(lock ? lock : LOCK_TABLE_ROOT, "", handle, kind,
-                                                 CLAIM_EXCLUSIVE, waits);
+    struct command command = table_fixture_acquire(lock ? lock : LOCK_TABLE_ROOT, "", handle, kind,
+                                                   CLAIM_EXCLUSIVE, waits);
     const uint64_t number = lock ? root_stat(inode).lock_number : (uint64_t)inode;
     command.name = inode_lock_name(number, buffer);
     command.claim.heir = number == (uint64_t)inode ? 0 : (uint64_t)inode;
@@ -221,7 +221,7 @@ int64_t root_expire(uint64_t node, uint32_t silent_ms)
 {
     return root_submit((struct command){.type = COMMAND_EXPIRE_LOCKFILES,
                                         .session.node = node,
-                                        .session.incarnation = root.bench->incarnations[node],
+                                        .session.incarnation = root.fixture->incarnations[node],
                                         .session.silent_ms = silent_ms});
 }
 
@@ -241,7 +241,7 @@ int64_t root_find(const char *path)
 struct inode_view root_stat(int64_t inode)
 {
     struct inode_view view = {0};
-    lock_table_get_inode(root.bench->table, (uint64_t)inode, &view);
+    lock_table_get_inode(root.fixture->table, (uint64_t)inode, &view);
     return view;
 }
 
@@ -251,7 +251,7 @@ bool root_is_lockfile(const char *path)
     const uint64_t lock = root_stat(root_find(path)).lock;
     const struct span within = span_of(lock > LOCK_TABLE_ROOT ? strchr(path, '/') + 1 : path);
     for (uint64_t after = 0;
-         lock && lock_table_next_lockfile(root.bench->table, lock, after, &lockfile);
+         lock && lock_table_next_lockfile(root.fixture->table, lock, after, &lockfile);
          after = lockfile.id)
         if (lockfile.path_len == within.len && memcmp(lockfile.path, within.data, within.len) == 0)
             return true;
@@ -261,6 +261,6 @@ bool root_is_lockfile(const char *path)
 struct lock_table_counts root_counts(void)
 {
     struct lock_table_counts counts;
-    lock_table_get_counts(root.bench->table, &counts);
+    lock_table_get_counts(root.fixture->table, &counts);
     return counts;
 }

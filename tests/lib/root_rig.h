@@ -8,12 +8,12 @@
 #define TESTS_ROOT_RIG_H
 
 #include "fs/state/files/inodes.h"
-#include "table_bench.h"
+#include "table_fixture.h"
 
 enum { ROOT_TTL_MS = 10000, ROOT_NODES = 3 };
 
 struct root_rig {
-    struct table_bench *bench;
+    struct table_fixture *fixture;
     /* Who makes the next calls, and when. */
     uint64_t node;
     uint32_t user;
@@ -32,7 +32,7 @@ extern struct root_rig root;
 extern unsigned root_wrong_snapshots;
 
 /* Starts with a new table, as the user 1000 on node 1. Node n runs on host n: see
- * table_bench_start(). */
+ * table_fixture_start(). */
 void root_begin(const struct lock_table_limits *limits);
 void root_end(void);
 /* Replaces the table by what its backup restores. False if a line of that was left out. */

@@ -98,9 +98,10 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
         root_close(request.handle);
         break;
     case CALL_CANCEL:
-        root_submit((struct command){.type = COMMAND_CANCEL,
-                                     .handle = request.handle,
-                                     .cancel.seq = table_bench_seq(root.bench, root.node) - n[0]});
+        root_submit(
+            (struct command){.type = COMMAND_CANCEL,
+                             .handle = request.handle,
+                             .cancel.seq = table_fixture_seq(root.fixture, root.node) - n[0]});
         break;
     case CALL_FORCE:
         greedy_force(lock, n[0]);
@@ -112,11 +113,11 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
         greedy_suspect(root.node, call->flags & 1);
         break;
     case CALL_END_DELAY:
-        if (lock_table_next_delay(root.bench->table, 0, &delay))
+        if (lock_table_next_delay(root.fixture->table, 0, &delay))
             root_submit((struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
         break;
     case CALL_RESTART:
-        table_bench_start(root.bench, root.node, (uint8_t)root.node);
+        table_fixture_start(root.fixture, root.node, (uint8_t)root.node);
         break;
     case CALL_MKDIR:
         root_mkdir(path);
@@ -151,7 +152,7 @@ static void make_call(const struct call *call, int64_t lock, uint32_t i)
     case CALL_END_HOLDER:
         root_submit(
             (struct command){.type = COMMAND_HOLDER_ENDED,
-                             .holder_end.id = lock_table_next_holder(root.bench->table, n[0])});
+                             .holder_end.id = lock_table_next_holder(root.fixture->table, n[0])});
         break;
     default:
         root_expire(root.node, UINT32_MAX);
@@ -182,12 +183,12 @@ void fuzz_work(const uint8_t *data, size_t size)
         memcpy(&call, data, sizeof call);
         root.node = 1 + (call.times >> 4) % ROOT_NODES;
         root.now_ms += LIMIT_LOCKFILE_EMPTY_MS;
-        root.bench->most_work = 0;
-        for (uint32_t i = 0;
-             i < 1U << (call.times & 15) && (!i || lock_table_work(root.bench->table) < INPUT_WORK);
+        root.fixture->most_work = 0;
+        for (uint32_t i = 0; i < 1U << (call.times & 15) &&
+                             (!i || lock_table_work(root.fixture->table) < INPUT_WORK);
              i++)
             make_call(&call, locks[call.flags >> 7], i);
-        note_work(call.type % CALL_TYPES, root.bench->most_work);
+        note_work(call.type % CALL_TYPES, root.fixture->most_work);
     }
     root_end();
 }

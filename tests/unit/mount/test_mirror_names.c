@@ -10,7 +10,7 @@
 #include "fs/base/reserved_names.h"
 #include "fs/mount/fuse_edge.h"
 #include "fs/mount/shared_file.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { NAMES_MAX = 1024, LINE_BYTES = 128 };
@@ -57,8 +57,9 @@ static int compare_lines(const void *a, const void *b)
 static void record_names(void)
 {
     const struct node_config config = {.id = 1, .incarnation = 1};
-    struct node *node = node_init(bench_memory(node_size(&bench_limits)), &bench_limits, &config);
-    struct shared_file shared = {.mirror = mirror_init(bench_memory(mirror_size()))};
+    struct node *node =
+        node_init(fixture_memory(node_size(&fixture_limits)), &fixture_limits, &config);
+    struct shared_file shared = {.mirror = mirror_init(fixture_memory(mirror_size()))};
 
     is_recording = true;
     node_mirror(node, shared.mirror);

@@ -9,7 +9,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
@@ -447,29 +447,29 @@ static int error_of(const struct node_reply *reply)
     return !reply ? -EINPROGRESS : reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }
 
-static int open_file(struct bench *bench, uint64_t inode, uint64_t *ret_handle)
+static int open_file(struct fixture *fixture, uint64_t inode, uint64_t *ret_handle)
 {
     struct node_request request = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = true}};
-    const struct node_reply *reply = bench_request(bench, request, 0, 7);
+    const struct node_reply *reply = fixture_request(fixture, request, 0, 7);
     if (error_of(reply) == 0)
         *ret_handle = reply->handle;
     return error_of(reply);
 }
 
-static void forget(struct bench *bench, uint64_t inode)
+static void forget(struct fixture *fixture, uint64_t inode)
 {
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_FORGET, .forget = {inode, 1}});
+    fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_FORGET, .forget = {inode, 1}});
 }
 
-static void no_harm(struct bench *bench)
+static void no_harm(struct fixture *fixture)
 {
-    tap_ok(!bench->failed, "the node has not failed: %s", bench->failed ? bench->failed : "");
+    tap_ok(!fixture->failed, "the node has not failed: %s", fixture->failed ? fixture->failed : "");
 }
 
 /* All handles hold claims, so there is room for that many claims and their ends. */
 static void test_handles(void)
 {
-    struct bench *bench = bench_open(&node_limits_default);
+    struct fixture *fixture = fixture_open(&node_limits_default);
     static uint64_t handles[LIMIT_HANDLES];
     static uint64_t inodes[LIMIT_HANDLES];
     char name[LIMIT_NAME_BYTES + 1];
@@ -478,67 +478,70 @@ static void test_handles(void)
     int error = 0;
     while (!error && count < LIMIT_HANDLES) {
         snprintf(name, sizeof name, "f%u", count);
-        error =
-            bench_create(bench, NODE_ROOT_INODE, name, true, 7, &inodes[count], &handles[count]);
+        error = fixture_create(fixture, NODE_ROOT_INODE, name, true, 7, &inodes[count],
+                               &handles[count]);
         count += error == 0;
     }
     tap_equal(count, LIMIT_HANDLES, "the node takes %d handles, each with a claim", LIMIT_HANDLES);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", true, 7, NULL, NULL), -ENOLCK,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "one-more", true, 7, NULL, NULL), -ENOLCK,
               "one more claim: ENOLCK");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", false, 7, NULL, NULL), -ENOLCK,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "one-more", false, 7, NULL, NULL), -ENOLCK,
               "a plain open without a free handle: ENOLCK");
-    bench_lookup(bench, NODE_ROOT_INODE, "waiters", &inode);
-    tap_equal(open_file(bench, inode, &handle), -ENOLCK,
+    fixture_lookup(fixture, NODE_ROOT_INODE, "waiters", &inode);
+    tap_equal(open_file(fixture, inode, &handle), -ENOLCK,
               "opening a control file without a free handle: ENOLCK");
     struct node_request opendir = {.op = NODE_OP_OPENDIR, .inode = NODE_ROOT_INODE};
-    tap_equal(error_of(bench_request(bench, opendir, 0, 7)), -ENOLCK,
+    tap_equal(error_of(fixture_request(fixture, opendir, 0, 7)), -ENOLCK,
               "opendir without a free handle: ENOLCK");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "f1", NULL), 0, "a lookup needs no handle");
-    bench_release(bench, inodes[0], handles[0]);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "one-more", true, 7, &inodes[0], &handles[0]), 0,
-              "a close makes room for another handle");
-    bench->auto_persist = false;
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "f1", NULL), 0, "a lookup needs no handle");
+    fixture_release(fixture, inodes[0], handles[0]);
+    tap_equal(
+        fixture_create(fixture, NODE_ROOT_INODE, "one-more", true, 7, &inodes[0], &handles[0]), 0,
+        "a close makes room for another handle");
+    fixture->auto_persist = false;
     for (uint32_t i = 0; i < LIMIT_HANDLES; i++)
-        bench_release(bench, inodes[i], handles[i]);
-    no_harm(bench);
-    bench_persist(bench);
-    no_harm(bench);
-    tap_equal(node_claims_held(bench->node), 0, "closing all handles at once releases all claims");
-    bench->auto_persist = true;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f1", true, 7, NULL, NULL), 0,
+        fixture_release(fixture, inodes[i], handles[i]);
+    no_harm(fixture);
+    fixture_persist(fixture);
+    no_harm(fixture);
+    tap_equal(node_claims_held(fixture->node), 0,
+              "closing all handles at once releases all claims");
+    fixture->auto_persist = true;
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f1", true, 7, NULL, NULL), 0,
               "a released name can be claimed again");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 static void test_control_readers(void)
 {
-    struct bench *bench = bench_open(&node_limits_default);
+    struct fixture *fixture = fixture_open(&node_limits_default);
     static uint64_t handles[LIMIT_CONTROL_READERS];
     uint64_t inode, handle;
     uint32_t count = 0;
     int error = 0;
-    bench_lookup(bench, NODE_ROOT_INODE, "waiters", &inode);
+    fixture_lookup(fixture, NODE_ROOT_INODE, "waiters", &inode);
     while (!error && count < LIMIT_CONTROL_READERS) {
-        error = open_file(bench, inode, &handles[count]);
+        error = open_file(fixture, inode, &handles[count]);
         count += error == 0;
     }
     tap_equal(count, LIMIT_CONTROL_READERS, "the node takes %d open control files",
               LIMIT_CONTROL_READERS);
-    tap_equal(open_file(bench, inode, &handle), -ENOLCK, "one open control file too many: ENOLCK");
+    tap_equal(open_file(fixture, inode, &handle), -ENOLCK,
+              "one open control file too many: ENOLCK");
     uint64_t claimed;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, &claimed, &handle), 0,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, &claimed, &handle), 0,
               "a claim succeeds at the limit of open control files");
-    bench_release(bench, claimed, handle);
-    bench_release(bench, inode, handles[0]);
-    tap_equal(open_file(bench, inode, &handle), 0,
+    fixture_release(fixture, claimed, handle);
+    fixture_release(fixture, inode, handles[0]);
+    tap_equal(open_file(fixture, inode, &handle), 0,
               "a close makes room for another open control file");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 static void test_contents(void)
 {
     enum { FILES = LIMIT_CONTENTS_BYTES / LIMIT_CONTENT_BYTES };
-    struct bench *bench = bench_open(&node_limits_default);
+    struct fixture *fixture = fixture_open(&node_limits_default);
     static uint64_t handles[FILES + 1];
     static uint64_t inodes[FILES + 1];
     char text[LIMIT_CONTENT_BYTES + 2];
@@ -549,47 +552,47 @@ static void test_contents(void)
     text[LIMIT_CONTENT_BYTES] = 0;
     for (uint32_t i = 0; i <= FILES; i++) {
         snprintf(name, sizeof name, "f%u", i);
-        error |= bench_create(bench, NODE_ROOT_INODE, name, true, 7, &inodes[i], &handles[i]);
+        error |= fixture_create(fixture, NODE_ROOT_INODE, name, true, 7, &inodes[i], &handles[i]);
     }
     tap_equal(error, 0, "%d claims are granted", FILES + 1);
-    while (written < FILES && !bench_write(bench, inodes[written], handles[written], text))
+    while (written < FILES && !fixture_write(fixture, inodes[written], handles[written], text))
         written++;
     tap_equal(written, FILES, "the table takes %d contents of %d bytes", FILES,
               LIMIT_CONTENT_BYTES);
-    tap_equal(bench_write(bench, inodes[FILES], handles[FILES], "x"), -ENOSPC,
+    tap_equal(fixture_write(fixture, inodes[FILES], handles[FILES], "x"), -ENOSPC,
               "one byte of content too many: ENOSPC");
     struct node_request truncate = {.op = NODE_OP_SETATTR,
                                     .inode = inodes[FILES],
                                     .handle = handles[FILES],
                                     .setattr = {.valid = NODE_SET_SIZE, .size = 1}};
-    tap_equal(error_of(bench_request(bench, truncate, 0, 7)), -ENOSPC,
+    tap_equal(error_of(fixture_request(fixture, truncate, 0, 7)), -ENOSPC,
               "ftruncate without room for contents: ENOSPC");
     struct node_request statfs = {.op = NODE_OP_STATFS, .inode = NODE_ROOT_INODE};
-    const struct node_reply *reply = bench_request(bench, statfs, 0, 7);
+    const struct node_reply *reply = fixture_request(fixture, statfs, 0, 7);
     tap_equal(reply->statfs.blocks_free, 0, "statfs shows no free blocks");
-    tap_equal(bench_write(bench, inodes[0], handles[0], "y"), 0,
+    tap_equal(fixture_write(fixture, inodes[0], handles[0], "y"), 0,
               "existing content can be overwritten at the limit");
     text[LIMIT_CONTENT_BYTES] = 'x';
     text[LIMIT_CONTENT_BYTES + 1] = 0;
-    tap_equal(bench_write(bench, inodes[0], handles[0], text), -EFBIG,
+    tap_equal(fixture_write(fixture, inodes[0], handles[0], text), -EFBIG,
               "a content of 4097 bytes: EFBIG");
-    bench_release(bench, inodes[1], handles[1]);
-    tap_equal(bench_write(bench, inodes[FILES], handles[FILES], "x"), 0,
+    fixture_release(fixture, inodes[1], handles[1]);
+    tap_equal(fixture_write(fixture, inodes[FILES], handles[FILES], "x"), 0,
               "a release makes room for contents");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "new", true, 7, NULL, NULL), 0,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "new", true, 7, NULL, NULL), 0,
               "a claim without content needs no room for contents");
     for (uint32_t i = 0; i <= FILES; i++)
-        bench_release(bench, inodes[i], handles[i]);
+        fixture_release(fixture, inodes[i], handles[i]);
     struct lock_table_counts counts;
-    lock_table_get_counts(node_table(bench->node), &counts);
+    lock_table_get_counts(node_table(fixture->node), &counts);
     tap_equal(counts.contents_bytes, 0, "the releases free all contents");
-    no_harm(bench);
-    bench_close(bench);
+    no_harm(fixture);
+    fixture_close(fixture);
 }
 
 static void test_names_and_depth(void)
 {
-    struct bench *bench = bench_open(&node_limits_default);
+    struct fixture *fixture = fixture_open(&node_limits_default);
     char name[LIMIT_NAME_BYTES + 2];
     memset(name, 'n', sizeof name);
     name[LIMIT_NAME_BYTES + 1] = 0;
@@ -597,212 +600,214 @@ static void test_names_and_depth(void)
                                        NODE_OP_UNLINK,  NODE_OP_RENAME, NODE_OP_LINK,
                                        NODE_OP_SYMLINK, NODE_OP_MKNOD,  NODE_OP_CREATE};
     for (size_t i = 0; i < sizeof ops / sizeof *ops; i++)
-        tap_equal(bench_named(bench, ops[i], NODE_ROOT_INODE, name, 7), -ENAMETOOLONG,
+        tap_equal(fixture_named(fixture, ops[i], NODE_ROOT_INODE, name, 7), -ENAMETOOLONG,
                   "operation %d with a name of 256 bytes: ENAMETOOLONG", (int)ops[i]);
     name[LIMIT_NAME_BYTES] = 0;
     uint64_t lock = NODE_ROOT_INODE;
     int levels = 0;
     int error;
-    while (!(error = bench_mkdir(bench, lock, name, &lock)))
+    while (!(error = fixture_mkdir(fixture, lock, name, &lock)))
         levels++;
     tap_equal(error, -ENAMETOOLONG, "one level too many: ENAMETOOLONG");
     tap_equal(levels, LIMIT_DEPTH, "locks nest %d levels deep with names of %d bytes", levels,
               LIMIT_NAME_BYTES);
-    tap_equal(bench_create(bench, lock, name, true, 7, NULL, NULL), 0,
+    tap_equal(fixture_create(fixture, lock, name, true, 7, NULL, NULL), 0,
               "a claim succeeds below the longest path");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* The table's limits, small: ENOLCK and ENOSPC come through, and what was half done is undone. */
 static void test_small_node(void)
 {
-    struct node_limits limits = bench_limits;
+    struct node_limits limits = fixture_limits;
     limits.table.waiters = 2;
     limits.table.claims = 3;
     limits.table.names_bytes = 60;
-    struct bench *bench = bench_open(&limits);
+    struct fixture *fixture = fixture_open(&limits);
     uint64_t inode, handles[5];
     char name[64];
     for (uint32_t i = 0; i < 5; i++)
-        bench_create(bench, NODE_ROOT_INODE, "f", false, i + 1, &inode, &handles[i]);
-    bench_flock(bench, 1, inode, handles[0], NODE_FLOCK_EXCLUSIVE, true, 1);
+        fixture_create(fixture, NODE_ROOT_INODE, "f", false, i + 1, &inode, &handles[i]);
+    fixture_flock(fixture, 1, inode, handles[0], NODE_FLOCK_EXCLUSIVE, true, 1);
     for (uint32_t i = 1; i < 3; i++)
-        tap_equal(bench_flock(bench, 1 + i, inode, handles[i], NODE_FLOCK_EXCLUSIVE, true, i + 1),
-                  -EINPROGRESS, "a waiter within the limit is queued");
-    tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -ENOLCK,
+        tap_equal(
+            fixture_flock(fixture, 1 + i, inode, handles[i], NODE_FLOCK_EXCLUSIVE, true, i + 1),
+            -EINPROGRESS, "a waiter within the limit is queued");
+    tap_equal(fixture_flock(fixture, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -ENOLCK,
               "one waiter too many: ENOLCK");
-    tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, false, 4),
+    tap_equal(fixture_flock(fixture, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, false, 4),
               -EWOULDBLOCK, "a non-blocking flock gets EWOULDBLOCK at the limit of waiters");
-    bench_release(bench, inode, handles[0]);
-    tap_equal(error_of(bench_reply(bench, 2)), 0, "a release grants the first waiter");
-    tap_equal(bench_flock(bench, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4), -EINPROGRESS,
-              "the grant makes room for another waiter");
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 4}});
-    tap_equal(bench_flock(bench, 5, inode, handles[4], NODE_FLOCK_EXCLUSIVE, true, 5), -EINPROGRESS,
-              "an interrupt makes room for another waiter");
+    fixture_release(fixture, inode, handles[0]);
+    tap_equal(error_of(fixture_reply(fixture, 2)), 0, "a release grants the first waiter");
+    tap_equal(fixture_flock(fixture, 4, inode, handles[3], NODE_FLOCK_EXCLUSIVE, true, 4),
+              -EINPROGRESS, "the grant makes room for another waiter");
+    fixture_step(fixture,
+                 &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 4}});
+    tap_equal(fixture_flock(fixture, 5, inode, handles[4], NODE_FLOCK_EXCLUSIVE, true, 5),
+              -EINPROGRESS, "an interrupt makes room for another waiter");
 
     numbered(name, 1, 50);
     name[50] = 0;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
               "a long name is claimed");
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOSPC,
+    tap_equal(fixture_mkdir(fixture, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOSPC,
               "no room for the name of a lock: ENOSPC");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "too-long-a-name", true, 7, NULL, NULL), -ENOLCK,
-              "no room for the name of a claim: ENOLCK");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOENT,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "too-long-a-name", true, 7, NULL, NULL),
+              -ENOLCK, "no room for the name of a claim: ENOLCK");
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "too-long-a-name", NULL), -ENOENT,
               "the refused name does not exist");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "g", true, 7, NULL, NULL), 0,
               "a third claim succeeds");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), -ENOLCK,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), -ENOLCK,
               "a fourth claim fails: ENOLCK");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, NODE_ROOT_INODE, "g", 7), 0,
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, NODE_ROOT_INODE, "g", 7), 0,
               "unlink succeeds at the limit of claims");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), 0,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "h", true, 7, NULL, NULL), 0,
               "unlink makes room for a claim");
-    no_harm(bench);
-    bench_close(bench);
+    no_harm(fixture);
+    fixture_close(fixture);
 }
 
 static void test_inodes(void)
 {
-    struct node_limits limits = bench_limits;
+    struct node_limits limits = fixture_limits;
     limits.inodes = 8;
-    struct bench *bench = bench_open(&limits);
+    struct fixture *fixture = fixture_open(&limits);
     uint64_t locks[8] = {0};
     char name[LIMIT_NAME_BYTES + 1];
     uint32_t made = 0;
     for (int error = 0; !error; made += error == 0) {
         snprintf(name, sizeof name, "d%u", made);
-        error = bench_mkdir(bench, NODE_ROOT_INODE, name, &locks[made]);
+        error = fixture_mkdir(fixture, NODE_ROOT_INODE, name, &locks[made]);
         if (error)
             tap_equal(error, -ENOLCK, "mkdir without an inode: ENOLCK");
     }
     tap_equal(made + 1, limits.inodes, "mkdir succeeds until the node's inodes are used up");
-    tap_equal(lock_table_find(node_table(bench->node), LOCK_TABLE_ROOT, span_of(name)), 0,
+    tap_equal(lock_table_find(node_table(fixture->node), LOCK_TABLE_ROOT, span_of(name)), 0,
               "the lock that was made is undone");
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
               "create without an inode: ENOLCK");
-    tap_equal(node_claims_held(bench->node), 0, "the failed create holds nothing");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "d0", NULL), 0,
+    tap_equal(node_claims_held(fixture->node), 0, "the failed create holds nothing");
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "d0", NULL), 0,
               "a lookup of a known name needs no new inode");
-    forget(bench, locks[0]);
-    forget(bench, locks[0]);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
+    forget(fixture, locks[0]);
+    forget(fixture, locks[0]);
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
               "create fails with only one of its two inodes free: ENOLCK");
-    tap_equal(node_claims_held(bench->node), 0, "the grant of the failed create is released");
-    forget(bench, locks[1]);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
+    tap_equal(node_claims_held(fixture->node), 0, "the grant of the failed create is released");
+    forget(fixture, locks[1]);
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
               "create succeeds with two inodes free");
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "d0", NULL), -ENOLCK,
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "d0", NULL), -ENOLCK,
               "a lookup without a free inode: ENOLCK");
-    no_harm(bench);
-    bench_close(bench);
+    no_harm(fixture);
+    fixture_close(fixture);
 
     /* The room for their names. */
-    bench = bench_open(&limits);
+    fixture = fixture_open(&limits);
     uint64_t inodes[2], handles[2];
     for (uint32_t i = 0; i < 2; i++) {
         numbered(name, i, LIMIT_NAME_BYTES);
         name[LIMIT_NAME_BYTES] = 0;
-        tap_equal(bench_create(bench, NODE_ROOT_INODE, name, false, 7, &inodes[i], &handles[i]), 0,
-                  "a long name is opened");
+        tap_equal(fixture_create(fixture, NODE_ROOT_INODE, name, false, 7, &inodes[i], &handles[i]),
+                  0, "a long name is opened");
     }
     numbered(name, 2, LIMIT_NAME_BYTES);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), -ENOLCK,
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, name, true, 7, NULL, NULL), -ENOLCK,
               "create without room for its name: ENOLCK");
-    tap_equal(bench_mkdir(bench, NODE_ROOT_INODE, name, NULL), -ENOLCK,
+    tap_equal(fixture_mkdir(fixture, NODE_ROOT_INODE, name, NULL), -ENOLCK,
               "mkdir without room for its name: ENOLCK");
-    bench_release(bench, inodes[0], handles[0]);
-    forget(bench, inodes[0]);
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
+    fixture_release(fixture, inodes[0], handles[0]);
+    forget(fixture, inodes[0]);
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, name, true, 7, NULL, NULL), 0,
               "a closed and forgotten file makes room for a name");
-    no_harm(bench);
-    bench_close(bench);
+    no_harm(fixture);
+    fixture_close(fixture);
 }
 
 /* Entries on their way into the log, and their bytes. */
 static void test_pending(bool bytes)
 {
     enum { HELD = 8 };
-    struct node_limits limits = bench_limits;
+    struct node_limits limits = fixture_limits;
     limits.pending_entries = bytes ? 1024 : 64;
     limits.pending_bytes = bytes ? 128 << 10 : 1 << 20;
-    struct bench *bench = bench_open(&limits);
+    struct fixture *fixture = fixture_open(&limits);
     uint64_t inodes[HELD], handles[HELD];
     char name[LIMIT_NAME_BYTES + 1];
     static char text[LIMIT_CONTENT_BYTES + 1];
     memset(text, 'x', LIMIT_CONTENT_BYTES);
     for (uint32_t i = 0; i < HELD; i++)
-        bench_create(bench, NODE_ROOT_INODE, numbered(name, i, 0).data, true, 7, &inodes[i],
-                     &handles[i]);
-    bench->auto_persist = false;
+        fixture_create(fixture, NODE_ROOT_INODE, numbered(name, i, 0).data, true, 7, &inodes[i],
+                       &handles[i]);
+    fixture->auto_persist = false;
     uint32_t slot = 1;
     int error = -EINPROGRESS;
-    while (error == -EINPROGRESS && slot < BENCH_SLOTS - HELD) {
+    while (error == -EINPROGRESS && slot < FIXTURE_SLOTS - HELD) {
         struct node_request mkdir = {
             .op = NODE_OP_MKDIR, .inode = NODE_ROOT_INODE, .name = numbered(name, 100 + slot, 0)};
         struct node_request write = {.op = NODE_OP_WRITE,
                                      .inode = inodes[0],
                                      .handle = handles[0],
                                      .write = {.data = span_of(text)}};
-        error = error_of(bench_request(bench, bytes ? write : mkdir, slot++, 7));
+        error = error_of(fixture_request(fixture, bytes ? write : mkdir, slot++, 7));
     }
     tap_equal(error, -ENOLCK, "too many %s under way: ENOLCK", bytes ? "bytes" : "entries");
     if (!bytes)
-        tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
+        tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), -ENOLCK,
                   "a new claim is refused while pending entries are full");
     for (uint32_t i = 0; i < HELD; i += 2) {
         struct node_request unlink = {
             .op = NODE_OP_UNLINK, .inode = NODE_ROOT_INODE, .name = numbered(name, i, 0)};
-        tap_equal(error_of(bench_request(bench, unlink, slot++, 7)), -EINPROGRESS,
+        tap_equal(error_of(fixture_request(fixture, unlink, slot++, 7)), -EINPROGRESS,
                   "an unlink finds room");
-        bench_release(bench, inodes[i], handles[i]);
-        bench_release(bench, inodes[i + 1], handles[i + 1]);
+        fixture_release(fixture, inodes[i], handles[i]);
+        fixture_release(fixture, inodes[i + 1], handles[i + 1]);
     }
-    no_harm(bench);
-    bench_persist(bench);
-    no_harm(bench);
-    tap_equal(node_claims_held(bench->node), 0,
+    no_harm(fixture);
+    fixture_persist(fixture);
+    no_harm(fixture);
+    tap_equal(node_claims_held(fixture->node), 0,
               "all claims are released despite full pending entries");
-    bench->auto_persist = true;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
+    fixture->auto_persist = true;
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "f", true, 7, NULL, NULL), 0,
               "there is room again when the pending entries are durable");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* Beyond the limit of lost processes no bystander can read a token, until all of them have
  * ended. */
 static void test_lost_processes(void)
 {
-    struct bench *bench = bench_open(&node_limits_default);
+    struct fixture *fixture = fixture_open(&node_limits_default);
     char name[LIMIT_NAME_BYTES + 1];
     char text[256];
     uint32_t lost = 0;
     uint64_t lock;
     int error = 0;
-    bench_mkdir(bench, NODE_ROOT_INODE, "l", NULL);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "l", NULL);
     while (!error && lost <= LIMIT_LOST_PROCESSES) {
         for (uint32_t i = 0; i < LIMIT_HANDLES / 2 && lost <= LIMIT_LOST_PROCESSES; i++) {
             snprintf(name, sizeof name, "f%u", lost);
-            error |= bench_create(bench, NODE_ROOT_INODE, name, true, ++lost, NULL, NULL);
+            error |= fixture_create(fixture, NODE_ROOT_INODE, name, true, ++lost, NULL, NULL);
         }
-        bench_restart(bench, &node_limits_default);
-        bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
-        tap_equal(bench_control(bench, lock, "token", 9999999, 0, text, sizeof text),
+        fixture_restart(fixture, &node_limits_default);
+        fixture_lookup(fixture, NODE_ROOT_INODE, "l", &lock);
+        tap_equal(fixture_control(fixture, lock, "token", 9999999, 0, text, sizeof text),
                   lost <= LIMIT_LOST_PROCESSES ? -ENODATA : -ESTALE,
                   "a bystander gets ESTALE only past the limit of lost processes: %u", lost);
     }
     tap_equal(error, 0, "the claims of one process too many are granted");
     struct process process;
     uint32_t listed = 0;
-    for (uint32_t cursor = 0; node_next_lost_process(bench->node, &cursor, &process); listed++)
-        bench_step(bench, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
-                                               .process_ended = process});
+    for (uint32_t cursor = 0; node_next_lost_process(fixture->node, &cursor, &process); listed++)
+        fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
+                                                   .process_ended = process});
     tap_equal(listed, LIMIT_LOST_PROCESSES, "the node lists LIMIT_LOST_PROCESSES lost processes");
-    tap_equal(bench_control(bench, lock, "token", 9999999, 0, text, sizeof text), -ENODATA,
+    tap_equal(fixture_control(fixture, lock, "token", 9999999, 0, text, sizeof text), -ENODATA,
               "bystanders may read `token` when all lost processes have ended");
-    no_harm(bench);
-    bench_close(bench);
+    no_harm(fixture);
+    fixture_close(fixture);
 }
 
 int main(void)

@@ -1,6 +1,6 @@
 /* A child process may release its parent's claim, and gets ESTALE for a claim that its parent has
  * lost. */
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/node_internal.h"
 #include "fs/requests/requests_internal.h"
 #include "interleavings.h"
@@ -8,13 +8,13 @@
 enum { SHELL = 1, CHILD, STRANGER, OTHER };
 
 /* From a child of the shell. */
-static int by_child(struct bench *bench, struct node_request request)
+static int by_child(struct fixture *fixture, struct node_request request)
 {
     const struct process ancestors[] = {{.pid = CHILD, .start = CHILD * 10},
                                         {.pid = SHELL, .start = SHELL * 10}};
     request.ancestors = ancestors;
     request.ancestors_count = 2;
-    return error_of(bench_request(bench, request, 4, CHILD));
+    return error_of(fixture_request(fixture, request, 4, CHILD));
 }
 
 static struct node_request unlink_of(uint64_t lock, const char *name)
@@ -22,51 +22,53 @@ static struct node_request unlink_of(uint64_t lock, const char *name)
     return (struct node_request){.op = NODE_OP_UNLINK, .inode = lock, .name = span_of(name)};
 }
 
-static void make(struct bench *bench, uint64_t lock, const char *name, uint32_t pid)
+static void make(struct fixture *fixture, uint64_t lock, const char *name, uint32_t pid)
 {
-    tap_equal(bench_create(bench, lock, name, true, pid, NULL, NULL), 0, "%u makes %s",
+    tap_equal(fixture_create(fixture, lock, name, true, pid, NULL, NULL), 0, "%u makes %s",
               (unsigned)pid, name);
 }
 
-static int token(struct bench *bench, uint64_t lock)
+static int token(struct fixture *fixture, uint64_t lock)
 {
     char text[32];
-    return bench_control(bench, lock, "token", STRANGER, 0, text, sizeof text);
+    return fixture_control(fixture, lock, "token", STRANGER, 0, text, sizeof text);
 }
 
 /* A claim is given back only by the process that made it. */
 static void test_is_release(void)
 {
     uint64_t lock, inode, handle, number;
-    struct bench *bench = open_world("close", &lock);
+    struct fixture *fixture = open_world("close", &lock);
     const struct node_request request = unlink_of(lock, "f");
-    make(bench, lock, "f", SHELL);
-    tap_equal(error_of(bench_request(bench, request, 3, SHELL)), 0,
+    make(fixture, lock, "f", SHELL);
+    tap_equal(error_of(fixture_request(fixture, request, 3, SHELL)), 0,
               "the holder removes its own claim");
-    tap_equal(token(bench, lock), -ENODATA, "the holder's own unlink is no loss");
-    tap_equal(bench->node->requests->counts.lost_unlinked, 0, "no claim was taken from its holder");
+    tap_equal(token(fixture, lock), -ENODATA, "the holder's own unlink is no loss");
+    tap_equal(fixture->node->requests->counts.lost_unlinked, 0,
+              "no claim was taken from its holder");
 
-    make(bench, lock, "f", SHELL);
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", STRANGER), 0,
+    make(fixture, lock, "f", SHELL);
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", STRANGER), 0,
               "a stranger removes the claim");
-    tap_equal(token(bench, lock), -ESTALE, "a stranger's unlink is a loss for the holder");
-    tap_equal(bench->node->requests->counts.lost_unlinked, 1,
+    tap_equal(token(fixture, lock), -ESTALE, "a stranger's unlink is a loss for the holder");
+    tap_equal(fixture->node->requests->counts.lost_unlinked, 1,
               "a stranger's unlink is counted as a loss");
 
-    bench_create(bench, lock, "g", true, SHELL, &inode, &handle);
-    tap_equal(by_child(bench, unlink_of(lock, "g")), 0, "a child removes what its parent has open");
-    tap_equal(bench_token(bench, inode, handle, &number), -ESTALE,
+    fixture_create(fixture, lock, "g", true, SHELL, &inode, &handle);
+    tap_equal(by_child(fixture, unlink_of(lock, "g")), 0,
+              "a child removes what its parent has open");
+    tap_equal(fixture_token(fixture, inode, handle, &number), -ESTALE,
               "the parent's handle is stale after its child's unlink");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* The shell's claim is lost, and its name is another one's. Returns the inode of that one. */
-static uint64_t lose(struct bench *bench, uint64_t lock)
+static uint64_t lose(struct fixture *fixture, uint64_t lock)
 {
     uint64_t inode = 0;
-    make(bench, lock, "f", SHELL);
-    bench_named(bench, NODE_OP_UNLINK, lock, "f", STRANGER);
-    tap_equal(bench_create(bench, lock, "f", true, OTHER, &inode, NULL), 0,
+    make(fixture, lock, "f", SHELL);
+    fixture_named(fixture, NODE_OP_UNLINK, lock, "f", STRANGER);
+    tap_equal(fixture_create(fixture, lock, "f", true, OTHER, &inode, NULL), 0,
               "another process claims the lost name");
     return inode;
 }
@@ -74,26 +76,26 @@ static uint64_t lose(struct bench *bench, uint64_t lock)
 static void test_mistaken(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world("close", &lock);
-    const uint64_t file = lose(bench, lock);
+    struct fixture *fixture = open_world("close", &lock);
+    const uint64_t file = lose(fixture, lock);
     const struct node_request requests[] = {
         {.op = NODE_OP_SETATTR, .inode = file, .setattr = {.valid = NODE_SET_TIMES}},
         {.op = NODE_OP_SETATTR, .inode = file, .setattr = {.valid = NODE_SET_MODE}},
         unlink_of(lock, "f"),
     };
     for (size_t i = 0; i < sizeof requests / sizeof *requests; i++) {
-        tap_ok(node_needs_of(bench->node, &requests[i]).ancestors,
+        tap_ok(node_needs_of(fixture->node, &requests[i]).ancestors,
                "the node asks for the caller's ancestors");
-        tap_equal(by_child(bench, requests[i]), -ESTALE,
+        tap_equal(by_child(fixture, requests[i]), -ESTALE,
                   "request %zu by a child of the former holder: ESTALE", i);
-        tap_equal(error_of(bench_request(bench, requests[i], 3, SHELL)), -ESTALE,
+        tap_equal(error_of(fixture_request(fixture, requests[i], 3, SHELL)), -ESTALE,
                   "a request by the former holder: ESTALE");
     }
     const struct node_request reads = {.op = NODE_OP_OPEN, .inode = file};
-    tap_equal(by_child(bench, reads), 0, "a child of the former holder may open for reading");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", OTHER), 0,
+    tap_equal(by_child(fixture, reads), 0, "a child of the former holder may open for reading");
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", OTHER), 0,
               "the new holder may remove the claim");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* Whoever asks for the name again knows that it was lost. What a child gets then, its parent may
@@ -101,33 +103,33 @@ static void test_mistaken(void)
 static void test_asks_anew(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world("close", &lock);
-    lose(bench, lock);
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", OTHER), 0,
+    struct fixture *fixture = open_world("close", &lock);
+    lose(fixture, lock);
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", OTHER), 0,
               "the new holder removes its claim");
     const struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
-    tap_ok(node_needs_of(bench->node, &create).ancestors,
+    tap_ok(node_needs_of(fixture->node, &create).ancestors,
            "the node asks for the creator's ancestors");
-    tap_equal(by_child(bench, create), 0, "a child of the former holder claims the name again");
-    tap_equal(bench_named(bench, NODE_OP_UNLINK, lock, "f", SHELL), 0,
+    tap_equal(by_child(fixture, create), 0, "a child of the former holder claims the name again");
+    tap_equal(fixture_named(fixture, NODE_OP_UNLINK, lock, "f", SHELL), 0,
               "the parent may remove the child's new claim");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* A daemon's restart ends its claims. */
 static void test_lost_by_restart(void)
 {
     uint64_t lock, inode, handle;
-    struct bench *bench = open_world("close", &lock);
-    bench_create(bench, lock, "f", true, SHELL, NULL, NULL);
-    bench_restart(bench, &bench_limits);
-    bench_lookup(bench, NODE_ROOT_INODE, "dir", &lock);
-    bench_create(bench, lock, "f", true, OTHER, &inode, &handle);
-    tap_equal(by_child(bench, unlink_of(lock, "f")), -ESTALE,
+    struct fixture *fixture = open_world("close", &lock);
+    fixture_create(fixture, lock, "f", true, SHELL, NULL, NULL);
+    fixture_restart(fixture, &fixture_limits);
+    fixture_lookup(fixture, NODE_ROOT_INODE, "dir", &lock);
+    fixture_create(fixture, lock, "f", true, OTHER, &inode, &handle);
+    tap_equal(by_child(fixture, unlink_of(lock, "f")), -ESTALE,
               "a child of the holder before the restart cannot remove the new claim");
-    tap_ok(token_of(bench, "f") != 0, "the new claim survives the refused unlink");
-    bench_close(bench);
+    tap_ok(token_of(fixture, "f") != 0, "the new claim survives the refused unlink");
+    fixture_close(fixture);
 }
 
 /* All nodes count the same. */

@@ -2,7 +2,7 @@
  * safe (promise B6). */
 #include <stdio.h>
 
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/view/tree.h"
 #include "fs/wire/format.h"
 #include "interleavings.h"

@@ -2,7 +2,7 @@
  * whose machine was rolled back. */
 #include <stdlib.h>
 
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/wire/command_codec.h"
 #include "fs/wire/session_codec.h"
 #include "interleavings.h"

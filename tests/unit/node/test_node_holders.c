@@ -1,6 +1,6 @@
 /* A node watches the holders of its lockfiles (rule C21), also after it has lost its memory, and
  * keeps a process that has lost a lockfile from the next one's. */
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
 #include "interleavings.h"
 

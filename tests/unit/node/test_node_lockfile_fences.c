@@ -1,6 +1,6 @@
 /* Which lockfiles have a fence, when their jobs are paused and killed, and what becomes of the
  * lockfiles of killed jobs (rule C30). */
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/state/files/inodes.h"
 #include "interleavings.h"
 

@@ -1,6 +1,6 @@
 /* Lockfiles in a cluster (rule C19): when the lockfiles of a silent machine expire, and who may
  * remove a lockfile. */
-#include "bench_calls.h"
+#include "fixture_calls.h"
 #include "fs/wire/format.h"
 #include "interleavings.h"
 
@@ -329,19 +329,20 @@ static void test_like_liblockfile(void)
 static void test_default_directory(void)
 {
     uint64_t lock;
-    struct bench *bench = bench_open(&bench_limits);
-    bench->creates_default_directory = true;
-    bench_restart(bench, &bench_limits);
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "files", &lock), 0, "a cluster gets `files`");
-    tap_equal(attr_of(bench, lock).mode, 01777, "`files` is writable for everybody");
-    tap_equal(error_of(bench_request(bench, symlink_of(NODE_ROOT_INODE, "t", "s"), 1, 1)), 0,
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    fixture->creates_default_directory = true;
+    fixture_restart(fixture, &fixture_limits);
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "files", &lock), 0,
+              "a cluster gets `files`");
+    tap_equal(attr_of(fixture, lock).mode, 01777, "`files` is writable for everybody");
+    tap_equal(error_of(fixture_request(fixture, symlink_of(NODE_ROOT_INODE, "t", "s"), 1, 1)), 0,
               "the root takes a symbolic link");
-    tap_equal(bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), -EBUSY,
+    tap_equal(fixture_named(fixture, NODE_OP_RMDIR, NODE_ROOT_INODE, "files", 1), -EBUSY,
               "`files` cannot be removed");
-    bench_restart(bench, &bench_limits);
-    tap_equal(bench_lookup(bench, NODE_ROOT_INODE, "s", NULL), 0,
+    fixture_restart(fixture, &fixture_limits);
+    tap_equal(fixture_lookup(fixture, NODE_ROOT_INODE, "s", NULL), 0,
               "a restart keeps the symbolic link");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 int main(void)

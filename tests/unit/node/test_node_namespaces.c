@@ -1,5 +1,5 @@
 /* Claims of other pid namespaces: who may end or change them, and when anybody may. */
-#include "bench_calls.h"
+#include "fixture_calls.h"
 
 enum { HERE = 1, CONTAINER = 20 };
 
@@ -9,23 +9,23 @@ static struct pid_namespace space(uint32_t pid)
 }
 
 /* From a process of a namespace, which knows that another one has ended. */
-static int by(struct bench *bench, struct node_request request, uint32_t own, uint32_t ended)
+static int by(struct fixture *fixture, struct node_request request, uint32_t own, uint32_t ended)
 {
     request.pid_namespace = space(own);
     request.ended_namespace = space(ended);
-    return error_of(bench_request(bench, request, 4, 7));
+    return error_of(fixture_request(fixture, request, 4, 7));
 }
 
-static uint64_t inode_of(struct bench *bench, uint64_t lock, const char *name)
+static uint64_t inode_of(struct fixture *fixture, uint64_t lock, const char *name)
 {
     uint64_t inode = 0;
-    tap_equal(bench_lookup(bench, lock, name, &inode), 0, "%s is there", name);
+    tap_equal(fixture_lookup(fixture, lock, name, &inode), 0, "%s is there", name);
     return inode;
 }
 
-static bool wants(struct bench *bench, const struct node_request *request, uint32_t makers)
+static bool wants(struct fixture *fixture, const struct node_request *request, uint32_t makers)
 {
-    const struct node_needs needs = node_needs_of(bench->node, request);
+    const struct node_needs needs = node_needs_of(fixture->node, request);
     return needs.pid_namespace && needs.makers.pid == makers;
 }
 
@@ -33,12 +33,12 @@ static bool wants(struct bench *bench, const struct node_request *request, uint3
 static void test_out_of_reach(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world("close", &lock);
+    struct fixture *fixture = open_world("close", &lock);
     struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
-    tap_ok(wants(bench, &create, 0), "the node asks for the creator's pid namespace");
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "a container makes a claim");
-    const uint64_t file = inode_of(bench, lock, "f");
+    tap_ok(wants(fixture, &create, 0), "the node asks for the creator's pid namespace");
+    tap_equal(by(fixture, create, CONTAINER, 0), 0, "a container makes a claim");
+    const uint64_t file = inode_of(fixture, lock, "f");
     const struct {
         struct node_request request;
         int error;
@@ -48,45 +48,45 @@ static void test_out_of_reach(void)
     };
     for (size_t i = 0; i < sizeof cases / sizeof *cases; i++) {
         const struct node_request *request = &cases[i].request;
-        tap_ok(wants(bench, request, CONTAINER),
+        tap_ok(wants(fixture, request, CONTAINER),
                "request %zu: the node asks about the holder's pid namespace", i);
-        tap_equal(by(bench, *request, HERE, 0), cases[i].error,
+        tap_equal(by(fixture, *request, HERE, 0), cases[i].error,
                   "a request from another pid namespace is refused");
-        tap_equal(by(bench, *request, HERE, 30), cases[i].error,
+        tap_equal(by(fixture, *request, HERE, 30), cases[i].error,
                   "the request is refused also when a third namespace has ended");
-        tap_equal(by(bench, *request, 0, 0), cases[i].error,
+        tap_equal(by(fixture, *request, 0, 0), cases[i].error,
                   "a request from an unknown pid namespace is refused");
     }
     const struct node_request open = {.op = NODE_OP_OPEN, .inode = file, .open = {.write = true}};
     struct node_request writes = open;
     writes.pid_namespace = space(HERE);
-    const uint64_t handle = bench_request(bench, writes, 4, 7)->handle;
-    tap_equal(bench_write(bench, file, handle, "1"), -EPERM,
+    const uint64_t handle = fixture_request(fixture, writes, 4, 7)->handle;
+    tap_equal(fixture_write(fixture, file, handle, "1"), -EPERM,
               "another pid namespace cannot write the file");
-    tap_equal(bench_flock(bench, 5, file, handle, NODE_FLOCK_EXCLUSIVE, false, 7), -EWOULDBLOCK,
+    tap_equal(fixture_flock(fixture, 5, file, handle, NODE_FLOCK_EXCLUSIVE, false, 7), -EWOULDBLOCK,
               "a flock from another pid namespace only finds the name held");
-    bench_release(bench, file, handle);
+    fixture_release(fixture, file, handle);
 
-    tap_equal(by(bench, cases[0].request, CONTAINER, 0), 0, "the container may remove its claim");
-    tap_equal(by(bench, create, CONTAINER, 0), 0, "the container claims the name again");
-    tap_equal(by(bench, cases[0].request, HERE, CONTAINER), 0,
+    tap_equal(by(fixture, cases[0].request, CONTAINER, 0), 0, "the container may remove its claim");
+    tap_equal(by(fixture, create, CONTAINER, 0), 0, "the container claims the name again");
+    tap_equal(by(fixture, cases[0].request, HERE, CONTAINER), 0,
               "anybody may remove the claim when the container has ended");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* Callers outside the daemon's own namespace: nothing is known of theirs. */
 static void test_unknown(void)
 {
     uint64_t lock;
-    struct bench *bench = open_world("close", &lock);
+    struct fixture *fixture = open_world("close", &lock);
     const struct node_request create = {
         .op = NODE_OP_CREATE, .inode = lock, .name = span_of("f"), .open = {.exclusive = true}};
     const struct node_request removal = {.op = NODE_OP_UNLINK, .inode = lock, .name = create.name};
-    tap_equal(by(bench, create, 0, 0), 0, "a caller of an unknown pid namespace makes a claim");
-    tap_equal(by(bench, removal, HERE, 0), -EBUSY,
+    tap_equal(by(fixture, create, 0, 0), 0, "a caller of an unknown pid namespace makes a claim");
+    tap_equal(by(fixture, removal, HERE, 0), -EBUSY,
               "a caller of the daemon's namespace cannot remove an outsider's claim");
-    tap_equal(by(bench, removal, 0, 0), 0, "another outsider may remove an outsider's claim");
-    bench_close(bench);
+    tap_equal(by(fixture, removal, 0, 0), 0, "another outsider may remove an outsider's claim");
+    fixture_close(fixture);
 }
 
 int main(void)

@@ -2,65 +2,65 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "bench_calls.h"
+#include "fixture_calls.h"
 
 /* A request for a signal must fail if the signal could not be sent. */
 static void test_signal_to_unknown(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     struct node_request request = {.op = NODE_OP_IOC_ON_LOSS, .signal = {.number = 10}};
-    bench_create(bench, NODE_ROOT_INODE, "f", true, 1, &request.inode, &request.handle);
-    tap_equal(bench_request(bench, request, 1, 1)->type, NODE_REPLY_DONE,
+    fixture_create(fixture, NODE_ROOT_INODE, "f", true, 1, &request.inode, &request.handle);
+    tap_equal(fixture_request(fixture, request, 1, 1)->type, NODE_REPLY_DONE,
               "a known process can ask for a signal");
-    tap_equal(bench_request(bench, request, 1, 0)->error, -EOPNOTSUPP,
+    tap_equal(fixture_request(fixture, request, 1, 0)->error, -EOPNOTSUPP,
               "a process outside the pid namespace cannot ask for a signal");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
-static int read_token(struct bench *bench, uint64_t lock, uint32_t pid, uint64_t start)
+static int read_token(struct fixture *fixture, uint64_t lock, uint32_t pid, uint64_t start)
 {
     struct process reader = {.pid = pid, .start = start};
     uint64_t inode;
-    bench_lookup(bench, lock, "token", &inode);
+    fixture_lookup(fixture, lock, "token", &inode);
     struct node_request open = {.op = NODE_OP_OPEN, .inode = inode};
-    uint64_t handle = bench_request(bench, open, 0, pid)->handle;
+    uint64_t handle = fixture_request(fixture, open, 0, pid)->handle;
     struct node_request read = {.op = NODE_OP_READ,
                                 .inode = inode,
                                 .handle = handle,
                                 .ancestors = &reader,
                                 .ancestors_count = 1,
                                 .read = {0, 4096}};
-    const struct node_reply *reply = bench_request(bench, read, 0, pid);
-    int got = reply->type == NODE_REPLY_ERROR ? reply->error : atoi(bench->data[0]);
-    bench_release(bench, inode, handle);
+    const struct node_reply *reply = fixture_request(fixture, read, 0, pid);
+    int got = reply->type == NODE_REPLY_ERROR ? reply->error : atoi(fixture->data[0]);
+    fixture_release(fixture, inode, handle);
     return got;
 }
 
 /* A number of a process is given again: its start time tells it from the one before. */
 static void test_pid_again(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     uint64_t lock, inode, handle, token = 0;
-    bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    bench_create(bench, lock, "f", true, 7, NULL, NULL);
-    bench_restart(bench, &bench_limits);
-    bench_lookup(bench, NODE_ROOT_INODE, "l", &lock);
-    tap_equal(read_token(bench, lock, 7, 70), -ESTALE, "process 7 lost a claim by a restart");
-    bench_create(bench, lock, "f", true, 8, &inode, &handle);
-    bench_token(bench, inode, handle, &token);
-    tap_equal(read_token(bench, lock, 8, 80), (long long)token, "process 8 reads its own token");
-    tap_equal(read_token(bench, lock, 8, 99), -ESTALE, "another process 8 is a bystander");
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "l", &lock);
+    fixture_create(fixture, lock, "f", true, 7, NULL, NULL);
+    fixture_restart(fixture, &fixture_limits);
+    fixture_lookup(fixture, NODE_ROOT_INODE, "l", &lock);
+    tap_equal(read_token(fixture, lock, 7, 70), -ESTALE, "process 7 lost a claim by a restart");
+    fixture_create(fixture, lock, "f", true, 8, &inode, &handle);
+    fixture_token(fixture, inode, handle, &token);
+    tap_equal(read_token(fixture, lock, 8, 80), (long long)token, "process 8 reads its own token");
+    tap_equal(read_token(fixture, lock, 8, 99), -ESTALE, "another process 8 is a bystander");
     struct node_event ended = {.type = NODE_EVENT_PROCESS_ENDED,
                                .process_ended = {.pid = 7, .start = 99}};
-    bench_step(bench, &ended);
-    tap_equal(read_token(bench, lock, 9, 90), -ESTALE,
+    fixture_step(fixture, &ended);
+    tap_equal(read_token(fixture, lock, 9, 90), -ESTALE,
               "the end of another process 7 does not clear the loss");
     ended.process_ended.start = 70;
-    bench_step(bench, &ended);
-    tap_equal(read_token(bench, lock, 9, 90), (long long)token,
+    fixture_step(fixture, &ended);
+    tap_equal(read_token(fixture, lock, 9, 90), (long long)token,
               "the end of process 7 clears the loss");
-    tap_equal(read_token(bench, lock, 7, 99), (long long)token, "a new process 7 is a bystander");
-    bench_close(bench);
+    tap_equal(read_token(fixture, lock, 7, 99), (long long)token, "a new process 7 is a bystander");
+    fixture_close(fixture);
 }
 
 int main(void)

@@ -36,10 +36,10 @@ enum {
     NAMES = 2,
     FILES = 12,
     THREADS = 3,    /* that use one descriptor at a time */
-    PROBE_SLOT = 0, /* of bench_lookup() and the like */
-    SLOTS = BENCH_SLOTS,
+    PROBE_SLOT = 0, /* of fixture_lookup() and the like */
+    SLOTS = FIXTURE_SLOTS,
     GIVEN_UP = 8,
-    TOKENS = BENCH_ENTRIES, /* a grant is an entry */
+    TOKENS = FIXTURE_ENTRIES, /* a grant is an entry */
     ROUND_STEPS = 6000,
     STRANGER = 99999,
 };
@@ -172,15 +172,15 @@ static bool one_in(uint32_t n)
 /* What was appended takes room, and only that does. */
 static void charge(void)
 {
-    for (; entries_charged < run.bench->entries_count; entries_charged++) {
-        uint64_t cost = run.bench->entries[entries_charged].len + LIMIT_RECORD_OVERHEAD_BYTES;
-        run.bench->log_room -= cost < run.bench->log_room ? cost : run.bench->log_room;
+    for (; entries_charged < run.fixture->entries_count; entries_charged++) {
+        uint64_t cost = run.fixture->entries[entries_charged].len + LIMIT_RECORD_OVERHEAD_BYTES;
+        run.fixture->log_room -= cost < run.fixture->log_room ? cost : run.fixture->log_room;
     }
-    if (run.bench->failed)
-        fail("the node gave up: %s", run.bench->failed);
-    if (node_snapshot_bytes(run.bench->node) > run.bench->snapshot_room)
+    if (run.fixture->failed)
+        fail("the node gave up: %s", run.fixture->failed);
+    if (node_snapshot_bytes(run.fixture->node) > run.fixture->snapshot_room)
         fail("a snapshot may take %" PRIu64 " bytes of %" PRIu64,
-             node_snapshot_bytes(run.bench->node), run.bench->snapshot_room);
+             node_snapshot_bytes(run.fixture->node), run.fixture->snapshot_room);
 }
 
 /* A snapshot is as large as it may be, or smaller. */
@@ -189,11 +189,11 @@ static void check_snapshot(void)
     struct node_cursor cursor = {0};
     char record[LIMIT_SNAPSHOT_RECORD_BYTES];
     uint64_t bytes = LIMIT_SNAPSHOT_ENDS_BYTES;
-    for (size_t len; (len = node_save(run.bench->node, &cursor, record));)
+    for (size_t len; (len = node_save(run.fixture->node, &cursor, record));)
         bytes += len + LIMIT_SNAPSHOT_FRAME_BYTES;
-    if (bytes > node_snapshot_bytes(run.bench->node))
+    if (bytes > node_snapshot_bytes(run.fixture->node))
         fail("a snapshot takes %" PRIu64 " bytes, not %" PRIu64, bytes,
-             node_snapshot_bytes(run.bench->node));
+             node_snapshot_bytes(run.fixture->node));
 }
 
 static void step(struct node_event event)
@@ -214,7 +214,7 @@ static bool relies(const struct file *file)
 static uint64_t number_of(struct file *file)
 {
     uint64_t token = 0;
-    int error = bench_token(run.bench, file->inode, file->number, &token);
+    int error = fixture_token(run.fixture, file->inode, file->number, &token);
     if (error == 0)
         return token;
     if (error == -ESTALE && dirs[file->dir].removing && !relies(file))
@@ -305,12 +305,12 @@ static void answered_flock(struct asked *asked, int error)
     file->open[asked->how]--;
     /* Room is reserved for one unlock of a handle at a time; one that was given up may still wait
      * behind work that waits for room. */
-    bool only_one = !file->open[NODE_FLOCK_UNLOCK] && !run.bench->log_grows &&
-                    file->settled[NODE_FLOCK_UNLOCK] <= run.bench->durable;
+    bool only_one = !file->open[NODE_FLOCK_UNLOCK] && !run.fixture->log_grows &&
+                    file->settled[NODE_FLOCK_UNLOCK] <= run.fixture->durable;
     if (asked->how == NODE_FLOCK_UNLOCK && only_one && (error == -ENOSPC || error == -ENOLCK))
         fail("no room to unlock: %d", error);
     if (error == -EINTR || error == -ETIMEDOUT)
-        file->settled[asked->how] = run.bench->write;
+        file->settled[asked->how] = run.fixture->write;
     if (error == -EWOULDBLOCK) {
         seen[SEEN_EWOULDBLOCK]++;
         if (asked->wait)
@@ -342,7 +342,7 @@ static void answered_flock(struct asked *asked, int error)
                                        .flock = {NODE_FLOCK_UNLOCK, false}};
         file->mode = 0;
         file->sent[NODE_FLOCK_UNLOCK] = ++order;
-        file->settled[NODE_FLOCK_UNLOCK] = run.bench->write + 1;
+        file->settled[NODE_FLOCK_UNLOCK] = run.fixture->write + 1;
         seen[SEEN_GIVEN_BACK]++;
         step((struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
     }
@@ -367,7 +367,7 @@ static void answered_mkdir(struct asked *asked, const struct node_reply *reply, 
 static void answered(uint32_t slot)
 {
     struct asked asked = slots[slot];
-    const struct node_reply *reply = bench_reply(run.bench, slot);
+    const struct node_reply *reply = fixture_reply(run.fixture, slot);
     int error = reply->type == NODE_REPLY_ERROR ? reply->error : 0;
     if (reply->uncommitted)
         error = -ETIMEDOUT; /* like a command that timed out, the unlock is applied later */
@@ -418,7 +418,7 @@ static void collect(void)
 {
     bool any = false;
     for (uint32_t slot = 1; slot < SLOTS; slot++) {
-        if (slots[slot].used && run.bench->answered[slot]) {
+        if (slots[slot].used && run.fixture->answered[slot]) {
             any = true;
             answered(slot);
         }
@@ -446,7 +446,7 @@ static void ask(uint32_t slot, const struct asked *asked, struct node_request re
     slots[slot].sent = ++order;
     if (asked->file >= 0)
         files[asked->file].requests++;
-    bench_request(run.bench, request, slot, asked->pid);
+    fixture_request(run.fixture, request, slot, asked->pid);
     charge();
     collect();
 }
@@ -520,14 +520,15 @@ static void do_flock(uint32_t slot)
         .pid = file->pid,
     };
     uint64_t token;
-    asked.fresh = !file->requests && bench_token(run.bench, file->inode, file->number, &token) != 0;
+    asked.fresh =
+        !file->requests && fixture_token(run.fixture, file->inode, file->number, &token) != 0;
     asked.wait = asked.wait && asked.how != NODE_FLOCK_UNLOCK;
     asked.free = asked.how != NODE_FLOCK_UNLOCK && !file->requests &&
                  nobody_can_hold(file->dir, file->name, asked.file);
     for (int how = NODE_FLOCK_SHARED; how <= NODE_FLOCK_UNLOCK; how++)
-        if (how != (int)asked.how && (file->open[how] || file->settled[how] > run.bench->durable))
+        if (how != (int)asked.how && (file->open[how] || file->settled[how] > run.fixture->durable))
             asked.tainted = true;
-    asked.fresh = asked.fresh && !asked.tainted && file->settled[asked.how] <= run.bench->durable;
+    asked.fresh = asked.fresh && !asked.tainted && file->settled[asked.how] <= run.fixture->durable;
     file->asked = true;
     file->sent[asked.how] = order + 1;
     file->open[asked.how]++;
@@ -646,7 +647,7 @@ static void read_control(int dir)
     /* The root's own `holders` is in .lockfs. */
     const uint64_t place =
         inode == NODE_ROOT_INODE ? tree_number(TREE_ROOT, CONTROL_LOCKFS) : inode;
-    int error = bench_control(run.bench, place, "holders", STRANGER, 0, text, sizeof text);
+    int error = fixture_control(run.fixture, place, "holders", STRANGER, 0, text, sizeof text);
     if (error)
         fail("holders: %d", error);
     for (int i = 0; i < FILES; i++) {
@@ -656,7 +657,7 @@ static void read_control(int dir)
         uint64_t token = number_of(file);
         if (!relies(file) && !file->lost)
             continue;
-        error = bench_control(run.bench, inode, "token", file->pid, 0, own, sizeof own);
+        error = fixture_control(run.fixture, inode, "token", file->pid, 0, own, sizeof own);
         if (file->lost && !file->by_itself && error != -ESTALE)
             fail("a former holder reads a token: %d %s", error, own);
         if (file->lost)
@@ -682,7 +683,7 @@ static void look_up(int dir, int name)
         must = must || relies(file);
         can = can || file->asked;
     }
-    int error = bench_lookup(run.bench, dirs[dir].inode, names[name], &inode);
+    int error = fixture_lookup(run.fixture, dirs[dir].inode, names[name], &inode);
     if (error != 0 && error != -ENOENT && error != -ENOLCK)
         fail("lookup: %d", error);
     if (error == -ENOENT && must)
@@ -720,11 +721,11 @@ static bool is_used(uint32_t slot)
 static void change_room(void)
 {
     tight = !tight;
-    run.bench->snapshot_room = tight && one_in(2) ? node_snapshot_bytes(run.bench->node) +
-                                                        below(2 * LIMIT_SNAPSHOT_GROWTH_BYTES)
-                                                  : plenty;
-    run.bench->log_room =
-        tight ? node_log_reserve(run.bench->node) + below(4 * LIMIT_COMMAND_BYTES) : plenty;
+    run.fixture->snapshot_room = tight && one_in(2) ? node_snapshot_bytes(run.fixture->node) +
+                                                          below(2 * LIMIT_SNAPSHOT_GROWTH_BYTES)
+                                                    : plenty;
+    run.fixture->log_room =
+        tight ? node_log_reserve(run.fixture->node) + below(4 * LIMIT_COMMAND_BYTES) : plenty;
 }
 
 static void forget_all(void)
@@ -741,7 +742,7 @@ static void find_dirs(void)
         struct dir *dir = &dirs[i];
         if (!dir->used)
             continue;
-        int error = bench_lookup(run.bench, NODE_ROOT_INODE, dir->name, &dir->inode);
+        int error = fixture_lookup(run.fixture, NODE_ROOT_INODE, dir->name, &dir->inode);
         if (dir->removed && error != -ENOENT)
             fail("a lock is back");
         if (!dir->removing && error)
@@ -755,15 +756,15 @@ static void find_dirs(void)
 /* Power goes, or a daemon dies. */
 static void restart(void)
 {
-    run.bench->log_room = run.bench->snapshot_room = plenty;
+    run.fixture->log_room = run.fixture->snapshot_room = plenty;
     tight = false;
     forget_all();
-    uint64_t bytes = node_snapshot_bytes(run.bench->node);
-    bench_restart(run.bench, &limits);
-    if (node_snapshot_bytes(run.bench->node) > bytes)
+    uint64_t bytes = node_snapshot_bytes(run.fixture->node);
+    fixture_restart(run.fixture, &limits);
+    if (node_snapshot_bytes(run.fixture->node) > bytes)
         fail("what a restart has ended takes more of a snapshot than it did");
-    run.bench->auto_persist = false;
-    entries_charged = run.bench->entries_count;
+    run.fixture->auto_persist = false;
+    entries_charged = run.fixture->entries_count;
     seen[SEEN_RESTART]++;
     find_dirs();
 }
@@ -799,10 +800,10 @@ static void check_quiet(void)
         if (dirs[i].used)
             step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {dirs[i].inode, 1}});
     random_node_check_quiet(&run, 1);
-    if (run.bench->node->requests->tree.chunks.used)
-        fail("%u chunks of names are left", run.bench->node->requests->tree.chunks.used);
+    if (run.fixture->node->requests->tree.chunks.used)
+        fail("%u chunks of names are left", run.fixture->node->requests->tree.chunks.used);
     for (size_t i = 0; i < given_up_count; i++)
-        if (bench_lookup(run.bench, NODE_ROOT_INODE, given_up[i], NULL) != -ENOENT)
+        if (fixture_lookup(run.fixture, NODE_ROOT_INODE, given_up[i], NULL) != -ENOENT)
             fail("%s was given up, and is there", given_up[i]);
     find_dirs();
     /* Nothing that was given up holds anything. */
@@ -812,23 +813,23 @@ static void check_quiet(void)
         if (!dirs[dir].used || draining)
             continue;
         int error =
-            bench_create(run.bench, dirs[dir].inode, "ghost", true, STRANGER, &inode, &handle);
+            fixture_create(run.fixture, dirs[dir].inode, "ghost", true, STRANGER, &inode, &handle);
         if (error != -EINPROGRESS)
             fail("create: %d", error);
-        bench_persist(run.bench);
-        const struct node_reply *reply = bench_reply(run.bench, PROBE_SLOT);
+        fixture_persist(run.fixture);
+        const struct node_reply *reply = fixture_reply(run.fixture, PROBE_SLOT);
         if (!reply || reply->type != NODE_REPLY_CREATED)
             fail("a free lock is not to be had: %d", reply ? reply->error : 0);
         struct file file = {.inode = reply->inode, .number = reply->handle};
         told(&file, token_told);
         close_file(&file);
-        bench_persist(run.bench);
+        fixture_persist(run.fixture);
     }
 }
 
 static void go_quiet(void)
 {
-    run.bench->log_room = run.bench->snapshot_room = plenty;
+    run.fixture->log_room = run.fixture->snapshot_room = plenty;
     tight = false;
     random_node_let_time_pass(&run, 10); /* commands that waited for room are sent again */
     bool drain = one_in(4);
@@ -838,7 +839,7 @@ static void go_quiet(void)
         collect();
     }
     close_all();
-    if (drain && !run.bench->drained)
+    if (drain && !run.fixture->drained)
         fail("drain does not end");
     check_quiet();
     seen[SEEN_QUIET]++;
@@ -909,11 +910,11 @@ static void random_step(void)
 
 static void run_round(void)
 {
-    run.bench = bench_open(&limits);
-    run.bench->auto_persist = false;
-    run.bench->log_room = run.bench->snapshot_room = plenty;
-    run.bench->log_grows = one_in(3); /* work waits for room */
-    entries_charged = run.bench->entries_count;
+    run.fixture = fixture_open(&limits);
+    run.fixture->auto_persist = false;
+    run.fixture->log_room = run.fixture->snapshot_room = plenty;
+    run.fixture->log_grows = one_in(3); /* work waits for room */
+    entries_charged = run.fixture->entries_count;
     tight = false;
     forget_all();
     memset(dirs, 0, sizeof dirs);
@@ -926,7 +927,7 @@ static void run_round(void)
         random_step();
     run.what = "quiet";
     go_quiet();
-    bench_close(run.bench);
+    fixture_close(run.fixture);
 }
 
 int main(void)

@@ -33,7 +33,7 @@ enum {
     BYTES = 3,
     FILES = 10,
     PIDS = 4,
-    SLOTS = BENCH_SLOTS,
+    SLOTS = FIXTURE_SLOTS,
     SETTLE_MS = 9000
 };
 
@@ -125,16 +125,16 @@ static uint32_t unseen_claims(uint64_t lock, const char *name)
 {
     struct claim_view view;
     uint32_t count = 0;
-    for (uint64_t after = 0; lock_table_next_claim(run.bench->node->table, lock, after, &view);
+    for (uint64_t after = 0; lock_table_next_claim(run.fixture->node->table, lock, after, &view);
          after = view.token)
         count += (!name || strcmp(view.name, name) == 0) &&
-                 !view__visible_claim(run.bench->node->requests, &view);
+                 !view__visible_claim(run.fixture->node->requests, &view);
     return count;
 }
 
 static void check_inode(uint32_t slot)
 {
-    const struct node *node = run.bench->node;
+    const struct node *node = run.fixture->node;
     const struct kernel_inode *inode = tree_at(&node->requests->tree, slot);
     char buffer[LIMIT_NAME_BYTES + 1] = "";
     const struct copied_name copy = tree_name(&node->requests->tree, inode);
@@ -147,7 +147,7 @@ static void check_inode(uint32_t slot)
 
 static void check_counts(void)
 {
-    const struct node *node = run.bench->node;
+    const struct node *node = run.fixture->node;
     uint32_t open = 0, claims = 0, hidden = 0, slot;
     for (uint32_t i = 1; i <= node->requests->handles.touched; i++) {
         const struct handle *handle = view__handle_at(node->requests, i);
@@ -174,8 +174,8 @@ static void check_counts(void)
     if (claims + hidden != session_claims_held(node->session))
         fail("callers have %u claims and %u are hidden, but the table has %u", claims, hidden,
              session_claims_held(node->session));
-    if (run.bench->failed)
-        fail("the node gave up: %s", run.bench->failed);
+    if (run.fixture->failed)
+        fail("the node gave up: %s", run.fixture->failed);
 }
 
 static void step(struct node_event event)
@@ -237,7 +237,7 @@ static bool loss_is_under_way(struct session *session)
 /* Whether there is a delay, or a loss is under way that may begin one in this directory. */
 static bool may_be_delayed(int dir)
 {
-    const struct node *node = run.bench->node;
+    const struct node *node = run.fixture->node;
     const struct kernel_inode *inode = tree_at(&node->requests->tree, tree_slot(dirs[dir]));
     struct delay_view delay;
     struct lock_view lock;
@@ -268,7 +268,7 @@ static void byte_answered(const struct asked *asked, int byte, int error)
     struct lock *lock = &locks[asked->pid][asked->dir][asked->name][byte];
     lock->open[asked->how]--;
     if (error == -EINTR || error == -ETIMEDOUT)
-        lock->settled[asked->how] = run.bench->write;
+        lock->settled[asked->how] = run.fixture->write;
     bool stands = !asked->tainted && asked->sent > taken_away[asked->dir][asked->name];
     for (int how = NODE_FLOCK_SHARED; how <= NODE_FLOCK_UNLOCK; how++)
         if (how != (int)asked->how && lock->sent[how] > asked->sent)
@@ -282,7 +282,7 @@ static void byte_answered(const struct asked *asked, int byte, int error)
 static void answered(int slot)
 {
     struct asked asked = slots[slot];
-    const struct node_reply *reply = bench_reply(run.bench, (uint32_t)slot);
+    const struct node_reply *reply = fixture_reply(run.fixture, (uint32_t)slot);
     int error = reply->type == NODE_REPLY_ERROR ? reply->error : 0;
     if (reply->uncommitted)
         error = -ETIMEDOUT; /* like a command that timed out, the unlock is applied later */
@@ -320,7 +320,7 @@ static void answered(int slot)
 static void collect(void)
 {
     for (int slot = 1; slot < SLOTS; slot++)
-        if (slots[slot].used && run.bench->answered[slot])
+        if (slots[slot].used && run.fixture->answered[slot])
             answered(slot);
     check_exclusion();
 }
@@ -335,7 +335,7 @@ static void ask(int slot, struct asked asked, struct node_request request)
     slots[slot] = asked;
     if (asked.file >= 0)
         files[asked.file].requests++;
-    bench_request(run.bench, request, (uint32_t)slot, pids[asked.pid]);
+    fixture_request(run.fixture, request, (uint32_t)slot, pids[asked.pid]);
     check_counts();
     collect();
 }
@@ -376,7 +376,8 @@ static void do_create(int slot)
 static void byte_asked(struct asked *asked, struct lock *lock)
 {
     for (int how = NODE_FLOCK_SHARED; how <= NODE_FLOCK_UNLOCK; how++)
-        if (how != (int)asked->how && (lock->open[how] || lock->settled[how] > run.bench->durable))
+        if (how != (int)asked->how &&
+            (lock->open[how] || lock->settled[how] > run.fixture->durable))
             asked->tainted = true;
     lock->sent[asked->how] = order + 1;
     lock->open[asked->how]++;
@@ -421,9 +422,9 @@ static void flush(const struct file *file, int pid)
         struct lock *lock = &locks[pid][file->dir][file->name][byte];
         lock->mode = 0;
         lock->sent[NODE_FLOCK_UNLOCK] = order;
-        lock->settled[NODE_FLOCK_UNLOCK] = run.bench->write + 1;
+        lock->settled[NODE_FLOCK_UNLOCK] = run.fixture->write + 1;
     }
-    bench_step(run.bench, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
+    fixture_step(run.fixture, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
     check_counts();
 }
 
@@ -509,20 +510,20 @@ static void do_unlink(int slot)
 static int set(int dir, const char *setting, const char *text)
 {
     uint64_t inode;
-    bool before = run.bench->auto_persist;
-    run.bench->auto_persist = true;
-    if (bench_lookup(run.bench, dirs[dir], setting, &inode))
+    bool before = run.fixture->auto_persist;
+    run.fixture->auto_persist = true;
+    if (fixture_lookup(run.fixture, dirs[dir], setting, &inode))
         fail("%s is not there", setting);
     struct node_request open = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = true}};
-    const struct node_reply *reply = bench_request(run.bench, open, 0, 1);
+    const struct node_reply *reply = fixture_request(run.fixture, open, 0, 1);
     if (reply->type != NODE_REPLY_OPENED)
         fail("%s cannot be opened", setting);
     uint64_t handle = reply->handle;
-    int error = bench_write(run.bench, inode, handle, text);
-    bench_persist(run.bench);
-    bench_release(run.bench, inode, handle);
+    int error = fixture_write(run.fixture, inode, handle, text);
+    fixture_persist(run.fixture);
+    fixture_release(run.fixture, inode, handle);
     step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {inode, 1}});
-    run.bench->auto_persist = before;
+    run.fixture->auto_persist = before;
     collect();
     return error;
 }
@@ -557,7 +558,7 @@ static void find_dirs(void)
 {
     dirs[0] = NODE_ROOT_INODE;
     for (int dir = 1; dir < DIRS; dir++)
-        if (bench_lookup(run.bench, NODE_ROOT_INODE, dir_names[dir], &dirs[dir]))
+        if (fixture_lookup(run.fixture, NODE_ROOT_INODE, dir_names[dir], &dirs[dir]))
             fail("%s is gone", dir_names[dir]);
 }
 
@@ -572,19 +573,19 @@ static void forget_all(void)
 /* Records of a snapshot lead to an equal table. */
 static void check_snapshot(void)
 {
-    struct node_config config = run.bench->node->step.config;
+    struct node_config config = run.fixture->node->step.config;
     void *memory = calloc(1, node_size(&limits)); /* what is not touched costs nothing */
     struct node *other = node_init(memory, &limits, &config);
     struct node_cursor cursor = {0};
     struct node_restoring restoring = {0};
     static char buffer[LIMIT_SNAPSHOT_RECORD_BYTES];
     size_t len;
-    while ((len = node_save(run.bench->node, &cursor, buffer)))
+    while ((len = node_save(run.fixture->node, &cursor, buffer)))
         if (!node_restore(other, &restoring, (struct span){buffer, len}))
             fail("a record of a snapshot is refused");
     if (!node_is_restored(other, &restoring) ||
-        lock_table_digest(other->table) != lock_table_digest(run.bench->node->table) ||
-        other->replica->lost.slots.used != run.bench->node->replica->lost.slots.used)
+        lock_table_digest(other->table) != lock_table_digest(run.fixture->node->table) ||
+        other->replica->lost.slots.used != run.fixture->node->replica->lost.slots.used)
         fail("a snapshot leads elsewhere");
     free(memory);
 }
@@ -592,8 +593,8 @@ static void check_snapshot(void)
 static void restart(void)
 {
     forget_all();
-    bench_restart(run.bench, &limits);
-    run.bench->auto_persist = false;
+    fixture_restart(run.fixture, &limits);
+    run.fixture->auto_persist = false;
     find_dirs();
     check_counts();
     restarts++;
@@ -630,7 +631,7 @@ static void go_quiet(void)
         step((struct node_event){.type = NODE_EVENT_FORGET, .forget = {dirs[dir], 1}});
     random_node_check_quiet(&run, 1);
     find_dirs();
-    if (drain && !run.bench->drained)
+    if (drain && !run.fixture->drained)
         fail("drain does not end");
     quiets++;
     if (drain)
@@ -703,7 +704,7 @@ static void random_step(void)
 
 static void run_round(void)
 {
-    run.bench = bench_open(&limits);
+    run.fixture = fixture_open(&limits);
     forget_all();
     memset(taken_away, 0, sizeof taken_away);
     for (int pid = 0; pid < PIDS; pid++)
@@ -711,15 +712,15 @@ static void run_round(void)
     dirs[0] = NODE_ROOT_INODE;
     for (int dir = 0; dir < DIRS; dir++) {
         limit_max[dir] = 1;
-        if (dir && bench_mkdir(run.bench, NODE_ROOT_INODE, dir_names[dir], &dirs[dir]))
+        if (dir && fixture_mkdir(run.fixture, NODE_ROOT_INODE, dir_names[dir], &dirs[dir]))
             fail("mkdir");
     }
-    run.bench->auto_persist = false;
+    run.fixture->auto_persist = false;
     for (int i = 0; i < 4000 && run.step_number < run.steps_max; i++, run.step_number++)
         random_step();
     run.what = "quiet";
     go_quiet();
-    bench_close(run.bench);
+    fixture_close(run.fixture);
 }
 
 int main(void)

@@ -3,13 +3,13 @@
 #include <string.h>
 
 #include "fs/base/limits.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
 enum { LOCKER = 101, OTHER = 102, LAST = 200 };
 
-static struct bench *bench;
+static struct fixture *fixture;
 static uint64_t job;
 
 static int open_to_flock(uint32_t thread, uint64_t inode, struct span submounts)
@@ -18,7 +18,7 @@ static int open_to_flock(uint32_t thread, uint64_t inode, struct span submounts)
                                          .inode = inode,
                                          .thread = thread,
                                          .open = {.to_flock = true, .submounts = submounts}};
-    const struct node_reply *reply = bench_request(bench, request, 0, thread);
+    const struct node_reply *reply = fixture_request(fixture, request, 0, thread);
     return reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }
 
@@ -32,7 +32,7 @@ static const struct node_reply *ask(uint32_t thread, enum node_op op, uint64_t i
 {
     const struct node_request request = {
         .op = op, .inode = inode, .name = span_of(name), .thread = thread};
-    return bench_request(bench, request, 0, thread);
+    return fixture_request(fixture, request, 0, thread);
 }
 
 /* These return the inode, or 0 if the lookup finds nothing of that type. */
@@ -54,18 +54,18 @@ static uint64_t find_file(uint32_t thread)
 
 static void pass(uint64_t ms)
 {
-    bench->now_ms += ms;
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
+    fixture->now_ms += ms;
+    fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_TIMER});
 }
 
 static void test_swap(void)
 {
-    bench_mkdir(bench, NODE_ROOT_INODE, "beside", NULL);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "beside", NULL);
     tap_equal(begin(LOCKER), -ESTALE, "the kernel is told to walk the path again");
     tap_ok(!find_link(OTHER), "another thread finds no link");
     tap_ok(find(LOCKER, NODE_ROOT_INODE, "beside", NODE_DIRECTORY), "other locks are not swapped");
     const uint64_t link = find_link(LOCKER);
-    tap_ok(link && find_link(LOCKER) == link && !bench_reply(bench, 0)->entry_valid_ms,
+    tap_ok(link && find_link(LOCKER) == link && !fixture_reply(fixture, 0)->entry_valid_ms,
            "the thread finds a link, whose name is not cached");
     tap_equal(ask(LOCKER, NODE_OP_SETATTR, link, "")->error, -EPERM,
               "the lock cannot be changed through the link");
@@ -87,14 +87,14 @@ static void test_walks_without_an_open(void)
     tap_ok(!find_link(LOCKER), "the refusal ends the swap");
 
     begin(LOCKER);
-    bench->notices_count = 0;
+    fixture->notices_count = 0;
     pass(2 * LIMIT_SWAP_IDLE_MS);
     ask(LOCKER, NODE_OP_READLINK, find_link(LOCKER), "");
     pass(2 * LIMIT_SWAP_IDLE_MS);
     tap_ok(find_file(LOCKER), "a walk may be slow");
     pass(LIMIT_SWAP_IDLE_MS);
     tap_ok(!find_file(LOCKER), "a swap ends if its file is not opened");
-    tap_ok(bench->notices_count == 1 && strcmp(bench->notice_path, "job/") == 0,
+    tap_ok(fixture->notices_count == 1 && strcmp(fixture->notice_path, "job/") == 0,
            "the log names the lock");
 }
 
@@ -110,7 +110,7 @@ static void test_submounts(void)
 
 static void test_room(void)
 {
-    for (uint32_t i = 0; i <= bench_limits.requests; i++)
+    for (uint32_t i = 0; i <= fixture_limits.requests; i++)
         begin(LAST + i);
     tap_ok(!find_link(LAST) && find_link(LAST + 1), "a full table forgets its oldest swap");
 }
@@ -118,20 +118,20 @@ static void test_room(void)
 static void test_lock_made_again(void)
 {
     begin(LOCKER);
-    bench_named(bench, NODE_OP_RMDIR, NODE_ROOT_INODE, "job", OTHER);
-    bench_mkdir(bench, NODE_ROOT_INODE, "job", NULL);
+    fixture_named(fixture, NODE_OP_RMDIR, NODE_ROOT_INODE, "job", OTHER);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "job", NULL);
     tap_ok(find_link(LOCKER), "a swap goes on with a lock that is made again during it");
 }
 
 int main(void)
 {
-    bench = bench_open(&bench_limits);
-    bench_mkdir(bench, NODE_ROOT_INODE, "job", &job);
+    fixture = fixture_open(&fixture_limits);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "job", &job);
     test_swap();
     test_walks_without_an_open();
     test_submounts();
     test_room();
     test_lock_made_again();
-    bench_close(bench);
+    fixture_close(fixture);
     return tap_done();
 }

@@ -9,12 +9,12 @@
 #include <sys/param.h>
 #include <time.h>
 
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { TTL_MS = 10000, DELAY_MS = 600 * 1000, DEAD = 2, INCARNATION = 7 };
 
-static struct fixture {
+static struct timed_node {
     void *memory;
     struct node *node;
     uint64_t seqs[LIMIT_NODES];
@@ -98,7 +98,8 @@ static void begin(uint32_t dead)
 {
     const struct node_config config = {
         .id = 1, .incarnation = 1, .ttl_ms = TTL_MS, .op_timeout_ms = 5000, .version = "test"};
-    the = (struct fixture){.memory = bench_memory(node_size(&node_limits_default)), .now_ms = 1000};
+    the = (struct timed_node){.memory = fixture_memory(node_size(&node_limits_default)),
+                              .now_ms = 1000};
     the.node = node_init(the.memory, &node_limits_default, &config);
     for (uint32_t i = 0; i < dead; i++)
         apply(DEAD + i, (struct command){.type = COMMAND_INCARNATION});

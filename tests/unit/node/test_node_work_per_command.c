@@ -7,13 +7,13 @@
 #include <string.h>
 #include <time.h>
 
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
 /* About a user's share of the open files and of the requests of a node. */
 enum { USER = 1000, HANDLES = 30000, WAITERS = 30000, MEASURED_SLOT = 1 << 16 };
 
-static struct bench *bench;
+static struct fixture *fixture;
 static struct node_reply reply; /* the last one in slot 0 */
 static bool is_ordinary;        /* the file lies below files/ */
 static uint32_t ended_waits;
@@ -33,7 +33,7 @@ static void ask(uint32_t slot, struct node_request request)
     request.slot = slot;
     request.uid = request.account = USER;
     request.process = (struct process){.pid = 10 + slot, .start = 1};
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
+    fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_REQUEST, .request = request});
     assert(reply.type != NODE_REPLY_ERROR);
 }
 
@@ -42,15 +42,15 @@ static void ask(uint32_t slot, struct node_request request)
 /* The lock has the longest path, and each of its bytes is escaped in an event. */
 static void begin(void)
 {
-    bench = bench_open(&node_limits_default);
-    bench->creates_default_directory = true;
-    bench_restart(bench, &node_limits_default);
+    fixture = fixture_open(&node_limits_default);
+    fixture->creates_default_directory = true;
+    fixture_restart(fixture, &node_limits_default);
     lock = NODE_ROOT_INODE;
     if (is_ordinary)
-        bench_lookup(bench, lock, "files", &lock);
-    bench_lookup(bench, NODE_ROOT_INODE, ".lockfs", &events);
-    bench_lookup(bench, events, "events", &events);
-    bench->on_reply = on_reply;
+        fixture_lookup(fixture, lock, "files", &lock);
+    fixture_lookup(fixture, NODE_ROOT_INODE, ".lockfs", &events);
+    fixture_lookup(fixture, events, "events", &events);
+    fixture->on_reply = on_reply;
     ended_waits = 0;
     memset(name, 0xff, sizeof name);
     for (int i = is_ordinary; i < LIMIT_DEPTH; i++) {
@@ -89,18 +89,18 @@ static void measure(const char *what, struct node_request request)
     const uint64_t before = events_bytes();
     const clock_t began = clock();
     request.inode = inode;
-    bench->auto_persist = false; /* the commands that follow from this one are not applied yet */
+    fixture->auto_persist = false; /* the commands that follow from this one are not applied yet */
     ask(MEASURED_SLOT, request);
-    bench_persist_until(bench, bench->write);
+    fixture_persist_until(fixture, fixture->write);
     tap_note("%6.1f ms: %s, which ends %u waits", (double)(clock() - began) * 1000 / CLOCKS_PER_SEC,
              what, ended_waits);
     const uint64_t after = events_bytes();
-    bench->auto_persist = true;
+    fixture->auto_persist = true;
     tap_ok(after > before && after - before < 2 * (uint64_t)LIMIT_EVENTS_BYTES,
            "%s writes few more events than the ring keeps", what);
     ASK(0, .op = NODE_OP_MKDIR, .inode = NODE_ROOT_INODE, .name = {"next", 4}, .mode = 0755);
     tap_ok(events_bytes() > after, "the next command writes its event");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 #define MEASURE(what, ...) measure(what, (struct node_request){__VA_ARGS__})
@@ -152,19 +152,20 @@ static void test_waiters_of_one_handle(void)
 
 static void end_process(uint32_t pid)
 {
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
-                                           .process_ended = {.pid = pid, .start = 1}});
+    fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_PROCESS_ENDED,
+                                               .process_ended = {.pid = pid, .start = 1}});
 }
 
 /* Runs the timers of a minute, and prints the time of the dearest. */
 static void run_timers(const char *what)
 {
     clock_t most = 0;
-    for (const uint64_t end_ms = bench->now_ms + 60000;
-         bench->timer_at_ms && bench->now_ms < end_ms;) {
+    for (const uint64_t end_ms = fixture->now_ms + 60000;
+         fixture->timer_at_ms && fixture->now_ms < end_ms;) {
         const clock_t began = clock();
-        bench->now_ms = bench->timer_at_ms > bench->now_ms ? bench->timer_at_ms : bench->now_ms + 1;
-        bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
+        fixture->now_ms =
+            fixture->timer_at_ms > fixture->now_ms ? fixture->timer_at_ms : fixture->now_ms + 1;
+        fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_TIMER});
         most = clock() - began > most ? clock() - began : most;
     }
     tap_note("%6.1f ms: a timer that %s", (double)most * 1000 / CLOCKS_PER_SEC, what);
@@ -183,17 +184,18 @@ static void test_lockfiles_of_one_script(void)
             .symlink.target = {"host", 4}, .lineage = &lineage);
     }
     run_timers("watches new holders");
-    bench->watches = 0;
+    fixture->watches = 0;
     end_process(SCRIPT);
-    end_process(bench->watched.pid);
-    tap_ok(bench->watches <= LIMIT_HOLDER_STEPS, "the end of a script begins few watches at once");
+    end_process(fixture->watched.pid);
+    tap_ok(fixture->watches <= LIMIT_HOLDER_STEPS,
+           "the end of a script begins few watches at once");
     run_timers("watches their next processes");
-    tap_equal(bench->watches, LOCKFILES, "timers begin the others");
+    tap_equal(fixture->watches, LOCKFILES, "timers begin the others");
     for (uint32_t i = 1; i <= LOCKFILES; i++)
         end_process(SCRIPT + i);
     run_timers("reports their ends");
-    tap_equal(lock_table_used(node_table(bench->node), POOL_HOLDERS), 0, "all ends are reported");
-    bench_close(bench);
+    tap_equal(lock_table_used(node_table(fixture->node), POOL_HOLDERS), 0, "all ends are reported");
+    fixture_close(fixture);
 }
 
 int main(void)

@@ -8,7 +8,7 @@
 #include <pb_encode.h>
 
 #include "fs/state/saving/snapshot.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { LOCK = LOCK_TABLE_ROOT + 1, FILES, FILE_ID, INODE, DENTRY, WAITER, NEXT_ID };
@@ -92,15 +92,15 @@ static bool restore(struct node *node, struct node_restoring *restoring,
 static size_t count_accepted(const struct field *longer, bool for_nanopb)
 {
     const struct node_config config = {.id = 1, .incarnation = 1};
-    void *memory = bench_memory(node_size(&bench_limits));
-    struct node *node = node_init(memory, &bench_limits, &config);
+    void *memory = fixture_memory(node_size(&fixture_limits));
+    struct node *node = node_init(memory, &fixture_limits, &config);
     struct node_restoring restoring = {0};
     size_t count = 0;
 
     while (count < sizeof records / sizeof *records &&
            restore(node, &restoring, &records[count], longer, for_nanopb))
         count++;
-    munmap(memory, node_size(&bench_limits));
+    munmap(memory, node_size(&fixture_limits));
     return count;
 }
 

@@ -9,7 +9,7 @@
 
 #include "fs/node_internal.h"
 #include "fs/requests/requests_internal.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/tap.h"
 
 /* Random numbers: xorshift64 (Marsaglia). */
@@ -271,17 +271,17 @@ static void test_take_over(void)
 /* Reading through a handle */
 
 struct reading {
-    struct bench *bench;
+    struct fixture *fixture;
     struct reader *reader;
     uint64_t offset;
 };
 
 static size_t read_some(struct reading *reading, char *buffer, size_t size)
 {
-    struct slab *readers = &reading->bench->node->requests->readers;
+    struct slab *readers = &reading->fixture->node->requests->readers;
     if (!reading->reader)
         reading->reader = slab_at(readers, slab_take(readers));
-    size_t got = control__take_events(reading->bench->node->requests, reading->reader,
+    size_t got = control__take_events(reading->fixture->node->requests, reading->reader,
                                       reading->offset, buffer, size);
     reading->offset += got;
     return got;
@@ -290,8 +290,8 @@ static size_t read_some(struct reading *reading, char *buffer, size_t size)
 /* A follower and a writer that is faster or slower, at random. */
 static void test_follower(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
-    struct event_ring *events = &bench->node->requests->events;
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    struct event_ring *events = &fixture->node->requests->events;
     struct reading *reading = calloc(1, sizeof *reading);
     static char line[LIMIT_CONTROL_LINE_BYTES];
     static char buffer[70000];
@@ -302,7 +302,7 @@ static void test_follower(void)
     int bad = 0;
     int lines = 0;
     int gaps = 0;
-    reading->bench = bench;
+    reading->fixture = fixture;
     for (int round = 0; round < 3000; round++) {
         uint64_t begin = events->begin;
         add_some(events, &index, (int)below(below(20) ? 4 : 3000));
@@ -323,17 +323,17 @@ static void test_follower(void)
     tap_equal(bad, 0, "each of %d lines is whole and newer than the one before", lines);
     tap_ok(gaps > 10 && lines > 1000, "the ring ran away from the reader %d times", gaps);
     free(reading);
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 static void test_half_line(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
-    struct event_ring *events = &bench->node->requests->events;
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    struct event_ring *events = &fixture->node->requests->events;
     struct reading *reading = calloc(1, sizeof *reading);
     uint64_t index = 0;
     const char *end;
-    reading->bench = bench;
+    reading->fixture = fixture;
     reading->offset = events->end;
     tap_equal(read_some(reading, text, 100), 0, "a read at the end returns nothing");
     add_some(events, &index, 1);
@@ -361,86 +361,89 @@ static void test_half_line(void)
     reading->offset = events->end + 1000;
     tap_equal(read_some(reading, text, 1000), 0, "a seek beyond the end gives nothing");
     free(reading);
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* What a node tells */
 
-static const char *events_of(struct bench *bench)
+static const char *events_of(struct fixture *fixture)
 {
-    all_of(&bench->node->requests->events);
+    all_of(&fixture->node->requests->events);
     return text;
 }
 
-static int told(struct bench *bench, const char *key, const char *value)
+static int told(struct fixture *fixture, const char *key, const char *value)
 {
-    return count_lines(events_of(bench), key, value);
+    return count_lines(events_of(fixture), key, value);
 }
 
 static void test_told(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     uint64_t lock, inode, a, b;
-    bench_mkdir(bench, NODE_ROOT_INODE, "l", &lock);
-    tap_equal(told(bench, "event", "restart"), 1, "the start is an event");
-    tap_equal(told(bench, "event", "mkdir"), 1, "mkdir is an event");
-    bench_create(bench, lock, "f", false, 1, &inode, &a);
-    bench_create(bench, lock, "f", false, 2, &inode, &b);
-    bench_flock(bench, 1, inode, a, NODE_FLOCK_EXCLUSIVE, false, 1);
-    tap_equal(told(bench, "event", "granted"), 1, "a grant is an event");
-    bench_flock(bench, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
-    tap_equal(told(bench, "event", "queued"), 1, "a wait is an event");
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}});
-    tap_equal(told(bench, "event", "unqueued"), 1, "the end of a wait is an event");
-    tap_equal(told(bench, "cause", "cancelled"), 1, "the end of a wait has its cause");
-    tap_equal(bench->node->requests->counts.waits_interrupted, 1, "an interrupted wait is counted");
-    bench_flock(bench, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
-    bench_release(bench, inode, a);
-    tap_equal(told(bench, "event", "released"), 1, "a release is an event");
-    tap_equal(told(bench, "event", "granted"), 2, "the grant to the waiter is an event");
-    tap_equal(told(bench, "lock", "/l"), 7, "all events except the restart name the lock");
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "l", &lock);
+    tap_equal(told(fixture, "event", "restart"), 1, "the start is an event");
+    tap_equal(told(fixture, "event", "mkdir"), 1, "mkdir is an event");
+    fixture_create(fixture, lock, "f", false, 1, &inode, &a);
+    fixture_create(fixture, lock, "f", false, 2, &inode, &b);
+    fixture_flock(fixture, 1, inode, a, NODE_FLOCK_EXCLUSIVE, false, 1);
+    tap_equal(told(fixture, "event", "granted"), 1, "a grant is an event");
+    fixture_flock(fixture, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
+    tap_equal(told(fixture, "event", "queued"), 1, "a wait is an event");
+    fixture_step(fixture,
+                 &(struct node_event){.type = NODE_EVENT_INTERRUPT, .interrupt = {.slot = 2}});
+    tap_equal(told(fixture, "event", "unqueued"), 1, "the end of a wait is an event");
+    tap_equal(told(fixture, "cause", "cancelled"), 1, "the end of a wait has its cause");
+    tap_equal(fixture->node->requests->counts.waits_interrupted, 1,
+              "an interrupted wait is counted");
+    fixture_flock(fixture, 2, inode, b, NODE_FLOCK_SHARED, true, 2);
+    fixture_release(fixture, inode, a);
+    tap_equal(told(fixture, "event", "released"), 1, "a release is an event");
+    tap_equal(told(fixture, "event", "granted"), 2, "the grant to the waiter is an event");
+    tap_equal(told(fixture, "lock", "/l"), 7, "all events except the restart name the lock");
     struct node_request force = {.op = NODE_OP_IOC_FORCE, .inode = inode};
-    bench_create(bench, lock, "f", false, 3, &inode, &force.handle);
-    bench_request(bench, force, 3, 3);
-    tap_equal(told(bench, "event", "lost"), 1, "a loss by force is an event");
-    tap_equal(told(bench, "cause", "forced"), 1, "a loss by force has the cause `forced`");
-    tap_equal(told(bench, "by_comm", "test"), 1, "a loss by force names the forcing process");
-    tap_equal(bench->node->requests->counts.lost_forced, 1, "a loss by force is counted");
-    tap_equal(told(bench, "event", "setting"), 0, "no setting was changed");
-    size_t before = bench->node->requests->events.count;
-    tap_equal(bench_create(bench, lock, "g", true, 4, NULL, NULL), 0, "a create succeeds");
-    tap_equal(bench_create(bench, lock, "h", true, 5, NULL, NULL), -EEXIST,
+    fixture_create(fixture, lock, "f", false, 3, &inode, &force.handle);
+    fixture_request(fixture, force, 3, 3);
+    tap_equal(told(fixture, "event", "lost"), 1, "a loss by force is an event");
+    tap_equal(told(fixture, "cause", "forced"), 1, "a loss by force has the cause `forced`");
+    tap_equal(told(fixture, "by_comm", "test"), 1, "a loss by force names the forcing process");
+    tap_equal(fixture->node->requests->counts.lost_forced, 1, "a loss by force is counted");
+    tap_equal(told(fixture, "event", "setting"), 0, "no setting was changed");
+    size_t before = fixture->node->requests->events.count;
+    tap_equal(fixture_create(fixture, lock, "g", true, 4, NULL, NULL), 0, "a create succeeds");
+    tap_equal(fixture_create(fixture, lock, "h", true, 5, NULL, NULL), -EEXIST,
               "a second create is refused");
-    tap_equal(bench->node->requests->counts.refusals[REFUSED_EEXIST], 1, "the refusal is counted");
-    tap_equal(bench->node->requests->events.count, before + 1, "the refusal is no event");
+    tap_equal(fixture->node->requests->counts.refusals[REFUSED_EEXIST], 1,
+              "the refusal is counted");
+    tap_equal(fixture->node->requests->events.count, before + 1, "the refusal is no event");
 
-    bench_restart(bench, &bench_limits);
-    tap_equal(told(bench, "event", "lost"), 1, "a loss by a restart is an event");
-    tap_equal(told(bench, "cause", "restart"), 1, "a loss by a restart has the cause `restart`");
-    tap_equal(told(bench, "event", "granted"), 0,
+    fixture_restart(fixture, &fixture_limits);
+    tap_equal(told(fixture, "event", "lost"), 1, "a loss by a restart is an event");
+    tap_equal(told(fixture, "cause", "restart"), 1, "a loss by a restart has the cause `restart`");
+    tap_equal(told(fixture, "event", "granted"), 0,
               "a new daemon has no events from before its start");
-    tap_equal(bench->node->requests->counts.lost_by_restart, 1, "a loss by a restart is counted");
-    bench_close(bench);
+    tap_equal(fixture->node->requests->counts.lost_by_restart, 1, "a loss by a restart is counted");
+    fixture_close(fixture);
 }
 
 /* locks */
 
-static uint64_t open_control(struct bench *bench, const char *name, uint64_t *ret_inode)
+static uint64_t open_control(struct fixture *fixture, const char *name, uint64_t *ret_inode)
 {
     uint64_t directory;
-    bench_lookup(bench, NODE_ROOT_INODE, ".lockfs", &directory);
-    bench_lookup(bench, directory, name, ret_inode);
+    fixture_lookup(fixture, NODE_ROOT_INODE, ".lockfs", &directory);
+    fixture_lookup(fixture, directory, name, ret_inode);
     struct node_request open = {.op = NODE_OP_OPEN, .inode = *ret_inode};
-    return bench_request(bench, open, 0, 1)->handle;
+    return fixture_request(fixture, open, 0, 1)->handle;
 }
 
-static size_t read_control(struct bench *bench, uint64_t inode, uint64_t handle, uint64_t offset,
-                           uint32_t size, char *buffer)
+static size_t read_control(struct fixture *fixture, uint64_t inode, uint64_t handle,
+                           uint64_t offset, uint32_t size, char *buffer)
 {
     struct node_request read = {
         .op = NODE_OP_READ, .inode = inode, .handle = handle, .read = {offset, size}};
-    const struct node_reply *reply = bench_request(bench, read, 0, 1);
-    memcpy(buffer, bench->data[0], reply->data.len);
+    const struct node_reply *reply = fixture_request(fixture, read, 0, 1);
+    memcpy(buffer, fixture->data[0], reply->data.len);
     return reply->data.len;
 }
 
@@ -449,34 +452,34 @@ enum { HELD = 2000 };
 /* Claims that are held all the time are listed once, whoever comes and goes meanwhile. */
 static void test_locks(void)
 {
-    struct node_limits limits = bench_limits;
+    struct node_limits limits = fixture_limits;
     limits.table.claims = limits.handles = HELD + 100;
     limits.table.names_bytes = 1 << 20;
     limits.inodes = 4 * HELD;
     limits.pending_entries = 1 << 15;
     limits.pending_bytes = 64 << 20;
-    struct bench *bench = bench_open(&limits);
+    struct fixture *fixture = fixture_open(&limits);
     uint64_t lock, inode, handle, other_inode, other = 0;
     char name[32];
     static char listing[1 << 20];
     static bool seen[HELD];
-    bench_mkdir(bench, NODE_ROOT_INODE, "far", &lock);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "far", &lock);
     for (int i = 0; i < HELD; i++) {
         snprintf(name, sizeof name, "claim-%d", i);
-        if (bench_create(bench, NODE_ROOT_INODE, name, true, 1, NULL, NULL) != 0)
+        if (fixture_create(fixture, NODE_ROOT_INODE, name, true, 1, NULL, NULL) != 0)
             tap_ok(false, "claim %d is granted", i);
     }
-    bench_create(bench, lock, "f x", true, 7, NULL, NULL);
-    handle = open_control(bench, "locks", &inode);
+    fixture_create(fixture, lock, "f x", true, 7, NULL, NULL);
+    handle = open_control(fixture, "locks", &inode);
     size_t len = 0;
     size_t got;
-    for (int i = 0; (got = read_control(bench, inode, handle, len, 1 + below(300), listing + len));
-         i++) {
+    for (int i = 0;
+         (got = read_control(fixture, inode, handle, len, 1 + below(300), listing + len)); i++) {
         len += got;
         if (other)
-            bench_release(bench, other_inode, other);
+            fixture_release(fixture, other_inode, other);
         snprintf(name, sizeof name, "passing-%d", i);
-        bench_create(bench, NODE_ROOT_INODE, name, true, 1, &other_inode, &other);
+        fixture_create(fixture, NODE_ROOT_INODE, name, true, 1, &other_inode, &other);
     }
     listing[len] = 0;
     int held = 0;
@@ -507,8 +510,8 @@ static void test_locks(void)
     tap_equal(bad, 0, "each line is whole");
     tap_equal(held, 2 * HELD, "%d claims are listed, and one in another lock", HELD);
     tap_equal(twice, 0, "no claim is listed twice");
-    tap_ok(!bench->failed, "the node survives the listing");
-    bench_close(bench);
+    tap_ok(!fixture->failed, "the node survives the listing");
+    fixture_close(fixture);
 }
 
 enum { FREED = LIMIT_LOCKS_STEPS + 1000 };
@@ -516,62 +519,62 @@ enum { FREED = LIMIT_LOCKS_STEPS + 1000 };
 /* After many claims have ended, one read scans only a part of the table. */
 static void test_thin_locks(void)
 {
-    struct node_limits limits = bench_limits;
+    struct node_limits limits = fixture_limits;
     limits.table.claims = limits.handles = FREED + 10;
     limits.table.names_bytes = 1 << 20;
     limits.inodes = 2 * FREED + 100; /* of names, and of the claims on them */
     limits.pending_entries = 1 << 16;
     limits.pending_bytes = 64 << 20;
-    struct bench *bench = bench_open(&limits);
+    struct fixture *fixture = fixture_open(&limits);
     static uint64_t inodes[FREED], handles[FREED];
     uint64_t inode, handle;
     char name[32];
     char listing[1024];
     for (int i = 0; i < FREED; i++) {
         snprintf(name, sizeof name, "%d", i);
-        bench_create(bench, NODE_ROOT_INODE, name, true, 1, &inodes[i], &handles[i]);
+        fixture_create(fixture, NODE_ROOT_INODE, name, true, 1, &inodes[i], &handles[i]);
     }
-    bench_create(bench, NODE_ROOT_INODE, "last of all", true, 1, NULL, NULL);
+    fixture_create(fixture, NODE_ROOT_INODE, "last of all", true, 1, NULL, NULL);
     for (int i = 0; i < FREED; i++)
-        bench_release(bench, inodes[i], handles[i]);
-    handle = open_control(bench, "locks", &inode);
-    size_t len = read_control(bench, inode, handle, 0, 1000, listing);
+        fixture_release(fixture, inodes[i], handles[i]);
+    handle = open_control(fixture, "locks", &inode);
+    size_t len = read_control(fixture, inode, handle, 0, 1000, listing);
     listing[len] = 0;
     tap_ok(strncmp(listing, "index ", 6) == 0 && !strstr(listing, "holder"),
            "the first read has no holder");
     size_t first = len;
-    len += read_control(bench, inode, handle, len, 1000, listing + len);
+    len += read_control(fixture, inode, handle, len, 1000, listing + len);
     listing[len] = 0;
     tap_ok(strstr(listing + first, "holder / "), "the second read has the holder");
-    tap_equal(read_control(bench, inode, handle, len, 1000, listing), 0,
+    tap_equal(read_control(fixture, inode, handle, len, 1000, listing), 0,
               "the third read is at the end");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 /* The control files show the known state also while the log stalls. */
 static void test_stalled(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     uint64_t inode, handle;
     char listing[1024];
-    bench_create(bench, NODE_ROOT_INODE, "f", true, 1, NULL, NULL);
-    bench->auto_persist = false;
-    tap_equal(bench_create(bench, NODE_ROOT_INODE, "g", true, 2, NULL, NULL), -EINPROGRESS,
+    fixture_create(fixture, NODE_ROOT_INODE, "f", true, 1, NULL, NULL);
+    fixture->auto_persist = false;
+    tap_equal(fixture_create(fixture, NODE_ROOT_INODE, "g", true, 2, NULL, NULL), -EINPROGRESS,
               "the log does not answer");
-    bench->now_ms += 5000;
-    bench_step(bench, &(struct node_event){.type = NODE_EVENT_TIMER});
-    tap_equal(bench->node->requests->counts.refusals[REFUSED_ETIMEDOUT], 1, "a request gives up");
-    handle = open_control(bench, "locks", &inode);
-    listing[read_control(bench, inode, handle, 0, sizeof listing - 1, listing)] = 0;
+    fixture->now_ms += 5000;
+    fixture_step(fixture, &(struct node_event){.type = NODE_EVENT_TIMER});
+    tap_equal(fixture->node->requests->counts.refusals[REFUSED_ETIMEDOUT], 1, "a request gives up");
+    handle = open_control(fixture, "locks", &inode);
+    listing[read_control(fixture, inode, handle, 0, sizeof listing - 1, listing)] = 0;
     tap_ok(strstr(listing, "age_ms 5000\nholder / 1 exclusive 1 1 0 "),
            "`locks` is readable while the log stalls");
-    handle = open_control(bench, "events", &inode);
-    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100,
+    handle = open_control(fixture, "events", &inode);
+    tap_ok(read_control(fixture, inode, handle, 0, sizeof listing, listing) > 100,
            "`events` is readable while the log stalls");
-    handle = open_control(bench, "metrics", &inode);
-    tap_ok(read_control(bench, inode, handle, 0, sizeof listing, listing) > 100,
+    handle = open_control(fixture, "metrics", &inode);
+    tap_ok(read_control(fixture, inode, handle, 0, sizeof listing, listing) > 100,
            "`metrics` is readable while the log stalls");
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 int main(void)

@@ -9,7 +9,7 @@
 
 #include "fs/state/files/inodes.h"
 #include "fs/state/saving/backup.h"
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
 static const struct lock_table_limits limits = {.locks = 32,
@@ -315,52 +315,53 @@ static void test_new_cluster(void)
               "there is no quarantine if all others are stopped");
 }
 
-static struct command_result ask_for(struct table_bench *bench, uint64_t lock, const char *name,
+static struct command_result ask_for(struct table_fixture *fixture, uint64_t lock, const char *name,
                                      bool wait)
 {
-    const uint64_t handle = table_bench_seq(bench, 1) + 1;
-    return table_bench_submit(
-        bench, 1, table_bench_acquire(lock, name, handle, CLAIM_FLOCK, CLAIM_EXCLUSIVE, wait));
+    const uint64_t handle = table_fixture_seq(fixture, 1) + 1;
+    return table_fixture_submit(
+        fixture, 1, table_fixture_acquire(lock, name, handle, CLAIM_FLOCK, CLAIM_EXCLUSIVE, wait));
 }
 
 static void test_delay_after_quarantine(uint32_t limit, enum command_type end)
 {
-    struct table_bench *bench = table_bench_open();
+    struct table_fixture *fixture = table_fixture_open();
     struct delay_view delay = {.id = 0};
-    table_bench_start(bench, 1, 1);
-    const uint64_t lock = table_bench_mkdir(bench, "slow");
-    table_bench_submit(bench, 1,
-                       (struct command){.type = COMMAND_SET_LOCK,
-                                        .lock = lock,
-                                        .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
-                                        .set.limit = limit,
-                                        .set.delay_ms = LIMIT_DELAY_MS});
-    backup_begin_cluster(bench->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
+    table_fixture_start(fixture, 1, 1);
+    const uint64_t lock = table_fixture_mkdir(fixture, "slow");
+    table_fixture_submit(fixture, 1,
+                         (struct command){.type = COMMAND_SET_LOCK,
+                                          .lock = lock,
+                                          .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
+                                          .set.limit = limit,
+                                          .set.delay_ms = LIMIT_DELAY_MS});
+    backup_begin_cluster(fixture->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
                          false, LIMIT_TTL_MS);
-    ask_for(bench, lock, "waits", true);
-    table_bench_submit(bench, command_is_leaders(end) ? 0 : 1, (struct command){.type = end});
-    const bool granted = table_bench_effect(bench, EFFECT_GRANTED);
-    const bool delayed =
-        table_bench_effect(bench, EFFECT_DELAYED) && lock_table_next_delay(bench->table, 0, &delay);
+    ask_for(fixture, lock, "waits", true);
+    table_fixture_submit(fixture, command_is_leaders(end) ? 0 : 1, (struct command){.type = end});
+    const bool granted = table_fixture_effect(fixture, EFFECT_GRANTED);
+    const bool delayed = table_fixture_effect(fixture, EFFECT_DELAYED) &&
+                         lock_table_next_delay(fixture->table, 0, &delay);
     if (end == COMMAND_END_QUARANTINE) {
         tap_ok(granted && !delayed, "no delay follows a quarantine that the operator ends");
-        table_bench_close(bench);
+        table_fixture_close(fixture);
         return;
     }
     tap_ok(!granted && delayed && delay.delay_ms == LIMIT_DELAY_MS,
            "limit %u: the delay of a lock follows the quarantine", limit);
-    tap_ok(table_bench_restore(bench), "limit %u: a snapshot has that delay", limit);
-    tap_ok(ask_for(bench, lock, "new", false).error == -EWOULDBLOCK,
+    tap_ok(table_fixture_restore(fixture), "limit %u: a snapshot has that delay", limit);
+    tap_ok(ask_for(fixture, lock, "new", false).error == -EWOULDBLOCK,
            "limit %u: the delay covers every file", limit);
-    tap_ok(!ask_for(bench, LOCK_TABLE_ROOT, "other", false).error,
+    tap_ok(!ask_for(fixture, LOCK_TABLE_ROOT, "other", false).error,
            "limit %u: other locks are free meanwhile", limit);
-    table_bench_submit(bench, 0, (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
-    tap_ok(table_bench_effect(bench, EFFECT_GRANTED) != NULL,
+    table_fixture_submit(fixture, 0,
+                         (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
+    tap_ok(table_fixture_effect(fixture, EFFECT_GRANTED) != NULL,
            "limit %u: the waiter is granted after the delay", limit);
-    table_bench_submit(bench, 0, (struct command){.type = end});
-    tap_ok(!bench->effects_count, "limit %u: a repeated end of the quarantine begins no delay",
+    table_fixture_submit(fixture, 0, (struct command){.type = end});
+    tap_ok(!fixture->effects_count, "limit %u: a repeated end of the quarantine begins no delay",
            limit);
-    table_bench_close(bench);
+    table_fixture_close(fixture);
 }
 
 /* test_closed_locks.c has the claims on names. */

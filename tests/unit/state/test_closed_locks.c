@@ -3,7 +3,7 @@
 #include <stdio.h>
 
 #include "fs/state/saving/backup.h"
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { TIME_MS = 1700000000 };
@@ -27,40 +27,40 @@ static const struct way {
 static const struct way *const exclusive = &ways[1];
 static const struct way *const shared = &ways[2];
 
-static struct table_bench *bench;
+static struct table_fixture *fixture;
 static uint64_t lock;
 
 static void begin(uint32_t limit, uint32_t delay_ms)
 {
-    bench = table_bench_open();
+    fixture = table_fixture_open();
     for (uint8_t node = 1; node <= 3; node++)
-        table_bench_start(bench, node, node);
-    lock = table_bench_mkdir(bench, "l");
-    table_bench_submit(bench, 1,
-                       (struct command){.type = COMMAND_SET_LOCK,
-                                        .lock = lock,
-                                        .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
-                                        .set.limit = limit,
-                                        .set.delay_ms = delay_ms});
+        table_fixture_start(fixture, node, node);
+    lock = table_fixture_mkdir(fixture, "l");
+    table_fixture_submit(fixture, 1,
+                         (struct command){.type = COMMAND_SET_LOCK,
+                                          .lock = lock,
+                                          .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
+                                          .set.limit = limit,
+                                          .set.delay_ms = delay_ms});
 }
 
 /* Each request has a new handle, whose number is that of its command. */
 static struct command_result ask(uint64_t node, const struct way *way, bool wait)
 {
-    const uint64_t handle = table_bench_seq(bench, node) + 1;
-    struct command command = table_bench_acquire(lock, "a", handle, way->kind, way->mode, wait);
+    const uint64_t handle = table_fixture_seq(fixture, node) + 1;
+    struct command command = table_fixture_acquire(lock, "a", handle, way->kind, way->mode, wait);
     command.claim.owner = handle;
     command.claim.range_end = UINT64_MAX;
     command.claim.bypasses_queue = way->bypasses_queue;
-    return table_bench_submit(bench, node, command);
+    return table_fixture_submit(fixture, node, command);
 }
 
 /* Node 3 loses its claim. Returns the command that ends the delay. */
 static struct command lose(uint64_t token)
 {
     struct delay_view delay = {.id = 0};
-    table_bench_submit(bench, 3, (struct command){.type = COMMAND_LOSE, .token = token});
-    lock_table_next_delay(bench->table, 0, &delay);
+    table_fixture_submit(fixture, 3, (struct command){.type = COMMAND_LOSE, .token = token});
+    lock_table_next_delay(fixture->table, 0, &delay);
     return (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id};
 }
 
@@ -69,15 +69,15 @@ static struct command close_lock(enum closed_by closed_by)
 {
     if (closed_by == BY_DELAY)
         return lose(ask(3, exclusive, false).token);
-    backup_begin_cluster(bench->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
+    backup_begin_cluster(fixture->table, &(struct backup_restoring){.time_ms = TIME_MS}, TIME_MS,
                          false, LIMIT_TTL_MS);
     return (struct command){.type = COMMAND_QUARANTINE_LEFT};
 }
 
 static bool grants(uint64_t node, struct command command)
 {
-    table_bench_submit(bench, node, command);
-    return table_bench_effect(bench, EFFECT_GRANTED) != NULL;
+    table_fixture_submit(fixture, node, command);
+    return table_fixture_effect(fixture, EFFECT_GRANTED) != NULL;
 }
 
 static void test_closed(enum closed_by closed_by, uint32_t limit, const struct way *way)
@@ -90,24 +90,24 @@ static void test_closed(enum closed_by closed_by, uint32_t limit, const struct w
     tap_equal(ask(1, way, false).error, way->kind == CLAIM_CREATE ? -EEXIST : -EWOULDBLOCK,
               "%s: the request is refused", what);
     if (way->kind == CLAIM_CREATE) {
-        table_bench_submit(bench, 0, end);
+        table_fixture_submit(fixture, 0, end);
         tap_equal(ask(1, way, false).error, 0, "%s: the request succeeds afterwards", what);
-        table_bench_close(bench);
+        table_fixture_close(fixture);
         return;
     }
     tap_ok(ask(2, exclusive, true).queued && ask(1, way, true).queued, "%s: the request waits",
            what);
-    const uint64_t first = table_bench_seq(bench, 2);
+    const uint64_t first = table_fixture_seq(fixture, 2);
     tap_ok(
         !grants(2, (struct command){.type = COMMAND_CANCEL, .cancel.seq = first, .handle = first}),
         "%s: the request still waits when the waiter before it gives up", what);
     tap_ok(
         !grants(0, (struct command){.type = COMMAND_QUARANTINE_LEFT, .cluster.quarantine_ms = 1}),
         "%s: the request still waits when a quarantine is nearly over", what);
-    tap_ok(table_bench_restore(bench) && ask(2, way, false).error,
+    tap_ok(table_fixture_restore(fixture) && ask(2, way, false).error,
            "%s: the request is refused after a snapshot", what);
     tap_ok(grants(0, end), "%s: the request is granted afterwards", what);
-    table_bench_close(bench);
+    table_fixture_close(fixture);
 }
 
 /* A request passes waiters who wait for its own process, but it passes no delay. */
@@ -120,10 +120,10 @@ static void test_cycle(uint32_t limit)
     const struct command end = lose(token);
     tap_equal(ask(1, shared, false).error, -EWOULDBLOCK,
               "limit %u: a delay refuses a request that could bypass the queue", limit);
-    table_bench_submit(bench, 0, end);
+    table_fixture_submit(fixture, 0, end);
     tap_equal(ask(1, shared, false).error, 0,
               "limit %u: the request bypasses the queue after the delay", limit);
-    table_bench_close(bench);
+    table_fixture_close(fixture);
 }
 
 int main(void)

@@ -12,7 +12,7 @@ static void set_format(uint32_t format)
 
 static void begin(uint32_t format)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     root.user = 0;
     set_format(format);
 }
@@ -28,7 +28,7 @@ static int64_t set_release(const char *path, enum release_mode release)
 static struct lock_view view_of(const char *path)
 {
     struct lock_view view = {.id = 0};
-    lock_table_get_lock(root.bench->table, (uint64_t)root_find(path), &view);
+    lock_table_get_lock(root.fixture->table, (uint64_t)root_find(path), &view);
     return view;
 }
 

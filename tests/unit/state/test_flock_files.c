@@ -7,7 +7,7 @@
 
 static void begin(void)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
 }
 
 static void set_format(uint32_t format)
@@ -45,7 +45,7 @@ static void test_namespace(void)
     begin();
     const int64_t lock = root_mkdir("lock");
     const int64_t file = root_open("file");
-    tap_ok(lock_table_get_lock(root.bench->table, (uint64_t)lock, &view) && view.limit == 1 &&
+    tap_ok(lock_table_get_lock(root.fixture->table, (uint64_t)lock, &view) && view.limit == 1 &&
                view.release == RELEASE_CLOSE,
            "mkdir in the root makes a lock");
     tap_equal(root_mkdir("file"), -EEXIST, "mkdir does not take the name of a file");
@@ -62,8 +62,8 @@ static void test_namespace(void)
     directory.file.type = FILE_DIRECTORY;
     directory.file.exclusive = true;
     tap_equal(root_submit(directory), -EPERM, "the root has no ordinary directories");
-    tap_equal(root_submit(table_bench_acquire(LOCK_TABLE_ROOT, "name", 1, CLAIM_FLOCK,
-                                              CLAIM_EXCLUSIVE, false)),
+    tap_equal(root_submit(table_fixture_acquire(LOCK_TABLE_ROOT, "name", 1, CLAIM_FLOCK,
+                                                CLAIM_EXCLUSIVE, false)),
               -ESTALE, "the root has no claims by name");
     root.user = 0;
     tap_equal(root_submit((struct command){.type = COMMAND_SET_LOCK,
@@ -87,7 +87,7 @@ static void test_kinds(void)
     root_lock(in_root, 1, CLAIM_FCNTL, true);
     root.node = 1;
     root_close(1);
-    tap_ok(table_bench_effect(root.bench, EFFECT_GRANTED) != NULL,
+    tap_ok(table_fixture_effect(root.fixture, EFFECT_GRANTED) != NULL,
            "in the root, fcntl is granted when the flock ends");
     tap_equal(root_flock(in_root, 1), -EWOULDBLOCK, "in the root, fcntl excludes flock");
 }
@@ -103,7 +103,7 @@ static void test_unlink_while_locked(void)
     root_write(inode, "42\n");
     tap_equal(root_unlink("f"), 0, "a locked flock file can be unlinked");
     tap_ok(!root_find("f") && !root_stat(inode).links &&
-               !lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, 0, &listed),
+               !lock_table_next_dentry(root.fixture->table, LOCK_TABLE_ROOT, 0, &listed),
            "an unlinked flock file is neither found nor listed");
     tap_equal(root_unlink("f"), -ENOENT, "a flock file cannot be unlinked twice");
     root.node = 2;
@@ -278,7 +278,7 @@ static void test_delay(void)
 
 static void end_orphans(void)
 {
-    while (lock_table_oldest_orphan(root.bench->table))
+    while (lock_table_oldest_orphan(root.fixture->table))
         root_submit((struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX});
 }
 
@@ -311,9 +311,9 @@ static void test_heir(const char *what, enum way way)
     end_orphans();
     tap_ok(is_held(root_open("f")), "the lock passes on again after %s", what);
     tap_equal(root_stat(old).size, LIMIT_LOCKFILE_BYTES + 1, "the holder keeps its content");
-    tap_ok(text_equals(
-               lock_table_shown_name(root.bench->table, inode_lock_name((uint64_t)old, name), path),
-               "f"),
+    tap_ok(text_equals(lock_table_shown_name(root.fixture->table,
+                                             inode_lock_name((uint64_t)old, name), path),
+                       "f"),
            "the claim is shown under the name");
     root_close(1);
     end_orphans();
@@ -361,7 +361,7 @@ static void test_long_chain(void)
     begin();
     const uint32_t before = root_counts().files;
     hold_removed("f", 1);
-    for (uint64_t handle = 2; handle < 3 * (uint64_t)table_bench_limits.files; handle++) {
+    for (uint64_t handle = 2; handle < 3 * (uint64_t)table_fixture_limits.files; handle++) {
         failures += root_lock(root_open("f"), handle, CLAIM_FLOCK, true) != 0;
         root_unlink("f");
         root_close(handle - 1);
@@ -393,9 +393,9 @@ static void test_lockfile_as_heir(void)
     const int64_t old = hold_removed("f.lock", 0);
     root.node = 2;
     root_create("f.lock");
-    root_submit(
-        (struct command){.type = COMMAND_FILE_UNDO,
-                         .undo = {root.bench->incarnations[2], table_bench_seq(root.bench, 2)}});
+    root_submit((struct command){
+        .type = COMMAND_FILE_UNDO,
+        .undo = {root.fixture->incarnations[2], table_fixture_seq(root.fixture, 2)}});
     tap_ok(!root_find("f.lock"), "an O_EXCL is undone although a predecessor is locked");
     root_create("f.lock");
     tap_ok(!root_break("f.lock") && is_held(root_create("f.lock")),
@@ -461,7 +461,7 @@ static void test_keep(void)
     const int64_t token = root_flock(first, 1);
     root.user = 1001;
     const int64_t second = root_submit(create);
-    tap_ok(is_held(second) && lock_table_is_unnamed(root.bench->table, (uint64_t)first),
+    tap_ok(is_held(second) && lock_table_is_unnamed(root.fixture->table, (uint64_t)first),
            "two unnamed files stand for one name");
     root.user = 1000;
     keep(first, token);
@@ -482,7 +482,7 @@ static void test_upgrade(void)
 
 static void test_idle_files(void)
 {
-    const unsigned most = table_bench_limits.idle_files;
+    const unsigned most = table_fixture_limits.idle_files;
     begin();
     root_open("never locked");
     root_write(lock_once("filled"), "text");
@@ -515,7 +515,7 @@ static void test_idle_files(void)
 
 static void test_share(void)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     unsigned failures = 0;
     unsigned number = 0;
     int64_t error;
@@ -544,7 +544,7 @@ static void test_million_names(void)
     tap_equal(root_counts().files - before, LIMIT_IDLE_FILES, "10,000 of a million files are left");
     tap_ok(root_find(numbered(NAMES - LIMIT_IDLE_FILES)) != 0,
            "the remaining files are the newest");
-    tap_ok(table_bench_restore(root.bench),
+    tap_ok(table_fixture_restore(root.fixture),
            "a snapshot after a million names gives the same table");
 }
 
@@ -555,9 +555,9 @@ static void test_listing(void)
     begin();
     root_open("first");
     const uint64_t second = (uint64_t)root_open("second");
-    lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, 0, &name);
+    lock_table_next_dentry(root.fixture->table, LOCK_TABLE_ROOT, 0, &name);
     root_unlink("first");
-    tap_ok(lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, name.id, &name) &&
+    tap_ok(lock_table_next_dentry(root.fixture->table, LOCK_TABLE_ROOT, name.id, &name) &&
                name.inode == second,
            "a listing continues after a flock file that was unlinked meanwhile");
 }
@@ -576,7 +576,7 @@ static void test_backup(void)
            "a backup has the files and the locks of the root");
     tap_ok(!root_find("former"), "a backup has no former names");
     tap_ok(lock_once("idle") > 0 &&
-               lock_table_is_only_for_locking(root.bench->table, (uint64_t)root_find("idle")),
+               lock_table_is_only_for_locking(root.fixture->table, (uint64_t)root_find("idle")),
            "a flock file is one again after a restoration");
 }
 

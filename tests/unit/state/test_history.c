@@ -5,19 +5,19 @@
 #include "fs/state/jobs/history.h"
 #include "fs/state/saving/backup.h"
 #include "tests/lib/span_of.h"
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { DAY_MS = 24 * 3600 * 1000, PAGES = 48, ALICE = 1000, BOB = 1001, LEARNER = 3 };
 #define START_MS INT64_C(1766484000000)
 
-static struct table_bench *bench;
+static struct table_fixture *fixture;
 static int64_t now_ms;
 
 static struct command_result say(uint64_t node, struct command command)
 {
     command.stamp_ms = now_ms;
-    return table_bench_submit(bench, node, command);
+    return table_fixture_submit(fixture, node, command);
 }
 
 /* A command of the process 9 of a user. */
@@ -64,7 +64,7 @@ static const char *walk_after(uint64_t seq)
     found.last = (struct history_head){.seq = seq};
     found.count = 0;
     found.is_ordered = true;
-    history_walk(bench->table, seq, note, NULL);
+    history_walk(fixture->table, seq, note, NULL);
     found.lines[found.text.len] = '\0';
     return found.lines;
 }
@@ -93,25 +93,25 @@ static void join(uint64_t node, const char *name, bool is_learner)
                             .member.invitation = node,
                             .member.identity = 100 + node,
                             .member.address = span_of("10.0.0.9")});
-    table_bench_start(bench, node, (uint8_t)node);
+    table_fixture_start(fixture, node, (uint8_t)node);
     say(node, (struct command){.type = COMMAND_DESCRIBE, .describe.host = span_of(name)});
 }
 
 /* The voters `one` and `two`, and a learner. */
 static void begin(void)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     limits.history_pages = PAGES;
-    if (bench)
-        table_bench_close(bench);
-    bench = table_bench_open_with(&limits);
+    if (fixture)
+        table_fixture_close(fixture);
+    fixture = table_fixture_open_with(&limits);
     now_ms = START_MS;
     say(0, (struct command){.type = COMMAND_SETTINGS, .cluster.ttl_ms = 10000});
     say(0, (struct command){.type = COMMAND_CREATE_DEFAULT_DIRECTORY,
                             .name = span_of("files"),
                             .mkdir.mode = 0777});
     say(0, (struct command){.type = COMMAND_MEMBER, .member.id = 1, .member.identity = 101});
-    table_bench_start(bench, 1, 1);
+    table_fixture_start(fixture, 1, 1);
     say(1, (struct command){.type = COMMAND_DESCRIBE, .describe.host = span_of("one")});
     join(2, "two", false);
     join(LEARNER, "guest", true);
@@ -127,7 +127,7 @@ static uint64_t make_lock(uint64_t parent, const char *name)
 static uint64_t take(uint64_t node, uint32_t uid, uint64_t lock, enum claim_kind kind)
 {
     struct command command =
-        table_bench_acquire(lock, "x", 5, kind, CLAIM_EXCLUSIVE, kind == CLAIM_FLOCK);
+        table_fixture_acquire(lock, "x", 5, kind, CLAIM_EXCLUSIVE, kind == CLAIM_FLOCK);
     command.uid = command.account = uid;
     return say(node, command).token;
 }
@@ -154,7 +154,7 @@ static void expire(uint64_t node, uint64_t token)
     say(0, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                             .token = token,
                             .session.node = node,
-                            .session.incarnation = bench->incarnations[node]});
+                            .session.incarnation = fixture->incarnations[node]});
 }
 
 static void test_claims(void)
@@ -188,10 +188,10 @@ static void test_claims(void)
                          .token = take(1, ALICE, lock, CLAIM_CREATE)});
     told("granted /a/b x one test\nlost:unlinked /a/b x one test one 1001 9 asker\n",
          "an unlink by another process is a loss, and names that process");
-    struct command labelled = table_bench_acquire(lock, "x", 5, CLAIM_FLOCK, CLAIM_SHARED, false);
+    struct command labelled = table_fixture_acquire(lock, "x", 5, CLAIM_FLOCK, CLAIM_SHARED, false);
     labelled.claim.label = (struct label){span_of("dump.sh"), span_of("nightly")};
     say(2, labelled);
-    table_bench_start(bench, 2, 2);
+    table_fixture_start(fixture, 2, 2);
     told("granted /a/b x two dump.sh nightly\nlost:restart /a/b x two dump.sh nightly\nrestart "
          "two\n",
          "a restart is recorded with its losses, and a label replaces the process's name");
@@ -229,7 +229,7 @@ static void make_lockfile(uint64_t node, uint64_t directory, const char *name)
 static void test_lockfiles(void)
 {
     begin();
-    const uint64_t files = lock_table_find(bench->table, LOCK_TABLE_ROOT, span_of("files"));
+    const uint64_t files = lock_table_find(fixture->table, LOCK_TABLE_ROOT, span_of("files"));
     const struct command unlink = {
         .type = COMMAND_FILE_UNLINK, .inode = files, .name = span_of("a.lock")};
     make_lockfile(1, files, "data");
@@ -248,10 +248,10 @@ static void test_lockfiles(void)
     ask(2, 0,
         (struct command){.type = COMMAND_FILE_BREAK,
                          .lock = files,
-                         .inode = lock_table_look_up(bench->table, files, span_of("b.lock"))});
+                         .inode = lock_table_look_up(fixture->table, files, span_of("b.lock"))});
     say(0, (struct command){.type = COMMAND_EXPIRE_LOCKFILES,
                             .session.node = 1,
-                            .session.incarnation = bench->incarnations[1],
+                            .session.incarnation = fixture->incarnations[1],
                             .session.silent_ms = LIMIT_TTL_MS});
     told("lockfile_removed:forced /files/b.lock one maker two 0 9 asker\n"
          "lockfile_removed:lease /c.pid one maker\n",
@@ -262,7 +262,7 @@ static void test_lockfiles(void)
 static void test_renamed_lockfiles(void)
 {
     begin();
-    const uint64_t files = lock_table_find(bench->table, LOCK_TABLE_ROOT, span_of("files"));
+    const uint64_t files = lock_table_find(fixture->table, LOCK_TABLE_ROOT, span_of("files"));
     struct command rename = {.type = COMMAND_FILE_RENAME,
                              .inode = files,
                              .file.old_directory = files,
@@ -285,8 +285,8 @@ static void test_renamed_lockfiles(void)
     make_lockfile(1, files, "d.lock");
     walk_after(0);
     say(LEARNER, (struct command){.type = COMMAND_FILE_UNDO,
-                                  .undo.incarnation = bench->incarnations[1],
-                                  .undo.seq = table_bench_seq(bench, 1)});
+                                  .undo.incarnation = fixture->incarnations[1],
+                                  .undo.seq = table_fixture_seq(fixture, 1)});
     told("lockfile_removed:cancelled /files/d.lock one maker guest\n",
          "a learner cannot pass off its removal of a lockfile as the maker's");
 }
@@ -314,11 +314,11 @@ static void test_changes(void)
     ask(1, 0, (struct command){.type = COMMAND_LEAVE, .member.id = 2});
     ask(1, 0, (struct command){.type = COMMAND_LEAVE, .member.id = 2});
     say(0, (struct command){.type = COMMAND_LEFT, .member.id = 2});
-    tap_ok(table_bench_restore(bench), "a snapshot has the history");
+    tap_ok(table_fixture_restore(fixture), "a snapshot has the history");
     expire(2, token);
     told("member two leaves one 0 9 asker\nmember two left\nlost:lease /a x two test\n",
          "a member that has left keeps its name in the losses that follow");
-    backup_begin_cluster(bench->table, &(struct backup_restoring){.time_ms = START_MS}, now_ms,
+    backup_begin_cluster(fixture->table, &(struct backup_restoring){.time_ms = START_MS}, now_ms,
                          false, 0);
     told("restored\n", "a restore is recorded");
 }
@@ -332,7 +332,7 @@ static void test_long_path(void)
     for (int i = 0; i < 6; i++)
         lock = make_lock(lock, name);
     take(1, 0, lock, CLAIM_FLOCK);
-    tap_ok(has("nnn... x one test\n") && table_bench_restore(bench), "a very long path is cut");
+    tap_ok(has("nnn... x one test\n") && table_fixture_restore(fixture), "a very long path is cut");
 }
 
 static void test_busy_locks(void)
@@ -345,7 +345,8 @@ static void test_busy_locks(void)
     use(1, BOB, other, 0);
     use(2, 0, busy, LIMIT_HISTORY_LONG_MS);
     expire(2, take(2, 0, busy, CLAIM_FLOCK));
-    tap_equal(history_complete_after_ms(bench->table, HISTORY_PLAIN), 0, "nothing is dropped yet");
+    tap_equal(history_complete_after_ms(fixture->table, HISTORY_PLAIN), 0,
+              "nothing is dropped yet");
     for (int i = 0; i < 20000; i++)
         use(1, 0, busy, 1);
     tap_ok(has("granted /nightly") && has("released:released /nightly"),
@@ -355,8 +356,8 @@ static void test_busy_locks(void)
     tap_ok(!has("granted /busy x two") && found.count < 400,
            "a busy lock displaces its own short claims, and takes a quarter of the pages");
     tap_ok(found.is_ordered && found.last.time_ms == now_ms, "the newest event comes last");
-    tap_ok(history_complete_after_ms(bench->table, HISTORY_PLAIN) > START_MS &&
-               !history_complete_after_ms(bench->table, HISTORY_NOTABLE),
+    tap_ok(history_complete_after_ms(fixture->table, HISTORY_PLAIN) > START_MS &&
+               !history_complete_after_ms(fixture->table, HISTORY_NOTABLE),
            "the history knows from when on each class is complete");
     for (int i = 0; i < 20000; i++) {
         use(1, 0, make_lock(LOCK_TABLE_ROOT, "many"), 1);
@@ -385,7 +386,7 @@ static void test_floods(void)
         say(1, (struct command){.type = COMMAND_LOSE, .token = token});
         /* A learner may name any user. */
         take(LEARNER, i % 2 ? BOB : (uint32_t)i, lock, CLAIM_FLOCK);
-        table_bench_start(bench, LEARNER, LEARNER);
+        table_fixture_start(fixture, LEARNER, LEARNER);
     }
     tap_ok(has("restart guest") && has("one 1000 9 asker") && found.count < 1000,
            "a user and a learner have caused more notable events than fit");
@@ -413,11 +414,11 @@ static void test_floods_in_roots_name(void)
            "a user who breaks root's claims does not displace root's other losses");
 
     begin();
-    table_bench_start(bench, 2, 2);
+    table_fixture_start(fixture, 2, 2);
     say(LEARNER, (struct command){.type = COMMAND_LEAVE, .member.id = LEARNER});
     say(0, (struct command){.type = COMMAND_LEFT, .member.id = LEARNER});
     for (int i = 0; i < 2000; i++)
-        table_bench_start(bench, LEARNER, LEARNER);
+        table_fixture_start(fixture, LEARNER, LEARNER);
     tap_ok(has("restart two") && has("restart 3"),
            "a learner that has left does not count as root");
 }
@@ -472,14 +473,14 @@ static uint64_t live_long(bool restores)
         else
             expire(node, take(node, uid, locks[0], CLAIM_FLOCK));
         if (restores && i % 500 == 0)
-            is_restored = table_bench_restore(bench) && is_restored;
+            is_restored = table_fixture_restore(fixture) && is_restored;
     }
     walk_after(0);
-    return is_restored && found.is_ordered ? lock_table_digest(bench->table) : restores;
+    return is_restored && found.is_ordered ? lock_table_digest(fixture->table) : restores;
 }
 
 /* Restores the table with one byte changed, and walks over its history if that succeeds. */
-static bool restores_with(struct table_bench *into, size_t place, char change, size_t *ret_bytes)
+static bool restores_with(struct table_fixture *into, size_t place, char change, size_t *ret_bytes)
 {
     static char record[LIMIT_SNAPSHOT_RECORD_BYTES];
     static struct lock_table_cursor cursor;
@@ -487,17 +488,17 @@ static bool restores_with(struct table_bench *into, size_t place, char change, s
     memset(&cursor, 0, sizeof cursor);
     lock_table_clear(into->table);
     *ret_bytes = 0;
-    for (size_t len; (len = lock_table_save(bench->table, &cursor, record)) > 0;
+    for (size_t len; (len = lock_table_save(fixture->table, &cursor, record)) > 0;
          *ret_bytes += len) {
         if (place - *ret_bytes < len)
             record[place - *ret_bytes] ^= change;
         if (!lock_table_restore(into->table, &restoring, (struct span){record, len}))
             return false;
     }
-    struct table_bench *whole = bench;
-    bench = into;
+    struct table_fixture *whole = fixture;
+    fixture = into;
     walk_after(0);
-    bench = whole;
+    fixture = whole;
     return lock_table_is_restored(into->table, &restoring);
 }
 
@@ -511,16 +512,16 @@ static void test_snapshots(void)
     size_t refused = 0;
     begin();
     expire(2, take(2, BOB, make_lock(LOCK_TABLE_ROOT, "a"), CLAIM_FLOCK));
-    struct table_bench *into = table_bench_open_with(&bench->limits);
+    struct table_fixture *into = table_fixture_open_with(&fixture->limits);
     tap_ok(restores_with(into, 0, 0, &bytes), "an undamaged snapshot is restored");
     for (size_t place = 0; place < bytes; place++)
         for (int bit = 0; bit < 8; bit += 3)
             refused += !restores_with(into, place, (char)(1 << bit), &ignored);
     tap_ok(refused > 0, "each damaged snapshot is refused, or its history can be read");
     tap_ok(restores_with(into, bytes - 1, 1, &ignored) &&
-               lock_table_digest(into->table) != lock_table_digest(bench->table),
+               lock_table_digest(into->table) != lock_table_digest(fixture->table),
            "the digest covers the texts of events");
-    table_bench_close(into);
+    table_fixture_close(into);
 }
 
 int main(void)
@@ -536,6 +537,6 @@ int main(void)
     test_floods_in_roots_name();
     test_age();
     test_snapshots();
-    table_bench_close(bench);
+    table_fixture_close(fixture);
     return tap_done();
 }

@@ -15,7 +15,7 @@ static int64_t break_idle(int64_t inode)
 
 static void test_place(const char *path, const char *other)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     const int64_t inode = root_open(path);
     root_flock(inode, 1);
     tap_equal(break_idle(inode), -ENODATA, "%s stays while it is locked", path);
@@ -44,7 +44,7 @@ static void test_place(const char *path, const char *other)
 
 static void test_other_files(void)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     tap_equal(break_idle(root_open("files/.keep")), -ENODATA,
               "outside the root, a file stays that has nothing to do with locking");
     tap_equal(break_idle(root_mkdir("files/d")), -ENODATA, "a directory stays");

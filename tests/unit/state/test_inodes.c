@@ -9,12 +9,12 @@
 #include "tests/lib/naive_files.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/span_of.h"
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
-enum { LARGE_BYTES = 64 << 10 }; /* two thirds of what the bench has */
+enum { LARGE_BYTES = 64 << 10 }; /* two thirds of what the fixture has */
 
-static struct table_bench *bench;
+static struct table_fixture *fixture;
 static uint64_t top;
 static uint32_t user;
 
@@ -24,19 +24,19 @@ static int64_t say(uint64_t node, struct command command)
     command.account = user;
     command.uid = command.uid ? command.uid : user;
     command.gid = user;
-    const struct command_result result = table_bench_submit(bench, node, command);
+    const struct command_result result = table_fixture_submit(fixture, node, command);
     return result.error ? result.error : (int64_t)(result.lock | result.token);
 }
 
 static void begin(void)
 {
-    if (bench)
-        table_bench_close(bench);
-    bench = table_bench_open();
+    if (fixture)
+        table_fixture_close(fixture);
+    fixture = table_fixture_open();
     user = 0;
-    table_bench_start(bench, 1, 1);
-    table_bench_start(bench, 2, 2);
-    top = table_bench_mkdir(bench, "files");
+    table_fixture_start(fixture, 1, 1);
+    table_fixture_start(fixture, 2, 2);
+    top = table_fixture_mkdir(fixture, "files");
     say(1, (struct command){.type = COMMAND_SET_LOCK,
                             .lock = top,
                             .set.attributes = ATTRIBUTE_RELEASE | ATTRIBUTE_LIMIT | ATTRIBUTE_MODE,
@@ -81,7 +81,7 @@ static int64_t resize(int64_t inode, uint64_t size)
 static struct command locking(int64_t inode, uint64_t handle, enum claim_kind kind)
 {
     static char buffer[INODE_LOCK_NAME_BYTES];
-    struct command command = table_bench_acquire(top, "", handle, kind, CLAIM_EXCLUSIVE, false);
+    struct command command = table_fixture_acquire(top, "", handle, kind, CLAIM_EXCLUSIVE, false);
     command.name = inode_lock_name((uint64_t)inode, buffer);
     command.claim.owner = handle;
     return command;
@@ -90,13 +90,13 @@ static struct command locking(int64_t inode, uint64_t handle, enum claim_kind ki
 static bool exists(int64_t inode)
 {
     struct inode_view view;
-    return lock_table_get_inode(bench->table, (uint64_t)inode, &view);
+    return lock_table_get_inode(fixture->table, (uint64_t)inode, &view);
 }
 
 static struct lock_table_counts counts(void)
 {
     struct lock_table_counts now;
-    lock_table_get_counts(bench->table, &now);
+    lock_table_get_counts(fixture->table, &now);
     return now;
 }
 
@@ -137,8 +137,8 @@ static void test_orphans(void)
     make_orphan();
     tap_equal(fill(), -ENOSPC, "the number of files is limited");
     tap_ok(!counts().orphans && exists(locked), "orphans have given way, unless they are locked");
-    tap_ok(say(1, table_bench_acquire(LOCK_TABLE_ROOT, "x", 9, CLAIM_CREATE, CLAIM_EXCLUSIVE,
-                                      false)) > 0,
+    tap_ok(say(1, table_fixture_acquire(LOCK_TABLE_ROOT, "x", 9, CLAIM_CREATE, CLAIM_EXCLUSIVE,
+                                        false)) > 0,
            "locks have room of their own");
 }
 
@@ -149,7 +149,7 @@ static void test_locks(void)
     struct command elsewhere = locking(file, 9, CLAIM_FLOCK);
     elsewhere.lock = LOCK_TABLE_ROOT;
     tap_equal(say(1, elsewhere), -ESTALE, "a lock by inode in another directory is refused");
-    tap_equal(say(1, table_bench_acquire(top, "f", 9, CLAIM_FLOCK, CLAIM_SHARED, false)), -ESTALE,
+    tap_equal(say(1, table_fixture_acquire(top, "f", 9, CLAIM_FLOCK, CLAIM_SHARED, false)), -ESTALE,
               "a lock by name in a file directory is refused");
     const int64_t token = say(1, locking(file, 1, CLAIM_FLOCK));
     tap_ok(say(2, locking(file, 2, CLAIM_FCNTL)) > 0, "fcntl does not conflict with flock");
@@ -164,8 +164,8 @@ static void test_locks(void)
     say(0, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                             .token = (uint64_t)token,
                             .session.node = 1,
-                            .session.incarnation = bench->incarnations[1]});
-    tap_ok(table_bench_restore(bench), "a snapshot is restored after a loss");
+                            .session.incarnation = fixture->incarnations[1]});
+    tap_ok(table_fixture_restore(fixture), "a snapshot is restored after a loss");
     tap_equal(say(1, write), -EAGAIN, "a write that was under way changes nothing");
     write.file.losses = 1;
     tap_equal(say(2, write), 0, "a write that knows of the loss succeeds");
@@ -234,13 +234,13 @@ static void test_undo(const char *what, enum use use)
     create.file.type = use == BY_FILLING ? FILE_DIRECTORY : FILE_PLAIN;
     const int64_t inode = say(1, create);
     const struct command undo = {.type = COMMAND_FILE_UNDO,
-                                 .undo.incarnation = bench->incarnations[1],
-                                 .undo.seq = table_bench_seq(bench, 1)};
+                                 .undo.incarnation = fixture->incarnations[1],
+                                 .undo.seq = table_fixture_seq(fixture, 1)};
     if (use != UNUSED)
         say(2, use_of(inode, use));
-    table_bench_start(bench, 1, 1); /* the undo outlasts the session that made the name */
+    table_fixture_start(fixture, 1, 1); /* the undo outlasts the session that made the name */
     say(1, undo);
-    tap_equal(lock_table_look_up(bench->table, top, span_of("f")) != 0, use != UNUSED,
+    tap_equal(lock_table_look_up(fixture->table, top, span_of("f")) != 0, use != UNUSED,
               "an undo %s a name that is %s", use == UNUSED ? "removes" : "leaves", what);
     if (use == UNUSED)
         tap_equal(say(2, use_of(inode, BY_FLOCK)), -ESTALE, "an undone file cannot be locked");
@@ -264,8 +264,8 @@ static void test_rights(void)
 
 static uint32_t share_of(uint32_t account)
 {
-    return lock_table_used_by(bench->table, account, POOL_FILES) +
-           lock_table_used_by(bench->table, account, POOL_FILE_BYTES);
+    return lock_table_used_by(fixture->table, account, POOL_FILES) +
+           lock_table_used_by(fixture->table, account, POOL_FILE_BYTES);
 }
 
 static void test_shares(void)
@@ -274,8 +274,8 @@ static void test_shares(void)
     user = 1000;
     make("given up");
     say(1, (struct command){.type = COMMAND_FILE_UNDO,
-                            .undo.incarnation = bench->incarnations[1],
-                            .undo.seq = table_bench_seq(bench, 1)});
+                            .undo.incarnation = fixture->incarnations[1],
+                            .undo.seq = table_fixture_seq(fixture, 1)});
     const int64_t orphan = make_orphan();
     resize(orphan, 10);
     tap_equal(share_of(1000), 0, "orphans and what was undone count for nobody");
@@ -335,9 +335,9 @@ static void test_shown_name(void)
     tap_ok(say(1, link) > 0 && say(1, rename) >= 0, "one of two links replaces an older name");
 
     const struct span name = inode_lock_name(inode, claimed);
-    const size_t len = lock_table_shown_name(bench->table, name, before).len;
-    tap_ok(table_bench_restore(bench) &&
-               lock_table_shown_name(bench->table, name, after).len == len &&
+    const size_t len = lock_table_shown_name(fixture->table, name, before).len;
+    tap_ok(table_fixture_restore(fixture) &&
+               lock_table_shown_name(fixture->table, name, after).len == len &&
                memcmp(before, after, len) == 0,
            "a table that is restored from a snapshot shows the file by the same name");
 }
@@ -390,17 +390,17 @@ static uint64_t tree_sum(const struct lock_table *table, uint64_t id)
 static bool survives_backup(void)
 {
     static char buffer[LIMIT_CONTROL_LINE_BYTES];
-    struct table_bench *copy = table_bench_open();
+    struct table_fixture *copy = table_fixture_open();
     struct backup_cursor cursor = {0};
     struct backup_restoring restoring = {0};
     struct text line = {.data = buffer, .size = sizeof buffer};
-    while (backup_save(bench->table, &cursor, 1, &line) &&
+    while (backup_save(fixture->table, &cursor, 1, &line) &&
            backup_restore(copy->table, &restoring, (struct span){buffer, line.len}))
         line.len = 0;
     const uint64_t files = lock_table_find(copy->table, LOCK_TABLE_ROOT, span_of("files"));
-    const bool same = restoring.is_whole && table_bench_restore(copy) &&
-                      tree_sum(copy->table, files) == tree_sum(bench->table, top);
-    table_bench_close(copy);
+    const bool same = restoring.is_whole && table_fixture_restore(copy) &&
+                      tree_sum(copy->table, files) == tree_sum(fixture->table, top);
+    table_fixture_close(copy);
     return same;
 }
 
@@ -412,7 +412,7 @@ static uint64_t draw_directory(void)
     uint64_t inode = top;
     uint64_t below;
     while (random_below(3) &&
-           (below = lock_table_look_up(bench->table, inode, span_of(names[random_below(3)]))))
+           (below = lock_table_look_up(fixture->table, inode, span_of(names[random_below(3)]))))
         inode = below;
     return inode;
 }
@@ -426,7 +426,7 @@ static struct command draw_command(const uint64_t *known, size_t count)
     if (command.type == COMMAND_FILE_UNDO)
         return (struct command){
             .type = COMMAND_FILE_UNDO,
-            .undo = {bench->incarnations[1], table_bench_seq(bench, 1) - random_below(20)}};
+            .undo = {fixture->incarnations[1], table_fixture_seq(fixture, 1) - random_below(20)}};
     struct file_command *file = &command.file;
     command.inode = random_below(5) ? draw_directory() : any;
     file->linked_inode = file->old_directory = random_below(5) ? draw_directory() : any;
@@ -458,7 +458,7 @@ static uint64_t saved_bytes(void)
     static char record[LIMIT_SNAPSHOT_RECORD_BYTES];
     struct lock_table_cursor cursor = {0};
     uint64_t bytes = 0;
-    for (size_t len; (len = lock_table_save(bench->table, &cursor, record));)
+    for (size_t len; (len = lock_table_save(fixture->table, &cursor, record));)
         bytes += len + LIMIT_SNAPSHOT_FRAME_BYTES;
     return bytes;
 }
@@ -472,22 +472,22 @@ static const char *run_randomly(unsigned *done)
     for (int i = 0; i < 1000 && !wrong; i++) {
         struct command command = draw_command(known, 8);
         const uint64_t room =
-            lock_table_snapshot_bytes(bench->table) + lock_table_snapshot_growth(&command);
+            lock_table_snapshot_bytes(fixture->table) + lock_table_snapshot_growth(&command);
         command.account = (uint32_t)random_below(3);
         command.stamp_ms = i;
         const uint32_t mode = (uint32_t)random_below(010000);
         if (command.type == COMMAND_FILE_CREATE)
             command.file.mode = mode;
-        const struct command_result result = table_bench_submit(bench, 1, command);
-        command.incarnation = bench->incarnations[1];
-        command.seq = table_bench_seq(bench, 1);
+        const struct command_result result = table_fixture_submit(fixture, 1, command);
+        command.incarnation = fixture->incarnations[1];
+        command.seq = table_fixture_seq(fixture, 1);
         done[command.type] += !result.error;
         if (result.inode)
             known[random_below(8)] = result.inode;
-        wrong = naive_files_follow(naive, bench->table, &command, &result);
-        if (lock_table_snapshot_bytes(bench->table) > room)
+        wrong = naive_files_follow(naive, fixture->table, &command, &result);
+        if (lock_table_snapshot_bytes(fixture->table) > room)
             wrong = "a snapshot grows by more than was said";
-        if (i % 50 == 0 && (saved_bytes() > room || !table_bench_restore(bench)))
+        if (i % 50 == 0 && (saved_bytes() > room || !table_fixture_restore(fixture)))
             wrong = "a snapshot is too large, or does not give the same table";
         if (i % 100 == 0 && !survives_backup())
             wrong = "a backup does not give the same files";
@@ -530,6 +530,6 @@ int main(void)
     test_links_of_others();
     test_shown_name();
     test_random();
-    table_bench_close(bench);
+    table_fixture_close(fixture);
     return tap_done();
 }

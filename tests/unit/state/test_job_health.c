@@ -23,17 +23,17 @@ static void set_clock(int64_t now_s)
 
 static void begin_test(void)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
 }
 
 static const struct job *the_job(void)
 {
-    return lock_table_next_job(root.bench->table, 0);
+    return lock_table_next_job(root.fixture->table, 0);
 }
 
 static struct job_health health(void)
 {
-    return lock_table_job_health(root.bench->table, the_job(), root.now_ms / 1000);
+    return lock_table_job_health(root.fixture->table, the_job(), root.now_ms / 1000);
 }
 
 static struct run_begin daily(int day, int hour)
@@ -69,7 +69,7 @@ static void start(struct run_begin begin)
 /* A run takes a minute. */
 static void finish(uint8_t code)
 {
-    const struct run *run = lock_table_previous_run(root.bench->table, the_job(), NULL);
+    const struct run *run = lock_table_previous_run(root.fixture->table, the_job(), NULL);
     root.now_ms += (int64_t)MINUTE * 1000;
     root_submit((struct command){
         .type = COMMAND_END_RUN,

@@ -18,12 +18,12 @@ enum { DAY_S = 86400, TODAY = 20000, ALICE = 1000, BOB = 1001, HANDLE = 1 };
 
 static struct lock_table *table(void)
 {
-    return root.bench->table;
+    return root.fixture->table;
 }
 
 static void begin_test(void)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     root.now_ms = ((int64_t)TODAY * DAY_S + 100) * 1000;
 }
 
@@ -45,7 +45,7 @@ static int64_t begin_run(int64_t token, struct run_begin begin)
 /* Of the latest run under a claim. */
 static uint64_t begin_seq_of(int64_t token)
 {
-    const struct lock_table *table = root.bench->table;
+    const struct lock_table *table = root.fixture->table;
     for (const struct job *job = lock_table_next_job(table, 0); job;
          job = lock_table_next_job(table, job->id))
         for (const struct run *run = lock_table_previous_run(table, job, NULL); run;
@@ -117,7 +117,7 @@ static void expire(uint64_t node, int64_t token)
     root_submit((struct command){.type = COMMAND_EXPIRE_CLAIM,
                                  .token = (uint64_t)token,
                                  .session.node = node,
-                                 .session.incarnation = root.bench->incarnations[node]});
+                                 .session.incarnation = root.fixture->incarnations[node]});
 }
 
 static int64_t revoke_claim(int64_t token)
@@ -284,7 +284,7 @@ static void test_ends(void)
 
 static void test_many_at_once(void)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     struct run last;
     limits.claims = 256;
     limits.jobs = (LIMIT_JOB_RUNS + 4) / LIMIT_RUNS_UNDER_WAY_PER_JOB;
@@ -295,13 +295,13 @@ static void test_many_at_once(void)
     uint64_t handle = 0;
     int64_t error;
     do {
-        const int64_t token =
-            root_submit(table_bench_acquire(lock, "x", ++handle, CLAIM_FLOCK, CLAIM_SHARED, false));
+        const int64_t token = root_submit(
+            table_fixture_acquire(lock, "x", ++handle, CLAIM_FLOCK, CLAIM_SHARED, false));
         error = begin_run(token, on_day(0));
     } while (!error);
     tap_equal(error, -ENOSPC, "the runs under way are limited");
     tap_equal(kept_runs(job_of("l"), &last), LIMIT_JOB_RUNS + 4, "no run under way is dropped");
-    tap_ok(table_bench_restore(root.bench), "a snapshot has all runs under way");
+    tap_ok(table_fixture_restore(root.fixture), "a snapshot has all runs under way");
     while (handle)
         root_close(handle--);
     tap_equal(kept_runs(job_of("l"), &last), LIMIT_JOB_RUNS,
@@ -351,7 +351,7 @@ static void test_trials(void)
     tap_equal(run("a", TODAY - 1, 0) | run("a", TODAY, 0), 0, "root's try does not block a user");
     tap_equal(run("a", TODAY, 0), -EALREADY, "the user's job runs once in a period");
     tap_ok(lock_table_job_is_trial(table(), job_for("a", 0)), "root's single period is a trial");
-    tap_ok(table_bench_restore(root.bench), "a snapshot has both jobs of a path");
+    tap_ok(table_fixture_restore(root.fixture), "a snapshot has both jobs of a path");
     root.user = 0;
     tap_equal(run("a", TODAY - 1, 0), -EALREADY, "the user's runs have not erased root's success");
     tap_equal(run("a", TODAY, 0), 0, "the user's success does not count for root");
@@ -423,7 +423,7 @@ static void test_room(void)
     root.user = 0;
     for (name[0] = 'k'; name[0] <= 'z'; name[0]++)
         error = run(name, 0, 0) | root_unlink(name);
-    tap_ok(!error && root_counts().jobs < table_bench_limits.jobs,
+    tap_ok(!error && root_counts().jobs < table_fixture_limits.jobs,
            "ever new names of root do not fill the table");
     tap_ok(!forget("/") && run("a", TODAY, 0) != -ETIME,
            "root can lift the refusal of old periods");
@@ -435,7 +435,7 @@ static bool takes_line_with(const char *from, const char *to)
 {
     static char buffer[LIMIT_CONTROL_LINE_BYTES];
     static char changed[LIMIT_CONTROL_LINE_BYTES];
-    struct table_bench *copy = table_bench_open();
+    struct table_fixture *copy = table_fixture_open();
     struct backup_cursor cursor = {0};
     struct backup_restoring restoring = {0};
     struct text line = {.data = buffer, .size = sizeof buffer - 1};
@@ -448,7 +448,7 @@ static bool takes_line_with(const char *from, const char *to)
                  buffer, at ? to : "", at ? at + strlen(from) : "");
         is_taken = backup_restore(copy->table, &restoring, span_of(changed));
     }
-    table_bench_close(copy);
+    table_fixture_close(copy);
     return is_taken;
 }
 
@@ -547,7 +547,7 @@ static void begin_at_random(void)
             is_running |= !run->is_told && is_held(run->token);
         }
     const int64_t error = begin_run(held[root.node].token, begin);
-    seen.dropped += table_bench_effect(root.bench, EFFECT_FORGOT) != NULL;
+    seen.dropped += table_fixture_effect(root.fixture, EFFECT_FORGOT) != NULL;
     seen.done += error == -EALREADY;
     seen.used_up += error == -ECANCELED;
     seen.too_old += error == -ETIME;
@@ -608,7 +608,7 @@ static void step_at_random(void)
         if (!is_held(token) || what < 4) {
             root_close(HANDLE);
             held[root.node].job = job;
-            held[root.node].token = root_submit(table_bench_acquire(
+            held[root.node].token = root_submit(table_fixture_acquire(
                 (uint64_t)root_find(path + 1), "x", HANDLE, CLAIM_FLOCK, CLAIM_SHARED, false));
         }
         begin_at_random();
@@ -622,7 +622,7 @@ static void step_at_random(void)
         revoke_claim(token);
         say_of(random_below(2) ? COMMAND_LOSE : COMMAND_DECLARE_DEAD, token);
     } else if (what == 17) {
-        table_bench_start(root.bench, root.node, (uint8_t)root.node);
+        table_fixture_start(root.fixture, root.node, (uint8_t)root.node);
     } else if (what == 18) {
         root_close(HANDLE);
     } else {
@@ -648,7 +648,7 @@ static void check_runs_under_way(void)
 static void restore_damaged(void)
 {
     static char record[LIMIT_SNAPSHOT_RECORD_BYTES];
-    struct table_bench *copy = table_bench_open_with(&root.bench->limits);
+    struct table_fixture *copy = table_fixture_open_with(&root.fixture->limits);
     struct lock_table_cursor cursor = {0};
     struct lock_table_restoring restoring = {0};
     bool fine = true;
@@ -658,8 +658,8 @@ static void restore_damaged(void)
         fine = lock_table_restore(copy->table, &restoring, (struct span){record, len});
     }
     if (fine && lock_table_is_restored(copy->table, &restoring))
-        require(table_bench_restore(copy), "a damaged snapshot gives a table that has none");
-    table_bench_close(copy);
+        require(table_fixture_restore(copy), "a damaged snapshot gives a table that has none");
+    table_fixture_close(copy);
 }
 
 static void test_at_random(uint64_t seed, uint64_t rounds)

@@ -30,7 +30,7 @@ static void join_fleet(uint64_t id)
 /* Begins a cluster in which `pool` runs out first. */
 static void begin(enum table_pool pool, uint32_t format)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     limits.locks = limits.waiters = limits.labels = ROOM;
     limits.jobs = pool == POOL_RUNS ? ROOM / LIMIT_RUNS_UNDER_WAY_PER_JOB : ROOM;
     limits.claims = pool == POOL_CLAIMS ? ROOM : 4 * LIMIT_MANUAL_CLAIMS;
@@ -51,11 +51,11 @@ static void begin(enum table_pool pool, uint32_t format)
                                             .ephemeral = true}});
     join_fleet(SIBLING);
     join_fleet(GREEDY);
-    table_bench_start(root.bench, GREEDY, GREEDY);
+    table_fixture_start(root.fixture, GREEDY, GREEDY);
     names = (uint64_t)root_mkdir("names");
     root_submit((struct command){
         .type = COMMAND_SET_LOCK, .lock = names, .set.attributes = ATTRIBUTE_LIMIT});
-    root_submit(table_bench_acquire(names, "held", ++handles, CLAIM_FLOCK, CLAIM_SHARED, false));
+    root_submit(table_fixture_acquire(names, "held", ++handles, CLAIM_FLOCK, CLAIM_SHARED, false));
 }
 
 static const char *new_name_with(const char *suffix)
@@ -73,8 +73,8 @@ static const char *new_name(void)
 static void take_with_claim(enum table_pool pool, const char *name)
 {
     struct command claim =
-        table_bench_acquire(names, name, handles, CLAIM_FLOCK,
-                            pool == POOL_RUNS ? CLAIM_SHARED : CLAIM_EXCLUSIVE, true);
+        table_fixture_acquire(names, name, handles, CLAIM_FLOCK,
+                              pool == POOL_RUNS ? CLAIM_SHARED : CLAIM_EXCLUSIVE, true);
     claim.claim.label.reason = span_of(pool == POOL_LABELS ? "why" : "");
     const uint64_t token = (uint64_t)root_submit(claim);
     if (pool == POOL_CONTENTS)
@@ -97,7 +97,7 @@ static void take_with_claim(enum table_pool pool, const char *name)
 /* Returns whether the user on that node has got more of the pool. */
 static bool take(uint64_t node, uint32_t user, enum table_pool pool)
 {
-    const uint64_t before = lock_table_used(root.bench->table, pool);
+    const uint64_t before = lock_table_used(root.fixture->table, pool);
     const char *name = new_name();
     be(node, user);
     if (pool == POOL_LOCKS)
@@ -108,7 +108,7 @@ static bool take(uint64_t node, uint32_t user, enum table_pool pool)
         root_truncate(root_create(name), pool == POOL_FILES ? 0 : UNIT);
     else
         take_with_claim(pool, pool == POOL_WAITERS || pool == POOL_RUNS ? "held" : name);
-    return lock_table_used(root.bench->table, pool) > before;
+    return lock_table_used(root.fixture->table, pool) > before;
 }
 
 static void fill(uint64_t node, uint32_t user, enum table_pool pool)
@@ -130,10 +130,10 @@ static void test_pool(enum table_pool pool)
     tap_ok(take(GREEDY, USER + 1, pool), "a user leaves some of a learner's share to other users");
     for (uint32_t user = 0; user < 20; user++)
         fill(GREEDY, user, pool);
-    const uint64_t percent = 100 * lock_table_used(root.bench->table, pool) /
-                             lock_table_capacity(root.bench->table, pool);
+    const uint64_t percent = 100 * lock_table_used(root.fixture->table, pool) /
+                             lock_table_capacity(root.fixture->table, pool);
     tap_ok(percent > 25 && percent < 34, "a learner gets a third of seven eighths");
-    tap_ok(table_bench_restore(root.bench) && !take(GREEDY, 0, pool),
+    tap_ok(table_fixture_restore(root.fixture) && !take(GREEDY, 0, pool),
            "a snapshot keeps what the learner has");
     tap_ok(others_get_some(pool) && take(SIBLING, USER, pool),
            "other learners get some, and so does a user whom the learner has named");
@@ -154,7 +154,7 @@ static void test_files_of_others(enum table_pool pool)
            "what a learner adds to the files of others counts for the learner");
     be(VOTER, 0);
     struct dentry_view dentry = {.id = 0};
-    while (lock_table_next_dentry(root.bench->table, LOCK_TABLE_ROOT, dentry.id, &dentry))
+    while (lock_table_next_dentry(root.fixture->table, LOCK_TABLE_ROOT, dentry.id, &dentry))
         root_submit((struct command){.type = COMMAND_FILE_UNLINK,
                                      .inode = LOCK_TABLE_ROOT,
                                      .name = {dentry.name, dentry.name_len}});
@@ -171,7 +171,7 @@ static void test_chown(void)
         const struct command chown = {.type = COMMAND_FILE_SETATTR,
                                       .inode = (uint64_t)file,
                                       .file.set = {.attributes = ATTRIBUTE_UID, .uid = USER}};
-        error = table_bench_submit(root.bench, GREEDY, chown).error;
+        error = table_fixture_submit(root.fixture, GREEDY, chown).error;
     }
     tap_ok(error == -EDQUOT && others_get_some(POOL_FILE_BYTES),
            "a learner cannot use up a user's share by chown");
@@ -183,15 +183,15 @@ static void test_new_ids(void)
     for (uint64_t id = GREEDY + 1; id < 30; id++) {
         struct command command = {.type = COMMAND_INCARNATION, .node = id, .incarnation = id};
         join_fleet(id);
-        for (uint64_t seq = 1; !table_bench_apply(root.bench, &command).error; seq++) {
+        for (uint64_t seq = 1; !table_fixture_apply(root.fixture, &command).error; seq++) {
             command = root_naming(COMMAND_FILE_CREATE, new_name());
             command.node = command.incarnation = id;
             command.seq = seq;
         }
         root_submit((struct command){.type = COMMAND_LEFT, .member.id = id});
-        table_bench_restore(root.bench);
+        table_fixture_restore(root.fixture);
     }
-    tap_equal(lock_table_used(root.bench->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
+    tap_equal(lock_table_used(root.fixture->table, POOL_FILES), 2 + (ROOM * 7 / 8 - 2) / 2,
               "a learner that joins again and again gets the share of its invitation");
     tap_ok(take(STRANGER, USER, POOL_FILES), "a learner of another invitation gets some");
 }
@@ -206,7 +206,7 @@ int main(void)
     test_new_ids();
     begin(POOL_FILES, FORMAT_OLDEST);
     fill(GREEDY, 0, POOL_FILES);
-    tap_equal(lock_table_used(root.bench->table, POOL_FILES), ROOM * 7 / 8,
+    tap_equal(lock_table_used(root.fixture->table, POOL_FILES), ROOM * 7 / 8,
               "in the format of 0.9.0 one learner gets all that learners share");
     root_end();
     return tap_done();

@@ -631,13 +631,13 @@ static void test_void_commands_leave_no_trace(void)
 /* Without `has_ended`, the report names no holder. */
 static uint64_t digest_with_holder(struct holder_verdict verdict, bool has_ended)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     root.holder = verdict;
     root_create("a.lock");
-    root_submit((struct command){.type = COMMAND_HOLDER_ENDED,
-                                 .holder_end.id =
-                                     has_ended ? lock_table_next_holder(root.bench->table, 0) : 0});
-    return lock_table_digest(root.bench->table);
+    root_submit((struct command){
+        .type = COMMAND_HOLDER_ENDED,
+        .holder_end.id = has_ended ? lock_table_next_holder(root.fixture->table, 0) : 0});
+    return lock_table_digest(root.fixture->table);
 }
 
 static void test_holders_count(void)

@@ -20,7 +20,7 @@ static void be(uint64_t node, uint32_t pid)
 
 static void begin(void)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     limits.files = FILES;
     limits.batch = 16;
     root_begin(&limits);
@@ -53,20 +53,21 @@ static void report(uint64_t id)
 /* The caller's node reports the end of all holders, also of those of other nodes. */
 static void end_holders(void)
 {
-    for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
+    for (uint64_t id = 0; (id = lock_table_next_holder(root.fixture->table, id));)
         report(id);
 }
 
 static uint64_t count_holders(void)
 {
-    return lock_table_used(root.bench->table, POOL_HOLDERS);
+    return lock_table_used(root.fixture->table, POOL_HOLDERS);
 }
 
 /* The first inode in `files` that was set aside; 0: none. */
 static int64_t find_set_aside(void)
 {
     struct dentry_view name = {.id = 0};
-    while (lock_table_next_dentry(root.bench->table, (uint64_t)root_find("files"), name.id, &name))
+    while (
+        lock_table_next_dentry(root.fixture->table, (uint64_t)root_find("files"), name.id, &name))
         if (name.name_len > 6 && memcmp(name.name, ".lost-", 6) == 0)
             return (int64_t)name.inode;
     return 0;
@@ -103,7 +104,7 @@ static void check_expiry(enum fate fate, const char *what)
     tap_ok(inode && !kept == (fate == REMOVED) && (!kept || root_stat(kept).size == size) &&
                !root_find("files/x.lock") == (fate != STAYS) &&
                !root_stat(inode).id == (fate != STAYS) &&
-               !lock_table_held_by(root.bench->table, 1).all,
+               !lock_table_held_by(root.fixture->table, 1).all,
            "when its machine is gone, %s %s", what, words[fate]);
 }
 
@@ -173,7 +174,7 @@ static void test_protection(void)
     tap_equal(root_unlink("young.lock"), -EBUSY, "a young, empty file is protected");
     tap_equal(root_unlink("zero.lock"), 0, "a number that names no holder protects nothing");
     be(1, 9);
-    const uint64_t first = lock_table_next_holder(root.bench->table, 0);
+    const uint64_t first = lock_table_next_holder(root.fixture->table, 0);
     end_holders();
     write_text(inode, "9\n");
     report(first);
@@ -277,7 +278,7 @@ static void test_joining_anew(void)
     root_submit((struct command){.type = COMMAND_LEAVE, .member.id = 3});
     root_submit((struct command){.type = COMMAND_LEFT, .member.id = 3});
     root_add_learner(4, "");
-    table_bench_start(root.bench, 4, 3);
+    table_fixture_start(root.fixture, 4, 3);
     be(4, 8);
     tap_equal(root_unlink("x.lock"), -ESTALE, "a machine that joins anew is still the loser");
 }
@@ -286,7 +287,7 @@ static void test_converted_after_reboot(void)
 {
     begin();
     const int64_t file = make("a.lock", "web1");
-    table_bench_start(root.bench, 1, 9);
+    table_fixture_start(root.fixture, 1, 9);
     write_text(file, "web2");
     tap_ok(!root_is_lockfile("a.lock") && !count_holders(),
            "a holder of an earlier boot is forgotten when its lockfile becomes ordinary");
@@ -351,16 +352,16 @@ static void test_limit(void)
 {
     begin();
     root.skips_snapshots = true;
-    const uint64_t capacity = lock_table_capacity(root.bench->table, POOL_HOLDERS);
+    const uint64_t capacity = lock_table_capacity(root.fixture->table, POOL_HOLDERS);
     tap_ok(fill(1000, "") == -EDQUOT && count_holders() < capacity / 2,
            "a user has a share of holders");
     tap_ok(fill(0, "") == -ENOSPC && count_holders() == capacity, "root reaches the limit");
-    while (lock_table_held_by(root.bench->table, 1).lockfiles)
+    while (lock_table_held_by(root.fixture->table, 1).lockfiles)
         root_expire(1, LIFETIME_MS);
-    const uint32_t losers = lock_table_used_by(root.bench->table, 1000, POOL_HOLDERS);
+    const uint32_t losers = lock_table_used_by(root.fixture->table, 1000, POOL_HOLDERS);
     be(2, 8);
     fill(0, "");
-    tap_equal(lock_table_held_by(root.bench->table, 2).lockfiles, capacity - losers,
+    tap_equal(lock_table_held_by(root.fixture->table, 2).lockfiles, capacity - losers,
               "the losers of a user give way to that user's new lockfiles, and to nobody else's");
 }
 
@@ -375,7 +376,7 @@ static void test_fenced_losers_stay(void)
     begin_fenced();
     root.skips_snapshots = true;
     fill(1000, "");
-    while (lock_table_held_by(root.bench->table, 1).lockfiles)
+    while (lock_table_held_by(root.fixture->table, 1).lockfiles)
         root_expire(1, LIFETIME_MS);
     be(2, 8);
     tap_equal(root_create("job.lock"), -EDQUOT,
@@ -397,9 +398,9 @@ static void test_revocation(void)
     tap_equal(root_break("job.lock"), -EPERM, "a learner has no job of another node killed");
     be(1, 8);
     root_break("job.lock");
-    tap_ok(lock_table_get_holder_of(root.bench->table, (uint64_t)inode, &holder) &&
+    tap_ok(lock_table_get_holder_of(root.fixture->table, (uint64_t)inode, &holder) &&
                holder.is_revoked &&
-               lock_table_get_fenced(root.bench->table, 1, holder.fence_key, &fenced) ==
+               lock_table_get_fenced(root.fixture->table, 1, holder.fence_key, &fenced) ==
                    FATE_HOLDS &&
                fenced.fence.breaker == root.user,
            "a break revokes a fenced lockfile, and records the user");
@@ -417,7 +418,7 @@ static void test_revocation(void)
 static struct holder_view holder_of(const char *path)
 {
     struct holder_view holder = {.id = 0};
-    lock_table_get_holder_of(root.bench->table, (uint64_t)root_find(path), &holder);
+    lock_table_get_holder_of(root.fixture->table, (uint64_t)root_find(path), &holder);
     return holder;
 }
 
@@ -430,7 +431,7 @@ static void report_as(const char *path, enum holder_ending how)
 static enum holder_fate fate_of(uint64_t key)
 {
     struct fenced_holder fenced;
-    return lock_table_get_fenced(root.bench->table, 1, key, &fenced);
+    return lock_table_get_fenced(root.fixture->table, 1, key, &fenced);
 }
 
 static const char outer[] = "files/d.lock", inner[] = "files/d.lock/b.pid";
@@ -500,17 +501,17 @@ static void test_room_aside(void)
     make("files/x.lock", "a");
     for (uint64_t number = 0; number < 100; number++)
         root_link(root_open("target"), numbered("files/.lost-", 100 + number, ""));
-    const uint32_t before = lock_table_used_by(root.bench->table, 1000, POOL_FILES);
+    const uint32_t before = lock_table_used_by(root.fixture->table, 1000, POOL_FILES);
     root_expire(1, LIFETIME_MS);
-    tap_ok(table_bench_restore(root.bench) &&
-               lock_table_used_by(root.bench->table, 1000, POOL_FILES) == before,
+    tap_ok(table_fixture_restore(root.fixture) &&
+               lock_table_used_by(root.fixture->table, 1000, POOL_FILES) == before,
            "what is set aside takes a free name, and counts for its owner");
     root.user = 0;
     while (make("files/x.lock", "a") > 0)
         root_expire(1, LIFETIME_MS);
     tap_ok(
         root_find("files/x.lock") &&
-            lock_table_used_by(root.bench->table, 0, POOL_FILES) == FILES / 2 + 1,
+            lock_table_used_by(root.fixture->table, 0, POOL_FILES) == FILES / 2 + 1,
         "root's files are set aside until they take half of the room, and then keep their names");
 }
 

@@ -11,14 +11,14 @@ enum { LIFETIME_MS = ROOT_TTL_MS + LIMIT_LOCKFILE_GRACE_MS, OTHER_BOOT = 9 };
 
 static void begin(void)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
 }
 
 static uint32_t count_lockfiles(void)
 {
     struct lockfile_view view = {.id = 0};
     uint32_t count = 0;
-    while (lock_table_next_lockfile(root.bench->table, 0, view.id, &view))
+    while (lock_table_next_lockfile(root.fixture->table, 0, view.id, &view))
         count++;
     return count;
 }
@@ -34,7 +34,7 @@ static uint32_t count_sessions(void)
 {
     struct session_view session;
     uint32_t count = 0;
-    for (uint32_t cursor = 0; lock_table_walk_sessions(root.bench->table, &cursor, &session);)
+    for (uint32_t cursor = 0; lock_table_walk_sessions(root.fixture->table, &cursor, &session);)
         count++;
     return count;
 }
@@ -74,7 +74,7 @@ static void test_ways(void)
            "O_CREAT without O_EXCL makes no lockfile");
     tap_ok(!root_rename("temporary", "moved.lock") && !root_is_lockfile("moved.lock"),
            "rename makes no lockfile");
-    tap_ok(lock_table_next_lockfile(root.bench->table, 0, 0, &view) && view.node == 1 &&
+    tap_ok(lock_table_next_lockfile(root.fixture->table, 0, 0, &view) && view.node == 1 &&
                view.uid == root.user && view.process.pid == 42 && view.stamp_ms == root.now_ms &&
                strcmp(view.process.comm, "program") == 0,
            "a lockfile records its maker and time");
@@ -86,8 +86,8 @@ static void test_ways(void)
            "a lockfile ends when its maker removes it");
     root_create("undone.lock");
     root_submit((struct command){.type = COMMAND_FILE_UNDO,
-                                 .undo.incarnation = root.bench->incarnations[1],
-                                 .undo.seq = table_bench_seq(root.bench, 1)});
+                                 .undo.incarnation = root.fixture->incarnations[1],
+                                 .undo.seq = table_fixture_seq(root.fixture, 1)});
     tap_ok(!root_find("undone.lock") && !count_lockfiles(), "a lockfile can be undone");
 }
 
@@ -171,10 +171,10 @@ static void test_expiry(void)
     root_expire(1, LIFETIME_MS - 1);
     tap_ok(root_find("a.pid") == inode, "a lockfile stays until the TTL and 15 seconds are over");
     root_expire(1, LIFETIME_MS);
-    const struct effect *effect = table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED);
+    const struct effect *effect = table_fixture_effect(root.fixture, EFFECT_LOCKFILE_REMOVED);
     tap_ok(!root_find("a.pid"), "a lockfile goes after the TTL and 15 seconds");
     tap_ok(effect && effect->cause == CAUSE_EXPIRED && effect->node == 1 &&
-               root.bench->effects_count == 1,
+               root.fixture->effects_count == 1,
            "an effect reports the expiry");
     tap_ok(root_find("data") && root_find("other.lock"),
            "ordinary files and the lockfiles of other nodes stay");
@@ -215,8 +215,8 @@ static uint32_t lifetime_ms(void)
     struct lockfile_survey survey = {.cursor = 0};
     struct session_view view;
     uint32_t cursor = 0;
-    lock_table_survey_lockfiles(root.bench->table, &survey);
-    while (lock_table_walk_sessions(root.bench->table, &cursor, &view))
+    lock_table_survey_lockfiles(root.fixture->table, &survey);
+    while (lock_table_walk_sessions(root.fixture->table, &cursor, &view))
         if (view.node == 1 && view.current)
             return survey.lifetimes_ms[cursor];
     return 0;
@@ -244,7 +244,7 @@ static struct command expiry_of_node_1(enum command_type type)
 {
     return (struct command){.type = type,
                             .session.node = 1,
-                            .session.incarnation = root.bench->incarnations[1],
+                            .session.incarnation = root.fixture->incarnations[1],
                             .session.silent_ms = LIFETIME_MS};
 }
 
@@ -257,9 +257,9 @@ static void test_same_boot(const char *what, struct command command)
     const struct command late = expiry_of_node_1(COMMAND_EXPIRE_LOCKFILES);
     command.type = COMMAND_INCARNATION;
     command.node = command.start.boot_id[0] = command.start.boot_id[1] = 1;
-    command.start.replaces = root.bench->incarnations[1];
-    command.incarnation = ++root.bench->incarnations[1];
-    table_bench_apply(root.bench, &command);
+    command.start.replaces = root.fixture->incarnations[1];
+    command.incarnation = ++root.fixture->incarnations[1];
+    table_fixture_apply(root.fixture, &command);
     root_submit(late);
     tap_ok(root_is_lockfile("a.lock"), "a late expiry is void after %s", what);
     root_expire(1, LIFETIME_MS);
@@ -272,7 +272,7 @@ static void test_expired_session(void)
     root_create("a.lock");
     tap_ok(!root_submit(expiry_of_node_1(COMMAND_EXPIRE_SESSION)) && root_is_lockfile("a.lock"),
            "a lockfile outlasts the lease of its node");
-    table_bench_start(root.bench, 1, 1);
+    table_fixture_start(root.fixture, 1, 1);
     root_expire(1, LIFETIME_MS);
     tap_ok(!root_find("a.lock"), "the session after an expired one has its lockfiles");
 }
@@ -282,7 +282,7 @@ static void test_reboot(void)
     begin();
     create_with("old.pid", "42");
     const struct command expiry = expiry_of_node_1(COMMAND_EXPIRE_LOCKFILES);
-    table_bench_start(root.bench, 1, OTHER_BOOT);
+    table_fixture_start(root.fixture, 1, OTHER_BOOT);
     root_create("new.lock");
     tap_ok(root_is_lockfile("old.pid") && count_sessions() == ROOT_NODES + 1,
            "a lockfile stays with the session of its boot");
@@ -291,7 +291,7 @@ static void test_reboot(void)
     tap_equal(count_sessions(), ROOT_NODES, "the old session ends with its last lockfile");
     tap_equal(root_submit(expiry), -ESTALE, "an expiry of a session that has ended is void");
 
-    table_bench_start(root.bench, 1, OTHER_BOOT + 1);
+    table_fixture_start(root.fixture, 1, OTHER_BOOT + 1);
     tap_ok(!root_unlink("new.lock") && count_sessions() == ROOT_NODES,
            "an old session ends, too, when a program removes its last lockfile");
 }
@@ -302,7 +302,7 @@ static void test_reboot_after_expiry(void)
     begin();
     root_create("old.lock");
     root_submit(expiry_of_node_1(COMMAND_EXPIRE_SESSION));
-    table_bench_start(root.bench, 1, OTHER_BOOT);
+    table_fixture_start(root.fixture, 1, OTHER_BOOT);
     const unsigned wrong_before = root_wrong_snapshots;
     root_create("data");
     tap_ok(root_wrong_snapshots == wrong_before && root_is_lockfile("old.lock") &&
@@ -318,11 +318,12 @@ static void test_too_many_boots(void)
     for (uint8_t boot = OTHER_BOOT; !error && boot < 100; boot++) {
         snprintf(name, sizeof name, "%u.lock", boot);
         root_create(name);
-        error = table_bench_start(root.bench, 1, boot);
+        error = table_fixture_start(root.fixture, 1, boot);
     }
     tap_equal(error, -EAGAIN, "a boot waits if those before it have filled the table of sessions");
     root_expire(1, LIFETIME_MS);
-    tap_equal(table_bench_start(root.bench, 1, 100), 0, "a boot begins when lockfiles have gone");
+    tap_equal(table_fixture_start(root.fixture, 1, 100), 0,
+              "a boot begins when lockfiles have gone");
 }
 
 /* Protection */
@@ -432,7 +433,7 @@ static void test_break(void)
     tap_equal(root_break("a.pid"), -EPERM, "another user cannot break a lockfile");
     root.user = 1000;
     tap_equal(root_break("a.pid"), 0, "the owner can break a lockfile from another node");
-    const struct effect *effect = table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED);
+    const struct effect *effect = table_fixture_effect(root.fixture, EFFECT_LOCKFILE_REMOVED);
     tap_ok(effect && effect->cause == CAUSE_FORCED && effect->node == 1 && !root_find("a.pid"),
            "an effect reports that a lockfile was broken");
     tap_equal(root_flock(inode, 1), -ESTALE, "a broken lockfile cannot be locked");
@@ -488,7 +489,7 @@ static void test_what_readers_leave(void)
     root.only_reads = true;
     root_flock(empty, 1);
     root_close(1);
-    tap_ok(!lock_table_is_only_for_locking(root.bench->table, (uint64_t)empty),
+    tap_ok(!lock_table_is_only_for_locking(root.fixture->table, (uint64_t)empty),
            "a reader does not make a file one that is removed when it is idle");
     root_flock(small, 1);
     root_unlink("small");

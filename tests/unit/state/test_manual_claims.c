@@ -81,12 +81,12 @@ static void count_time(uint64_t passed_ms, uint64_t before_id)
 
 static const struct manual_view *manual(int64_t token)
 {
-    return lock_table_manual(root.bench->table, (uint64_t)token);
+    return lock_table_manual(root.fixture->table, (uint64_t)token);
 }
 
 static void begin(uint32_t limit)
 {
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     root_submit((struct command){.type = COMMAND_SET_LOCK,
                                  .lock = (uint64_t)root_mkdir("db"),
                                  .set.attributes = ATTRIBUTE_LIMIT | ATTRIBUTE_DELAY,
@@ -109,10 +109,10 @@ static void test_life(void)
     tap_equal(keep("db/a", token, "ops", 0), token, "a claim keeps its token");
     tap_equal(keep("db/a", token, "ops", 0), token, "the same command can be repeated");
     root_close(HANDLE);
-    table_bench_start(root.bench, 1, 1);
+    table_fixture_start(root.fixture, 1, 1);
     tap_ok(keeps_all_out("db/b") && claim("db/b", OTHER, CLAIM_CREATE, false) == -EEXIST,
            "a manual claim excludes flock, fcntl and O_EXCL after a close and a restart");
-    tap_equal(lock_table_held_by(root.bench->table, 1).claims, 0,
+    tap_equal(lock_table_held_by(root.fixture->table, 1).claims, 0,
               "a manual claim is no claim of its node");
     tap_equal(root_submit((struct command){.type = COMMAND_EXPIRE_CLAIM, .token = (uint64_t)token}),
               -ESTALE, "a manual claim has no lease that could expire");
@@ -131,7 +131,8 @@ static void test_life(void)
               "root cannot give a user's manual claim back without its token");
     tap_equal(give_back("db/b", "ops", token), token,
               "root can give a user's manual claim back by its token");
-    tap_ok(table_bench_effect(root.bench, EFFECT_GRANTED), "the waiter is granted without a delay");
+    tap_ok(table_fixture_effect(root.fixture, EFFECT_GRANTED),
+           "the waiter is granted without a delay");
 }
 
 static void test_refusals(void)
@@ -180,7 +181,7 @@ static void test_limits(void)
 
     char path[] = "db/!!";
     int64_t result = 1;
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     limits.claims = 2 * LIMIT_MANUAL_CLAIMS;
     limits.names_bytes = 1 << 20;
     root_begin(&limits);
@@ -212,14 +213,14 @@ static void test_time(void)
     keep("db/a", 0, "timed", 5000);
     count_time(5000, before_id);
     tap_ok(manual(timed) && manual(timed)->left_ms == 5000, "a renewal voids a count under way");
-    tap_ok(lock_table_manual_times(root.bench->table, before_id).has_later,
+    tap_ok(lock_table_manual_times(root.fixture->table, before_id).has_later,
            "the leader sees that a claim was renewed during the count");
     count_time(1000, root_counts().next_id);
     tap_ok(root_restore_backup() && manual(timed) && manual(timed)->left_ms == 4000 &&
                !strcmp(manual(timed)->reason, "a reason") && !strcmp(manual(timed)->node, "1"),
            "a backup has a manual claim's token, reason, node and remaining time");
     count_time(4000, root_counts().next_id);
-    const struct effect *ended = table_bench_effect(root.bench, EFFECT_ENDED);
+    const struct effect *ended = table_fixture_effect(root.fixture, EFFECT_ENDED);
     tap_ok(ended && ended->cause == CAUSE_TIME_OVER && !manual(timed) && manual(untimed) &&
                !root_counts().delays,
            "a manual claim ends with its time, without a delay; one without a time stays");
@@ -290,7 +291,7 @@ static void join_learner(uint64_t id, const char *only)
 {
     root.node = 1;
     root_add_learner(id, only);
-    table_bench_start(root.bench, id, (uint8_t)id);
+    table_fixture_start(root.fixture, id, (uint8_t)id);
 }
 
 static void test_learners(void)
@@ -329,13 +330,13 @@ static bool takes_line(const char *line)
 {
     static const char *const lines[] = {"lockfs-backup 1\n", "time 1\n", "settings 1 1 1 1 0\n",
                                         "manual /db a 5 0 1 0 0 web1 ops \n"};
-    struct table_bench *bench = table_bench_open();
+    struct table_fixture *fixture = table_fixture_open();
     struct backup_restoring restoring = {0};
     bool fine = true;
     for (size_t i = 0; i < sizeof lines / sizeof *lines; i++)
-        fine = fine && backup_restore(bench->table, &restoring, span_of(lines[i]));
-    fine = fine && backup_restore(bench->table, &restoring, span_of(line));
-    table_bench_close(bench);
+        fine = fine && backup_restore(fixture->table, &restoring, span_of(lines[i]));
+    fine = fine && backup_restore(fixture->table, &restoring, span_of(line));
+    table_fixture_close(fixture);
     return fine;
 }
 

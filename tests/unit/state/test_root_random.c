@@ -46,7 +46,7 @@ static bool holds(const struct descriptor *descriptor)
 {
     struct claim_view claim;
     return descriptor->token > 0 &&
-           lock_table_find_token(root.bench->table, (uint64_t)descriptor->token, &claim);
+           lock_table_find_token(root.fixture->table, (uint64_t)descriptor->token, &claim);
 }
 
 static void use_descriptor(size_t handle)
@@ -132,30 +132,30 @@ static void change_path(const char *path)
 
 static void disturb(void)
 {
-    const uint64_t *incarnation = random_below(2) ? root.bench->incarnations : earlier;
+    const uint64_t *incarnation = random_below(2) ? root.fixture->incarnations : earlier;
     struct command command = {.type = COMMAND_EXPIRE_LOCKFILES,
                               .session.node = root.node,
                               .session.incarnation = incarnation[root.node],
                               .session.silent_ms = UINT32_MAX};
     switch (random_below(5)) {
     case 0:
-        earlier[root.node] = root.bench->incarnations[root.node];
-        table_bench_start(root.bench, root.node, (uint8_t)random_below(2));
+        earlier[root.node] = root.fixture->incarnations[root.node];
+        table_fixture_start(root.fixture, root.node, (uint8_t)random_below(2));
         return;
     case 1:
         command = (struct command){.type = COMMAND_END_ORPHANS, .orphans.before_id = UINT64_MAX};
         break;
     case 2:
-        command =
-            (struct command){.type = COMMAND_FILE_UNDO,
-                             .undo = {incarnation[root.node],
-                                      table_bench_seq(root.bench, root.node) - random_below(3)}};
+        command = (struct command){
+            .type = COMMAND_FILE_UNDO,
+            .undo = {incarnation[root.node],
+                     table_fixture_seq(root.fixture, root.node) - random_below(3)}};
         break;
     default:
         break;
     }
     root_submit(command);
-    seen.lockfiles_removed += table_bench_effect(root.bench, EFFECT_LOCKFILE_REMOVED) != NULL;
+    seen.lockfiles_removed += table_fixture_effect(root.fixture, EFFECT_LOCKFILE_REMOVED) != NULL;
 }
 
 /* The holder may be that of another node. */
@@ -164,8 +164,8 @@ static void report_end(void)
     struct holder_view holder = {.node = 0};
     uint64_t id = 0;
     for (uint64_t skip = 1 + random_below(3); skip > 0; skip--)
-        id = lock_table_next_holder(root.bench->table, id);
-    lock_table_get_holder(root.bench->table, id, &holder);
+        id = lock_table_next_holder(root.fixture->table, id);
+    lock_table_get_holder(root.fixture->table, id, &holder);
     const enum holder_ending how = (enum holder_ending)random_below(ENDING_STOPPED + 1);
     root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end = {id, how}});
     seen.ends_reported += holder.node == root.node;
@@ -186,15 +186,15 @@ static bool holders_are_freed(void)
     root.user = 0;
     /* A revoked directory waits for the lockfiles in it. */
     for (int round = 0; round < 2; round++)
-        for (uint64_t id = 0; (id = lock_table_next_holder(root.bench->table, id));)
+        for (uint64_t id = 0; (id = lock_table_next_holder(root.fixture->table, id));)
             for (root.node = 1; root.node <= ROOT_NODES; root.node++)
                 root_submit((struct command){.type = COMMAND_HOLDER_ENDED, .holder_end.id = id});
     root.node = 1;
     struct lockfile_view lockfile = {.id = 0};
     uint64_t ended = 0;
-    while (lock_table_next_lockfile(root.bench->table, 0, lockfile.id, &lockfile))
+    while (lock_table_next_lockfile(root.fixture->table, 0, lockfile.id, &lockfile))
         ended += lockfile.has_ended;
-    return lock_table_used(root.bench->table, POOL_HOLDERS) == ended;
+    return lock_table_used(root.fixture->table, POOL_HOLDERS) == ended;
 }
 
 static void step(void)
@@ -243,7 +243,7 @@ static uint64_t mix_shown_names(uint64_t sum)
     char claimed[INODE_LOCK_NAME_BYTES], buffer[LIMIT_PATH_BYTES];
     for (size_t i = 0; i < PATHS; i++) {
         const struct span name = lock_table_shown_name(
-            root.bench->table, inode_lock_name((uint64_t)root_find(paths[i]), claimed), buffer);
+            root.fixture->table, inode_lock_name((uint64_t)root_find(paths[i]), claimed), buffer);
         sum = hash_bytes(sum, name.data, name.len);
     }
     return sum;
@@ -253,7 +253,7 @@ static uint64_t mix_shown_names(uint64_t sum)
  * difference may be gone at the end: files are removed, and the history drops its pages. */
 static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     const char *wrong = NULL;
     random_state = seed;
     limits.files = 8 + (uint32_t)random_below(16);
@@ -269,12 +269,12 @@ static const char *run(uint64_t seed, bool skips_snapshots, uint64_t *ret_digest
         step();
         *ret_digest = mix_shown_names(*ret_digest);
         if (i % DIGEST_STEPS == 0)
-            *ret_digest ^= lock_table_digest(root.bench->table);
+            *ret_digest ^= lock_table_digest(root.fixture->table);
         wrong = root_wrong_snapshots ? "a snapshot gives another table" : check_holders();
     }
     if (!wrong && seed % 2 && !holders_are_freed())
         wrong = "the record of a holder is left";
-    if (!wrong && !(root_restore_backup() && table_bench_restore(root.bench)))
+    if (!wrong && !(root_restore_backup() && table_fixture_restore(root.fixture)))
         wrong = "a backup is not restored";
     return wrong;
 }

@@ -25,7 +25,7 @@ static void begin_test(const struct lock_table_limits *limits, uint32_t limit)
 static int64_t number_of(int64_t token)
 {
     struct claim_view view;
-    if (!lock_table_find_token(root.bench->table, (uint64_t)token, &view))
+    if (!lock_table_find_token(root.fixture->table, (uint64_t)token, &view))
         return -1;
     return view.slot_number;
 }
@@ -33,7 +33,7 @@ static int64_t number_of(int64_t token)
 static int64_t claim(uint64_t handle, enum claim_kind kind, enum claim_mode mode)
 {
     const char *name = kind == CLAIM_CREATE ? "created" : "name";
-    return root_submit(table_bench_acquire(pool, name, handle, kind, mode, false));
+    return root_submit(table_fixture_acquire(pool, name, handle, kind, mode, false));
 }
 
 static int64_t take(uint64_t handle)
@@ -43,7 +43,7 @@ static int64_t take(uint64_t handle)
 
 static void test_order(void)
 {
-    begin_test(&table_bench_limits, 1);
+    begin_test(&table_fixture_limits, 1);
     tap_equal(number_of(take(1)), 1, "the holder of a lock with one slot has the number 1");
     set_limit(3);
     tap_equal(number_of(take(2)), 2, "a raised limit does not give that number again");
@@ -62,7 +62,7 @@ static void test_order(void)
 
 static void test_other_claims(void)
 {
-    begin_test(&table_bench_limits, 4);
+    begin_test(&table_fixture_limits, 4);
     tap_equal(number_of(claim(1, CLAIM_CREATE, CLAIM_EXCLUSIVE)), 0, "O_EXCL gives no number");
     const int64_t shared = take(2);
     claim(2, CLAIM_FLOCK, CLAIM_SHARED);
@@ -80,7 +80,7 @@ static void test_other_claims(void)
 
 static void test_format(void)
 {
-    begin_test(&table_bench_limits, 2);
+    begin_test(&table_fixture_limits, 2);
     root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_OLDEST});
     tap_equal(number_of(take(1)), 0, "the format of 0.9.0 gives no number");
     root_submit((struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10});
@@ -89,7 +89,7 @@ static void test_format(void)
 
 static void test_limit(void)
 {
-    struct lock_table_limits limits = table_bench_limits;
+    struct lock_table_limits limits = table_fixture_limits;
     int64_t last = 0;
     limits.claims = 4 * LIMIT_SLOT_NUMBERS;
     begin_test(&limits, LIMIT_SLOT_NUMBERS + 1);

@@ -13,7 +13,7 @@
 #include "tests/lib/naive_model.h"
 #include "tests/lib/random_below.h"
 #include "tests/lib/random_commands.h"
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { STEPS_BEFORE = 1500, STEPS_AFTER = 1500, ROUNDS = 8, DAMAGES = 400, EFFECTS_MAX = 4096 };
@@ -502,24 +502,25 @@ static void test_largest(void)
 /* Unlocks may use room for pieces that a new waiter would not get: see fs/state/locks/pieces.c. */
 static void test_most_holes(void)
 {
-    struct table_bench *bench = table_bench_open();
+    struct table_fixture *fixture = table_fixture_open();
     int error;
 
-    table_bench_start(bench, 1, 1);
-    table_bench_start(bench, 2, 2);
+    table_fixture_start(fixture, 1, 1);
+    table_fixture_start(fixture, 2, 2);
     struct command command =
-        table_bench_fcntl(table_bench_mkdir(bench, "lock"), "f", 1, 1, CLAIM_EXCLUSIVE, true);
+        table_fixture_fcntl(table_fixture_mkdir(fixture, "lock"), "f", 1, 1, CLAIM_EXCLUSIVE, true);
     command.claim.range_end = UINT64_MAX;
-    table_bench_submit(bench, 1, command);
-    const bool waits = table_bench_submit(bench, 2, command).queued;
+    table_fixture_submit(fixture, 1, command);
+    const bool waits = table_fixture_submit(fixture, 2, command).queued;
     command.type = COMMAND_UNLOCK;
     do {
         command.claim.range_start += 2;
         command.claim.range_end = command.claim.range_start;
-    } while (!(error = table_bench_submit(bench, 1, command).error));
+    } while (!(error = table_fixture_submit(fixture, 1, command).error));
     tap_ok(waits && error == -ENOLCK, "unlocks use up the room for pieces while a request waits");
-    tap_ok(table_bench_restore(bench), "a table with a waiter and no room for pieces is restored");
-    table_bench_close(bench);
+    tap_ok(table_fixture_restore(fixture),
+           "a table with a waiter and no room for pieces is restored");
+    table_fixture_close(fixture);
 }
 
 static uint64_t from_environment(const char *name, uint64_t otherwise)

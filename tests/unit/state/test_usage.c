@@ -3,26 +3,27 @@
 #include <errno.h>
 #include <string.h>
 
-#include "tests/lib/table_bench.h"
+#include "tests/lib/table_fixture.h"
 #include "tests/lib/tap.h"
 
 enum { GREEDY = 1000, OTHER = 1001 };
 
-static struct table_bench *bench;
+static struct table_fixture *fixture;
 static uint64_t handles;
 
 /* Handles alternate between two nodes. */
 static struct command_result say(uint32_t account, struct command command)
 {
     command.account = account;
-    return table_bench_submit(bench, 1 + command.handle % 2, command);
+    return table_fixture_submit(fixture, 1 + command.handle % 2, command);
 }
 
 static struct command new_claim(int name_len)
 {
     static char name[LIMIT_NAME_BYTES + 1];
     snprintf(name, sizeof name, "%0*d", name_len, (int)++handles);
-    return table_bench_acquire(LOCK_TABLE_ROOT, name, handles, CLAIM_FLOCK, CLAIM_EXCLUSIVE, false);
+    return table_fixture_acquire(LOCK_TABLE_ROOT, name, handles, CLAIM_FLOCK, CLAIM_EXCLUSIVE,
+                                 false);
 }
 
 static struct command_result take(uint32_t account, enum table_pool pool)
@@ -42,9 +43,9 @@ static struct command_result take(uint32_t account, enum table_pool pool)
 
 static void begin(void)
 {
-    bench = table_bench_open();
-    table_bench_start(bench, 1, 1);
-    table_bench_start(bench, 2, 2);
+    fixture = table_fixture_open();
+    table_fixture_start(fixture, 1, 1);
+    table_fixture_start(fixture, 2, 2);
     handles = 0;
 }
 
@@ -55,13 +56,13 @@ static void give_all_back(void)
     uint32_t account;
     for (uint64_t handle = 1; handle <= handles; handle++)
         say(0, (struct command){.type = COMMAND_RELEASE, .handle = handle});
-    while (lock_table_next_lock(bench->table, LOCK_TABLE_ROOT, 0, &lock))
+    while (lock_table_next_lock(fixture->table, LOCK_TABLE_ROOT, 0, &lock))
         say(0, (struct command){.type = COMMAND_RMDIR,
                                 .lock = LOCK_TABLE_ROOT,
                                 .name = {lock.name, lock.name_len}});
-    tap_ok(!lock_table_walk_accounts(bench->table, &cursor, &account),
+    tap_ok(!lock_table_walk_accounts(fixture->table, &cursor, &account),
            "in the end nobody has anything");
-    table_bench_close(bench);
+    table_fixture_close(fixture);
 }
 
 static void test_pool(enum table_pool pool, uint32_t share, int error)
@@ -71,10 +72,10 @@ static void test_pool(enum table_pool pool, uint32_t share, int error)
     begin();
     while (!(result = take(GREEDY, pool)).error)
         ;
-    tap_equal(lock_table_used_by(bench->table, GREEDY, pool), share, "a greedy user gets half");
+    tap_equal(lock_table_used_by(fixture->table, GREEDY, pool), share, "a greedy user gets half");
     tap_ok(result.error == error && result.over_quota == 1 + pool,
            "a request beyond the share gets %s", strerror(-error));
-    tap_ok(table_bench_restore(bench), "a snapshot makes an equal table");
+    tap_ok(table_fixture_restore(fixture), "a snapshot makes an equal table");
     tap_equal(take(GREEDY, pool).error, error, "the restored table refuses the greedy user too");
     tap_equal(take(OTHER, pool).error, 0, "another user gets a share");
     tap_equal(take(0, pool).error, 0, "root gets a share");
@@ -86,14 +87,14 @@ static void test_holes(void)
 {
     begin();
     struct command command =
-        table_bench_fcntl(LOCK_TABLE_ROOT, "f", ++handles, 1, CLAIM_EXCLUSIVE, false);
+        table_fixture_fcntl(LOCK_TABLE_ROOT, "f", ++handles, 1, CLAIM_EXCLUSIVE, false);
     command.claim.range_end = UINT64_MAX;
     say(GREEDY, command);
     command.type = COMMAND_UNLOCK;
     do
         command.claim.range_end = command.claim.range_start += 2;
     while (!say(GREEDY, command).error);
-    tap_equal(lock_table_used_by(bench->table, GREEDY, POOL_CLAIMS), 30, "holes count as claims");
+    tap_equal(lock_table_used_by(fixture->table, GREEDY, POOL_CLAIMS), 30, "holes count as claims");
     tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets a claim beside the holes");
     command.claim.range_end = UINT64_MAX;
     tap_equal(say(GREEDY, command).error, 0, "an unlock that leaves no hole is not refused");
@@ -104,7 +105,7 @@ static void test_conversion(void)
 {
     begin();
     struct command command =
-        table_bench_fcntl(LOCK_TABLE_ROOT, "f", ++handles, 1, CLAIM_EXCLUSIVE, false);
+        table_fixture_fcntl(LOCK_TABLE_ROOT, "f", ++handles, 1, CLAIM_EXCLUSIVE, false);
     say(GREEDY, command);
     while (!take(GREEDY, POOL_CLAIMS).error)
         ;
@@ -128,12 +129,13 @@ static void test_delays(void)
                             .set.delay_ms = LIMIT_DELAY_MS});
     while (!(result = take(GREEDY, POOL_CLAIMS)).error)
         say(0, (struct command){.type = COMMAND_LOSE, .handle = handles, .token = result.token});
-    tap_ok(table_bench_restore(bench), "a snapshot with delays makes an equal table");
-    tap_equal(lock_table_used_by(bench->table, GREEDY, POOL_CLAIMS), 30, "delays count as claims");
+    tap_ok(table_fixture_restore(fixture), "a snapshot with delays makes an equal table");
+    tap_equal(lock_table_used_by(fixture->table, GREEDY, POOL_CLAIMS), 30,
+              "delays count as claims");
     tap_equal(take(OTHER, POOL_CLAIMS).error, 0, "another user gets a claim beside the delays");
-    while (lock_table_next_delay(bench->table, 0, &delay))
-        table_bench_submit(bench, 0,
-                           (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
+    while (lock_table_next_delay(fixture->table, 0, &delay))
+        table_fixture_submit(fixture, 0,
+                             (struct command){.type = COMMAND_END_DELAY, .delay.id = delay.id});
     give_all_back();
 }
 

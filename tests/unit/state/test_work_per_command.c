@@ -132,7 +132,7 @@ static void growth_among_orphans(void)
     }
     tap_ok(root_counts().orphans < 100, "files grow at the cost of orphans");
     tap_equal(most <= LIMIT_BATCH + LIMIT_FILE_BYTES / LIMIT_ORPHAN_EXTRA_BYTES,
-              lock_table_has_format(root.bench->table, FORMAT_0_10),
+              lock_table_has_format(root.fixture->table, FORMAT_0_10),
               "only in the format of 0.9.0 does one command end them all");
 }
 
@@ -163,7 +163,7 @@ static void many_holders(void)
               "LIMIT_LOCKFILE_HOLDERS holders fill their pool");
     root.user = 1000;
     TIMED("eviction of a user's losers", root_create("more.pid"));
-    tap_ok(table_bench_restore(root.bench), "a snapshot restores the holders");
+    tap_ok(table_fixture_restore(root.fixture), "a snapshot restores the holders");
 }
 
 static void losers_of_one_path(void)
@@ -183,11 +183,12 @@ static void losers_of_one_path(void)
     const int64_t file = root_create("files/d/x.lock/f");
     for (int i = 1; i < LIMIT_LOCKFILE_NAMES; i++)
         root_link(file, greedy_path("files/d/x.lock/%d", i));
-    const uint64_t work = lock_table_work(root.bench->table);
-    tap_equal(TIMED("search for a caller among them",
-                    lock_table_find_loss(root.bench->table, &caller, (uint64_t)file, span_of(""))),
-              LOSS_OF_OTHER_PROCESS, "a process that has lost nothing may change the file");
-    tap_ok(lock_table_work(root.bench->table) - work < 8ULL * 30000,
+    const uint64_t work = lock_table_work(root.fixture->table);
+    tap_equal(
+        TIMED("search for a caller among them",
+              lock_table_find_loss(root.fixture->table, &caller, (uint64_t)file, span_of(""))),
+        LOSS_OF_OTHER_PROCESS, "a process that has lost nothing may change the file");
+    tap_ok(lock_table_work(root.fixture->table) - work < 8ULL * 30000,
            "the search for a loss does not visit the losers again for each name");
 }
 
@@ -195,12 +196,12 @@ static void losers_of_one_path(void)
 static int64_t back_up(void)
 {
     static char bytes[LIMIT_CONTROL_LINE_BYTES];
-    const uint64_t work = lock_table_work(root.bench->table);
+    const uint64_t work = lock_table_work(root.fixture->table);
     struct backup_cursor cursor = {.part = 0};
     struct text line = {.data = bytes, .size = sizeof bytes};
-    while (backup_save(root.bench->table, &cursor, 1, &line))
+    while (backup_save(root.fixture->table, &cursor, 1, &line))
         line.len = 0;
-    return (int64_t)(lock_table_work(root.bench->table) - work);
+    return (int64_t)(lock_table_work(root.fixture->table) - work);
 }
 
 /* Each file in the directory 0.lock gets a name in 255 other lockfiles. */
@@ -295,7 +296,7 @@ static void old_ranges(void)
     LOCK(.handle = 9999, .is_shared = true, .waits = true);
     close_handle(2);
     tap_equal(root_counts().waiters, 0, "the format of 0.9.0 grants all waiters at once");
-    table_bench_start(root.bench, 1, 1);
+    table_fixture_start(root.fixture, 1, 1);
     tap_equal(root_counts().claims, 0,
               "the format of 0.9.0 ends all claims of a dead daemon at once");
 }
@@ -320,7 +321,7 @@ static void many_grants(void)
     tap_ok(root_counts().claims > LIMIT_BATCH / 2 && root_counts().claims <= LIMIT_BATCH,
            "a release grants a batch of waiters");
     tap_equal(LOCK(.handle = 1, .is_shared = true), -EWOULDBLOCK, "nobody passes the others");
-    tap_ok(table_bench_restore(root.bench), "a snapshot restores that state");
+    tap_ok(table_fixture_restore(root.fixture), "a snapshot restores that state");
     tap_ok(greedy_end_delays() && root_counts().claims == WAITERS,
            "the ends of delays grant the rest");
     tap_equal(greedy_force(lock, 0), -ENOLCK, "60,000 claims cannot be revoked at once");
@@ -331,7 +332,7 @@ static void many_grants(void)
         LOCK(.handle = 2 + i, .is_shared = true);
     tap_equal(greedy_set_limit(lock, 2), -EINVAL,
               "the limit above more than LIMIT_WALK_STEPS claims cannot be raised");
-    TIMED("restart of their daemon", table_bench_start(root.bench, 1, 1));
+    TIMED("restart of their daemon", table_fixture_start(root.fixture, 1, 1));
     tap_equal(root_counts().claims, LIMIT_WALK_STEPS + 1 - LIMIT_BATCH,
               "a restart ends a batch of claims");
 }
@@ -349,7 +350,7 @@ static void waiters_on_many_files(void)
     close_handle(1);
     greedy_end_delays();
     tap_equal(root_counts().waiters, WAITERS, "a waiter passes those of a suspect");
-    TIMED("restart of their daemon", table_bench_start(root.bench, 3, 3));
+    TIMED("restart of their daemon", table_fixture_start(root.fixture, 3, 3));
 }
 
 static void waiters_of_one_handle(void)
@@ -442,7 +443,8 @@ static void many_runs(void)
         root_submit((struct command){.type = COMMAND_BEGIN_RUN, .token = (uint64_t)token});
     }
     tap_equal(root_counts().runs, RUNS, "a job has thousands of runs under way");
-    tap_ok(table_bench_restore(root.bench) && lock_table_work(root.bench->table) < 1000ULL * RUNS,
+    tap_ok(table_fixture_restore(root.fixture) &&
+               lock_table_work(root.fixture->table) < 1000ULL * RUNS,
            "restoring them is not quadratic");
     TIMED("close with 3,500 runs", close_handle(1));
 }
@@ -499,9 +501,9 @@ int main(int argc, char **argv)
             continue;
         greedy_begin(scenes[i].format);
         scenes[i].run();
-        tap_ok(root.bench->most_work <= LIMIT_COMMAND_WORK,
+        tap_ok(root.fixture->most_work <= LIMIT_COMMAND_WORK,
                "%s: the work of each command is bounded: %" PRIu64, scenes[i].name,
-               root.bench->most_work);
+               root.fixture->most_work);
     }
     root_end();
     return tap_done();

@@ -17,7 +17,7 @@
 #include "fs/store/snapshot_file_internal.h"
 #include "fs/store/wal.h"
 #include "fs/wire/peer_codec.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
 #include "tests/lib/wal_inspect.h"
@@ -72,7 +72,7 @@ struct follower {
 };
 
 static uint64_t random_state;
-static struct bench *bench; /* whose state is in the leaders' snapshots */
+static struct fixture *fixture; /* whose state is in the leaders' snapshots */
 static struct {
     uint64_t cuts, failed_starts, acked, resets, received, received_matching, refused, own,
         replayed, from_received, from_own, void_starts, terms;
@@ -310,8 +310,8 @@ static bool boot(struct follower *follower)
                                  .members_count = 3};
     const struct disk *disk = powerless_disk_calls(follower->disk);
 
-    follower->memory = calloc(1, node_size(&bench_limits));
-    follower->node = node_init(follower->memory, &bench_limits, &config);
+    follower->memory = calloc(1, node_size(&fixture_limits));
+    follower->node = node_init(follower->memory, &fixture_limits, &config);
     assert(follower->node);
     follower->started = follower->failed = follower->urgent = false;
     follower->replay_first = 0;
@@ -442,7 +442,7 @@ static void make_snapshot(struct follower *follower, uint64_t index)
     static struct snapshot_file__output output;
     struct powerless_disk *disk = powerless_disk_new(1);
     struct snapshot_file__path path = snapshot_file__path("/leader", index, "");
-    int error = snapshot_file__write(&output, powerless_disk_calls(disk), path.text, bench->node,
+    int error = snapshot_file__write(&output, powerless_disk_calls(disk), path.text, fixture->node,
                                      index, follower->leader.terms[index]);
     follower->sending_len = (size_t)powerless_disk_used(disk);
     bool read = powerless_disk_peek(disk, path.text, 0, follower->sending, follower->sending_len);
@@ -561,9 +561,9 @@ static bool one_disk(uint64_t seed)
 
 int main(void)
 {
-    bench = bench_open(&bench_limits);
+    fixture = fixture_open(&fixture_limits);
     bool good = wal_inspect_disks("CUTS", CUTS_DEFAULT, &counts.cuts, one_disk);
-    bench_close(bench);
+    fixture_close(fixture);
     tap_ok(good, "%llu starts: all that a follower reported durable is there",
            (unsigned long long)counts.cuts);
     tap_note(

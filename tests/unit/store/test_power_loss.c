@@ -17,7 +17,7 @@
 #include "fs/node.h"
 #include "fs/store/snapshot_file.h"
 #include "fs/store/wal.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
 
@@ -335,8 +335,8 @@ static bool boot(struct machine *machine)
                                  .file_inode = 1,
                                  .ttl_ms = 10000,
                                  .op_timeout_ms = 5000};
-    machine->memory = calloc(1, node_size(&bench_limits));
-    machine->node = node_init(machine->memory, &bench_limits, &config);
+    machine->memory = calloc(1, node_size(&fixture_limits));
+    machine->node = node_init(machine->memory, &fixture_limits, &config);
     machine->ready = machine->failed = false;
     memset(machine->calls, 0, sizeof machine->calls);
     memset(machine->inode, 0, sizeof machine->inode);

@@ -19,31 +19,31 @@
 #include "fs/store/snapshot_file.h"
 #include "fs/store/snapshot_file_internal.h"
 #include "tests/lib/files.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
 
 #define DIRECTORY "/data"
 
 /* A node with something of most things in it. */
-static struct bench *busy_bench(void)
+static struct fixture *busy_fixture(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     uint64_t lock, inner, file, handle;
 
-    bench_mkdir(bench, NODE_ROOT_INODE, "lock", &lock);
-    bench_mkdir(bench, lock, "inner", &inner);
-    bench_create(bench, inner, "lost", true, 20, &file, &handle);
-    bench_write(bench, file, handle, "this one ends with the daemon");
-    bench_restart(bench, &bench_limits); /* which leaves a lost process behind */
-    bench_lookup(bench, NODE_ROOT_INODE, "lock", &lock);
-    bench_create(bench, lock, "held", true, 30, &file, &handle);
-    bench_write(bench, file, handle, "a process id, say");
-    bench_create(bench, NODE_ROOT_INODE, "plain", false, 31, &file, &handle);
-    bench_flock(bench, 1, file, handle, NODE_FLOCK_EXCLUSIVE, false, 31);
-    bench_create(bench, NODE_ROOT_INODE, "plain", false, 32, &file, &handle);
-    bench_flock(bench, 2, file, handle, NODE_FLOCK_EXCLUSIVE, true, 32);
-    return bench;
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "lock", &lock);
+    fixture_mkdir(fixture, lock, "inner", &inner);
+    fixture_create(fixture, inner, "lost", true, 20, &file, &handle);
+    fixture_write(fixture, file, handle, "this one ends with the daemon");
+    fixture_restart(fixture, &fixture_limits); /* which leaves a lost process behind */
+    fixture_lookup(fixture, NODE_ROOT_INODE, "lock", &lock);
+    fixture_create(fixture, lock, "held", true, 30, &file, &handle);
+    fixture_write(fixture, file, handle, "a process id, say");
+    fixture_create(fixture, NODE_ROOT_INODE, "plain", false, 31, &file, &handle);
+    fixture_flock(fixture, 1, file, handle, NODE_FLOCK_EXCLUSIVE, false, 31);
+    fixture_create(fixture, NODE_ROOT_INODE, "plain", false, 32, &file, &handle);
+    fixture_flock(fixture, 2, file, handle, NODE_FLOCK_EXCLUSIVE, true, 32);
+    return fixture;
 }
 
 struct fresh {
@@ -60,8 +60,8 @@ static struct fresh fresh_node(uint8_t boot)
                                  .file_inode = 1,
                                  .ttl_ms = 10000,
                                  .op_timeout_ms = 5000};
-    struct fresh fresh = {.memory = calloc(1, node_size(&bench_limits))};
-    fresh.node = node_init(fresh.memory, &bench_limits, &config);
+    struct fresh fresh = {.memory = calloc(1, node_size(&fixture_limits))};
+    fresh.node = node_init(fresh.memory, &fixture_limits, &config);
     return fresh;
 }
 
@@ -95,16 +95,16 @@ static void test_round_trip(void)
 {
     struct powerless_disk *disk = powerless_disk_new(1);
     const struct disk *calls = powerless_disk_calls(disk);
-    struct bench *bench = busy_bench();
+    struct fixture *fixture = busy_fixture();
     struct snapshot_info info = {0};
     uint64_t digest = 0;
 
     tap_ok(load(calls, DIRECTORY, &info, &digest) == 0 && info.index == 0,
            "an empty directory has no snapshot");
-    uint64_t index = write_one(calls, bench->node, "");
+    uint64_t index = write_one(calls, fixture->node, "");
     tap_equal(load(calls, DIRECTORY, &info, &digest), 0, "the snapshot is loaded: %s", message);
     tap_ok(info.index == index && info.term == 2, "the loaded snapshot has its index and term");
-    tap_ok(digest == lock_table_digest(node_table(bench->node)),
+    tap_ok(digest == lock_table_digest(node_table(fixture->node)),
            "the loaded snapshot has the same state");
 
     struct fresh fresh = fresh_node(1);
@@ -129,23 +129,23 @@ static void test_round_trip(void)
     free(fresh.memory);
 
     powerless_disk_free(disk);
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 static void test_names(void)
 {
     struct powerless_disk *disk = powerless_disk_new(1);
     const struct disk *calls = powerless_disk_calls(disk);
-    struct bench *bench = busy_bench();
+    struct fixture *fixture = busy_fixture();
     struct snapshot_info info = {0};
     uint64_t digest = 0, inode;
     char byte;
 
-    uint64_t older = write_one(calls, bench->node, "");
-    bench_mkdir(bench, NODE_ROOT_INODE, "newer", &inode);
-    uint64_t newer = write_one(calls, bench->node, "");
-    bench_mkdir(bench, NODE_ROOT_INODE, "newest", &inode);
-    uint64_t unfinished = write_one(calls, bench->node, ".new");
+    uint64_t older = write_one(calls, fixture->node, "");
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "newer", &inode);
+    uint64_t newer = write_one(calls, fixture->node, "");
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "newest", &inode);
+    uint64_t unfinished = write_one(calls, fixture->node, ".new");
     int file = calls->open(calls->context, DIRECTORY "/snapshot-x", O_RDWR | O_CREAT);
     calls->close(calls->context, file);
 
@@ -158,19 +158,19 @@ static void test_names(void)
     tap_ok(powerless_disk_peek(disk, DIRECTORY "/snapshot-x", 0, &byte, 0),
            "a file that is none of ours stays");
     powerless_disk_free(disk);
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
 static void test_damage(void)
 {
     struct powerless_disk *disk = powerless_disk_new(1);
     const struct disk *calls = powerless_disk_calls(disk);
-    struct bench *bench = busy_bench();
+    struct fixture *fixture = busy_fixture();
     struct snapshot_info info = {0};
     uint64_t digest = 0, taken = 0, nameless = 0;
     unsigned char bytes[16384];
 
-    uint64_t index = write_one(calls, bench->node, "");
+    uint64_t index = write_one(calls, fixture->node, "");
     struct snapshot_file__path path = snapshot_file__path(DIRECTORY, index, "");
     load(calls, DIRECTORY, &info, &digest);
     size_t size = (size_t)info.bytes;
@@ -209,13 +209,13 @@ static void test_damage(void)
     tap_ok(taken == 0 && nameless == 0, "a snapshot that is truncated anywhere is refused: %s",
            message);
     powerless_disk_free(disk);
-    bench_close(bench);
+    fixture_close(fixture);
 }
 
-/* A writer over a bench, as the daemon has it. */
+/* A writer over a fixture, as the daemon has it. */
 struct rig {
     uv_loop_t loop;
-    struct bench *bench;
+    struct fixture *fixture;
     struct snapshot_writer *writer;
     uint64_t written_bytes;
     uint64_t done_index;
@@ -244,11 +244,11 @@ static void rig_open(struct rig *rig, const struct disk *disk, const char *direc
                      const struct snapshot_options *options)
 {
     struct snapshot_info last = {0};
-    *rig = (struct rig){.bench = busy_bench()};
+    *rig = (struct rig){.fixture = busy_fixture()};
     int error = uv_loop_init(&rig->loop);
     error = error ? error
                   : snapshot_writer_open(&rig->loop, disk, directory, options, &last,
-                                         rig->bench->node, &handler, rig, &rig->writer);
+                                         rig->fixture->node, &handler, rig, &rig->writer);
     if (error)
         abort();
 }
@@ -259,14 +259,14 @@ static void rig_close(struct rig *rig)
     uv_run(&rig->loop, UV_RUN_DEFAULT);
     if (uv_loop_close(&rig->loop))
         abort();
-    bench_close(rig->bench);
+    fixture_close(rig->fixture);
 }
 
 /* The log grows by so much, and the loop runs until nothing is under way. */
 static void rig_grow(struct rig *rig, uint64_t bytes, bool short_of_room)
 {
     rig->written_bytes += bytes;
-    snapshot_writer_consider(rig->writer, rig->bench->node, rig->written_bytes, short_of_room);
+    snapshot_writer_consider(rig->writer, rig->fixture->node, rig->written_bytes, short_of_room);
     uv_run(&rig->loop, UV_RUN_DEFAULT);
 }
 
@@ -303,17 +303,17 @@ static void test_writer(const char *directory)
     uint64_t digest = 0, inode, first, term;
 
     rig_open(&rig, &disk_real, directory, &options);
-    node_get_applied(rig.bench->node, &first, &term);
+    node_get_applied(rig.fixture->node, &first, &term);
     rig_grow(&rig, 1000, false);
     tap_ok(!rig.done && !rig.failed, "no snapshot is due yet");
     rig_grow(&rig, 1, false);
     tap_ok(rig.done == 1 && rig.done_index == first, "a child writes a snapshot: %s", rig.why);
     tap_ok(load(&disk_real, directory, &info, &digest) == 0 &&
-               digest == lock_table_digest(node_table(rig.bench->node)),
+               digest == lock_table_digest(node_table(rig.fixture->node)),
            "the child's snapshot has the current state: %s", message);
     rig_grow(&rig, 100000, false);
     tap_equal(rig.done, 1, "no snapshot is written without a new entry");
-    bench_mkdir(rig.bench, NODE_ROOT_INODE, "another", &inode);
+    fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "another", &inode);
     rig_grow(&rig, 1, false);
     tap_ok(rig.done == 2 && rig.done_index > first, "a new entry allows a second snapshot");
     tap_equal(files_count(directory, "snapshot-*"), 1, "only the newest snapshot stays");
@@ -332,7 +332,7 @@ static void test_age(uint32_t old_ms, bool is_old)
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
     rig_grow(&rig, LIMIT_SNAPSHOT_OLD_LOG_BYTES + 1, false);
     tap_equal(rig.done, 1, "a long log that an earlier server has left needs a snapshot at once");
-    bench_mkdir(rig.bench, NODE_ROOT_INODE, "another", &inode);
+    fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "another", &inode);
     usleep(2000);
     rig_grow(&rig, LIMIT_SNAPSHOT_OLD_LOG_BYTES, false);
     tap_equal(rig.done, 1, "a short log needs no snapshot at any age");
@@ -351,24 +351,24 @@ static void test_work(void)
     uint64_t size = 0;
 
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
-    bench_mkdir(rig.bench, NODE_ROOT_INODE, "files", &file);
+    fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "files", &file);
     const uint64_t directory = file;
-    bench_lookup(rig.bench, directory, ".release", &file);
-    handle = bench_request(
-                 rig.bench,
+    fixture_lookup(rig.fixture, directory, ".release", &file);
+    handle = fixture_request(
+                 rig.fixture,
                  (struct node_request){.op = NODE_OP_OPEN, .inode = file, .open.write = true}, 0, 1)
                  ->handle;
-    bench_write(rig.bench, file, handle, "never\n");
-    bench_create(rig.bench, directory, "data", false, 1, &file, &handle);
-    for (int i = 0;
-         i < BENCH_ENTRIES / 2 && node_applied_work(rig.bench->node) < LIMIT_REPLAY_WORK * 5ULL / 4;
+    fixture_write(rig.fixture, file, handle, "never\n");
+    fixture_create(rig.fixture, directory, "data", false, 1, &file, &handle);
+    for (int i = 0; i < FIXTURE_ENTRIES / 2 &&
+                    node_applied_work(rig.fixture->node) < LIMIT_REPLAY_WORK * 5ULL / 4;
          i++) {
-        size = size ? 0 : bench_limits.table.file_bytes;
-        bench_request(rig.bench,
-                      (struct node_request){.op = NODE_OP_SETATTR,
-                                            .inode = file,
-                                            .setattr = {.valid = NODE_SET_SIZE, .size = size}},
-                      0, 1);
+        size = size ? 0 : fixture_limits.table.file_bytes;
+        fixture_request(rig.fixture,
+                        (struct node_request){.op = NODE_OP_SETATTR,
+                                              .inode = file,
+                                              .setattr = {.valid = NODE_SET_SIZE, .size = size}},
+                        0, 1);
         rig_grow(&rig, 0, false);
     }
     tap_equal(rig.done, 1,
@@ -397,8 +397,8 @@ static void test_close(const char *directory)
     const struct snapshot_options options = {.log_bytes = 1000, .fork = fork_hangs};
     struct rig rig;
     rig_open(&rig, &disk_real, directory, &options);
-    snapshot_writer_consider(rig.writer, rig.bench->node, 2000, false);
-    snapshot_writer_consider(rig.writer, rig.bench->node, 4000, false);
+    snapshot_writer_consider(rig.writer, rig.fixture->node, 2000, false);
+    snapshot_writer_consider(rig.writer, rig.fixture->node, 4000, false);
     uv_run(&rig.loop, UV_RUN_NOWAIT);
     rig_close(&rig);
     tap_equal(waitpid(-1, NULL, WNOHANG), -1, "closing ends the one child that hangs");
@@ -453,17 +453,17 @@ static void test_full_disk(void)
     rig_open(&rig, powerless_disk_calls(disk), DIRECTORY, &options);
     uint64_t room = snapshot_writer_room(rig.writer);
     tap_equal(powerless_disk_used(disk), room, "room for a snapshot is there from the start");
-    tap_ok(room >= node_snapshot_bytes(rig.bench->node) + options.ahead_bytes,
+    tap_ok(room >= node_snapshot_bytes(rig.fixture->node) + options.ahead_bytes,
            "the reserve has room for the state to grow");
     powerless_disk_set_capacity(disk, room);
     rig_grow(&rig, LIMIT_SEGMENT_BYTES + 1, false);
     tap_ok(!rig.done && !rig.failed, "as long as there is room, the log may grow");
     for (unsigned i = 1; i <= 3; i++) {
         char name[] = {(char)('0' + i), '\0'};
-        bench_mkdir(rig.bench, NODE_ROOT_INODE, name, &inode);
+        fixture_mkdir(rig.fixture, NODE_ROOT_INODE, name, &inode);
         rig_grow(&rig, LIMIT_SEGMENT_BYTES + 1, true);
         tap_ok(rig.done == i && !rig.failed, "a short disk causes snapshot %u %s", i, rig.why);
-        tap_ok(snapshot_writer_room(rig.writer) >= node_snapshot_bytes(rig.bench->node),
+        tap_ok(snapshot_writer_room(rig.writer) >= node_snapshot_bytes(rig.fixture->node),
                "the reserve has room for the next snapshot");
         tap_ok(powerless_disk_used(disk) <= room,
                "snapshots on a short disk stay within the reserve");
@@ -511,10 +511,10 @@ static void test_reserve_grows(void)
     first = snapshot_writer_room(rig.writer);
     for (; made < 20 && !error; made++) {
         char name[] = {'n', (char)('a' + made), '\0'};
-        rig.bench->snapshot_room = snapshot_writer_room(rig.writer) + LIMIT_SNAPSHOT_GROWTH_BYTES;
-        error = bench_mkdir(rig.bench, NODE_ROOT_INODE, name, &inode);
+        rig.fixture->snapshot_room = snapshot_writer_room(rig.writer) + LIMIT_SNAPSHOT_GROWTH_BYTES;
+        error = fixture_mkdir(rig.fixture, NODE_ROOT_INODE, name, &inode);
         rig_grow(&rig, 1, false);
-        need = node_snapshot_bytes(rig.bench->node);
+        need = node_snapshot_bytes(rig.fixture->node);
         refused += need > snapshot_writer_room(rig.writer);
     }
     tap_ok(!error && !refused && snapshot_writer_room(rig.writer) > first,
@@ -523,14 +523,15 @@ static void test_reserve_grows(void)
     powerless_disk_set_capacity(disk, powerless_disk_used(disk));
     for (; made < 26 && !error; made++) {
         char name[] = {'m', (char)('a' + made), '\0'};
-        rig.bench->snapshot_room = snapshot_writer_room(rig.writer) + LIMIT_SNAPSHOT_GROWTH_BYTES;
-        error = bench_mkdir(rig.bench, NODE_ROOT_INODE, name, &inode);
+        rig.fixture->snapshot_room = snapshot_writer_room(rig.writer) + LIMIT_SNAPSHOT_GROWTH_BYTES;
+        error = fixture_mkdir(rig.fixture, NODE_ROOT_INODE, name, &inode);
     }
     tap_ok(!error, "new work uses the reserve that is there");
-    rig.bench->snapshot_room = node_snapshot_bytes(rig.bench->node) + LIMIT_SNAPSHOT_GROWTH_BYTES;
-    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z1", &inode), 0,
+    rig.fixture->snapshot_room =
+        node_snapshot_bytes(rig.fixture->node) + LIMIT_SNAPSHOT_GROWTH_BYTES;
+    tap_equal(fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "z1", &inode), 0,
               "the last mkdir that fits the reserve succeeds");
-    tap_equal(bench_mkdir(rig.bench, NODE_ROOT_INODE, "z2", &inode), -ENOSPC,
+    tap_equal(fixture_mkdir(rig.fixture, NODE_ROOT_INODE, "z2", &inode), -ENOSPC,
               "a mkdir beyond the reserve gets ENOSPC");
     rig_close(&rig);
     powerless_disk_free(disk);

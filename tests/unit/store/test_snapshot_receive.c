@@ -17,7 +17,7 @@
 #include "fs/store/snapshot_file.h"
 #include "fs/store/snapshot_file_internal.h"
 #include "tests/lib/files.h"
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/powerless_disk.h"
 #include "tests/lib/tap.h"
 
@@ -38,7 +38,7 @@ struct sent {
 
 static struct sent older, newer; /* of one leader */
 
-/* A server with a running node, or a bench's. */
+/* A server with a running node, or a fixture's. */
 struct server {
     uv_loop_t loop;
     struct node *node;
@@ -95,7 +95,7 @@ static void on_received(void *context, const struct snapshot_info *info,
     server->info = *info;
     memcpy(server->members, members, members_count * sizeof *members);
     server->members_count = members_count;
-    if (server->memory) /* a bench's leads */
+    if (server->memory) /* a fixture's leads */
         step(server, (struct node_event){
                          .type = NODE_EVENT_SNAPSHOT_DURABLE,
                          .snapshot_durable = {info->index, info->term, members, members_count}});
@@ -131,8 +131,8 @@ static void make_node(struct server *server, bool starts)
                                  .ttl_ms = 10000,
                                  .op_timeout_ms = 5000,
                                  .joins = true};
-    server->memory = calloc(1, node_size(&bench_limits));
-    server->node = node_init(server->memory, &bench_limits, &config);
+    server->memory = calloc(1, node_size(&fixture_limits));
+    server->node = node_init(server->memory, &fixture_limits, &config);
     if (!server->node)
         abort();
     if (!starts)
@@ -189,30 +189,30 @@ static void receive_all(struct server *server, const struct sent *sent)
 
 /* The leader */
 
-static struct bench *busy_bench(void)
+static struct fixture *busy_fixture(void)
 {
-    struct bench *bench = bench_open(&bench_limits);
+    struct fixture *fixture = fixture_open(&fixture_limits);
     uint64_t lock, file, handle;
 
-    bench_mkdir(bench, NODE_ROOT_INODE, "lock", &lock);
-    bench_create(bench, lock, "held", true, 30, &file, &handle);
-    bench_write(bench, file, handle, "a process id, say");
-    return bench;
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "lock", &lock);
+    fixture_create(fixture, lock, "held", true, 30, &file, &handle);
+    fixture_write(fixture, file, handle, "a process id, say");
+    return fixture;
 }
 
-static void make_sent(struct bench *bench, struct powerless_disk *disk, struct sent *ret_sent)
+static void make_sent(struct fixture *fixture, struct powerless_disk *disk, struct sent *ret_sent)
 {
-    struct server leader = {.node = bench->node};
+    struct server leader = {.node = fixture->node};
     bool done = false;
 
     open_writer(&leader, powerless_disk_calls(disk), DIRECTORY, &in_process,
                 &(struct snapshot_info){0});
-    snapshot_writer_consider(leader.writer, bench->node, 2000, false);
+    snapshot_writer_consider(leader.writer, fixture->node, 2000, false);
     run(&leader);
     *ret_sent = (struct sent){.index = leader.done_index,
-                              .digest = lock_table_digest(node_table(bench->node))};
+                              .digest = lock_table_digest(node_table(fixture->node))};
     uint64_t applied;
-    node_get_applied(bench->node, &applied, &ret_sent->term);
+    node_get_applied(fixture->node, &applied, &ret_sent->term);
     while (!done) {
         size_t len = 0;
         int error = snapshot_read(leader.writer, ret_sent->index, ret_sent->len,
@@ -227,24 +227,24 @@ static void make_sent(struct bench *bench, struct powerless_disk *disk, struct s
 static void make_both(void)
 {
     struct powerless_disk *disk = powerless_disk_new(1);
-    struct bench *bench = busy_bench();
+    struct fixture *fixture = busy_fixture();
     uint64_t inode;
 
-    make_sent(bench, disk, &older);
-    bench_mkdir(bench, NODE_ROOT_INODE, "another", &inode);
-    make_sent(bench, disk, &newer);
+    make_sent(fixture, disk, &older);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "another", &inode);
+    make_sent(fixture, disk, &newer);
     tap_ok(older.len > 300 && newer.len > older.len && newer.index > older.index,
            "snapshots %" PRIu64 " and %" PRIu64 ", %zu and %zu bytes", older.index, newer.index,
            older.len, newer.len);
-    bench_close(bench);
+    fixture_close(fixture);
     powerless_disk_free(disk);
 }
 
 static void test_read(void)
 {
     struct powerless_disk *disk = powerless_disk_new(1);
-    struct bench *bench = busy_bench();
-    struct server leader = {.node = bench->node};
+    struct fixture *fixture = busy_fixture();
+    struct server leader = {.node = fixture->node};
     char buffer[BYTES_MAX], path[100];
     uint64_t inode;
     size_t len = 0;
@@ -254,7 +254,7 @@ static void test_read(void)
                 &(struct snapshot_info){0});
     tap_equal(snapshot_read(leader.writer, older.index, 0, buffer, 10, &len, &done), -ESTALE,
               "without a snapshot there is nothing to send");
-    snapshot_writer_consider(leader.writer, bench->node, 2000, false);
+    snapshot_writer_consider(leader.writer, fixture->node, 2000, false);
     run(&leader);
     tap_ok(leader.done_index == older.index &&
                snapshot_read(leader.writer, older.index, 0, buffer, sizeof buffer, &len, &done) ==
@@ -275,8 +275,8 @@ static void test_read(void)
     tap_equal(snapshot_read(leader.writer, older.index + 1, 0, buffer, 7, &len, &done), -ESTALE,
               "a read of an unknown snapshot gets ESTALE");
     snprintf(path, sizeof path, DIRECTORY "/snapshot-%016" PRIu64, older.index);
-    bench_mkdir(bench, NODE_ROOT_INODE, "another", &inode);
-    snapshot_writer_consider(leader.writer, bench->node, 9000, false);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "another", &inode);
+    snapshot_writer_consider(leader.writer, fixture->node, 9000, false);
     while (leader.done == 1) {
         char byte;
         bool gone = !powerless_disk_peek(disk, path, 0, &byte, 1);
@@ -295,7 +295,7 @@ static void test_read(void)
     tap_equal(snapshot_read(leader.writer, newer.index, 0, buffer, sizeof buffer, &len, &done),
               -EIO, "an error of the disk is returned");
     close_server(&leader);
-    bench_close(bench);
+    fixture_close(fixture);
     powerless_disk_free(disk);
 }
 
@@ -336,7 +336,7 @@ static bool has_only(struct powerless_disk *disk, const struct sent *sent)
 static void make_sent_of_members(size_t count, struct sent *ret_sent)
 {
     static struct raft_member members[RAFT_MEMBERS_MAX];
-    static struct bench bench;
+    static struct fixture fixture;
     struct powerless_disk *disk = powerless_disk_new(1);
     for (size_t i = 0; i < count; i++)
         members[i] = (struct raft_member){.id = i + 1, .voter = i == 0};
@@ -346,15 +346,15 @@ static void make_sent_of_members(size_t count, struct sent *ret_sent)
                                        .op_timeout_ms = 5000,
                                        .members = members,
                                        .members_count = count};
-    struct server leader = {.memory = calloc(1, node_size(&bench_limits))};
-    bench.node = leader.node = node_init(leader.memory, &bench_limits, &config);
+    struct server leader = {.memory = calloc(1, node_size(&fixture_limits))};
+    fixture.node = leader.node = node_init(leader.memory, &fixture_limits, &config);
     step(&leader, (struct node_event){.type = NODE_EVENT_START});
     for (int i = 0; i < 3; i++)
         step(&leader,
              (struct node_event){.type = NODE_EVENT_PERSISTED, .persisted = {leader.write}});
     leader.passed_ms = 1000; /* it commits when the loans are over that it may have given */
     step(&leader, (struct node_event){.type = NODE_EVENT_TIMER});
-    make_sent(&bench, disk, ret_sent);
+    make_sent(&fixture, disk, ret_sent);
     free(leader.memory);
     powerless_disk_free(disk);
 }
@@ -609,24 +609,24 @@ static void test_both_on_pool(void)
 
     for (uint64_t round = 0; round < 400; round++) {
         struct powerless_disk *disk = powerless_disk_new(seed + round);
-        struct bench *bench = busy_bench();
-        struct server server = {.node = bench->node};
+        struct fixture *fixture = busy_fixture();
+        struct server server = {.node = fixture->node};
         const struct sent *sent = round & 1 ? &newer : &older;
         uint64_t inode;
 
         if (round & 2)
-            bench_mkdir(bench, NODE_ROOT_INODE, "another", &inode);
+            fixture_mkdir(fixture, NODE_ROOT_INODE, "another", &inode);
         uint64_t own_index = round & 2 ? newer.index : older.index;
         open_writer(&server, powerless_disk_calls(disk), DIRECTORY, &in_process,
                     &(struct snapshot_info){0});
         if (round & 4)
-            snapshot_writer_consider(server.writer, bench->node, 2000, false);
+            snapshot_writer_consider(server.writer, fixture->node, 2000, false);
         for (uint64_t i = 0; i < (round >> 3) % 5; i++)
             uv_run(&server.loop, i & 1 ? UV_RUN_NOWAIT : UV_RUN_ONCE);
         receive(&server, sent, sent->bytes, sent->len, 0);
         for (uint64_t i = 0; i < (round >> 5) % 4; i++)
             uv_run(&server.loop, UV_RUN_ONCE);
-        snapshot_writer_consider(server.writer, bench->node, 2000, false);
+        snapshot_writer_consider(server.writer, fixture->node, 2000, false);
         run(&server);
         wrong += server.failed || server.received + server.refused != 1;
         wrong += server.received && server.done && own_index == sent->index;
@@ -636,7 +636,7 @@ static void test_both_on_pool(void)
         refused += server.refused;
         both += server.received && server.done;
         close_server(&server);
-        bench_close(bench);
+        fixture_close(fixture);
         powerless_disk_free(disk);
     }
     tap_equal(wrong, 0, "only the newer snapshot stays");
@@ -657,17 +657,17 @@ static void test_slow_child(bool own_is_newer)
 {
     const struct snapshot_options options = {.log_bytes = 1000, .fork = fork_slow};
     char directory[] = "/tmp/lockfs-receive-XXXXXX";
-    struct bench *bench = busy_bench();
-    struct server server = {.node = bench->node};
+    struct fixture *fixture = busy_fixture();
+    struct server server = {.node = fixture->node};
     const struct sent *sent = own_is_newer ? &older : &newer;
     uint64_t inode;
 
     if (!mkdtemp(directory))
         abort();
     if (own_is_newer)
-        bench_mkdir(bench, NODE_ROOT_INODE, "another", &inode);
+        fixture_mkdir(fixture, NODE_ROOT_INODE, "another", &inode);
     open_writer(&server, &disk_real, directory, &options, &(struct snapshot_info){0});
-    snapshot_writer_consider(server.writer, bench->node, 2000, false);
+    snapshot_writer_consider(server.writer, fixture->node, 2000, false);
     receive(&server, sent, sent->bytes, sent->len, 100);
     while (!server.received && !server.refused)
         uv_run(&server.loop, UV_RUN_ONCE);
@@ -684,7 +684,7 @@ static void test_slow_child(bool own_is_newer)
                files_count(directory, "*.received") == (own_is_newer ? 0 : 1),
            "one snapshot file is left");
     close_server(&server);
-    bench_close(bench);
+    fixture_close(fixture);
     if (nftw(directory, files_remove_one, 8, FTW_DEPTH | FTW_PHYS))
         abort();
 }

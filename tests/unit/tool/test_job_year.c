@@ -184,8 +184,9 @@ static bool take_lock(struct simulated_job *job, int machine, enum holder holder
 {
     /* A break ends all runs of a process, so each job needs one of its own. */
     root.pid = 100 + (uint32_t)(job - jobs);
-    const int64_t token = submit(machine, table_bench_acquire(job->lock, "x", ++handles,
-                                                              CLAIM_FLOCK, CLAIM_EXCLUSIVE, false));
+    const int64_t token =
+        submit(machine, table_fixture_acquire(job->lock, "x", ++handles, CLAIM_FLOCK,
+                                              CLAIM_EXCLUSIVE, false));
     if (token <= 0)
         return false;
     job->holder = holder;
@@ -223,7 +224,7 @@ static void free_lock(struct simulated_job *job)
         submit(0, (struct command){.type = COMMAND_EXPIRE_CLAIM,
                                    .token = (uint64_t)job->token,
                                    .session.node = node,
-                                   .session.incarnation = root.bench->incarnations[node]});
+                                   .session.incarnation = root.fixture->incarnations[node]});
     else
         close_handle(job);
     if (job->holder == HELD_BY_FREEZE)
@@ -237,7 +238,7 @@ static void free_lock(struct simulated_job *job)
 
 static const struct job *record_of(const struct simulated_job *job)
 {
-    return lock_table_find_job(root.bench->table, job->lock, span_of(""), root.user, false);
+    return lock_table_find_job(root.fixture->table, job->lock, span_of(""), root.user, false);
 }
 
 static struct job_facts facts_for(const struct start *start)
@@ -249,7 +250,7 @@ static struct job_facts facts_for(const struct start *start)
                                               [HELD_BY_STRANGER] = HOLDER_OTHER};
     static struct step step;
     static char line[2048];
-    const struct requests requests = {.table = root.bench->table, .step = &step};
+    const struct requests requests = {.table = root.fixture->table, .step = &step};
     const struct node_request request = {.uid = root.user};
     struct text text = {.data = line, .size = sizeof line - 1};
     struct job_facts facts = {.period = start->truth->period,
@@ -366,7 +367,7 @@ static void begin_run(struct start *start)
     start->truth->runs++;
     start->truth->begun_at = now;
     job->held_for = start->truth;
-    start->begin_seq = table_bench_seq(root.bench, (uint64_t)start->machine + 1);
+    start->begin_seq = table_fixture_seq(root.fixture, (uint64_t)start->machine + 1);
     start->phase = PHASE_RUNS;
     start->cut_at = NEVER;
     start->will_fail = one_in(4);
@@ -731,7 +732,7 @@ static void watch_alert(struct simulated_job *job)
     if (done == NULL)
         return;
     const int64_t deadline_s =
-        lock_table_job_health(root.bench->table, record_of(job), now / SECOND).deadline_s;
+        lock_table_job_health(root.fixture->table, record_of(job), now / SECOND).deadline_s;
     const bool is_overdue = deadline_s != 0 && now >= deadline_s * SECOND;
     if (job->due_after != done->period.end) {
         job->due_after = done->period.end;
@@ -785,7 +786,7 @@ static int64_t next_event(int64_t next)
 static void begin_year(void)
 {
     now = BEGIN;
-    root_begin(&table_bench_limits);
+    root_begin(&table_fixture_limits);
     root.skips_snapshots = true;
     submit(0, (struct command){.type = COMMAND_FORMAT, .cluster.format = FORMAT_0_10});
     memset(machines, 0, sizeof machines);

@@ -1,11 +1,11 @@
 /* Requests on names and files, for the tests of one node. */
-#ifndef TESTS_UNIT_BENCH_CALLS_H
-#define TESTS_UNIT_BENCH_CALLS_H
+#ifndef TESTS_UNIT_FIXTURE_CALLS_H
+#define TESTS_UNIT_FIXTURE_CALLS_H
 
 #include <errno.h>
 #include <string.h>
 
-#include "tests/lib/node_bench.h"
+#include "tests/lib/node_fixture.h"
 #include "tests/lib/span_of.h"
 #include "tests/lib/tap.h"
 
@@ -14,23 +14,24 @@ static inline int error_of(const struct node_reply *reply)
     return !reply ? -EINPROGRESS : reply->type == NODE_REPLY_ERROR ? reply->error : 0;
 }
 
-static inline void set(struct bench *bench, uint64_t lock, const char *setting, const char *value)
+static inline void set(struct fixture *fixture, uint64_t lock, const char *setting,
+                       const char *value)
 {
     uint64_t inode;
-    bench_lookup(bench, lock, setting, &inode);
+    fixture_lookup(fixture, lock, setting, &inode);
     struct node_request open = {.op = NODE_OP_OPEN, .inode = inode, .open = {.write = true}};
-    uint64_t handle = bench_request(bench, open, 0, 1)->handle;
-    tap_equal(bench_write(bench, inode, handle, value), 0, "%s is set to %s", setting, value);
-    bench_release(bench, inode, handle);
+    uint64_t handle = fixture_request(fixture, open, 0, 1)->handle;
+    tap_equal(fixture_write(fixture, inode, handle, value), 0, "%s is set to %s", setting, value);
+    fixture_release(fixture, inode, handle);
 }
 
-static inline struct bench *open_world(const char *release, uint64_t *ret_lock)
+static inline struct fixture *open_world(const char *release, uint64_t *ret_lock)
 {
-    struct bench *bench = bench_open(&bench_limits);
-    bench_mkdir(bench, NODE_ROOT_INODE, "dir", ret_lock);
-    set(bench, *ret_lock, ".limit", "unlimited");
-    set(bench, *ret_lock, ".release", release);
-    return bench;
+    struct fixture *fixture = fixture_open(&fixture_limits);
+    fixture_mkdir(fixture, NODE_ROOT_INODE, "dir", ret_lock);
+    set(fixture, *ret_lock, ".limit", "unlimited");
+    set(fixture, *ret_lock, ".release", release);
+    return fixture;
 }
 
 static inline struct node_request link_of(uint64_t lock, uint64_t inode, const char *name)
@@ -60,35 +61,35 @@ static inline struct node_request rename_of(uint64_t from, const char *name, uin
                                  .rename = {.inode = to, .name = span_of(new_name)}};
 }
 
-static inline struct node_attr attr_of(struct bench *bench, uint64_t inode)
+static inline struct node_attr attr_of(struct fixture *fixture, uint64_t inode)
 {
     struct node_request request = {.op = NODE_OP_GETATTR, .inode = inode};
-    const struct node_reply *reply = bench_request(bench, request, 0, 1);
+    const struct node_reply *reply = fixture_request(fixture, request, 0, 1);
     struct node_attr attr = {0};
     return error_of(reply) ? attr : reply->attr;
 }
 
-static inline uint32_t claims_of(const struct bench *bench)
+static inline uint32_t claims_of(const struct fixture *fixture)
 {
     struct lock_table_counts counts;
-    lock_table_get_counts(node_table(bench->node), &counts);
+    lock_table_get_counts(node_table(fixture->node), &counts);
     return counts.claims;
 }
 
-static inline uint64_t token_of(const struct bench *bench, const char *name)
+static inline uint64_t token_of(const struct fixture *fixture, const char *name)
 {
     struct file_view file = {0};
-    uint64_t lock = lock_table_find(node_table(bench->node), LOCK_TABLE_ROOT, span_of("dir"));
-    return lock_table_get_file(node_table(bench->node), lock, span_of(name), &file)
+    uint64_t lock = lock_table_find(node_table(fixture->node), LOCK_TABLE_ROOT, span_of("dir"));
+    return lock_table_get_file(node_table(fixture->node), lock, span_of(name), &file)
                ? file.create_token
                : 0;
 }
 
-static inline int read_text(struct bench *bench, uint64_t inode, uint64_t handle)
+static inline int read_text(struct fixture *fixture, uint64_t inode, uint64_t handle)
 {
     struct node_request read = {
         .op = NODE_OP_READ, .inode = inode, .handle = handle, .read = {.size = 100}};
-    return error_of(bench_request(bench, read, 2, 3));
+    return error_of(fixture_request(fixture, read, 2, 3));
 }
 
 #endif

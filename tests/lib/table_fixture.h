@@ -1,0 +1,52 @@
+/* A test fixture for a lock table. It numbers the commands of each node, and keeps their effects.
+ */
+#ifndef TESTS_TABLE_FIXTURE_H
+#define TESTS_TABLE_FIXTURE_H
+
+#include "fs/state/lock_table.h"
+
+enum { TABLE_FIXTURE_NODES = 4, TABLE_FIXTURE_EFFECTS = 32 };
+
+extern const struct lock_table_limits table_fixture_limits;
+
+struct table_fixture {
+    struct lock_table_limits limits;
+    void *memory;
+    struct lock_table *table;
+    uint64_t incarnations[TABLE_FIXTURE_NODES + 1]; /* by node; 0: it has begun none */
+    uint64_t seqs[TABLE_FIXTURE_NODES + 1];
+    struct effect effects[TABLE_FIXTURE_EFFECTS]; /* of the last command, without names */
+    uint32_t effects_count;
+    bool drops_effects; /* those beyond TABLE_FIXTURE_EFFECTS are no error */
+    uint64_t most_work; /* of one command */
+};
+
+struct table_fixture *table_fixture_open(void);
+struct table_fixture *table_fixture_open_with(const struct lock_table_limits *limits);
+void table_fixture_close(struct table_fixture *fixture);
+
+/* Applies the command unchanged. Ends the test if it changes more than its footprint. */
+struct command_result table_fixture_apply(struct table_fixture *fixture,
+                                          const struct command *command);
+/* Applies a command of a node, or of the leader if `node` is 0. Fills in its session and number. */
+struct command_result table_fixture_submit(struct table_fixture *fixture, uint64_t node,
+                                           struct command command);
+/* The number of the node's last command. */
+uint64_t table_fixture_seq(const struct table_fixture *fixture, uint64_t node);
+/* Applies the INCARNATION of a restarted daemon. `host` stands for its machine and lock file;
+ * the same value as before proves that the previous daemon is dead. */
+int table_fixture_start(struct table_fixture *fixture, uint64_t node, uint8_t host);
+/* Makes a lock as node 1, and returns its id. */
+uint64_t table_fixture_mkdir(struct table_fixture *fixture, const char *name);
+struct command table_fixture_acquire(uint64_t lock, const char *name, uint64_t handle,
+                                     enum claim_kind kind, enum claim_mode mode, bool wait);
+/* The same for an fcntl request of an owner. */
+struct command table_fixture_fcntl(uint64_t lock, const char *name, uint64_t handle, uint64_t owner,
+                                   enum claim_mode mode, bool wait);
+/* The first effect of this type of the last command, NULL: there was none. */
+const struct effect *table_fixture_effect(const struct table_fixture *fixture,
+                                          enum effect_type type);
+/* Replaces the table by one restored from its snapshot. Returns false if that fails. */
+bool table_fixture_restore(struct table_fixture *fixture);
+
+#endif
