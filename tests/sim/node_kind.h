@@ -85,14 +85,13 @@ struct world {
     uint32_t *limits; /* by lock number: an upper bound of its limit; 0: unlimited */
     size_t limits_capacity;
     uint64_t names_from;
-    uint32_t longest_ttl_ms; /* of all claims so far */
-    uint64_t lag_until_us;   /* until then one server lags, so that it needs a snapshot */
-    uint64_t asked;          /* counts the requests on all nodes */
-    uint64_t token;          /* the largest that a caller was told */
-    uint64_t markers;        /* counts the unique values that callers write */
-    bool served;             /* a request was granted after the faults had ended */
-    uint64_t *tokens;        /* by token: the caller that received it; 0: nobody */
-    size_t tokens_capacity;
+    uint32_t longest_ttl_ms;    /* of all claims so far */
+    uint64_t lag_until_us;      /* until then one server lags, so that it needs a snapshot */
+    uint64_t asked;             /* counts the requests on all nodes */
+    uint64_t token;             /* the largest that a caller was told */
+    uint64_t markers;           /* counts the unique values that callers write */
+    bool served;                /* a request was granted after the faults had ended */
+    struct sparse tokens;       /* by token: the caller that received it; 0: nobody */
     struct known_table *tables; /* by index */
     size_t tables_capacity;
     struct store *stores;

@@ -22,20 +22,9 @@ static struct known_command *known_command(struct sim *sim, uint64_t command)
     return &oracles->commands[command];
 }
 
-/* Nobody led the terms before the first one; a server that joins begins with the lowest. */
-struct known_leader *oracle_leader(struct sim *sim, uint64_t any_term)
+struct known_leader *oracle_leader(struct sim *sim, uint64_t term)
 {
-    struct oracles *oracles = &sim->oracles;
-    size_t before = oracles->leaders_capacity;
-    const uint64_t term = any_term > sim->old.term ? any_term - sim->old.term : 0;
-
-    if (term > 10000000)
-        sim_fail(sim, SIM_LIVENESS, "terms inflate: %" PRIu64, term);
-    oracles->leaders =
-        sim_grow(oracles->leaders, &oracles->leaders_capacity, term + 1, sizeof(*oracles->leaders));
-    memset(oracles->leaders + before, 0,
-           (oracles->leaders_capacity - before) * sizeof(*oracles->leaders));
-    return &oracles->leaders[term];
+    return sparse_at(&sim->oracles.leaders, term, sizeof(struct known_leader));
 }
 
 /* What callers and states show */
@@ -297,6 +286,6 @@ void oracles_destroy(struct sim *sim)
     free(oracles->known);
     free(oracles->committed);
     free(oracles->applied);
-    free(oracles->leaders);
+    sparse_free(&oracles->leaders);
     free(oracles->commands);
 }

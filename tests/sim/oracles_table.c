@@ -29,7 +29,7 @@ void world_end(struct sim *sim)
         free(world->stored[i].data);
     free(world->stored);
     free(world->stored_by_hash);
-    free(world->tokens);
+    sparse_free(&world->tokens);
     free(world->tables);
     free(world->stores);
     free(world->kept);

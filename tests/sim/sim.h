@@ -802,6 +802,19 @@ struct applied_entry {
     uint64_t command;
 };
 
+/* Items by terms or tokens, which leap. */
+struct sparse {
+    uint64_t *keys; /* in ascending order */
+    char *items;
+    size_t count;
+    size_t keys_capacity;
+    size_t items_capacity;
+};
+
+/* Returns the item with this key, which is all zeros at first. It is valid until the next call. */
+void *sparse_at(struct sparse *sparse, uint64_t key, size_t item_size);
+void sparse_free(struct sparse *sparse);
+
 struct known_leader {
     uint64_t id;
     uint64_t boot;
@@ -844,8 +857,7 @@ struct oracles {
     struct applied_entry *applied;
     uint64_t applied_count;
     size_t applied_capacity;
-    struct known_leader *leaders; /* by term, likewise */
-    size_t leaders_capacity;
+    struct sparse leaders; /* struct known_leader, by term */
     struct known_command *commands;
     size_t commands_capacity;
     uint64_t floor; /* the highest index in any answer to a caller */
