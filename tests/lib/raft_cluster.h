@@ -72,7 +72,8 @@ struct cluster_server {
     void *memory;
     struct raft *raft;
     bool started;
-    bool cut; /* its messages are lost, both ways */
+    bool has_booted; /* for its next restart: see struct raft_config */
+    bool cut;        /* its messages are lost, both ways */
     uint64_t now_ms;
     struct cluster_log log; /* as written, durable or not */
     uint64_t commit;

@@ -22,6 +22,8 @@
  *     A persisted all             every write is durable
  *     A restart, A restart kept 3 only what is durable is left; write 3 was by luck
  *     A lose-tail INDEX           it restarts, and its disk has lost the entries from there on
+ *     A boot, A boot INDEX        its machine boots; its disk was rolled back to before that entry
+ *     A witnessed INDEX TERM, A caught-up      see rollback.c
  *     A snapshot INDEX BYTES      it makes one, and drops the log up to there
  *     B installed, B refused      the snapshot that has come is durable, or no good
  *     deliver A B, ... all, ... newest      the oldest message from A to B
