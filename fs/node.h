@@ -105,6 +105,8 @@ uint32_t node_lockfiles_held(const struct node *node);
 
 /* The last entry that was applied, and its term; 0, 0 where there is none. */
 void node_get_applied(const struct node *node, uint64_t *ret_index, uint64_t *ret_term);
+/* The last committed entry that is durable here. Only a damaged or rolled-back disk loses it. */
+struct log_position node_get_progress(const struct node *node);
 
 /* Encodes the next record into `buffer`, which has LIMIT_SNAPSHOT_RECORD_BYTES, and returns its
  * length; 0 at the end. There must be no step between the calls. A child of fork() may call this.

@@ -103,12 +103,13 @@ static void on_role(struct replica *replica, enum raft_role role)
     if (raft_has_forgotten(replica->raft)) {
         step_emit(replica->step, &(struct node_action){.type = NODE_ACTION_OUTDATED});
         step_fail(replica->step,
-                  "the log lacks what this node had confirmed to the leader: it is an older "
+                  "the log lacks what this node had confirmed to the others: it is an older "
                   "copy, or its disk loses writes. This node must not vote again");
     }
     if (raft_has_diverged(replica->raft))
         step_fail(replica->step,
-                  "the voters have lost entries that this node has applied: check their disks. If "
+                  "the voters have lost entries that this node has applied: a disk was rolled "
+                  "back, or is faulty. If "
                   "this node fails like this at its next start, empty its data directory and use "
                   "'lockfs member replace'");
     if (role == RAFT_FAILED)
@@ -164,28 +165,34 @@ static void carry_out(struct replica *replica, const struct raft_actions *action
 
 static const struct proposal no_proposal = {.urgent = true};
 
-static void notice_tail(struct replica *replica, bool lacked_tail)
+static enum node_notice_type state_of_tail(const struct replica *replica)
 {
-    if (raft_lacks_tail(replica->raft) == lacked_tail)
-        return;
-    const struct node_action action = {
-        .type = NODE_ACTION_NOTICE,
-        .notice = {.type = lacked_tail ? NODE_NOTICE_TAIL_REPLACED : NODE_NOTICE_TAIL_LOST}};
-    step_emit(replica->step, &action);
+    if (raft_is_rolled_back(replica->raft))
+        return NODE_NOTICE_ROLLED_BACK;
+    return raft_lacks_tail(replica->raft) ? NODE_NOTICE_TAIL_LOST : NODE_NOTICE_TAIL_REPLACED;
+}
+
+static void notice_tail(struct replica *replica, enum node_notice_type before)
+{
+    const enum node_notice_type type = state_of_tail(replica);
+    if (type != before)
+        step_emit(replica->step,
+                  &(struct node_action){.type = NODE_ACTION_NOTICE, .notice = {.type = type}});
 }
 
 void replica_step(struct replica *replica, struct raft_event *event)
 {
-    const bool lacked_tail = raft_lacks_tail(replica->raft);
+    const enum node_notice_type tail = state_of_tail(replica);
     struct raft_actions actions;
     event->now_ms = replica->step->now_ms;
+    event->date_ms = replica->step->wall_ms > 0 ? (uint64_t)replica->step->wall_ms : 0;
     enum raft_error error = raft_step(replica->raft, event, &actions);
     const bool recovers = event->type <= RAFT_EVENT_START;
     if (error != RAFT_OK && error != RAFT_ERR_FAILED && recovers) {
         step_fail(replica->step, raft_error_text(error));
         return;
     }
-    notice_tail(replica, lacked_tail);
+    notice_tail(replica, tail);
     carry_out(replica, &actions, &no_proposal);
 }
 

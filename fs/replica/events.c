@@ -169,6 +169,11 @@ void replica_take_event(struct replica *replica, const struct node_event *event)
         out.type = RAFT_EVENT_COPIED;
         out.copied.to = event->copied.peer;
         break;
+    case NODE_EVENT_WITNESSED:
+        out.type = RAFT_EVENT_WITNESSED;
+        out.witnessed.index = event->witnessed.index;
+        out.witnessed.term = event->witnessed.term;
+        break;
     case NODE_EVENT_TIMER:
         out.type = RAFT_EVENT_TICK;
         break;

@@ -129,7 +129,7 @@ void session__inherit_silence(struct session *session, struct lessee *lessee, ui
     lessee->silence.is_logged = silent_ms != 0;
     if (lessee->renewed_ms)
         session__end_silence(session, lessee);
-    else if (!raft_count_lost_entries(replica_raft(session->replica)))
+    else if (!session->leader.has_skipped_tokens)
         lessee->silence.carried_ms = silent_ms;
 }
 

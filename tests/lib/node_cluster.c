@@ -566,6 +566,7 @@ void nodes_start(struct nodes *nodes, uint32_t at)
         .members_count = server->dropped_log ? 0 : nodes->count,
         .joins = server->dropped_log,
         .dropped_log = server->dropped_log,
+        .has_booted = server->has_booted,
         .election_ms = NODES_ELECTION_MS,
         .heartbeat_ms = NODES_HEARTBEAT_MS,
         .max_drift_permille = NODE_MAX_DRIFT_PERMILLE_DEFAULT,
@@ -665,6 +666,19 @@ void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy)
     to->snapshot = from->snapshot;
     if (from->snapshot.index)
         to->snapshot.bytes = nodes__copy_bytes(from->snapshot.bytes, from->snapshot.len);
+}
+
+void nodes_roll_back(struct nodes *nodes, uint32_t at, uint32_t copy)
+{
+    const struct nodes_server *from = nodes_at(nodes, copy);
+    struct nodes_server *to = nodes_at(nodes, at);
+    assert(!to->node && !to->snapshot.index && !from->snapshot.index);
+    to->boot++;
+    to->has_booted = true;
+    to->term = to->durable_term = from->durable_term;
+    to->vote = to->durable_vote = from->durable_vote;
+    nodes__log_copy(&to->log, &from->durable);
+    nodes__log_copy(&to->durable, &from->durable);
 }
 
 void nodes_close(struct nodes *nodes)

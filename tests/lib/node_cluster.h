@@ -136,6 +136,7 @@ struct nodes_server {
     uint8_t boot;
     bool log_grows;
     bool dropped_log;
+    bool has_booted; /* for its next start: see struct node_config */
     uint64_t term;
     uint64_t vote;
     struct nodes_log log; /* as written */
@@ -233,6 +234,8 @@ void nodes_take_over(struct nodes *nodes, uint32_t at, uint64_t pause_ms);
 /* Copies the durable data of a server to the place `copy`. The copy is down, and has the same
  * id, boot id and lock file until the test changes them. */
 void nodes_copy(struct nodes *nodes, uint32_t at, uint32_t copy);
+/* A server that is down gets the data of its copy back, which has no snapshot, and boots. */
+void nodes_roll_back(struct nodes *nodes, uint32_t at, uint32_t copy);
 
 /* Stops the daemon like SIGSTOP: its clock runs, and its events wait. */
 void nodes_stop(struct nodes *nodes, uint32_t at);
