@@ -67,6 +67,7 @@ struct node_server {
     struct fencer fencer;
     size_t scripts[HOLDERS_SCRIPTS];
     uint8_t boot_id[BOOT_ID_BYTES];
+    bool has_booted;                  /* since it was last ready */
     uint64_t file_inode;              /* of the data directory's locked file */
     struct promised_handles promised; /* the file `promises` */
     struct node_removal removals[64]; /* the file `removals` */
