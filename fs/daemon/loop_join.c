@@ -183,7 +183,7 @@ static void on_refused(void *context, uint64_t peer, enum peer_refusal refusal,
         if (await_probe(joining, sentence))
             return;
         joining->error = -EPERM;
-    } else if (refusal == PEER_REFUSED_KEY) {
+    } else if (peer_handshake_has_failed(refusal)) {
         joining->error = -ENOKEY;
         if (!joining->refusal[0])
             snprintf(joining->refusal, sizeof joining->refusal,
@@ -400,9 +400,10 @@ static void on_question_refused(void *context, uint64_t peer, enum peer_refusal 
 {
     struct joining *joining = context;
     (void)peer;
-    joining->error = refusal != PEER_REFUSED_KEY             ? 0
-                     : strcmp(sentence, PEER_OTHER_KEY) == 0 ? -ENOKEY
-                                                             : -EHOSTUNREACH;
+    (void)sentence;
+    joining->error = refusal == PEER_REFUSED_KEY         ? -ENOKEY
+                     : refusal == PEER_REFUSED_HANDSHAKE ? -EHOSTUNREACH
+                                                         : 0;
     uv_stop(&joining->loop);
 }
 

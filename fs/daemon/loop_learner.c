@@ -108,11 +108,10 @@ const char loop__lacks_key[] =
     "this learner lacks the key of its cluster, as after a 'lockfs member rekey' in its absence. "
     "Run 'lockfs member add --learner' on a voter, and 'lockfs join' or 'lockfsd --join' here";
 
-void loop__note_refusal(struct daemon *daemon, enum peer_refusal refusal, const char *sentence)
+void loop__note_refusal(struct daemon *daemon, enum peer_refusal refusal)
 {
-    if (refusal == PEER_REFUSED_KEY && strcmp(sentence, PEER_OTHER_KEY) == 0 &&
-        cluster_is_learner(&daemon->cluster) && !daemon->has_good_key &&
-        daemon->search.key == KEY_UNDOUBTED)
+    if (refusal == PEER_REFUSED_KEY && cluster_is_learner(&daemon->cluster) &&
+        !daemon->has_good_key && daemon->search.key == KEY_UNDOUBTED)
         daemon->search.key = KEY_REFUSED;
 }
 

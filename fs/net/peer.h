@@ -31,10 +31,6 @@
 #include "peer_ping.h"
 #include "round_trip.h"
 
-/* The reason given with PEER_REFUSED_KEY if the other side seems to be a lockfs node. It is not
- * authenticated. */
-#define PEER_OTHER_KEY "has another key"
-
 struct peers;
 
 struct peer_endpoint {
@@ -91,8 +87,8 @@ struct peers_handler {
      * `peer` now use the new connection. */
     void (*connected)(void *context, uint64_t peer);
     /* The node `peer` has refused this one's hello. Further attempts follow slowly. `sentence`
-     * comes from the other node; for PEER_REFUSED_KEY it is a phrase about that node, such as "has
-     * another key". */
+     * comes from the other node; after a failed handshake it is a phrase about that node, such as
+     * "has another key". */
     void (*refused)(void *context, uint64_t peer, enum peer_refusal refusal, const char *sentence);
     /* An attempt to connect has failed at all addresses. NULL: that is reported instead. */
     void (*unreachable)(void *context, const char *why);

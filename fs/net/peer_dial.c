@@ -145,7 +145,8 @@ static void wait_after_refusal(struct peer *peer)
 static void take_refusal(struct peer *peer, enum peer_refusal refusal, const char *sentence)
 {
     struct peers *peers = peer->peers;
-    if (refusal == PEER_REFUSED_KEY && ++peer->keys_refused < peer__tls_choices(peers->tls)) {
+    if (peer_handshake_has_failed(refusal) &&
+        ++peer->keys_refused < peer__tls_choices(peers->tls)) {
         wait_ms(peer, 0);
         return;
     }
@@ -159,7 +160,7 @@ static void take_refusal(struct peer *peer, enum peer_refusal refusal, const cha
 
 static void on_handshake_failed(struct peer__connection *connection, const char *why)
 {
-    take_refusal(connection->peer, PEER_REFUSED_KEY, why);
+    take_refusal(connection->peer, peer__tls_refusal(connection->tls), why);
 }
 
 void peer__redial(struct peer *peer)

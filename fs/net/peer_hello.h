@@ -38,14 +38,20 @@ enum peer_refusal {
     PEER_REFUSED_CLUSTER = 4,    /* owner: `carried` does not match this cluster */
     PEER_REFUSED_INVITATION = 5, /* owner: it cannot join with this invitation */
     PEER_REFUSED_OUTDATED = 6,   /* owner: its data directory is an older copy */
-    PEER_REFUSED_KEY = 7,        /* never sent: the TLS handshake has failed */
+    PEER_REFUSED_KEY = 7,        /* never sent: the keys differ, which is not authenticated */
     PEER_REFUSED_REMOVED = 8,    /* owner: it was a member, and has left */
     PEER_REFUSED_YET = 9,        /* owner: it is being admitted, and should ask again */
     PEER_REFUSED_COPY = 10,      /* owner: it is a copy, and its original runs */
     /* Owner: it is invited as a voter, and no probe has reached it yet (peer_probe.h). The sentence
      * is the address that is probed, or empty if the hello names none. */
     PEER_REFUSED_UNREACHED = 11,
+    PEER_REFUSED_HANDSHAKE = 12, /* never sent: the TLS handshake has failed for another reason */
 };
+
+static inline bool peer_handshake_has_failed(enum peer_refusal refusal)
+{
+    return refusal == PEER_REFUSED_KEY || refusal == PEER_REFUSED_HANDSHAKE;
+}
 
 struct peer_welcome {
     uint64_t from;

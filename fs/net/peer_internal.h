@@ -221,6 +221,8 @@ void peer__tls_take(struct peer__tls *tls, struct span bytes);
 bool peer__tls_read(struct peer__tls *tls, char *buffer, size_t size, size_t *ret_len);
 /* Why the connection has failed, as a phrase about the other side, such as "has another key". */
 const char *peer__tls_fault(const struct peer__tls *tls);
+/* The same as a code, after a failed handshake. */
+enum peer_refusal peer__tls_refusal(const struct peer__tls *tls);
 
 /* Creates a connection to the peer `dialled`, or for an accept if that is NULL. Returns NULL, with
  * a negative errno in `ret_error`, if libuv fails or there is no memory. */

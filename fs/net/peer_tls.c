@@ -49,6 +49,7 @@ struct peer__tls {
     struct span in; /* what the last peer__tls_take() brought, and OpenSSL has not read yet */
     struct peer__buffer *out;
     char fault[LIMIT_PEER_SENTENCE_BYTES + 1];
+    bool keys_differ; /* that is the fault */
 };
 
 static void set_fault(struct peer__tls *tls, const char *fault)
@@ -356,6 +357,11 @@ const char *peer__tls_fault(const struct peer__tls *tls)
     return tls->fault;
 }
 
+enum peer_refusal peer__tls_refusal(const struct peer__tls *tls)
+{
+    return tls->keys_differ ? PEER_REFUSED_KEY : PEER_REFUSED_HANDSHAKE;
+}
+
 /* Turns OpenSSL's error into a phrase for the operator. */
 static void explain(struct peer__tls *tls)
 {
@@ -372,7 +378,8 @@ static void explain(struct peer__tls *tls)
     /* The other side reports a wrong key by one of these alerts. */
     case SSL_AD_REASON_OFFSET + SSL_AD_ILLEGAL_PARAMETER:
     case SSL_AD_REASON_OFFSET + SSL_AD_DECRYPT_ERROR:
-        snprintf(fault, sizeof fault, PEER_OTHER_KEY);
+        snprintf(fault, sizeof fault, "has another key");
+        tls->keys_differ = !tls->fault[0];
         break;
     case SSL_AD_REASON_OFFSET + SSL_AD_HANDSHAKE_FAILURE:
         snprintf(fault, sizeof fault, "is another node, or none of lockfs");
