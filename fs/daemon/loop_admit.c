@@ -27,7 +27,8 @@ static void answer_with_cluster(const struct daemon *daemon, const struct member
             theirs.members[theirs.members_count++] = ours->members[i];
     theirs.members[theirs.members_count++] = (struct cluster_member){
         .id = record->id, .identity = record->identity, .learner = record->learner};
-    if (record->learner && !peer_keys_of_learner(&ours->keys, record->id, &theirs.keys))
+    if (record->learner &&
+        !peer_keys_of_learner(&ours->keys, record->id, peer_key_of_learner, &theirs.keys))
         return; /* the node will ask again */
     answer->refusal = PEER_WELCOME;
     answer->welcome.identity = daemon->data_dir.identity;

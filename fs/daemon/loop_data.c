@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
+#include <sys/random.h>
 #include <time.h>
 
 #include "fs/base/no_cluster.h"
@@ -98,8 +99,11 @@ int loop__begin_cluster(struct daemon *daemon)
     if (!config_check_settings(&config->cluster.settings, daemon->message, sizeof daemon->message))
         return loop__refuse_cluster(daemon, -EINVAL, daemon->message);
     config_get_cluster(config, cluster);
-    const int error = cluster_begin(cluster, daemon->data_dir.identity);
-    return error ? loop__refuse_cluster(daemon, error, strerror(-error)) : 0;
+    struct cluster_seed seed;
+    if (getrandom(&seed, sizeof seed, 0) < 0)
+        return loop__refuse_cluster(daemon, -errno, strerror(errno));
+    cluster_begin(cluster, daemon->data_dir.identity, &seed);
+    return 0;
 }
 
 int loop__store_begun_cluster(struct daemon *daemon)
@@ -141,7 +145,10 @@ static int continue_cluster(struct daemon *daemon)
         return loop__refuse_cluster(
             daemon, -EBADMSG, "the files 'identity' and 'cluster' are not of one data directory");
     loop__note_invitation(daemon);
-    const int error = cluster_equal(&before, cluster) ? 0 : loop__store_cluster(daemon, cluster);
+    const bool is_unchanged =
+        memcmp(&before, cluster,
+               (size_t)((char *)&cluster->members[cluster->members_count] - (char *)cluster)) == 0;
+    const int error = is_unchanged ? 0 : loop__store_cluster(daemon, cluster);
     return error ? loop__refuse_cluster(daemon, error, strerror(-error)) : 0;
 }
 

@@ -377,11 +377,13 @@ int loop__join(struct daemon *daemon)
 
 static void on_make_question(void *context, struct peer_hello *hello)
 {
+    static struct cluster scratch;
     static char said[LIMIT_PEER_CARRIED_BYTES];
     const struct cluster *cluster = &((struct joining *)context)->daemon->cluster;
     const struct cluster_view view = {.term = 0};
     hello->identity = cluster_member(cluster, cluster->id)->identity;
-    hello->carried = (struct span){said, cluster_encode_hello(cluster, view, hello->to, said)};
+    hello->carried =
+        (struct span){said, cluster_encode_hello(&scratch, cluster, view, hello->to, said)};
 }
 
 static bool on_question_answered(void *context, uint64_t peer, const struct peer_welcome *welcome)

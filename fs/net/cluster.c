@@ -1,23 +1,15 @@
-/* The file `cluster`: a head of 20 bytes (what it is, format, length, CRC32C) and a message. */
+/* The description of a cluster, and its encoding. */
 #include "cluster.h"
 
 #include <assert.h>
-#include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
-#include <unistd.h>
 
 #include <pb_decode.h>
 #include <pb_encode.h>
 
-#include "fs/store/disk.h"
-#include "fs/store/disk_format.h"
 #include "fs/wire/flat_codec.h"
-#include "fs/wire/format.h"
 #include "lockfs.pb.h"
 
 /* A member has a tag and a length before it. No field is twice as long in bytes as in memory. */
@@ -35,10 +27,6 @@ static_assert(sizeof((lockfs_Cluster *)0)->address.bytes == CLUSTER_ADDRESS_BYTE
               "wire/lockfs.options");
 static_assert(sizeof((lockfs_Cluster *)0)->invited_at == sizeof((struct cluster *)0)->invited_at,
               "wire/lockfs.options");
-
-enum { HEAD_BYTES = 20 };
-
-static const char beginning[8] = "lockfscl";
 
 #define PUT_ADDRESS(field, text)                                                                   \
     do {                                                                                           \
@@ -71,18 +59,16 @@ void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cl
     ret_excerpt->settings = cluster->settings;
 }
 
-int cluster_begin(struct cluster *cluster, uint64_t identity)
+void cluster_begin(struct cluster *cluster, uint64_t identity, const struct cluster_seed *seed)
 {
     cluster->id = CLUSTER_FIRST_ID;
     cluster->ttl_began_ms = cluster->settings.ttl_ms;
     cluster->members[0] = (struct cluster_member){.id = cluster->id, .identity = identity};
     cluster->members_count = 1;
-    cluster->keys = (struct peer_keys){.count = 1};
+    cluster->keys = (struct peer_keys){.items = {peer_key_after(0, seed->key)}, .count = 1};
     cluster->is_new = true;
-    while (!cluster->number)
-        if (getrandom(&cluster->number, sizeof cluster->number, 0) < 0)
-            return -errno;
-    return peer_key_draw(0, &cluster->keys.items[0]);
+    if (!cluster->number)
+        cluster->number = seed->number ? seed->number : 1;
 }
 
 size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id)
@@ -182,14 +168,6 @@ bool cluster_can_be_left(const struct cluster *cluster)
            (cluster_is_learner(cluster) && !cluster->is_new);
 }
 
-bool cluster_equal(const struct cluster *a, const struct cluster *b)
-{
-    static char bytes[2][CLUSTER_BYTES];
-    size_t len = cluster_encode(a, bytes[0], CLUSTER_BYTES);
-    return cluster_encode(b, bytes[1], CLUSTER_BYTES) == len &&
-           memcmp(bytes[0], bytes[1], len) == 0;
-}
-
 static bool makes_sense(const struct cluster *cluster)
 {
     const struct cluster_settings *settings = &cluster->settings;
@@ -259,50 +237,4 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster)
         return false;
     cluster->keys.learner = cluster_member(cluster, cluster->id)->learner ? cluster->id : 0;
     return true;
-}
-
-int cluster_load(int directory, struct cluster *ret_cluster)
-{
-    static char bytes[HEAD_BYTES + CLUSTER_BYTES + 1];
-    int file = openat(directory, "cluster", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
-    if (file < 0)
-        return -errno;
-    ssize_t len = read(file, bytes, sizeof bytes);
-    int error = len < 0 ? -errno : 0;
-    close(file);
-    if (error)
-        return error;
-    if (len < HEAD_BYTES || memcmp(bytes, beginning, sizeof beginning) != 0)
-        return -EBADMSG;
-    const uint32_t format = get32(bytes + 8);
-    if (format < format_oldest || format > format_latest) {
-        ret_cluster->format = format;
-        return -EPROTO;
-    }
-    size_t body = (size_t)len - HEAD_BYTES;
-    if (get32(bytes + 12) != body || get32(bytes + 16) != crc32c(0, bytes + HEAD_BYTES, body) ||
-        !cluster_decode((struct span){bytes + HEAD_BYTES, body}, ret_cluster) ||
-        !ret_cluster->keys.count)
-        return -EBADMSG;
-    ret_cluster->format = format;
-    /* A daemon that was killed may have renamed the file without syncing the directory. */
-    return fsync(directory) < 0 ? -errno : 0;
-}
-
-int cluster_store(int directory, const struct cluster *cluster)
-{
-    /* Not static, since any thread may call this. */
-    char *bytes = malloc(HEAD_BYTES + CLUSTER_BYTES);
-    if (!bytes)
-        return -ENOMEM;
-    size_t body = cluster_encode(cluster, bytes + HEAD_BYTES, CLUSTER_BYTES);
-    assert(body);
-    memcpy(bytes, beginning, sizeof beginning);
-    put32(bytes + 8, cluster->format ? cluster->format : format_oldest);
-    put32(bytes + 12, (uint32_t)body);
-    put32(bytes + 16, crc32c(0, bytes + HEAD_BYTES, body));
-    const int error =
-        disk_replace_file(directory, "cluster", "cluster.new", bytes, HEAD_BYTES + body);
-    free(bytes);
-    return error;
 }

@@ -10,8 +10,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "credentials.h"
 #include "fs/wire/command.h"
-#include "peer_key.h"
 
 enum {
     CLUSTER_FIRST_ID = 1, /* of the node with which every cluster begins */
@@ -90,16 +90,15 @@ void cluster_copy(struct cluster *to, const struct cluster *from);
  * of the member `id`. The caller adds the members. */
 void cluster_begin_excerpt(const struct cluster *cluster, uint64_t id, struct cluster *ret_excerpt);
 
-/* Completes a cluster that has only settings and addresses: this node becomes its only member, and
- * it gets a random number and key. Returns 0 or a negative errno. */
-int cluster_begin(struct cluster *cluster, uint64_t identity);
+/* Random bytes for a new cluster. */
+struct cluster_seed {
+    uint64_t number;
+    struct peer_key key;
+};
 
-/* Read and write the file `cluster` in the data directory `directory`. Both block, and return 0 or
- * a negative errno: -ENOENT if there is none, -EPROTO if this daemon does not know the format of
- * the data, which is then in `ret_cluster`, -EBADMSG if the file is damaged. A stored file survives
- * a loss of power, as a whole. */
-int cluster_load(int directory, struct cluster *ret_cluster);
-int cluster_store(int directory, const struct cluster *cluster);
+/* Completes a cluster that has only settings and addresses: this node becomes its only member, and
+ * it gets a number and a key. */
+void cluster_begin(struct cluster *cluster, uint64_t identity, const struct cluster_seed *seed);
 
 /* Encodes a cluster in at most CLUSTER_BYTES. Returns the length, or 0 if it does not fit. */
 size_t cluster_encode(const struct cluster *cluster, char *buffer, size_t size);
@@ -110,9 +109,6 @@ bool cluster_decode(struct span bytes, struct cluster *ret_cluster);
 /* Whether no other node depends on this one, so that it may join anew. This is false for a learner
  * that has no log yet, because that learner has only just joined. */
 bool cluster_can_be_left(const struct cluster *cluster);
-
-/* Whether both are equal in everything. */
-bool cluster_equal(const struct cluster *a, const struct cluster *b);
 
 /* The index of the first member whose id is not below this one. */
 size_t cluster_lower_bound(const struct cluster *cluster, uint64_t id);
@@ -125,11 +121,13 @@ bool cluster_is_learner(const struct cluster *cluster);
 /* The name of a node for messages, or its id while the name is not known. */
 struct cluster_name cluster_name(const struct cluster *cluster, uint64_t id);
 
-/* Hellos: see cluster_hello.c. */
+/* Hellos: see cluster_hello.c. Both functions overwrite `scratch`, which is too large for a stack.
+ */
 
 /* Encodes this node's description of itself for the member `to` in a hello, or in the answer to
  * one. Returns the length. */
-size_t cluster_encode_hello(const struct cluster *cluster, struct cluster_view view, uint64_t to,
+size_t cluster_encode_hello(struct cluster *scratch, const struct cluster *cluster,
+                            struct cluster_view view, uint64_t to,
                             char buffer[LIMIT_PEER_CARRIED_BYTES]);
 
 enum cluster_verdict {
@@ -158,8 +156,8 @@ struct cluster_sender {
  * `original_runs` means that another connection leads to a running node with that id, whose data
  * directory is no copy. Fills in `ret_sender` unless the verdict is REFUSED, and puts the reason
  * into `message` unless it is FINE. */
-enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t from,
-                                         bool original_runs, struct span description,
+enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct cluster *cluster,
+                                         uint64_t from, bool original_runs, struct span description,
                                          struct cluster_sender *ret_sender, char *message,
                                          size_t size);
 

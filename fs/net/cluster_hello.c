@@ -9,19 +9,20 @@
 
 #include "cluster.h"
 
-size_t cluster_encode_hello(const struct cluster *cluster, struct cluster_view view, uint64_t to,
+size_t cluster_encode_hello(struct cluster *scratch, const struct cluster *cluster,
+                            struct cluster_view view, uint64_t to,
                             char buffer[LIMIT_PEER_CARRIED_BYTES])
 {
-    static struct cluster description;
-    cluster_begin_excerpt(cluster, cluster->id, &description);
-    description.is_copy = cluster->is_copy;
-    description.view = view;
+    struct cluster *description = scratch;
+    cluster_begin_excerpt(cluster, cluster->id, description);
+    description->is_copy = cluster->is_copy;
+    description->view = view;
     for (size_t i = 0; i < cluster->members_count; i++)
         if (cluster->members[i].id == cluster->id || cluster->members[i].id == to)
-            description.members[description.members_count++] = cluster->members[i];
-    strcpy(description.members[cluster_index(&description, description.id)].address,
+            description->members[description->members_count++] = cluster->members[i];
+    strcpy(description->members[cluster_index(description, description->id)].address,
            cluster->address[0] ? cluster->address : cluster->listen);
-    const size_t len = cluster_encode(&description, buffer, LIMIT_PEER_CARRIED_BYTES);
+    const size_t len = cluster_encode(description, buffer, LIMIT_PEER_CARRIED_BYTES);
     assert(len);
     return len;
 }
@@ -39,25 +40,25 @@ static bool is_older(const struct cluster_member *sent, const struct cluster_mem
                      (sent->starts == known->starts && sent->last_start != known->last_start));
 }
 
-enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t from,
-                                         bool original_runs, struct span description,
+enum cluster_verdict cluster_check_hello(struct cluster *scratch, const struct cluster *cluster,
+                                         uint64_t from, bool original_runs, struct span description,
                                          struct cluster_sender *ret_sender, char *message,
                                          size_t size)
 {
     const struct cluster_name own = cluster_name(cluster, cluster->id);
     const struct cluster_name its = cluster_name(cluster, from);
-    static struct cluster theirs;
-    if (!cluster_decode(description, &theirs) || theirs.id != from || from == cluster->id) {
+    struct cluster *theirs = scratch;
+    if (!cluster_decode(description, theirs) || theirs->id != from || from == cluster->id) {
         snprintf(message, size, "what node %s says of its cluster makes no sense", its.text);
         return CLUSTER_REFUSED;
     }
-    if (theirs.number != cluster->number) {
+    if (theirs->number != cluster->number) {
         snprintf(message, size, "node %s belongs to another cluster", its.text);
         return CLUSTER_REFUSED;
     }
     const struct cluster_member *self = cluster_member(cluster, cluster->id);
-    const struct cluster_member *other = cluster_member(&theirs, from);
-    const struct cluster_member *self_as_known = cluster_member(&theirs, self->id);
+    const struct cluster_member *other = cluster_member(theirs, from);
+    const struct cluster_member *self_as_known = cluster_member(theirs, self->id);
     const bool self_is_other = is_other(self, self_as_known);
     if (self_is_other || is_other(other, cluster_member(cluster, from))) {
         snprintf(message, size,
@@ -67,8 +68,8 @@ enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t
     }
     *ret_sender = (struct cluster_sender){
         .member = *other,
-        .is_copy = theirs.is_copy,
-        .view = theirs.view,
+        .is_copy = theirs->is_copy,
+        .view = theirs->view,
         .knows_generation = self_as_known && self_as_known->generation == self->generation};
     if (is_older(self, self_as_known)) {
         snprintf(message, size, "node %s takes the data directory of node %s for an older copy",
@@ -81,7 +82,7 @@ enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t
         return CLUSTER_REFUSED_OUTDATED;
     }
     /* Copies of the same moment agree with each other, however old they are. */
-    if (cluster->is_copy && theirs.is_copy) {
+    if (cluster->is_copy && theirs->is_copy) {
         snprintf(message, size,
                  "the data directories of nodes %s and %s are both copies, which may be out of "
                  "date: see lockfs(7)",
@@ -90,7 +91,7 @@ enum cluster_verdict cluster_check_hello(const struct cluster *cluster, uint64_t
     }
     /* A copy and its original have the same count of starts, and would keep displacing each other's
      * connections. */
-    if (theirs.is_copy && original_runs) {
+    if (theirs->is_copy && original_runs) {
         snprintf(message, size, "node %s still runs, so a copy of its data is refused", its.text);
         return CLUSTER_REFUSED_COPY;
     }

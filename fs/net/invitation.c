@@ -14,16 +14,6 @@ enum { NUMBER_AT = 8, SECRET_AT = 16, CODE_BYTES = SECRET_AT + PEER_KEY_BYTES };
 
 static_assert(CODE_BYTES * 4 == INVITATION_CODE_CHARS * 3, "the code needs no padding");
 
-bool invitation_add_address(struct invitation *invitation, const char *text)
-{
-    struct peer_address address;
-    if (invitation->addresses_count == LIMIT_INVITATION_ADDRESSES ||
-        peer_address_parse(text, &address, NULL, 0) != 0 || !address.port)
-        return false;
-    invitation->addresses[invitation->addresses_count++] = address;
-    return true;
-}
-
 bool invitation_sign(struct invitation *invitation, const struct peer_key *key)
 {
     char identity[64];

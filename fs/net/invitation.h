@@ -1,38 +1,13 @@
-/*
- * An invitation, with which a new machine joins a cluster: ADDRESS:PORT,.../CODE. No I/O.
- *
- * Its secret is the PSK of a TLS handshake with a member, which computes it from the cluster's key
- * and the invitation's number. So no secret is in the log, and a new key voids all invitations. How
- * often and how long it may be used is in the lock table, under the same number.
- */
+/* The secret of an invitation (credentials.h), and its text: ADDRESS:PORT,.../CODE. No I/O. */
 #ifndef FS_NET_INVITATION_H
 #define FS_NET_INVITATION_H
 
 #include <inttypes.h>
 
-#include "fs/base/limits.h"
-#include "peer_address.h"
 #include "peer_key.h"
 
 /* The TLS identity of an invitation, from its number. */
 #define INVITATION_IDENTITY "lockfs-1 join %" PRIu64
-
-enum {
-    INVITATION_CODE_CHARS = 64,
-    /* With its zero byte. */
-    INVITATION_BYTES = LIMIT_INVITATION_ADDRESSES * PEER_ADDRESS_BYTES + 1 + INVITATION_CODE_CHARS,
-};
-
-struct invitation {
-    struct peer_address addresses[LIMIT_INVITATION_ADDRESSES]; /* of members; any one will do */
-    size_t addresses_count;
-    uint64_t cluster; /* the cluster's number */
-    uint64_t number;  /* not 0 */
-    unsigned char secret[PEER_KEY_BYTES];
-};
-
-/* Returns false if the text is no address with a port, or if there is no room for it. */
-bool invitation_add_address(struct invitation *invitation, const char *text);
 
 /* Fills in the secret. Returns false if OpenSSL fails. */
 bool invitation_sign(struct invitation *invitation, const struct peer_key *key);

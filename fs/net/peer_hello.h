@@ -5,8 +5,8 @@
 #ifndef FS_NET_PEER_HELLO_H
 #define FS_NET_PEER_HELLO_H
 
+#include "credentials.h"
 #include "fs/wire/command.h"
-#include "peer_key.h"
 
 /* Replaces both ids in the hello of a node that wants to join a cluster, and knows neither id
  * yet. */

@@ -5,8 +5,8 @@
 #ifndef FS_NET_PEER_PING_H
 #define FS_NET_PEER_PING_H
 
+#include "credentials.h"
 #include "fs/wire/command.h"
-#include "peer_key.h"
 
 enum { PEER_PING_CONTACTS = 7, PEER_PING_BYTES = 2560 };
 

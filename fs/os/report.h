@@ -16,6 +16,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/base/report_limit.h"
+
 enum report_level {
     REPORT_INFO = 1,
     REPORT_WARNING,
@@ -64,23 +66,9 @@ __attribute__((format(printf, 1, 2))) void report_error(const char *format, ...)
  * stderr. */
 __attribute__((format(printf, 1, 2))) void report_answer(const char *format, ...);
 
-/* A rate limit for messages that others can cause at will: REPORT_LIMIT_BURST of them at once, and
- * then one each REPORT_LIMIT_REFILL_MS. All zeros at first. */
-struct report_limit {
-    uint32_t spent;
-    uint64_t refilled_ms;
-    uint64_t left_out;
-};
-
-enum { REPORT_LIMIT_BURST = 10, REPORT_LIMIT_REFILL_MS = 6000 };
-
 /* As report_info() and so on. A message also reports how many were left out before it. */
 __attribute__((format(printf, 3, 4))) void
 report_limited(struct report_limit *limit, enum report_level level, const char *format, ...);
-
-/* Whether a message may be sent at `now_ms`. If so, `ret_left_out` is the number of those that were
- * left out before it. */
-bool report_limit_take(struct report_limit *limit, uint64_t now_ms, uint64_t *ret_left_out);
 
 /* Writes the text as it is shown, shortened with "..." if it does not fit. */
 void report_escape(char *buffer, size_t size, const char *text);

@@ -47,11 +47,12 @@ static void judge(const struct peer_hello *hello, bool original_runs)
         .number = 1,
         .members = {{.id = 1, .identity = 1}, {.id = 2, .identity = 2, .starts = 1}},
         .members_count = 2};
+    static struct cluster scratch;
     struct cluster_sender speaker;
     const struct cluster_member *member = &speaker.member;
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
-    if (cluster_check_hello(&cluster, hello->from, original_runs, hello->carried, &speaker,
-                            sentence, sizeof sentence) == CLUSTER_FINE)
+    if (cluster_check_hello(&scratch, &cluster, hello->from, original_runs, hello->carried,
+                            &speaker, sentence, sizeof sentence) == CLUSTER_FINE)
         assert(member->id == hello->from && !(original_runs && speaker.is_copy) &&
                (member->id != 2 || (member->identity == 2 && member->starts)));
 }

@@ -28,15 +28,17 @@ static void describe(const struct server *server, struct cluster *ret_cluster)
 
 static bool accepts(const struct server *to, const struct server *from)
 {
+    static struct cluster scratch;
     static struct cluster cluster;
     struct cluster_sender speaker;
     char hello[LIMIT_PEER_CARRIED_BYTES];
     char sentence[LIMIT_PEER_SENTENCE_BYTES + 1];
 
     describe(from, &cluster);
-    const struct span said = {hello, cluster_encode_hello(&cluster, cluster.view, to->id, hello)};
+    const struct span said = {
+        hello, cluster_encode_hello(&scratch, &cluster, cluster.view, to->id, hello)};
     describe(to, &cluster);
-    return cluster_check_hello(&cluster, from->id, false, said, &speaker, sentence,
+    return cluster_check_hello(&scratch, &cluster, from->id, false, said, &speaker, sentence,
                                sizeof(sentence)) == CLUSTER_FINE;
 }
 

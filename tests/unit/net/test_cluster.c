@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "fs/net/cluster.h"
+#include "fs/net/cluster_file.h"
 #include "fs/net/invitation.h"
 #include "lockfs.pb.h"
 #include "tests/lib/tap.h"
@@ -29,6 +30,14 @@ static struct cluster make(uint64_t id)
                  7101 + i);
     }
     return cluster;
+}
+
+static bool cluster_equal(const struct cluster *a, const struct cluster *b)
+{
+    static char bytes[2][CLUSTER_BYTES];
+    const size_t len = cluster_encode(a, bytes[0], CLUSTER_BYTES);
+    return cluster_encode(b, bytes[1], CLUSTER_BYTES) == len &&
+           memcmp(bytes[0], bytes[1], len) == 0;
 }
 
 /* The file */
@@ -130,6 +139,7 @@ static void test_longest_address(void)
 
 /* Hellos */
 
+static struct cluster scratch;
 static struct cluster_sender heard;
 
 static enum cluster_verdict hear_beside(const struct cluster *hearer, const struct cluster *speaker,
@@ -137,10 +147,11 @@ static enum cluster_verdict hear_beside(const struct cluster *hearer, const stru
 {
     char said[LIMIT_PEER_CARRIED_BYTES];
     const struct span bytes = {
-        said, cluster_encode_hello(speaker, (struct cluster_view){7, 3}, hearer->id, said)};
+        said,
+        cluster_encode_hello(&scratch, speaker, (struct cluster_view){7, 3}, hearer->id, said)};
     if (memmem(said, bytes.len, "secret", 6))
         tap_ok(false, "a hello has no key in it");
-    return cluster_check_hello(hearer, speaker->id, original_runs, bytes, &heard, message,
+    return cluster_check_hello(&scratch, hearer, speaker->id, original_runs, bytes, &heard, message,
                                sizeof message);
 }
 

@@ -308,7 +308,8 @@ static void test_next_key(void)
     static struct peer_keys keys[2];
     struct peer_key next;
     keys[0] = rig_common_key;
-    tap_ok(peer_key_draw(1, &next) == 0 && peer_keys_offer(&keys[0], &next), "a key is offered");
+    next = peer_key_after(1, (struct peer_key){"next", 7});
+    tap_ok(peer_keys_offer(&keys[0], &next), "a key is offered");
     keys[1] = keys[0];
     rig_key = &keys[0];
     begin();
@@ -347,8 +348,8 @@ static void test_learner_poses(void)
 {
     enum { VOTER = 2, LEARNER = 3, OTHER_LEARNER = 4 };
     static struct peer_keys own, as_cluster, as_other, of_voter;
-    peer_keys_of_learner(&rig_common_key, LEARNER, &own);
-    peer_keys_of_learner(&rig_common_key, VOTER, &of_voter);
+    peer_keys_of_learner(&rig_common_key, LEARNER, peer_key_of_learner, &own);
+    peer_keys_of_learner(&rig_common_key, VOTER, peer_key_of_learner, &of_voter);
     as_cluster = as_other = own;
     as_cluster.learner = 0;
     as_other.learner = OTHER_LEARNER;
@@ -389,9 +390,9 @@ static void test_learner_connects(void)
     static struct peer_keys cluster, own;
     struct peer_key next;
     struct peer_keys offered = rig_common_key;
-    peer_key_draw(1, &next);
+    next = peer_key_after(1, (struct peer_key){"next", 7});
     peer_keys_offer(&offered, &next);
-    peer_keys_of_learner(&offered, 2, &own);
+    peer_keys_of_learner(&offered, 2, peer_key_of_learner, &own);
 
     begin_with_learner(&rig_common_key, &own);
     tap_ok(rig_until(other.connects) && !other.refusals,
@@ -405,7 +406,7 @@ static void test_learner_connects(void)
            "a learner connects at once though the cluster has gone over to the offered key");
     end("a learner that is behind");
 
-    peer_keys_of_learner(&rig_common_key, 2, &own);
+    peer_keys_of_learner(&rig_common_key, 2, peer_key_of_learner, &own);
     own.learner = 0;
     begin_with_learner(&own, &own);
     tap_ok(rig_until(other.refusals + rig_counts(&node).faults) && !node.hellos,
@@ -416,7 +417,7 @@ static void test_learner_connects(void)
 static void test_both_directions(void)
 {
     static struct peer_keys own;
-    peer_keys_of_learner(&rig_common_key, 2, &own);
+    peer_keys_of_learner(&rig_common_key, 2, peer_key_of_learner, &own);
     begin_with_learner(&rig_common_key, &own);
     tap_ok(rig_until(other.connects && node.connects),
            "a learner's connection is reported at both ends");
@@ -450,7 +451,7 @@ static void test_learners_of_one_address(void)
     for (uint64_t id = FIRST; id < FIRST + LEARNERS; id++) {
         const uint64_t accepted = rig_counts(&node).accepted;
         peers_connect(node.peers, &(struct peer_endpoint){.id = id, .learner = true});
-        peer_keys_of_learner(&rig_common_key, id, &own);
+        peer_keys_of_learner(&rig_common_key, id, peer_key_of_learner, &own);
         const int file = rig_connect_from(NAT, ports[0]);
         rig_until(rig_counts(&node).accepted > accepted);
         if (rig_counts(&node).crowded) {
@@ -473,8 +474,8 @@ static void test_learners_of_one_address(void)
 static void test_learner_as_voter(void)
 {
     static struct peer_keys own, of_impostor;
-    peer_keys_of_learner(&rig_common_key, 2, &own);
-    peer_keys_of_learner(&rig_common_key, 3, &of_impostor);
+    peer_keys_of_learner(&rig_common_key, 2, peer_key_of_learner, &own);
+    peer_keys_of_learner(&rig_common_key, 3, peer_key_of_learner, &of_impostor);
     of_impostor.learner = 0;
     begin_with_learner(&of_impostor, &own);
     tap_ok(rig_until(other.refusals) && other.refusal == PEER_REFUSED_KEY && !other.hellos,
@@ -536,7 +537,7 @@ static void test_learners_share(void)
     node.peers->election_ms = RIG_WAIT_MS; /* or the kernel gives up on those who do not read */
     rig_learner = 0;
     for (uint64_t id = 2; id <= 3; id++) {
-        peer_keys_of_learner(&rig_common_key, id, &keys[id]);
+        peer_keys_of_learner(&rig_common_key, id, peer_key_of_learner, &keys[id]);
         rig_key = &keys[id];
         files[id] = rig_connect(three[0]);
         rig_encrypt(files[id], id, 1);

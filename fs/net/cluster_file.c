@@ -1,0 +1,63 @@
+/* The file `cluster`: a head of 20 bytes (what it is, format, length, CRC32C) and a message. */
+#include "cluster_file.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "fs/store/disk.h"
+#include "fs/store/disk_format.h"
+#include "fs/wire/format.h"
+
+enum { HEAD_BYTES = 20 };
+
+static const char beginning[8] = "lockfscl";
+
+int cluster_load(int directory, struct cluster *ret_cluster)
+{
+    static char bytes[HEAD_BYTES + CLUSTER_BYTES + 1];
+    int file = openat(directory, "cluster", O_RDONLY | O_CLOEXEC | O_NOFOLLOW);
+    if (file < 0)
+        return -errno;
+    ssize_t len = read(file, bytes, sizeof bytes);
+    int error = len < 0 ? -errno : 0;
+    close(file);
+    if (error)
+        return error;
+    if (len < HEAD_BYTES || memcmp(bytes, beginning, sizeof beginning) != 0)
+        return -EBADMSG;
+    const uint32_t format = get32(bytes + 8);
+    if (format < format_oldest || format > format_latest) {
+        ret_cluster->format = format;
+        return -EPROTO;
+    }
+    size_t body = (size_t)len - HEAD_BYTES;
+    if (get32(bytes + 12) != body || get32(bytes + 16) != crc32c(0, bytes + HEAD_BYTES, body) ||
+        !cluster_decode((struct span){bytes + HEAD_BYTES, body}, ret_cluster) ||
+        !ret_cluster->keys.count)
+        return -EBADMSG;
+    ret_cluster->format = format;
+    /* A daemon that was killed may have renamed the file without syncing the directory. */
+    return fsync(directory) < 0 ? -errno : 0;
+}
+
+int cluster_store(int directory, const struct cluster *cluster)
+{
+    /* Not static, since any thread may call this. */
+    char *bytes = malloc(HEAD_BYTES + CLUSTER_BYTES);
+    if (!bytes)
+        return -ENOMEM;
+    size_t body = cluster_encode(cluster, bytes + HEAD_BYTES, CLUSTER_BYTES);
+    assert(body);
+    memcpy(bytes, beginning, sizeof beginning);
+    put32(bytes + 8, cluster->format ? cluster->format : format_oldest);
+    put32(bytes + 12, (uint32_t)body);
+    put32(bytes + 16, crc32c(0, bytes + HEAD_BYTES, body));
+    const int error =
+        disk_replace_file(directory, "cluster", "cluster.new", bytes, HEAD_BYTES + body);
+    free(bytes);
+    return error;
+}

@@ -1,0 +1,14 @@
+/* The file `cluster` of a data directory. */
+#ifndef FS_NET_CLUSTER_FILE_H
+#define FS_NET_CLUSTER_FILE_H
+
+#include "cluster.h"
+
+/* Read and write the file `cluster` in the data directory `directory`. Both block, and return 0 or
+ * a negative errno: -ENOENT if there is none, -EPROTO if this daemon does not know the format of
+ * the data, which is then in `ret_cluster`, -EBADMSG if the file is damaged. A stored file survives
+ * a loss of power, as a whole. */
+int cluster_load(int directory, struct cluster *ret_cluster);
+int cluster_store(int directory, const struct cluster *cluster);
+
+#endif
