@@ -15,7 +15,7 @@
 #include "fs/base/defaults.h"
 #include "fs/base/limits.h"
 #include "fs/base/text.h"
-#include "fs/net/peer_address.h"
+#include "fs/membership/peer_address.h"
 #include "fs/os/mounts.h"
 #include "fs/state/jobs/event_names.h"
 

@@ -14,7 +14,7 @@
 #include "fs/base/defaults.h"
 #include "fs/base/exit_codes.h"
 #include "fs/base/version.h"
-#include "fs/net/cluster.h"
+#include "fs/membership/cluster.h"
 #include "fs/net/invitation.h"
 #include "fs/os/report.h"
 #include "fs/wire/command.h"

@@ -8,7 +8,7 @@
 #include "fs/wire/peer_codec.h"
 #include "loop_internal.h"
 
-static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "net/peer_ping.h");
+static_assert((int)PEER_PING_CONTACTS == (int)RAFT_VOTERS_MAX, "membership/peer_ping.h");
 
 /* Pings */
 

@@ -8,7 +8,7 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "peer_address.h"
+#include "fs/membership/peer_address.h"
 
 /* Returns a socket that listens, or a negative errno. */
 static int listen_at(const struct addrinfo *at, int backlog)

@@ -24,12 +24,12 @@
 
 #include <uv.h>
 
+#include "fs/membership/peer_address.h"
+#include "fs/membership/peer_hello.h"
+#include "fs/membership/peer_options.h"
+#include "fs/membership/peer_ping.h"
 #include "invitation.h"
-#include "peer_address.h"
-#include "peer_hello.h"
 #include "peer_key.h"
-#include "peer_options.h"
-#include "peer_ping.h"
 #include "round_trip.h"
 
 struct peers;

@@ -3,10 +3,10 @@
 
 #include <assert.h>
 
+#include "fs/membership/peer_ping.h"
 #include "fs/store/disk_format.h"
 #include "fs/wire/peer_codec.h"
 #include "fs/wire/session_codec.h"
-#include "peer_ping.h"
 
 static_assert(LIMIT_PEER_FRAME_BYTES >= CODEC_PEER_HEADER_BYTES +
                                             RAFT_APPEND_ENTRIES_MAX * CODEC_PEER_ENTRY_BYTES +

@@ -2,7 +2,7 @@
 #ifndef FS_NET_PEER_KEY_H
 #define FS_NET_PEER_KEY_H
 
-#include "credentials.h"
+#include "fs/membership/credentials.h"
 
 /* Computes the PSK for a TLS identity. Returns false if OpenSSL fails. */
 bool peer_key_derive(const struct peer_key *key, const char *identity,

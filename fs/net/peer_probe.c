@@ -14,8 +14,8 @@
 #include <unistd.h>
 
 #include "fs/base/limits.h"
+#include "fs/membership/peer_address.h"
 #include "fs/os/worker.h"
-#include "peer_address.h"
 
 enum { PAYLOAD_BYTES = 32, BACKLOG = 64 };
 

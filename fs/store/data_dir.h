@@ -11,7 +11,7 @@
  *     invited   a join has begun and not succeeded, so it begins no cluster, and does not go on
  *               with one of this node alone
  *     unserved  a cluster has begun here and has not served yet, so its data may be deleted
- *     cluster   see net/cluster.h
+ *     cluster   see membership/cluster.h
  *     promises  see daemon/promises.h
  *     removals  see daemon/removals.h
  *     losers    see daemon/losers.h

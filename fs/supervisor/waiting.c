@@ -14,10 +14,10 @@
 #include "fs/base/no_cluster.h"
 #include "fs/mount/guard.h"
 #include "fs/mount/refusing_mount.h"
-#include "fs/net/cluster_file.h"
 #include "fs/os/clock.h"
 #include "fs/os/report.h"
 #include "fs/os/service.h"
+#include "fs/store/cluster_file.h"
 #include "fs/store/data_dir.h"
 #include "reload.h"
 

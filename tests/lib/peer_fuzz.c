@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/net/cluster.h"
+#include "fs/membership/cluster.h"
 #include "fs/net/peer_frame.h"
 #include "fs/net/peer_internal.h"
 #include "fs/wire/peer_codec.h"

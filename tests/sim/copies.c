@@ -6,7 +6,7 @@
  */
 #include <inttypes.h>
 
-#include "fs/net/cluster.h"
+#include "fs/membership/cluster.h"
 #include "sim.h"
 
 /* The file `cluster` of a server. An original knows of a start that the copies have missed. */

@@ -10,8 +10,8 @@
  * voters and the original are no majority. So an original that comes back cannot form a second
  * majority. A learner that was rolled back counts in no majority, and begins at COPY_CATCHES_UP.
  */
-#ifndef FS_NET_PARTICIPATION_H
-#define FS_NET_PARTICIPATION_H
+#ifndef FS_MEMBERSHIP_PARTICIPATION_H
+#define FS_MEMBERSHIP_PARTICIPATION_H
 
 #include <stdbool.h>
 #include <stddef.h>

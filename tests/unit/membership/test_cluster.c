@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fs/net/cluster.h"
-#include "fs/net/cluster_file.h"
+#include "fs/membership/cluster.h"
 #include "fs/net/invitation.h"
+#include "fs/store/cluster_file.h"
 #include "lockfs.pb.h"
 #include "tests/lib/tap.h"
 

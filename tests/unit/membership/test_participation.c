@@ -1,6 +1,6 @@
 /* What follows from the assessments of voters, for each number of voters and each set of them. */
 #include "fs/base/limits.h"
-#include "fs/net/participation.h"
+#include "fs/membership/participation.h"
 #include "tests/lib/tap.h"
 
 static const struct raft_message vote = {.type = RAFT_MESSAGE_VOTE_REPLY, .term = 9};

@@ -5,7 +5,7 @@
 #include <pb_encode.h>
 
 #include "fs/base/memory.h"
-#include "fs/net/peer_hello.h"
+#include "fs/membership/peer_hello.h"
 #include "fs/wire/format.h"
 #include "lockfs.pb.h"
 #include "tests/lib/tap.h"

@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/net/peer_address.h"
+#include "fs/membership/peer_address.h"
 #include "tests/lib/tap.h"
 
 static const struct {

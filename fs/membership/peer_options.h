@@ -1,7 +1,7 @@
 /* Whom a node connects to, and with which credentials: the options of peers_open() in net/peer.h.
  */
-#ifndef FS_NET_PEER_OPTIONS_H
-#define FS_NET_PEER_OPTIONS_H
+#ifndef FS_MEMBERSHIP_PEER_OPTIONS_H
+#define FS_MEMBERSHIP_PEER_OPTIONS_H
 
 #include "credentials.h"
 #include "peer_address.h"

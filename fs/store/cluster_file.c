@@ -8,8 +8,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/store/disk.h"
-#include "fs/store/disk_format.h"
+#include "disk.h"
+#include "disk_format.h"
 #include "fs/wire/format.h"
 
 enum { HEAD_BYTES = 20 };

@@ -10,8 +10,8 @@
  * the log, and a new key voids all invitations. How often and how long it may be used is in the
  * lock table, under the same number.
  */
-#ifndef FS_NET_CREDENTIALS_H
-#define FS_NET_CREDENTIALS_H
+#ifndef FS_MEMBERSHIP_CREDENTIALS_H
+#define FS_MEMBERSHIP_CREDENTIALS_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -2,8 +2,8 @@
  * Pings, as bytes. Members send them to each other beside the messages of their nodes, whether or
  * not there is a leader: they show that a daemon works. No I/O.
  */
-#ifndef FS_NET_PEER_PING_H
-#define FS_NET_PEER_PING_H
+#ifndef FS_MEMBERSHIP_PEER_PING_H
+#define FS_MEMBERSHIP_PEER_PING_H
 
 #include "credentials.h"
 #include "fs/wire/command.h"

@@ -3,8 +3,8 @@
  * key, the settings, and the members to connect to. It is kept in the file `cluster`, which only
  * its owner can read and which is always replaced as a whole.
  */
-#ifndef FS_NET_CLUSTER_H
-#define FS_NET_CLUSTER_H
+#ifndef FS_MEMBERSHIP_CLUSTER_H
+#define FS_MEMBERSHIP_CLUSTER_H
 
 #include <stdbool.h>
 #include <stddef.h>

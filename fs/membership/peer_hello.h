@@ -2,8 +2,8 @@
  * The beginning of a connection between two nodes, as bytes: the hello of the node that has
  * connected, and the answer to it. No I/O.
  */
-#ifndef FS_NET_PEER_HELLO_H
-#define FS_NET_PEER_HELLO_H
+#ifndef FS_MEMBERSHIP_PEER_HELLO_H
+#define FS_MEMBERSHIP_PEER_HELLO_H
 
 #include "credentials.h"
 #include "fs/wire/command.h"

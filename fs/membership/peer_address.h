@@ -1,6 +1,6 @@
 /* The address of a node: HOST:PORT, with an IPv6 address in brackets. No I/O. */
-#ifndef FS_NET_PEER_ADDRESS_H
-#define FS_NET_PEER_ADDRESS_H
+#ifndef FS_MEMBERSHIP_PEER_ADDRESS_H
+#define FS_MEMBERSHIP_PEER_ADDRESS_H
 
 #include <stdbool.h>
 #include <stddef.h>

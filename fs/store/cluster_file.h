@@ -1,8 +1,8 @@
 /* The file `cluster` of a data directory. */
-#ifndef FS_NET_CLUSTER_FILE_H
-#define FS_NET_CLUSTER_FILE_H
+#ifndef FS_STORE_CLUSTER_FILE_H
+#define FS_STORE_CLUSTER_FILE_H
 
-#include "cluster.h"
+#include "fs/membership/cluster.h"
 
 /* Read and write the file `cluster` in the data directory `directory`. Both block, and return 0 or
  * a negative errno: -ENOENT if there is none, -EPROTO if this daemon does not know the format of
